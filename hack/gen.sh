@@ -23,6 +23,12 @@ definitions() {
 		printf -- '---\n'
 		cat "$file"
 	done > "$1/deploy/crds/mcs.yaml"
+	gateway=$(go mod download -json sigs.k8s.io/gateway-api@v1.6.3 | sed -n 's/.*"Dir": "\(.*\)",/\1/p')
+	for file in "$gateway"/config/crd/standard/*.yaml; do
+		case $file in *_vap_*) continue ;; esac # a policy about who may change them later, which is not ours to make
+		printf -- '---\n'
+		cat "$file"
+	done > "$1/deploy/crds/gateway.yaml"
 	cat api/crds/isthmus.yaml > "$1/deploy/crds/isthmus.yaml"
 }
 

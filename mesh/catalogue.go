@@ -1,7 +1,5 @@
 package mesh
 
-import "net/netip"
-
 // Catalogue is what one cluster exports, as a receiver has verified it. It is
 // O(services), never O(endpoints).
 type Catalogue struct {
@@ -96,9 +94,4 @@ type Slot struct {
 type SlotPods struct {
 	Slot Slot
 	Pods []WorkloadName // sorted
-}
-
-// Gateway is one east-west gateway address.
-type Gateway struct {
-	Address netip.AddrPort
 }

@@ -269,7 +269,7 @@ func (s *Session) sendable(sub *subscription) []string {
 		if len(old) == s.cfg.MaxResources || !crowded && len(names) == s.cfg.MaxResources {
 			break
 		}
-		if sub.composite(name) && lacksParts() {
+		if sub.composite(name) && lacksParts() || s.later(sub, name) {
 			continue
 		}
 		if crowded {
@@ -286,6 +286,16 @@ func (s *Session) sendable(sub *subscription) []string {
 	names = append(old, names[:min(len(names), s.cfg.MaxResources-len(old))]...)
 	slices.Sort(names)
 	return names
+}
+
+// later tells whether a resource waits by Config.Later.
+func (s *Session) later(sub *subscription, name string) bool {
+	if s.cfg.Later == nil || sub.typeURL != EndpointType {
+		return false
+	}
+	had, _ := sub.known.get(name)
+	r, _ := sub.now.get(name)
+	return had != "" && s.cfg.Later(r)
 }
 
 // composite tells whether a resource of the State consists of others of its type.

@@ -24,6 +24,9 @@ type Config struct {
 	// 0 means 30 where Authoritative, which is the longest time a request without a time-out is reckoned to take;
 	// none otherwise, for what leaves a copy has waited at the original. Negative means none.
 	Linger int
+	// Later tells whether endpoints that the client has in an older version are to wait. It is asked again at each tick, and nothing else waits
+	// with them. Nil: none are.
+	Later func(Resource) bool
 }
 
 // LongestRequest is how long a request without a time-out is reckoned to take, in ticks: what it may need stays that long after
@@ -220,7 +223,7 @@ func (s *Session) Waiting() bool {
 		return true
 	}
 	for _, sub := range s.subs {
-		if sub.lingers() {
+		if sub.lingers() || s.cfg.Later != nil && sub.typeURL == EndpointType && len(sub.dirty) > 0 {
 			return true
 		}
 	}

@@ -30,7 +30,7 @@ type Token struct {
 	Federation  string                 `protobuf:"bytes,1,opt,name=federation,proto3" json:"federation,omitempty"`
 	Cluster     string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                   // the only name it admits
 	Authority   string                 `protobuf:"bytes,3,opt,name=authority,proto3" json:"authority,omitempty"`               // the issuing cluster
-	Gateways    []string               `protobuf:"bytes,4,rep,name=gateways,proto3" json:"gateways,omitempty"`                 // ip:port of the authority's gateways
+	Gateways    []string               `protobuf:"bytes,4,rep,name=gateways,proto3" json:"gateways,omitempty"`                 // host:port of the authority's gateways
 	RootPins    [][]byte               `protobuf:"bytes,5,rep,name=root_pins,json=rootPins,proto3" json:"root_pins,omitempty"` // SHA-256 of the SPKI of every published root
 	Term        uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	Seq         uint64                 `protobuf:"varint,7,opt,name=seq,proto3" json:"seq,omitempty"`      // floor against an older document
@@ -540,7 +540,7 @@ func (x *LeaveResponse) GetBurntUntilUnix() int64 {
 
 type MoveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Gateways      []string               `protobuf:"bytes,1,rep,name=gateways,proto3" json:"gateways,omitempty"` // ip:port, one at least
+	Gateways      []string               `protobuf:"bytes,1,rep,name=gateways,proto3" json:"gateways,omitempty"` // host:port, one at least
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

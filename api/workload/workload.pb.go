@@ -883,9 +883,12 @@ type HealthAck struct {
 	Drain bool `protobuf:"varint,1,opt,name=drain,proto3" json:"drain,omitempty"`
 	// Certificates are of this epoch and below this root now, as in IssueResponse: a proxy with another one renews it at a moment
 	// of its choice within so many milliseconds.
-	Epoch         uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	WithinMs      uint32 `protobuf:"varint,3,opt,name=within_ms,json=withinMs,proto3" json:"within_ms,omitempty"`
-	RootId        []byte `protobuf:"bytes,4,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"`
+	Epoch    uint64 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	WithinMs uint32 `protobuf:"varint,3,opt,name=within_ms,json=withinMs,proto3" json:"within_ms,omitempty"`
+	RootId   []byte `protobuf:"bytes,4,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"`
+	// The serial number of a certificate of the proxy that is renewed in the same way, whatever it rests on: the control plane has no record
+	// of it, or of the application's that goes with it.
+	Unrecorded    string `protobuf:"bytes,5,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -946,6 +949,13 @@ func (x *HealthAck) GetRootId() []byte {
 		return x.RootId
 	}
 	return nil
+}
+
+func (x *HealthAck) GetUnrecorded() string {
+	if x != nil {
+		return x.Unrecorded
+	}
+	return ""
 }
 
 // Question is what a control plane asks an agent about its Envoy: one at a time on a stream, the next one when the last
@@ -1161,12 +1171,15 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DOWN\x10\x02\x12\x0e\n" +
 	"\n" +
-	"STATE_BUSY\x10\x03\"m\n" +
+	"STATE_BUSY\x10\x03\"\x8d\x01\n" +
 	"\tHealthAck\x12\x14\n" +
 	"\x05drain\x18\x01 \x01(\bR\x05drain\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1b\n" +
 	"\twithin_ms\x18\x03 \x01(\rR\bwithinMs\x12\x17\n" +
-	"\aroot_id\x18\x04 \x01(\fR\x06rootId\"\xd0\x01\n" +
+	"\aroot_id\x18\x04 \x01(\fR\x06rootId\x12\x1e\n" +
+	"\n" +
+	"unrecorded\x18\x05 \x01(\tR\n" +
+	"unrecorded\"\xd0\x01\n" +
 	"\bQuestion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\asubject\x18\x02 \x01(\x0e2\x1c.isthmus.workload.v1.SubjectR\asubject\x12A\n" +

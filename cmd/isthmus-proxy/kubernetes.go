@@ -44,16 +44,13 @@ func (o *options) inPod() (err error) {
 // redirectCommand is for an init container, the one of the pod that needs a capability.
 func redirectCommand() *cobra.Command {
 	var config redirect.Config
-	var excluded []uint
+	var inbound, outbound []uint
 	c := &cobra.Command{
 		Use: "redirect --user UID", Args: cobra.NoArgs,
 		Short: "Redirect the traffic of this network namespace through the sidecar that a user runs, and end",
 		RunE: func(*cobra.Command, []string) error {
-			for _, port := range excluded {
-				if port == 0 || port > 65535 {
-					return &usageError{fmt.Errorf("--exclude-inbound %d is no port", port)}
-				}
-				config.ExcludeInbound = append(config.ExcludeInbound, uint16(port))
+			if err := errors.Join(ports("--exclude-inbound", inbound, &config.ExcludeInbound), ports("--exclude-outbound", outbound, &config.ExcludeOutbound)); err != nil {
+				return &usageError{err}
 			}
 			plan, err := redirect.New(config)
 			if err != nil {
@@ -63,9 +60,21 @@ func redirectCommand() *cobra.Command {
 		},
 	}
 	c.Flags().Uint32Var(&config.User, "user", 0, "id of the user that runs the sidecar, and nothing else of the pod (required)")
-	c.Flags().UintSliceVar(&excluded, "exclude-inbound", nil, "ports that are reached directly, without the sidecar")
+	c.Flags().UintSliceVar(&outbound, "exclude-outbound", nil, "ports that are called directly, without the sidecar")
+	c.Flags().UintSliceVar(&inbound, "exclude-inbound", nil, "ports that are reached directly, without the sidecar")
 	_ = c.MarkFlagRequired("user")
 	return c
+}
+
+// ports takes the numbers of a flag for ports.
+func ports(flag string, numbers []uint, into *[]uint16) error {
+	for _, n := range numbers {
+		if n == 0 || n > 65535 {
+			return fmt.Errorf("%s %d is no port", flag, n)
+		}
+		*into = append(*into, uint16(n))
+	}
+	return nil
 }
 
 // waitCommand is what Kubernetes runs in the sidecar before it starts the application's containers.
@@ -95,7 +104,7 @@ func await(ctx context.Context, socket string) error {
 		var d net.Dialer
 		return d.DialContext(ctx, "unix", socket)
 	}}}
-	for {
+	for begin := time.Now(); ; {
 		last := ""
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://agent/ready", nil)
 		if err != nil {
@@ -114,7 +123,7 @@ func await(ctx context.Context, socket string) error {
 		select {
 		case <-ctx.Done():
 			return hint.Wrap(fmt.Errorf("the proxy is not ready: %s", last), "its log says more: kubectl logs POD -c isthmus-proxy")
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(min(max(time.Since(begin)/10, 20*time.Millisecond), time.Second)): // asking takes from a slow proxy what it starts with
 		}
 	}
 }

@@ -170,9 +170,9 @@ func checkProxies(registered int, proxies []*admin.Proxy) *admin.Check {
 		return &admin.Check{Id: "proxies", Status: checkFail, Message: fmt.Sprintf("none of the proxies that are registered (%d) is connected", registered),
 			Hint: "they come back by themselves within a minute of a start; if not, look at the log of one: it says why (an identity that expired more than a week ago takes a new start of the workload)"}
 	case len(refused) > 0:
-		return &admin.Check{Id: "proxies", Status: checkFail, Message: "refused their configuration: " + strings.Join(refused, ", "), Hint: "isthmus proxy status says why; please report it"}
+		return &admin.Check{Id: "proxies", Status: checkFail, Message: "refused their configuration: " + several.Of(refused, 10), Hint: "isthmus proxy status says why; please report it"}
 	case len(behind) > 0:
-		return &admin.Check{Id: "proxies", Status: checkWarn, Message: "not up to date: " + strings.Join(behind, ", "), Hint: "isthmus proxy status shows what they miss"}
+		return &admin.Check{Id: "proxies", Status: checkWarn, Message: "not up to date: " + several.Of(behind, 10), Hint: "isthmus proxy status shows what they miss"}
 	}
 	return &admin.Check{Id: "proxies", Status: checkOK, Message: fmt.Sprintf("%d up to date", len(proxies))}
 }

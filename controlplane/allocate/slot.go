@@ -81,6 +81,17 @@ func Slots(prev []mesh.SlotPods, pods []*mesh.Workload, keys []string, limit int
 	return t.result(prev)
 }
 
+// Leap gives next with so much added to the generation of each slot whose pods are others than in prev.
+func Leap(prev, next []mesh.SlotPods, by uint32) []mesh.SlotPods {
+	out := slices.Clone(next)
+	for i, s := range out {
+		if !slices.ContainsFunc(prev, func(p mesh.SlotPods) bool { return p.Slot.Index == s.Slot.Index && slices.Equal(p.Pods, s.Pods) }) {
+			out[i].Slot.Generation += by
+		}
+	}
+	return out
+}
+
 // class is what pods of one slot have in common: workload, zone and labels, as one string.
 type class string
 

@@ -5,7 +5,7 @@
 // decided here; every part is told by plain functions where its facts come from.
 //
 //	registry.go    where services and configuration are, and the source that watches them: etcd
-//	kubernetes.go  or Kubernetes; and what it asks: whose a pod's token is, what becomes of a new pod
+//	kubernetes.go  or Kubernetes; review.go whose a pod's token is, webhook.go what becomes of a new pod, rootmaps.go whom it trusts
 //	federation.go  what is told to the federation's core, and what it is asked
 //	secrets.go     the certificates that gateways show to callers from outside
 //	workloads.go   what this cluster's proxies reach: identity, health, xDS
@@ -177,7 +177,7 @@ func serve(ctx context.Context, config Config, registry *registry) (err error) {
 	cp := &controlPlane{config: config, log: config.Log, registry: registry}
 	cp.world = world.New(world.Config{Logger: levels.Of(config.Log, "world")})
 	cp.allocated = commit.New(commit.Config{
-		Store: registry.allocated, Snapshot: cp.world.Snapshot, Watch: cp.world.Watch, Send: cp.world.Send, Logger: levels.Of(config.Log, "world"),
+		Store: registry.allocated, Leap: registry.leap, Snapshot: cp.world.Snapshot, Watch: cp.world.Watch, Send: cp.world.Send, Logger: levels.Of(config.Log, "world"),
 	})
 	cp.telemetry, cp.traces = cp.newTelemetry(), trace.New()
 	if config.AllowTap {

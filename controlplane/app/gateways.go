@@ -22,9 +22,9 @@ func (o *operator) gateways(ctx context.Context, said []string) ([]string, error
 		return said, nil
 	}
 	if len(said) > 0 {
-		return said, o.registry.leaders.dir.Write(gatewaysFile, []byte("said\n"))
+		return said, o.registry.leaders.Write(gatewaysFile, []byte("said\n"))
 	}
-	if err := o.registry.leaders.dir.Remove(gatewaysFile); err != nil {
+	if err := o.registry.leaders.Remove(gatewaysFile); err != nil {
 		return nil, err
 	}
 	for {
@@ -39,7 +39,7 @@ func (o *operator) gateways(ctx context.Context, said []string) ([]string, error
 				return nil, err
 			}
 			return nil, hint.Wrap(hint.Code(errors.New(pending), "no_gateway_address"),
-				"where nothing gives addresses to load balancers, install with --set gateway.type=NodePort; or name the address with --gateway IP:PORT")
+				"where nothing gives addresses to load balancers, install with --gateway-type nodeport; or name the address with --gateway HOST:PORT")
 		}
 	}
 }
@@ -58,7 +58,7 @@ func (cp *controlPlane) followGateways(ctx context.Context) error {
 		if cp.world.Snapshot().Trust == nil {
 			continue
 		}
-		if _, err := cp.registry.leaders.dir.Read(gatewaysFile); !errors.Is(err, fs.ErrNotExist) {
+		if _, err := cp.registry.leaders.Read(gatewaysFile); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		found, pending, err := cp.registry.kube.Gateways(ctx)

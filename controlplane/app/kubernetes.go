@@ -1,15 +1,13 @@
 package app
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/http"
 	"net/netip"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -22,13 +20,12 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/inject"
-	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
-	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -118,57 +115,59 @@ func (h *health) serve(ctx context.Context) error {
 // openKubernetes reads everything from the API server, and keeps there what must not be lost.
 func openKubernetes(c Config, client *kube.Client) (*registry, error) {
 	state := client.State(c.Dir)
-	leaders, revision, err := succeed(c.Dir, state)
+	leaders, err := store.OpenKept(filepath.Join(c.Dir, "leader"), state)
 	if err != nil {
 		return nil, err
 	}
-	copies, err := restoreCopies(c.Dir, state)
+	revision, err := succession.Succeed(leaders)
+	if err == nil {
+		err = state.Fence(leaders.Path(succession.RevisionFile))
+	}
 	if err != nil {
 		return nil, err
 	}
+	copies, err := succession.RestoreCopies(c.Dir, state)
+	if err != nil {
+		return nil, err
+	}
+	allocated, err := succession.OpenAllocated(c.Dir, state)
+	if err != nil {
+		return nil, err
+	}
+	log := levels.Of(c.Log, "registry")
 	return &registry{
-		objects: handing{client.Registry()}, allocated: client.Allocated(), keeper: state, revision: revision, leaders: leaders, copies: copies, kube: client,
-		close: func() error { return nil }, watch: untilEnd,
-		check: func() *adminpb.Check { return checkDisk("the registry is Kubernetes", nil) },
+		objects: handing{client.Registry()}, allocated: allocated, leap: succession.Leap, keeper: state, kube: client,
+		revision: revision, leaders: leaders, advanced: func(to uint64) error { return succession.Advance(leaders, to) },
+		close: func() error { return nil },
+		watch: func(ctx context.Context) error {
+			group, ctx := errgroup.WithContext(ctx)
+			group.Go(func() error { copies.Run(ctx, log); return nil })
+			group.Go(func() error { allocated.Run(ctx, log); return nil })
+			group.Go(func() error { return state.Watch(ctx) })
+			return group.Wait()
+		},
+		check: func(ctx context.Context) *adminpb.Check {
+			damaged, err := state.Damaged(ctx)
+			return checkState(damaged, cmp.Or(err, allocated.Failure(), copies.Failure()))
+		},
 		source: func(send func(context.Context, ...mesh.Update) error) source {
-			return client.NewSource(kube.SourceConfig{Logger: levels.Of(c.Log, "registry"), Send: send})
+			return client.NewSource(kube.SourceConfig{Logger: log, Send: send})
 		},
 	}, nil
 }
 
-// succession counts the leaders, and has what each tells the next.
-type succession struct{ dir *store.Dir }
-
-const revisionFile = "revision"
-
-// succeed counts one more, and gives its number. Of two that believe to be the next, one cannot write it.
-func succeed(root string, keeper store.Keeper) (succession, uint64, error) {
-	dir, err := store.OpenKept(filepath.Join(root, "leader"), keeper)
-	if err != nil {
-		return succession{}, 0, err
+// checkState is the check of the disk, where that is Secrets.
+func checkState(damaged []string, unwritten error) *adminpb.Check {
+	check := checkDisk("the state is in Secrets of namespace "+mesh.SystemNamespace+", as it was written", nil)
+	switch {
+	case len(damaged) > 0:
+		check.Status, check.Message = "fail", "somebody has deleted or edited Secrets that the next control plane starts with: "+several.Of(damaged, 3)
+		check.Hint = "restore them in namespace " + mesh.SystemNamespace + " from a backup of the cluster, while this control plane still runs"
+	case unwritten != nil:
+		check.Status, check.Message = "warn", "the next control plane may start with older state: "+unwritten.Error()
+		check.Hint = "nothing is lost while the other clusters answer; look at the API server and at the namespace's quota, or let them export less"
 	}
-	s, last := succession{dir}, uint64(0)
-	text, err := dir.Read(revisionFile)
-	if err == nil {
-		last, err = strconv.ParseUint(string(text), 10, 64)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return s, 0, fmt.Errorf("count the leaders: %w", err)
-	}
-	return s, last + 1, s.advance(last + 1)
-}
-
-// advanced is advance; nil where nobody counts.
-func (s succession) advanced() func(uint64) error {
-	if s.dir == nil {
-		return nil
-	}
-	return s.advance
-}
-
-// advance writes a number down: later ones are higher.
-func (s succession) advance(to uint64) error {
-	return s.dir.Write(revisionFile, strconv.AppendUint(nil, to, 10))
+	return check
 }
 
 // handing has whoever asks for a change make it.
@@ -198,115 +197,30 @@ func (h handing) Delete(ctx context.Context, name mesh.ObjectName, expect int64)
 	return err
 }
 
-// knownWithin is how long a pod may take to be seen here whose sidecar asks already.
-const knownWithin = 3 * time.Second
-
-// review says which proxy a token of Kubernetes is of: one whose pod lives, has a sidecar, and is the one that the token was made for.
-// All of that is what the API server says; nothing is taken from the token's own words.
-func (w *workloads) review(ctx context.Context, token string) (identity.Record, error) {
-	select {
-	case w.reviews <- struct{}{}:
-		defer func() { <-w.reviews }()
-	case <-ctx.Done():
-		return identity.Record{}, status.FromContextError(ctx.Err()).Err()
-	}
-	pod, err := w.registry.kube.Review(ctx, token)
-	if errors.Is(err, kube.ErrToken) {
-		err := hint.Code(status.Error(codes.Unauthenticated, err.Error()), "workload_token_refused")
-		return identity.Record{}, hint.Wrapf(err, "the pod needs a token for the audience %s, as injection gives it", mesh.TokenAudience)
-	} else if err != nil {
-		return identity.Record{}, status.Error(codes.Unavailable, err.Error())
-	}
-	if pod.Namespace == mesh.SystemNamespace {
-		return w.gatewayPod(ctx, pod)
-	}
-	r := identity.Record{ProxyID: mesh.ProxyID{Kind: mesh.Sidecar, Namespace: pod.Namespace, Instance: pod.Name}, Account: pod.Account, UID: pod.UID}
-	within, cancel := context.WithTimeout(ctx, knownWithin)
-	defer cancel()
-	for range w.world.Watch(within) {
-		known := w.world.Snapshot().Workloads.At(r.Workload())
-		if known == nil || known.UID != r.UID {
-			continue
-		}
-		if known.Bare {
-			return identity.Record{}, status.Errorf(codes.PermissionDenied, "pod %s has no sidecar", r.Workload())
-		}
-		return r, nil
-	}
-	return identity.Record{}, status.Errorf(codes.PermissionDenied, "pod %s with UID %s does not exist", r.Workload(), r.UID)
-}
-
-// gatewayAccount is that of gateways between clusters, whose pods the chart makes. Nobody else may use it: who makes pods in the mesh's
-// own namespace could read its keys, too.
-const gatewayAccount = "isthmus-gateway"
-
-// gatewayPod says which gateway a pod of the mesh's own namespace is: it lives, and has the account of one. There are few, and they are asked for one by one.
-func (w *workloads) gatewayPod(ctx context.Context, pod kube.Pod) (identity.Record, error) {
-	now, err := w.registry.kube.Pod(ctx, pod.Namespace, pod.Name)
-	if err != nil && !errors.Is(err, kube.ErrNoPod) {
-		return identity.Record{}, status.Error(codes.Unavailable, err.Error())
-	}
-	if now != pod || pod.Account != gatewayAccount {
-		return identity.Record{}, status.Errorf(codes.PermissionDenied, "pod %s/%s with UID %s and account %s is no gateway", pod.Namespace, pod.Name, pod.UID, pod.Account)
-	}
-	return identity.Record{ProxyID: mesh.ProxyID{Kind: mesh.EastWest, Namespace: pod.Namespace, Instance: pod.Name}, Account: pod.Account, UID: pod.UID}, nil
-}
-
-// publishRoots has each namespace with sidecars say by whom a new one knows this control plane, until ctx ends.
-func (cp *controlPlane) publishRoots(ctx context.Context) error {
-	seen, written := &world.Snapshot{}, map[string]string{mesh.SystemNamespace: ""} // what each namespace says
-	for range cp.world.Watch(ctx) {
-		s := cp.world.Snapshot()
-		for name := range pmap.Diff(seen.Workloads, s.Workloads) {
-			if w := s.Workloads.At(name); w != nil && !w.Bare {
-				if _, known := written[name.Namespace]; !known {
-					written[name.Namespace] = ""
-				}
-			}
-		}
-		if seen = s; s.Trust == nil {
-			if err := cp.registry.kube.DropRoot(ctx); err != nil && ctx.Err() == nil {
-				cp.log.Warn("new pods may get sidecars that nobody gives an identity", "err", err)
-			}
-			written[mesh.SystemNamespace] = ""
-			continue
-		}
-		id := mesh.SPIFFEID{TrustDomain: mesh.TrustDomainOf(s.Trust.Self, s.Trust.Federation), Path: mesh.PathControlPlane}
-		for namespace, said := range written {
-			if said == string(s.Trust.AnchorPEM) {
-				continue
-			}
-			if err := cp.registry.kube.PutRoot(ctx, namespace, s.Trust.AnchorPEM, id.String()); err != nil {
-				if ctx.Err() == nil {
-					cp.log.Warn("new sidecars of a namespace cannot know their control plane", "namespace", namespace, "err", err)
-				}
-				delete(written, namespace) // the namespace may be going; its next pod asks for it again
-				continue
-			}
-			written[namespace] = string(s.Trust.AnchorPEM)
-		}
-	}
-	return nil
-}
-
 // serveInside starts what only a control plane in Kubernetes has.
 func (cp *controlPlane) serveInside(ctx context.Context, group *errgroup.Group, o *operator) {
 	ready := func() bool { return cp.world.Snapshot().Ready }
 	cp.registry.health.ready.Store(&ready)
 	group.Go(func() error {
-		listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", kube.AdminPort))
+		listener, err := listenForwarded(kube.AdminPort)
 		if err != nil {
-			return fmt.Errorf("listen for who forwards a port: %w", err)
+			return err
 		}
 		return o.server.Serve(ctx, listener)
 	})
-	group.Go(func() error { return cp.publishRoots(ctx) })
+	group.Go(func() error { cp.publishRoots(ctx); return nil })
 	group.Go(func() error { return cp.followGateways(ctx) })
 	group.Go(func() error { return cp.markObjects(ctx) })
-	group.Go(func() error {
-		return cp.registry.copies.run(ctx, func(err error) { cp.log.Warn("not everything is copied that a successor could use", "err", err) })
-	})
 	group.Go(func() error { cp.announce(ctx, ready); return nil })
+}
+
+// listenForwarded listens on the pod's loopback.
+func listenForwarded(port int) (net.Listener, error) {
+	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		return nil, fmt.Errorf("listen for who forwards a port: %w", err)
+	}
+	return listener, nil
 }
 
 // announce has the Service lead here as soon as the state is loaded.

@@ -8,6 +8,7 @@ import (
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
@@ -39,8 +40,8 @@ func (cp *controlPlane) newOperator(w *workloads) (*operator, error) {
 		Past: &w.past, Events: w.events, Observers: cp.observersOf(),
 		Audit: cp.peers.Audit(), OwnAudit: cp.peers.OwnAudit(),
 		Checks: func(ctx context.Context) []*adminpb.Check {
-			return append([]*adminpb.Check{cp.registry.check(), w.checkLedger(), checkStore(cp.telemetry.Gaps(), w.intake.Lost()), checkLogs(w.signals.Unwritten(), time.Now()), checkApplications(cp.world.Snapshot().Workloads, w.health.All()),
-				checkAddresses(cp.allocated.Without()), checkSecrets(cp.world.Snapshot().Credentials, time.Now())}, slices.Concat(cp.checkSpire(), checkCollector(cp.collector), checkPeers(cp.peers), cp.checkSidecars(ctx))...)
+			return append([]*adminpb.Check{cp.registry.check(ctx), w.checkLedger(), checkStore(cp.telemetry.Gaps(), w.intake.Lost()), checkLogs(w.signals.Unwritten(), time.Now()), checkApplications(cp.world.Snapshot().Workloads, w.health.All()),
+				checkAddresses(cp.allocated.Without()), checkSecrets(cp.world.Snapshot().Credentials, time.Now())}, slices.Concat(cp.checkSpire(), checkCollector(cp.collector), checkPeers(cp.peers), cp.checkInside(ctx))...)
 		},
 	})
 	return o, nil
@@ -66,6 +67,9 @@ func (o *operator) Status(context.Context, *adminpb.StatusRequest) (*adminpb.Sta
 	status := &adminpb.StatusResponse{
 		Ready: snapshot.Ready && snapshot.Trust != nil, Version: version.String(),
 		WorkloadSocket: o.config.socket(workloadSocket), MetricsSocket: o.config.socket(metricsSocket), PrometheusUrl: o.config.Prometheus.URL,
+	}
+	if o.config.Kubernetes != nil {
+		status.MetricsSocket = fmt.Sprintf("127.0.0.1:%d", kube.MetricsPort)
 	}
 	trust := o.membership.Trust()
 	if trust == nil {
@@ -106,10 +110,11 @@ func (o *operator) Init(ctx context.Context, r *adminpb.InitRequest) (*adminpb.I
 	return &adminpb.InitResponse{RecoveryFile: founded.RecoveryFile, Passphrase: founded.Passphrase, Phases: phases(founded.Phases)}, nil
 }
 
-// CreateToken makes a token for one more cluster, or for a member to join again. Without namespaces a new one may export all.
+// CreateToken makes a token for one more cluster, or for a member to join again. Without namespaces a new one may export all; none where
+// the authority is in Kubernetes, whose namespaces belong to many people.
 func (o *operator) CreateToken(_ context.Context, r *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error) {
 	namespaces := r.GetNamespaces()
-	if len(namespaces) == 0 && !r.GetRejoin() {
+	if len(namespaces) == 0 && !r.GetRejoin() && o.config.Kubernetes == nil {
 		namespaces = []string{"*"}
 	}
 	token, expires, err := o.membership.CreateToken(join.Grant{
@@ -281,7 +286,7 @@ func role(m *mesh.Member) string {
 func addresses(m *mesh.Member) []string {
 	var out []string
 	for _, g := range m.Gateways {
-		out = append(out, g.Address.String())
+		out = append(out, g.String())
 	}
 	return out
 }

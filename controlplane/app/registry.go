@@ -28,19 +28,21 @@ type source interface {
 type registry struct {
 	objects   admin.Registry
 	allocated commit.Store
+	leap      uint32 // of commit.Config
 	source    func(send func(context.Context, ...mesh.Update) error) source
 	// keeper has keys and documents, too; nil: they are on the disk alone.
 	keeper store.Keeper
-	check  func() *adminpb.Check
-	// watch ends with an error when the registry has given up for good: the process then has to start again.
+	check  func(context.Context) *adminpb.Check
+	// watch does what the registry needs done meanwhile. It ends with an error when the registry has given up for good: the process then has to start again.
 	watch func(context.Context) error
 	close func() error
 	// revision is that of what this control plane publishes; 0: it goes on from what is on the disk.
 	revision uint64
-	leaders  succession
-	copies   *copies
-	health   *health
-	kube     *kube.Client // nil where it is etcd, as the two above
+	advanced func(revision uint64) error // of peers.Config
+	// leaders is where one tells the next.
+	leaders *store.Dir
+	health  *health
+	kube    *kube.Client // nil where it is etcd, as the two above
 }
 
 func openRegistry(ctx context.Context, c Config) (*registry, error) {
@@ -59,7 +61,9 @@ func openRegistry(ctx context.Context, c Config) (*registry, error) {
 	}
 	r := etcdRegistry(c, server.Client(), server.Store())
 	r.close = server.Close
-	r.check = func() *adminpb.Check { return checkDisk("there is room for more objects", server.Space()) }
+	r.check = func(context.Context) *adminpb.Check {
+		return checkDisk("there is room for more objects", server.Space())
+	}
 	r.watch = func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
@@ -75,7 +79,7 @@ func openRegistry(ctx context.Context, c Config) (*registry, error) {
 func etcdRegistry(c Config, client *clientv3.Client, objects *etcd.Store) *registry {
 	return &registry{
 		objects: objects, allocated: objects, close: client.Close, watch: untilEnd,
-		check: func() *adminpb.Check { return checkDisk("the registry is outside", nil) },
+		check: func(context.Context) *adminpb.Check { return checkDisk("the registry is outside", nil) },
 		source: func(send func(context.Context, ...mesh.Update) error) source {
 			return etcd.NewSource(etcd.SourceConfig{Store: objects, Logger: levels.Of(c.Log, "registry"), Send: send})
 		},

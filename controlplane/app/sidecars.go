@@ -10,11 +10,19 @@ import (
 	"isthmus.dev/isthmus/internal/several"
 )
 
+// checkInside are the checks that only a control plane in Kubernetes has.
+func (cp *controlPlane) checkInside(ctx context.Context) []*adminpb.Check {
+	if cp.registry.kube == nil {
+		return nil
+	}
+	return append(cp.checkSidecars(ctx), cp.registry.kube.Standing(ctx)...)
+}
+
 // checkSidecars is about pods that lack a sidecar which they would get today: they started before their namespace was selected, or before this
 // cluster was in a federation.
 func (cp *controlPlane) checkSidecars(ctx context.Context) []*adminpb.Check {
 	s := cp.world.Snapshot()
-	if cp.registry.kube == nil || s.Trust == nil {
+	if s.Trust == nil {
 		return nil
 	}
 	bare := map[string]bool{}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/telemetry/intake"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
 	"isthmus.dev/isthmus/controlplane/trace/jaegerapi"
+	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/streams"
@@ -79,9 +81,17 @@ func (cp *controlPlane) showAllCalls() admin.Tap {
 	}
 }
 
-// serveMetrics answers on the socket until ctx ends.
+// listenMetrics opens the socket, or in a pod a port that can be forwarded.
+func (w *workloads) listenMetrics(ctx context.Context) (net.Listener, error) {
+	if w.config.Kubernetes != nil {
+		return listenForwarded(kube.MetricsPort)
+	}
+	return admin.Listen(ctx, w.config.socket(metricsSocket))
+}
+
+// serveMetrics answers there until ctx ends.
 func (w *workloads) serveMetrics(ctx context.Context) error {
-	listener, err := admin.Listen(ctx, w.config.socket(metricsSocket))
+	listener, err := w.listenMetrics(ctx)
 	if err != nil {
 		return err
 	}

@@ -3,12 +3,11 @@ package app
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
@@ -21,7 +20,8 @@ import (
 // serveWebhook puts sidecars into new pods, until ctx ends. Every replica does: pods start while another one takes over.
 func serveWebhook(ctx context.Context, config Config, client *kube.Client, listening func()) error {
 	log := levels.Of(config.Log, "webhook")
-	certificate, err := webhookCertificate(ctx, config, client)
+	shared := func(ctx context.Context) (*tls.Certificate, error) { return webhookCertificate(ctx, config, client) }
+	certificate, err := shared(ctx)
 	if err != nil {
 		return err
 	}
@@ -31,10 +31,14 @@ func serveWebhook(ctx context.Context, config Config, client *kube.Client, liste
 		return fmt.Errorf("listen for the API server: %w", err)
 	}
 	listening()
-	trusting, stop := context.WithCancel(ctx)
+	renewal := &webhook.Renewal{Shared: shared, Trust: client.TrustWebhook, Log: log}
+	renewal.Shown.Store(certificate)
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	go trustWebhook(trusting, client, certificate.Leaf, log)
-	return webhook.Serve(ctx, listener, webhook.Config{Certificate: certificate, Sidecar: config.Kubernetes.Sidecar, Log: log, Alone: client.Alone, Level: client.Level})
+	renewing.Go(func() { renewal.Run(ctx) })
+	return webhook.Serve(ctx, listener, webhook.Config{Certificate: renewal.Shown.Load, Sidecar: config.Kubernetes.Sidecar, Log: log, Alone: client.Alone, Level: client.Level})
 }
 
 // webhookCertificate is the one that all replicas show. Whoever is first makes it.
@@ -53,26 +57,6 @@ func webhookCertificate(ctx context.Context, config Config, client *kube.Client)
 		}
 		if !pause(ctx, 100*time.Millisecond) {
 			return nil, ctx.Err()
-		}
-	}
-}
-
-// trustedEvery is how often it is looked whether the API server still trusts the webhook: somebody may make its configuration anew.
-const trustedEvery = 30 * time.Second
-
-// trustWebhook has the API server trust the webhook until ctx ends.
-func trustWebhook(ctx context.Context, client *kube.Client, certificate *x509.Certificate, log *slog.Logger) {
-	said := ""
-	for wait := time.Duration(0); pause(ctx, wait); {
-		wait = trustedEvery
-		err := client.TrustWebhook(ctx, certificate)
-		if err == nil {
-			said = ""
-			continue
-		}
-		if wait = time.Second; err.Error() != said && ctx.Err() == nil {
-			said = err.Error()
-			log.Warn("the API server does not trust the webhook yet: pods of selected namespaces cannot start", "err", err)
 		}
 	}
 }

@@ -82,9 +82,11 @@ func (cp *controlPlane) newWorkloads() (*workloads, error) {
 		return nil, err
 	}
 	var review func(context.Context, string) (identity.Record, error)
+	var recorded func(mesh.WorkloadName, *proxies.Secrets) bool
 	health := cp.world.Send
 	if cp.config.Kubernetes != nil { // the kubelet says who is ready
 		review, health = w.review, func(context.Context, ...mesh.Update) error { return nil }
+		recorded = w.ledger.Records // it began as a copy
 	}
 	w.issuer = identity.New(identity.Config{
 		Review: review,
@@ -107,17 +109,17 @@ func (cp *controlPlane) newWorkloads() (*workloads, error) {
 	}
 	w.health = proxies.New(proxies.Config{
 		Send: health, Identify: w.caller, Snapshot: cp.world.Snapshot, Watch: cp.world.Watch, Reconnect: cp.config.AgentReturn,
-		CertificateEnds: w.ledger.End, Basis: cp.basis, Reissue: w.reissue.Watch, Logger: levels.Of(cp.log, "proxies"),
+		CertificateEnds: w.ledger.End, Recorded: recorded, Basis: cp.basis, Reissue: w.reissue.Watch, Logger: levels.Of(cp.log, "proxies"),
 	})
 	w.follower = proxies.NewFollower(proxies.FollowerConfig{
-		Tracker: w.health, Ledger: w.ledger, Trust: m.Trust, Registered: w.registered, Handshake: translate.HandshakeTimeout,
+		Tracker: w.health, Ledger: w.ledger, Inherited: recorded != nil, Trust: m.Trust, Registered: w.registered, Handshake: translate.HandshakeTimeout,
 	})
 	caller := func(ctx context.Context) (mesh.ProxyID, error) {
 		record, err := w.proxy(ctx)
 		return record.ProxyID, err
 	}
 	w.inspector = proxies.NewInspector(caller)
-	w.intake = intake.New(intake.Config{Store: cp.telemetry, Caller: w.counter, Party: w.party, Log: levels.Of(cp.log, "telemetry")})
+	w.intake = intake.New(intake.Config{Store: cp.telemetry, Caller: w.counter, Called: w.xds.Called, Party: w.party, Log: levels.Of(cp.log, "telemetry")})
 	w.guard = transport.NewGuard(transport.Bounds{}, cp.log)
 	w.server = grpc.NewServer(slices.Concat(wire.ServerOptions(cp.log), w.guard.Server(credentials.NewTLS(w.tls())),
 		stream.ServerOptions())...)

@@ -5,12 +5,9 @@
 package inject
 
 import (
-	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -87,7 +84,11 @@ func Pod(p *corev1.Pod, c Config) ([]Operation, error) {
 	if err := check(p); err != nil {
 		return nil, err
 	}
-	excluded, err := ports(p.Annotations["traffic.sidecar.istio.io/excludeInboundPorts"])
+	excluded, err := excludedOf(p.Annotations)
+	if err != nil {
+		return nil, err
+	}
+	drain, err := drainOf(p.Annotations)
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +113,7 @@ func Pod(p *corev1.Pod, c Config) ([]Operation, error) {
 	if err != nil {
 		return nil, err
 	}
+	sidecar.Args = append(sidecar.Args, drain...)
 	if identity {
 		sidecar.Args = append(sidecar.Args, "--workload-api-socket="+apiDir+"/"+apiSocket)
 		sidecar.VolumeMounts = append(sidecar.VolumeMounts, corev1.VolumeMount{Name: apiVolume, MountPath: apiDir})
@@ -150,54 +152,13 @@ func check(p *corev1.Pod) error {
 	return nil
 }
 
-func ports(text string) ([]string, error) {
-	var out []string
-	for _, part := range strings.Split(text, ",") {
-		if part = strings.TrimSpace(part); part == "" {
-			continue
-		}
-		if n, err := strconv.ParseUint(part, 10, 16); err != nil || n == 0 {
-			return nil, fmt.Errorf("annotation traffic.sidecar.istio.io/excludeInboundPorts: %q is no port", part)
-		}
-		out = append(out, part)
-	}
-	return out, nil
-}
-
-// resourcesOf are those that Istio's annotations say; without any the sidecar asks for little and has no limit.
-func resourcesOf(annotations map[string]string) (corev1.ResourceRequirements, error) {
-	out := corev1.ResourceRequirements{Requests: corev1.ResourceList{}}
-	var bad []error
-	set := func(list *corev1.ResourceList, name corev1.ResourceName, annotation, standard string) {
-		text := cmp.Or(annotations["sidecar.istio.io/"+annotation], standard)
-		if text == "" {
-			return
-		}
-		quantity, err := resource.ParseQuantity(text)
-		if err != nil {
-			bad = append(bad, fmt.Errorf("annotation sidecar.istio.io/%s: %q is no quantity", annotation, text))
-			return
-		}
-		if *list == nil {
-			*list = corev1.ResourceList{}
-		}
-		(*list)[name] = quantity
-	}
-	set(&out.Requests, corev1.ResourceCPU, "proxyCPU", "20m")
-	set(&out.Requests, corev1.ResourceMemory, "proxyMemory", "64Mi")
-	set(&out.Limits, corev1.ResourceCPU, "proxyCPULimit", "")
-	set(&out.Limits, corev1.ResourceMemory, "proxyMemoryLimit", "")
-	return out, errors.Join(bad...)
-}
-
 func ref[T any](v T) *T { return &v }
 
 // redirect is the container that sends the pod's traffic through its sidecar, and ends. It is the one that needs a capability.
 func (c Config) redirect(excluded []string) corev1.Container {
-	inbound := append([]string{strconv.Itoa(metricsPort), strconv.Itoa(kubeletPort)}, excluded...)
 	return corev1.Container{
 		Name: initContainer, Image: c.Image, ImagePullPolicy: corev1.PullPolicy(c.PullPolicy),
-		Args: []string{"redirect", fmt.Sprintf("--user=%d", User), "--exclude-inbound=" + strings.Join(inbound, ",")},
+		Args: append([]string{"redirect", fmt.Sprintf("--user=%d", User)}, excluded...),
 		SecurityContext: &corev1.SecurityContext{
 			RunAsUser: ref(int64(0)), RunAsGroup: ref(int64(0)), RunAsNonRoot: ref(false), ReadOnlyRootFilesystem: ref(true), AllowPrivilegeEscalation: ref(false),
 			Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}, Add: []corev1.Capability{"NET_ADMIN"}},

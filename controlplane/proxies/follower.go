@@ -34,6 +34,8 @@ const (
 type FollowerConfig struct {
 	Tracker *Tracker
 	Ledger  *Ledger
+	// Inherited says that the ledger began as a copy, which may lack what a predecessor issued last.
+	Inherited bool
 	// Trust has the roots of the present document; nil while this cluster is in no federation.
 	Trust func() *mesh.Trust
 	// Registered says why a proxy may not have an identity any more, as for an identity.Issuer. It is asked for gateways that
@@ -56,6 +58,8 @@ type Follower struct {
 	news   bool            // state has something for Run
 	given  rotation.Proxies
 	about  goal // of given
+	// inherited is made of the first complete state, if config.Inherited.
+	inherited *inheritance
 	// connects are the connect time-outs of objects that ask for more than config.Handshake: there are few, if any.
 	connects map[mesh.ObjectName]time.Duration
 	// away are gateways that hold a certificate and are not connected; the registry is asked for them. Gone are those that it
@@ -99,6 +103,10 @@ func (f *Follower) look() rotation.Proxies {
 	f.uptake.aims(trust.Roots, f.config.Tracker.config.Basis())
 	now, leaves := time.Now(), f.config.Ledger.present.Load()
 	out := f.uptake.look(now, f.state.Ready && f.state.Trust != nil, f.handshake(), f.holders(now, leaves))
+	if f.config.Inherited && f.inherited == nil {
+		out.Total++
+		out.Laggards = sorted(append(out.Laggards, rotation.Laggard{Reason: rotation.NotAcked, Message: "the control plane does not know yet which proxies there are"}))
+	}
 	if now.Before(leaves.unknown) {
 		lose(&out, leaves.unknown)
 		f.uptake.wake(leaves.unknown)
@@ -171,6 +179,9 @@ func (f *Follower) follow() {
 		return
 	}
 	f.state = now
+	if f.config.Inherited && f.inherited == nil && now.Ready {
+		f.inherited = inherit(now, time.Now())
+	}
 	if now.Trust != nil {
 		f.gives(now.Trust)
 	}
@@ -245,7 +256,7 @@ func (f *Follower) handshake() time.Duration {
 // from it. Called with mu held.
 func (f *Follower) holders(now time.Time, l *leaves) iter.Seq[holder] {
 	all := f.config.Tracker.facts.all()
-	f.away = nil
+	f.away, l = nil, f.inherited.beside(l, f.state, all, now)
 	return func(yield func(holder) bool) {
 		for id, of := range l.of.All() {
 			said, connected := all[id.Workload()]

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/trust/rotation"
 )
@@ -31,6 +33,7 @@ type following struct {
 	tracker  *Tracker
 	ledger   *Ledger
 	trust    atomic.Pointer[mesh.Trust]
+	reissue  bell.Bell
 	news     <-chan struct{}
 	away     atomic.Bool // the registry does not know gateways
 }
@@ -87,35 +90,60 @@ func connecting(connect time.Duration) mesh.SetObject {
 	}}}
 }
 
+func follow(t *testing.T, inherited bool) *following {
+	ctx, cancel := context.WithCancel(t.Context())
+	f := &following{t: t, owner: world.New(world.Config{})}
+	f.trust.Store(&mesh.Trust{Self: "east", Federation: "fed.test", AnchorPEM: []byte("a"), Roots: []mesh.RootID{rootA}})
+	f.tracker = New(Config{Snapshot: f.owner.Snapshot, Watch: f.owner.Watch, Reissue: f.reissue.Watch, Basis: func() identity.Basis { return identity.Basis{} }})
+	var err error
+	if f.ledger, err = OpenLedger(t.TempDir(), slog.New(slog.DiscardHandler), nil); err != nil {
+		t.Fatal(err)
+	}
+	f.follower = NewFollower(FollowerConfig{
+		Tracker: f.tracker, Ledger: f.ledger, Inherited: inherited, Trust: f.trust.Load, Handshake: 5 * time.Second,
+		Registered: func(context.Context, identity.Record) error {
+			if f.away.Load() {
+				return status.Error(codes.PermissionDenied, "not registered")
+			}
+			return status.Error(codes.Unavailable, "nobody knows")
+		},
+	})
+	var running sync.WaitGroup
+	running.Go(func() { _ = f.owner.Run(ctx) })
+	running.Go(func() {
+		if err := f.follower.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(func() { cancel(); running.Wait() })
+	f.news = f.follower.Watch(ctx)
+	return f
+}
+
+// TestInherited: a rotation waits for a sidecar that a predecessor may have given a certificate, though the ledger has none.
+func TestInherited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, true)
+		f.expect("before the state is complete anybody may be there", pace, true, 1, 0, 0)
+		pod := func(name string, bare bool) mesh.Update {
+			return mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: "shop", Name: name}, Bare: bare, Address: netip.MustParseAddr("10.0.0.1")}}
+		}
+		f.send(pod("one", false), pod("silent", false), pod("bare", true), mesh.SetTrust{Trust: f.trust.Load()}, mesh.Synced{Source: mesh.SourceRegistry},
+			mesh.Synced{Source: mesh.SourceRemote}, mesh.Synced{Source: mesh.SourceTrust}, mesh.Synced{Source: mesh.SourceAllocated}, mesh.Synced{Source: mesh.SourceKeys})
+		f.expect("each sidecar may hold one", time.Minute, true, 2, 0, 2)
+		f.send(pod("later", false))
+		one := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "one"}
+		f.says(one)
+		f.expect("one shows a certificate that is not recorded", time.Minute, true, 2, 0, 1)
+		f.given(one)
+		f.expect("now it is", time.Minute, true, 2, 1, 1)
+		f.expect("the other counts until any would have ended", ca.WorkloadLeafLife, true, 0, 0, 0)
+	})
+}
+
 func TestFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		f := &following{t: t, owner: world.New(world.Config{})}
-		f.trust.Store(&mesh.Trust{Self: "east", Federation: "fed.test", AnchorPEM: []byte("a"), Roots: []mesh.RootID{rootA}})
-		var reissue bell.Bell
-		f.tracker = New(Config{Snapshot: f.owner.Snapshot, Watch: f.owner.Watch, Reissue: reissue.Watch, Basis: func() identity.Basis { return identity.Basis{} }})
-		var err error
-		if f.ledger, err = OpenLedger(t.TempDir(), slog.New(slog.DiscardHandler), nil); err != nil {
-			t.Fatal(err)
-		}
-		f.follower = NewFollower(FollowerConfig{
-			Tracker: f.tracker, Ledger: f.ledger, Trust: f.trust.Load, Handshake: 5 * time.Second,
-			Registered: func(context.Context, identity.Record) error {
-				if f.away.Load() {
-					return status.Error(codes.PermissionDenied, "not registered")
-				}
-				return status.Error(codes.Unavailable, "nobody knows")
-			},
-		})
-		var running sync.WaitGroup
-		running.Go(func() { _ = f.owner.Run(ctx) })
-		running.Go(func() {
-			if err := f.follower.Run(ctx); err != nil {
-				t.Error(err)
-			}
-		})
-		defer func() { cancel(); running.Wait() }()
-		f.news = f.follower.Watch(ctx)
+		f := follow(t, false)
 
 		one := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "one"}
 		gateway := mesh.ProxyID{Kind: mesh.EastWest, Namespace: mesh.SystemNamespace, Instance: "gateway"}
@@ -151,7 +179,7 @@ func TestFollower(t *testing.T) {
 		<-f.news // who has asked
 		f.says(one)
 		f.says(gateway)
-		reissue.Ring()
+		f.reissue.Ring()
 		f.expect("they drain anew, for as long as the rule says", 6*time.Second, true, 2, 0, 0)
 		f.send(mesh.SetObject{Name: connecting(0).Name})
 		f.expect("it is gone", time.Second, true, 2, 2, 0)

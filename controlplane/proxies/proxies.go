@@ -49,6 +49,9 @@ type Config struct {
 	Reconnect time.Duration
 	// CertificateEnds is when the last certificate of a proxy ends, zero if that is not known; the Ledger's.
 	CertificateEnds func(mesh.ProxyID) time.Time
+	// Recorded tells whether the certificates that a proxy and its application use are in the ledger; others are renewed, for nobody knows what
+	// they rest on. Nil: all are.
+	Recorded func(mesh.WorkloadName, *Secrets) bool
 	// Basis is what certificates rest on that are issued now, Reissue rings when that may be another.
 	Basis   func() identity.Basis
 	Reissue func(context.Context) <-chan struct{}
@@ -174,7 +177,8 @@ func (t *Tracker) Report(stream workloadrpc.Health_ReportServer) error {
 	defer func() { _ = t.tell(event{kind: ended, name: name, stream: id}) }()
 	ctx, cancel := context.WithCancel(ctx)
 	var ordering sync.WaitGroup
-	ordering.Go(func() { t.order(ctx, stream) })
+	unrecorded, doubted := make(chan string, 1), t.config.Recorded != nil // once a stream: later ones are issued here
+	ordering.Go(func() { t.order(ctx, stream, unrecorded) })
 	defer func() { cancel(); ordering.Wait() }()
 	// Recv ends with the stream, the stream with the agent's connection or the server.
 	for {
@@ -186,6 +190,10 @@ func (t *Tracker) Report(stream workloadrpc.Health_ReportServer) error {
 		}
 		if err := checkReport(report); err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
+		}
+		if s := report.GetSecrets(); doubted && s.GetSerial() != "" && !t.config.Recorded(name, secretsOf(s)) {
+			unrecorded <- s.GetSerial()
+			doubted = false
 		}
 		if err := t.tell(event{kind: reported, name: name, stream: id, report: report}); err != nil {
 			return err
@@ -203,20 +211,28 @@ const spreadEach = 40 * time.Millisecond
 const leastSpread = 3 * time.Second
 
 // order tells an agent what certificates rest on, at the start and whenever that is something else, until ctx ends: it renews
-// one that does not.
-func (t *Tracker) order(ctx context.Context, stream workloadrpc.Health_ReportServer) {
+// one that does not, and one whose serial number comes by unrecorded.
+func (t *Tracker) order(ctx context.Context, stream workloadrpc.Health_ReportServer, unrecorded <-chan string) {
 	var told identity.Basis
-	first := true
-	for range t.config.Reissue(ctx) {
+	reissue, serial := t.config.Reissue(ctx), ""
+	for news := true; ; news = false {
+		select {
+		case _, open := <-reissue:
+			if !open {
+				return
+			}
+		case serial = <-unrecorded:
+			news = true
+		}
 		now := t.config.Basis()
-		if now == told && !first {
+		if now == told && !news {
 			continue
 		}
 		within := max(time.Duration(t.facts.connected())*spreadEach, leastSpread)
-		if err := stream.Send(&workload.HealthAck{Epoch: now.Epoch, RootId: now.Root[:], WithinMs: uint32(within.Milliseconds())}); err != nil {
+		if err := stream.Send(&workload.HealthAck{Epoch: now.Epoch, RootId: now.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: serial}); err != nil {
 			return // Recv says so, too
 		}
-		told, first = now, false
+		told = now
 	}
 }
 

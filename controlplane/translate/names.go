@@ -56,9 +56,13 @@ func EgressName(c mesh.ClusterName) string { return "egress_" + string(c) }
 func GatewayClusterName(c mesh.ClusterName) string { return "gateway|" + string(c) }
 
 // SlotEndpoint is the endpoint id of a slot. A new generation is another endpoint: Envoy opens a new connection for
-// it and drains the old one.
+// it and drains the old one. So is a slot of several pods of which one is ready no more, or again: the connection may be to that pod.
 func SlotEndpoint(s mesh.ServiceName, port uint32, slot mesh.Slot) string {
-	return fmt.Sprintf("%s/%s/%d/s%dg%d", s.Namespace, s.Name, port, slot.Index, slot.Generation)
+	id := fmt.Sprintf("%s/%s/%d/s%dg%d", s.Namespace, s.Name, port, slot.Index, slot.Generation)
+	if slot.Healthy < slot.Total {
+		id += fmt.Sprintf("h%d", slot.Healthy)
+	}
+	return id
 }
 
 func remoteIdentity(td mesh.TrustDomain, account string) (string, bool) {

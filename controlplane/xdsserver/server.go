@@ -92,9 +92,10 @@ type Server struct {
 
 // proxy is one identity that is or was connected.
 type proxy struct {
-	record  record // guarded by Server.mu
-	streams int    // guarded by Server.mu
-	latest  uint64 // number of the stream whose reports count; guarded by Server.mu
+	record  record                    // guarded by Server.mu
+	streams int                       // guarded by Server.mu
+	called  map[mesh.ServiceName]bool // guarded by Server.mu
+	latest  uint64                    // number of the stream whose reports count; guarded by Server.mu
 }
 
 // New makes a server; it starts nothing.
@@ -199,6 +200,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	introduce := func(version string) { s.introduce(p, number, version) }
 	var own build.Own
 	var course course
+	relief := relief{calls: func(service mesh.ServiceName) bool { return id.Kind != mesh.Sidecar || s.calls(p, service) }}
 	return stream.Serve(passing{client, introduce, s.cfg.Meter.Refused}, stream.Source{
 		State: func() (state xds.State, ok bool) {
 			plan := s.plan.Load()
@@ -217,8 +219,9 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 		},
 		Changed: s.planned.Watch(ctx),
 		// Small responses, each waiting for the one before: hundreds of proxies that come at once need little memory.
-		Session: xds.Config{Authoritative: true, MaxResources: 100},
-		Sent:    func(r xds.Response) { s.cfg.Meter.Pushed(r.TypeURL) },
+		Session: xds.Config{Authoritative: true, MaxResources: 100, Later: func(r xds.Resource) bool { return relief.later(r, s.cfg.Now()) }},
+		Sent:    func(r xds.Response) { s.cfg.Meter.Pushed(r.TypeURL); relief.sent(r, s.cfg.Now()) },
+		Asked:   func(r xds.Request) { relief.asked(r, s.cfg.Now()) },
 		Observe: func(types []xds.TypeStatus) {
 			for _, t := range types {
 				if t.Nack != nacks[t.TypeURL] && t.Nack != "" {

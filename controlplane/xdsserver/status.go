@@ -68,7 +68,7 @@ func (s *Server) connect(id mesh.ProxyID) (*proxy, uint64, error) {
 	defer s.mu.Unlock()
 	p := s.proxies[id]
 	if p == nil {
-		p = &proxy{}
+		p = &proxy{called: map[mesh.ServiceName]bool{}}
 		s.proxies[id] = p
 	}
 	if p.streams >= s.cfg.MaxStreams {

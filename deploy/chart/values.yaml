@@ -17,13 +17,15 @@ controlPlane:
   affinity: {}
 
 injection:
-  # Pods of namespaces with Istio's label get sidecars, too: istio-injection=enabled. Set it to false where Istio runs beside.
+  # Istio's labels give pods sidecars, too: istio-injection, istio.io/rev, sidecar.istio.io/inject. Set it to false where Istio runs beside.
   istioLabel: true
 
 # The gateways by which other clusters reach this one.
 gateway:
   replicas: 2
   type: LoadBalancer # or NodePort; ClusterIP where another Service leads to them
+  # Where other clusters reach them, HOST:PORT each; default: as their Service has it.
+  addresses: []
   annotations: {}
   resources:
     requests: {cpu: 100m, memory: 64Mi}

@@ -14,7 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	release "k8s.io/apimachinery/pkg/util/version"
 	"k8s.io/apimachinery/pkg/util/yaml"
+	"k8s.io/apimachinery/pkg/version"
 	"k8s.io/client-go/dynamic"
 
 	"isthmus.dev/isthmus/internal/hint"
@@ -48,7 +50,7 @@ func (c *Client) Apply(ctx context.Context, documents []byte, each func(object, 
 const definedBy = "app.kubernetes.io/managed-by"
 
 // Define makes the APIs that custom resource definitions describe, and waits until they are served. One that somebody else has defined stays as it
-// is: Istio's may be newer there, and its owner's to change.
+// is: Istio's may be newer there, and its owner's to change. So does one that was made here and has been upgraded since.
 func (c *Client) Define(ctx context.Context, documents []byte, each func(object, outcome string)) error {
 	all, err := parse(documents)
 	if err != nil {
@@ -56,7 +58,7 @@ func (c *Client) Define(ctx context.Context, documents []byte, each func(object,
 	}
 	for _, u := range all {
 		before, err := c.of(u).Get(ctx, u.GetName(), metav1.GetOptions{})
-		if err == nil && before.GetLabels()[definedBy] != installer {
+		if err == nil && (before.GetLabels()[definedBy] != installer || newer(before, u)) {
 			each(nameOf(u), "kept")
 			continue
 		}
@@ -78,6 +80,33 @@ func (c *Client) Define(ctx context.Context, documents []byte, each func(object,
 		}
 	}
 	return nil
+}
+
+// releases are the annotations and labels by which the authors of APIs say which release a definition is of.
+var releases = []string{"gateway.networking.k8s.io/bundle-version", "multicluster.x-k8s.io/release-version"}
+
+// newer tells whether a definition is of a later release than ours: it says so, or has a later version of the API.
+func newer(there, ours *unstructured.Unstructured) bool {
+	for _, key := range releases {
+		a, errA := release.ParseSemantic(cmp.Or(there.GetAnnotations()[key], there.GetLabels()[key]))
+		b, errB := release.ParseSemantic(cmp.Or(ours.GetAnnotations()[key], ours.GetLabels()[key]))
+		if errA == nil && errB == nil {
+			return b.LessThan(a)
+		}
+	}
+	return version.CompareKubeAwareVersionStrings(latest(there), latest(ours)) > 0
+}
+
+// latest is the highest version of the API that a definition has.
+func latest(definition *unstructured.Unstructured) string {
+	all, _, _ := unstructured.NestedSlice(definition.Object, "spec", "versions")
+	names := []string{""}
+	for _, one := range all {
+		if m, ok := one.(map[string]any); ok {
+			names = append(names, fmt.Sprint(m["name"]))
+		}
+	}
+	return slices.MaxFunc(names, version.CompareKubeAwareVersionStrings)
 }
 
 func (c *Client) awaitServed(ctx context.Context, u *unstructured.Unstructured) error {

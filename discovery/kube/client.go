@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
 )
@@ -41,6 +42,7 @@ const manager = "isthmus-controlplane"
 type Client struct {
 	connection *rest.Config
 	dynamic    dynamic.Interface
+	metadata   metadata.Interface
 	apis       map[schema.GroupVersion]*rest.RESTClient
 }
 
@@ -57,6 +59,9 @@ func newClient(connection *rest.Config) (*Client, error) {
 	var err error
 	out := &Client{connection: connection, apis: map[schema.GroupVersion]*rest.RESTClient{}}
 	if out.dynamic, err = dynamic.NewForConfig(connection); err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", connection.Host, err)
+	}
+	if out.metadata, err = metadata.NewForConfig(connection); err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", connection.Host, err)
 	}
 	for _, version := range []schema.GroupVersion{corev1.SchemeGroupVersion, discoveryv1.SchemeGroupVersion, authenticationv1.SchemeGroupVersion, admissionregistrationv1.SchemeGroupVersion} {

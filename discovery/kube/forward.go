@@ -27,6 +27,9 @@ import (
 // operator.
 const AdminPort = 15004
 
+// MetricsPort is where it answers as Prometheus and Jaeger do, on loopback as well.
+const MetricsPort = 15005
+
 // controlPlaneLabels select the pods of the control plane, as the chart labels them.
 const controlPlaneLabels = "app.kubernetes.io/name=isthmus,app.kubernetes.io/component=controlplane"
 
@@ -36,6 +39,15 @@ const successionWithin = 10 * time.Second
 // DialAdmin connects to the admin API of the control plane that speaks for the cluster, through the API server. No port is opened on this
 // machine: others who use it would reach the control plane by it.
 func (c *Client) DialAdmin(ctx context.Context) (net.Conn, error) {
+	return c.dialLeader(ctx, AdminPort)
+}
+
+// DialMetrics connects to its MetricsPort in the same way.
+func (c *Client) DialMetrics(ctx context.Context) (net.Conn, error) {
+	return c.dialLeader(ctx, MetricsPort)
+}
+
+func (c *Client) dialLeader(ctx context.Context, port int) (net.Conn, error) {
 	late := time.Now().Add(successionWithin)
 	for {
 		name, why, err := c.leader(ctx)
@@ -43,7 +55,7 @@ func (c *Client) DialAdmin(ctx context.Context) (net.Conn, error) {
 			return nil, err
 		}
 		if name != "" {
-			return c.dialPod(ctx, name, AdminPort)
+			return c.dialPod(ctx, name, port)
 		}
 		if errors.Is(why, errNotInstalled) || time.Now().After(late) {
 			return nil, why

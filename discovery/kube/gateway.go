@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,6 +21,9 @@ import (
 
 // gatewayService is the Service of the gateways between clusters, which the chart makes.
 const gatewayService = "isthmus-gateway"
+
+// gatewayAddresses is an annotation of that Service: where it is reached, HOST:PORT with commas between, if Kubernetes does not know.
+const gatewayAddresses = "isthmus.dev/addresses"
 
 // ErrNoPod is of a pod that does not exist.
 var ErrNoPod = errors.New("there is no such pod")
@@ -35,7 +40,7 @@ func (c *Client) Pod(ctx context.Context, namespace, name string) (Pod, error) {
 	return Pod{Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Account: p.Spec.ServiceAccountName}, nil
 }
 
-// Gateways are the addresses, IP:port, at which other clusters reach this one by its gateways' Service. Pending says what it waits for; empty: nothing.
+// Gateways are the addresses, HOST:PORT, at which other clusters reach this one by its gateways' Service. Pending says what it waits for; empty: nothing.
 func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err error) {
 	var s corev1.Service
 	err = c.core().Get().Namespace(mesh.SystemNamespace).Resource("services").Name(gatewayService).Do(ctx).Into(&s)
@@ -44,18 +49,17 @@ func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err
 	} else if err != nil {
 		return nil, "", explain(err, c.connection.Host, "find the gateways")
 	}
+	if said := s.Annotations[gatewayAddresses]; said != "" {
+		return strings.Split(said, ","), "", nil
+	}
 	if len(s.Spec.Ports) == 0 {
 		return nil, "", fmt.Errorf("the gateways' Service %s/%s has no port", s.Namespace, s.Name)
 	}
 	switch s.Spec.Type {
 	case corev1.ServiceTypeLoadBalancer:
 		for _, i := range s.Status.LoadBalancer.Ingress {
-			found, err := addressesOf(ctx, i)
-			if err != nil {
-				return nil, "", err
-			}
-			for _, a := range found {
-				at = append(at, netip.AddrPortFrom(a, uint16(s.Spec.Ports[0].Port)).String())
+			if host := cmp.Or(i.IP, strings.ToLower(i.Hostname)); host != "" {
+				at = append(at, net.JoinHostPort(host, strconv.Itoa(int(s.Spec.Ports[0].Port))))
 			}
 		}
 		if len(at) == 0 {
@@ -66,21 +70,6 @@ func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err
 	}
 	slices.Sort(at) // the same ones are always said alike
 	return at, pending, err
-}
-
-// addressesOf are those of one entry of a load balancer: some say a name.
-func addressesOf(ctx context.Context, i corev1.LoadBalancerIngress) ([]netip.Addr, error) {
-	if a, err := netip.ParseAddr(i.IP); err == nil {
-		return []netip.Addr{a}, nil
-	}
-	if i.Hostname == "" {
-		return nil, nil
-	}
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", i.Hostname)
-	if err != nil {
-		return nil, fmt.Errorf("find the load balancer: %w", err)
-	}
-	return found, nil
 }
 
 // maxGateways is how many nodes are told of: each is a gateway's address in the federation document.

@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
+	"maps"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -16,26 +18,32 @@ import (
 // webhookName is the name of the MutatingWebhookConfiguration, which the chart makes.
 const webhookName = "isthmus-inject"
 
-// PutRoot says in a namespace by whom new sidecars know the control plane.
-func (c *Client) PutRoot(ctx context.Context, namespace string, anchors []byte, controlPlane string) error {
-	object := map[string]any{
-		"apiVersion": "v1", "kind": "ConfigMap",
-		"metadata": map[string]any{"name": mesh.RootMap, "namespace": namespace, "labels": map[string]string{"app.kubernetes.io/managed-by": manager}},
-		"data":     map[string]string{mesh.AnchorsKey: string(anchors), mesh.ControlPlaneKey: controlPlane},
-	}
-	if err := put(ctx, c.core(), "configmaps", namespace, mesh.RootMap, object); err != nil {
+// PutRoot says in a namespace by whom new sidecars know the control plane; without trust, that there is none to know: the cluster is in no
+// federation. Nothing is written that is there already, or into a namespace that is going.
+func (c *Client) PutRoot(ctx context.Context, namespace string, trust *mesh.Trust) error {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	err := c.putRoot(ctx, namespace, trust)
+	if err != nil && !apierrors.IsNotFound(err) && !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		return explain(err, c.connection.Host, "write ConfigMap "+namespace+"/"+mesh.RootMap)
 	}
 	return nil
 }
 
-// DropRoot says that there is no control plane to know: the cluster is in no federation.
-func (c *Client) DropRoot(ctx context.Context) error {
-	err := c.core().Delete().Namespace(mesh.SystemNamespace).Resource("configmaps").Name(mesh.RootMap).Do(ctx).Error()
-	if err != nil && !apierrors.IsNotFound(err) {
-		return explain(err, c.connection.Host, "delete ConfigMap "+mesh.SystemNamespace+"/"+mesh.RootMap)
+func (c *Client) putRoot(ctx context.Context, namespace string, trust *mesh.Trust) error {
+	if trust == nil {
+		return c.core().Delete().Namespace(namespace).Resource("configmaps").Name(mesh.RootMap).Do(ctx).Error()
 	}
-	return nil
+	id := mesh.SPIFFEID{TrustDomain: mesh.TrustDomainOf(trust.Self, trust.Federation), Path: mesh.PathControlPlane}
+	data := map[string]string{mesh.AnchorsKey: string(trust.AnchorPEM), mesh.ControlPlaneKey: id.String()}
+	var there corev1.ConfigMap
+	if c.core().Get().Namespace(namespace).Resource("configmaps").Name(mesh.RootMap).Do(ctx).Into(&there) == nil && maps.Equal(there.Data, data) {
+		return nil
+	}
+	return put(ctx, c.core(), "configmaps", namespace, mesh.RootMap, map[string]any{
+		"apiVersion": "v1", "kind": "ConfigMap", "data": data,
+		"metadata": map[string]any{"name": mesh.RootMap, "namespace": namespace, "labels": map[string]string{"app.kubernetes.io/managed-by": manager}},
+	})
 }
 
 // Alone tells whether the cluster is in no federation. Where that cannot be asked it is taken to be in one: its pods wait then, and miss nothing.

@@ -1,6 +1,12 @@
-// Package kube reads clusters of Kubernetes by their API servers.
+// Package kube is all that speaks to an API server of Kubernetes.
 //
-// connect.go finds the server and says why it cannot be asked, objects.go reads what is configured there.
+//	connect.go, client.go    finding the server, and why it cannot be asked
+//	source.go                what is watched; pods.go, slices.go and objects.go say what it means
+//	state.go, secret.go      files in Secrets
+//	lead.go, serve.go        who speaks for the cluster; forward.go is how a command reaches it
+//	review.go, inject.go     whose a token is, and whom new sidecars trust
+//	registry.go, write.go    objects, for commands; status.go what was found in them
+//	apply.go, remove.go      an installation; prerequisites.go and standing.go what it rests on
 package kube
 
 import (

@@ -117,8 +117,19 @@ func hooksOf(all []*unstructured.Unstructured) (*admissionregistrationv1.Mutatin
 	return out, nil
 }
 
-// istioLabel selects a namespace as Istio has it; others may do the same.
-var istioLabel = map[string]string{"istio-injection": "enabled"}
+// byIstio tells whether webhooks select by Istio's labels.
+func byIstio(config *admissionregistrationv1.MutatingWebhookConfiguration) bool {
+	asked, _ := selectorsOf(config) // the API server has taken them
+	for _, s := range asked {
+		all, _ := s.namespace.Requirements()
+		for _, r := range all {
+			if (r.Key() == "istio-injection" || r.Key() == "istio.io/rev") && !r.Matches(labels.Set{}) {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // lookInjectors looks for others that would put their sidecars into the same pods.
 func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
@@ -127,8 +138,8 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 	if err != nil {
 		return nil, err
 	}
-	if asked, err := selectorsOf(own); err != nil || len(asked.in(istioLabel)) == 0 {
-		return out, err
+	if !byIstio(own) {
+		return out, nil
 	}
 	var there admissionregistrationv1.MutatingWebhookConfigurationList
 	if err := c.apis[admissionregistrationv1.SchemeGroupVersion].Get().Resource("mutatingwebhookconfigurations").Do(ctx).Into(&there); err != nil {
@@ -136,17 +147,12 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 	}
 	var others []string
 	for i := range there.Items {
-		one := &there.Items[i]
-		asked, err := selectorsOf(one)
-		if err != nil || one.Name == webhookName {
-			continue
-		}
-		if len(asked.in(istioLabel)) > len(asked.in(nil)) { // others are asked about every namespace
+		if one := &there.Items[i]; one.Name != webhookName && byIstio(one) {
 			others = append(others, one.Name)
 		}
 	}
 	if len(others) > 0 {
-		out.Status, out.Message = "fail", "the label istio-injection=enabled is another's already: MutatingWebhookConfiguration "+strings.Join(others, ", ")
+		out.Status, out.Message = "fail", "the labels istio-injection and istio.io/rev are another's already: MutatingWebhookConfiguration "+strings.Join(others, ", ")
 		out.Hint = "install with --set injection.istioLabel=false; namespaces get sidecars by isthmus.dev/inject=enabled then"
 	}
 	return out, nil
@@ -199,7 +205,7 @@ func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructur
 	}
 	if out.Message = "no load balancer is there by which to tell whether they get addresses"; waits != "" {
 		out.Status, out.Message = "warn", "load balancer "+waits+" has no address: perhaps nothing gives them any"
-		out.Hint = "install with --set gateway.type=NodePort where that is so"
+		out.Hint = "install with --gateway-type nodeport where that is so"
 	}
 	return out, nil
 }
@@ -214,6 +220,10 @@ func (c *Client) lookSecurity(ctx context.Context, all []*unstructured.Unstructu
 	if err != nil {
 		return nil, err
 	}
+	return c.lookLevels(ctx, asked)
+}
+
+func (c *Client) lookLevels(ctx context.Context, asked selectors) (*admin.Check, error) {
 	var namespaces corev1.NamespaceList
 	if err := c.core().Get().Resource("namespaces").Do(ctx).Into(&namespaces); err != nil {
 		return nil, explain(err, c.connection.Host, "list namespaces")

@@ -43,8 +43,9 @@ type Source struct {
 
 	mu sync.Mutex // held over what is known of pods and nodes, and over telling it, so that the newest is told last
 	// zones are those of nodes, pods what was told of each.
-	zones map[string]string
-	pods  map[mesh.WorkloadName]pod
+	zones  map[string]string
+	pods   map[mesh.WorkloadName]pod
+	shared shared
 
 	// endpoints are those of each service by slice, services whose slice each is.
 	endpoints map[mesh.ServiceName]map[string][]mesh.Listed
@@ -169,7 +170,7 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 		from: s.client.objects(r), kind: &unstructured.Unstructured{}, name: r.GroupResource().String(),
 		set: func(object any) []mesh.Update {
 			u := object.(*unstructured.Unstructured)
-			kind = u.GetKind()
+			kind = kindOf(u)
 			return []mesh.Update{compiled(compiler, u)}
 		},
 		drop: func(name cache.ObjectName) []mesh.Update {
@@ -182,15 +183,24 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 	}
 }
 
+// kindOf is what an object's kind is called here: with its group where one of another API has the name, as Istio's Gateway has.
+func kindOf(u *unstructured.Unstructured) string {
+	is := u.GroupVersionKind().GroupKind()
+	if k, known := config.KindNamed(is.Kind); known && k.Group != is.Group {
+		return is.String()
+	}
+	return is.Kind
+}
+
 // compiled is what an object means here.
 func compiled(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject {
-	name := mesh.ObjectName{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName()}
+	name := mesh.ObjectName{Kind: kindOf(u), Namespace: u.GetNamespace(), Name: u.GetName()}
 	ip, _, _ := unstructured.NestedString(u.Object, "spec", "clusterIP")
 	text, err := meant(u)
 	if err != nil {
 		return mesh.SetObject{Name: name}
 	}
-	value, findings := by.Compile(config.Object{Kind: name.Kind, Namespace: name.Namespace, Name: name.Name, JSON: text, Created: u.GetCreationTimestamp().Unix()})
+	value, findings := by.Compile(config.Object{Kind: u.GetKind(), Namespace: name.Namespace, Name: name.Name, JSON: text, Created: u.GetCreationTimestamp().Unix()})
 	switch v := value.(type) {
 	case *mesh.Service:
 		v.Listed, v.Headless = true, ip == corev1.ClusterIPNone
@@ -362,7 +372,8 @@ func (s *Source) setPod(object any) []mesh.Update {
 	if w == nil {
 		return s.dropPod(cache.ObjectName(name))
 	}
-	s.pods[name] = pod{node: p.Spec.NodeName, told: w}
+	s.shared.workload(w)
+	s.pods[name] = pod{node: s.shared.word(p.Spec.NodeName), told: w}
 	return []mesh.Update{mesh.SetWorkload{Workload: w}, mesh.SetHealth{Name: name, Ready: w.Ready}}
 }
 
@@ -388,7 +399,7 @@ func (s *Source) setSlice(object any) []mesh.Update {
 	if s.endpoints[service] == nil {
 		s.endpoints[service] = map[string][]mesh.Listed{}
 	}
-	s.endpoints[service][e.Name], s.services[name] = endpointsOf(e), service
+	s.endpoints[service][e.Name], s.services[name] = s.shared.endpoints(endpointsOf(e)), service
 	return append(updates, mesh.SetEndpoints{Service: service, Endpoints: merged(s.endpoints[service])})
 }
 

@@ -24,6 +24,7 @@ type secrets struct {
 	mu      sync.Mutex
 	version int
 	all     map[string]*corev1.Secret
+	mute    bool // writes count, and are answered as failures
 }
 
 func (s *secrets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -46,6 +47,13 @@ func (s *secrets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	now := s.all[name]
 	switch r.Method {
 	case http.MethodGet:
+		if name != "" && now == nil {
+			refuse(http.StatusNotFound, metav1.StatusReasonNotFound)
+			return
+		} else if name != "" {
+			answer(http.StatusOK, now)
+			return
+		}
 		list := &corev1.SecretList{}
 		for _, one := range s.all {
 			list.Items = append(list.Items, *one)
@@ -73,12 +81,16 @@ func (s *secrets) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.version++
 		in.ResourceVersion = strconv.Itoa(s.version)
 		s.all[in.Name] = &in
+		if s.mute {
+			refuse(http.StatusGatewayTimeout, metav1.StatusReasonTimeout)
+			return
+		}
 		answer(http.StatusOK, &in)
 	}
 }
 
-// TestState: who knows the newest state writes it, and nobody else; what was damaged is said, and never taken for nothing.
-func TestState(t *testing.T) {
+// withSecrets starts a server; what is opened has read what there is.
+func withSecrets(t *testing.T) (*secrets, *Client, func() *State) {
 	server := &secrets{all: map[string]*corev1.Secret{}}
 	at := httptest.NewServer(server)
 	t.Cleanup(at.Close)
@@ -86,7 +98,7 @@ func TestState(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := func() *State {
+	return server, client, func() *State {
 		t.Helper()
 		s := client.State("/state")
 		if _, err := s.Files("/state/none"); err != nil {
@@ -94,6 +106,11 @@ func TestState(t *testing.T) {
 		}
 		return s
 	}
+}
+
+// TestState: who knows the newest state writes it, and nobody else; what was damaged is said, and never taken for nothing.
+func TestState(t *testing.T) {
+	server, client, open := withSecrets(t)
 	first := open()
 	if err := errors.Join(first.Keep("/state/trust", "key.pem", []byte("1")), first.Keep("/state/trust", "key.pem", []byte("2")), first.Keep("/state/trust/tokens", "a", nil)); err != nil {
 		t.Fatal(err)
@@ -105,7 +122,7 @@ func TestState(t *testing.T) {
 	for why, err := range map[string]error{
 		"a write over what it has not seen": first.Keep("/state/trust", "key.pem", []byte("4")),
 		"a new file that is there already":  client.stale("/state").Keep("/state/trust", "key.pem", nil),
-		"more than a Secret takes":          first.Keep("/state/trust", "big", []byte(noise(maxState+1000))),
+		"more than is kept":                 first.Keep("/state/trust", "big", make([]byte, maxKept+1)),
 		"a name that no Secret has":         first.Keep("/state/trust", "Key_1", nil),
 	} {
 		if err == nil {
@@ -114,6 +131,12 @@ func TestState(t *testing.T) {
 	}
 	if err := first.Keep("/state/trust", "key.pem", nil); !errors.Is(err, ErrOvertaken) || hint.Of(err) == "" {
 		t.Errorf("who was overtaken is told %v", err)
+	}
+	if err := errors.Join(first.Fence("/state/trust/key.pem"), first.Keep("/state/trust", "new", nil)); !errors.Is(err, ErrOvertaken) {
+		t.Errorf("behind a fence that another has written, a new file: %v", err)
+	}
+	if err := first.Watch(t.Context()); !errors.Is(err, ErrOvertaken) {
+		t.Errorf("who was overtaken goes on: %v", err)
 	}
 	files, err := open().Files("/state/trust")
 	if err != nil || len(files) != 1 || string(files["key.pem"]) != "3" {
@@ -131,10 +154,62 @@ func TestState(t *testing.T) {
 	}
 }
 
+// TestParts: a file that no Secret has room for is replaced as a whole, and leaves nothing behind.
+func TestParts(t *testing.T) {
+	server, _, open := withSecrets(t)
+	s := open()
+	for _, parts := range []int{3, 3, 2, 1} {
+		want := noise((parts-1)*maxPart + 1000)
+		if err := s.Keep("/state/documents", "big", []byte(want)); err != nil || len(server.all) != parts {
+			t.Fatalf("%d Secrets, %v; want %d", len(server.all), err, parts)
+		}
+		if files, err := open().Files("/state/documents"); err != nil || string(files["big"]) != want {
+			t.Fatalf("of %d parts: %d bytes, %v; want %d", parts, len(files["big"]), err, len(want))
+		}
+	}
+}
+
+// TestLostAnswer: a write that counted though it failed is not taken for that of another control plane.
+func TestLostAnswer(t *testing.T) {
+	server, _, open := withSecrets(t)
+	s := open()
+	for _, name := range []string{"written", "written", "forgotten"} {
+		server.mute = true
+		if err := s.Keep("/state/trust", name, []byte("lost")); err == nil {
+			t.Fatal("the write is answered")
+		}
+		server.mute = false
+		if err := errors.Join(s.Keep("/state/trust", "written", []byte("next")), s.Forget("/state/trust", "forgotten")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if files, err := open().Files("/state/trust"); err != nil || len(files) != 1 || string(files["written"]) != "next" {
+		t.Errorf("the folder has %q, %v", files, err)
+	}
+}
+
+func TestDamagedFile(t *testing.T) {
+	for want, damage := range map[string]func(*corev1.Secret){
+		"was edited":    func(s *corev1.Secret) { s.Data[stateKey] = pack([]byte("other")) },
+		"has more than": func(s *corev1.Secret) { s.Data[stateKey] = pack(make([]byte, maxKept+1)) },
+		"is missing":    func(s *corev1.Secret) { s.Annotations[stateParts] = "1" },
+		"it is of":      func(s *corev1.Secret) { s.Annotations[statePath] = "../other" },
+	} {
+		all, err := secretsOf("trust/key", []byte("key"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		damage(all[0])
+		if _, err := fileOf(all[0], nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 // stale is a state that has read nothing.
 func (c *Client) stale(root string) *State {
 	s := c.State(root)
-	s.versions, s.files = map[string]string{}, map[string][]byte{}
+	s.heads, s.files = map[string]head{}, map[string][]byte{}
 	return s
 }
 

@@ -14,6 +14,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -228,7 +230,7 @@ func (d *Document) encode() ([]byte, error) {
 			w.NextIntermediateKey = m.NextKey[:]
 		}
 		for _, g := range m.Gateways {
-			w.Gateways = append(w.Gateways, &pb.Gateway{Address: g.Address.String()})
+			w.Gateways = append(w.Gateways, &pb.Gateway{Address: g.String()})
 		}
 		out.Members = append(out.Members, w)
 	}
@@ -357,24 +359,36 @@ func decodeMember(m *pb.Member) (Member, error) {
 	return out, err
 }
 
-// ParseGateways parses gateway addresses, "ip:port" each, as other clusters reach them.
+// ParseGateways parses gateway addresses, "host:port" each, as other clusters reach them.
 func ParseGateways(addresses []string) ([]mesh.Gateway, error) {
 	if len(addresses) > maxGateways {
 		return nil, fmt.Errorf("%d gateways, %d at most", len(addresses), maxGateways)
 	}
 	var out []mesh.Gateway
 	for _, s := range addresses {
-		a, err := netip.ParseAddrPort(s)
-		if err != nil || a.Port() == 0 || a.Addr().IsUnspecified() || a.Addr().IsMulticast() || a.Addr().Zone() != "" || a.String() != s {
-			err := fmt.Errorf("gateway %q is not an address and port that other clusters can reach", s)
-			return nil, hint.Wrap(err, "write it as IP:PORT, for example 192.0.2.10:15443")
+		g, ok := parseGateway(s)
+		if !ok || g.Address.Port() == 0 || g.String() != s {
+			err := fmt.Errorf("gateway %q is not a host and port that other clusters can reach", s)
+			return nil, hint.Wrap(err, "write it as HOST:PORT, for example 192.0.2.10:15443 or west.example.com:15443")
 		}
-		if slices.Contains(out, mesh.Gateway{Address: a}) {
+		if slices.Contains(out, g) {
 			return nil, fmt.Errorf("gateway %s is named twice", s)
 		}
-		out = append(out, mesh.Gateway{Address: a})
+		out = append(out, g)
 	}
 	return out, nil
+}
+
+// parseGateway takes a name of two labels or more, for a short one means something else in each cluster. The last one is no number: that is a
+// mistyped address (RFC 1123 §2.1).
+func parseGateway(s string) (mesh.Gateway, bool) {
+	if a, err := netip.ParseAddrPort(s); err == nil {
+		return mesh.Gateway{Address: a}, mesh.IsGatewayAddress(a.Addr())
+	}
+	name, number, _ := strings.Cut(s, ":")
+	port, err := strconv.ParseUint(number, 10, 16)
+	dot := strings.LastIndexByte(name, '.')
+	return mesh.Gateway{Name: name, Address: netip.AddrPortFrom(netip.Addr{}, uint16(port))}, err == nil && mesh.IsSubdomain(name) && dot > 0 && name[dot+1] > '9'
 }
 
 // check tells what a document breaks of its promises. Transitions pass through it as well, so nothing is signed that

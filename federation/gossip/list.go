@@ -342,7 +342,9 @@ func (l *List) say(self mesh.ClusterName) []byte {
 	if own, ok := t.Member(self); ok {
 		m.Incarnation = own.Incarnation
 		for _, g := range own.Gateways {
-			m.Gateways = append(m.Gateways, g.Address)
+			if g.Name == "" { // for names there is no room
+				m.Gateways = append(m.Gateways, g.Address)
+			}
 		}
 	}
 	l.mu.Lock()

@@ -46,7 +46,7 @@ type Config struct {
 	// Self is the name this cluster wants; empty: the token's.
 	Self     mesh.ClusterName
 	Region   string
-	Gateways []string // ip:port, as others reach this cluster
+	Gateways []string // host:port, as others reach this cluster
 	// Key of this cluster's intermediate, asked for once the token is good; it never leaves.
 	Key func() (crypto.Signer, error)
 	// Delegates asks for an intermediate with room for one more authority below it.

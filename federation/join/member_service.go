@@ -30,7 +30,7 @@ const (
 
 // Moves of one member: each is a document, and who was away needs those that followed its own.
 const (
-	moveEvery   = 10 * time.Minute
+	moveEvery   = time.Minute
 	movesAtOnce = 4
 )
 

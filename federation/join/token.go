@@ -140,7 +140,7 @@ func check(t *pb.Token, self mesh.ClusterName, now time.Time) error {
 			"the token for cluster %q expired %s ago, at %s", t.Cluster, now.Sub(end).Round(time.Second), end.UTC().Format(time.RFC3339))
 	}
 	if len(t.Gateways) == 0 {
-		return fault(CodeMalformed, "give the authority a gateway address with `cluster init --gateway IP:PORT`, then make a new token",
+		return fault(CodeMalformed, "give the authority a gateway address with `cluster init --gateway HOST:PORT`, then make a new token",
 			"the token for cluster %q names no gateway of the authority", t.Cluster)
 	}
 	return nil

@@ -135,7 +135,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		ExpiresUnix: now.Add(g.Life).Unix(), Namespaces: g.Namespaces, Rejoin: g.Rejoin,
 	}
 	for _, gw := range authority.Gateways {
-		out.Gateways = append(out.Gateways, gw.Address.String())
+		out.Gateways = append(out.Gateways, gw.String())
 	}
 	for _, r := range d.Roots {
 		if r.State != docpb.Root_TAINTED { // nothing new may rest on it
@@ -144,7 +144,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	}
 	if len(out.Gateways) == 0 {
 		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q: the authority %q has no gateway address", g.Cluster, authority.Name),
-			"found the federation with --gateway IP:PORT")
+			"found the federation with --gateway HOST:PORT")
 	}
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,

@@ -24,7 +24,7 @@ type FoundRequest struct {
 	Cluster    mesh.ClusterName
 	Federation mesh.FederationName
 	Region     string
-	Gateways   []string // ip:port
+	Gateways   []string // host:port
 	// Passphrase encrypts the recovery file; empty: one is made.
 	Passphrase string
 	// Delegates gives the cluster an intermediate with room for one more authority below it. Its key is then that of NextKey.
@@ -192,7 +192,7 @@ type JoinRequest struct {
 	// Cluster is the name this cluster wants; empty: the token's.
 	Cluster  mesh.ClusterName
 	Region   string
-	Gateways []string // ip:port, as others reach this cluster
+	Gateways []string // host:port, as others reach this cluster
 	// Dial opens a plain connection to a gateway of the authority; nil: TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Delegates is as in FoundRequest.

@@ -72,7 +72,7 @@ func (c *Core) renew(ctx context.Context, csr []byte) ([][]byte, error) {
 	return answer.GetChain(), nil
 }
 
-// Move has the federation's document say where this cluster's gateways are, ip:port each. Where it says so already nothing is done.
+// Move has the federation's document say where this cluster's gateways are, host:port each. Where it says so already nothing is done.
 func (c *Core) Move(ctx context.Context, gateways []string) error {
 	trust := c.membership.Trust()
 	if trust == nil {

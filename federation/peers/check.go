@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/federation/observe/stream"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -50,6 +51,11 @@ func (c *Core) Checks() []Check {
 	}
 	if err := c.endpoint.Fault(); err != nil {
 		out = append(out, Check{ID: idEndpoint, Status: Warn, Message: "links of others cannot see new roots of this cluster: " + err.Error(), Hint: hint.Of(err)})
+	}
+	if failed := c.gateways.Failed(); len(failed) > 0 {
+		names := slices.Sorted(maps.Keys(failed))
+		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "see whether this cluster's name servers know them; addresses that were found before stay in use",
+			Message: fmt.Sprintf("gateways of other clusters are not found: %s (%v)", several.Of(names, 3), failed[names[0]])})
 	}
 	return append(out, c.checkDropped()...)
 }

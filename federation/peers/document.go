@@ -24,11 +24,19 @@ func (c *Core) document() streams.DocumentVersion {
 	return streams.DocumentVersion{}
 }
 
-// followDocument tells everybody when the federation document has changed. The new anchors go out before catalogues of a
+// followDocument tells everybody when the federation document has changed, or an address of a gateway in it. The new anchors go out before catalogues of a
 // new member can come in.
 func (c *Core) followDocument(ctx context.Context) error {
-	for range c.membership.Roster().Watch(ctx) {
-		if err := c.config.Send(ctx, mesh.SetTrust{Trust: c.membership.Trust()}); err != nil {
+	documents, addresses := c.membership.Roster().Watch(ctx), c.gateways.Watch(ctx)
+	for {
+		select {
+		case <-documents:
+		case <-addresses:
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err := c.config.Send(ctx, mesh.SetTrust{Trust: c.gateways.Trust()}); err != nil {
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -44,7 +52,6 @@ func (c *Core) followDocument(ctx context.Context) error {
 		c.subscriber.TrustChanged()
 		c.gossip.TrustChanged()
 	}
-	return nil
 }
 
 // takeDocuments appends documents a member sent; the roster verifies each. Two truths are an alarm and the first one is

@@ -44,6 +44,7 @@ import (
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/resolve"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
@@ -109,6 +110,7 @@ type Core struct {
 	log         *slog.Logger
 	membership  *membership.Membership
 	tunnel      *tunnel.Server
+	gateways    *resolve.Book
 	dialer      *tunnel.Dialer
 	publisher   *streams.Publisher
 	subscriber  *streams.Subscriber
@@ -152,7 +154,12 @@ func New(config Config) (*Core, error) {
 	}
 	c.membership = m
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
-	c.dialer = &tunnel.Dialer{Trust: m.Trust, Verifier: m.Verifier, Certificate: certificate}
+	found, err := store.Open(filepath.Join(config.Dir, "federation", "gateways"))
+	if err != nil {
+		return nil, err
+	}
+	c.gateways = resolve.Open(resolve.Config{Dir: found, Trust: m.Trust, Watch: m.Roster().Watch, Log: c.log})
+	c.dialer = &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate}
 	if err := c.newStreams(filepath.Join(config.Dir, "federation")); err != nil {
 		return nil, err
 	}
@@ -229,7 +236,7 @@ func (c *Core) Run(ctx context.Context) error {
 		return err
 	}
 	// The document first: catalogues on disk are verified by it.
-	if err := c.config.Send(ctx, mesh.SetTrust{Trust: c.membership.Trust()}, mesh.Synced{Source: mesh.SourceTrust}); err != nil {
+	if err := c.config.Send(ctx, mesh.SetTrust{Trust: c.gateways.Trust()}, mesh.Synced{Source: mesh.SourceTrust}); err != nil {
 		return err
 	}
 	if err := c.subscriber.LoadAll(ctx); err != nil {
@@ -245,6 +252,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.gossip.Run(ctx) })
 	group.Go(func() error { return c.observers.exporter.Run(ctx) })
 	group.Go(func() error { return c.followLiveness(ctx) })
+	group.Go(func() error { return c.gateways.Run(ctx) })
 	group.Go(func() error { return c.followDocument(ctx) })
 	group.Go(func() error {
 		return c.exporter.run(ctx, c.config.Watch(ctx), c.membership.Renewed(ctx), c.publisher.Known())

@@ -36,6 +36,8 @@ const (
 	keep = 1000
 	// compactAt leaves room, so that not every append deletes a file.
 	compactAt = keep + keep/4
+	// A keeper has little room: beyond the newest leastKept, documents stay there only as far as all have keptBytes together.
+	leastKept, keptBytes = 64, 4 << 20
 )
 
 // Roster is the owner of the chain. Its methods may be called from several goroutines.
@@ -233,14 +235,25 @@ func (r *Roster) write(s *document.Sealed) error {
 	return r.docs.Write(fileName(s.Version), data)
 }
 
-// compact drops the oldest documents once there are compactAt. What cannot be deleted now is found by the next start
+// surplus is how many of the oldest documents are to go; kept says that a keeper has them.
+func surplus(chain []*document.Sealed, kept bool) (n int) {
+	if len(chain) >= compactAt {
+		n = len(chain) - keep
+	}
+	if kept {
+		n = max(n, len(chain)-max(leastKept, len(tail(chain, keptBytes))))
+	}
+	return n
+}
+
+// compact drops the oldest documents where there are too many. What cannot be deleted now is found by the next start
 // and deleted later.
 func (r *Roster) compact(chain []*document.Sealed) []*document.Sealed {
-	if len(chain) < compactAt {
+	drop := surplus(chain, r.docs.Kept())
+	if drop == 0 {
 		return chain
 	}
 	// Oldest first, and stop at the first failure: a hole in the files would read as damage.
-	drop := len(chain) - keep
 	for i := range drop {
 		if err := r.docs.Remove(fileName(chain[i].Version)); err != nil {
 			return slices.Clone(chain[i:])
@@ -289,15 +302,19 @@ func (r *Roster) Tail(max int) []*pb.Signed {
 	if chain == nil {
 		return nil
 	}
-	size, from := 0, len(*chain)
+	return tail(*chain, max)
+}
+
+func tail(chain []*document.Sealed, max int) []*pb.Signed {
+	size, from := 0, len(chain)
 	for from > 0 {
-		if size += proto.Size((*chain)[from-1].Wire()); size > max && from < len(*chain) {
+		if size += proto.Size(chain[from-1].Wire()); size > max && from < len(chain) {
 			break
 		}
 		from--
 	}
 	var out []*pb.Signed
-	for _, s := range (*chain)[from:] {
+	for _, s := range chain[from:] {
 		out = append(out, s.Wire())
 	}
 	return out

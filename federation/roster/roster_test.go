@@ -233,3 +233,37 @@ func must(t testing.TB, err error) {
 		t.Fatal(err)
 	}
 }
+
+// sizes is a keeper that remembers how large each file is.
+type sizes map[string]int
+
+func (sizes) Files(string) (map[string][]byte, error)  { return nil, nil }
+func (s sizes) Keep(_, name string, data []byte) error { s[name] = len(data); return nil }
+func (s sizes) Forget(_, name string) error            { delete(s, name); return nil }
+
+// TestKept: a keeper has all documents while they are small, and of large ones the newest 64.
+func TestKept(t *testing.T) {
+	key, docs := chain(t, 70)
+	kept := sizes{}
+	r, err := roster.Open(filepath.Join(t.TempDir(), "federation"), kept, nil)
+	must(t, err)
+	must(t, r.Start(docs))
+	admit := func(n int) {
+		m := member(mesh.ClusterName(fmt.Sprintf("large%d", n)))
+		for i := 0; n < 2 && i < 1000; i++ {
+			m.Namespaces = append(m.Namespaces, fmt.Sprintf("n%060d", i))
+		}
+		next, err := document.Admit(r.Current(), key, m, time.Now())
+		must(t, err)
+		must(t, r.Append(next.Wire()))
+	}
+	if admit(0); len(kept) != 72 {
+		t.Errorf("%d of 72 small documents are kept", len(kept))
+	}
+	for n := range 40 {
+		admit(n + 1)
+	}
+	if len(kept) != 64 {
+		t.Errorf("%d documents are kept of which 40 have 5 MB, want 64", len(kept))
+	}
+}

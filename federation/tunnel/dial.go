@@ -53,8 +53,8 @@ func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure f
 		return nil, fmt.Errorf("dial cluster %q: it is not a member of %s", member, t.Federation)
 	}
 	if len(m.Gateways) == 0 {
-		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document names no gateway of it", member),
-			"let the cluster join with --gateway IP:PORT")
+		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document names no gateway of it whose address is known", member),
+			"let the cluster join with --gateway HOST:PORT")
 	}
 	config := configure(t.Federation)
 	var failed []error

@@ -106,7 +106,7 @@ does not, the error says with which configuration, and nothing is founded.`,
 	}
 	c.Flags().StringVar(&federation, "federation", "", "DNS name of the federation, two labels or more")
 	c.Flags().StringVar(&region, "region", "", "region of this cluster")
-	c.Flags().StringSliceVar(&gateways, "gateway", nil, "IP:PORT where other clusters reach this one; may be repeated")
+	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT where other clusters reach this one; may be repeated")
 	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the recovery file's passphrase, - for stdin (default: one is made)")
 	ca.add(c)
 	must(c.MarkFlagRequired("federation"))
@@ -205,7 +205,7 @@ for the cluster's workloads, as with cluster init; the token is not used up befo
 	}
 	c.Flags().StringVar(&token, "token", "", "the token, - to read it from stdin")
 	c.Flags().StringVar(&region, "region", "", "region of this cluster")
-	c.Flags().StringSliceVar(&gateways, "gateway", nil, "IP:PORT where other clusters reach this one; may be repeated")
+	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT where other clusters reach this one; may be repeated")
 	ca.add(c)
 	must(c.MarkFlagRequired("token"))
 	return c

@@ -82,7 +82,7 @@ func newDashboardPage(g *Globals, of page) *cobra.Command {
 			if of.told != nil && of.told(status) != "" {
 				return g.elsewhere(c.Context(), of, of.told(status), variable, w)
 			}
-			here := handOn(status.GetMetricsSocket())
+			here := g.handOn(status.GetMetricsSocket())
 			if !answers(here, of.ours) {
 				return g.elsewhere(c.Context(), of, "", variable, w)
 			}

@@ -3,9 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,6 +44,7 @@ func newInstall(g *Globals) *cobra.Command {
 	var files, set []string
 	var apis definitions
 	var found founding
+	var gateway gatewayFlags
 	c := &cobra.Command{
 		Use:   "install [--context NAME] [--cluster NAME --federation F]",
 		Short: "Put a control plane into a cluster of Kubernetes",
@@ -62,7 +65,11 @@ is written where this runs; its passphrase is shown once.`,
 					return err
 				}
 			}
-			documents, err := manifests(files, set)
+			more, err := gateway.values()
+			if err != nil {
+				return err
+			}
+			documents, err := manifests(files, slices.Concat(set, more))
 			if err != nil {
 				return err
 			}
@@ -75,6 +82,8 @@ is written where this runs; its passphrase is shown once.`,
 	}
 	c.Flags().StringArrayVarP(&files, "values", "f", nil, "YAML file with values of the chart; may be repeated")
 	c.Flags().StringArrayVar(&set, "set", nil, "a value of the chart: a.b=c; may be repeated")
+	c.Flags().StringVar(&gateway.kind, "gateway-type", "", "type of the gateways' Service: loadbalancer (default), nodeport or clusterip")
+	c.Flags().StringSliceVar(&gateway.addresses, "gateway", nil, "HOST:PORT where other clusters reach this one; may be repeated (default: as the Service has it)")
 	c.Flags().BoolVar(&apis.only, "crds-only", false, "make the definitions of APIs, for which a cluster's administrator may be needed, and nothing else")
 	c.Flags().BoolVar(&apis.skip, "skip-crds", false, "leave the definitions of APIs as they are")
 	c.MarkFlagsMutuallyExclusive("crds-only", "skip-crds")
@@ -83,6 +92,33 @@ is written where this runs; its passphrase is shown once.`,
 	c.Flags().StringVar(&found.region, "region", "", "region of this cluster")
 	c.Flags().StringVar(&found.recovery, "recovery-file", "", "where the recovery file is written (default: isthmus-recovery-FEDERATION.age)")
 	return c
+}
+
+// gatewayFlags are short for values of the chart.
+type gatewayFlags struct {
+	kind      string
+	addresses []string
+}
+
+// values are those of --set.
+func (f gatewayFlags) values() (set []string, err error) {
+	if f.kind != "" {
+		kinds := []string{"LoadBalancer", "NodePort", "ClusterIP"}
+		i := slices.IndexFunc(kinds, func(k string) bool { return strings.EqualFold(k, f.kind) })
+		if i < 0 {
+			return nil, exit.Usagef("--gateway-type %s: want loadbalancer, nodeport or clusterip", f.kind)
+		}
+		set = append(set, "gateway.type="+kinds[i])
+	}
+	for _, a := range f.addresses {
+		if host, port, err := net.SplitHostPort(a); err != nil || host == "" || port == "" {
+			return nil, exit.Usagef("--gateway %s: want HOST:PORT, for example west.example.com:15443", a)
+		}
+	}
+	if len(f.addresses) > 0 {
+		set = append(set, "gateway.addresses={"+strings.Join(f.addresses, ",")+"}")
+	}
+	return set, nil
 }
 
 // installTimeout is how long images may take to come and pods to start, where --timeout does not say.

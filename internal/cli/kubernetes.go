@@ -19,6 +19,8 @@ type Kubernetes struct {
 type Platform interface {
 	// DialAdmin connects to the admin API of the cluster's control plane.
 	DialAdmin(context.Context) (net.Conn, error)
+	// DialMetrics connects to where it answers as Prometheus and Jaeger do.
+	DialMetrics(context.Context) (net.Conn, error)
 	// Prerequisites tells what stands in the way of what YAML documents would install.
 	Prerequisites(ctx context.Context, documents []byte) ([]*admin.Check, error)
 	// Apply makes objects as YAML documents say, and tells of each.

@@ -27,6 +27,8 @@ func (p *platform) DialAdmin(ctx context.Context) (net.Conn, error) {
 	return d.DialContext(ctx, "unix", p.socket)
 }
 
+func (p *platform) DialMetrics(context.Context) (net.Conn, error) { return nil, net.ErrClosed }
+
 func (p *platform) Prerequisites(context.Context, []byte) ([]*admin.Check, error) {
 	return p.checks, nil
 }
@@ -89,10 +91,14 @@ func TestInstall(t *testing.T) {
 	if out, _, code := p.in(t, "check", "--pre"); code == 0 || !strings.HasPrefix(out, "fail version: too old") {
 		t.Errorf("check --pre: exit %d, %s", code, out)
 	}
-	for _, wrong := range []string{"install --cluster east", "install --set a", "install -f /nonexistent", "install --crds-only --skip-crds", "install --cluster East --federation mesh.example.com"} {
+	for _, wrong := range []string{"install --cluster east", "install --set a", "install --gateway-type host", "install --gateway west.example.com", "install -f /nonexistent", "install --crds-only --skip-crds", "install --cluster East --federation mesh.example.com"} {
 		if _, errs, code := p.in(t, strings.Fields(wrong)...); code != exit.Usage || p.applied != nil {
 			t.Errorf("isthmus %s: exit %d, %q; want a mistake, and nothing done", wrong, code, errs)
 		}
+	}
+	out, errs, _ = p.in(t, "install", "-o", "yaml", "--skip-crds", "--gateway-type", "nodeport", "--gateway", "a.example.com:1,192.0.2.1:2")
+	if !strings.Contains(out, "type: NodePort") || !strings.Contains(out, "isthmus.dev/addresses: a.example.com:1,192.0.2.1:2") {
+		t.Errorf("with flags for the gateways: %s%s", out, errs)
 	}
 	if out, _, code := p.in(t, "install", "-o", "yaml"); code != 0 || !strings.Contains(out, "kind: MutatingWebhookConfiguration") || p.applied != nil {
 		t.Errorf("as YAML: exit %d, %d bytes, %d applied", code, len(out), len(p.applied))

@@ -55,7 +55,7 @@ read calls are answered about traces. Only this machine reaches it, and whoever 
 			if err := g.Printer.Print(output.View{Doc: doc, Text: func(p *output.Printer) { p.Printf("%s\n", address) }}); err != nil {
 				return errors.Join(err, listener.Close())
 			}
-			return serveHere(c.Context(), listener, handOn(status.GetMetricsSocket()))
+			return serveHere(c.Context(), listener, g.handOn(status.GetMetricsSocket()))
 		},
 	}
 	c.Flags().Uint16Var(&port, "port", 0, "port on this machine; 0 takes a free one")
@@ -84,14 +84,22 @@ func listenHere(port uint16) (net.Listener, string, error) {
 	return listener, "http://" + listener.Addr().String(), nil
 }
 
-// handOn hands on to a control plane's socket.
-func handOn(socket string) http.Handler {
+// handOn hands on to a control plane's socket, or in Kubernetes to its pod.
+func (g *Globals) handOn(socket string) http.Handler {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		if !g.inKubernetes() {
+			return dialUnix(ctx, socket)
+		}
+		platform, err := g.platform()
+		if err != nil {
+			return nil, err
+		}
+		return platform.DialMetrics(ctx)
+	}
 	return &httputil.ReverseProxy{
-		Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "metrics" },
-		Transport: &http.Transport{
-			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialUnix(ctx, socket) },
-		},
-		ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
+		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "metrics" },
+		Transport: &http.Transport{DialContext: dial},
+		ErrorLog:  slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
 }
 

@@ -63,11 +63,14 @@ again in its place, with its data and the namespaces it was granted. If its keys
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Token}, Text: func(p *output.Printer) {
 					p.Printf("%s\n", doc.Token)
 					p.Progressf("for cluster %s, once, until %s; there: isthmus cluster join --token ...", doc.Cluster, doc.Expires.Format(time.RFC3339))
+					if g.inKubernetes() && len(namespaces) == 0 && !rejoin {
+						p.Progressf("without --namespaces it calls others and exports nothing; later: isthmus cluster grant %s NAMESPACE", doc.Cluster)
+					}
 				}})
 			})
 		},
 	}
-	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "namespaces the cluster may export, comma-separated (default: all)")
+	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "namespaces the cluster may export, comma-separated; * is all (default: all, in Kubernetes none)")
 	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "life of the token")
 	c.Flags().BoolVar(&rejoin, "rejoin", false, "for a member that cannot renew its certificate any more")
 	return c

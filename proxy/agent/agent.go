@@ -328,17 +328,16 @@ func (a *Agent) finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, a.cfg.Drain)
 	defer cancel()
 	a.drain(ctx)
-	least := time.Now().Add(leastDrain)
-	for {
-		if n, err := a.envoy.connections(ctx); time.Now().After(least) && (err != nil || n == 0) {
-			a.envoy.flush(ctx)
-			a.collector.Settle(ctx)
-			return
-		}
+	for pause := leastDrain; ; pause = leastDrain / 4 {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(pause):
+		}
+		if n, err := a.envoy.connections(ctx); err != nil || n == 0 {
+			a.envoy.flush(ctx)
+			a.collector.Settle(ctx)
+			return
 		}
 	}
 }

@@ -21,6 +21,9 @@ import (
 // envoyLate is how long Envoy may take to answer on its admin socket; missesDown times in a row later it is stuck.
 const envoyLate = time.Second
 
+// besideKubelet is how many times rarer looks are where the kubelet says who is ready: what they find is only for people then.
+const besideKubelet = 30
+
 // health looks at Envoy and at the application, whether a control plane listens or not, and keeps what it found.
 type health struct {
 	agent   *Agent
@@ -50,6 +53,9 @@ func (h *health) watch(ctx context.Context) error {
 			pause := probeSoon // what is missing may come at any moment
 			if why = h.look(ctx); why == nil {
 				pause = h.ports.pause()
+			}
+			if h.agent.cfg.Kubelet != "" {
+				pause *= besideKubelet
 			}
 			timer.Reset(pause)
 		case <-draining:
@@ -251,8 +257,8 @@ func (h *health) answers(ctx context.Context, stream grpc.BidiStreamingClient[wo
 		if ack.Drain {
 			h.agent.drain(ctx)
 		}
-		if ack.Epoch > 0 {
-			h.agent.identity.order(order{basis: basisOf(ack.RootId, ack.Epoch), within: time.Duration(ack.WithinMs) * time.Millisecond})
+		if ack.Epoch > 0 || ack.Unrecorded != "" {
+			h.agent.identity.order(order{basis: basisOf(ack.RootId, ack.Epoch), unrecorded: ack.Unrecorded, within: time.Duration(ack.WithinMs) * time.Millisecond})
 		}
 	}
 }

@@ -346,7 +346,7 @@ func (s *identities) check(id *identity, late time.Duration) (err error) {
 		return fmt.Errorf("own certificate: %w", err)
 	}
 	if record.ProxyID != s.cfg.proxy() {
-		return fmt.Errorf("own certificate is for %s, not for %s", record, s.cfg.proxy())
+		return hint.Wrap(fmt.Errorf("own certificate is for %s, not for %s", record, s.cfg.proxy()), "a proxy is who its token says: start it with its own")
 	}
 	return nil
 }

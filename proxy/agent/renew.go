@@ -30,8 +30,9 @@ const (
 
 // order is that of a control plane whose certificates rest on something else now: to renew one that does not.
 type order struct {
-	basis  proxyid.Basis
-	within time.Duration // at a moment of the proxy's choice
+	basis      proxyid.Basis
+	unrecorded string        // serial number of a certificate that is renewed in any case; empty: none
+	within     time.Duration // at a moment of the proxy's choice
 }
 
 // renewal decides when a certificate is renewed. It is a value; the clock and the time that has passed are told.
@@ -43,18 +44,22 @@ type renewal struct {
 	basis   proxyid.Basis // of the certificate
 	ordered proxyid.Basis // what the control plane has asked for last; zero: nothing
 	moment  time.Duration // since the last attempt, for the renewal that it asks for; nothing if basis fits
+	// serial is that of the certificate, unrecorded that of the last order.
+	serial, unrecorded string
 }
 
 // behind tells whether the control plane has asked for another certificate.
-func (r renewal) behind() bool { return r.ordered != proxyid.Basis{} && !r.basis.Fits(r.ordered) }
+func (r renewal) behind() bool {
+	return r.ordered != proxyid.Basis{} && !r.basis.Fits(r.ordered) || r.unrecorded != "" && r.unrecorded == r.serial
+}
 
 // told takes an order, which came so long after the last attempt. Chance is 0 to less than 1. One that was told before, or
 // that the certificate fulfils, changes nothing.
 func (r renewal) told(o order, since time.Duration, chance float64) renewal {
-	if again := o.basis == r.ordered; again {
+	if again := o.basis == r.ordered && o.unrecorded == r.unrecorded; again {
 		return r
 	}
-	if r.ordered = o.basis; r.behind() {
+	if r.ordered, r.unrecorded = o.basis, o.unrecorded; r.behind() {
 		r.moment = since + time.Duration(chance*float64(min(o.within, longestSpread)))
 	}
 	return r
@@ -111,7 +116,7 @@ func (s *identities) renew(ctx context.Context, attempt func(context.Context) er
 	said := ""
 	for {
 		id := s.current.Load()
-		next.due, next.end, next.basis = id.renew, id.chain[0].NotAfter, id.basis
+		next.due, next.end, next.basis, next.serial = id.renew, id.chain[0].NotAfter, id.basis, proxyid.Serial(id.chain[0])
 		for last := time.Now(); ; { // its difference to now is by a clock that nobody sets
 			since := time.Since(last)
 			pause := next.wait(s.wall(), since)

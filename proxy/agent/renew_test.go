@@ -333,3 +333,14 @@ func TestRenewClockSet(t *testing.T) {
 		})
 	}
 }
+
+// TestUnrecorded: a certificate that the control plane has no record of is renewed in the time that it says, and no other.
+func TestUnrecorded(t *testing.T) {
+	now := time.Now()
+	for serial, want := range map[string]time.Duration{"a1": time.Second, "b2": lookEvery} {
+		r := renewal{due: now.Add(time.Hour), end: now.Add(2 * time.Hour), serial: serial}
+		if got := r.told(order{unrecorded: "a1", within: 2 * time.Second}, 0, 0.5).wait(now, 0); got != want {
+			t.Errorf("with certificate %s it waits %v, want %v", serial, got, want)
+		}
+	}
+}

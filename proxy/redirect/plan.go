@@ -50,6 +50,8 @@ type Config struct {
 	Interface string
 	// ExcludeInbound are ports that are reached directly, without the sidecar.
 	ExcludeInbound []uint16
+	// ExcludeOutbound are ports that the pod calls directly, at whatever address.
+	ExcludeOutbound []uint16
 }
 
 // Hook is where in the packet's path a chain is attached (netfilter hooks of the ip family).
@@ -135,6 +137,11 @@ func New(config Config) (Plan, error) {
 		inbound = append(inbound, Rule{InInterface: config.Interface, Protocol: TCP, DestPort: port})
 	}
 	inbound = append(inbound, Rule{InInterface: config.Interface, Protocol: TCP, RedirectTo: config.InboundPort})
+	var outbound []Rule
+	for _, port := range slices.Compact(slices.Sorted(slices.Values(config.ExcludeOutbound))) {
+		outbound = append(outbound, Rule{Protocol: TCP, DestPort: port})
+	}
+	outbound = append(outbound, Rule{Protocol: TCP, RedirectTo: config.OutboundPort})
 	// The sidecar asks a name server from a port that the application may have a moment later, for the same server. If the kernel remembered the
 	// first as a connection, the second would belong to it, and pass by the redirect.
 	return Plan{Table: table, Chains: []Chain{
@@ -142,15 +149,14 @@ func New(config Config) (Plan, error) {
 			{Mark: config.Mark, User: config.User, Protocol: UDP, DestPort: dnsPort, Untracked: true},
 		}},
 		{Name: "answered", Hook: Prerouting, Early: true, Priority: earlyPriority, Rules: []Rule{{Protocol: UDP, SourcePort: dnsPort, Untracked: true}}},
-		{Name: "output", Hook: Output, Priority: outputPriority, Rules: []Rule{
+		{Name: "output", Hook: Output, Priority: outputPriority, Rules: append([]Rule{
 			{Mark: config.Mark, User: config.User, From: toApplication},
 			{Mark: config.Mark, User: config.User, OutInterface: "lo", NotTo: loopback, Protocol: TCP, RedirectTo: config.InboundPort},
 			{Mark: config.Mark, User: config.User},
 			{Protocol: UDP, DestPort: dnsPort, RedirectTo: config.DNSPort},
 			{Protocol: TCP, DestPort: dnsPort, RedirectTo: config.DNSPort},
 			{OutInterface: "lo"},
-			{Protocol: TCP, RedirectTo: config.OutboundPort},
-		}},
+		}, outbound...)},
 		{Name: "prerouting", Hook: Prerouting, Priority: preroutingPriority, Rules: inbound},
 	}}, nil
 }
@@ -188,6 +194,9 @@ func (c Config) validate() error {
 	}
 	if slices.Contains(c.ExcludeInbound, 0) {
 		errs = append(errs, errors.New("excluded inbound port 0 does not exist"))
+	}
+	if slices.Contains(c.ExcludeOutbound, 0) {
+		errs = append(errs, errors.New("excluded outbound port 0 does not exist"))
 	}
 	if c.OutboundPort == c.InboundPort || c.OutboundPort == c.DNSPort || c.InboundPort == c.DNSPort {
 		errs = append(errs, fmt.Errorf("outbound, inbound and DNS ports %d, %d and %d must differ", c.OutboundPort, c.InboundPort, c.DNSPort))

@@ -41,7 +41,9 @@ type Source struct {
 	// Observe, if set, is told how far the client is, after everything that may have changed it. It must not keep the slice.
 	Observe func([]xds.TypeStatus)
 	// Sent, if set, is told of every response before it is sent.
-	Sent    func(xds.Response)
+	Sent func(xds.Response)
+	// Asked, if set, is told of every request before the session has it.
+	Asked   func(xds.Request)
 	Session xds.Config
 }
 
@@ -70,10 +72,12 @@ func Serve(stream ServerStream, source Source) error {
 	if err := s.update(); err != nil {
 		return err
 	}
-	// One clock for the whole stream: a timer made at each event would never fire where something changes every second.
-	clock := time.NewTicker(tick)
-	defer clock.Stop()
+	// No event puts the clock off, or it would never fire where something changes every second. It stands while nothing waits for it.
+	var clock <-chan time.Time
 	for {
+		if clock == nil && s.session.Waiting() {
+			clock = time.After(tick)
+		}
 		var err error
 		select {
 		case <-ctx.Done():
@@ -86,10 +90,8 @@ func Serve(stream ServerStream, source Source) error {
 			err = s.request(req)
 		case <-source.Changed:
 			err = s.update()
-		case <-clock.C:
-			if s.session.Waiting() {
-				err = s.send(s.session.Tick())
-			}
+		case <-clock:
+			clock, err = nil, s.send(s.session.Tick())
 		}
 		if err != nil {
 			return err
@@ -121,6 +123,9 @@ func (s *serving) update() error {
 func (s *serving) request(req xds.Request) error {
 	if req.TypeURL == "" {
 		return status.Error(codes.InvalidArgument, "request without a type")
+	}
+	if s.source.Asked != nil {
+		s.source.Asked(req)
 	}
 	responses := s.session.Request(req)
 	if s.session.Names() > maxNames {

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -38,6 +39,9 @@ type Config struct {
 	Logger   *slog.Logger
 	// SlotLimit is the greatest number of slots of a service; 0 means allocate.SlotLimit.
 	SlotLimit int
+	// Leap is for a store that writes slots behind, so that a predecessor may have published generations that it does not have: a slot whose pods
+	// are others at the start goes on so many further, and no generation means two things. 0: the store has all.
+	Leap uint32
 	// Timeout bounds one call of the store; 0 means 5 s. Retry is the wait after one that failed; 0 means 500 ms.
 	Timeout, Retry time.Duration
 }
@@ -64,6 +68,8 @@ type Committer struct {
 	own, foreign hostQueue
 	services     map[mesh.ServiceName]bool
 	failed       bool
+	// inherited are the services that were there at the start, until they are placed; nil before the state is complete.
+	inherited map[mesh.ServiceName]bool
 }
 
 // New makes a committer; Run must be called once.
@@ -253,6 +259,9 @@ func (c *Committer) observe(now time.Time) {
 			c.services[name] = true
 		}
 	}
+	if c.inherited == nil {
+		c.inherited = maps.Clone(c.services)
+	}
 }
 
 // wantSet wants an address for a name of the clusterset while anybody exports it.
@@ -293,7 +302,12 @@ func (c *Committer) next(now time.Time) mesh.Allocated {
 			return p
 		}
 		delete(c.services, name)
-		if next := c.place(name); !same(c.placed[name], next) {
+		next := c.place(name)
+		if c.inherited[name] {
+			next.Slots = allocate.Leap(c.placed[name].Slots, next.Slots, c.config.Leap)
+			delete(c.inherited, name)
+		}
+		if !same(c.placed[name], next) {
 			p.Slots[name] = next
 		}
 	}

@@ -26,6 +26,7 @@ type registry struct {
 	hang    bool
 	broken  error
 	largest int
+	leap    uint32
 }
 
 func newRegistry() *registry {
@@ -88,7 +89,7 @@ func (r *registry) CommitAllocated(ctx context.Context, version int64, p mesh.Al
 func start(t *testing.T, r *registry, first ...mesh.Update) (*world.Owner, *Committer) {
 	t.Helper()
 	o := world.New(world.Config{ConfigDelay: -1})
-	c := New(Config{Store: r, Snapshot: o.Snapshot, Watch: o.Watch, Send: func(ctx context.Context, updates ...mesh.Update) error {
+	c := New(Config{Store: r, Leap: r.leap, Snapshot: o.Snapshot, Watch: o.Watch, Send: func(ctx context.Context, updates ...mesh.Update) error {
 		r.mu.Lock() // published means written
 		for _, u := range updates {
 			if vips, ok := u.(mesh.SetVIPs); ok {
@@ -327,4 +328,29 @@ func TestTwoWriters(t *testing.T) {
 			t.Errorf("%d addresses, want 200", len(byAddress))
 		}
 	})
+}
+
+// TestLeap: where slots are written behind, one whose pods are others at the start skips the generations that a predecessor may have published.
+func TestLeap(t *testing.T) {
+	for saved, want := range map[string]uint32{ratings1.Name: 5, "gone": 5 + 1 + 1024} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRegistry()
+			r.leap = 1024
+			r.all.Slots[ratings] = mesh.Placement{Slots: []mesh.SlotPods{{Slot: mesh.Slot{Generation: 5}, Pods: []mesh.WorkloadName{{Namespace: "shop", Name: saved}}}}}
+			o, _ := start(t, r, exported()...)
+			generation := func() uint32 {
+				synctest.Wait()
+				return o.Snapshot().Backends.At(ratings).Slots[0].Slot.Generation
+			}
+			if got := generation(); got != want {
+				t.Errorf("saved with pod %s: generation %d, want %d", saved, got, want)
+			}
+			next := *o.Snapshot().Workloads.At(ratings1)
+			next.Name.Name = "ratings-2"
+			send(t, o, mesh.DeleteWorkload{Name: ratings1}, mesh.SetWorkload{Workload: &next})
+			if got := generation(); got != want+1 {
+				t.Errorf("a later change: generation %d, want %d", got, want+1)
+			}
+		})
+	}
 }

@@ -16,8 +16,8 @@ import (
 	"isthmus.dev/isthmus/trust/store"
 )
 
-// life of the certificate that the API server is shown. A replica that starts after half of it makes another one: none runs for so long.
-const life = 10 * 365 * 24 * time.Hour
+// life of the certificate that the API server is shown. Another one is made after half of it.
+const life = 365 * 24 * time.Hour
 
 // pairFile has the certificate and its key, PEM: in one file, so that of replicas that start together one writes both.
 const pairFile = "webhook.pem"
@@ -28,7 +28,7 @@ func Certificate(dir *store.Dir, host string, now time.Time) (*tls.Certificate, 
 	kept, err := dir.Read(pairFile)
 	if err == nil {
 		c, err := tls.X509KeyPair(kept, kept)
-		if err == nil && c.Leaf.VerifyHostname(host) == nil && now.Before(c.Leaf.NotAfter.Add(-life/2)) {
+		if err == nil && c.Leaf.VerifyHostname(host) == nil && !due(&c, now) {
 			return &c, nil
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -61,3 +61,5 @@ func Certificate(dir *store.Dir, host string, now time.Time) (*tls.Certificate, 
 	c, err := tls.X509KeyPair(pair, pair)
 	return &c, err
 }
+
+func due(c *tls.Certificate, now time.Time) bool { return !now.Before(c.Leaf.NotAfter.Add(-life / 2)) }

@@ -29,7 +29,7 @@ const maxReview = 8 << 20
 // Config of a Server.
 type Config struct {
 	// Certificate is shown to the API server.
-	Certificate *tls.Certificate
+	Certificate func() *tls.Certificate
 	// Sidecar is what is put into pods.
 	Sidecar inject.Config
 	// Alone tells whether the cluster is in no federation: then nobody could give a sidecar an identity, and pods stay as they are.
@@ -45,7 +45,7 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 	mux.HandleFunc("POST "+Path, c.answer)
 	server := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		TLSConfig: &tls.Config{Certificates: []tls.Certificate{*c.Certificate}, MinVersion: tls.VersionTLS13},
+		TLSConfig: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Certificate(), nil }, MinVersion: tls.VersionTLS13},
 		ErrorLog:  slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
 	}
 	stop := context.AfterFunc(ctx, func() {

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -43,7 +44,7 @@ func TestServe(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- Serve(ctx, l, Config{Certificate: certificate, Log: slog.New(slog.DiscardHandler), Alone: func(context.Context) bool { return alone }, Level: level})
+		ended <- Serve(ctx, l, Config{Certificate: func() *tls.Certificate { return certificate }, Log: slog.New(slog.DiscardHandler), Alone: func(context.Context) bool { return alone }, Level: level})
 	}()
 	t.Cleanup(func() {
 		cancel()
@@ -155,6 +156,36 @@ func TestCertificateOfReplicas(t *testing.T) {
 	if again, err := Certificate(open(), host, time.Now()); err != nil || !again.Leaf.Equal(first.Leaf) {
 		t.Errorf("afterwards it shows another one, %v", err)
 	}
+}
+
+// TestRenewal: a replica that runs at half of its certificate's life shows another, and not before that is trusted.
+func TestRenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, err := store.Open(t.TempDir() + "/webhook")
+		if err != nil {
+			t.Fatal(err)
+		}
+		first, err := Certificate(dir, host, time.Now().Add(time.Hour-life/2))
+		if err != nil {
+			t.Fatal(err)
+		}
+		back := time.Now().Add(2 * time.Hour)
+		r := &Renewal{Log: slog.New(slog.DiscardHandler), Shared: func(context.Context) (*tls.Certificate, error) { return Certificate(dir, host, time.Now()) }}
+		r.Trust = func(_ context.Context, c *x509.Certificate) error {
+			if !c.Equal(first.Leaf) && time.Now().Before(back) {
+				return errors.New("the API server is away")
+			}
+			return nil
+		}
+		r.Shown.Store(first)
+		go r.Run(t.Context())
+		if time.Sleep(2*time.Hour + trustedEvery/2); r.Shown.Load() != first {
+			t.Error("a certificate is shown that not all API servers may trust")
+		}
+		if time.Sleep(trustedEvery); r.Shown.Load() == first {
+			t.Error("the certificate is not renewed")
+		}
+	})
 }
 
 // replica keeps files that others may have written since it read them.

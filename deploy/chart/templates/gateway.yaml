@@ -35,7 +35,9 @@ metadata:
   name: isthmus-gateway
   namespace: {{ .Release.Namespace }}
   labels: {{- include "isthmus.labels" (dict "root" . "name" "gateway") | nindent 4 }}
-  {{- with .Values.gateway.annotations }}
+  {{- $annotations := deepCopy (.Values.gateway.annotations | default dict) }}
+  {{- with .Values.gateway.addresses }}{{ $_ := set $annotations "isthmus.dev/addresses" (join "," .) }}{{ end }}
+  {{- with $annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:

@@ -1,6 +1,8 @@
+{{- /* One webhook for each way to ask for a sidecar: a selector knows no "or". A pod's own no always counts. */}}
 {{- define "isthmus.webhook" }}
+- name: {{ .name }}.inject.isthmus.dev
   clientConfig:
-    service: {name: isthmus-webhook, namespace: {{ .Release.Namespace }}, path: /inject, port: 443}
+    service: {name: isthmus-webhook, namespace: {{ .root.Release.Namespace }}, path: /inject, port: 443}
   rules:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
   admissionReviewVersions: [v1]
@@ -8,7 +10,22 @@
   reinvocationPolicy: IfNeeded
   failurePolicy: Fail
   timeoutSeconds: 5
+  namespaceSelector:
+    matchExpressions:
+    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, {{ .root.Release.Namespace }}]}
+    {{- range .namespace }}
+    - {{ . }}
+    {{- end }}
+  objectSelector:
+    matchExpressions:
+    - {key: isthmus.dev/inject, operator: NotIn, values: [disabled, "false"]}
+    - {key: sidecar.istio.io/inject, operator: NotIn, values: ["false"]}
+    {{- with .pod }}
+    - {{ . }}
+    {{- end }}
 {{- end }}
+{{- $ours := "{key: isthmus.dev/inject, operator: In, values: [enabled]}" }}
+{{- $silent := "{key: isthmus.dev/inject, operator: DoesNotExist}" }}
 # The control plane adds by which certificate it is known.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
@@ -16,36 +33,14 @@ metadata:
   name: isthmus-inject
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 webhooks:
-- name: namespace.inject.isthmus.dev
-  {{- include "isthmus.webhook" . }}
-  namespaceSelector:
-    matchExpressions:
-    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, {{ .Release.Namespace }}]}
-    - {key: isthmus.dev/inject, operator: In, values: [enabled]}
-  objectSelector:
-    matchExpressions:
-    - {key: isthmus.dev/inject, operator: NotIn, values: [disabled]}
+{{- include "isthmus.webhook" (dict "root" . "name" "namespace" "namespace" (list $ours) "pod" "") }}
+{{- include "isthmus.webhook" (dict "root" . "name" "pod" "namespace" (list $silent) "pod" $ours) }}
 {{- if .Values.injection.istioLabel }}
-- name: istio.inject.isthmus.dev
-  {{- include "isthmus.webhook" . }}
-  namespaceSelector:
-    matchExpressions:
-    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, {{ .Release.Namespace }}]}
-    - {key: istio-injection, operator: In, values: [enabled]}
-    - {key: isthmus.dev/inject, operator: DoesNotExist}
-  objectSelector:
-    matchExpressions:
-    - {key: isthmus.dev/inject, operator: NotIn, values: [disabled]}
+{{- /* https://istio.io/latest/docs/setup/additional-setup/sidecar-injection/#controlling-the-injection-policy */}}
+{{- $undecided := list $silent "{key: istio-injection, operator: DoesNotExist}" }}
+{{- $revision := "{key: istio.io/rev, operator: Exists}" }}
+{{- include "isthmus.webhook" (dict "root" . "name" "istio" "namespace" (list $silent "{key: istio-injection, operator: In, values: [enabled]}") "pod" "") }}
+{{- include "isthmus.webhook" (dict "root" . "name" "istio-rev" "namespace" (append $undecided $revision) "pod" "") }}
+{{- include "isthmus.webhook" (dict "root" . "name" "istio-pod" "namespace" $undecided "pod" `{key: sidecar.istio.io/inject, operator: In, values: ["true"]}`) }}
+{{- include "isthmus.webhook" (dict "root" . "name" "istio-pod-rev" "namespace" $undecided "pod" $revision) }}
 {{- end }}
-- name: pod.inject.isthmus.dev
-  {{- include "isthmus.webhook" . }}
-  namespaceSelector:
-    matchExpressions:
-    - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, {{ .Release.Namespace }}]}
-    - {key: isthmus.dev/inject, operator: DoesNotExist}
-    {{- if .Values.injection.istioLabel }}
-    - {key: istio-injection, operator: NotIn, values: [enabled]}
-    {{- end }}
-  objectSelector:
-    matchExpressions:
-    - {key: isthmus.dev/inject, operator: In, values: [enabled]}

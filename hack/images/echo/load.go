@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,28 +28,35 @@ type result struct {
 	Clusters map[string]int `json:"clusters"` // who has answered
 }
 
-// load sends requests at a steady rate, whether or not earlier ones are answered: echo load [--rps N] [--for D] URL.
+// load sends requests at a steady rate, whether or not earlier ones are answered: echo load [--rps N] [--for D] [--while-input] URL.
+// Times count from when each was due.
 func load(args []string) error {
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
 	rps := flags.Int("rps", 200, "requests a second")
 	lasting := flags.Duration("for", 10*time.Second, "how long")
+	input := flags.Bool("while-input", false, "end sooner, when standard input does")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if flags.NArg() != 1 || *rps <= 0 {
+	if flags.NArg() != 1 || *rps <= 0 || *lasting <= 0 {
 		return errors.New("want: echo load [--rps N] [--for D] URL")
 	}
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: *rps}}
 	out, took := result{Why: map[string]int{}, Clusters: map[string]int{}}, []float64{}
 	var mu sync.Mutex
 	var sent sync.WaitGroup
+	var over atomic.Bool
+	if *input {
+		go func() {
+			io.Copy(io.Discard, os.Stdin) // an error is an end as well
+			over.Store(true)
+		}()
+	}
 	began := time.Now()
-	ticker := time.NewTicker(time.Second / time.Duration(*rps))
-	defer ticker.Stop()
-	for end := time.Now().Add(*lasting); time.Now().Before(end); <-ticker.C {
+	for start := began; out.Sent == 0 || start.Sub(began) < *lasting && !over.Load(); start = start.Add(time.Second / time.Duration(*rps)) {
+		time.Sleep(time.Until(start))
 		out.Sent++
 		sent.Go(func() {
-			start := time.Now()
 			by, err := ask(&client, flags.Arg(0))
 			seconds := time.Since(start).Seconds()
 			mu.Lock()

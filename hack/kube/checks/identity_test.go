@@ -20,8 +20,8 @@ import (
 	"isthmus.dev/isthmus/hack/kube/bins"
 )
 
-// asking is how long a proxy asks for its identity here: a control plane waits 3 s for a pod that it does not know yet.
-const asking = 5 * time.Second
+// asking is how long a proxy asks for its identity here at most.
+const asking = 30 * time.Second
 
 // issuer is what the API servers of the lab call themselves in tokens.
 const issuer = "https://kubernetes.default.svc.cluster.local"
@@ -41,22 +41,27 @@ spec: {terminationGracePeriodSeconds: 0, containers: [{name: tools, image: "isth
 	proxy := newStranger(t, c)
 	former := c.token(t, "isthmus.dev", first)
 	tools := c.ready(t, "shop", "tools")
+	gateways, err := c.typed.CoreV1().Pods(system).List(t.Context(), metav1.ListOptions{LabelSelector: "app.kubernetes.io/component=gateway"})
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, test := range []struct{ why, kind, name, token, want string }{
 		{"its own", "sidecar", "tools", c.token(t, "isthmus.dev", tools), "configuration stream up"},
 		{"for another audience", "sidecar", "tools", c.token(t, "", tools), "invalid for the target audiences"},
 		{"that has expired", "sidecar", "tools", c.expired(t, tools), "token has expired"},
 		{"of no pod", "sidecar", "tools", c.token(t, "isthmus.dev", nil), "of no pod"},
 		{"of another pod", "sidecar", "db-0", c.token(t, "isthmus.dev", tools), "own certificate is for sidecar shop/tools"},
+		{"of a pod of another account", "sidecar", "tools", c.token(t, "isthmus.dev", &gateways.Items[0]), "own certificate is for gateway"},
 		{"of a pod without a sidecar", "sidecar", "bare", c.token(t, "isthmus.dev", c.ready(t, "shop", "bare")), "pod shop/bare has no sidecar"},
 		{"as a gateway", "gateway", "isthmus-gateway-1", c.token(t, "isthmus.dev", tools), "not for gateway"},
 		{"no token at all", "sidecar", "tools", "none", "the token is not taken"},
 	} {
-		if out := proxy.ask(t, test.kind, test.name, test.token); !strings.Contains(out, test.want) {
+		if out := proxy.ask(t, test.kind, test.name, test.token, test.want); !strings.Contains(out, test.want) {
 			t.Errorf("with the token %s the proxy says %s\nwant %q", test.why, out, test.want)
 		}
 	}
 	kept := proxy.folder(t)
-	if out := proxy.askFrom(t, kept, "sidecar", "gone", former); !strings.Contains(out, "configuration stream up") {
+	if out := proxy.askFrom(t, kept, "sidecar", "gone", former, "configuration stream up"); !strings.Contains(out, "configuration stream up") {
 		t.Errorf("with the token of a pod that lives the proxy says %s", out)
 	}
 	now := int64(0)
@@ -74,25 +79,27 @@ spec: {terminationGracePeriodSeconds: 0, containers: [{name: tools, image: "isth
 	if second := c.ready(t, "shop", "gone"); second.UID == first.UID {
 		t.Fatal("the pod was not made anew")
 	}
-	if out := proxy.ask(t, "sidecar", "gone", former); strings.Contains(out, "configuration stream up") || !strings.Contains(out, "no identity yet") {
+	if out := proxy.ask(t, "sidecar", "gone", former, "no identity yet"); strings.Contains(out, "configuration stream up") || !strings.Contains(out, "no identity yet") {
 		t.Errorf("with the token of the pod that had its name before the proxy says %s", out)
 	}
-	if out := proxy.askFrom(t, kept, "sidecar", "gone", "none"); !strings.Contains(out, "is another instance now") {
+	if out := proxy.askFrom(t, kept, "sidecar", "gone", "none", "is another instance now"); !strings.Contains(out, "is another instance now") {
 		t.Errorf("with the certificate of the pod that had its name before the proxy says %s", out)
 	}
 }
 
-// token is one of the default account, for a pod if there is one. Without an audience it is for the API server.
+// token is one of a pod, else of shop's default account. Without an audience it is for the API server.
 func (c *cluster) token(t *testing.T, audience string, of *core.Pod) string {
 	t.Helper()
 	request := &authentication.TokenRequest{}
 	if audience != "" {
 		request.Spec.Audiences = []string{audience}
 	}
+	namespace, account := "shop", "default"
 	if of != nil {
+		namespace, account = of.Namespace, of.Spec.ServiceAccountName
 		request.Spec.BoundObjectRef = &authentication.BoundObjectReference{Kind: "Pod", APIVersion: "v1", Name: of.Name, UID: of.UID}
 	}
-	made, err := c.typed.CoreV1().ServiceAccounts("shop").CreateToken(t.Context(), "default", request, metav1.CreateOptions{})
+	made, err := c.typed.CoreV1().ServiceAccounts(namespace).CreateToken(t.Context(), account, request, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,14 +186,14 @@ func (s *stranger) folder(t *testing.T) string {
 	return dir
 }
 
-// ask is what a proxy says that asks for an identity.
-func (s *stranger) ask(t *testing.T, kind, name, token string) string {
+// ask is what a proxy says that asks for an identity, until it has said a text.
+func (s *stranger) ask(t *testing.T, kind, name, token, until string) string {
 	t.Helper()
-	return s.askFrom(t, s.folder(t), kind, name, token)
+	return s.askFrom(t, s.folder(t), kind, name, token, until)
 }
 
 // askFrom is ask of a proxy that may have one already.
-func (s *stranger) askFrom(t *testing.T, run, kind, name, token string) string {
+func (s *stranger) askFrom(t *testing.T, run, kind, name, token, until string) string {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(s.dir, "token"), []byte(token), 0o600); err != nil {
 		t.Fatal(err)
@@ -197,9 +204,12 @@ func (s *stranger) askFrom(t *testing.T, run, kind, name, token string) string {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*asking)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, os.Getenv("KUBELAB"), "exec", "--name", labName, s.node, "--", "timeout", "-k", "1", fmt.Sprint(asking.Seconds()),
+	const watched = `log=$1 until=$2; shift 2; : >"$log"; "$@" >"$log" 2>&1 &
+while kill -0 $! && ! grep -qF "$until" "$log"; do sleep 0.1; done
+kill $!; ran=$?; wait; cat "$log"; exit $ran`
+	out, err := exec.CommandContext(ctx, os.Getenv("KUBELAB"), "exec", "--name", labName, s.node, "--", "sh", "-c", watched, "sh", filepath.Join(run, "log"), until, "timeout", "-k", "1", fmt.Sprint(asking.Seconds()),
 		filepath.Join(s.dir, "isthmus-proxy"), kind, "--envoy="+filepath.Join(s.dir, "envoy"), "--kubernetes="+s.dir, "--control-plane="+s.controlPlane, "--run="+run, "--dir="+run+"/state", "--name="+name, "--namespace="+namespace).CombinedOutput()
-	if err == nil {
+	if err != nil {
 		t.Errorf("the proxy ended by itself: %s", out)
 	}
 	return string(out)

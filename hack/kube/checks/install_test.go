@@ -10,14 +10,16 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // isthmus runs the product's command against a cluster, as a person would, and returns what it printed.
-func (c *cluster) isthmus(t *testing.T, input string, args ...string) string {
+func (c *cluster) isthmus(t testing.TB, input string, args ...string) string {
 	t.Helper()
 	out, err := c.tryIsthmus(t, input, args...)
 	if err != nil {
@@ -26,7 +28,7 @@ func (c *cluster) isthmus(t *testing.T, input string, args ...string) string {
 	return out
 }
 
-func (c *cluster) tryIsthmus(t *testing.T, input string, args ...string) (string, error) {
+func (c *cluster) tryIsthmus(t testing.TB, input string, args ...string) (string, error) {
 	t.Helper()
 	command := exec.Command(os.Getenv("ISTHMUS"), append([]string{"--kubeconfig", c.Kubeconfig}, args...)...)
 	command.Dir, command.Stdin = t.TempDir(), strings.NewReader(input)
@@ -41,7 +43,7 @@ func (c *cluster) tryIsthmus(t *testing.T, input string, args ...string) (string
 // images are those of the checks: nothing is fetched.
 var images = []string{"--set", "image.registry=isthmus.local,image.tag=1", "--timeout", "2m"}
 
-// shop is what each cluster has of an application: a caller, and a server of every protocol behind two Services.
+// shop is what each cluster has of an application: a caller, and a server of every protocol behind three Services.
 const shop = `
 apiVersion: v1
 kind: Namespace
@@ -70,6 +72,11 @@ spec:
 apiVersion: v1
 kind: Service
 metadata: {name: reviews, namespace: shop}
+spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080}, {name: grpc, port: 9090}, {name: tcp, port: 7000}]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: ratings, namespace: shop}
 spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080}, {name: grpc, port: 9090}, {name: tcp, port: 7000}]}
 ---
 apiVersion: v1
@@ -112,7 +119,7 @@ spec:
 var calls = map[string]string{
 	"http": `curl -sSf -m 5 http://HOST/`,
 	"grpc": `printf '\0\0\0\0\0' | curl -sSf -m 5 --http2-prior-knowledge -H 'content-type: application/grpc' -H 'te: trailers' --data-binary @- http://HOST:9090/isthmus.echo.v1.Echo/Call | tr -cd 'a-z0-9'`,
-	"tcp":  `nc -w 3 HOST 7000 </dev/null`, // the server speaks first
+	"tcp":  `sleep 0.3 | nc -N -w 3 HOST 7000`, // the server speaks first
 }
 
 // TestInstall: four commands, and pods of three clusters call each other; afterwards nothing is left.
@@ -121,22 +128,16 @@ func TestInstall(t *testing.T) {
 	for _, c := range clusters {
 		c.apply(t, "shop", shop[:strings.Index(shop, "---")]) // the namespace, whose pods start later
 	}
-	t.Cleanup(func() {
-		for _, c := range clusters {
-			c.isthmus(t, "", append([]string{"uninstall", "--purge", "--yes"}, "--timeout", "2m")...)
-			c.leavesNothing(t)
-			if err := c.typed.CoreV1().Namespaces().Delete(context.Background(), "shop", metav1.DeleteOptions{}); err != nil {
-				t.Error(err)
-			}
-		}
-	})
+	t.Cleanup(func() { purge(t) })
 
 	east.isthmus(t, "", append([]string{"install", "--cluster", "east", "--federation", "mesh.example.com"}, images...)...)
-	west.isthmus(t, "", append([]string{"install", "--set", "gateway.type=NodePort"}, images...)...)
+	west.isthmus(t, "", append([]string{"install", "--gateway-type", "nodeport"}, images...)...)
 	north.isthmus(t, "", append([]string{"install"}, images...)...)
 	token := east.isthmus(t, "", "cluster", "token", "create", "west", "--namespaces", "shop")
+	begin := time.Now()
 	west.isthmus(t, token, append([]string{"cluster", "join", "--token", "-"}, west.gateways(t)...)...)
-	north.isthmus(t, east.isthmus(t, "", "cluster", "token", "create", "north", "--namespaces", "bank"), "cluster", "join", "--token", "-")
+	t.Logf("figure: the command that joins takes %.2f s", time.Since(begin).Seconds())
+	north.isthmus(t, east.isthmus(t, "", "cluster", "token", "create", "north"), "cluster", "join", "--token", "-")
 	for _, c := range clusters {
 		c.apply(t, "shop", shop)
 	}
@@ -144,20 +145,20 @@ func TestInstall(t *testing.T) {
 		c.running(t)
 	}
 	west.isthmus(t, "", "service", "export", "reviews", "-n", "shop")
+	east.isthmus(t, "", "service", "export", "ratings", "-n", "shop")
 
-	for _, from := range []*cluster{east, north} {
-		for host, server := range map[string]*cluster{"reviews.shop.svc.clusterset.local": west, "reviews": from} {
-			for protocol, call := range calls {
-				eventually(t, protocol+" to "+host, func() error {
-					out, err := from.exec(t, spdyStreams, "shop", "tools/tools", "", "sh", "-c", strings.ReplaceAll(call, "HOST", host))
-					if err == nil && !strings.Contains(out, server.Name) {
-						err = fmt.Errorf("%q is not by %s", out, server.Name)
-					}
-					return err
-				})
+	for _, from := range clusters {
+		for host, server := range map[string]*cluster{"reviews.shop.svc.clusterset.local": west, "ratings.shop.svc.clusterset.local": east, "reviews": from} {
+			for _, call := range calls {
+				from.shell(t, "shop", "tools/tools", strings.ReplaceAll(call, "HOST", host), server.Name)
 			}
 		}
 	}
+	t.Run("counted", func(t *testing.T) { counted(t, east, west) })
+	t.Run("selected", func(t *testing.T) { selected(t, east) })
+	t.Run("captured", func(t *testing.T) { captured(t, north) })
+	t.Run("any service", func(t *testing.T) { anyService(t, north) })
+	t.Run("undefined", func(t *testing.T) { undefined(t, north) })
 	t.Run("balanced", func(t *testing.T) { balanced(t, east) })
 	t.Run("closed", func(t *testing.T) { closed(t, east, west) })
 	t.Run("unusual", func(t *testing.T) { unusual(t, east) })
@@ -184,6 +185,7 @@ func TestInstall(t *testing.T) {
 	})
 	t.Run("without rights", func(t *testing.T) { withoutRights(t, east) })
 	t.Run("control plane gone", func(t *testing.T) { controlPlaneGone(t, east) })
+	t.Run("rotated", func(t *testing.T) { rotated(t, east) })
 	t.Run("leader frozen", func(t *testing.T) { leaderFrozen(t, east, west) })
 	t.Run("replaced", func(t *testing.T) { replaced(t, east, west) })
 	t.Run("API server away", func(t *testing.T) { apiServerAway(t, east, west) })
@@ -191,11 +193,29 @@ func TestInstall(t *testing.T) {
 	t.Run("state damaged", func(t *testing.T) { stateDamaged(t, west) })
 	t.Run("node killed", func(t *testing.T) { nodeKilled(t, east, west) })
 	t.Run("granted", func(t *testing.T) { granted(t, east, north) })
+	t.Run("named", func(t *testing.T) { named(t, east, north) })
+}
+
+// purge takes Isthmus and the application out of all clusters.
+func purge(t *testing.T) {
+	var all sync.WaitGroup
+	for _, c := range clusters {
+		all.Go(func() {
+			if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+	for _, c := range clusters {
+		c.leavesNothing(t)
+		c.kubectl(t, "delete", "namespace", "shop", "--wait=false")
+	}
 }
 
 // gateways are the flags of a join that say where the node port of the gateways is reached: a lab's nodes do not know their addresses on
 // the link.
-func (c *cluster) gateways(t *testing.T) (flags []string) {
+func (c *cluster) gateways(t testing.TB) (flags []string) {
 	t.Helper()
 	s, err := c.typed.CoreV1().Services("isthmus-system").Get(t.Context(), "isthmus-gateway", metav1.GetOptions{})
 	if err != nil {

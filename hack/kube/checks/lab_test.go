@@ -44,6 +44,7 @@ var clusters []*cluster
 
 type cluster struct {
 	keeper.ClusterStatus
+	lab     string
 	config  *rest.Config
 	typed   kubernetes.Interface
 	dynamic dynamic.Interface
@@ -82,7 +83,7 @@ func run(m *testing.M) (code int, err error) {
 			err = compare(labName, before, owned, last)
 		}
 	}()
-	if clusters, err = connect(s); err != nil {
+	if clusters, err = connect(labName, s); err != nil {
 		return 1, err
 	}
 	if err := loadImages(labName, clusters); err != nil {
@@ -92,14 +93,14 @@ func run(m *testing.M) (code int, err error) {
 }
 
 // connect makes clients for the clusters of a lab.
-func connect(s keeper.Status) (out []*cluster, err error) {
+func connect(lab string, s keeper.Status) (out []*cluster, err error) {
 	for _, c := range s.Clusters {
 		config, err := clientcmd.BuildConfigFromFlags("", c.Kubeconfig)
 		if err != nil {
 			return nil, err
 		}
 		config.QPS, config.Burst = 1000, 1000
-		out = append(out, &cluster{ClusterStatus: c, config: config, typed: kubernetes.NewForConfigOrDie(config), dynamic: dynamic.NewForConfigOrDie(config)})
+		out = append(out, &cluster{ClusterStatus: c, lab: lab, config: config, typed: kubernetes.NewForConfigOrDie(config), dynamic: dynamic.NewForConfigOrDie(config)})
 	}
 	return out, nil
 }
@@ -155,6 +156,16 @@ func loadImages(lab string, clusters []*cluster) error {
 	return nil
 }
 
+// kubectl runs it against the cluster, and returns what it printed.
+func (c *cluster) kubectl(t testing.TB, args ...string) string {
+	t.Helper()
+	out, err := kubelab(append([]string{"kubectl", "--name", c.lab, c.Name, "--"}, args...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
 // namespace makes one for a test and takes it away afterwards.
 func (c *cluster) namespace(t *testing.T) string {
 	t.Helper()
@@ -171,7 +182,7 @@ func (c *cluster) namespace(t *testing.T) string {
 
 // apply applies YAML documents server side; NS and CLUSTERNAME in the text stand for the namespace and the cluster, and
 // values are further pairs of placeholder and text.
-func (c *cluster) apply(t *testing.T, ns, text string, values ...string) {
+func (c *cluster) apply(t testing.TB, ns, text string, values ...string) {
 	t.Helper()
 	// In one pass: a value, such as a certificate in base64, may contain another one's placeholder.
 	text = strings.NewReplacer(append([]string{"NS", ns, "CLUSTERNAME", c.Name}, values...)...).Replace(text)
@@ -206,7 +217,7 @@ func quote(t *testing.T, text string) string {
 }
 
 // eventually tries until try returns nil.
-func eventually(t *testing.T, what string, try func() error) {
+func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
@@ -222,7 +233,7 @@ func eventually(t *testing.T, what string, try func() error) {
 }
 
 // ready waits for a pod to be ready and returns it.
-func (c *cluster) ready(t *testing.T, ns, pod string) *core.Pod {
+func (c *cluster) ready(t testing.TB, ns, pod string) *core.Pod {
 	t.Helper()
 	var p *core.Pod
 	eventually(t, "pod "+pod+" is ready", func() (err error) {
@@ -255,7 +266,7 @@ func websocket(config *rest.Config, _ string, request *rest.Request) (remotecomm
 }
 
 // exec runs a command in a pod, or in one of several containers: POD/CONTAINER.
-func (c *cluster) exec(t *testing.T, how transport, ns, pod, input string, args ...string) (string, error) {
+func (c *cluster) exec(t testing.TB, how transport, ns, pod, input string, args ...string) (string, error) {
 	t.Helper()
 	name, container, _ := strings.Cut(pod, "/")
 	request := c.typed.CoreV1().RESTClient().Post().Resource("pods").Namespace(ns).Name(name).SubResource("exec").
@@ -278,7 +289,7 @@ func (c *cluster) exec(t *testing.T, how transport, ns, pod, input string, args 
 }
 
 // shell runs a shell line in a pod until it succeeds and its output contains want.
-func (c *cluster) shell(t *testing.T, ns, pod, line, want string) string {
+func (c *cluster) shell(t testing.TB, ns, pod, line, want string) string {
 	t.Helper()
 	var out string
 	eventually(t, line, func() (err error) {

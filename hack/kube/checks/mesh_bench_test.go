@@ -35,23 +35,7 @@ const (
 // ready that has a sidecar, and the memory of the control plane for each endpoint.
 func BenchmarkMesh(b *testing.B) {
 	const name = "bench"
-	s, err := up(name, "--clusters", "1")
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() {
-		if err := down(name); err != nil {
-			b.Error(err)
-		}
-	})
-	all, err := connect(s)
-	if err == nil {
-		err = loadImages(name, all)
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
-	c := all[0]
+	c := ownLab(b, name, "--clusters", "1")[0]
 	for range b.N {
 		before := c.writes(b)
 		args := append([]string{"--kubeconfig", c.Kubeconfig, "install", "--cluster", "east", "--federation", "mesh.example.com", "--recovery-file", b.TempDir() + "/r"}, images...)
@@ -59,6 +43,7 @@ func BenchmarkMesh(b *testing.B) {
 		if out, err := exec.CommandContext(b.Context(), os.Getenv("ISTHMUS"), args...).CombinedOutput(); err != nil {
 			b.Fatalf("install: %v\n%s", err, out)
 		}
+		c.green(b)
 		report := func(figure float64, unit string) {
 			b.Logf("%.3g %s", figure, unit) // seen also if what comes later fails
 			b.ReportMetric(figure, unit)
@@ -68,37 +53,61 @@ func BenchmarkMesh(b *testing.B) {
 		report(c.later(b).Seconds(), "s-later-median")
 		report(c.followed(b), "%-followed-50ms")
 		report(c.endpointBytes(b, name), "B/endpoint")
+		report(c.succeeded(b).Seconds(), "s-succeeded")
 		report(c.told(b, "many").Seconds(), "s-told-of-5000")
 	}
+}
+
+// ownLab starts one with the images, for as long as a benchmark runs.
+func ownLab(b *testing.B, name string, args ...string) []*cluster {
+	s, err := up(name, args...)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() {
+		if err := down(name); err != nil {
+			b.Error(err)
+		}
+	})
+	all, err := connect(name, s)
+	if err == nil {
+		err = loadImages(name, all)
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	return all
 }
 
 // writes are the requests that changed something while the time idle went by.
 func (c *cluster) writes(b *testing.B) float64 {
 	b.Helper()
-	count := func() (sum float64) {
-		text, err := c.typed.Discovery().RESTClient().Get().AbsPath("/metrics").DoRaw(b.Context())
-		if err != nil {
-			b.Fatal(err)
-		}
-		for line := range strings.Lines(string(text)) {
-			if !strings.HasPrefix(line, "apiserver_request_total{") || !strings.Contains(line, `code="20`) {
-				continue
-			}
-			for _, verb := range []string{"POST", "PUT", "PATCH", "APPLY", "DELETE"} {
-				if strings.Contains(line, `verb="`+verb+`"`) {
-					n, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
-					if err != nil {
-						b.Fatal(err)
-					}
-					sum += n
-				}
-			}
-		}
-		return sum
-	}
-	before := count()
+	before := c.written(b, "")
 	time.Sleep(idle)
-	return count() - before
+	return c.written(b, "") - before
+}
+
+// written counts the requests so far that changed something, of those whose labels have a text.
+func (c *cluster) written(b *testing.B, label string) (sum float64) {
+	text, err := c.typed.Discovery().RESTClient().Get().AbsPath("/metrics").DoRaw(b.Context())
+	if err != nil {
+		b.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if !strings.HasPrefix(line, "apiserver_request_total{") || !strings.Contains(line, `code="20`) || !strings.Contains(line, label) {
+			continue
+		}
+		for _, verb := range []string{"POST", "PUT", "PATCH", "APPLY", "DELETE"} {
+			if strings.Contains(line, `verb="`+verb+`"`) {
+				n, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
+				if err != nil {
+					b.Fatal(err)
+				}
+				sum += n
+			}
+		}
+	}
+	return sum
 }
 
 // later is how much later a pod is ready with a sidecar: the median of pairs.
@@ -259,6 +268,15 @@ func (c *cluster) endpointBytes(b *testing.B, lab string) float64 {
 	}
 	time.Sleep(10 * time.Second) // what was needed on the way is given back
 	return (controlPlaneBytes(b, lab) - before) / (manyServices * endpointsEach)
+}
+
+// succeeded is how long nobody serves after the leader is deleted, with all that the cluster has by then.
+func (c *cluster) succeeded(b *testing.B) time.Duration {
+	b.Helper()
+	leader, start := c.leader(b).Name, time.Now()
+	c.kubectl(b, "-n", system, "delete", "pod", leader, "--wait=false")
+	c.servedByOther(b, leader)
+	return time.Since(start)
 }
 
 // controlPlaneBytes is the resident memory of the replica that has the most: the one that leads.

@@ -1,9 +1,14 @@
 package checks
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +19,8 @@ import (
 
 const (
 	system = "isthmus-system"
+	// rps is the load under faults, in calls a second.
+	rps = 200
 	// controlPlanes selects the pods of a control plane.
 	controlPlanes = "app.kubernetes.io/component=controlplane"
 )
@@ -22,36 +29,65 @@ const (
 type load struct {
 	Sent, Failed   int
 	LongestSeconds float64
+	text           string // all that is known
 }
 
-// calling has a pod call reviews of all clusters, rps times a second. The function that it returns waits until that is over; no call may have
-// failed.
-func (c *cluster) calling(t *testing.T, rps int, during time.Duration) (ended func() load) {
+// load has a pod of a deployment of shop call a URL 200 times a second, until the function that it returns is called.
+func (c *cluster) load(t testing.TB, deployment, url string) (end func() load) {
 	t.Helper()
-	type answer struct {
-		out string
-		err error
+	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), "kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/"+deployment, "-c", "echo", "--",
+		"/echo", "load", "--for", "15m", "--while-input", "--rps", fmt.Sprint(rps), url)
+	var out, problems bytes.Buffer
+	command.Stdout, command.Stderr = &out, &problems
+	input, err := command.StdinPipe()
+	if err == nil {
+		err = command.Start()
 	}
-	done := make(chan answer, 1)
-	go func() {
-		out, err := kubelab("kubectl", "--name", labName, c.Name, "--", "-n", "shop", "exec", "deploy/reviews", "-c", "echo", "--",
-			"/echo", "load", "--for", during.String(), "--rps", fmt.Sprint(rps), "http://reviews.shop.svc.clusterset.local/")
-		done <- answer{out, err}
-	}()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { input.Close() })
 	time.Sleep(3 * time.Second) // the load has begun
+	begun := time.Now()
 	return func() (l load) {
 		t.Helper()
-		a := <-done
-		if err := json.Unmarshal([]byte(a.out), &l); a.err != nil || err != nil || l.Sent < rps*int(during.Seconds())*2/3 || l.Failed > 0 {
-			t.Errorf("%d calls a second for %v: %s %v %v; want no failure", rps, during, a.out, a.err, err)
+		due := int(rps * time.Since(begun).Seconds())
+		if err := errors.Join(input.Close(), command.Wait(), json.Unmarshal(out.Bytes(), &l)); err != nil || l.Sent < due*9/10 {
+			t.Fatalf("%d calls were due: %s%s %v", due, &out, &problems, err)
 		}
-		t.Logf("figure: %d calls a second for %v: %s", rps, during, strings.TrimSpace(a.out))
+		l.text = strings.TrimSpace(out.String())
 		return l
 	}
 }
 
+// calling is a load on reviews of all clusters, of which no call may fail.
+func (c *cluster) calling(t *testing.T) (end func() load) {
+	t.Helper()
+	ended := c.load(t, "reviews", "http://reviews.shop.svc.clusterset.local/")
+	return func() load {
+		t.Helper()
+		l := ended()
+		if t.Logf("figure: %s", l.text); l.Failed > 0 {
+			t.Errorf("%d of %d calls failed", l.Failed, l.Sent)
+		}
+		return l
+	}
+}
+
+// servedByOther waits until another control plane than one has loaded its state, signs, and is where the Service leads.
+func (c *cluster) servedByOther(t testing.TB, than string) {
+	t.Helper()
+	eventually(t, "another control plane serves", func() error {
+		slice, err := c.typed.DiscoveryV1().EndpointSlices(system).Get(t.Context(), "isthmus-controlplane-leader", metav1.GetOptions{})
+		if err == nil && slice.Endpoints[0].TargetRef.Name == than {
+			err = fmt.Errorf("%s does", than)
+		}
+		return err
+	})
+}
+
 // leader is the pod that speaks for a cluster.
-func (c *cluster) leader(t *testing.T) *core.Pod {
+func (c *cluster) leader(t testing.TB) *core.Pod {
 	t.Helper()
 	var pod *core.Pod
 	eventually(t, "a control plane leads", func() error {
@@ -80,15 +116,19 @@ func (c *cluster) signal(t *testing.T, pod *core.Pod, name string) {
 // scale gives a deployment so many pods.
 func (c *cluster) scale(t *testing.T, ns, name string, to int) {
 	t.Helper()
-	if _, err := kubelab("kubectl", "--name", labName, c.Name, "--", "-n", ns, "scale", "deployment", name, fmt.Sprintf("--replicas=%d", to)); err != nil {
-		t.Fatal(err)
-	}
+	c.kubectl(t, "-n", ns, "scale", "deployment", name, fmt.Sprintf("--replicas=%d", to))
 }
 
 // green waits until nothing is wrong with a control plane.
-func (c *cluster) green(t *testing.T) {
+func (c *cluster) green(t testing.TB) {
 	t.Helper()
 	eventually(t, "check of "+c.Name+" is green", func() error { _, err := c.tryIsthmus(t, "", "check"); return err })
+}
+
+// says is the error of a cluster whose check lacks a text.
+func (c *cluster) says(t *testing.T, want string) error {
+	out, _ := c.tryIsthmus(t, "", "check") // what fails is said as well
+	return wants(out, nil, want)
 }
 
 // restart ends all replicas of the control plane at once.
@@ -101,18 +141,12 @@ func (c *cluster) restart(t *testing.T) {
 
 // leaderFrozen: where a control plane hangs another speaks, and what it says is taken by the other clusters. The first one ends when it wakes.
 func leaderFrozen(t *testing.T, from, to *cluster) {
-	ended := from.calling(t, 200, 30*time.Second)
+	ended := from.calling(t)
 	frozen := to.leader(t)
 	to.signal(t, frozen, "STOP")
 	begin := time.Now()
-	eventually(t, "another one leads", func() error {
-		if now := to.leader(t); now.Name == frozen.Name {
-			return fmt.Errorf("%s does", now.Name)
-		}
-		_, err := to.tryIsthmus(t, "", "service", "list")
-		return err
-	})
-	t.Logf("figure: another control plane answers %.1f s after the first froze", time.Since(begin).Seconds())
+	to.servedByOther(t, frozen.Name)
+	t.Logf("figure: another control plane serves %.1f s after the first froze", time.Since(begin).Seconds())
 	to.scale(t, "shop", "reviews", 3)
 	eventually(t, "its word counts", func() error {
 		out, err := from.tryIsthmus(t, "", "service", "list", "-n", "shop")
@@ -130,13 +164,17 @@ func leaderFrozen(t *testing.T, from, to *cluster) {
 		return err
 	})
 	to.scale(t, "shop", "reviews", 2)
+	eventually(t, "the successor's word still counts, and nothing was refused", func() error {
+		out, err := from.tryIsthmus(t, "", "service", "list", "-n", "shop")
+		return errors.Join(wants(out, err, "west 2/2"), from.says(t, "ok   streams"), from.says(t, "ok   document"))
+	})
 	to.green(t)
 	ended()
 }
 
 // replaced: what Kubernetes makes anew in a cluster is missed by no caller from another one: its leader, then all control planes, then a gateway.
 func replaced(t *testing.T, from, to *cluster) {
-	ended := from.calling(t, 200, 40*time.Second)
+	ended := from.calling(t)
 	to.signal(t, to.leader(t), "KILL")
 	to.green(t)
 	to.restart(t)
@@ -145,16 +183,15 @@ func replaced(t *testing.T, from, to *cluster) {
 	if err != nil || len(gateways.Items) < 2 {
 		t.Fatalf("%d gateways: %v", len(gateways.Items), err)
 	}
-	if err := to.typed.CoreV1().Pods(system).Delete(t.Context(), gateways.Items[0].Name, metav1.DeleteOptions{}); err != nil {
-		t.Error(err)
-	}
+	to.kubectl(t, "-n", system, "delete", "pod", gateways.Items[0].Name) // and waits until it is gone
+	time.Sleep(2 * time.Second)
 	ended()
 	to.running(t)
 }
 
 // apiServerAway: without the API server of a cluster its pods are called as before, and the others see it alive.
 func apiServerAway(t *testing.T, from, to *cluster) {
-	ended := from.calling(t, 200, time.Minute+5*time.Second)
+	ended := from.calling(t)
 	fault(t, "apiserver-stop", to.Name)
 	time.Sleep(time.Minute)
 	out, err := from.tryIsthmus(t, "", "cluster", "list", "-o", "json")
@@ -173,8 +210,8 @@ func apiServerAway(t *testing.T, from, to *cluster) {
 		t.Errorf("%s %v", out, err)
 	}
 	fault(t, "apiserver-start", to.Name)
-	ended()
 	to.green(t)
+	ended()
 }
 
 // peersDead: a control plane that starts while no other cluster's answers gives new pods what it knew of them.
@@ -232,10 +269,20 @@ func stateDamaged(t *testing.T, c *cluster) {
 	for name, data := range key.Data {
 		cut[name] = data[:len(data)/2]
 	}
+	packed := func(data []byte) map[string][]byte {
+		var out bytes.Buffer
+		w := gzip.NewWriter(&out)
+		if _, err := w.Write(data); errors.Join(err, w.Close()) != nil {
+			t.Fatal(err)
+		}
+		return map[string][]byte{"gzip": out.Bytes()}
+	}
+	put(cut)
+	eventually(t, "who runs says it", func() error { return c.says(t, "starts with: "+key.Name) })
 	for _, damage := range []struct {
 		want string
 		data map[string][]byte
-	}{{"is missing", nil}, {"is damaged", cut}, {"is damaged", map[string][]byte{}}} {
+	}{{"is missing", nil}, {"unexpected EOF", cut}, {"was edited", packed([]byte("other"))}, {"has more than", packed(make([]byte, 100<<20))}} {
 		put(damage.data)
 		c.restart(t)
 		eventually(t, "a person is told", func() error {
@@ -249,4 +296,24 @@ func stateDamaged(t *testing.T, c *cluster) {
 	put(key.Data)
 	c.restart(t) // and does not wait for the kubelet's next try
 	c.green(t)
+}
+
+// rotated: the root is replaced after a leader was killed that had just issued a certificate. Its proxy is waited for like all, and no call fails.
+func rotated(t *testing.T, authority *cluster) {
+	authority.kubectl(t, "-n", "shop", "run", "last", "--image=isthmus.local/echo:1")
+	authority.ready(t, "shop", "last")
+	authority.signal(t, authority.leader(t), "KILL")
+	authority.green(t)
+	ended := authority.calling(t)
+	out := authority.isthmus(t, "", "trust", "rotate", "--soak", "1s", "--timeout", "3m", "-o", "json")
+	ended()
+	t.Logf("figure: %s", out)
+	var status struct {
+		Clusters []struct{ Proxies struct{ Total, Reissued int } }
+	}
+	out = authority.isthmus(t, "", "trust", "status", "-o", "json")
+	images := authority.kubectl(t, "get", "pods", "-A", "-o", `jsonpath={range .items[*]}{.spec.containers[0].image}{.spec.initContainers[0].image}{"\n"}{end}`)
+	if err, want := json.Unmarshal([]byte(out), &status), strings.Count(images, "/proxy:"); err != nil || status.Clusters[0].Proxies.Total != want || status.Clusters[0].Proxies.Reissued != want {
+		t.Errorf("%s %v; want %d proxies with new certificates", out, err, want)
+	}
 }

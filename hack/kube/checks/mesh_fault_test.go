@@ -35,8 +35,9 @@ func nodeKilled(t *testing.T, from, to *cluster) {
 			})
 		}
 	}
-	ended := from.calling(t, 100, 15*time.Second)
+	ended := from.calling(t)
 	fault(t, "node-kill", to.Name+"/"+node)
+	time.Sleep(12 * time.Second)
 	if l := ended(); l.LongestSeconds > 2 {
 		t.Errorf("while a node is gone a call takes %.1f s; want 2 at most", l.LongestSeconds)
 	}
@@ -133,4 +134,46 @@ func granted(t *testing.T, authority, c *cluster) {
 		out, err := authority.tryIsthmus(t, "", "service", "list", "-n", "shop", "-o", "json")
 		return wants(out, err, `"north"`)
 	})
+}
+
+// named: a cluster whose gateways get a name is found by it, and still when the name servers have forgotten it.
+func named(t *testing.T, from, to *cluster) {
+	from.apply(t, "default", `
+apiVersion: v1
+kind: Service
+metadata: {name: north, namespace: NS}
+spec: {clusterIP: None, ports: [{name: tls, port: 15443}]}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: north, namespace: NS, labels: {kubernetes.io/service-name: north}}
+addressType: IPv4
+ports: [{name: tls, port: 15443}]
+endpoints: [{addresses: [ADDRESS]}]
+`, "ADDRESS", to.kubectl(t, "-n", system, "get", "service", "isthmus-gateway", "-o", "jsonpath={.status.loadBalancer.ingress[0].ip}"))
+	const name = "north.default.svc.cluster.local:15443"
+	to.isthmus(t, "", append([]string{"install", "--skip-crds", "--gateway", name}, images...)...)
+	begin := time.Now()
+	eventually(t, "the document has the name", func() error {
+		out, err := from.tryIsthmus(t, "", "cluster", "list")
+		return wants(out, err, name)
+	})
+	t.Logf("figure: the document has another gateway after %.1f s", time.Since(begin).Seconds())
+	from.kubectl(t, "delete", "service/north", "endpointslice/north", "--ignore-not-found")
+	eventually(t, "check says that the name is gone", func() error { return from.says(t, "warn gateway-names") })
+	to.isthmus(t, "", "service", "export", "ratings", "-n", "shop")
+	from.isthmus(t, "", "service", "unexport", "ratings", "-n", "shop")
+	from.shell(t, "shop", "tools/tools", "curl -sSf -m 5 http://ratings.shop.svc.clusterset.local/", `"cluster":"`+to.Name)
+}
+
+// undefined: without the definition of a kind everything else goes on, and a person is told how to get it.
+func undefined(t *testing.T, c *cluster) {
+	const object = "{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: default, namespace: default}, spec: {egress: [{hosts: [./*]}]}}"
+	c.kubectl(t, "delete", "crd", "sidecars.networking.istio.io")
+	eventually(t, "check says it", func() error { return c.says(t, "no definition of Sidecar\n     fix: isthmus install --crds-only") })
+	if _, err := c.tryIsthmus(t, object, "apply", "-f", "-"); err == nil || !strings.Contains(err.Error(), "isthmus install") {
+		t.Errorf("an object without a definition: %v", err)
+	}
+	c.isthmus(t, "", "install", "--crds-only")
+	eventually(t, "it is there again", func() error { return c.says(t, "ok   crds") })
 }

@@ -14,17 +14,9 @@ func strict(t *testing.T, c *cluster) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no objects of Istio's: %v", err)
 	}
-	kubectl := func(args ...string) string {
-		t.Helper()
-		out, err := kubelab(append([]string{"kubectl", "--name", labName, c.Name, "--"}, args...)...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return out
-	}
 	for _, file := range files {
-		kubectl("apply", "-f", file)
-		t.Cleanup(func() { kubectl("delete", "--ignore-not-found", "-f", file) })
+		c.kubectl(t, "apply", "-f", file)
+		t.Cleanup(func() { c.kubectl(t, "delete", "--ignore-not-found", "-f", file) })
 	}
 	c.apply(t, "shop", `
 apiVersion: security.istio.io/v1
@@ -32,7 +24,7 @@ kind: PeerAuthentication
 metadata: {name: default, namespace: NS}
 spec: {mtls: {mode: STRICT}}
 `)
-	t.Cleanup(func() { kubectl("-n", "shop", "delete", "peerauthentication", "default") })
+	t.Cleanup(func() { c.kubectl(t, "-n", "shop", "delete", "peerauthentication", "default") })
 	call := func(line string) (string, error) {
 		return c.exec(t, spdyStreams, "shop", "tools/tools", "", "sh", "-c", line)
 	}

@@ -133,7 +133,7 @@ nodePortAddresses: [0.0.0.0/0]
 oomScoreAdj: 0
 clientConnection: {kubeconfig: %[3]s/pki/proxy.kubeconfig}
 conntrack: {maxPerCore: 0, min: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeout: 0s}
-nftables: {minSyncPeriod: 50ms, syncPeriod: 30s}
+nftables: {minSyncPeriod: 1s, syncPeriod: 30s}
 `, c.ClusterPods, c.Name, diskDir)
 }
 

@@ -135,6 +135,7 @@ func (n *node) up(ctx context.Context) error {
 	}
 	if err := n.daemon("kubelet", binDir+"/kube", "kubelet",
 		"--config", diskDir+"/etc/kubelet.yaml", "--kubeconfig", diskDir+"/pki/kubelet.kubeconfig",
+		"--housekeeping-interval", "1m", // how often it reads the statistics of each container; nobody here looks at them
 		"--root-dir", diskDir+"/kubelet", "--hostname-override", n.config.Name, "--node-ip", n.config.Address.String()); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"syscall"
 
@@ -111,7 +112,7 @@ func (r *Reaper) Start(s Spec) (*Running, error) {
 	defer null.Close()
 	attr := &os.ProcAttr{
 		Dir:   "/",
-		Env:   append([]string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/nonexistent"}, s.Env...),
+		Env:   append([]string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/nonexistent", processors()}, s.Env...),
 		Files: append([]*os.File{null, log, log}, s.Files...),
 		Sys:   &syscall.SysProcAttr{Setsid: true, Cloneflags: s.Clone},
 	}
@@ -176,3 +177,6 @@ func Tail(path string, lines int) string {
 	parts := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
 	return string(bytes.Join(parts[max(0, len(parts)-lines):], []byte("\n")))
 }
+
+// processors has a program of Go use half of them: dozens share this machine, and each would keep all of them looking for work.
+func processors() string { return fmt.Sprint("GOMAXPROCS=", max(1, runtime.NumCPU()/2)) }

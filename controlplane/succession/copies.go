@@ -1,12 +1,13 @@
-package app
+package succession
 
 import (
-	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,37 +18,47 @@ import (
 
 // copied are folders whose loss would cost time and no truth: an older copy will do. Where the disk does not last they are copied now and then.
 var copied = []string{
-	"federation/peers", // what other clusters export: this one starts with all of them dead
-	"proxies",          // which certificates are in use: a rotation waits for them
-	"keys",             // of those who sign tokens
+	"proxies",             // which certificates are in use: a rotation waits for them
+	"keys",                // of those who sign tokens
+	"federation/gateways", // the addresses of other clusters' gateways that have names
+	"federation/peers",    // what other clusters export: this one starts with all of them dead
 }
 
 const (
 	// copyEvery is how often it is looked for what has changed.
 	copyEvery = time.Minute
-	// lastCopy bounds the copying at the end: the kubelet waits for a control plane that ends, and a successor for its lease.
-	lastCopy = 5 * time.Second
 	// agedAfter is how long a file's time may differ from its copy's: that of a peer's catalogue says when the peer was last heard.
 	agedAfter = 10 * time.Minute
-	// maxCopy bounds one file, in bytes.
-	maxCopy = 4 << 20
+	// maxCopies bounds the files of one folder together, in bytes: other clusters decide how large theirs are.
+	maxCopies = 64 << 20
 )
 
-// copies has what was copied last.
-type copies struct {
+// Copies has what was copied last.
+type Copies struct {
+	behind
 	root   string
 	keeper store.Keeper
 	last   map[string]copiedFile // by path below root
+	used   map[string]int64      // bytes of last, by folder
 }
 
 type copiedFile struct {
 	at   time.Time
-	data []byte
+	size int64
+	sum  [sha256.Size]byte
 }
 
-// restoreCopies puts copied files in their places, with their times.
-func restoreCopies(root string, keeper store.Keeper) (*copies, error) {
-	c := &copies{root: root, keeper: keeper, last: map[string]copiedFile{}}
+// note has a file's copy be another; the zero value is none.
+func (c *Copies) note(path string, f copiedFile) {
+	c.used[filepath.Dir(path)] += f.size - c.last[path].size
+	if c.last[path] = f; f == (copiedFile{}) {
+		delete(c.last, path)
+	}
+}
+
+// RestoreCopies puts copied files in their places below root, with their times.
+func RestoreCopies(root string, keeper store.Keeper) (*Copies, error) {
+	c := &Copies{root: root, keeper: keeper, last: map[string]copiedFile{}, used: map[string]int64{}}
 	for _, folder := range copied {
 		path := filepath.Join(root, folder)
 		kept, err := keeper.Files(path)
@@ -61,43 +72,24 @@ func restoreCopies(root string, keeper store.Keeper) (*copies, error) {
 			if len(data) < 8 {
 				continue
 			}
-			one := copiedFile{time.Unix(int64(binary.BigEndian.Uint64(data)), 0), data[8:]}
+			one := copiedFile{time.Unix(int64(binary.BigEndian.Uint64(data)), 0), int64(len(data) - 8), sha256.Sum256(data[8:])}
 			file := filepath.Join(path, name)
-			if err := os.WriteFile(file, one.data, 0o600); err != nil {
+			if err := os.WriteFile(file, data[8:], 0o600); err != nil {
 				return nil, fmt.Errorf("restore %s: %w", file, err)
 			}
 			if err := os.Chtimes(file, one.at, one.at); err != nil {
 				return nil, fmt.Errorf("restore %s: %w", file, err)
 			}
-			c.last[filepath.Join(folder, name)] = one
+			c.note(filepath.Join(folder, name), one)
 		}
 	}
 	return c, nil
 }
 
-// run copies what changes until ctx ends, and then what has changed since.
-func (c *copies) run(ctx context.Context, failed func(error)) error {
-	ticker := time.NewTicker(copyEvery)
-	defer ticker.Stop()
-	try := func(ctx context.Context) {
-		if err := c.copy(ctx); err != nil {
-			failed(err)
-		}
-	}
-	for {
-		select {
-		case <-ticker.C:
-			try(ctx)
-		case <-ctx.Done():
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastCopy)
-			defer cancel()
-			try(last)
-			return nil
-		}
-	}
-}
+// Run copies what changes until ctx ends, and then what has changed since.
+func (c *Copies) Run(ctx context.Context, log *slog.Logger) { c.run(ctx, copyEvery, log, c.copy) }
 
-func (c *copies) copy(ctx context.Context) error {
+func (c *Copies) copy(ctx context.Context) error {
 	var failures []error
 	there := map[string]bool{}
 	for _, folder := range copied {
@@ -121,14 +113,17 @@ func (c *copies) copy(ctx context.Context) error {
 				failures = append(failures, err)
 				continue
 			}
-			delete(c.last, path)
+			c.note(path, copiedFile{})
 		}
+	}
+	if len(failures) > 1 {
+		return fmt.Errorf("%w; and %d more", failures[0], len(failures)-1)
 	}
 	return errors.Join(failures...)
 }
 
 // copyFile copies a file that is another than its copy.
-func (c *copies) copyFile(folder, name string) error {
+func (c *Copies) copyFile(folder, name string) error {
 	path := filepath.Join(c.root, folder, name)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -137,22 +132,23 @@ func (c *copies) copyFile(folder, name string) error {
 		return err
 	}
 	last, known := c.last[filepath.Join(folder, name)]
-	if known && info.ModTime().Unix() == last.at.Unix() {
+	if known && info.ModTime().Equal(last.at) {
 		return nil
 	}
-	if info.Size() > maxCopy {
-		return fmt.Errorf("%s has %d bytes, %d at most are copied", path, info.Size(), maxCopy)
+	if c.used[folder]-last.size+info.Size() > maxCopies {
+		return fmt.Errorf("%s has %d bytes, with which the copies of %s would have more than %d MiB", name, info.Size(), folder, maxCopies>>20)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	if known && bytes.Equal(data, last.data) && info.ModTime().Sub(last.at) < agedAfter {
+	now := copiedFile{info.ModTime(), int64(len(data)), sha256.Sum256(data)}
+	if known && now.sum == last.sum && info.ModTime().Sub(last.at) < agedAfter {
 		return nil
 	}
 	if err := c.keeper.Keep(filepath.Join(c.root, folder), name, append(binary.BigEndian.AppendUint64(nil, uint64(info.ModTime().Unix())), data...)); err != nil {
 		return err
 	}
-	c.last[filepath.Join(folder, name)] = copiedFile{info.ModTime(), data}
+	c.note(filepath.Join(folder, name), now)
 	return nil
 }

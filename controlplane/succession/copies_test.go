@@ -1,17 +1,21 @@
-package app
+package succession
 
 import (
 	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"isthmus.dev/isthmus/trust/store"
 )
 
 // TestCopies: a successor on another disk has what was copied, with its times; what did not change is not copied again.
 func TestCopies(t *testing.T) {
 	root, kept := t.TempDir(), &memory{files: map[string][]byte{}}
-	c, err := restoreCopies(root, kept)
+	c, err := RestoreCopies(root, kept)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +48,7 @@ func TestCopies(t *testing.T) {
 
 	next := t.TempDir()
 	kept.move(root, next)
-	if _, err := restoreCopies(next, kept); err != nil {
+	if _, err := RestoreCopies(next, kept); err != nil {
 		t.Fatal(err)
 	}
 	at := filepath.Join(next, "federation/peers/west")
@@ -57,8 +61,15 @@ func TestCopies(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	end()
 	kept.move(next, root)
-	if err := c.run(ended, func(err error) { t.Error(err) }); err != nil || string(kept.files[west][8:]) != "at the end" {
+	c.Run(ended, slog.Default())
+	if err := c.Failure(); err != nil || string(kept.files[west][8:]) != "at the end" {
 		t.Errorf("a control plane that ends leaves %q, %v", kept.files[west], err)
+	}
+	if err := os.Truncate(west, maxCopies+1); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.copy(t.Context()); err == nil || !strings.Contains(err.Error(), "more than 64 MiB") || string(kept.files[west][8:]) != "at the end" {
+		t.Errorf("more than there is room for: %v, and the copy has %d bytes", err, len(kept.files[west]))
 	}
 	if err := os.Remove(west); err != nil {
 		t.Fatal(err)
@@ -72,12 +83,16 @@ func TestCopies(t *testing.T) {
 func TestSucceed(t *testing.T) {
 	root, kept := t.TempDir(), &memory{files: map[string][]byte{}}
 	for _, want := range []uint64{1, 2, 8} {
-		s, n, err := succeed(root, kept)
+		dir, err := store.OpenKept(filepath.Join(root, "leader"), kept)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n, err := Succeed(dir)
 		if err != nil || n != want {
 			t.Fatalf("leader %d, %v; want %d", n, err, want)
 		}
 		if n == 2 {
-			if err := s.advance(7); err != nil {
+			if err := Advance(dir, 7); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -88,6 +103,7 @@ func TestSucceed(t *testing.T) {
 type memory struct {
 	files  map[string][]byte
 	writes int
+	broken error
 }
 
 func (m *memory) Files(folder string) (map[string][]byte, error) {
@@ -101,6 +117,9 @@ func (m *memory) Files(folder string) (map[string][]byte, error) {
 }
 
 func (m *memory) Keep(folder, name string, data []byte) error {
+	if m.broken != nil {
+		return m.broken
+	}
 	m.writes++
 	m.files[filepath.Join(folder, name)] = data
 	return nil

@@ -1,0 +1,87 @@
+package inject
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
+	"sigs.k8s.io/yaml"
+)
+
+// excludedOf are the arguments of the redirect for ports that pass by the sidecar. Annotations are Istio's
+// (https://istio.io/latest/docs/reference/config/annotations/).
+func excludedOf(annotations map[string]string) (args []string, err error) {
+	for _, way := range []struct {
+		annotation, flag string
+		ports            []string
+	}{
+		{"traffic.sidecar.istio.io/excludeInboundPorts", "--exclude-inbound=", []string{strconv.Itoa(metricsPort), strconv.Itoa(kubeletPort)}},
+		{"traffic.sidecar.istio.io/excludeOutboundPorts", "--exclude-outbound=", nil},
+	} {
+		for part := range strings.SplitSeq(annotations[way.annotation], ",") {
+			if part = strings.TrimSpace(part); part == "" {
+				continue
+			}
+			if n, err := strconv.ParseUint(part, 10, 16); err != nil || n == 0 {
+				return nil, fmt.Errorf("annotation %s: %q is no port", way.annotation, part)
+			}
+			way.ports = append(way.ports, part)
+		}
+		if len(way.ports) > 0 {
+			args = append(args, way.flag+strings.Join(way.ports, ","))
+		}
+	}
+	return args, nil
+}
+
+// proxyConfig is the annotation with Istio's ProxyConfig, of which terminationDrainDuration counts.
+const proxyConfig = "proxy.istio.io/config"
+
+// drainOf is the sidecar's argument for how long it waits for connections at its end; none where nothing is said.
+func drainOf(annotations map[string]string) ([]string, error) {
+	var said struct {
+		Drain string `json:"terminationDrainDuration"`
+	}
+	if err := yaml.Unmarshal([]byte(annotations[proxyConfig]), &said); err != nil {
+		return nil, fmt.Errorf("annotation %s: %w", proxyConfig, err)
+	}
+	if said.Drain == "" {
+		return nil, nil
+	}
+	d, err := time.ParseDuration(said.Drain)
+	if err != nil || d < 0 {
+		return nil, fmt.Errorf("annotation %s: terminationDrainDuration %q is no duration, as 30s is one", proxyConfig, said.Drain)
+	}
+	return []string{"--drain=" + max(d, time.Millisecond).String()}, nil // 0 is the default to the sidecar
+}
+
+// resourcesOf are those that Istio's annotations say; without any the sidecar asks for little and has no limit.
+func resourcesOf(annotations map[string]string) (corev1.ResourceRequirements, error) {
+	out := corev1.ResourceRequirements{Requests: corev1.ResourceList{}}
+	var bad []error
+	set := func(list *corev1.ResourceList, name corev1.ResourceName, annotation, standard string) {
+		text := cmp.Or(annotations["sidecar.istio.io/"+annotation], standard)
+		if text == "" {
+			return
+		}
+		quantity, err := resource.ParseQuantity(text)
+		if err != nil {
+			bad = append(bad, fmt.Errorf("annotation sidecar.istio.io/%s: %q is no quantity", annotation, text))
+			return
+		}
+		if *list == nil {
+			*list = corev1.ResourceList{}
+		}
+		(*list)[name] = quantity
+	}
+	set(&out.Requests, corev1.ResourceCPU, "proxyCPU", "20m")
+	set(&out.Requests, corev1.ResourceMemory, "proxyMemory", "64Mi")
+	set(&out.Limits, corev1.ResourceCPU, "proxyCPULimit", "")
+	set(&out.Limits, corev1.ResourceMemory, "proxyMemoryLimit", "")
+	return out, errors.Join(bad...)
+}
