@@ -80,7 +80,7 @@ check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet,
 race: prometheus ## the concurrent packages under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 go env CC | { read -r cc rest; command -v "$$cc" >/dev/null; } || { echo 'race: error: no C compiler, Go needs one for its race detector' >&2; \
 		echo 'race: hint: install gcc' >&2; exit 1; }
-	CGO_ENABLED=1 go test -race -timeout 30m $(RACE)
+	CGO_ENABLED=1 go test -race -vet=off -timeout 30m $(RACE)
 
 .PHONY: fuzz
 fuzz: ## every parser of foreign bytes with 20,000 inputs each (FUZZ_INPUTS)

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -40,6 +41,50 @@ func TestDistance(t *testing.T) {
 		connections = n
 		time.Sleep(3 * time.Second)
 	}
+}
+
+// TestSilentGateway: a gateway whose machine is gone costs no connection to a slot, for the next gateway is tried in its time.
+func TestSilentGateway(t *testing.T) {
+	l := newLab(t)
+	west, east := l.cluster("west", podIP(1), podIP(2)), l.cluster("east")
+	east.Remote["west"] = exported(west)
+	var err error
+	if east.VIPs, err = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()}); err != nil {
+		t.Fatal(err)
+	}
+	members := slices.Clone(l.members)
+	members[1].Gateways = []mesh.Gateway{{Address: unanswered(t)}, members[1].Gateways[0]}
+	east.Trust.Members = members
+	l.server(west, 0)
+	l.server(west, 1)
+	l.gateway(west)
+	web := l.client(east)[RouteName(reviews.ClusterSetHost(), 8080)]
+	if by, failed, _ := l.load(web, "POST", 10); len(failed) > 0 {
+		t.Fatalf("answered by %v, failed: %.300q", by, failed)
+	}
+	client := l.proxies["client"]
+	if slots, gateways := client.stat(t, "upstream_cx_http2_total"), client.stat(t, mesh.GatewayStatName("west")+".upstream_cx_total"); gateways <= slots {
+		t.Errorf("%d connections to slots took %d to gateways: none went on to the next", slots, gateways)
+	}
+}
+
+// unanswered is an address at which connections are neither taken nor refused: its queue is full.
+func unanswered(t *testing.T) netip.AddrPort {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	raw, err := listener.SyscallConn()
+	if err != nil || raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), 0) }) != nil || err != nil {
+		t.Fatalf("shorten the queue: %v", err)
+	}
+	waiting, err := net.Dial("tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { waiting.Close() })
+	return netip.MustParseAddrPort(listener.Addr().String())
 }
 
 // distant passes connections on to addr as a link does that takes so long for a round trip: one for the TCP handshake, and half of

@@ -47,7 +47,7 @@ func gateways(m mesh.Member) *clusterv3.Cluster {
 		LoadAssignment:       &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{group}},
 	}
 	if len(m.Gateways) > 1 {
-		c.OutlierDetection = resilience.Ejection(false)
+		c.OutlierDetection, c.ConnectTimeout = resilience.Ejection(false), duration(resilience.GatewayTimeout)
 	}
 	return c
 }

@@ -1,10 +1,6 @@
 package kube
 
-import (
-	"testing"
-
-	"isthmus.dev/isthmus/config"
-)
+import "testing"
 
 func TestNewer(t *testing.T) {
 	bundle := func(v string) string {
@@ -19,17 +15,5 @@ func TestNewer(t *testing.T) {
 		if err != nil || newer(both[0], both[1]) != test.want {
 			t.Errorf("%s is newer than %s: want %v, %v", test.there, test.ours, test.want, err)
 		}
-	}
-}
-
-// TestNamesakes: a Gateway of the Gateway API does not take the place of Istio's of the same name.
-func TestNamesakes(t *testing.T) {
-	const rest = "/v1\nkind: Gateway\nmetadata: {name: web, namespace: shop}\n"
-	both, err := parse([]byte("apiVersion: networking.istio.io" + rest + "---\napiVersion: gateway.networking.k8s.io" + rest))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a, b := compiled(&config.Compiler{}, both[0]), compiled(&config.Compiler{}, both[1]); a.Name.Kind != config.KindGateway || a.Name == b.Name {
-		t.Errorf("they are called %s and %s", a.Name, b.Name)
 	}
 }

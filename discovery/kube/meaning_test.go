@@ -9,6 +9,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"sigs.k8s.io/yaml"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -85,5 +86,34 @@ endpoints: [{addresses: [10.0.0.1]}, {addresses: [192.0.2.1]}]
 	}
 	if one.AddressType = discoveryv1.AddressTypeIPv6; serviceOf(one).Name != "" {
 		t.Error("endpoints of IPv6 count")
+	}
+}
+
+// TestNamesakes: a Gateway of the Gateway API does not take the place of Istio's of the same name.
+func TestNamesakes(t *testing.T) {
+	const rest = "/v1\nkind: Gateway\nmetadata: {name: web, namespace: shop}\n"
+	both, err := parse([]byte("apiVersion: networking.istio.io" + rest + "---\napiVersion: gateway.networking.k8s.io" + rest))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a, b := compiled(&config.Compiler{}, both[0]), compiled(&config.Compiler{}, both[1]); a.Name.Kind != config.KindGateway || a.Name == b.Name {
+		t.Errorf("they are called %s and %s", a.Name, b.Name)
+	}
+}
+
+// TestServices: what is Kubernetes' affair keeps no Service out of the mesh, and one that stays out says so.
+func TestServices(t *testing.T) {
+	for field, meshed := range map[string]bool{
+		"publishNotReadyAddresses: true": true, "trafficDistribution: PreferClose": true, "externalIPs: [192.0.2.1]": true, "invented: later": true,
+		"type: LoadBalancer, loadBalancerSourceRanges: [192.0.2.0/24]": true, "ipFamilyPolicy: PreferDualStack, ipFamilies: [IPv4, IPv6]": true,
+		"sessionAffinity: ClientIP": false, "internalTrafficPolicy: Local": false,
+	} {
+		all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], " + field + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := compiled(&config.Compiler{}, all[0]); (got.Value != nil) != meshed || (len(got.Findings) == 0) != meshed || config.HasError(got.Findings) {
+			t.Errorf("%s: %v with %v; want in the mesh: %v, and else a warning", field, got.Value, got.Findings, meshed)
+		}
 	}
 }

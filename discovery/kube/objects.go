@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -19,6 +21,7 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // Objects reads what a cluster has configured for a mesh, each object as a file of its own with the object's name; of one namespace, or of all
@@ -58,13 +61,32 @@ func eachOf(ctx context.Context, of dynamic.ResourceInterface, each func(*unstru
 	})
 }
 
-// meant is what an object says to a mesh: of a Service all but its address, which is Kubernetes' affair, and so is that it has none.
+// ofService are the fields of a Service that say something to a mesh. All others are Kubernetes' affair, also those that are still to be invented:
+// addresses, load balancers, which endpoints are ready.
+var ofService = append([]string{"selector", "ports", "type"}, ofKubeProxy...)
+
+// ofKubeProxy are promises that only kube-proxy keeps: a Service that makes one is left to it.
+var ofKubeProxy = []string{"sessionAffinity", "internalTrafficPolicy"}
+
+// meant is what an object says to a mesh.
 func meant(o *unstructured.Unstructured) ([]byte, error) {
-	if o.GetKind() == config.KindService {
-		unstructured.RemoveNestedField(o.Object, "spec", "clusterIP")
-		unstructured.RemoveNestedField(o.Object, "spec", "clusterIPs")
+	if spec, ok := o.Object["spec"].(map[string]any); ok && o.GetKind() == config.KindService {
+		maps.DeleteFunc(spec, func(field string, _ any) bool { return !slices.Contains(ofService, field) })
 	}
 	return jsonOf(o)
+}
+
+// passing is what is worth saying of the findings about a Service: that one passes by the mesh of which nobody would think so.
+func passing(findings []mesh.Finding) (out []mesh.Finding) {
+	for _, f := range findings {
+		if field := strings.TrimPrefix(f.Path, "spec."); slices.Contains(ofKubeProxy, field) {
+			f.Level, f.Code = mesh.LevelWarning, mesh.CodeSkipped
+			f.Message = "for its " + field + " calls of the service are left to kube-proxy: in clear text, and without rules"
+			f.Fix = "remove the field; a DestinationRule keeps callers with a pod (consistentHash) or near (localityLbSetting)"
+			out = append(out, f)
+		}
+	}
+	return out
 }
 
 // jsonOf is an object without who has written what of it, which may be longer than all the rest.

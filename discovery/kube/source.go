@@ -9,15 +9,15 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	backoff "k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/client-go/tools/cache"
-
-	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
@@ -214,8 +214,8 @@ func compiled(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject 
 	case *mesh.Workload:
 		value = nil
 	}
-	if name.Kind == config.KindService { // what the mesh leaves as it is needs no words where it was there before
-		findings = nil
+	if name.Kind == config.KindService {
+		findings = passing(findings)
 	}
 	return mesh.SetObject{Name: name, Value: value, Findings: findings}
 }
@@ -250,7 +250,9 @@ type feed struct {
 }
 
 func (f *feed) reflector(c *Client) *cache.Reflector {
-	return cache.NewReflectorWithOptions(f.from, f.kind, f, cache.ReflectorOptions{TypeDescription: f.name})
+	// By its own a reflector pauses up to a minute, and endpoints would be as old when the API server is back.
+	again := &backoff.Backoff{Duration: 500 * time.Millisecond, Factor: 2, Steps: 4, Cap: 4 * time.Second, Jitter: 1}
+	return cache.NewReflectorWithOptions(f.from, f.kind, f, cache.ReflectorOptions{TypeDescription: f.name, Backoff: again})
 }
 
 // errEnded is returned to the reflector when the owner of the state has ended.

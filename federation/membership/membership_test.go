@@ -269,7 +269,7 @@ func TestMove(t *testing.T) {
 		_, err := client.Move(t.Context(), &pb.MoveRequest{Gateways: to})
 		return err
 	}
-	for _, wrong := range [][]string{nil, {"gateway.example.com:443"}, {"0.0.0.0:1"}} {
+	for _, wrong := range [][]string{nil, {"gateway:443"}, {"0.0.0.0:1"}} {
 		if err := move(wrong...); status.Code(err) != codes.InvalidArgument {
 			t.Errorf("moves to %q: %v", wrong, err)
 		}

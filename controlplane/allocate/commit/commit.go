@@ -3,7 +3,8 @@
 // The [Committer] reads snapshots, lets package allocate decide, writes by compare-and-swap in pieces that each count when
 // they are written, and then tells the owner of the state. It stands beside the owner's loop, so that a registry that
 // hangs or is slow delays new names and new placements and nothing else. As every write compares, a second replica that
-// decides at the same time loses nothing: it reads again what is written, and goes on from there.
+// decides at the same time loses nothing: it reads again what is written, and goes on from there. A store may take slots before it has
+// written them; see [Config].Leap.
 package commit
 
 import (

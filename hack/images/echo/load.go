@@ -91,7 +91,7 @@ func ask(client *http.Client, url string) (by string, err error) {
 	var a answer
 	text, err := io.ReadAll(response.Body)
 	if err == nil && response.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("status %d: %.100s", response.StatusCode, text)
+		return "", fmt.Errorf("status %d: %.200s", response.StatusCode, text)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &a)

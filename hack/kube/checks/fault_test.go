@@ -48,6 +48,7 @@ func TestOverlapAndLink(t *testing.T) {
 // A node loses power: its pods stop answering, the control plane notices, and with the node its pods come back. The
 // load balancer's address moves meanwhile.
 func TestNodeKilled(t *testing.T) {
+	t.Parallel() // with the next one, which has another cluster
 	c := clusters[0]
 	ns := c.fixture(t)
 	_, address := c.outside(t, ns)
@@ -98,6 +99,7 @@ const outage = 30 * time.Second
 
 // Pods run on and reach each other while the API server is away.
 func TestAPIServerStopped(t *testing.T) {
+	t.Parallel()
 	c := clusters[1]
 	ns := c.fixture(t)
 	port, _ := c.outside(t, ns)

@@ -1,7 +1,9 @@
 package checks
 
 import (
+	"flag"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -10,7 +12,10 @@ import (
 // restarted is how many pods serve.
 const restarted = 100
 
-// fleet is a deployment as people have them: Kubernetes replaces a quarter of its pods at a time, and they end at once when they are told to.
+// atOnce fits the machine, whose processors each node of the lab takes for its own. Kubernetes' default is 25%: see docs/adr/0065.
+var atOnce = flag.String("at-once", fmt.Sprint(runtime.NumCPU()), "maxSurge and maxUnavailable of BenchmarkRestart")
+
+// fleet is a deployment whose pods end at once when they are told to.
 const fleet = `
 apiVersion: v1
 kind: Namespace
@@ -21,6 +26,7 @@ kind: Deployment
 metadata: {name: FLEET, namespace: shop}
 spec:
   replicas: PODS
+  strategy: {rollingUpdate: {maxSurge: ATONCE, maxUnavailable: ATONCE}}
   selector: {matchLabels: {app: FLEET}}
   template:
     metadata: {labels: {app: FLEET, isthmus.dev/inject: INJECT}}
@@ -45,7 +51,7 @@ func BenchmarkRestart(b *testing.B) {
 	for _, kind := range []struct{ name, inject string }{{"plain", "disabled"}, {"meshed", "enabled"}} {
 		b.Run(kind.name, func(b *testing.B) {
 			for c, pods := range map[*cluster]int{east: 1, west: restarted} {
-				c.apply(b, "shop", fleet, "FLEET", kind.name, "PODS", fmt.Sprint(pods), "INJECT", kind.inject)
+				c.apply(b, "shop", fleet, "FLEET", kind.name, "PODS", fmt.Sprint(pods), "INJECT", kind.inject, "ATONCE", *atOnce)
 				c.rolledOut(b, kind.name, pods)
 			}
 			url := fmt.Sprintf("http://%s:%s/", west.Nodes[0].Link, west.kubectl(b, "-n", "shop", "get", "service", kind.name, "-o", "jsonpath={.spec.ports[0].nodePort}"))
@@ -78,7 +84,7 @@ func BenchmarkRestart(b *testing.B) {
 // rolledOut waits until a deployment of shop has its newest pods, and the others are gone.
 func (c *cluster) rolledOut(b *testing.B, name string, pods int) {
 	b.Helper()
-	c.kubectl(b, "-n", "shop", "rollout", "status", "deployment", name, "--timeout", "10m")
+	c.kubectl(b, "-n", "shop", "rollout", "status", "deployment", name, "--timeout", "14m")
 	eventually(b, "the old pods are gone", func() error {
 		if n := strings.Count(c.kubectl(b, "-n", "shop", "get", "pods", "-l", "app="+name, "--no-headers"), "\n"); n != pods {
 			time.Sleep(2 * time.Second) // asking costs what the pods need
