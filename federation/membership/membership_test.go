@@ -277,7 +277,7 @@ func TestMove(t *testing.T) {
 	seq := f.east.Trust().Seq
 	must(t, move("192.0.2.7:15443"))
 	must(t, move("192.0.2.7:15443")) // where it is
-	if got, now := at(), f.east.Trust().Seq; got != "[{192.0.2.7:15443}]" || now != seq+1 {
+	if got, now := at(), f.east.Trust().Seq; got != "[192.0.2.7:15443]" || now != seq+1 {
 		t.Errorf("the document has %s, after %d changes", got, now-seq)
 	}
 	refused := 0

@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -50,6 +51,23 @@ func selected(t *testing.T, c *cluster) {
 	if err := c.says(t, ns+" (restricted)"); err != nil {
 		t.Error(err)
 	}
+}
+
+// joinLate joins a cluster whose pods have started while it was alone, and so without sidecars. Join and check name the command that gives them one.
+func joinLate(t *testing.T, c *cluster, token string) {
+	const restart = "-n shop rollout restart deployment/early"
+	c.kubectl(t, "-n", "shop", "create", "deployment", "early", "--image=isthmus.local/echo:1")
+	defer c.kubectl(t, "-n", "shop", "delete", "deployment", "early", "--wait=false")
+	c.kubectl(t, "-n", "shop", "rollout", "status", "deployment/early", "--timeout", patience.String())
+	out, err := c.command(t, token, "cluster", "join", "--token", "-").CombinedOutput()
+	if err != nil {
+		t.Fatalf("join: %v: %s", err, out)
+	}
+	if err := errors.Join(wants(string(out), nil, "kubectl "+restart), c.says(t, "kubectl "+restart)); err != nil {
+		t.Error(err)
+	}
+	c.kubectl(t, strings.Fields(restart)...)
+	eventually(t, "it has a sidecar now", func() error { return c.says(t, "ok   sidecars") })
 }
 
 // captured: on the cable of a server, what a pod without a sidecar sends can be read, and what one sends to an excluded port; nothing else.

@@ -30,14 +30,19 @@ func (c *cluster) isthmus(t testing.TB, input string, args ...string) string {
 
 func (c *cluster) tryIsthmus(t testing.TB, input string, args ...string) (string, error) {
 	t.Helper()
-	command := exec.Command(os.Getenv("ISTHMUS"), append([]string{"--kubeconfig", c.Kubeconfig}, args...)...)
-	command.Dir, command.Stdin = t.TempDir(), strings.NewReader(input)
+	command := c.command(t, input, args...)
 	var out, problems bytes.Buffer
 	command.Stdout, command.Stderr = &out, &problems
 	if err := command.Run(); err != nil {
 		return out.String(), fmt.Errorf("%v: %w\n%s", command.Args, err, problems.String())
 	}
 	return out.String(), nil
+}
+
+func (c *cluster) command(t testing.TB, input string, args ...string) *exec.Cmd {
+	command := exec.Command(os.Getenv("ISTHMUS"), append([]string{"--kubeconfig", c.Kubeconfig}, args...)...)
+	command.Dir, command.Stdin = t.TempDir(), strings.NewReader(input)
+	return command
 }
 
 // images are those of the checks: nothing is fetched.
@@ -137,7 +142,7 @@ func TestInstall(t *testing.T) {
 	begin := time.Now()
 	west.isthmus(t, token, append([]string{"cluster", "join", "--token", "-"}, west.gateways(t)...)...)
 	t.Logf("figure: the command that joins takes %.2f s", time.Since(begin).Seconds())
-	north.isthmus(t, east.isthmus(t, "", "cluster", "token", "create", "north"), "cluster", "join", "--token", "-")
+	joinLate(t, north, east.isthmus(t, "", "cluster", "token", "create", "north"))
 	for _, c := range clusters {
 		c.apply(t, "shop", shop)
 	}
