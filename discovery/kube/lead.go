@@ -25,6 +25,9 @@ const (
 	leaseLife  = 4 * time.Second
 	leaseRenew = 3 * time.Second
 	leaseRetry = 1500 * time.Millisecond
+	// leaseLook is the pause of who stands by, and only reads. With client-go's jitter it is up to 2.2 times as long, and is lost twice: until the
+	// last renewal is seen, and until its end is.
+	leaseLook = 400 * time.Millisecond
 	// leaseLongest is what a holder is given whose writes take long: on a machine that has too much to do another one would lead no better, and all
 	// proxies would connect anew.
 	leaseLongest = 15 * time.Second
@@ -40,45 +43,38 @@ func (c *Client) Lead(ctx context.Context, name string, log *slog.Logger, lead f
 	if err != nil {
 		return fmt.Errorf("connect to %s: %w", c.connection.Host, err)
 	}
-	led, succeeded := make(chan struct{}), make(chan struct{})
-	var begin, end sync.Once
 	lock := &lease{
 		LeaseLock: &resourcelock.LeaseLock{
 			LeaseMeta: metav1.ObjectMeta{Namespace: mesh.SystemNamespace, Name: leaseName}, Client: leases, LockConfig: resourcelock.ResourceLockConfig{Identity: name},
 		},
-		seen: func(holder string) {
-			select {
-			case <-led:
-				if holder != name && holder != "" {
-					end.Do(func() { close(succeeded) })
-				}
-			default:
-			}
-		},
+		seen: func(string) {},
 	}
-	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
-		Lock: lock, LeaseDuration: leaseLife, RenewDeadline: leaseRenew, RetryPeriod: leaseRetry, ReleaseOnCancel: true,
-		Callbacks: leaderelection.LeaderCallbacks{
-			OnStartedLeading: func(context.Context) { begin.Do(func() { close(led) }) }, OnStoppedLeading: func() {},
-		},
-	})
-	if err != nil {
+	standing, won := context.WithCancel(ctx)
+	defer won()
+	standby, errStandby := lock.elector(leaseLook, false, won)
+	holder, errHolder := lock.elector(leaseRetry, true, func() {})
+	if err := errors.Join(errStandby, errHolder); err != nil {
 		return fmt.Errorf("take part in the election of the leader: %w", err)
+	}
+	if standby.Run(standing); ctx.Err() != nil {
+		return nil
+	}
+	succeeded := make(chan struct{})
+	var end sync.Once
+	lock.seen = func(holder string) {
+		if holder != name && holder != "" {
+			end.Do(func() { close(succeeded) })
+		}
 	}
 	electing, stop := context.WithCancel(context.WithoutCancel(ctx)) // the lease is given back when lead has ended, not before
 	var running sync.WaitGroup
 	running.Go(func() {
 		for electing.Err() == nil {
-			elector.Run(electing) // it ends when the lease cannot be renewed for a while
+			holder.Run(electing) // it ends when the lease cannot be renewed for a while
 		}
 	})
 	defer running.Wait()
 	defer stop()
-	select {
-	case <-led:
-	case <-ctx.Done():
-		return nil
-	}
 	log.Info("this control plane speaks for the cluster")
 	leading, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -98,6 +94,14 @@ type lease struct {
 	*resourcelock.LeaseLock
 	seen func(holder string)
 	took time.Duration // by the last writes
+}
+
+// elector tries for the lease, or renews it, after each pause, and tells when it has won. Releases says whether it gives it back at its end.
+func (l *lease) elector(pause time.Duration, releases bool, won func()) (*leaderelection.LeaderElector, error) {
+	return leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
+		Lock: l, LeaseDuration: leaseLife, RenewDeadline: leaseRenew, RetryPeriod: pause, ReleaseOnCancel: releases,
+		Callbacks: leaderelection.LeaderCallbacks{OnStartedLeading: func(context.Context) { won() }, OnStoppedLeading: func() {}},
+	})
 }
 
 func (l *lease) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord, []byte, error) {
