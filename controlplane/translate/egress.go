@@ -48,6 +48,7 @@ func gateways(m mesh.Member) *clusterv3.Cluster {
 	}
 	if len(m.Gateways) > 1 {
 		c.OutlierDetection, c.ConnectTimeout = resilience.Ejection(false), duration(resilience.GatewayTimeout)
+		c.CommonLbConfig = resilience.LastResort() // else Envoy takes the dead ones back where they are more than half
 	}
 	return c
 }
