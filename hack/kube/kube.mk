@@ -23,6 +23,11 @@ test-kube: kube-build binaries ## the checks of the clusters, and of isthmus in 
 	cd hack/images && go test ./...
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -v -count=1 -timeout 30m
 
+# Compiles what test-kube runs, into the build cache.
+.PHONY: test-kube-ahead
+test-kube-ahead: kubelab
+	@go test -C hack/kube -c -o /dev/null ./checks
+
 .PHONY: images
 images: binaries ## archives of the images for Kubernetes, for docker load: make images REGISTRY=... TAG=...
 	@test -n "$(REGISTRY)" && test -n "$(TAG)" || { echo "say where the images will be: make images REGISTRY=registry.example.com/isthmus TAG=1" >&2; exit 2; }
@@ -34,7 +39,7 @@ images: binaries ## archives of the images for Kubernetes, for docker load: make
 
 .PHONY: bench-kube
 bench-kube: kubelab binaries ## figures of the clusters: build, start, memory, end, twenty rounds; and of isthmus in one (root)
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -run '^$$' -bench . -benchtime 1x -timeout 60m
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -run '^$$' -bench . -benchtime 1x -v -timeout 90m
 
 .PHONY: test-kube-vm
 test-kube-vm: kubelab ## a lab inside a virtual Debian machine with cgroup v2 (root; needs qemu, mmdebstrap)
