@@ -231,6 +231,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 			}
 			if took, arrived := course.observed(types, s.cfg.Now()); arrived {
 				s.cfg.Meter.Converged(took)
+				log.Debug("proxy is up to date", "took", took)
 			}
 			s.report(id, p, number, types)
 		},

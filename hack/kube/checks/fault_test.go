@@ -14,9 +14,10 @@ import (
 	"isthmus.dev/isthmus/hack/kube/lab"
 )
 
-func fault(t *testing.T, action, target string) {
+// fault does one of the lab's to the cluster, or to a node of it.
+func (c *cluster) fault(t testing.TB, action string, node ...string) {
 	t.Helper()
-	if _, err := kubelab("fault", "--name", labName, action, target); err != nil {
+	if _, err := kubelab("fault", "--name", c.lab, action, strings.Join(append([]string{c.Name}, node...), "/")); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -35,13 +36,13 @@ func TestOverlapAndLink(t *testing.T) {
 	here.shell(t, local, "tools", nodePort, want)
 	here.shell(t, local, "tools", "curl -sSf -m 2 http://"+address+"/", want)
 
-	fault(t, "link-cut", there.Name)
+	there.fault(t, "link-cut")
 	if out, err := here.exec(t, spdyStreams, local, "tools", "", "sh", "-c", nodePort); err == nil {
 		t.Errorf("the link is cut and %s answers %q", nodePort, out)
 	}
 	here.shell(t, local, "tools", "curl -sSf -m 2 http://echo/", here.Name)
 	there.shell(t, remote, "tools", "curl -sSf -m 2 http://echo/", there.Name)
-	fault(t, "link-heal", there.Name)
+	there.fault(t, "link-heal")
 	here.shell(t, local, "tools", nodePort, want)
 }
 
@@ -71,7 +72,7 @@ func TestNodeKilled(t *testing.T) {
 		}
 		return false, nil
 	}
-	fault(t, "node-kill", c.Name+"/"+node)
+	c.fault(t, "node-kill", node)
 	eventually(t, "node "+node+" is not ready", func() error {
 		if ready, err := nodeReady(); err != nil || ready {
 			return fmt.Errorf("ready %v: %w", ready, err)
@@ -79,7 +80,7 @@ func TestNodeKilled(t *testing.T) {
 		return nil
 	})
 	eventually(t, "LoadBalancer on the other node", func() error { return fromLink("http://" + address + "/") })
-	fault(t, "node-start", c.Name+"/"+node)
+	c.fault(t, "node-start", node)
 	eventually(t, "node "+node+" is ready", func() error {
 		if ready, err := nodeReady(); err != nil || !ready {
 			return fmt.Errorf("ready %v: %w", ready, err)
@@ -105,7 +106,7 @@ func TestAPIServerStopped(t *testing.T) {
 	port, _ := c.outside(t, ns)
 	url := fmt.Sprintf("http://%s:%d/", c.Nodes[0].Link, port)
 	eventually(t, "NodePort", func() error { return fromLink(url) })
-	fault(t, "apiserver-stop", c.Name)
+	c.fault(t, "apiserver-stop")
 	if _, err := c.typed.CoreV1().Pods(ns).List(t.Context(), metav1.ListOptions{}); err == nil {
 		t.Error("the API server is stopped and answers")
 	}
@@ -114,7 +115,7 @@ func TestAPIServerStopped(t *testing.T) {
 			t.Errorf("without the API server: %v", err)
 		}
 	}
-	fault(t, "apiserver-start", c.Name)
+	c.fault(t, "apiserver-start")
 	c.shell(t, ns, "tools", "curl -sSf -m 3 http://echo/", c.Name)
 	pods, err := c.typed.CoreV1().Pods(ns).List(t.Context(), metav1.ListOptions{})
 	if err != nil {

@@ -233,7 +233,7 @@ func (c *cluster) gateways(t testing.TB) (flags []string) {
 }
 
 // running waits until the application's pods are ready.
-func (c *cluster) running(t *testing.T) {
+func (c *cluster) running(t testing.TB) {
 	t.Helper()
 	c.ready(t, "shop", "tools")
 	eventually(t, "the application is available", func() error {

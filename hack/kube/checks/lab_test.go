@@ -216,11 +216,12 @@ func quote(t *testing.T, text string) string {
 	return string(quoted)
 }
 
-// eventually tries until try returns nil.
+// eventually tries until try returns nil. A try that takes long is followed by a longer pause: it takes its processor from what is waited for.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
+		begin := time.Now()
 		err := try()
 		if err == nil {
 			return
@@ -228,7 +229,7 @@ func eventually(t testing.TB, what string, try func() error) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: not within %v: %v\nrerun: make kubelab && cd hack/kube && KUBELAB=$PWD/../../bin/kubelab ISTHMUS=$PWD/../../bin/isthmus go test ./checks -run '%s'", what, patience, err, t.Name())
 		}
-		time.Sleep(200 * time.Millisecond)
+		time.Sleep(min(max(3*time.Since(begin), 200*time.Millisecond), time.Second))
 	}
 }
 

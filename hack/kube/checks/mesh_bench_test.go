@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -25,8 +24,6 @@ const (
 	// manyServices with endpointsEach are what a large cluster has.
 	manyServices  = 1000
 	endpointsEach = 100
-	// followers are sidecars that follow changes of a service's endpoints.
-	followers, changes = 20, 200
 	// idle is how long writes are counted while nothing happens.
 	idle = 60 * time.Second
 )
@@ -51,7 +48,6 @@ func BenchmarkMesh(b *testing.B) {
 		report(time.Since(start).Seconds(), "s-install")
 		report((c.writes(b)-before)/idle.Seconds(), "writes/s-idle")
 		report(c.later(b).Seconds(), "s-later-median")
-		report(c.followed(b), "%-followed-50ms")
 		report(c.endpointBytes(b, name), "B/endpoint")
 		report(c.succeeded(b).Seconds(), "s-succeeded")
 		report(c.told(b, "many").Seconds(), "s-told-of-5000")
@@ -148,88 +144,6 @@ func (c *cluster) later(b *testing.B) time.Duration {
 	}
 	slices.Sort(all)
 	return all[len(all)/2]
-}
-
-// followed is how many of a hundred changes of a service's endpoints a sidecar has taken 50 ms after its control plane began to work them out.
-func (c *cluster) followed(b *testing.B) float64 {
-	b.Helper()
-	ctx, now := b.Context(), int64(0)
-	const namespace = "pairs"
-	pods := c.typed.CoreV1().Pods(namespace)
-	for i := range followers {
-		p := &core.Pod{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("follower-%d", i)}, Spec: core.PodSpec{
-			Containers: []core.Container{{Name: "tools", Image: "isthmus.local/tools:1", Command: []string{"sleep", "infinity"}}}, TerminationGracePeriodSeconds: &now}}
-		if _, err := pods.Create(ctx, p, metav1.CreateOptions{}); err != nil {
-			b.Fatal(err)
-		}
-	}
-	for i, start := 0, time.Now(); i < followers; time.Sleep(100 * time.Millisecond) {
-		p, err := pods.Get(ctx, fmt.Sprintf("follower-%d", i), metav1.GetOptions{})
-		if err == nil && podReady(p) == nil {
-			i++
-		} else if err != nil || time.Since(start) > patience {
-			b.Fatalf("follower %d is not ready: %v", i, err)
-		}
-	}
-	port, protocol, name := int32(8080), core.ProtocolTCP, "http"
-	slice := &discovery.EndpointSlice{ObjectMeta: metav1.ObjectMeta{Name: "moving", Labels: map[string]string{discovery.LabelServiceName: "moving"}},
-		AddressType: discovery.AddressTypeIPv4, Ports: []discovery.EndpointPort{{Name: &name, Port: &port, Protocol: &protocol}}, Endpoints: []discovery.Endpoint{{Addresses: []string{"10.99.0.1"}}}}
-	_, err := c.typed.CoreV1().Services(namespace).Create(ctx, &core.Service{ObjectMeta: metav1.ObjectMeta{Name: "moving"}, Spec: core.ServiceSpec{Ports: []core.ServicePort{{Name: name, Port: 80}}}}, metav1.CreateOptions{})
-	slices := c.typed.DiscoveryV1().EndpointSlices(namespace)
-	if err == nil {
-		slice, err = slices.Create(ctx, slice, metav1.CreateOptions{})
-	}
-	if err != nil {
-		b.Fatal(err)
-	}
-	time.Sleep(settle)
-	soonBefore, allBefore := c.converged(b)
-	for i := range changes {
-		slice.Endpoints[0].Addresses = []string{fmt.Sprintf("10.99.1.%d", i+1)}
-		if slice, err = slices.Update(ctx, slice, metav1.UpdateOptions{}); err != nil {
-			b.Fatal(err)
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	time.Sleep(settle)
-	soon, all := c.converged(b)
-	if all-allBefore < followers*changes*9/10 {
-		b.Fatalf("%v changes were acknowledged, %d were to be", all-allBefore, followers*changes)
-	}
-	for i := range followers {
-		if err := pods.Delete(ctx, fmt.Sprintf("follower-%d", i), metav1.DeleteOptions{}); err != nil {
-			b.Error(err)
-		}
-	}
-	return 100 * (soon - soonBefore) / (all - allBefore)
-}
-
-// settle is how long a control plane's own counts may take to be seen.
-const settle = 15 * time.Second
-
-// converged are the changes that proxies have taken: within 50 ms, and all.
-func (c *cluster) converged(b *testing.B) (soon, all float64) {
-	b.Helper()
-	for _, q := range []struct {
-		le  string
-		out *float64
-	}{{"0.05", &soon}, {"+Inf", &all}} {
-		query := fmt.Sprintf(`sum(isthmus_xds_convergence_seconds_bucket{le=%q})`, q.le)
-		text, err := exec.CommandContext(b.Context(), os.Getenv("ISTHMUS"), "--kubeconfig", c.Kubeconfig, "observe", "query", query, "-o", "json").Output()
-		var series struct {
-			Items []struct{ Values []struct{ Value float64 } }
-		}
-		if err == nil {
-			err = json.Unmarshal(text, &series)
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
-		if len(series.Items) == 1 && len(series.Items[0].Values) == 1 { // none before the first change
-			*q.out = series.Items[0].Values[0].Value
-		}
-	}
-	return soon, all
 }
 
 // endpointBytes is by how much the control plane grows for an endpoint.

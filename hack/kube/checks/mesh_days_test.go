@@ -61,7 +61,7 @@ func (c *cluster) load(t testing.TB, deployment, url string) (end func() load) {
 }
 
 // calling is a load on reviews of all clusters, of which no call may fail.
-func (c *cluster) calling(t *testing.T) (end func() load) {
+func (c *cluster) calling(t testing.TB) (end func() load) {
 	t.Helper()
 	ended := c.load(t, "reviews", "http://reviews.shop.svc.clusterset.local/")
 	return func() load {
@@ -192,7 +192,7 @@ func replaced(t *testing.T, from, to *cluster) {
 // apiServerAway: without the API server of a cluster its pods are called as before, and the others see it alive.
 func apiServerAway(t *testing.T, from, to *cluster) {
 	ended := from.calling(t)
-	fault(t, "apiserver-stop", to.Name)
+	to.fault(t, "apiserver-stop")
 	time.Sleep(time.Minute)
 	out, err := from.tryIsthmus(t, "", "cluster", "list", "-o", "json")
 	var list struct {
@@ -209,7 +209,7 @@ func apiServerAway(t *testing.T, from, to *cluster) {
 	if err != nil || len(list.Items) < 2 {
 		t.Errorf("%s %v", out, err)
 	}
-	fault(t, "apiserver-start", to.Name)
+	to.fault(t, "apiserver-start")
 	to.green(t)
 	ended()
 }

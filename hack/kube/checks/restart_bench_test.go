@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"flag"
 	"fmt"
 	"runtime"
 	"strings"
@@ -12,8 +11,9 @@ import (
 // restarted is how many pods serve.
 const restarted = 100
 
-// atOnce fits the machine, whose processors each node of the lab takes for its own. Kubernetes' default is 25%: see docs/adr/0065.
-var atOnce = flag.String("at-once", fmt.Sprint(runtime.NumCPU()), "maxSurge and maxUnavailable of BenchmarkRestart")
+// paces are how many pods are replaced at a time: as many as the machine has processors, and Kubernetes' default, which is made for nodes that
+// have their own. See docs/adr/0065.
+var paces = []string{fmt.Sprint(runtime.NumCPU()), "25%"}
 
 // fleet is a deployment whose pods end at once when they are told to.
 const fleet = `
@@ -26,13 +26,13 @@ kind: Deployment
 metadata: {name: FLEET, namespace: shop}
 spec:
   replicas: PODS
-  strategy: {rollingUpdate: {maxSurge: ATONCE, maxUnavailable: ATONCE}}
+  strategy: {rollingUpdate: {maxSurge: PACE, maxUnavailable: PACE}}
   selector: {matchLabels: {app: FLEET}}
   template:
     metadata: {labels: {app: FLEET, isthmus.dev/inject: INJECT}}
     spec:
       containers:
-      - {name: echo, image: "isthmus.local/echo:1", readinessProbe: {httpGet: {path: /, port: 8080}}}
+      - {name: echo, image: "isthmus.local/echo:1", env: [{name: CLUSTER, value: CLUSTERNAME}], readinessProbe: {httpGet: {path: /, port: 8080}}}
 ---
 apiVersion: v1
 kind: Service
@@ -43,17 +43,15 @@ spec: {type: NodePort, selector: {app: FLEET}, ports: [{name: http, port: 80, ta
 // BenchmarkRestart restarts all pods of an exported service while another cluster calls it: no call may fail, and the state is written once a
 // second at most. Its baseline is the same without sidecars, called at a node port.
 func BenchmarkRestart(b *testing.B) {
-	all := ownLab(b, "bench", "--clusters", "2", "--nodes", "2", "--overlap")
-	east, west := all[0], all[1]
-	east.isthmus(b, "", append([]string{"install", "--cluster", "east", "--federation", "mesh.example.com"}, images...)...)
-	west.isthmus(b, "", append([]string{"install"}, images...)...)
-	west.isthmus(b, east.isthmus(b, "", "cluster", "token", "create", "west", "--namespaces", "shop"), "cluster", "join", "--token", "-")
+	east, west := joined(b, false)
 	for _, kind := range []struct{ name, inject string }{{"plain", "disabled"}, {"meshed", "enabled"}} {
 		b.Run(kind.name, func(b *testing.B) {
-			for c, pods := range map[*cluster]int{east: 1, west: restarted} {
-				c.apply(b, "shop", fleet, "FLEET", kind.name, "PODS", fmt.Sprint(pods), "INJECT", kind.inject, "ATONCE", *atOnce)
+			deploy := func(c *cluster, pods int, pace string) {
+				c.apply(b, "shop", fleet, "FLEET", kind.name, "PODS", fmt.Sprint(pods), "INJECT", kind.inject, "PACE", pace)
 				c.rolledOut(b, kind.name, pods)
 			}
+			deploy(east, 1, "1")
+			deploy(west, restarted, "1")
 			url := fmt.Sprintf("http://%s:%s/", west.Nodes[0].Link, west.kubectl(b, "-n", "shop", "get", "service", kind.name, "-o", "jsonpath={.spec.ports[0].nodePort}"))
 			meshed := kind.inject == "enabled"
 			if meshed {
@@ -63,22 +61,48 @@ func BenchmarkRestart(b *testing.B) {
 				defer west.kubectl(b, "-n", "shop", "delete", "deployment", kind.name, "--cascade=foreground")
 			}
 			time.Sleep(5 * time.Second) // the other cluster knows the name
-			for range b.N {
-				const secrets = `resource="secrets"`
-				ended, before, start := east.load(b, kind.name, url), west.written(b, secrets), time.Now()
-				west.kubectl(b, "-n", "shop", "rollout", "restart", "deployment", kind.name)
-				west.rolledOut(b, kind.name, restarted)
-				took := time.Since(start).Seconds()
-				l, writes := ended(), (west.written(b, secrets)-before)/took
-				b.Logf("%.0f s, %.2f writes a second: %.1000s", took, writes, l.text)
-				b.ReportMetric(float64(l.Failed), "failed")
-				b.ReportMetric(writes, "writes/s")
-				if meshed && (l.Failed > 0 || writes > 1) {
-					b.Error("want no call that fails, and a write a second at most")
-				}
+			for _, pace := range paces {
+				deploy(west, restarted, pace)
+				b.Run(pace, func(b *testing.B) {
+					for range b.N {
+						if failed, writes := restartAll(b, east, west, kind.name, url); meshed && (failed > 0 || writes > 1) {
+							b.Error("want no call that fails, and a write a second at most")
+						}
+					}
+				})
 			}
 		})
 	}
+}
+
+// restartAll restarts a deployment of shop while its namesake in another cluster calls it. Writes are those of Secrets, a second.
+func restartAll(b *testing.B, from, to *cluster, name, url string) (failed int, writes float64) {
+	const secrets = `resource="secrets"`
+	ended, before, start := from.load(b, name, url), to.written(b, secrets), time.Now()
+	to.kubectl(b, "-n", "shop", "rollout", "restart", "deployment", name)
+	to.rolledOut(b, name, restarted)
+	took := time.Since(start).Seconds()
+	l, writes := ended(), (to.written(b, secrets)-before)/took
+	b.Logf("%.0f s, %.2f writes a second: %.1000s", took, writes, l.text)
+	b.ReportMetric(float64(l.Failed), "failed")
+	b.ReportMetric(writes, "writes/s")
+	return l.Failed, writes
+}
+
+// joined are two clusters of two nodes in a lab of their own, and in one federation. West is reached by a load balancer, or at node ports.
+func joined(b *testing.B, nodePorts bool) (east, west *cluster) {
+	all := ownLab(b, "bench", "--clusters", "2", "--nodes", "2", "--overlap")
+	east, west = all[0], all[1]
+	east.isthmus(b, "", append([]string{"install", "--cluster", "east", "--federation", "mesh.example.com"}, images...)...)
+	join := []string{"cluster", "join", "--token", "-"}
+	if nodePorts {
+		west.isthmus(b, "", append([]string{"install", "--gateway-type", "nodeport"}, images...)...)
+		join = append(join, west.gateways(b)...)
+	} else {
+		west.isthmus(b, "", append([]string{"install"}, images...)...)
+	}
+	west.isthmus(b, east.isthmus(b, "", "cluster", "token", "create", "west", "--namespaces", "shop"), join...)
+	return east, west
 }
 
 // rolledOut waits until a deployment of shop has its newest pods, and the others are gone.
