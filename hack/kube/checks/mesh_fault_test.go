@@ -26,7 +26,7 @@ func wants(out string, err error, want string) error {
 const longestCall = 2
 
 // nodeKilled: a node of the cluster that serves loses power, with a gateway, a control plane and half of the servers. No call fails, and
-// none takes long. A machine with six nodes stands still for seconds now and then by itself, so a long call is looked for twice.
+// none takes long. With three clusters the processors are full, and calls take as long now and then while no node is lost: a long one has to show twice.
 func nodeKilled(t *testing.T, from, to *cluster) {
 	first := killNode(t, from, to, to.Nodes[0].Name)
 	if first <= longestCall {
