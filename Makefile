@@ -15,11 +15,10 @@ VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 COMMIT := $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isthmus.dev/isthmus/internal/version.commit=$(COMMIT)
 
-# What runs concurrently with shared state; these are tested under the race detector as well. The first ones wait long, and the others run meanwhile.
-RACE := ./federation/peers/... ./internal/meshtest/... ./dashboard/... ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... \
-	./controlplane/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/gossip/... ./federation/observe/... \
-	./federation/resolve/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... \
-	./controlplane/succession/...
+# What runs concurrently with shared state; these are tested under the race detector as well.
+RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... ./controlplane/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/peers/... \
+	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... ./dashboard/... ./internal/meshtest/... \
+	./federation/resolve/... ./controlplane/succession/...
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire)
 
 .PHONY: help
@@ -82,7 +81,7 @@ check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet,
 race: prometheus ## the concurrent packages under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 go env CC | { read -r cc rest; command -v "$$cc" >/dev/null; } || { echo 'race: error: no C compiler, Go needs one for its race detector' >&2; \
 		echo 'race: hint: install gcc' >&2; exit 1; }
-	CGO_ENABLED=1 go test -race -vet=off -p 3 -timeout 30m $(RACE)
+	CGO_ENABLED=1 go test -race -vet=off -timeout 30m $(RACE)
 
 # Compiles what race runs, into the build cache.
 .PHONY: race-ahead
