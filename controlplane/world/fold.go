@@ -22,6 +22,8 @@ type state struct {
 	zones pmap.Map[string, int]
 	// listed are the endpoints that are told of services.
 	listed pmap.Map[mesh.ServiceName, []mesh.Listed]
+	// unselected are those of them that their service does not select.
+	unselected unselected
 	// headless are the services without an address.
 	headless set[mesh.ServiceName]
 	// entries are, by the host or address that they claim, the services outside, the oldest first.

@@ -122,6 +122,9 @@ func (f *folding) joinBackends() {
 				f.touched[service.Name] = true
 			}
 		}
+		for service := range s.unselected.listing(name).Keys() {
+			f.touched[service] = true
+		}
 	}
 	backends := s.Backends.Edit()
 	for name := range f.touched {
@@ -129,29 +132,27 @@ func (f *folding) joinBackends() {
 		service := s.Services.At(name)
 		if service == nil {
 			backends.Drop(name)
+			s.unselected.set(name, nil)
 			continue
 		}
-		b := s.behind(service, old)
-		if f.redefined[name] {
-			f.restand(old, b)
-		}
+		b, unselected := s.behind(service, old)
+		s.unselected.set(name, unselected)
 		if old == nil || !sameBackends(old, b) {
 			backends.Put(name, b)
 		}
 	}
 	for name := range f.redefined {
-		if f.state.Services.At(name) == nil {
-			f.restand(f.old.Backends.At(name), nil)
-		}
+		f.restand(f.old.Services.At(name), s.Services.At(name))
 	}
 	s.Backends = backends.Map()
 }
 
-// restand marks the workloads that are or were behind a service that changed.
-func (f *folding) restand(all ...*mesh.Backends) {
-	for _, b := range all {
-		if b != nil {
-			for _, w := range b.Instances {
+// restand marks the workloads that a changed service selects or selected. A sidecar serves the services that select its
+// workload, whether or not their EndpointSlices list it yet.
+func (f *folding) restand(all ...*mesh.Service) {
+	for _, service := range all {
+		if service != nil {
+			for _, w := range f.state.picked(service) {
 				f.moved[w.Name] = true
 			}
 		}
@@ -171,11 +172,11 @@ func (s *state) selecting(w *mesh.Workload) []*mesh.Service {
 	return out
 }
 
-// behind is the join of one service; old is what it was.
-func (s *state) behind(service *mesh.Service, old *mesh.Backends) *mesh.Backends {
-	b := &mesh.Backends{Service: service.Name}
+// behind is the join of one service; old is what it was. It also returns the pods that are listed but not selected.
+func (s *state) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Backends, unselected []mesh.WorkloadName) {
+	b = &mesh.Backends{Service: service.Name}
 	if service.Listed {
-		b.Instances = s.told(service, old)
+		b.Instances, unselected = s.told(service, old)
 	} else {
 		b.Instances = s.picked(service)
 	}
@@ -191,7 +192,7 @@ func (s *state) behind(service *mesh.Service, old *mesh.Backends) *mesh.Backends
 		b.Slots = allocate.Live(placed.Slots, b.Callable(), SubsetKeys(&s.Snapshot, service.Name), service.Ports)
 		b.Served = placed.Served
 	}
-	return b
+	return b, unselected
 }
 
 // picked are the workloads that a service's selector picks, in no order.

@@ -23,10 +23,10 @@ func (f *folding) setEndpoints(u mesh.SetEndpoints) {
 
 // told are the instances of a service whose endpoints are told, in no order; before are those that it had. One that is as its
 // workload is that workload: few differ, as while they end.
-func (s *state) told(service *mesh.Service, before *mesh.Backends) []*mesh.Workload {
+func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.Workload, unselected []mesh.WorkloadName) {
 	all := s.listed.At(service.Name)
 	if all == nil {
-		return nil
+		return nil, nil
 	}
 	had := map[mesh.WorkloadName]*mesh.Workload{}
 	if before != nil {
@@ -34,27 +34,30 @@ func (s *state) told(service *mesh.Service, before *mesh.Backends) []*mesh.Workl
 			had[w.Name] = w
 		}
 	}
-	out := make([]*mesh.Workload, 0, len(*all))
+	out = make([]*mesh.Workload, 0, len(*all))
 	var ports map[string]uint32 // of the one before: a hundred thousand endpoints have a few hundred of them
 	for i := range *all {
 		e := &(*all)[i]
 		known := s.Workloads.At(e.Workload)
+		expected := selects(service, known)
+		if !expected && e.Workload.Name != "" {
+			unselected = append(unselected, e.Workload)
+		}
 		if known == nil && e.Workload.Name != "" && len(service.Selector) > 0 {
 			continue // the pod has just gone, or comes in a moment: that it has no sidecar would be news for everybody, twice
 		}
-		w := endpoint(service, e, known, ports)
+		w := endpoint(service, e, known, expected, ports)
 		ports = w.Ports
 		if old := had[w.Name]; old != nil && old != w && reflect.DeepEqual(old, w) {
 			w = old
 		}
 		out = append(out, w)
 	}
-	return out
+	return out, unselected
 }
 
 // endpoint is one that is told, with what is known of its workload; nil: nothing. Ports are shared if they are like its own.
-func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, ports map[string]uint32) *mesh.Workload {
-	expected := known != nil && mesh.Selected(service.Selector, known.Labels)
+func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, expected bool, ports map[string]uint32) *mesh.Workload {
 	if expected && known.Address == e.Address && known.Ready == e.Ready && len(known.Down) == 0 && serves(known, service, e) {
 		return known
 	}
