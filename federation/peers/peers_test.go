@@ -58,6 +58,13 @@ func startIn(t *testing.T, dir, address string) *cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return startOn(t, dir, l)
+}
+
+// startOn is startIn with the given listener.
+func startOn(t *testing.T, dir string, l net.Listener) *cluster {
+	t.Helper()
+	var err error
 	c := &cluster{t: t, dir: dir, gateway: l.Addr().String(), remote: map[mesh.ClusterName]*mesh.Catalogue{}, synced: map[mesh.Source]bool{}}
 	c.core, err = New(Config{
 		Dir: dir, Listen: func(context.Context) (net.Listener, error) { return l, nil },

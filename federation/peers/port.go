@@ -2,6 +2,8 @@ package peers
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 
@@ -20,7 +22,8 @@ import (
 // a token, documents to members that slept.
 func (c *Core) servers() (members, joiners, late *grpc.Server) {
 	m := c.membership
-	members = grpc.NewServer(append(streams.ServerOptions(c.log), wire.ServerOptions(c.log)...)...)
+	protect := grpc.ChainUnaryInterceptor(c.tunnel.ProtectReplies(changesMembership))
+	members = grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect})...)
 	syncrpc.RegisterSyncServer(members, syncServer{publisher: c.publisher, exporter: c.observers.exporter, core: c})
 	register := join.NewMemberService(join.MemberServiceConfig{
 		Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar, Log: c.log,
@@ -33,6 +36,11 @@ func (c *Core) servers() (members, joiners, late *grpc.Server) {
 		Believer: c.believer, Since: m.Roster().Since, Renew: register.RenewFor, Log: c.log,
 	}))
 	return members, joiners, late
+}
+
+// changesMembership reports whether an RPC may change its caller's entry in the federation document.
+func changesMembership(fullMethod string) bool {
+	return strings.HasPrefix(fullMethod, "/"+joinrpc.Membership_ServiceDesc.ServiceName+"/")
 }
 
 // syncServer is what answers members: catalogues, what was counted about calls, and single ones (tap.go).

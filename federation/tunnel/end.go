@@ -7,7 +7,7 @@ import (
 )
 
 // TrustChanged closes the connections of those that are no members any more. A handshake that is under way is looked at
-// when it is done.
+// when it is done. For a connection with a pending reply, see [Server.ProtectReplies].
 func (s *Server) TrustChanged() { s.end(s.unwelcome) }
 
 // end closes the members' connections for which why gives a reason: it is asked with what the peer has shown.
@@ -22,7 +22,7 @@ func (s *Server) end(why func(tls.ConnectionState) error) {
 		for _, p := range of.all() {
 			if err := why(p.tls.ConnectionState()); err != nil {
 				s.config.Log.Info("connection of a control plane closed", "err", err)
-				p.conn.Close()
+				p.replies.close(p.conn, s.replyGrace)
 			}
 		}
 	}

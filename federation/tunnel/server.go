@@ -86,6 +86,8 @@ type Server struct {
 	silent, joiners, sleepers, members share
 	// joined are joiners' connections with TLS done.
 	joined share
+	// replyGrace is the constant of that name, except in tests.
+	replyGrace time.Duration
 
 	mu sync.Mutex // guards of and awake
 	// of has each member's connections with TLS done, awake those over which it catches up.
@@ -113,7 +115,7 @@ func NewServer(c Config) (*Server, error) {
 		config: c, clocks: rate.Sometimes{Interval: time.Minute}, sync: newHandout("sync"), join: newHandout("join"), late: newHandout("catch-up"),
 		silent: share{most: c.MaxHandshakes}, joiners: share{most: c.MaxHandshakes}, members: share{most: c.MaxHandshakes},
 		sleepers: share{most: c.MaxHandshakes}, joined: share{most: maxJoins},
-		of: map[mesh.ClusterName]*share{}, awake: map[mesh.ClusterName]*share{},
+		of: map[mesh.ClusterName]*share{}, awake: map[mesh.ClusterName]*share{}, replyGrace: replyGrace,
 	}, nil
 }
 

@@ -23,6 +23,8 @@ type share struct {
 type place struct {
 	conn net.Conn
 	tls  *tls.Conn // set before the place is one of a member's
+	// replies are pending RPCs that delay closing the connection.
+	replies pendingReplies
 
 	mu sync.Mutex // guards what follows; taken before share.mu
 	in *share
@@ -78,7 +80,7 @@ type established struct {
 // Read implements net.Conn.
 func (c *established) Read(b []byte) (int, error) {
 	if c.end == nil {
-		return c.Conn.Read(b)
+		return c.readUnlessDraining(b)
 	}
 	if c.rest <= 0 {
 		c.Close()
