@@ -16,17 +16,6 @@ const (
 	onlyHTTP   = "HTTP only: on other ports a rule with it lets nobody in, and one that refuses does so whatever it says"
 )
 
-// targetFields attach policies to what this mesh has not.
-var targetFields = []field{
-	{path: "spec.targetRef", refused: waypoints, instead: selectInstead},
-	{path: "spec.targetRefs", refused: waypoints, instead: selectInstead},
-}
-
-const (
-	waypoints     = "it attaches a policy to a waypoint, or to a gateway of the Gateway API, and here are neither: a policy is for workloads with a sidecar, and for ingress gateways"
-	selectInstead = "write selector.matchLabels: for a Service the labels of its own selector; for a gateway istio: ingressgateway, in the namespace isthmus-system"
-)
-
 // authorizationPolicyFields says what is done with each field of security.istio.io AuthorizationPolicy.
 var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.selector.matchLabels", note: "none: all workloads of the namespace; in the root namespace those of every one", test: "rule TestGuardOf"},

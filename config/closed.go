@@ -1,46 +1,86 @@
 package config
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
+	"strconv"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
-// closed is what an object that says who may call means where it cannot be read: it may have been written to keep somebody
-// out, so nobody gets in. An AuthorizationPolicy refuses every call to the workloads that it selects, or to all of its
-// namespace if the selector cannot be read either, a RequestAuthentication every request to them, a PeerAuthentication takes mTLS alone. Other kinds mean nothing then.
-// Such an object is never applied: it was stored by another version, or by another program.
+// closed returns what an invalid stored object still enforces, or nil. An AuthorizationPolicy denies all traffic to the workloads
+// that it selects. Of other kinds the valid restrictive parts apply: see salvage.go. `isthmus apply` never stores such an object,
+// but Kubernetes or another release may.
 func closed(o Object, r *report) any {
-	a := &rule.Access{Origin: rule.Origin{Object: o.ID(), Path: "spec"}, Since: o.Created}
-	var said struct {
-		Spec struct {
-			Action   json.RawMessage `json:"action"`
-			Selector struct {
-				MatchLabels map[string]string `json:"matchLabels"`
-			} `json:"selector"`
-		} `json:"spec"`
-	}
-	if json.Unmarshal(o.JSON, &said) == nil {
-		a.Labels = said.Spec.Selector.MatchLabels
-	}
-	what := "every call to the workloads that it selects is refused"
-	switch {
-	case o.Kind == KindPeerAuthentication:
-		a.TLS, what = &rule.TLS{Mode: rule.Strict}, "the workloads that it selects take mTLS alone"
-	case o.Kind == KindRequestAuthentication, o.Kind == KindAuthorizationPolicy && string(said.Spec.Action) != `"AUDIT"`:
-		everything := meant([][]piece{nil}, [][]piece{nil})
-		a.Effect, a.Rules = rule.Refuse, []rule.Calls{{Origin: a.Origin, HTTP: everything}}
-		if o.Kind == KindAuthorizationPolicy { // tokens are in requests alone
-			a.Rules[0].TCP = everything
+	var stored map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(o.JSON))
+	decoder.UseNumber()
+	_ = decoder.Decode(&stored) // what is not JSON has no readable field
+	s := &salvage{Object: o, spec: stored["spec"], budget: salvageBudget}
+	var out *rule.Object
+	var effect string
+	switch o.Kind {
+	case KindAuthorizationPolicy:
+		dryRun, _ := strconv.ParseBool(fmt.Sprint(lookup(stored, "metadata", "annotations", annotationDryRun)))
+		if !dryRun && !s.targeted() && lookup(s.spec, "action") != "AUDIT" {
+			out, effect = s.denyAll(true), "all traffic to the workloads that it selects is denied"
 		}
-	default:
+	case KindRequestAuthentication:
+		if !s.targeted() {
+			out, effect = s.requestAuthentication()
+		}
+	case KindPeerAuthentication:
+		out, effect = s.peerAuthentication(), "only its STRICT mode applies"
+	case KindSidecar:
+		out, effect = s.sidecar(), "only its REGISTRY_ONLY mode and its valid egress hosts apply"
+	case KindMeshSettings:
+		out, effect = s.meshSettings(), "only its valid fields apply"
+	}
+	if out == nil {
 		return nil
 	}
 	r.findings = append(r.findings, mesh.Finding{
 		Code: mesh.CodeClosed, Level: mesh.LevelError, Object: o.ID().String(), Path: "spec", File: o.File,
-		Message: fmt.Sprintf("what is stored cannot be read, so %s", what), Fix: "apply an object that this version reads, or delete it",
+		Message: "the stored object is invalid, so " + effect, Fix: "correct the object, or delete it",
 	})
-	return &rule.Object{Name: o.ID(), Access: a, Source: o.JSON}
+	out.Source = o.JSON
+	return out
+}
+
+// denyAll denies every request to the selected workloads, and with tcp every connection too.
+func (s *salvage) denyAll(tcp bool) *rule.Object {
+	a, everything := s.access(), meant([][]piece{nil}, [][]piece{nil})
+	a.Effect, a.Rules = rule.Refuse, []rule.Calls{{Origin: a.Origin, HTTP: everything}}
+	if tcp {
+		a.Rules[0].TCP = everything
+	}
+	return &rule.Object{Name: s.ID(), Access: a}
+}
+
+func (s *salvage) access() *rule.Access {
+	return &rule.Access{Origin: rule.Origin{Object: s.ID(), Path: "spec"}, Since: s.Created, Labels: s.labels("selector", "matchLabels")}
+}
+
+// targeted reports whether a policy has targetRef or targetRefs in place of a selector.
+func (s *salvage) targeted() bool {
+	refs, _ := lookup(s.spec, "targetRefs").([]any)
+	return (len(refs) > 0 || lookup(s.spec, "targetRef") != nil) && len(s.labels("selector", "matchLabels")) == 0
+}
+
+// labels reads a selector. A label whose value is not a scalar is omitted, so the result selects at least the intended workloads.
+func (s *salvage) labels(path ...string) map[string]string {
+	var out map[string]string
+	written, _ := lookup(s.spec, path...).(map[string]any)
+	for key, value := range written {
+		switch value.(type) {
+		case string, json.Number, bool:
+			if out == nil {
+				out = map[string]string{}
+			}
+			out[key] = fmt.Sprint(value)
+		}
+	}
+	return out
 }

@@ -13,7 +13,7 @@
 // The files: kind.go lists the kinds and others.go those that are not a mesh's affair, document.go reads YAML and list.go
 // lists, walk.go checks a document against its API (schema.go) and against what is supported (fields.go, and the table in
 // each kind's file); service.go, workload.go, virtualservice.go and destinationrule.go lower a kind, as do peerauthentication.go, requestauthentication.go (whose keys
-// keyset.go reads) and authorizationpolicy.go, whose values attribute.go, condition.go, claim.go and caller.go read; closed.go is what such an object means that cannot be read; producer.go bounds what
+// keyset.go reads) and authorizationpolicy.go, whose values attribute.go, condition.go, claim.go and caller.go read; closed.go and salvage.go are what an invalid stored object still enforces; producer.go bounds what
 // came along with another cluster's export; stored.go is what registries keep and how they refuse.
 package config
 
@@ -125,8 +125,8 @@ func inOrder(findings []mesh.Finding, files []File) []mesh.Finding {
 }
 
 // Compile gives what one object of the registry means, by itself: a *mesh.Service, *mesh.Export, *mesh.Workload or
-// *rule.Object; nil for an object with an error, and for one that configures nothing (a gateway's own WorkloadEntry). Of what
-// says who may call, an error keeps callers out: see closed. The argument is all that the result depends on.
+// *rule.Object; nil for an object with an error, and for one that configures nothing (a gateway's own WorkloadEntry). An object
+// with an error may still restrict traffic: see closed. The argument is all that the result depends on.
 func Compile(o Object) (value any, findings []mesh.Finding) {
 	r := &report{}
 	if it := decodeObject(o, r); it != nil {

@@ -95,7 +95,7 @@ func message[M any, P interface {
 		if !m.message(spec) || !m.producer.restrict(m, spec) {
 			return nil
 		}
-		if o := lower(m, spec); o != nil {
+		if o := lower(m, spec); o != nil && !m.targeted(spec) {
 			return o
 		}
 		return nil

@@ -19,7 +19,7 @@ var requestAuthenticationFields = fieldTable(targetFields, []field{
 	{path: "spec.jwtRules.issuer", note: "a token of any other issuer is refused", test: "translate TestTokens"},
 	{path: "spec.jwtRules.audiences", note: "one of them has to be in the token, or it is answered 403, and not 401 as all else that is wrong with one; none: any is taken", test: "translate TestTokens"},
 	{path: "spec.jwtRules.jwks", note: "public keys: RSA of 2048 bits or more, P-256, P-384, P-521, Ed25519", test: "config TestKeySet"},
-	{path: "spec.jwtRules.jwksUri", note: "https alone; asked by the control plane every 5 minutes, and never by proxies; without jwks and jwksUri the issuer's /.well-known/openid-configuration says where", test: "controlplane/keys TestFetch"},
+	{path: "spec.jwtRules.jwksUri", note: "https, or http for a service of this cluster (NAME, NAME.NAMESPACE, NAME.NAMESPACE.svc or its full name); asked by the control plane every 5 minutes, and never by proxies; without jwks and jwksUri the issuer's /.well-known/openid-configuration says where", test: "controlplane/keys TestFetch"},
 	{path: "spec.jwtRules.timeout", standard: "5s", note: "of a fetch; 30s at most", test: "controlplane/keys TestFetch"},
 	{path: "spec.jwtRules.fromHeaders.name", note: "without any place, a token is taken from Authorization: Bearer and the parameter access_token", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromHeaders.prefix", test: "translate TestTokens"},
@@ -114,6 +114,7 @@ func (m *maker) keys(r *security.JWTRule, p *jwtv3.JwtProvider, out *rule.Issuer
 			m.invalid(below("timeout"), "%v is not above 0 and 30s at most", out.Timeout)
 		}
 	}
+	var problem string
 	switch {
 	case r.GetJwks() != "" && r.GetJwksUri() != "":
 		m.invalid(below("jwksUri"), "the keys are in jwks already")("write one of the two")
@@ -125,13 +126,12 @@ func (m *maker) keys(r *security.JWTRule, p *jwtv3.JwtProvider, out *rule.Issuer
 		out.Timeout = 0
 		p.JwksSourceSpecifier = &jwtv3.JwtProvider_LocalJwks{LocalJwks: &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: keys}}}
 	case r.GetJwksUri() != "":
-		out.KeysAt = r.GetJwksUri()
-		if problem := KeysAddress(out.KeysAt); problem != "" {
-			m.invalid(below("jwksUri"), "no keys are fetched from it: %s", problem)("write an address that begins with https://, or the keys themselves into jwks")
+		if out.KeysAt, problem = ResolveKeysAddress(r.GetJwksUri(), m.item.Namespace); problem != "" {
+			m.invalid(below("jwksUri"), "no keys are fetched from it: %s", problem)(
+				"use https://, or http://NAME.NAMESPACE.%s for a service of this cluster, or put the keys into jwks", mesh.ClusterLocalDomain)
 		}
 	default:
-		out.KeysAt = strings.TrimSuffix(r.GetIssuer(), "/") + Discovery
-		if KeysAddress(out.KeysAt) != "" {
+		if out.KeysAt, problem = ResolveKeysAddress(strings.TrimSuffix(r.GetIssuer(), "/")+Discovery, m.item.Namespace); problem != "" {
 			m.invalid(at, "the rule has no keys, and the issuer is no address that says where they are")("write the issuer's public keys into jwks, or their address into jwksUri")
 		}
 	}

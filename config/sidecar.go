@@ -15,8 +15,8 @@ var sidecarFields = fieldTable([]field{
 	{path: "spec.workloadSelector.labels", note: "none: all of the namespace; in the root namespace those of every one without a Sidecar of its own; of several the oldest counts", test: "translate/build TestScopes"},
 	{path: "spec.egress.hosts", note: "NAMESPACE/HOST, with . * and ~ as in Istio; the local name means the clusterset host too; what is out of scope has no name either", test: "translate/build TestScopes"},
 	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "that of MeshSettings", note: "what is out of scope is named by no service", test: "translate/build TestScopes"},
-	{path: "spec.ingress", refused: "a sidecar takes what the workload's Services lead to, at each of their target ports", instead: "name the application's port in the Service's targetPort, or in ports of the WorkloadEntry"},
-	{path: "spec.egress.port", refused: listenersAreMade, instead: "write hosts alone: what they serve is there on all of its ports"},
+	{path: "spec.ingress.*", note: "ignored, with the warning " + mesh.CodeListenerIgnored + ": a sidecar accepts traffic on the target ports of the workload's Services", test: "config TestAcceptedAsInIstio"},
+	{path: "spec.egress.port.*", note: "ignored, with the warning " + mesh.CodeListenerIgnored + ": the hosts apply on all of their ports", test: "config TestAcceptedAsInIstio"},
 	{path: "spec.egress.bind", refused: listenersAreMade, instead: "write hosts alone: a ServiceEntry gives a host an address that clients know"},
 	{path: "spec.egress.captureMode", refused: "all that a workload sends is redirected to its sidecar", instead: "leave it out"},
 	{path: "spec.inboundConnectionPool", refused: "a server's sidecar passes on what callers send it", instead: "write connectionPool in a DestinationRule of the service's namespace for its callers, or a RateLimit for the workload"},
@@ -37,7 +37,15 @@ func lowerSidecar(m *maker, spec *istio.Sidecar) *rule.Object {
 		closed := spec.OutboundTrafficPolicy.Mode == istio.OutboundTrafficPolicy_REGISTRY_ONLY
 		out.Closed = &closed
 	}
+	if len(spec.Ingress) > 0 {
+		m.warning(mesh.CodeListenerIgnored, []any{"spec", "ingress"}, "ingress listeners are ignored: the sidecar accepts traffic on the target ports of the workload's Services")(
+			"remove ingress, and set the application's port in the Service's targetPort")
+	}
 	for i, listener := range spec.Egress {
+		if listener.GetPort() != nil {
+			m.warning(mesh.CodeListenerIgnored, []any{"spec", "egress", i, "port"}, "the port is ignored: the listener's hosts are reachable on all of their ports")(
+				"remove port; to restrict ports, use an AuthorizationPolicy at the server")
+		}
 		if len(listener.GetHosts()) == 0 {
 			m.invalid([]any{"spec", "egress", i}, "it names no hosts")("write hosts: [\"*/*\"] if all are meant")
 		}

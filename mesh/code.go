@@ -22,6 +22,9 @@ const (
 	CodeNoRule          = "ISM0120"
 	CodeSidecarsMutual  = "ISM0121"
 	CodeClosed          = "ISM0122"
+	CodeLastValid       = "ISM0123"
+	CodeNoTarget        = "ISM0124"
+	CodeListenerIgnored = "ISM0125"
 
 	CodeNotGranted      = "ISM0201"
 	CodeLongName        = "ISM0202"
@@ -117,7 +120,10 @@ func Codes() []Code {
 		{CodeNoEffect, "A field that has no effect beside another", "", "The API lets an object say both, and means one of them.", "Remove the field that the finding names, or the one that it names it beside."},
 		{CodeNoRule, "A policy without rules", "", "A policy that refuses or reports calls does so with those that its rules mean. It has none.", "Give it rules. One that is empty, {}, means every call."},
 		{CodeSidecarsMutual, "Sidecars go on with mTLS", "", "PeerAuthentication asks for clear text. The server takes it, and mTLS besides: sidecars call each other by nothing else.", "Nothing has to be done."},
-		{CodeClosed, "Closed, because it cannot be read", "", "What is stored says who may call, and this version cannot read it. It may be meant to keep somebody out, so nobody gets in: an AuthorizationPolicy refuses every call to the workloads that it selects, a RequestAuthentication every request to them, a PeerAuthentication takes mTLS alone.", "Apply an object that this version reads, or delete it."},
+		{CodeClosed, "Invalid stored object fails closed", "", "The stored object is invalid and has no earlier valid version. An AuthorizationPolicy denies all traffic to the workloads that it selects, unless it is an AUDIT or dry-run policy. A PeerAuthentication keeps its STRICT modes. A Sidecar keeps REGISTRY_ONLY and its valid egress hosts. MeshSettings keep their valid fields. A RequestAuthentication keeps its valid JWT rules and rejects the tokens of the others; if it has no readable rule, it denies every request.", "Correct the errors that the object's other findings name, or delete the object."},
+		{CodeLastValid, "Last valid version stays in force", "", "Kubernetes stored an invalid version of the object, for example while the validating webhook was unreachable. The control plane keeps enforcing the last valid version that it saw, also after a restart.", "Correct the errors that the object's other findings name. Deleting the object removes the last valid version too."},
+		{CodeNoTarget, "Policy with targetRefs selects no workload", "", "targetRef and targetRefs attach a policy to a waypoint or a Gateway API gateway. Isthmus runs neither, and sidecars ignore such a policy, as in Istio.", "Use selector.matchLabels to apply the policy to sidecars or to the ingress gateway."},
+		{CodeListenerIgnored, "Sidecar listener setting is ignored", "", "Isthmus derives a sidecar's listeners from Services, so it ignores ingress and egress.port of a Sidecar. The egress hosts apply on all of their ports, and outboundTrafficPolicy applies.", "Remove the field. Set the application's port in the Service's targetPort, and restrict ports with an AuthorizationPolicy at the server."},
 		{CodeNotGranted, "An export of a namespace that is not granted", "", "The federation document grants each cluster the namespaces from which it may export. This is none of them, so nothing is exported.", "On the authority: isthmus cluster grant NAME NAMESPACE. Or use a granted one."},
 		{CodeLongName, "A name too long for a server name", "", "Gateways tell services apart by server names of at most 255 bytes with labels of at most 63. The name does not fit.", "Give the service or its namespace a shorter name."},
 		{CodeNoHost, "A rule for a host that is not there", "IST0101", "There is no such service, so the rule governs nothing.", "Correct the name, or apply the Service."},

@@ -19,7 +19,7 @@ const tokensFilter = "isthmus.tokens"
 
 // nobodysKey stands where no keys are known yet, since Envoy takes no empty set: no token is good. It is a point of P-256 that was
 // found by hashing, so that nobody knows its private key (TestNobodysKey).
-const nobodysKey = `{"keys":[{"kty":"EC","crv":"P-256","x":"xSit12ovZl98ILcB29c93fgUhN1srP9sSi3_SkngFy4","y":"46JSiKwY87kMyXx3bggE3dpCz1-ZWB_vkm6MIOFGCbo"}]}`
+const nobodysKey = rule.UnusableKeys
 
 var (
 	jwtProviders = number(&jwtv3.JwtAuthentication{}, "providers")

@@ -1,0 +1,185 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// storedObject builds an object as a registry holds it from its annotations and spec in YAML.
+func storedObject(t *testing.T, kind, annotations, spec string) Object {
+	t.Helper()
+	o := Object{Kind: kind, Namespace: "shop", Name: "default", Created: 7}
+	if kind == KindMeshSettings {
+		o.Namespace = mesh.SystemNamespace
+	}
+	var err error
+	text := fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: %s, namespace: %s, annotations: {%s}}, spec: %s}", kinds()[kind].APIVersion(), kind, o.Name, o.Namespace, annotations, spec)
+	if o.JSON, err = yaml.YAMLToJSON([]byte(text)); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// effectOf summarizes what a compiled object enforces.
+func effectOf(value any) string {
+	o, _ := value.(*rule.Object)
+	var parts []string
+	add := func(when bool, format string, args ...any) {
+		if when {
+			parts = append(parts, fmt.Sprintf(format, args...))
+		}
+	}
+	switch {
+	case value == nil:
+		return "nothing"
+	case o != nil && o.Access != nil:
+		a := o.Access
+		add(a.Effect != "", "%s", a.Effect)
+		if a.TLS != nil {
+			add(a.TLS.Mode != "", "%s", a.TLS.Mode)
+			add(len(a.TLS.Ports) > 0, "ports %v", a.TLS.Ports)
+		}
+		for _, i := range a.Issuers {
+			rejected := strings.Contains(string(i.Provider), "xSit12ovZl98")
+			add(rejected, "tokens rejected")
+			add(!rejected, "keys at %s", i.KeysAt)
+			add(strings.Contains(string(i.Provider), "x-user"), "x-user protected")
+		}
+		add(len(a.Labels) > 0, "for %v", a.Labels)
+	case o != nil && o.Scope != nil:
+		s := o.Scope
+		add(s.Closed != nil, "REGISTRY_ONLY %v", s.Closed != nil && *s.Closed)
+		add(!s.Everything, "hosts %v", s.Shown)
+		add(len(s.Labels) > 0, "for %v", s.Labels)
+	case o != nil && o.Mesh != nil:
+		add(o.Mesh.Closed, "REGISTRY_ONLY")
+		add(o.Mesh.Root != "", "root %s", o.Mesh.Root)
+		add(len(o.Mesh.Authorizers) > 0, "providers %v", slices.Sorted(maps.Keys(o.Mesh.Authorizers)))
+	default:
+		return fmt.Sprintf("%T", value)
+	}
+	return strings.Join(parts, ", ")
+}
+
+func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
+	const (
+		web      = "selector: {matchLabels: {app: web}}"
+		badRule  = "rules: [{when: [{key: unknown, values: [x]}]}]"
+		gateway  = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]"
+		registry = "outboundTrafficPolicy: {mode: REGISTRY_ONLY}"
+		provider = "{name: opa, envoyExtAuthzGrpc: {service: opa.shop.svc.cluster.local, port: 9191}}"
+	)
+	tested := map[string]bool{}
+	for _, c := range []struct{ why, kind, annotations, spec, want string }{
+		{"it denies only the workloads it selects", KindAuthorizationPolicy, "", "{" + web + ", " + badRule + "}", "refuse, for map[app:web]"},
+		{"a label that is a number does not widen the selector", KindAuthorizationPolicy, "", "{selector: {matchLabels: {app: web, version: 2}}}", "refuse, for map[app:web version:2]"},
+		{"the protobuf spelling of the selector", KindAuthorizationPolicy, "", "{selector: {match_labels: {app: web}}, " + badRule + "}", "refuse, for map[app:web]"},
+		{"without a selector it selects the namespace", KindAuthorizationPolicy, "", "{" + badRule + "}", "refuse"},
+		{"an empty targetRefs is no target", KindAuthorizationPolicy, "", "{targetRefs: [], " + badRule + "}", "refuse"},
+		{"targetRefs select no sidecar", KindAuthorizationPolicy, "", "{" + gateway + ", " + badRule + "}", "nothing"},
+		{"nor does targetRef", KindAuthorizationPolicy, "", "{targetRef: {kind: Service, name: web}, " + badRule + "}", "nothing"},
+		{"a selector next to targetRefs still selects", KindAuthorizationPolicy, "", "{" + gateway + ", " + web + "}", "refuse, for map[app:web]"},
+		{"a dry run denies nothing", KindAuthorizationPolicy, `istio.io/dry-run: "true"`, "{" + badRule + "}", "nothing"},
+		{"a dry run that is switched off", KindAuthorizationPolicy, `istio.io/dry-run: "false"`, "{" + badRule + "}", "refuse"},
+		{"AUDIT denies nothing", KindAuthorizationPolicy, "", "{action: AUDIT, " + badRule + "}", "nothing"},
+
+		{"STRICT holds, its exception does not", KindPeerAuthentication, "", "{" + web + ", mtls: {mode: STRICT}, portLevelMtls: {9090: {mode: PERMISSIVE}}, new: 1}", "strict, for map[app:web]"},
+		{"a STRICT port holds", KindPeerAuthentication, "", "{" + web + ", mtls: {mode: PERMISSIVE}, portLevelMtls: {8080: {mode: STRICT}, 0: {mode: STRICT}}}", "ports map[8080:strict], for map[app:web]"},
+		{"PERMISSIVE does not turn STRICT", KindPeerAuthentication, "", "{mtls: {mode: PERMISSIVE}, new: 1}", "nothing"},
+		{"an unknown mode may be a strict one", KindPeerAuthentication, "", "{mtls: {mode: NEW}}", "strict"},
+
+		{"valid rules hold, tokens of the others are rejected", KindRequestAuthentication, "",
+			"{" + web + ", jwtRules: [{issuer: a, jwksUri: 'https://a.example/k'}, {issuer: b, jwksUri: 'ftp://b', outputClaimToHeaders: [{header: x-user, claim: sub}, {header: host}]}]}",
+			"keys at https://a.example/k, tokens rejected, x-user protected, for map[app:web]"},
+		{"a rule without its invalid audience would accept too much", KindRequestAuthentication, "", "{jwtRules: [{issuer: a, jwksUri: 'https://a.example/k', audiences: ['']}]}", "tokens rejected"},
+		{"targetRefs select no sidecar", KindRequestAuthentication, "", "{" + gateway + ", jwtRules: [{issuer: a}]}", "nothing"},
+
+		{"REGISTRY_ONLY and valid hosts hold", KindSidecar, "", "{workloadSelector: {labels: {app: web}}, " + registry + ", egress: [{bind: 127.0.0.1, hosts: [./*, typo]}]}",
+			"REGISTRY_ONLY true, hosts [{shop *}], for map[app:web]"},
+		{"REGISTRY_ONLY holds next to an invalid field", KindSidecar, "", "{outboundTrafficPolicy: {mode: REGISTRY_ONLY, egressProxy: {host: a.example}}}", "REGISTRY_ONLY true"},
+		{"ALLOW_ANY does not hold", KindSidecar, "", "{outboundTrafficPolicy: {mode: ALLOW_ANY}, new: 1}", "nothing"},
+
+		{"valid fields hold", KindMeshSettings, "", "{rootNamespace: mesh, " + registry + ", ingressClass: istio, extensionProviders: [{name: broken}, " + provider + "]}", "REGISTRY_ONLY, root mesh, providers [opa]"},
+		{"an invalid root namespace does not", KindMeshSettings, "", "{rootNamespace: 'A B', outboundTrafficPolicy: {mode: REGISTRY_ONLY, new: 1}}", "REGISTRY_ONLY"},
+
+		{"no port", KindService, "", "{ports: []}", "nothing"},
+		{"it exports to no cluster rather than to all", KindServiceExport, AnnotationExportTo + ": 'A B'", "{}", "nothing"},
+		{"no routes", KindVirtualService, "", "{hosts: [web], new: 1}", "nothing"},
+		{"no policy", KindDestinationRule, "", "{host: web, new: 1}", "nothing"},
+		{"no host", KindServiceEntry, "", "{hosts: [a.example], new: 1}", "nothing"},
+		{"no listener", KindGateway, "", "{new: 1}", "nothing"},
+		{"no endpoint", KindWorkloadEntry, "", "{address: nowhere}", "nothing"},
+		{"no logs", KindTelemetry, "", "{new: 1}", "nothing"},
+		{"no limit", KindRateLimit, "", "{new: 1}", "nothing"},
+		{"no access", KindObserverGrant, "", "{new: 1}", "nothing"},
+	} {
+		tested[c.kind] = true
+		value, findings := Compile(storedObject(t, c.kind, c.annotations, c.spec))
+		reported := slices.ContainsFunc(findings, func(f mesh.Finding) bool { return f.Code == mesh.CodeClosed })
+		if got := effectOf(value); got != c.want || !HasError(findings) || reported != (value != nil) {
+			t.Errorf("%s: %s:\n got %s\nwant %s, an error, and %s if anything is enforced\n%s", c.kind, c.why, got, c.want, mesh.CodeClosed, render(findings))
+		}
+	}
+	for _, k := range Kinds() {
+		if !tested[k.Name] {
+			t.Errorf("no case for %s", k.Name)
+		}
+	}
+}
+
+// TestAcceptedAsInIstio covers objects that Istio accepts and that must not be errors here.
+func TestAcceptedAsInIstio(t *testing.T) {
+	const (
+		refs = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]"
+		ref  = "targetRef: {kind: Service, name: web}"
+		port = "port: {number: 8080, protocol: HTTP, name: http}"
+	)
+	keys := func(uri string) string { return "{jwtRules: [{issuer: a, jwksUri: '" + uri + "'}]}" }
+	for _, c := range []struct{ kind, spec, want, warning string }{
+		{KindAuthorizationPolicy, "{" + refs + "}", "nothing", mesh.CodeNoTarget},
+		{KindAuthorizationPolicy, "{" + ref + ", action: DENY, rules: [{}]}", "nothing", mesh.CodeNoTarget},
+		{KindAuthorizationPolicy, "{targetRefs: []}", "admit", ""},
+		{KindRequestAuthentication, "{" + ref + ", jwtRules: [{issuer: 'https://a.example'}]}", "nothing", mesh.CodeNoTarget},
+		{KindTelemetry, "{" + refs + ", accessLogging: [{disabled: true}]}", "nothing", mesh.CodeNoTarget},
+
+		{KindSidecar, "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}, egress: [{" + port + ", hosts: [bank/*]}, {hosts: [./*]}]}", "REGISTRY_ONLY true, hosts [{bank *} {shop *}]", mesh.CodeListenerIgnored},
+		{KindSidecar, "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}, ingress: [{" + port + ", defaultEndpoint: '127.0.0.1:8080'}]}", "REGISTRY_ONLY true", mesh.CodeListenerIgnored},
+
+		{KindRequestAuthentication, keys("http://keycloak:8080/certs"), "keys at http://keycloak.shop.svc.cluster.local:8080/certs", ""},
+		{KindRequestAuthentication, keys("http://keycloak.auth/certs?a=b"), "keys at http://keycloak.auth.svc.cluster.local/certs?a=b", ""},
+		{KindRequestAuthentication, keys("http://keycloak.auth.svc:8080/certs"), "keys at http://keycloak.auth.svc.cluster.local:8080/certs", ""},
+		{KindRequestAuthentication, keys("http://Keycloak.auth.svc.cluster.local.:8080/certs"), "keys at http://keycloak.auth.svc.cluster.local:8080/certs", ""},
+		{KindRequestAuthentication, keys("http://keycloak-0.keycloak.auth.svc/certs"), "keys at http://keycloak-0.keycloak.auth.svc.cluster.local/certs", ""},
+		{KindRequestAuthentication, "{jwtRules: [{issuer: 'http://dex.dex:5556/dex'}]}", "keys at http://dex.dex.svc.cluster.local:5556/dex" + Discovery, ""},
+	} {
+		value, findings := Compile(storedObject(t, c.kind, "", c.spec))
+		warning := ""
+		for _, f := range findings {
+			if f.Level != mesh.LevelInfo {
+				warning += f.Code
+			}
+		}
+		if got := effectOf(value); got != c.want || HasError(findings) || warning != c.warning {
+			t.Errorf("%s %s:\n got %s\nwant %s with warning %q\n%s", c.kind, c.spec, got, c.want, c.warning, render(findings))
+		}
+	}
+}
+
+func TestPlaintextKeysStayInsideTheCluster(t *testing.T) {
+	for _, uri := range []string{
+		"http://example.com/k", "http://login.example.com/k", "http://192.0.2.1/k", "http://10.1/k", "http://[2001:db8::1]/k", "http://localhost/k", "http://keycloak.auth./k",
+		"http://a.b.svc.cluster.local.example.com/k", "http://a.b.svc.clusterset.local/k", "http://joe:secret@keycloak/k", "http://keycloak:0/k", "http://keycloak:65536/k", "ftp://keycloak/k",
+	} {
+		if got, problem := ResolveKeysAddress(uri, "shop"); problem == "" {
+			t.Errorf("%s is accepted as %s", uri, got)
+		}
+	}
+}
