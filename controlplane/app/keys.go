@@ -16,7 +16,7 @@ func (cp *controlPlane) newKeys() (*keys.Keeper, error) {
 		return nil, err
 	}
 	return keys.New(keys.Config{
-		Dir: dir, Snapshot: cp.world.Snapshot, Watch: cp.world.Watch, Send: cp.world.Send, Logger: cp.log,
+		Dir: dir, Snapshot: cp.world.Snapshot, Watch: cp.world.Watch, Send: cp.world.Send, Logger: cp.log, ClusterDNS: cp.registry.kube != nil,
 		Refused: func(a netip.Addr) bool { return keys.Refused(a, cp.closed()) },
 	}), nil
 }

@@ -10,15 +10,20 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"strings"
 	"syscall"
 	"time"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // maxHops is how often an answer may name another place.
 const maxHops = 3
+
+// unreachable is the problem of a server that accepts no connection, or closes it.
+const unreachable = "the server cannot be reached"
 
 // errRefused is of an address that nothing is fetched from.
 var errRefused = errors.New("refused")
@@ -39,7 +44,11 @@ func Refused(a netip.Addr, closed []netip.Addr) bool {
 }
 
 // fetcher asks servers that somebody else runs. What they answer is quoted nowhere.
-type fetcher struct{ client *http.Client }
+type fetcher struct {
+	dialer *net.Dialer
+	// client is for https. plain is for http, and reaches only services of this cluster.
+	client, plain *http.Client
+}
 
 func newFetcher(refused func(netip.Addr) bool, roots *x509.CertPool) fetcher {
 	dialer := &net.Dialer{Control: func(_, address string, _ syscall.RawConn) error { // after the name was resolved, for each address
@@ -49,7 +58,7 @@ func newFetcher(refused func(netip.Addr) bool, roots *x509.CertPool) fetcher {
 		}
 		return nil
 	}}
-	return fetcher{client: &http.Client{
+	return fetcher{dialer: dialer, client: &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{ // no proxy of the environment: it would resolve names by itself
 			DialContext: dialer.DialContext, TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
@@ -58,15 +67,44 @@ func newFetcher(refused func(netip.Addr) bool, roots *x509.CertPool) fetcher {
 	}}
 }
 
+// with returns a fetcher that also asks the cluster's services.
+func (f fetcher) with(s services) fetcher {
+	plain, transport := *f.client, f.client.Transport.(*http.Transport).Clone()
+	transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return s.dial(ctx, f.dialer, address) }
+	plain.Transport, f.plain = transport, &plain
+	return f
+}
+
+// serviceNamespace returns the namespace of the service that a resolved http URL names; empty for any other URL.
+func serviceNamespace(at string) string {
+	u, err := url.Parse(at)
+	if err != nil || u.Scheme != "http" {
+		return ""
+	}
+	rest, _ := strings.CutSuffix(u.Hostname(), "."+mesh.ClusterLocalDomain)
+	return rest[strings.LastIndexByte(rest, '.')+1:]
+}
+
 // fetch gives the keys at an address, or why there are none.
 func (f fetcher) fetch(ctx context.Context, at string, timeout time.Duration) (keys, problem string) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	namespace := serviceNamespace(at) // of the service that named the next URL; an https server may name only https
 	for range maxHops + 1 {
-		if problem := config.KeysAddress(at); problem != "" {
+		client, problem := f.client, config.KeysAddress(at)
+		if namespace != "" && f.plain != nil {
+			at, problem = config.ResolveKeysAddress(at, namespace)
+		}
+		if problem != "" {
 			return "", "it is sent on to an address that is not asked: " + problem
 		}
-		body, next, problem := f.get(ctx, at)
+		if namespace = serviceNamespace(at); namespace != "" {
+			client = f.plain
+		}
+		body, next, problem := get(ctx, client, at)
+		if problem == unreachable && namespace != "" {
+			problem += "; if it has a sidecar, its port must accept plaintext (PERMISSIVE in portLevelMtls of a PeerAuthentication)"
+		}
 		if problem != "" {
 			return "", problem
 		}
@@ -88,13 +126,13 @@ func (f fetcher) fetch(ctx context.Context, at string, timeout time.Duration) (k
 }
 
 // get sends one request: next is where it is sent on to.
-func (f fetcher) get(ctx context.Context, at string) (body []byte, next, problem string) {
+func get(ctx context.Context, client *http.Client, at string) (body []byte, next, problem string) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {
 		return nil, "", "the address cannot be read"
 	}
 	request.Header.Set("Accept", "application/json")
-	response, err := f.client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, "", reason(err)
 	}
@@ -120,6 +158,11 @@ func (f fetcher) get(ctx context.Context, at string) (body []byte, next, problem
 func reason(err error) string {
 	var unknown *net.DNSError
 	var certificate *tls.CertificateVerificationError
+	for _, known := range []error{errNoService, errNoPort, errNoEndpoint} {
+		if errors.Is(err, known) {
+			return known.Error()
+		}
+	}
 	switch {
 	case errors.Is(err, errRefused):
 		return "its name leads to an address that nothing is fetched from: this machine, its neighbours, or a gateway"
@@ -130,5 +173,5 @@ func reason(err error) string {
 	case errors.As(err, &certificate):
 		return "the server's certificate is not one to believe"
 	}
-	return "the server cannot be reached"
+	return unreachable
 }

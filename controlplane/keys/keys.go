@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/world"
@@ -31,6 +32,9 @@ type Config struct {
 	Send     func(context.Context, ...mesh.Update) error
 	// Refused tells from which addresses nothing is fetched, see [Refused].
 	Refused func(netip.Addr) bool
+	// ClusterDNS is set where the system's DNS resolves the cluster's services, as in a pod. Services that are not in the mesh are
+	// then reached by it.
+	ClusterDNS bool
 	// Roots are who may certify servers; nil: those of the system.
 	Roots  *x509.CertPool
 	Logger *slog.Logger
@@ -43,7 +47,9 @@ type Keeper struct {
 }
 
 // New makes a keeper.
-func New(c Config) *Keeper { return &Keeper{config: c, fetcher: newFetcher(c.Refused, c.Roots)} }
+func New(c Config) *Keeper {
+	return &Keeper{config: c, fetcher: newFetcher(c.Refused, c.Roots).with(services{c.Snapshot, c.ClusterDNS})}
+}
 
 type answer struct{ at, keys, problem string }
 
@@ -79,11 +85,8 @@ func (k *Keeper) Run(ctx context.Context) error {
 	for {
 		if s := k.config.Snapshot(); s.Ready && (!looked || !s.Access.Same(seen)) {
 			seen, looked = s.Access, true
-			for _, at := range sources.want(wanted(s)) {
-				_ = k.config.Dir.Remove(file(at)) // or it is there at the next start, when nobody wants it either
-				if err := k.config.Send(ctx, mesh.SetKeys{At: at}); err != nil {
-					return err
-				}
+			if err := k.reschedule(ctx, sources, s); err != nil {
+				return err
 			}
 		}
 		if looked {
@@ -127,19 +130,26 @@ func (k *Keeper) take(ctx context.Context, sources schedule, a answer) error {
 	return k.config.Send(ctx, mesh.SetKeys{At: a.at, Keys: &told})
 }
 
-// wanted are the sources that objects name, each with the longest of its time-outs.
-func wanted(s *world.Snapshot) map[string]time.Duration {
-	out := map[string]time.Duration{}
-	for _, gate := range s.Access.All() {
-		for _, a := range gate.All {
-			for _, i := range a.Issuers {
-				if i.KeysAt != "" {
-					out[i.KeysAt] = max(out[i.KeysAt], i.Timeout)
-				}
-			}
+// reschedule makes the sources those that a snapshot's objects name. It withdraws the keys of all other addresses, and reports those
+// that are beyond their namespace's share.
+func (k *Keeper) reschedule(ctx context.Context, sources schedule, s *world.Snapshot) error {
+	gone, over := sources.share(requests(s))
+	for _, at := range gone {
+		_ = k.config.Dir.Remove(file(at)) // or it is there at the next start, when nobody wants it either
+	}
+	var updates []mesh.Update
+	for at, keys := range s.Keys.All() {
+		if _, stillOver := slices.BinarySearch(over, at); !stillOver && (sources[at] == nil || keys.Problem == overShare) {
+			updates = append(updates, mesh.SetKeys{At: at})
 		}
 	}
-	return out
+	for _, at := range over {
+		updates = append(updates, mesh.SetKeys{At: at, Keys: &mesh.Keys{Problem: overShare}})
+	}
+	if len(updates) == 0 {
+		return nil
+	}
+	return k.config.Send(ctx, updates...)
 }
 
 // file is where the keys of a source are kept.

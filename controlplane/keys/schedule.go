@@ -13,7 +13,7 @@ const (
 	refresh     = 5 * time.Minute  // after keys came: how long a new one may be unknown
 	firstRetry  = 10 * time.Second // after a failure; doubled up to refresh
 	mostAtOnce  = 4                // answers that are waited for
-	MostSources = 256              // of a cluster; the first by address count
+	MostSources = 256              // of a cluster; namespaces share them equally
 )
 
 // source is one address at which keys are.
@@ -23,6 +23,9 @@ type source struct {
 	failures int
 	asked    bool // and not answered yet
 	told     mesh.Keys
+	// namespaces name the address. turn orders its last fetch among those of all sources.
+	namespaces []string
+	turn       uint64
 }
 
 // schedule decides when which source is asked, and what its answer changes. It reads no clock.
@@ -55,17 +58,22 @@ func (s schedule) due(now time.Time) (ask []string, next time.Time) {
 			waiting++
 		}
 	}
-	for _, at := range slices.Sorted(maps.Keys(s)) {
-		switch one := s[at]; {
+	var overdue []string
+	for at, one := range s {
+		switch {
 		case one.asked:
 		case one.due.After(now):
 			if one.due.Before(next) {
 				next = one.due
 			}
-		case waiting < mostAtOnce: // the others are looked at when one of these answers
-			one.asked, ask = true, append(ask, at)
-			waiting++
+		default:
+			overdue = append(overdue, at)
 		}
+	}
+	for ; waiting < mostAtOnce && len(overdue) > 0; waiting++ { // the others are looked at when one of these answers
+		i := s.next(overdue)
+		s[overdue[i]].asked, ask = true, append(ask, overdue[i])
+		overdue = slices.Delete(overdue, i, i+1)
 	}
 	return ask, next
 }
