@@ -29,7 +29,8 @@ const patterns = "names; x* and *x are patterns"
 
 // meshSettingsFields says what is done with each field of isthmus.dev MeshSettings, which are those of Istio's MeshConfig.
 var meshSettingsFields = fieldTable(sinkFields, []field{
-	{path: "spec.rootNamespace", standard: "istio-system", ours: "isthmus-system", note: "DestinationRules there are for callers of every namespace, policies for all workloads", test: "translate/build TestMeshSettings"},
+	{path: "spec.rootNamespace", standard: "istio-system", ours: "both isthmus-system and istio-system, in this order", note: "policies, DestinationRules, Sidecars, Telemetries and ObserverGrants there apply to the whole mesh; a value replaces both defaults", test: "explain TestIstioSystemIsARootNamespace"},
+	{path: "spec.trustDomainAliases", note: "authorization policies treat these trust domains and the cluster's own as one; an alias adds no trusted CA", test: "explain TestTrustDomainAliases"},
 	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to what no service names, addresses of pods among them", test: "translate/build TestMeshSettings"},
 	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "so many proxies before ingress gateways are believed: who calls is that last but so many of x-forwarded-for, for remoteIpBlocks; 0 believes nobody", test: "translate TestDoor"},
 	{path: "spec.extensionProviders.name", note: "by which an AuthorizationPolicy or a Telemetry names it", test: "config testdata/settings.txtar"},
@@ -71,6 +72,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	if spec.RootNamespace != "" && !mesh.IsLabel(spec.RootNamespace) {
 		m.invalid([]any{"spec", "rootNamespace"}, "namespace %q is not a DNS-1123 label", spec.RootNamespace)
 	}
+	m.tenancy(spec, out)
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not

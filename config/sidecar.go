@@ -66,7 +66,7 @@ func (m *maker) scoped(into *rule.Scope, text string, at ...any) {
 		ok = ok && (name == "*" || hidden)
 		p.Namespace = ""
 	case ".":
-		p.Namespace = m.item.Namespace
+		p.Namespace = rule.OwnNamespace
 	default:
 		ok = ok && mesh.IsLabel(name)
 	}

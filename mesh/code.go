@@ -73,6 +73,8 @@ const (
 	CodeTwoScopes       = "ISM0232"
 	CodeSubsetAway      = "ISM0290"
 
+	CodeUnknownTrustDomain = "ISM0224"
+
 	CodeExportNotGranted = "ISM0301"
 	CodeExportInvalid    = "ISM0302"
 	CodeExportReduced    = "ISM0303"
@@ -142,11 +144,12 @@ func Codes() []Code {
 		{CodeReservedPort, "A port of the sidecar's", "", "The sidecar listens on the port in every pod: nothing gets to an application there.", "Let the application listen on another port."},
 		{CodeProducerUnused, "Another cluster's routes do not count here", "", "A cluster with pods of its own for a service takes nobody else's routes for it: no cluster moves what another sends to itself.", "Write a VirtualService in this cluster for its own callers."},
 		{CodePoliciesDiffer, "Another cluster's policy does not count here", "", "Clusters that serve one host do not say the same of connections, and a rule of this cluster keeps their endpoints in one rank, so they cannot be told apart.", "Write a DestinationRule in this cluster, which counts for all of them."},
-		{CodeOtherRoot, "The root namespace is another", "", "The rule is in the namespace that Istio uses as its root. Here it is another, so the rule is for callers of its own namespace only.", "Write it in the root namespace, or set rootNamespace in MeshSettings."},
+		{CodeOtherRoot, "The root namespace is another", "", "The object is in istio-system, but rootNamespace in MeshSettings names another namespace. It therefore applies only to gateways and to workloads in istio-system.", "Move it to the root namespace, or change or remove rootNamespace in MeshSettings."},
 		{CodeGuardsNothing, "A policy for no workload", "IST0127", "The policy selects no workload that there is, so it has no effect.", "Correct its labels or its namespace."},
 		{CodeTwoForms, "Two PeerAuthentications for the same workloads", "", "Of several for the same workloads the oldest counts, the others have no effect.", "Keep one of them."},
 		{CodeHTTPOnly, "A rule asks of a TCP port what only HTTP has", "", "Hosts, methods, paths and header fields are those of requests, and on a TCP port connections are judged. As in Istio, a rule that lets in then lets nobody in there, and one that refuses does so without what it cannot know: it refuses more.", "Name the ports that are meant, or write a rule for each."},
 		{CodeOwnClusterOnly, "Callers of other clusters are not let in", "", "What names no trust domain (cluster.local, a namespace, a service account, an asterisk) lets in workloads of this cluster alone. The service is exported, so callers in other clusters, and those that move there, are refused.", "Name them with their cluster's trust domain, or with the federation's name for those of any cluster."},
+		{CodeUnknownTrustDomain, "A principal of an unknown trust domain", "", "An AuthorizationPolicy names a trust domain that is no member of the federation, no trust-domain link and no alias. No caller can present it: an ALLOW rule admits nobody by it, and a DENY rule denies nobody.", "Write cluster.local for this cluster, or add a former trust domain to trustDomainAliases in MeshSettings."},
 		{CodeSecondEntry, "A host or address that is entered already", "", "Of several ServiceEntries for one host, or one address, the oldest counts, whichever namespace it is in. The others have no effect on it.", "Remove the host from one of them."},
 		{CodeOfGateway, "An entry leads to a gateway", "", "The address is that of a gateway between clusters, behind which are their control planes and services. Who may get there is the federation's to say, and not an entry's.", "Name services of other clusters by their host in clusterset.local."},
 		{CodeNoTokens, "A policy or a route asks for tokens that nobody looks at", "", "The principal and the claims of a request are those of a token that a RequestAuthentication has verified. None is for a workload that the policy selects, so there no condition on them holds: a rule that lets in lets nobody in, and one that refuses refuses nobody by it. A route of an ingress gateway that asks for a claim gets no request.", "Apply a RequestAuthentication that selects the same workloads."},
@@ -176,7 +179,7 @@ func Codes() []Code {
 		{CodeExportOverBudget, "Not exported: over the budget", "", "Even with one slot a port and subset what this cluster exports multiplies to too much, so this service is left out.", "Unexport services that nobody calls, or give the largest fewer ports or subsets."},
 		{CodeExportTooMany, "Not exported: the catalogue is full", "", "A catalogue has a greatest number of services and of bytes.", "Unexport services that nobody calls."},
 		{CodeGrantNobody, "A grant to a cluster that there is not", "", "An ObserverGrant names a cluster that is no other member of the federation. It sees nothing; should one of that name join, it will.", "Correct the name, or take it out."},
-		{CodeGrantElsewhere, "A grant outside of the root namespace", "", "Who may see what is called in this cluster is said by the ObserverGrants of the root namespace (isthmus-system, unless MeshSettings names another). One elsewhere has no effect.", "Apply it to the root namespace."},
+		{CodeGrantElsewhere, "A grant outside of the root namespace", "", "Who may see what is called in this cluster is said by the ObserverGrants of the root namespace (isthmus-system or istio-system, unless MeshSettings names another). One elsewhere has no effect.", "Apply it to the root namespace."},
 		{CodeImportNotGranted, "Not imported: not granted", "", "The federation does not grant the exporter the service's namespace.", "Have the authority grant it, or the exporter unexport the service."},
 		{CodeImportInvalid, "Not imported: cannot be read", "", "The service cannot be read out of the exporter's catalogue.", "Run the same version in both clusters."},
 		{CodeImportReduced, "Imported with fewer slots", "", "What the exporter's services multiply to is more than one exporter may have: of this one a slot a port and subset is used, so one pod.", "The operators of the exporter can unexport services, or give the largest fewer ports or subsets."},

@@ -79,5 +79,5 @@ func (s *Service) Home() string {
 
 // Sees tells whether workloads of a namespace see the service; the empty one is any that Namespaces does not name.
 func (o *Outside) Sees(namespace string) bool {
-	return o == nil || len(o.Namespaces) == 0 || slices.Contains(o.Namespaces, namespace)
+	return o == nil || len(o.Namespaces) == 0 || slices.ContainsFunc(o.Namespaces, func(to string) bool { return InNamespace(namespace, to) })
 }

@@ -195,46 +195,61 @@ type Guard struct {
 	// Proxies are those of [Mesh].
 	Proxies uint32
 	open    bool // that of Mesh
+	// principals is what resolved some of Said; zero where it changed nothing.
+	principals Principals
 }
 
 // GuardOf chooses what is in force for a workload, from what its namespace says and the root namespace, which is the same for
 // workloads there. Of several objects that say the form of connections for the same, the oldest counts. One that asks a server that
 // the mesh does not know refuses.
 func GuardOf(labels map[string]string, own, root *Gate, m *Mesh) Guard {
+	return GuardFor([]map[string]string{labels}, Levels[Gate]{Own: [2]*Gate{own}, Root: [2]*Gate{root}}, m)
+}
+
+// GuardFor is [GuardOf] for a workload with several label sets, own namespaces or root namespaces.
+func GuardFor(labels []map[string]string, gates Levels[Gate], m *Mesh) Guard {
 	var g Guard
 	if m != nil {
 		g.Proxies, g.open = m.Proxies, m.Open
 	}
-	var special, namespace, all *Access
+	var special, namespace, all [2]*Access
 	first := func(at **Access, a *Access) {
 		if *at == nil {
 			*at = a
 		}
 	}
-	if root != nil {
+	for i, root := range gates.Root {
+		if root == nil {
+			continue
+		}
 		for _, a := range root.All {
 			switch {
-			case a.TLS == nil && a.Selects(labels):
+			case a.TLS == nil && slices.ContainsFunc(labels, a.Selects):
 				g.Said = append(g.Said, a)
 			case a.TLS != nil && len(a.Labels) == 0:
-				first(&all, a)
+				first(&all[i], a)
 			}
 		}
 	}
-	if own != nil && own != root {
+	for i, own := range gates.Own {
+		if own == nil {
+			continue
+		}
+		isRoot := slices.Contains(gates.Root[:], own)
 		for _, a := range own.All {
 			switch {
-			case !a.Selects(labels):
+			case !slices.ContainsFunc(labels, a.Selects):
+			case a.TLS != nil && len(a.Labels) == 0:
+				first(&namespace[i], a)
+			case isRoot: // its policies are in Said already, and a PeerAuthentication with a selector has no effect there
 			case a.TLS == nil:
 				g.Said = append(g.Said, a)
-			case a.TLS != nil && len(a.Labels) > 0:
-				first(&special, a)
-			case a.TLS != nil:
-				first(&namespace, a)
+			default:
+				first(&special[i], a)
 			}
 		}
 	}
-	for _, a := range []*Access{special, namespace, all} {
+	for _, a := range slices.Concat(special[:], namespace[:], all[:]) {
 		if a != nil {
 			g.forms = append(g.forms, a)
 		}
@@ -254,7 +269,7 @@ func GuardOf(labels map[string]string, own, root *Gate, m *Mesh) Guard {
 
 // Same tells whether two are made of the same objects.
 func (g Guard) Same(o Guard) bool {
-	return g.Proxies == o.Proxies && g.open == o.open && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
+	return g.Proxies == o.Proxies && g.open == o.open && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
 		return a == b || a.of != nil && a.of == b.of && a.Server == b.Server
 	})
 }

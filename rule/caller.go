@@ -31,7 +31,7 @@ type Source struct {
 
 // Has tells whether a match is for a caller; the nil Source is for all.
 func (s *Source) Has(c Caller) bool {
-	return s == nil || c.Anybody || (s.Namespace == "" || s.Namespace == c.Namespace) && (len(s.Labels) == 0 || mesh.Selected(s.Labels, c.Labels)) &&
+	return s == nil || c.Anybody || (s.Namespace == "" || mesh.InNamespace(c.Namespace, s.Namespace)) && (len(s.Labels) == 0 || mesh.Selected(s.Labels, c.Labels)) &&
 		(s.Gateways == nil || slices.ContainsFunc(s.Gateways, func(g mesh.ObjectName) bool { return slices.Contains(c.Gateways, g) }))
 }
 
@@ -86,7 +86,7 @@ func SourcesOf(rules []HTTP, connections ...TCP) Sources {
 
 // alike tells whether no match is for callers of one of two namespaces alone, as far as labels do not matter.
 func (s *Sources) alike(a, b string) bool {
-	return a == b || !slices.Contains(s.Namespaces, a) && !slices.Contains(s.Namespaces, b)
+	return a == b || !slices.ContainsFunc(s.Namespaces, func(named string) bool { return mesh.InNamespace(a, named) || mesh.InNamespace(b, named) })
 }
 
 // Chosen says which matches are for a caller because of its labels: callers of one namespace for whom it is the same have the same routes. It

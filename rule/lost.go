@@ -2,6 +2,7 @@ package rule
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"isthmus.dev/isthmus/mesh"
@@ -78,7 +79,7 @@ func (h *Host) LostPolicies(c Caller) []Lost {
 			out = append(out, Lost{w.Rule.Origin, "", "it is for other workloads (workloadSelector)"})
 			continue
 		}
-		if ns := w.Rule.Object.Namespace; ns != namespace && ns != h.Service.Namespace && ns != h.Root {
+		if ns := w.Rule.Object.Namespace; !mesh.InNamespace(namespace, ns) && ns != h.Service.Namespace && !slices.Contains(roots(h.Root, h.SecondRoot), ns) {
 			out = append(out, Lost{w.Rule.Origin, "", fmt.Sprintf("it is for callers in namespace %s only", ns)})
 			continue
 		}
@@ -108,6 +109,8 @@ func (h *Host) why(under mesh.Host, object mesh.ObjectName, namespace string, wo
 		return fmt.Sprintf("%s is of the caller's namespace", by)
 	case object.Namespace != by.Namespace && by.Namespace == h.Service.Namespace:
 		return fmt.Sprintf("%s is of the service's namespace", by)
+	case object.Namespace == h.SecondRoot && by.Namespace == h.Root:
+		return fmt.Sprintf("%s is in the first root namespace", by)
 	case under != wonUnder:
 		return fmt.Sprintf("%s is written for %s itself, this one for %s", by, h.Name, under)
 	}

@@ -4,8 +4,10 @@ package rule
 type Mesh struct {
 	Origin
 	// Root is the namespace whose rules are for callers of every namespace, and whose policies are for all workloads; empty:
-	// mesh.SystemNamespace.
+	// see [Mesh.Roots].
 	Root string
+	// Aliases are trust domains that policies treat as this cluster's own, sorted.
+	Aliases []string
 	// Closed says that connections to what no service names are refused; else they pass.
 	Closed bool
 	// Open says that calls come encrypted or in clear text where no object says in which form: so in Kubernetes, where callers without

@@ -26,19 +26,27 @@ type Scope struct {
 
 // Pattern names hosts.
 type Pattern struct {
-	Namespace string    // whose they are; empty: any
+	Namespace string    // whose they are; empty: any; in a Scope, [OwnNamespace] too
 	Host      mesh.Host // "*" is any, "*.x" those that end so
 }
 
-func (p Pattern) has(namespace string, names []mesh.Host) bool {
-	return (p.Namespace == "" || p.Namespace == namespace) && slices.ContainsFunc(names, func(h mesh.Host) bool {
+// OwnNamespace stands for the namespace of the caller, which for the Sidecar of a root namespace is not the object's.
+const OwnNamespace = "."
+
+func (p Pattern) has(caller, namespace string, names []mesh.Host) bool {
+	return (p.Namespace == "" || p.Namespace == namespace || p.Namespace == OwnNamespace && caller == namespace) && slices.ContainsFunc(names, func(h mesh.Host) bool {
 		return within(h, p.Host)
 	})
 }
 
-// Shows tells whether callers know a host, by any of its names.
+// Shows tells whether callers in the object's own namespace know a host, by any of its names.
 func (s *Scope) Shows(namespace string, names ...mesh.Host) bool {
-	has := func(p Pattern) bool { return p.has(namespace, names) }
+	return s == nil || s.ShowsTo(s.Object.Namespace, namespace, names...)
+}
+
+// ShowsTo reports whether the callers of one namespace know a host of another, by any of its names.
+func (s *Scope) ShowsTo(caller, namespace string, names ...mesh.Host) bool {
+	has := func(p Pattern) bool { return p.has(caller, namespace, names) }
 	return s == nil || (s.Everything || slices.ContainsFunc(s.Shown, has)) && !slices.ContainsFunc(s.Hidden, has)
 }
 
@@ -102,18 +110,20 @@ func (s *Scopes) Views() []string {
 }
 
 // Of is what counts for a view; root is the namespace whose scope is for those without one of their own. It may be nil.
-func (s *Scopes) Of(view, root string) *Scope {
+func (s *Scopes) Of(view, root string) *Scope { return s.For(view, root, "") }
+
+// For is [Scopes.Of] with a second root namespace, over which the first takes precedence; empty if there is none.
+func (s *Scopes) For(view, root, second string) *Scope {
 	if s == nil {
 		return nil
 	}
-	namespace, name, chosen := strings.Cut(view, "/")
-	for _, o := range s.by[namespace] {
-		if chosen && o.Object.Name == name || !chosen && len(o.Labels) == 0 {
-			return o
+	for _, view := range [...]string{view, root, second} {
+		namespace, name, chosen := strings.Cut(view, "/")
+		for _, o := range s.by[namespace] {
+			if chosen && o.Object.Name == name || !chosen && len(o.Labels) == 0 {
+				return o
+			}
 		}
 	}
-	if namespace == root {
-		return nil
-	}
-	return s.Of(root, root)
+	return nil
 }

@@ -53,6 +53,8 @@ type Host struct {
 	Rules *Set
 	// Root is the namespace whose policies are for callers of every namespace.
 	Root string
+	// SecondRoot is a further root namespace, over which Root takes precedence; empty if there is only one.
+	SecondRoot string
 	// Producers are the rules that came along with the exports of other clusters, in document order of the clusters.
 	Producers []*Producer
 	// Owner is the first of all exporters: its routes are the service's.
@@ -168,7 +170,7 @@ func (h *Host) traffic(namespace string, names []mesh.Host) (Written[Traffic], b
 		return Written[Traffic]{}, false
 	}
 	for i, in := range []func(string) bool{
-		func(ns string) bool { return ns == namespace && ns != "" },
+		func(ns string) bool { return mesh.InNamespace(namespace, ns) && ns != "" },
 		func(ns string) bool { return ns == h.Service.Namespace },
 		func(string) bool { return true },
 	} {
@@ -205,10 +207,11 @@ func (h *Host) policies(c Caller, names []mesh.Host) []*Policy {
 			return out
 		}
 	}
-	for i, ns := range []string{c.Namespace, h.Service.Namespace, h.Root} {
-		if i > 0 && h.Yields {
-			break
-		}
+	namespaces := mesh.NamespacesOf(c.Namespace)
+	if !h.Yields {
+		namespaces = append(namespaces, h.Service.Namespace, h.Root, h.SecondRoot)
+	}
+	for _, ns := range namespaces {
 		for _, name := range names {
 			if out := of(ns, name, false); len(out) > 0 {
 				return out

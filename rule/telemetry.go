@@ -120,8 +120,16 @@ type Said [3]*Telemetry
 // SaidOf chooses them, from what the workload's namespace says and the root namespace, which is the same for workloads there. Of
 // several for the same the oldest counts.
 func SaidOf(labels map[string]string, own, root *Reports) Said {
-	first := func(r *Reports, is func(*Telemetry) bool) *Telemetry {
-		if r != nil {
+	return SaidFor([]map[string]string{labels}, Levels[Reports]{Own: [2]*Reports{own}, Root: [2]*Reports{root}})
+}
+
+// SaidFor is [SaidOf] for a workload with several label sets, own namespaces or root namespaces.
+func SaidFor(labels []map[string]string, reports Levels[Reports]) Said {
+	first := func(of [2]*Reports, is func(*Telemetry) bool) *Telemetry {
+		for _, r := range of {
+			if r == nil {
+				continue
+			}
 			if i := slices.IndexFunc(r.All, is); i >= 0 {
 				return r.All[i]
 			}
@@ -129,9 +137,9 @@ func SaidOf(labels map[string]string, own, root *Reports) Said {
 		return nil
 	}
 	whole := func(t *Telemetry) bool { return len(t.Labels) == 0 }
-	said := Said{0: first(root, whole), 2: first(own, func(t *Telemetry) bool { return !whole(t) && mesh.Selected(t.Labels, labels) })}
-	if own != root {
-		said[1] = first(own, whole)
+	said := Said{first(reports.Root, whole), first(reports.Own, whole), first(reports.Own, func(t *Telemetry) bool { return mesh.SelectedAny(t.Labels, labels) })}
+	if said[1] == said[0] {
+		said[1] = nil
 	}
 	return said
 }

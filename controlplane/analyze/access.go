@@ -14,11 +14,11 @@ import (
 // access finds what is wrong with what is said of calls to workloads.
 func (a *analysis) access(said *rule.Access) {
 	at := rule.Origin{Object: said.Object, Path: "spec.selector", File: said.File, Line: said.Line}
-	everywhere := said.Object.Namespace == a.snapshot.Root()
-	if said.Object.Namespace == mesh.IstioNamespace && !everywhere {
-		a.warn(mesh.CodeOtherRoot, at, "write it in namespace "+a.snapshot.Root()+", or set rootNamespace: "+mesh.IstioNamespace+" in MeshSettings",
-			"the policy is for workloads in namespace %s only: the root namespace is %s", mesh.IstioNamespace, a.snapshot.Root())
+	everywhere := a.snapshot.IsRoot(said.Object.Namespace)
+	if len(said.Labels) == 0 || len(a.doors(said, everywhere)) == 0 {
+		a.notRoot(at)
 	}
+	a.trustDomains(said)
 	if said.TLS != nil {
 		a.forms(said, at, everywhere)
 	}
@@ -66,6 +66,11 @@ func (a *analysis) forms(said *rule.Access, at rule.Origin, everywhere bool) {
 	if gate == nil {
 		return
 	}
+	if ours := a.snapshot.Access.At(a.snapshot.Root()); ours != nil && a.behindOwnRoot() {
+		if i := slices.IndexFunc(ours.All, func(o *rule.Access) bool { return o.TLS != nil && len(o.Labels) == 0 }); i >= 0 && ours.All[i].TLS.Mode != "" {
+			a.warn(mesh.CodeTwoForms, at, "keep one of them", "%s is mesh-wide too and takes precedence: this one applies only to workloads in namespace %s", ours.All[i].Object, said.Object.Namespace)
+		}
+	}
 	var same []*rule.Access
 	for _, o := range gate.All {
 		if o.TLS != nil && maps.Equal(o.Labels, said.Labels) {
@@ -87,7 +92,7 @@ func (a *analysis) chosen(said *rule.Access, everywhere bool) []*mesh.Service {
 	found := map[mesh.ServiceName]*mesh.Service{}
 	none := &mesh.Service{}
 	for name, w := range a.snapshot.Workloads.All() {
-		if !everywhere && name.Namespace != said.Object.Namespace || !said.Selects(w.Labels) {
+		if !said.Applies(w, everywhere) {
 			continue
 		}
 		found[none.Name] = none
@@ -155,7 +160,7 @@ func (a *analysis) untold(said *rule.Access, everywhere bool) {
 		return
 	}
 	for name, w := range a.snapshot.Workloads.All() {
-		if !everywhere && name.Namespace != said.Object.Namespace || !said.Selects(w.Labels) || len(build.Guard(a.snapshot, w).Issuers()) > 0 {
+		if !said.Applies(w, everywhere) || len(build.Guard(a.snapshot, w).Issuers()) > 0 {
 			continue
 		}
 		a.warn(mesh.CodeNoTokens, said.Rules[at].Token, "apply a RequestAuthentication that selects the workload",
@@ -193,7 +198,7 @@ func (a *analysis) moved(said *rule.Access, chosen []*mesh.Service) {
 func (a *analysis) onlyHere(s rule.Peer) bool {
 	return slices.ContainsFunc(s.Callers, func(c rule.Callers) bool {
 		return !c.Not && !slices.ContainsFunc(c.Any, func(one rule.Identity) bool {
-			return one.Domain != "" && one.Domain != string(mesh.TrustDomainOf(a.snapshot.Trust.Self, a.snapshot.Trust.Federation))
+			return one.Domain != "" && !a.snapshot.Principals().IsLocal(one.Domain)
 		})
 	})
 }

@@ -28,7 +28,7 @@ func gatewaysOf(s *world.Snapshot) func() []*mesh.Workload {
 // doors are the ingress gateways that an object selects.
 func (a *analysis) doors(said *rule.Access, everywhere bool) []*mesh.Workload {
 	return slices.DeleteFunc(slices.Clone(a.ingress()), func(w *mesh.Workload) bool {
-		return !everywhere && w.Name.Namespace != said.Object.Namespace || !said.Selects(w.Labels)
+		return !said.Applies(w, everywhere)
 	})
 }
 

@@ -22,7 +22,7 @@ func (a *analysis) listen(l *rule.Listen) {
 	}
 	var fronts []*rule.Front
 	for _, front := range a.snapshot.Fronts.All() {
-		if front.Listen != nil && together(front.Listen.Labels, l.Labels) {
+		if front.Listen != nil && slices.ContainsFunc(mesh.GatewayLabels(l.Labels), func(labels map[string]string) bool { return together(front.Listen.Labels, labels) }) {
 			fronts = append(fronts, front)
 		}
 	}
@@ -89,7 +89,7 @@ func at(o rule.Origin, path string) rule.Origin {
 
 // listeners are the gateways of this cluster that have the labels.
 func (a *analysis) listeners(l *rule.Listen) []*mesh.Workload {
-	return slices.DeleteFunc(slices.Clone(a.ingress()), func(w *mesh.Workload) bool { return len(l.Labels) > 0 && !mesh.Selected(l.Labels, w.Labels) })
+	return slices.DeleteFunc(slices.Clone(a.ingress()), func(w *mesh.Workload) bool { return !l.Selects(w.Labels) })
 }
 
 // together tells whether one gateway may have the labels of both.

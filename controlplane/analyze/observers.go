@@ -7,7 +7,7 @@ import (
 
 // observers finds grants that let nobody see anything.
 func (a *analysis) observers(o *rule.Observers) {
-	if root := a.snapshot.Root(); o.Object.Namespace != root {
+	if root := a.snapshot.Root(); !a.snapshot.IsRoot(o.Object.Namespace) {
 		a.warn(mesh.CodeGrantElsewhere, rule.Origin{Path: "metadata.namespace", File: o.File, Line: o.Line}, "apply it to namespace "+root, "it has no effect in namespace %s: who sees this cluster is said in %s", o.Object.Namespace, root)
 		return
 	}

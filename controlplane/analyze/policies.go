@@ -84,10 +84,9 @@ func (a *analysis) encrypted(p *rule.Policy, h *translate.Host) {
 func (a *analysis) forWhom(p *rule.Policy, at rule.Origin) {
 	service, _, ok := mesh.ParseHost(p.Host)
 	switch ns := p.Object.Namespace; {
-	case !ok || ns == service.Namespace || ns == a.snapshot.Root():
+	case !ok || ns == service.Namespace || a.snapshot.IsRoot(ns):
 	case ns == mesh.IstioNamespace:
-		a.warn(mesh.CodeOtherRoot, at, "write it in namespace "+a.snapshot.Root()+", or set rootNamespace: "+mesh.IstioNamespace+" in MeshSettings",
-			"the rule is for callers in namespace %s only: the root namespace is %s", ns, a.snapshot.Root())
+		a.notRoot(at)
 	default:
 		a.add(mesh.LevelInfo, mesh.CodeOwnCallersOnly, at, "for callers of every namespace write it in "+service.Namespace+" or "+a.snapshot.Root(),
 			"the rule is for callers in namespace %s only", ns)

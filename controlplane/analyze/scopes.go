@@ -9,7 +9,13 @@ import (
 func (a *analysis) scope(s *rule.Scope) {
 	namespace, scopes := s.Object.Namespace, a.snapshot.Scopes
 	by := scopes.Of(namespace, namespace)
-	if len(s.Labels) > 0 {
+	if len(s.Labels) == 0 {
+		at := rule.Origin{Path: "metadata.namespace", File: s.File, Line: s.Line}
+		a.notRoot(at)
+		if first := scopes.Of("", a.snapshot.Root()); first != nil && a.behindOwnRoot() {
+			a.warn(mesh.CodeTwoScopes, at, "keep one of the two", "%s is mesh-wide too and takes precedence: this one applies only to workloads in namespace %s", first.Object, namespace)
+		}
+	} else {
 		by = s
 		for name, w := range a.snapshot.Workloads.All() {
 			if name.Namespace == namespace && mesh.Selected(s.Labels, w.Labels) {

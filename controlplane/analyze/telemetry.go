@@ -10,11 +10,13 @@ import (
 
 // telemetry finds what an object says of telemetry, and what does not come to be so.
 func (a *analysis) telemetry(said *rule.Telemetry) {
-	namespace, root := said.Object.Namespace, a.snapshot.Root()
+	namespace := said.Object.Namespace
 	at := func(path string) rule.Origin { return rule.Origin{Path: path, File: said.File, Line: said.Line} }
-	if namespace == mesh.IstioNamespace && namespace != root {
-		a.warn(mesh.CodeOtherRoot, at("metadata.namespace"), "write it in namespace "+root+", or set rootNamespace: "+mesh.IstioNamespace+" in MeshSettings",
-			"it is for workloads in namespace %s only: the root namespace is %s", namespace, root)
+	if len(said.Labels) == 0 {
+		a.notRoot(at("metadata.namespace"))
+		if first := a.above()[0]; a.behindOwnRoot() && first.Object.Namespace != namespace {
+			a.warn(mesh.CodeTwoTelemetries, at("metadata.namespace"), "merge the two objects", "%s is mesh-wide too and takes precedence: this one applies only to workloads in namespace %s", first.Object, namespace)
+		}
 	}
 	for _, o := range a.snapshot.Reports.At(namespace).All {
 		if o.Object == said.Object {
@@ -47,10 +49,15 @@ func (a *analysis) telemetry(said *rule.Telemetry) {
 	}
 }
 
+// above returns the mesh-wide Telemetry and that of the analyzed object's namespace.
+func (a *analysis) above() rule.Said {
+	return rule.SaidFor(nil, rule.LevelsOf(a.object.Namespace, a.snapshot.Mesh, a.snapshot.Reports.At))
+}
+
 // picks tells whether there is a workload that an object selects.
 func (a *analysis) picks(said *rule.Telemetry) bool {
 	for name, w := range a.snapshot.Workloads.All() {
-		if name.Namespace == said.Object.Namespace && mesh.Selected(said.Labels, w.Labels) {
+		if mesh.InNamespace(name.Namespace, said.Object.Namespace) && mesh.SelectedAny(said.Labels, w.LabelSets()) {
 			return true
 		}
 	}
@@ -62,7 +69,7 @@ func (a *analysis) switchedOff(said *rule.Telemetry, l *rule.Logging) *rule.Tele
 	if l.Off != nil {
 		return nil
 	}
-	above := rule.SaidOf(nil, a.snapshot.Reports.At(said.Object.Namespace), a.snapshot.Reports.At(a.snapshot.Root()))
+	above := a.above()
 	for _, o := range []*rule.Telemetry{above[1], above[0]} {
 		if o == nil || o.Object == said.Object || o == above[1] && len(said.Labels) == 0 {
 			continue

@@ -31,7 +31,7 @@ func TestTelemetry(t *testing.T) {
 		{"workloads that there are not", telemetry("shop", "a", "{selector: {matchLabels: {app: review}}}"), []string{"warning ISM0220 Telemetry shop/a spec.selector"}, "selects none"},
 		{"off above", telemetry("isthmus-system", "a", off) + telemetry("shop", "a", on), []string{"warning ISM0317 Telemetry shop/a spec.accessLogging[0]"}, "write disabled: false"},
 		{"off, but not here", telemetry("isthmus-system", "a", off) + telemetry("shop", "a", "{accessLogging: [{disabled: false}]}"), nil, ""},
-		{"Istio's root namespace", telemetry("istio-system", "a", on), []string{"warning ISM0218 Telemetry istio-system/a metadata.namespace"}, "the root namespace is isthmus-system"},
+		{"Istio's root namespace", otherRoot + telemetry("istio-system", "a", on), []string{"warning ISM0218 Telemetry istio-system/a metadata.namespace"}, "the root namespace is isthmus-system"},
 	} {
 		all := analyze.All(cluster(t, c.yaml).Snapshot())
 		if got := describe(all); !slices.Equal(got, c.want) {

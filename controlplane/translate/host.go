@@ -17,6 +17,8 @@ type Self struct {
 	Federation mesh.FederationName
 	// Root is the namespace whose policies are for callers of every namespace.
 	Root string
+	// SecondRoot is a further root namespace, over which Root takes precedence; empty if there is only one.
+	SecondRoot string
 	// Scopes say which callers know which hosts.
 	Scopes *rule.Scopes
 }
@@ -28,6 +30,14 @@ func SelfOf(t *mesh.Trust, root string, scopes *rule.Scopes) Self {
 		s.Region = m.Region
 	}
 	return s
+}
+
+// Scope returns the Sidecar that applies to a view, or nil. As in Istio, none applies to gateways.
+func (s Self) Scope(view string) *rule.Scope {
+	if view == mesh.SystemNamespace {
+		return nil
+	}
+	return s.Scopes.For(view, s.Root, s.SecondRoot)
 }
 
 // Host is one name with everything that the resources of its outbound side are made of. It is made once for all proxies,
@@ -66,7 +76,7 @@ func LocalHost(self Self, service *mesh.Service, backends *mesh.Backends, linger
 		e.Ports = append(e.Ports, p.Number)
 	}
 	h := &Host{
-		Host: rule.Host{Name: service.Name.LocalHost(), Service: mesh.ServiceName{Namespace: service.Home(), Name: service.Name.Name}, Rules: rules, Root: self.Root, Owner: self.Cluster, OwnPods: true},
+		Host: rule.Host{Name: service.Name.LocalHost(), Service: mesh.ServiceName{Namespace: service.Home(), Name: service.Name.Name}, Rules: rules, Root: self.Root, SecondRoot: self.SecondRoot, Owner: self.Cluster, OwnPods: true},
 		VIP:  vip, Ports: service.Ports, Exporters: []Exporter{e}, Self: self, Outside: service.Outside,
 	}
 	if lingering != nil {
@@ -80,7 +90,7 @@ func LocalHost(self Self, service *mesh.Service, backends *mesh.Backends, linger
 // SetHost is the clusterset name of an import. t says who has a gateway.
 func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh.Lingering, rules *rule.Set, vip netip.Addr, t *mesh.Trust) *Host {
 	h := &Host{
-		Host:       rule.Host{Name: i.Service.ClusterSetHost(), Service: i.Service, Rules: rules, Root: self.Root, Owner: i.Owner},
+		Host:       rule.Host{Name: i.Service.ClusterSetHost(), Service: i.Service, Rules: rules, Root: self.Root, SecondRoot: self.SecondRoot, Owner: i.Owner},
 		ClusterSet: true, VIP: vip, Ports: i.Ports, Self: self,
 	}
 	if lingering != nil {
@@ -117,7 +127,7 @@ func (h *Host) ForWorkload(view string, labels map[string]string) rule.Effective
 // Sees tells whether callers with a view know the host.
 func (h *Host) Sees(view string) bool {
 	namespace, _, _ := strings.Cut(view, "/")
-	return h.Outside.Sees(namespace) && h.Self.Scopes.Of(view, h.Self.Root).Shows(h.Service.Namespace, h.Name, h.Service.LocalHost())
+	return h.Outside.Sees(namespace) && h.Self.Scope(view).ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
 }
 
 // Port gives the port of that number.

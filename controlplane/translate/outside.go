@@ -25,6 +25,12 @@ func (h *Host) Views() []string {
 	if h.Outside != nil {
 		all = append(all, h.Outside.Namespaces...)
 	}
+	if h.Self.Scope("") != nil { // a mesh-wide Sidecar: "." is the host's namespace for callers there, and gateways are exempt
+		all = append(all, h.Service.Namespace, mesh.SystemNamespace)
+	}
+	if slices.Contains(all, mesh.IstioNamespace) {
+		all = append(all, mesh.SystemNamespace) // see mesh.NamespacesOf
+	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -25,6 +25,7 @@ func (f *folding) finish() (state, bool) {
 	f.joinBackends()
 	f.joinDialled()
 	f.joinServing()
+	f.joinGatewayAccounts()
 	f.joinLingering(f.touched, f.joinImports())
 	if zones := f.zones.Map(); !zones.Same(s.zones) {
 		s.zones = zones

@@ -45,6 +45,8 @@ type Snapshot struct {
 	Keys pmap.Map[string, mesh.Keys]
 	// Fronts are the gateways for callers from outside, with the rules that are bound to each.
 	Fronts pmap.Map[mesh.ObjectName, rule.Front]
+	// GatewayAccounts are the service accounts that those gateways use instead of the default one; nil if none does.
+	GatewayAccounts *rule.GatewayAccounts
 	// Credentials are what those gateways show. The keys are in them: nothing writes this down or shows it.
 	Credentials pmap.Map[mesh.CredentialName, mesh.Credential]
 	// Objects are the objects of the configuration as they were compiled: see [mesh.SetObject].
@@ -68,7 +70,7 @@ type Snapshot struct {
 	Ready bool
 }
 
-// Root is the namespace whose rules are for callers of every namespace, and whose policies are for all workloads.
+// Root is the first of [Snapshot.Roots].
 func (s *Snapshot) Root() string {
 	if s.Mesh != nil && s.Mesh.Root != "" {
 		return s.Mesh.Root
@@ -76,11 +78,11 @@ func (s *Snapshot) Root() string {
 	return mesh.SystemNamespace
 }
 
-// Observers are the grants that count: those of the root namespace.
+// Observers are the grants that count: those of the root namespaces.
 func (s *Snapshot) Observers() []*mesh.Observers {
 	var out []*mesh.Observers
 	for _, o := range s.Granted {
-		if o.Object.Namespace == s.Root() {
+		if s.IsRoot(o.Object.Namespace) {
 			out = append(out, &o.Observers)
 		}
 	}

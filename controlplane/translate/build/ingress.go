@@ -50,7 +50,7 @@ type linkedSite struct {
 func Fronts(s *world.Snapshot, labels map[string]string) []*rule.Front {
 	var out []*rule.Front
 	for _, front := range s.Fronts.All() {
-		if front.Listen != nil && (len(front.Listen.Labels) == 0 || mesh.Selected(front.Listen.Labels, labels)) {
+		if front.Listen != nil && front.Listen.Selects(labels) {
 			out = append(out, front)
 		}
 	}

@@ -23,9 +23,9 @@ type Own struct {
 	workload *mesh.Workload
 	serving  *mesh.Serving
 	// gates are what the workload's namespace and the root namespace say, guard what of it is for the workload.
-	gates [2]*rule.Gate
-	guard rule.Guard
-	mesh  *rule.Mesh
+	gates      rule.Levels[rule.Gate]
+	guard      rule.Guard
+	principals rule.Principals
 	// made counts how often the server side was translated.
 	made int
 	// ingress is all that it has where it is no sidecar but an ingress gateway.
@@ -34,17 +34,17 @@ type Own struct {
 }
 
 func (p Plan) own(name mesh.WorkloadName, had Own) Own {
-	next := Own{made: had.made, trust: p.seen.Identity, workload: p.seen.Workloads.At(name), serving: p.seen.Serving.At(name), mesh: p.seen.Mesh}
+	next := Own{made: had.made, trust: p.seen.Identity, workload: p.seen.Workloads.At(name), serving: p.seen.Serving.At(name), principals: p.seen.Principals()}
 	next.gates = gates(p.seen, name.Namespace)
 	next.view = p.seen.Scopes.View(name.Namespace, nil)
 	if next.workload != nil {
 		next.zone, next.view = next.workload.Zone, p.seen.Scopes.View(name.Namespace, next.workload.Labels)
 		next.chosen = p.choose(next.workload, next.view, had)
-		if next.guard = had.guard; next.gates != had.gates || next.mesh != had.mesh || had.workload == nil || !maps.Equal(next.workload.Labels, had.workload.Labels) {
-			next.guard = rule.GuardOf(next.workload.Labels, next.gates[0], next.gates[1], next.mesh)
+		if next.guard = had.guard; next.gates != had.gates || next.principals != had.principals || had.workload == nil || !maps.Equal(next.workload.Labels, had.workload.Labels) {
+			next.guard = Guard(p.seen, next.workload)
 		}
 	}
-	next.confine(p.seen, had)
+	next.confine(p.seen, p.self.Scope(next.view), name.Namespace, had)
 	if next.trust == had.trust && next.serving == had.serving && next.guard.Same(had.guard) && sameServer(next.workload, had.workload) {
 		next.state = had.state
 		return next
@@ -69,6 +69,7 @@ type catchAll struct {
 	closed     bool
 	dialled    *mesh.Dialled
 	scope      *rule.Scope // whose hosts alone are dialled; nil: all
+	namespace  string      // of the workload, where there is a scope
 }
 
 func catchAllOf(s *world.Snapshot) catchAll {
@@ -79,21 +80,20 @@ func (c catchAll) listener() resource {
 	d := c.dialled
 	if c.scope != nil && d != nil {
 		d = &mesh.Dialled{Ports: slices.DeleteFunc(slices.Clone(d.Ports), func(p mesh.DialledPort) bool {
-			return !c.scope.Shows(p.Service.Namespace, p.Service.LocalHost())
+			return !c.scope.ShowsTo(c.namespace, p.Service.Namespace, p.Service.LocalHost())
 		})}
 	}
 	return translate.Rest(c.self, c.federation, c.closed, d)
 }
 
 // confine covers the listener for what has none of its own, where the workload's scope says what becomes of it.
-func (o *Own) confine(s *world.Snapshot, had Own) {
-	scope := s.Scopes.Of(o.view, s.Root())
+func (o *Own) confine(s *world.Snapshot, scope *rule.Scope, namespace string, had Own) {
 	if scope == nil || scope.Closed == nil {
 		return
 	}
 	o.rest = catchAllOf(s)
 	if o.rest.closed = *scope.Closed; o.rest.closed {
-		o.rest.scope = scope
+		o.rest.scope, o.rest.namespace = scope, namespace
 	}
 	if o.outbound = had.outbound; o.rest != had.rest {
 		o.outbound = xds.State{}.Apply(xds.ListenerType, []resource{o.rest.listener()}, nil)
@@ -101,14 +101,13 @@ func (o *Own) confine(s *world.Snapshot, had Own) {
 }
 
 // gates are what the namespace of a workload and the root namespace say of who may call.
-func gates(s *world.Snapshot, namespace string) [2]*rule.Gate {
-	return [2]*rule.Gate{s.Access.At(namespace), s.Access.At(s.Root())}
+func gates(s *world.Snapshot, namespace string) rule.Levels[rule.Gate] {
+	return rule.LevelsOf(namespace, s.Mesh, s.Access.At)
 }
 
 // Guard is what is in force for the calls to a workload.
 func Guard(s *world.Snapshot, w *mesh.Workload) rule.Guard {
-	said := gates(s, w.Name.Namespace)
-	return rule.GuardOf(w.Labels, said[0], said[1], s.Mesh)
+	return s.Principals().Resolve(rule.GuardFor(w.LabelSets(), gates(s, w.Name.Namespace), s.Mesh))
 }
 
 // sameServer tells whether two workloads have the same server side: health does not count.

@@ -31,7 +31,7 @@ func (st *step) membership() {
 	if st.old.Identity == st.new.Identity && st.old.Mesh == st.new.Mesh && st.old.Scopes == st.new.Scopes {
 		return
 	}
-	st.self = translate.SelfOf(st.new.Identity, st.new.Root(), st.new.Scopes)
+	st.self = selfOf(st.new)
 	if st.old.Identity == st.new.Identity {
 		return
 	}
@@ -74,7 +74,7 @@ func (st *step) mark() {
 	st.endpoints, st.whole = map[mesh.Host]bool{}, map[mesh.Host]bool{}
 	behind := st.behind.Edit()
 	changed := func(host mesh.Host) { behind.Put(host, present) }
-	if !sameMembers(st.old.Identity, st.new.Identity) || st.old.Root() != st.new.Root() || st.old.Scopes != st.new.Scopes { // regions, gateways and grants are everywhere
+	if !sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes { // regions, gateways and grants are everywhere
 		for name := range st.new.Services.Keys() {
 			changed(name.LocalHost())
 		}
@@ -323,12 +323,18 @@ func refer(referrers *pmap.Edit[mesh.Host, hostSet], target mesh.Host, put map[m
 func (st *step) make(host mesh.Host) *translate.Host { return makeHost(st.new, st.self, host) }
 
 // Host is a host as the resources of its outbound side are made of it; nil if a snapshot has none of that name.
-func Host(s *world.Snapshot, host mesh.Host) *translate.Host {
+func Host(s *world.Snapshot, host mesh.Host) *translate.Host { return makeHost(s, selfOf(s), host) }
+
+// selfOf is this cluster as the hosts of a snapshot see it.
+func selfOf(s *world.Snapshot) translate.Self {
 	self := translate.Self{Root: s.Root(), Scopes: s.Scopes}
 	if s.Identity != nil {
 		self = translate.SelfOf(s.Identity, s.Root(), s.Scopes)
 	}
-	return makeHost(s, self, host)
+	if roots := s.Roots(); len(roots) > 1 {
+		self.SecondRoot = roots[1]
+	}
+	return self
 }
 
 func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.Host {

@@ -29,11 +29,11 @@ func (st *step) retell() {
 
 // tell makes what a workload is to have of what it had.
 func (p Plan) tell(name mesh.WorkloadName, had told) told {
-	var labels map[string]string
+	var labels []map[string]string
 	if w := p.seen.Workloads.At(name); w != nil {
-		labels = w.Labels
+		labels = w.LabelSets()
 	}
-	next := told{said: rule.SaidOf(labels, p.seen.Reports.At(name.Namespace), p.seen.Reports.At(p.seen.Root())), mesh: p.seen.Mesh}
+	next := told{said: rule.SaidFor(labels, rule.LevelsOf(name.Namespace, p.seen.Mesh, p.seen.Reports.At)), mesh: p.seen.Mesh}
 	if next.said == had.said && next.mesh == had.mesh {
 		return had
 	}
