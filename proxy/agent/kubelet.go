@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"isthmus.dev/isthmus/internal/connlimit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -88,7 +88,7 @@ func (a *Agent) listenKubelet() (net.Listener, error) {
 	if err != nil {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for the kubelet: %w", err), "port_in_use"), "no container of the pod may use this port")
 	}
-	return netutil.LimitListener(l, maxKubelets), nil
+	return connlimit.Listen(l, maxKubelets), nil
 }
 
 // serveKubelet answers until ctx ends.
@@ -113,7 +113,8 @@ func (a *Agent) serveKubelet(ctx context.Context, l net.Listener) error {
 		}
 		answer(w, probe.make(r.Context(), podAddress(r)))
 	})
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10}
+	connlimit.Track(server)
 	stop := context.AfterFunc(ctx, func() { server.Close() })
 	defer stop()
 	if err := server.Serve(l); ctx.Err() == nil {

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
-	"golang.org/x/net/netutil"
 
+	"isthmus.dev/isthmus/internal/connlimit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/proxy/metrics"
 )
@@ -42,7 +42,7 @@ func (a *Agent) listenScrapes() (net.Listener, error) {
 	if err != nil {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for Prometheus: %w", err), "port_in_use"), "stop the process that has the port (ss -ltnp shows it), or choose another address with --metrics")
 	}
-	return netutil.LimitListener(l, maxScrapers), nil
+	return connlimit.Listen(l, maxScrapers), nil
 }
 
 // serveScrapes serves /metrics and /stats/prometheus, which are the same, until ctx ends.
@@ -50,17 +50,16 @@ func (a *Agent) serveScrapes(ctx context.Context, l net.Listener) error {
 	if l == nil {
 		return nil
 	}
-	turn := make(chan struct{}, maxPages)
+	slots := connlimit.NewSlots(maxPages)
 	page := func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), scrapeLate)
 		defer cancel()
-		select {
-		case turn <- struct{}{}:
-		case <-ctx.Done():
+		release, err := slots.Acquire(ctx, r.RemoteAddr)
+		if err != nil {
 			http.Error(w, "others are being served", http.StatusServiceUnavailable)
 			return
 		}
-		defer func() { <-turn }()
+		defer release()
 		theirs := a.cfg.Application.fetch(ctx)
 		w.Header().Set("Content-Type", metrics.ContentType)
 		ours := a.families()
@@ -80,6 +79,7 @@ func (a *Agent) serveScrapes(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler: mux, ReadHeaderTimeout: 5 * time.Second, WriteTimeout: scrapeLate + 5*time.Second, IdleTimeout: 90 * time.Second, MaxHeaderBytes: 16 << 10,
 	}
+	connlimit.Track(server)
 	failed := make(chan error, 1)
 	go func() { failed <- server.Serve(l) }()
 	select {
