@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -27,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/demo/process"
 	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/topology"
+	"isthmus.dev/isthmus/internal/unixsocket"
 )
 
 // Options say what demo to run. They come from the parent, as JSON.
@@ -98,14 +98,11 @@ func New(cfg Config) (*Supervisor, error) {
 // Run brings the demo up, calls ready once and serves until ctx ends. Then it
 // returns at once: what still runs ends with the process.
 func (s *Supervisor) Run(ctx context.Context, ready func(control.Document)) error {
-	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: s.ControlSocket(), Net: "unix"})
+	listener, err := unixsocket.Listen(s.ControlSocket())
 	if err != nil {
 		return fmt.Errorf("open the control socket: %w", err)
 	}
 	defer listener.Close()
-	if err := os.Chmod(s.ControlSocket(), 0o600); err != nil {
-		return fmt.Errorf("guard the control socket: %w", err)
-	}
 	go s.collector.Run()
 	defer s.collector.Stop()
 	if err := s.build(); err != nil {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 )
@@ -30,12 +31,8 @@ func listen(path string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("replace socket: %w", err)
 	}
-	l, err := net.Listen("unix", path)
+	l, err := unixsocket.Listen(path)
 	if err != nil {
-		return nil, fmt.Errorf("make socket: %w", err)
-	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		l.Close()
 		return nil, fmt.Errorf("make socket: %w", err)
 	}
 	return l, nil

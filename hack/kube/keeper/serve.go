@@ -3,11 +3,11 @@ package keeper
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -64,12 +64,15 @@ func (k *Keeper) serve(ctx context.Context) error {
 		return err
 	}
 	defer unix.Close(dir)
-	listener, err := net.Listen("unix", fmt.Sprintf("/proc/self/fd/%d/%s", dir, SocketFile))
+	// Linux creates the file with the mode of the unbound socket, so it is private from the start.
+	private := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
+		var chmod error
+		err := raw.Control(func(fd uintptr) { chmod = unix.Fchmod(int(fd), 0o600) })
+		return errors.Join(err, chmod)
+	}}
+	listener, err := private.Listen(ctx, "unix", fmt.Sprintf("/proc/self/fd/%d/%s", dir, SocketFile))
 	if err != nil {
 		return fmt.Errorf("listen for commands: %w", err)
-	}
-	if err := os.Chmod(filepath.Join(k.config.Dir, SocketFile), 0o600); err != nil {
-		return err
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) { reply(w, k.status(), nil) })
