@@ -83,6 +83,9 @@ func (a *Authority) Check(adm join.Admission) error {
 	if d == nil {
 		return Alone()
 	}
+	if err := checkGateways(adm.Cluster, adm.Gateways, a.onOneMachine(d)); err != nil {
+		return err
+	}
 	if known, err := isMember(d.Document, adm); known || err != nil {
 		return err
 	}
@@ -134,6 +137,9 @@ func (a *Authority) Admit(_ context.Context, adm join.Admission) (*join.Admitted
 	d := a.m.roster.Current()
 	if d == nil {
 		return nil, Alone()
+	}
+	if err := checkGateways(adm.Cluster, adm.Gateways, a.onOneMachine(d)); err != nil {
+		return nil, err
 	}
 	known, err := isMember(d.Document, adm)
 	if err != nil {
@@ -230,9 +236,18 @@ func (a *Authority) Move(_ context.Context, c mesh.ClusterName, gateways []mesh.
 	if m, ok := d.Member(c); ok && slices.Equal(m.Gateways, gateways) {
 		return nil
 	}
+	if err := checkGateways(c, gateways, a.onOneMachine(d)); err != nil {
+		return err
+	}
+	// Members could not reach an authority whose move was delayed, and it can write any document anyway.
+	if c != d.Authority().Name {
+		if err := a.checkMoveBudget(c); err != nil {
+			return err
+		}
+	}
 	var to []string
 	for _, g := range gateways {
-		to = append(to, g.Address.String())
+		to = append(to, g.String())
 	}
 	entry := audit.Entry{Action: audit.Moved, Object: string(c), Actor: string(c), Detail: map[string]string{"gateways": strings.Join(to, ",")}}
 	return a.recorded(entry, func(prev *document.Sealed, key document.Key) (*document.Sealed, error) {

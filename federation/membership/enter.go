@@ -131,6 +131,9 @@ func checkFound(r FoundRequest) (*document.Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkGateways(r.Cluster, gateways, true); err != nil {
+		return nil, err
+	}
 	return &document.Member{Member: mesh.Member{Name: r.Cluster, Region: r.Region, Gateways: gateways}, Delegates: r.Delegates}, nil
 }
 

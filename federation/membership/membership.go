@@ -54,6 +54,9 @@ type Config struct {
 	Log    *slog.Logger     // nil: none
 	// Journal is where the authority writes down what it is about to do; nil: nowhere.
 	Journal Journal
+	// OnLoopback reports whether this cluster's gateway name resolves to a loopback address. As the authority it then
+	// admits members with loopback gateways. Nil means false.
+	OnLoopback func() bool
 }
 
 // Journal is the audit log (audit.Log). An entry is on disk when a method returns; after an error nothing is done.
@@ -70,6 +73,8 @@ type Membership struct {
 	secrets *store.Dir
 	roster  *roster.Roster
 	tokens  *join.Tokens
+	// onLoopback is Config.OnLoopback.
+	onLoopback func() bool
 
 	// standing is nil while the cluster is alone; replaced as a whole.
 	standing atomic.Pointer[standing]
@@ -153,6 +158,7 @@ func Open(c Config) (*Membership, error) {
 		return nil, err
 	}
 	m := &Membership{now: c.Now, log: c.Log, secrets: secrets, roster: r, tokens: tokens, journal: c.Journal, leaves: map[string]*tls.Certificate{}}
+	m.onLoopback = c.OnLoopback
 	tokens.Record = m.recordToken
 	if d := r.Current(); d != nil {
 		if err := finishRejoin(secrets, d.Document); err != nil {

@@ -54,7 +54,7 @@ func (c *Core) Checks() []Check {
 	}
 	if failed := c.gateways.Failed(); len(failed) > 0 {
 		names := slices.Sorted(maps.Keys(failed))
-		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "see whether this cluster's name servers know them; addresses that were found before stay in use",
+		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "see whether this cluster's name servers know them, and whether their addresses are reachable from other hosts; addresses that were found before stay in use",
 			Message: fmt.Sprintf("gateways of other clusters are not found: %s (%v)", several.Of(names, 3), failed[names[0]])})
 	}
 	return append(out, c.checkDropped()...)

@@ -148,7 +148,9 @@ func New(config Config) (*Core, error) {
 	if err := c.openLogs(); err != nil {
 		return nil, err
 	}
-	m, err := membership.Open(membership.Config{Dir: config.Dir, Keeper: config.Keeper, Log: config.Log, Journal: c.logs.federation})
+	m, err := membership.Open(membership.Config{
+		Dir: config.Dir, Keeper: config.Keeper, Log: config.Log, Journal: c.logs.federation, OnLoopback: func() bool { return c.gateways.OnLoopback() },
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -77,7 +78,7 @@ func Open(c Config) *Book {
 		c.Log.Warn("addresses of gateways that were found before are ignored", "err", err)
 	}
 	for name, addresses := range before {
-		b.found[name] = usable(addresses)
+		b.found[name] = usable(addresses, true)
 	}
 	return b
 }
@@ -99,11 +100,16 @@ func (b *Book) Trust() *mesh.Trust {
 // Watch gives a value at the start and whenever a name has other addresses, until ctx ends.
 func (b *Book) Watch(ctx context.Context) <-chan struct{} { return b.changed.Watch(ctx) }
 
-// Failed says why names were not found when they were looked up last.
+// Failed says why names were not found when they were looked up last, and which addresses in the document are ignored.
 func (b *Book) Failed() map[string]error {
+	t := b.config.Trust()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return maps.Clone(b.failed)
+	failed := maps.Clone(b.failed)
+	if t != nil {
+		addIgnored(failed, t, onLoopback(t, b.found))
+	}
+	return failed
 }
 
 // Run looks names up until ctx ends; its error is then nil.
@@ -114,25 +120,29 @@ func (b *Book) Run(ctx context.Context) error {
 		case <-time.After(every):
 		}
 		if t := b.config.Trust(); t != nil {
-			b.round(ctx, t)
+			loopback := b.OnLoopback()
+			b.round(ctx, t, loopback)
+			if b.OnLoopback() != loopback { // this cluster's own name has changed which answers are usable
+				b.round(ctx, t, !loopback)
+			}
 		}
 	}
 	return nil
 }
 
-func (b *Book) round(ctx context.Context, t *mesh.Trust) {
+func (b *Book) round(ctx context.Context, t *mesh.Trust, allowLoopback bool) {
 	var asking errgroup.Group
 	asking.SetLimit(atOnce)
 	wanted := map[string]bool{}
 	for _, m := range t.Members {
 		var names []string
 		for _, g := range m.Gateways {
-			if g.Name != "" && m.Name != t.Self {
+			if g.Name != "" {
 				names, wanted[g.Name] = append(names, g.Name), true
 			}
 		}
 		if len(names) > 0 {
-			asking.Go(func() error { b.ask(ctx, names); return nil })
+			asking.Go(func() error { b.ask(ctx, names, m.Name == t.Self, allowLoopback); return nil })
 		}
 	}
 	_ = asking.Wait() // failures are noted by name
@@ -141,16 +151,18 @@ func (b *Book) round(ctx context.Context, t *mesh.Trust) {
 	}
 }
 
-// ask looks up the names of one member.
-func (b *Book) ask(ctx context.Context, names []string) {
+// ask looks up the names of one member. This cluster's own are only needed for [Book.OnLoopback], and may fail.
+func (b *Book) ask(ctx context.Context, names []string, own, allowLoopback bool) {
 	for _, name := range names {
 		within, cancel := context.WithTimeout(ctx, min(patience, every/time.Duration(len(names))))
 		addresses, err := b.config.Lookup(within, name)
 		cancel()
-		if addresses = usable(addresses); err == nil && len(addresses) == 0 {
-			err = errors.New("it has no address that a gateway could have")
+		if addresses = usable(addresses, own || allowLoopback); err == nil && len(addresses) == 0 {
+			err = fmt.Errorf("it has no address that a gateway could have: %w", errLocal)
 		}
-		b.note(name, addresses, err)
+		if err == nil || !own {
+			b.note(name, addresses, err)
+		}
 	}
 }
 
@@ -187,10 +199,10 @@ func (b *Book) keep(wanted map[string]bool) error {
 }
 
 // usable are the addresses of an answer that count, sorted: name servers shuffle them.
-func usable(answer []netip.Addr) []netip.Addr {
+func usable(answer []netip.Addr, allowLoopback bool) []netip.Addr {
 	var out []netip.Addr
 	for _, a := range answer {
-		if a = a.Unmap(); mesh.IsGatewayAddress(a) {
+		if a = a.Unmap(); mesh.IsRemoteAddress(a, allowLoopback) {
 			out = append(out, a)
 		}
 	}
@@ -199,10 +211,11 @@ func usable(answer []netip.Addr) []netip.Addr {
 	return out[:min(len(out), maxAddresses)]
 }
 
-// resolved is t with addresses for names; t itself where there are no names.
+// resolved is t with addresses for names, and without addresses that must not be dialled; t itself if that changes nothing.
 func resolved(t *mesh.Trust, found map[string][]netip.Addr) *mesh.Trust {
+	loopback := onLoopback(t, found)
 	named := func(m mesh.Member) bool {
-		return m.Name != t.Self && slices.ContainsFunc(m.Gateways, func(g mesh.Gateway) bool { return g.Name != "" })
+		return m.Name != t.Self && slices.ContainsFunc(m.Gateways, func(g mesh.Gateway) bool { return g.Name != "" || isLocal(g, loopback) })
 	}
 	if !slices.ContainsFunc(t.Members, named) {
 		return t
@@ -211,20 +224,20 @@ func resolved(t *mesh.Trust, found map[string][]netip.Addr) *mesh.Trust {
 	out.Members = slices.Clone(t.Members)
 	for i, m := range t.Members {
 		if named(m) {
-			out.Members[i].Gateways = addressed(m.Gateways, found)
+			out.Members[i].Gateways = addressed(m.Gateways, found, loopback)
 		}
 	}
 	return &out
 }
 
 // addressed are the gateways of one member, each address once.
-func addressed(gateways []mesh.Gateway, found map[string][]netip.Addr) (out []mesh.Gateway) {
+func addressed(gateways []mesh.Gateway, found map[string][]netip.Addr, allowLoopback bool) (out []mesh.Gateway) {
 	for _, g := range gateways {
 		addresses := found[g.Name]
 		if g.Name == "" {
 			addresses = []netip.Addr{g.Address.Addr()}
 		}
-		for _, a := range addresses {
+		for _, a := range usable(addresses, allowLoopback) {
 			g.Address = netip.AddrPortFrom(a, g.Address.Port())
 			if len(out) < maxAddresses && !slices.ContainsFunc(out, func(o mesh.Gateway) bool { return o.Address == g.Address }) {
 				out = append(out, g)

@@ -1,0 +1,60 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/ca"
+)
+
+// checkGateways rejects gateways that would make other clusters dial their own host or link. Each cluster checks the
+// addresses of a DNS name when it resolves the name (federation/resolve).
+func checkGateways(c mesh.ClusterName, gateways []mesh.Gateway, allowLoopback bool) error {
+	for _, g := range gateways {
+		switch {
+		case g.IsLoopback() && !allowLoopback:
+			return hint.Wrap(status.Errorf(codes.InvalidArgument, "gateway %s of cluster %q is a loopback address, and the authority's gateway is not", g, c),
+				"set --gateway to an address at which the other clusters reach this one")
+		case g.Name == "" && !mesh.IsRemoteAddress(g.Address.Addr(), true):
+			return hint.Wrap(status.Errorf(codes.InvalidArgument, "gateway %s of cluster %q is a link-local, multicast, broadcast or unspecified address", g, c),
+				"set --gateway to an address at which the other clusters reach this one")
+		}
+	}
+	return nil
+}
+
+// onOneMachine reports whether the authority is itself reached on loopback, so that members may be too.
+func (a *Authority) onOneMachine(d *document.Sealed) bool {
+	return slices.ContainsFunc(d.Authority().Gateways, mesh.Gateway.IsLoopback) || a.m.onLoopback != nil && a.m.onLoopback()
+}
+
+// checkMoveBudget rejects a move by a member that has moved too often.
+//
+// Every move is a document, and an offline member needs all documents since its own. It can return for as long as its
+// intermediate lives, so within that time one member may write at most half of the retained documents. The budget is a
+// token bucket replayed from the documents, so it survives restarts and a change of authority.
+func (a *Authority) checkMoveBudget(c mesh.ClusterName) error {
+	retained := a.m.roster.Retained()
+	burst := retained / 16
+	interval := ca.IntermediateLife / time.Duration(retained/2-burst)
+	var refilled time.Time // when the bucket is full again
+	for _, moved := range a.m.roster.Moves(c) {
+		if moved.After(refilled) {
+			refilled = moved
+		}
+		refilled = refilled.Add(interval)
+	}
+	next := refilled.Add(-time.Duration(burst-1) * interval)
+	if !a.m.now().Before(next) {
+		return nil
+	}
+	message := fmt.Sprintf("the gateways of cluster %q changed too often; the next change is accepted at %s", c, next.UTC().Format(time.RFC3339))
+	return hint.Wrap(status.Error(codes.ResourceExhausted, message), "give the gateways a DNS name or a fixed address; a change in DNS needs no federation document")
+}
