@@ -45,6 +45,7 @@ type subscription struct {
 	stale     bool      // as last published
 	touched   time.Time // when the file was last told that the member lives
 	limit     *rate.Limiter
+	messages  *rate.Limiter // see pace; reconnecting does not reset it
 
 	mu     sync.Mutex // guards status and shown
 	status PeerStatus
@@ -66,6 +67,7 @@ func (p *subscription) change(f func(*PeerStatus)) {
 // run connects again and again until ctx ends.
 func (p *subscription) run(ctx context.Context) {
 	p.limit = rate.NewLimiter(cataloguesPerSecond, cataloguesAtOnce)
+	p.messages = rate.NewLimiter(tokensPerSecond, tokensAtOnce)
 	c := &p.subscriber.config
 	pause := c.BackoffMin
 	for ctx.Err() == nil {
@@ -324,6 +326,9 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 // handle takes one message over. An error ends the stream.
 func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
 	s.alive()
+	if err := pace(ctx, s.messages, m); err != nil {
+		return err
+	}
 	if taken, err := s.keep(m); taken {
 		return err
 	}
