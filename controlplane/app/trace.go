@@ -41,7 +41,7 @@ func checkCollector(s *otlp.Sender) []*adminpb.Check {
 		check.Message += fmt.Sprintf(", %d are lost", now.Lost)
 	}
 	if now.Err != nil {
-		check.Status, check.Message = "warn", fmt.Sprintf("%s takes no traces and logs, %d are lost: %v", now.Endpoint, now.Lost, now.Err)
+		check.Status, check.Message = "warn", fmt.Sprintf("%s does not accept all traces and logs, %d are lost: %v", now.Endpoint, now.Lost, now.Err)
 		check.Hint = "look at the collector, its certificate and --otlp-endpoint; calls do not suffer, and isthmus trace has the traces"
 	}
 	return []*adminpb.Check{check}

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"isthmus.dev/isthmus/internal/hint"
@@ -138,12 +137,12 @@ func (e *byHTTP) send(ctx context.Context, k kind, data []byte) error {
 		return err
 	}
 	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10)) // so that the connection can be used again
+	body, _ := io.ReadAll(io.LimitReader(response.Body, 64<<10)) // the status counts even if the body is cut off
 	switch {
 	case response.StatusCode < 300:
-		return nil
+		return readExportResponse(k, body)
 	case slices.Contains([]int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, response.StatusCode):
-		return fmt.Errorf("it answers %s", response.Status)
+		return throttled{fmt.Errorf("it answers %s", response.Status), retryAfter(response.Header)}
 	}
 	return refusal{fmt.Errorf("it answers %s", response.Status)}
 }
@@ -165,8 +164,8 @@ func (e *byGRPC) send(ctx context.Context, k kind, data []byte) error {
 		traces: "/opentelemetry.proto.collector.trace.v1.TraceService/Export", logs: "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
 	}[k]
 	err := e.conn.Invoke(metadata.NewOutgoingContext(ctx, metadata.New(e.fields)), method, &request, &response)
-	if err != nil && !slices.Contains(again, status.Code(err)) {
-		return refusal{err}
+	if err != nil {
+		return classifyGRPC(err)
 	}
-	return err
+	return readExportResponse(k, response.ProtoReflect().GetUnknown())
 }

@@ -2,7 +2,7 @@
 // and nobody waits.
 //
 //	otlp.go      what waits, and how often it is tried    encode.go  spans in OpenTelemetry's form
-//	endpoint.go  where it goes: gRPC or HTTP
+//	endpoint.go  where it goes: gRPC or HTTP             response.go  rejected items and retry delays
 package otlp
 
 import (
@@ -140,7 +140,7 @@ func (s *Sender) send(ctx context.Context, m piece) {
 		if over {
 			return
 		}
-		s.pause(ctx, pause)
+		s.pause(ctx, retryDelay(err, pause))
 		pause *= 2
 	}
 }
@@ -156,11 +156,10 @@ func (s *Sender) tried(m piece, err error, over bool) {
 		}
 	}
 	s.status.Err = err
-	switch {
-	case err == nil:
-		s.status.Sent += uint64(m.n)
-	case over:
-		s.status.Lost += uint64(m.n)
+	if over {
+		lost := lostOf(err, m.n)
+		s.status.Sent += uint64(m.n - lost)
+		s.status.Lost += uint64(lost)
 	}
 }
 
