@@ -32,7 +32,7 @@ knows it that --cluster or --admin names. It prints the page's address, which wo
 it is interrupted. Nothing can be changed there, unless --allow-writes is given: then weights of routes can, as by isthmus route.
 
 With --api-token-file programs get the data of the pages as JSON, below /api/isthmus/v1/, with the file's content as bearer
-token.
+token. The Prometheus API is below /api/v1/, with the same token.
 
 It answers to this machine alone. Where a proxy in front of it lets others in, --external-url says by which address: the proxy
 has to pass on the Host that the browser sent, and to hold back nothing of an answer.
@@ -63,7 +63,7 @@ The commands below it open the pages of other programs, and of a proxy's Envoy.`
 			if err != nil {
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port; 0 takes a free one")
 			}
-			server := New(Config{Admin: conn, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites})
+			server := New(Config{Admin: conn, DialMetrics: g.DialMetrics, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites})
 			url := server.URL(listener.Addr().String())
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {
 				return errors.Join(err, listener.Close())

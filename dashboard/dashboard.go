@@ -16,6 +16,7 @@ package dashboard
 
 import (
 	"cmp"
+	"context"
 	"embed"
 	"encoding/json"
 	"fmt"
@@ -45,6 +46,8 @@ const api = "/api/isthmus/v1/"
 type Config struct {
 	// Admin is a connection to the admin API of the control plane that is shown. It may come and go.
 	Admin grpc.ClientConnInterface
+	// DialMetrics connects to the metrics endpoint that the control plane's status names. Nil dials it as a Unix socket.
+	DialMetrics func(ctx context.Context, socket string) (net.Conn, error)
 	// Bearer is what programs show to get at the data; empty: none gets in.
 	Bearer string
 	// AllowWrites lets people change routes on the page, as whoever may use Admin can.
@@ -64,6 +67,7 @@ type Server struct {
 	streams  streams
 	allowTap bool
 	http     *http.Server
+	metrics  *http.Transport
 }
 
 // New makes a server; Serve comes next.
@@ -73,14 +77,14 @@ func New(c Config) *Server {
 	}
 	search := &finder{}
 	s := &Server{
-		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap,
+		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c),
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
 			out.finder, out.writes = search, c.AllowWrites
 			return out
 		}),
 	}
-	s.door.AllowWrites = c.AllowWrites
+	s.door.AllowWrites, s.door.Outside = c.AllowWrites, c.Outside
 	files, err := fs.Sub(built, "dist")
 	if err != nil {
 		panic(err) // the folder is in the program
@@ -93,6 +97,9 @@ func New(c Config) *Server {
 	mux.Handle("GET "+api+"tap", s.admitted(s.tap))
 	mux.Handle("GET "+api+"{page...}", s.admitted(s.once))
 	mux.Handle("POST "+api+"route/{namespace}/{name}", s.admitted(s.changeRoute))
+	prometheus := s.admitted(proxyPrometheus(s.metrics, c.Log))
+	mux.Handle("GET "+prometheusAPI, prometheus)
+	mux.Handle("POST "+prometheusAPI, prometheus)
 	s.http = &http.Server{
 		Handler: door.Guard(c.Outside, mux), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10, ConnContext: short,
 		ErrorLog: slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
@@ -114,7 +121,10 @@ func (s *Server) URL(address string) string {
 func (s *Server) Serve(l net.Listener) error { return s.http.Serve(l) }
 
 // Close ends all connections.
-func (s *Server) Close() error { return s.http.Close() }
+func (s *Server) Close() error {
+	defer s.metrics.CloseIdleConnections()
+	return s.http.Close()
+}
 
 // page serves what was built. Any path that is no file is one of the page's own, for its state is in the address.
 func page(files fs.FS) http.Handler {

@@ -61,6 +61,8 @@ type Door struct {
 	tries  *rate.Limiter
 	// AllowWrites lets those who are in change something. It is set before anybody asks.
 	AllowWrites bool
+	// Outside is the proxy in front. Logins through an https proxy get a Secure cookie. Set it before serving.
+	Outside Outside
 
 	mu       sync.Mutex // guards what follows
 	tokens   map[secret]time.Time
@@ -192,7 +194,10 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this address has been used, or is older than ten minutes", http.StatusForbidden)
 		return
 	}
-	http.SetCookie(w, &http.Cookie{Name: d.cookie, Value: cookie, Path: "/", MaxAge: int(sessionLasts.Seconds()), HttpOnly: true, SameSite: http.SameSiteStrictMode})
+	http.SetCookie(w, &http.Cookie{
+		Name: d.cookie, Value: cookie, Path: "/", MaxAge: int(sessionLasts.Seconds()), HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Secure: strings.HasPrefix(d.Outside.origin(r.Host), "https://"),
+	})
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(map[string]string{"secret": page}) // else the browser went
 }

@@ -84,18 +84,21 @@ func listenHere(port uint16) (net.Listener, string, error) {
 	return listener, "http://" + listener.Addr().String(), nil
 }
 
+// DialMetrics connects to the control plane's metrics socket, or on Kubernetes to its pod.
+func (g *Globals) DialMetrics(ctx context.Context, socket string) (net.Conn, error) {
+	if !g.inKubernetes() {
+		return dialUnix(ctx, socket)
+	}
+	platform, err := g.platform()
+	if err != nil {
+		return nil, err
+	}
+	return platform.DialMetrics(ctx)
+}
+
 // handOn hands on to a control plane's socket, or in Kubernetes to its pod.
 func (g *Globals) handOn(socket string) http.Handler {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		if !g.inKubernetes() {
-			return dialUnix(ctx, socket)
-		}
-		platform, err := g.platform()
-		if err != nil {
-			return nil, err
-		}
-		return platform.DialMetrics(ctx)
-	}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return g.DialMetrics(ctx, socket) }
 	return &httputil.ReverseProxy{
 		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "metrics" },
 		Transport: &http.Transport{DialContext: dial},
