@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
@@ -34,6 +35,10 @@ func (c *Client) Review(ctx context.Context, token string) (Pod, error) {
 	}
 	if !answer.Status.Authenticated {
 		return Pod{}, fmt.Errorf("%w: %s", ErrToken, answer.Status.Error)
+	}
+	// An authenticator that knows no audiences accepts tokens for the API server too, and the review then names none.
+	if !slices.Contains(answer.Status.Audiences, mesh.TokenAudience) {
+		return Pod{}, fmt.Errorf("%w: the API server did not confirm the audience %s", ErrToken, mesh.TokenAudience)
 	}
 	rest, isAccount := strings.CutPrefix(answer.Status.User.Username, "system:serviceaccount:")
 	namespace, account, both := strings.Cut(rest, ":")
