@@ -151,7 +151,7 @@ func openKubernetes(c Config, client *kube.Client) (*registry, error) {
 			return checkState(damaged, cmp.Or(err, allocated.Failure(), copies.Failure()))
 		},
 		source: func(send func(context.Context, ...mesh.Update) error) source {
-			return client.NewSource(kube.SourceConfig{Logger: log, Send: send})
+			return client.NewSource(kube.SourceConfig{Logger: log, Send: send, Keeper: state, Dir: filepath.Join(c.Dir, "valid")})
 		},
 	}, nil
 }

@@ -32,14 +32,19 @@ type SourceConfig struct {
 	Logger *slog.Logger
 	// Send delivers updates to the owner of the state; a batch is one step.
 	Send func(context.Context, ...mesh.Update) error
+	// Keeper stores the last valid version of each object in the directory Dir, for the next leader. If it is nil, they are lost at a restart.
+	Keeper Keeper
+	Dir    string
 }
 
 // Source watches an API server and tells the owner of the state: services, their endpoints, pods, and whatever is configured. It keeps
-// what it needs to tell changes from what it said before, and no object.
+// what it needs to tell changes from what it said before, and the last valid version of each configuration object.
 type Source struct {
 	client *Client
 	config SourceConfig
 	failed chan error // of capacity 1: the owner takes no more
+
+	valid *lastValid
 
 	mu sync.Mutex // held over what is known of pods and nodes, and over telling it, so that the newest is told last
 	// zones are those of nodes, pods what was told of each.
@@ -47,7 +52,8 @@ type Source struct {
 	pods   map[mesh.WorkloadName]pod
 	shared shared
 
-	// endpoints are those of each service by slice, services whose slice each is.
+	// endpoints are those of each service by slice, services whose slice each is. The feed of slices owns all three.
+	sliced    shared
 	endpoints map[mesh.ServiceName]map[string][]mesh.Listed
 	services  map[cache.ObjectName]mesh.ServiceName
 }
@@ -63,13 +69,18 @@ func (c *Client) NewSource(config SourceConfig) *Source {
 	return &Source{
 		client: c, config: config, failed: make(chan error, 1), zones: map[string]string{}, pods: map[mesh.WorkloadName]pod{},
 		endpoints: map[mesh.ServiceName]map[string][]mesh.Listed{}, services: map[cache.ObjectName]mesh.ServiceName{},
+		valid: newLastValid(config.Keeper, config.Dir, config.Logger),
 	}
 }
 
 // Run follows everything until ctx ends (its error is then nil) or the owner takes no more. When the server cannot be asked it is asked
 // again; what is known stays in use.
 func (s *Source) Run(ctx context.Context) error {
+	if err := s.valid.load(); err != nil {
+		return err
+	}
 	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { s.valid.run(ctx); return nil })
 	group.Go(func() error {
 		select {
 		case err := <-s.failed:
@@ -85,25 +96,18 @@ func (s *Source) Run(ctx context.Context) error {
 // follow starts a reflector for each resource, nodes first: pods are in their zones.
 func (s *Source) follow(ctx context.Context, group *errgroup.Group) error {
 	start := func(f *feed) *feed {
-		f.source, f.ctx, f.listed, f.known = s, ctx, make(chan struct{}), map[cache.ObjectName]struct{}{}
+		s.connect(ctx, f)
 		group.Go(func() error { f.reflector(s.client).RunWithContext(ctx); return nil })
 		return f
 	}
 	if err := s.config.Send(ctx, settings(nil)); err != nil {
 		return s.ended(ctx, err)
 	}
-	core, discovery := s.client.core(), s.client.apis[discoveryv1.SchemeGroupVersion]
-	watch := func(of cache.Getter, resource string) cache.ListerWatcher {
-		return cache.NewListWatchFromClient(of, resource, metav1.NamespaceAll, fields.Everything())
-	}
-	nodes := start(&feed{from: watch(core, "nodes"), kind: &corev1.Node{}, set: s.setNode, drop: s.dropNode})
+	nodes := start(s.nodeFeed())
 	if !await(ctx, nodes) {
 		return nil
 	}
-	first := []*feed{
-		start(&feed{from: watch(core, "pods"), kind: &corev1.Pod{}, set: s.setPod, drop: s.dropPod}),
-		start(&feed{from: watch(discovery, "endpointslices"), kind: &discoveryv1.EndpointSlice{}, set: s.setSlice, drop: s.dropSlice}),
-	}
+	first := []*feed{start(s.podFeed()), start(s.sliceFeed())}
 	configured := map[schema.GroupResource]bool{}
 	said := ""
 	for synced := false; ; {
@@ -126,6 +130,7 @@ func (s *Source) follow(ctx context.Context, group *errgroup.Group) error {
 				return nil
 			}
 			synced = true
+			s.valid.prune()
 			if err := s.config.Send(ctx, mesh.Synced{Source: mesh.SourceRegistry}); err != nil {
 				return s.ended(ctx, err)
 			}
@@ -141,6 +146,28 @@ func (s *Source) follow(ctx context.Context, group *errgroup.Group) error {
 			return nil
 		}
 	}
+}
+
+// connect prepares a feed to send its updates until ctx ends.
+func (s *Source) connect(ctx context.Context, f *feed) *feed {
+	f.source, f.ctx, f.listed, f.known = s, ctx, make(chan struct{}), map[cache.ObjectName]struct{}{}
+	return f
+}
+
+func watchAll(api cache.Getter, resource string) cache.ListerWatcher {
+	return cache.NewListWatchFromClient(api, resource, metav1.NamespaceAll, fields.Everything())
+}
+
+func (s *Source) nodeFeed() *feed {
+	return &feed{from: watchAll(s.client.core(), "nodes"), kind: &corev1.Node{}, set: s.setNode, drop: s.dropNode, lock: &s.mu}
+}
+
+func (s *Source) podFeed() *feed {
+	return &feed{from: watchAll(s.client.core(), "pods"), kind: &corev1.Pod{}, set: s.setPod, drop: s.dropPod, lock: &s.mu}
+}
+
+func (s *Source) sliceFeed() *feed {
+	return &feed{from: watchAll(s.client.apis[discoveryv1.SchemeGroupVersion], "endpointslices"), kind: &discoveryv1.EndpointSlice{}, set: s.setSlice, drop: s.dropSlice}
 }
 
 // await waits until all have told what there was; false: ctx has ended.
@@ -166,15 +193,22 @@ func (s *Source) ended(ctx context.Context, err error) error {
 func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 	compiler := &config.Compiler{}
 	kind := ""
+	versions := map[cache.ObjectName]string{} // that were sent: a relist costs the owner of the state only what changed
 	return &feed{
 		from: s.client.objects(r), kind: &unstructured.Unstructured{}, name: r.GroupResource().String(),
 		set: func(object any) []mesh.Update {
 			u := object.(*unstructured.Unstructured)
-			kind = kindOf(u)
-			return []mesh.Update{compiled(compiler, u)}
+			name, version := cache.MetaObjectToName(u), string(u.GetUID())+"/"+u.GetResourceVersion()
+			if versions[name] == version && u.GetResourceVersion() != "" {
+				return nil
+			}
+			kind, versions[name] = kindOf(u), version
+			return []mesh.Update{s.inForce(compiler, u)}
 		},
 		drop: func(name cache.ObjectName) []mesh.Update {
 			gone := mesh.ObjectName{Kind: kind, Namespace: name.Namespace, Name: name.Name}
+			delete(versions, name)
+			s.valid.drop(gone)
 			if isSettings(gone) {
 				return []mesh.Update{settings(nil)}
 			}
@@ -207,12 +241,11 @@ func compiled(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject 
 		if v.Address, err = netip.ParseAddr(ip); !v.Headless && (err != nil || !v.Address.Is4()) {
 			value = nil // it is called by a name of somebody else
 		}
-	case *rule.Object:
-		if isSettings(name) {
-			return settings(v)
-		}
 	case *mesh.Workload:
 		value = nil
+	}
+	if said, _ := value.(*rule.Object); isSettings(name) {
+		value = settings(said).Value
 	}
 	if name.Kind == config.KindService {
 		findings = passing(findings)
@@ -243,6 +276,8 @@ type feed struct {
 	// set gives the updates for an object that is there, drop for one that is gone.
 	set  func(object any) []mesh.Update
 	drop func(cache.ObjectName) []mesh.Update
+	// lock is held while updates are made and sent, by feeds that share state. Other feeds have none, and wait for no other feed.
+	lock *sync.Mutex
 
 	ctx    context.Context
 	listed chan struct{} // closed when the first list was told
@@ -331,8 +366,10 @@ func (f *feed) Resync() error { return nil }
 
 // told makes updates and tells them, one feed at a time where they share what they are made from.
 func (f *feed) told(updates func() []mesh.Update) error {
-	f.source.mu.Lock()
-	defer f.source.mu.Unlock()
+	if f.lock != nil {
+		f.lock.Lock()
+		defer f.lock.Unlock()
+	}
 	return f.tell(updates())
 }
 
@@ -401,7 +438,7 @@ func (s *Source) setSlice(object any) []mesh.Update {
 	if s.endpoints[service] == nil {
 		s.endpoints[service] = map[string][]mesh.Listed{}
 	}
-	s.endpoints[service][e.Name], s.services[name] = s.shared.endpoints(endpointsOf(e)), service
+	s.endpoints[service][e.Name], s.services[name] = s.sliced.endpoints(endpointsOf(e)), service
 	return append(updates, mesh.SetEndpoints{Service: service, Endpoints: merged(s.endpoints[service])})
 }
 
