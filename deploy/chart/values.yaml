@@ -20,6 +20,10 @@ injection:
   # Istio's labels give pods sidecars, too: istio-injection, istio.io/rev, sidecar.istio.io/inject. Set it to false where Istio runs beside.
   istioLabel: true
 
+validation:
+  # reject: the API server rejects configuration objects that have errors. warn: it stores them, and kubectl prints the errors as warnings.
+  mode: reject
+
 # The gateways by which other clusters reach this one.
 gateway:
   replicas: 2

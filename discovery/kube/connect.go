@@ -40,7 +40,7 @@ func (c Config) connect() (*rest.Config, error) {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("find the API server: %w", err), "usage"),
 			"kubectl config get-contexts lists what there is; name one with --context, and its file with --kubeconfig")
 	}
-	connection.UserAgent = "isthmus"
+	connection.UserAgent, connection.WarningHandlerWithContext = "isthmus", otherWarnings{}
 	connection.QPS = -1 // the server says itself when it is too much
 	return connection, nil
 }

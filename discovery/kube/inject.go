@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"maps"
 
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
@@ -72,8 +73,12 @@ func trusting(bundle []byte, certificate *x509.Certificate) []byte {
 	return out
 }
 
-// TrustWebhook has the API server trust the webhook's certificate, beside those that it trusts already.
+// TrustWebhook has the API server trust the webhook's certificate, beside those that it trusts already, for injection and for validation.
 func (c *Client) TrustWebhook(ctx context.Context, certificate *x509.Certificate) error {
+	return errors.Join(c.trustInjection(ctx, certificate), c.trustValidation(ctx, certificate))
+}
+
+func (c *Client) trustInjection(ctx context.Context, certificate *x509.Certificate) error {
 	api := c.apis[admissionregistrationv1.SchemeGroupVersion]
 	doing := "trust the webhook of " + mesh.SystemNamespace
 	var config admissionregistrationv1.MutatingWebhookConfiguration

@@ -1,5 +1,6 @@
 // Package webhook puts sidecars into pods when Kubernetes makes them: a mutating admission webhook
 // (https://kubernetes.io/docs/reference/access-authn-authz/extensible-admission-controllers/) around package inject.
+// The same server validates configuration objects before Kubernetes stores them (validate.go).
 package webhook
 
 import (
@@ -41,10 +42,8 @@ type Config struct {
 
 // Serve answers the API server until ctx ends; its error is then nil.
 func Serve(ctx context.Context, l net.Listener, c Config) error {
-	mux := http.NewServeMux()
-	mux.HandleFunc("POST "+Path, c.answer)
 	server := &http.Server{
-		Handler: mux, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		Handler: c.routes(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
 		TLSConfig: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Certificate(), nil }, MinVersion: tls.VersionTLS13},
 		ErrorLog:  slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
 	}
@@ -62,13 +61,24 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 	return nil
 }
 
-func (c Config) answer(w http.ResponseWriter, r *http.Request) {
+func (c Config) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("POST "+Path, admission(c.decide))
+	mux.Handle("POST "+ValidatePath, admission(validate))
+	mux.Handle("POST "+WarnPath, admission(warn))
+	return mux
+}
+
+// admission serves AdmissionReviews by a function that decides them.
+type admission func(context.Context, *admissionv1.AdmissionRequest) *admissionv1.AdmissionResponse
+
+func (decide admission) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var review admissionv1.AdmissionReview
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxReview)).Decode(&review); err != nil || review.Request == nil {
 		http.Error(w, "this is no AdmissionReview", http.StatusBadRequest)
 		return
 	}
-	review.Response = c.decide(r.Context(), review.Request)
+	review.Response = decide(r.Context(), review.Request)
 	review.Response.UID, review.Request = review.Request.UID, nil
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(review) // the API server went: it asks again, or says so

@@ -12,7 +12,7 @@ spec:
   ports:
   - {name: grpc-proxies, port: 15012, targetPort: 15012}
 ---
-# Any replica puts sidecars into pods.
+# Any replica injects sidecars and validates configuration.
 apiVersion: v1
 kind: Service
 metadata:

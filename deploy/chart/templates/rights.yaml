@@ -51,6 +51,10 @@ rules:
   resources: [mutatingwebhookconfigurations]
   resourceNames: [isthmus-inject]
   verbs: [get, update]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  resourceNames: [isthmus-validate]
+  verbs: [get, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -163,11 +163,13 @@ func TestInstall(t *testing.T) {
 	t.Run("selected", func(t *testing.T) { selected(t, east) })
 	t.Run("captured", func(t *testing.T) { captured(t, north) })
 	t.Run("any service", func(t *testing.T) { anyService(t, north) })
+	t.Run("service after pods", func(t *testing.T) { serviceAfterPods(t, north) })
 	t.Run("undefined", func(t *testing.T) { undefined(t, north) })
 	t.Run("balanced", func(t *testing.T) { balanced(t, east) })
 	t.Run("closed", func(t *testing.T) { closed(t, east, west) })
 	t.Run("unusual", func(t *testing.T) { unusual(t, east) })
 	t.Run("said", func(t *testing.T) { said(t, east) })
+	t.Run("validated", func(t *testing.T) { validated(t, east) })
 	t.Run("as from Istio", func(t *testing.T) { fromIstio(t, north) })
 	t.Run("strict", func(t *testing.T) { strict(t, east) })
 	t.Run("identities", func(t *testing.T) { identities(t, east) })
@@ -190,6 +192,7 @@ func TestInstall(t *testing.T) {
 	})
 	t.Run("without rights", func(t *testing.T) { withoutRights(t, east) })
 	t.Run("control plane gone", func(t *testing.T) { controlPlaneGone(t, east) })
+	t.Run("stored invalid", func(t *testing.T) { storedInvalid(t, east) })
 	t.Run("rotated", func(t *testing.T) { rotated(t, east) })
 	t.Run("leader frozen", func(t *testing.T) { leaderFrozen(t, east, west) })
 	t.Run("replaced", func(t *testing.T) { replaced(t, east, west) })
@@ -283,7 +286,7 @@ func (c *cluster) leavesNothing(t *testing.T) {
 	if _, err := c.typed.CoreV1().Namespaces().Get(context.Background(), "isthmus-system", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
 		t.Errorf("%s: namespace isthmus-system: %v", c.Name, err)
 	}
-	out, err := kubelab("kubectl", "--name", labName, c.Name, "--", "get", "clusterroles,clusterrolebindings,mutatingwebhookconfigurations,configmaps", "-A", "-o", "name")
+	out, err := kubelab("kubectl", "--name", labName, c.Name, "--", "get", "clusterroles,clusterrolebindings,mutatingwebhookconfigurations,validatingwebhookconfigurations,configmaps", "-A", "-o", "name")
 	if err != nil {
 		t.Fatal(err)
 	}

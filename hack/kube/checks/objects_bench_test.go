@@ -33,6 +33,7 @@ var ruled = []struct {
 func (c *cluster) told(b *testing.B, namespace string) time.Duration {
 	b.Helper()
 	ctx := b.Context()
+	c.kubectl(b, "delete", "validatingwebhookconfiguration", "isthmus-validate", "--ignore-not-found") // or the invalid object is not stored
 	create := func(kind int, name, spec string) {
 		o := &unstructured.Unstructured{}
 		text := fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: %s}, spec: %s}", ruled[kind].GroupVersion(), ruled[kind].kind, name, spec)

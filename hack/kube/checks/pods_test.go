@@ -81,9 +81,7 @@ spec: {hosts: [payroll], http: [{route: [{destination: {host: payroll, subset: v
 		})
 	}
 	c.apply(t, "shop", rule)
-	says("ISM0205")
-	c.apply(t, "shop", strings.Replace(rule, "{route:", `{match: [{uri: {regex: "("}}], route:`, 1)) // to the API server it is any text
-	says("reason:Refused status:False")
+	says("ISM0205") // an object with an error is not stored: see validated and storedInvalid
 	c.apply(t, "shop", strings.Replace(rule, ", subset: v9", "", 1))
 	says("reason:Accepted status:True")
 	if err := rules.Delete(t.Context(), "payroll", metav1.DeleteOptions{}); err != nil {
