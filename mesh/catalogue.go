@@ -14,6 +14,9 @@ type Catalogue struct {
 	Reachable bool
 	// ReceivedUnixMs is when the receiver last heard of the exporter, by its own clock.
 	ReceivedUnixMs int64
+	// Lost is set from a failure of the exporter's stream until the stream is up again. Unlike !Reachable it is false
+	// before the first attempt, so a restart of the receiver moves no traffic.
+	Lost bool
 }
 
 // CatalogueVersion orders catalogues of one cluster: Incarnation from the

@@ -24,6 +24,8 @@ type Exporter struct {
 	Remote  *ExportedService
 	// Ports are the numbers of the import's ports that this exporter serves.
 	Ports []uint32
+	// Lost is [Catalogue.Lost]: the exporter's endpoints are used only when no others respond.
+	Lost bool
 }
 
 // Conflict is a port of which a cluster and the owner say different protocols.

@@ -7,6 +7,7 @@ import (
 	. "isthmus.dev/isthmus/controlplane/translate"
 	"net/netip"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,6 +52,8 @@ type scenario struct {
 		// Rules are the producer's, as YAML.
 		Rules string `json:"rules"`
 	} `json:"remote"`
+	// Lost are the exporters whose stream has failed.
+	Lost []mesh.ClusterName `json:"lost"`
 	// Credentials of the gateways by name, of others by "<namespace>/<name>"; they have the authorities of the other side too.
 	Credentials []string `json:"credentials"`
 	// Show limits what is compared to resources that match one of these patterns, "<Type>/<name>".
@@ -122,7 +125,7 @@ func snapshot(t testing.TB, sc *scenario, registry []byte) *scene {
 		}
 	}
 	for c, services := range sc.Remote {
-		catalogue := &mesh.Catalogue{Cluster: c, Services: map[mesh.ServiceName]*mesh.ExportedService{}}
+		catalogue := &mesh.Catalogue{Cluster: c, Lost: slices.Contains(sc.Lost, c), Services: map[mesh.ServiceName]*mesh.ExportedService{}}
 		for name, svc := range services {
 			n := serviceName(t, name)
 			e := &mesh.ExportedService{Name: n, Ports: svc.Ports, Identities: svc.Identities, Slots: svc.Slots, To: svc.To}

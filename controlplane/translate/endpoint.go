@@ -33,8 +33,10 @@ type candidate struct {
 
 // rank orders endpoints by preference; equal ranks share a priority. The order is by distance, then by region, then
 // by name: within the cluster the client's zone, then the rest; then other clusters, the client's region (or the
-// one a rule names for fail-over) first, one priority each.
+// one a rule names for fail-over) first, one priority each. Clusters that the control plane has lost follow all others,
+// in the same order. They are not withdrawn, because only their control plane may be down.
 type rank struct {
+	lost     bool
 	distance int
 	cluster  mesh.ClusterName
 }
@@ -49,11 +51,23 @@ const (
 )
 
 func (r rank) compare(o rank) int {
+	if r.lost != o.lost {
+		if r.lost {
+			return 1
+		}
+		return -1
+	}
 	return cmp.Or(cmp.Compare(r.distance, o.distance), cmp.Compare(r.cluster, o.cluster))
 }
 
 // rankOf an endpoint of e in zone, for a client in zone from.
 func (h *Host) rankOf(e *Exporter, zone, from string, lb *rule.Locality) rank {
+	r := h.distanceOf(e, zone, from, lb)
+	r.lost = e.Lost
+	return r
+}
+
+func (h *Host) distanceOf(e *Exporter, zone, from string, lb *rule.Locality) rank {
 	switch self := h.Self; {
 	case lb != nil && lb.Disabled:
 		return rank{}

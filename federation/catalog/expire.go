@@ -30,6 +30,8 @@ type Use struct {
 
 // Decide applies a policy ("" is [Serve]) to a catalogue that is stale or not. An unknown policy serves: a
 // configuration from a newer version must not take traffic away.
+//
+// Deprecated: translation ranks endpoints by [mesh.Catalogue.Lost].
 func Decide(p Policy, stale bool) Use {
 	switch {
 	case !stale:

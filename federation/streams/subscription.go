@@ -42,6 +42,7 @@ type subscription struct {
 	held      *catalog.Holding
 	heard     time.Time // last sign of life by this cluster's clock, restarts included; zero if none
 	reachable bool
+	lost      bool      // see mesh.Catalogue.Lost
 	stale     bool      // as last published
 	touched   time.Time // when the file was last told that the member lives
 	limit     *rate.Limiter
@@ -84,6 +85,9 @@ func (p *subscription) run(ctx context.Context) {
 			c.Log.Info("lost the stream of a member", "peer", p.name, "err", err)
 			p.reachable = false
 			c.Reachable(p.name, false)
+		}
+		if !p.lost {
+			p.lost = true
 			p.hand(ctx)
 		}
 		if p.wait(ctx, pause/2+rand.N(pause/2+1)) {
@@ -221,7 +225,9 @@ func (p *subscription) hold(h *catalog.Holding) {
 
 // observe gives the catalogue as it is to be seen now.
 func (p *subscription) observe() *mesh.Catalogue {
-	return catalog.Observe(p.held, p.seen(), time.Now())
+	c := catalog.Observe(p.held, p.seen(), time.Now())
+	c.Lost = p.lost
+	return c
 }
 
 func (p *subscription) seen() catalog.Heard {
@@ -362,7 +368,7 @@ func (s *session) up() bool {
 	if s.reachable {
 		return false
 	}
-	s.reachable = true
+	s.reachable, s.lost = true, false
 	s.subscriber.config.Reachable(s.name, true)
 	s.change(func(st *PeerStatus) { st.Connected, st.LastError, st.Failed = true, "", time.Time{} })
 	s.subscriber.config.Log.Info("stream of a member is up", "peer", s.name)

@@ -240,7 +240,7 @@ func anyRemote(t *rapid.T, service mesh.ServiceName, ports []mesh.Port) mesh.Upd
 			Traffic: []*rule.Traffic{{Hosts: []mesh.Host{service.LocalHost()}, HTTP: httpTo(rule.Target{Host: service.LocalHost(), Subset: "p"})}},
 		}
 	}
-	return mesh.SetRemote{Cluster: c, Catalogue: &mesh.Catalogue{Cluster: c, Services: map[mesh.ServiceName]*mesh.ExportedService{service: e}}}
+	return mesh.SetRemote{Cluster: c, Catalogue: &mesh.Catalogue{Cluster: c, Lost: rapid.Bool().Draw(t, "lost"), Services: map[mesh.ServiceName]*mesh.ExportedService{service: e}}}
 }
 
 // What rules say of where requests go.

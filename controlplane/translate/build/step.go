@@ -359,7 +359,7 @@ func sameShape(a, b *translate.Host) bool {
 	}
 	for i := range a.Exporters {
 		x, y := &a.Exporters[i], &b.Exporters[i]
-		if x.Cluster != y.Cluster || x.Region != y.Region || x.Reachable != y.Reachable || !slices.Equal(x.Ports, y.Ports) || (x.Local == nil) != (y.Local == nil) {
+		if x.Cluster != y.Cluster || x.Region != y.Region || x.Reachable != y.Reachable || x.Lost != y.Lost || !slices.Equal(x.Ports, y.Ports) || (x.Local == nil) != (y.Local == nil) {
 			return false
 		}
 		if x.Local != nil && (x.Local.Address != y.Local.Address || !slices.Equal(x.Local.Ports, y.Local.Ports)) || a.Bare() != b.Bare() || !reflect.DeepEqual(accounts(x), accounts(y)) {
