@@ -48,7 +48,7 @@ func redirectCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "redirect --user UID", Args: cobra.NoArgs,
 		Short: "Redirect the traffic of this network namespace through the sidecar that a user runs, and end",
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(c *cobra.Command, _ []string) error {
 			if err := errors.Join(ports("--exclude-inbound", inbound, &config.ExcludeInbound), ports("--exclude-outbound", outbound, &config.ExcludeOutbound)); err != nil {
 				return &usageError{err}
 			}
@@ -56,12 +56,20 @@ func redirectCommand() *cobra.Command {
 			if err != nil {
 				return &usageError{err}
 			}
-			return errors.Join(redirect.Apply(plan), redirect.CloseIPv6())
+			if err := errors.Join(redirect.Apply(plan), redirect.CloseIPv6Except(config.ExcludeInterfaces)); err != nil {
+				return err
+			}
+			// The mesh works without these rules, and the sidecar logs an error for each connection that it cannot close.
+			if err := redirect.AllowRevoke(config); err != nil {
+				fmt.Fprintf(c.ErrOrStderr(), "isthmus-proxy: warning: evicting a cluster will not close its open connections: %v\nisthmus-proxy: hint: %s\n", err, hint.Of(err))
+			}
+			return nil
 		},
 	}
 	c.Flags().Uint32Var(&config.User, "user", 0, "id of the user that runs the sidecar, and nothing else of the pod (required)")
 	c.Flags().UintSliceVar(&outbound, "exclude-outbound", nil, "ports that are called directly, without the sidecar")
 	c.Flags().UintSliceVar(&inbound, "exclude-inbound", nil, "ports that are reached directly, without the sidecar")
+	c.Flags().StringSliceVar(&config.ExcludeInterfaces, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
 	_ = c.MarkFlagRequired("user")
 	return c
 }

@@ -65,6 +65,8 @@ type options struct {
 	address   string // of the control plane
 	upstreams []string
 	redirect  bool
+	// excluded are the network interfaces that are not redirected.
+	excluded []string
 	// kubernetes is the folder that a pod is told by who the control plane is, and proves itself with; empty: it is in none.
 	kubernetes string
 	level      slog.Level
@@ -130,6 +132,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.BoolVar(&o.agent.WorkloadAPI, "workload-api", false, "serve the SPIFFE workload API to programs of this user, at svid.sock beside the other sockets of the instance")
 	f.StringVar(&o.agent.WorkloadSocket, "workload-api-socket", "", "serve it at this path instead, to programs of every user that can connect there")
 	f.BoolVar(&o.redirect, "redirect", true, "redirect the traffic of this network namespace through the sidecar (nftables); false: somebody else does, by the sidecar's user")
+	f.StringSliceVar(&o.excluded, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
 	return cmd
 }
 
@@ -229,7 +232,7 @@ func (o *options) complete() error {
 // redirection leaves alone who comes for the metrics: Prometheus need not be in the mesh.
 func (o *options) redirection() (redirect.Config, error) {
 	if o.agent.Metrics == "" {
-		return redirect.Config{}, nil
+		return redirect.Config{ExcludeInterfaces: o.excluded}, nil
 	}
 	_, text, err := net.SplitHostPort(o.agent.Metrics)
 	if err != nil {
@@ -239,7 +242,7 @@ func (o *options) redirection() (redirect.Config, error) {
 	if err != nil {
 		return redirect.Config{}, &usageError{fmt.Errorf("--metrics %q: the port is no number up to 65535", o.agent.Metrics)}
 	}
-	return redirect.Config{ExcludeInbound: []uint16{uint16(port)}}, nil
+	return redirect.Config{ExcludeInbound: []uint16{uint16(port)}, ExcludeInterfaces: o.excluded}, nil
 }
 
 // nameServers are those of the instance: one for the application, which knows the mesh's names, and one for the proxy itself.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -36,8 +37,21 @@ func excludedOf(annotations map[string]string) (args []string, err error) {
 			args = append(args, way.flag+strings.Join(way.ports, ","))
 		}
 	}
+	for name := range strings.SplitSeq(annotations[excludeInterfaces], ",") {
+		if name = strings.TrimSpace(name); name == "" {
+			continue
+		}
+		if !interfaceName.MatchString(name) || name == "lo" {
+			return nil, fmt.Errorf("annotation %s: %q is not the name of an interface that can be excluded", excludeInterfaces, name)
+		}
+		args = append(args, "--exclude-interface="+name)
+	}
 	return args, nil
 }
+
+const excludeInterfaces = "traffic.sidecar.istio.io/excludeInterfaces"
+
+var interfaceName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,15}$`)
 
 // proxyConfig is the annotation with Istio's ProxyConfig, of which terminationDrainDuration counts.
 const proxyConfig = "proxy.istio.io/config"

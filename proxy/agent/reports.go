@@ -16,6 +16,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/redirect"
 	"isthmus.dev/isthmus/proxy/sockdiag"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/xds"
@@ -45,10 +46,23 @@ type members struct {
 
 func newReports(a *Agent) *reports {
 	return &reports{
-		log: a.cfg.Log, published: a.hub.published.Load, close: sockdiag.Close,
+		log: a.cfg.Log, published: a.hub.published.Load, close: closeConnection,
 		// Thousands may end together.
 		endings: rate.Sometimes{First: 10, Interval: time.Second}, failures: rate.Sometimes{Interval: time.Minute},
 	}
+}
+
+// closeConnection destroys the socket, or, where the agent lacks CAP_NET_ADMIN as in a Kubernetes pod, has the packet
+// filter reset the connection.
+func closeConnection(local, remote netip.AddrPort) error {
+	err := sockdiag.Close(local, remote)
+	if err == nil || errors.Is(err, sockdiag.ErrGone) {
+		return err
+	}
+	if failed := redirect.Revoke(remote); failed != nil {
+		return errors.Join(failed, err)
+	}
+	return nil
 }
 
 // connection is one that a client has made to this proxy.

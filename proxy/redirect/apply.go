@@ -65,9 +65,11 @@ func Remove() error {
 	if err != nil {
 		return explain(fmt.Errorf("open nftables: %w", err))
 	}
-	kernel := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: table}
-	conn.AddTable(kernel)
-	conn.DelTable(kernel)
+	for _, name := range []string{table, revokeTable} {
+		kernel := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: name}
+		conn.AddTable(kernel)
+		conn.DelTable(kernel)
+	}
 	if err := conn.Flush(); err != nil {
 		return explain(fmt.Errorf("remove nftables table ip %s: %w", table, err))
 	}
@@ -85,10 +87,12 @@ func explain(err error) error {
 	return err
 }
 
-// expressions is the rule as the kernel's virtual machine runs it: each pair loads a value into a register and ends
-// the rule unless it is equal.
-func expressions(rule Rule) []expr.Any {
-	const register = 1
+// register is where rules load what they compare.
+const register = 1
+
+// matches are the conditions of a rule as the kernel's virtual machine runs them: each pair loads a value into a register
+// and ends the rule unless it is equal.
+func matches(rule Rule) []expr.Any {
 	var exprs []expr.Any
 	equal := func(load expr.Any, value []byte) {
 		exprs = append(exprs, load, &expr.Cmp{Op: expr.CmpOpEq, Register: register, Data: value})
@@ -129,6 +133,12 @@ func expressions(rule Rule) []expr.Any {
 			DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: destPortOffset, Len: portLength,
 		}, binaryutil.BigEndian.PutUint16(rule.DestPort))
 	}
+	return exprs
+}
+
+// expressions is the whole rule: its conditions, then its action.
+func expressions(rule Rule) []expr.Any {
+	exprs := matches(rule)
 	if rule.Untracked {
 		return append(exprs, &expr.Notrack{})
 	}

@@ -25,9 +25,6 @@ func TestKernelIPv6(t *testing.T) {
 		a.Flags = unix.IFA_F_NODAD
 		return netlink.AddrAdd(l, a)
 	}
-	if err := CloseIPv6(); err != nil { // there is none yet
-		t.Fatal(err)
-	}
 	if err := address("eth0", "fd00::10/64"); err != nil {
 		t.Fatal(err)
 	}

@@ -24,8 +24,12 @@ const (
 	DefaultOutboundPort = 15001
 	DefaultInboundPort  = 15006
 	DefaultDNSPort      = 15053
-	DefaultInterface    = "eth0"
 )
+
+// DefaultInterface is the usual name of a pod's first interface.
+//
+// Deprecated: a Config without an Interface redirects every interface.
+const DefaultInterface = "eth0"
 
 // dnsPort is where resolvers send their questions.
 const dnsPort = 53
@@ -46,8 +50,10 @@ type Config struct {
 	InboundPort uint16
 	// DNSPort takes questions to port 53 of any address, on 127.0.0.1. 0: DefaultDNSPort.
 	DNSPort uint16
-	// Interface is where the pod's traffic arrives. "": DefaultInterface.
+	// Interface limits the inbound redirect to one interface. "": every interface but lo.
 	Interface string
+	// ExcludeInterfaces are interfaces whose traffic bypasses the sidecar in both directions.
+	ExcludeInterfaces []string
 	// ExcludeInbound are ports that are reached directly, without the sidecar.
 	ExcludeInbound []uint16
 	// ExcludeOutbound are ports that the pod calls directly, at whatever address.
@@ -107,7 +113,7 @@ type Plan struct {
 	Chains []Chain
 }
 
-// table is the one table that belongs to the sidecar; Apply and Remove touch no other.
+// table holds the redirect; Apply touches no other.
 const table = "isthmus"
 
 // The priorities "dstnat" and "raw" of nft(8), in both hooks.
@@ -129,10 +135,16 @@ var loopback = netip.MustParsePrefix("127.0.0.0/8")
 func New(config Config) (Plan, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
-		return Plan{}, fmt.Errorf("redirect of interface %q: %w", config.Interface, err)
+		return Plan{}, fmt.Errorf("plan the redirect: %w", err)
 	}
 	excluded := slices.Compact(slices.Sorted(slices.Values(config.ExcludeInbound)))
-	inbound := make([]Rule, 0, len(excluded)+1)
+	var inbound, bypassed []Rule
+	if config.Interface == "" {
+		inbound = append(inbound, Rule{InInterface: "lo"})
+	}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(config.ExcludeInterfaces))) {
+		inbound, bypassed = append(inbound, Rule{InInterface: name}), append(bypassed, Rule{OutInterface: name})
+	}
 	for _, port := range excluded {
 		inbound = append(inbound, Rule{InInterface: config.Interface, Protocol: TCP, DestPort: port})
 	}
@@ -149,14 +161,14 @@ func New(config Config) (Plan, error) {
 			{Mark: config.Mark, User: config.User, Protocol: UDP, DestPort: dnsPort, Untracked: true},
 		}},
 		{Name: "answered", Hook: Prerouting, Early: true, Priority: earlyPriority, Rules: []Rule{{Protocol: UDP, SourcePort: dnsPort, Untracked: true}}},
-		{Name: "output", Hook: Output, Priority: outputPriority, Rules: append([]Rule{
+		{Name: "output", Hook: Output, Priority: outputPriority, Rules: slices.Concat(bypassed, []Rule{
 			{Mark: config.Mark, User: config.User, From: toApplication},
 			{Mark: config.Mark, User: config.User, OutInterface: "lo", NotTo: loopback, Protocol: TCP, RedirectTo: config.InboundPort},
 			{Mark: config.Mark, User: config.User},
 			{Protocol: UDP, DestPort: dnsPort, RedirectTo: config.DNSPort},
 			{Protocol: TCP, DestPort: dnsPort, RedirectTo: config.DNSPort},
 			{OutInterface: "lo"},
-		}, outbound...)},
+		}, outbound)},
 		{Name: "prerouting", Hook: Prerouting, Priority: preroutingPriority, Rules: inbound},
 	}}, nil
 }
@@ -175,9 +187,6 @@ func (c Config) withDefaults() Config {
 	if c.DNSPort == 0 {
 		c.DNSPort = DefaultDNSPort
 	}
-	if c.Interface == "" {
-		c.Interface = DefaultInterface
-	}
 	return c
 }
 
@@ -186,11 +195,16 @@ const maxInterface = 15
 
 func (c Config) validate() error {
 	var errs []error
-	if len(c.Interface) > maxInterface || strings.ContainsAny(c.Interface, "/ \t\n\"\x00") {
-		errs = append(errs, fmt.Errorf("interface %q: want a name of at most %d bytes without spaces and slashes", c.Interface, maxInterface))
+	for _, name := range append([]string{c.Interface}, c.ExcludeInterfaces...) {
+		if len(name) > maxInterface || strings.ContainsAny(name, "/ \t\n\"\x00") {
+			errs = append(errs, fmt.Errorf("interface %q: want a name of at most %d bytes without spaces and slashes", name, maxInterface))
+		}
+		if name == "lo" {
+			errs = append(errs, errors.New(`interface "lo": processes of one pod talk to each other directly`))
+		}
 	}
-	if c.Interface == "lo" {
-		errs = append(errs, errors.New(`interface "lo": processes of one pod talk to each other directly`))
+	if slices.Contains(c.ExcludeInterfaces, "") {
+		errs = append(errs, errors.New("an excluded interface has no name"))
 	}
 	if slices.Contains(c.ExcludeInbound, 0) {
 		errs = append(errs, errors.New("excluded inbound port 0 does not exist"))

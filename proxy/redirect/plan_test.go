@@ -37,7 +37,8 @@ func TestPlan(t *testing.T) {
 
 	chain prerouting {
 		type nat hook prerouting priority -100; policy accept;
-		iifname "eth0" meta l4proto tcp redirect to :15006
+		iifname "lo" return
+		meta l4proto tcp redirect to :15006
 	}
 }
 `},
