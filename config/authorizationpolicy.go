@@ -19,7 +19,7 @@ const (
 // authorizationPolicyFields says what is done with each field of security.istio.io AuthorizationPolicy.
 var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.selector.matchLabels", note: "none: all workloads of the namespace; in the root namespace those of every one", test: "rule TestGuardOf"},
-	{path: "spec.action", standard: "ALLOW", note: "AUDIT writes calls to the sidecar's log, and decides nothing; CUSTOM asks a server about requests, and on TCP ports refuses what its rules mean", test: "translate TestWhoMayCall"},
+	{path: "spec.action", standard: "ALLOW", note: "with the annotation `istio.io/dry-run: \"true\"`, ALLOW and DENY only log what they would deny; AUDIT writes calls to the sidecar's log, and decides nothing; CUSTOM asks a server about requests, and on TCP ports refuses what its rules mean", test: "translate TestWhoMayCall"},
 	{path: "spec.provider.name", note: "one of MeshSettings' extensionProviders; with action CUSTOM alone; what the rules mean is refused while there is none of that name", test: "translate TestAsk"},
 	{path: "spec.rules.from.source.principals", note: "`<cluster>.<federation>/…` is that cluster, `<federation>/…` any of them; " + callerNote, test: "translate TestWhoIsMeant"},
 	{path: "spec.rules.from.source.notPrincipals", note: "as principals", test: "translate TestWhoIsMeant"},
@@ -39,7 +39,7 @@ var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.rules.to.operation.notHosts", note: "as hosts", test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.ports", note: "of the workload", test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notPorts", note: "as ports", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.methods", note: onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.methods", note: "CONNECT is denied unless an ALLOW rule names it; " + onlyHTTP, test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notMethods", note: "as methods", test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.paths", note: "without the query, dots resolved; {*} and {**} as in Istio; to keep out, with any number of slashes in any spelling; " + onlyHTTP, test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notPaths", note: "as paths", test: "explain TestConditions"},
@@ -48,9 +48,6 @@ var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.rules.when.values", note: "as the fields of that name; of a header field that is there several times, to keep out, one", test: "explain TestConditions"},
 	{path: "spec.rules.when.notValues", test: "explain TestConditions"},
 })
-
-// annotationDryRun asks that a policy is evaluated and not enforced.
-const annotationDryRun = "istio.io/dry-run"
 
 // piece is one condition of a rule: its values are alternatives. Either it names callers, or it is a principal or a permission.
 type piece struct {
@@ -78,10 +75,6 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 		security.AuthorizationPolicy_ALLOW: rule.Admit, security.AuthorizationPolicy_DENY: rule.Refuse, security.AuthorizationPolicy_AUDIT: rule.Report,
 		security.AuthorizationPolicy_CUSTOM: rule.Ask,
 	}[spec.Action]
-	if try := m.meta.Annotations[annotationDryRun]; try != "" && try != "false" {
-		m.unsupported([]any{"metadata", "annotations", annotationDryRun}, "a policy that is only tried (%s: %q) is not supported yet: it would be enforced", annotationDryRun, try)(
-			"leave the policy out, or write one with action AUDIT")
-	}
 	a.Provider = spec.GetProvider().GetName()
 	switch {
 	case a.Effect == rule.Ask && a.Provider == "":
@@ -97,6 +90,7 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 	if len(spec.Rules) == 0 && a.Effect != rule.Admit {
 		m.info(mesh.CodeNoRule, []any{"spec"}, "a policy that refuses or reports what its rules mean has no effect without any")("give it rules; one that is empty, {}, means every call")
 	}
+	a.Effect = m.dryRun(a.Effect)
 	return &rule.Object{Name: m.item.ID(), Access: a, Source: m.whole}
 }
 
@@ -105,6 +99,8 @@ type policy struct {
 	*maker
 	effect rule.Effect
 	sni    bool
+	// ignored are the paths of conditions that already have a warning.
+	ignored []string
 }
 
 func (p *policy) calls(r *security.Rule, at ...any) rule.Calls {
@@ -115,12 +111,15 @@ func (p *policy) calls(r *security.Rule, at ...any) rule.Calls {
 	for i, c := range r.GetWhen() {
 		always = append(always, p.when(c, below("when", i))...)
 	}
-	var sources, operations [][]piece
+	var sources, operations, tunnels [][]piece
 	for i, from := range r.GetFrom() {
 		sources = append(sources, slices.Concat(always, p.source(from.GetSource(), below("from", i, "source"))))
 	}
 	for i, to := range r.GetTo() {
 		operations = append(operations, slices.Concat(always, p.operation(to.GetOperation(), below("to", i, "operation"))))
+		if slices.Contains(to.GetOperation().GetMethods(), "CONNECT") {
+			tunnels = append(tunnels, operations[i])
+		}
 	}
 	if len(sources) == 0 {
 		sources = [][]piece{always}
@@ -135,6 +134,12 @@ func (p *policy) calls(r *security.Rule, at ...any) rule.Calls {
 		if x.token && out.Token.Path == "" {
 			out.Token = p.origin(x.at...)
 		}
+	}
+	if p.effect == rule.Ask && out.Token.Path != "" {
+		sources, operations, out.Token = p.withoutJWT(sources), p.withoutJWT(operations), rule.Origin{}
+	}
+	if tunnels != nil {
+		out.Connect = meant(sources, tunnels)
 	}
 	out.HTTP = meant(sources, operations)
 	if out.TCP = out.HTTP; out.Unknowable.Path != "" {
@@ -171,6 +176,26 @@ func (p *policy) filled(at []any) {
 		}
 	}
 	look(at)
+}
+
+// withoutJWT removes the JWT conditions of a CUSTOM rule. External authorization runs before JWT verification, so they
+// could never match, and requests would bypass the authorizer. Istio rejects such a policy; earlier releases stored it.
+func (p *policy) withoutJWT(all [][]piece) [][]piece {
+	out := make([][]piece, len(all))
+	for i, pieces := range all {
+		for _, x := range pieces {
+			if !x.token {
+				out[i] = append(out[i], x)
+			} else if path := p.origin(x.at...).Path; !slices.Contains(p.ignored, path) {
+				p.ignored = append(p.ignored, path)
+				n, _ := p.locate(x.at)
+				p.r.at(n, p.item.ID().String()).level(mesh.LevelWarning, mesh.CodeNoEffect, "", path,
+					"a CUSTOM policy runs before JWT verification, so this condition is ignored and the authorizer checks the request either way")(
+					"move the condition to an ALLOW or DENY policy")
+			}
+		}
+	}
+	return out
 }
 
 // known leaves out what only requests have.

@@ -23,7 +23,7 @@ var matchFields = []field{
 	{path: "spec.http.match.uri", matches: true, producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.ignoreUriCase", standard: "false", producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.scheme", matches: true, producer: allow, note: "http, or what the application says in x-forwarded-proto", test: "translate TestHTTPFields"},
-	{path: "spec.http.match.method", matches: true, producer: allow, test: "translate testdata/rules.txtar"},
+	{path: "spec.http.match.method", matches: true, producer: allow, note: "`exact: CONNECT` enables CONNECT to hosts without a sidecar", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.authority", matches: true, producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.headers", matches: true, producer: allow, note: "behind gateways also `@request.auth.claims.NAME`, `@request.auth.claims[NAME][INNER]`: claims of a token that a RequestAuthentication for the gateway has verified", test: "translate TestDoor"},
 	{path: "spec.http.match.withoutHeaders", matches: true, producer: allow, note: "as headers", test: "translate TestDoor"},
@@ -76,6 +76,7 @@ func (m *maker) httpMatch(in *istio.HTTPMatchRequest, at []any) rule.Match {
 	}
 	return rule.Match{
 		Origin: m.origin(at...), Claim: claim, Port: in.Port, Route: encoded, Always: slices.Equal(encoded, anyPath), From: m.source(in.SourceNamespace, in.SourceLabels, in.Gateways, steps), Stat: in.StatPrefix,
+		Connect: in.Uri == nil && in.Method.GetExact() == "CONNECT",
 	}
 }
 

@@ -45,6 +45,10 @@ const (
 	Refuse Effect = "refuse"
 	Report Effect = "report" // decides nothing
 	Ask    Effect = "ask"    // a server decides
+
+	// The dry-run effects are evaluated like Admit and Refuse, and only logged.
+	DryRunAdmit  Effect = "dry-run-admit"
+	DryRunRefuse Effect = "dry-run-refuse"
 )
 
 // Issuer is who signs tokens that callers may bring along.
@@ -104,6 +108,13 @@ type Calls struct {
 	Unknowable Origin
 	// Token is the first field that asks for a verified token; without a path there is none.
 	Token Origin
+	// Connect is the part of HTTP whose operations name the method CONNECT; nil if none does.
+	Connect *Meant
+}
+
+// NamesConnect reports whether a rule of the policy names the method CONNECT.
+func (a *Access) NamesConnect() bool {
+	return slices.ContainsFunc(a.Rules, func(c Calls) bool { return c.Connect != nil })
 }
 
 // Meant are the calls of one of Peers for which one of What holds.

@@ -170,6 +170,8 @@ type Match struct {
 	Stat string
 	// Claim is where it asks for the claim of a token; without a path it does not.
 	Claim Origin
+	// Connect is set if the match names the method CONNECT and no path.
+	Connect bool
 }
 
 // TCP is one rule for connections to a port.

@@ -117,7 +117,7 @@ func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
 		offers = []string{"h2"}
 	}
 	chain := chainOf(l, c.server, c.sni, offers...)
-	if !ok || chain == nil {
+	if !ok || len(chain.GetFilters()) == 0 {
 		return ruling{reason: fmt.Sprintf("the sidecar of %s has port %d closed", w.Name.Name, c.server.Port())}, nil
 	}
 	if r, err := handshake(state, chain, c); err != nil || !r.allowed {

@@ -26,11 +26,21 @@ var effects = []struct {
 	effect rule.Effect
 	filter string
 	action rule.Fragment
+	// dryRun is the effect whose policies are the filter's shadow rules, and prefix names their results.
+	dryRun rule.Effect
+	prefix string
 }{
-	{rule.Report, "isthmus.report", rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_LOG})},
-	{rule.Refuse, "isthmus.refuse", rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_DENY})},
-	{rule.Admit, "isthmus.admit", rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_ALLOW})},
+	{effect: rule.Report, filter: "isthmus.report", action: rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_LOG})},
+	{rule.Refuse, refuseFilter, refuseAction, rule.DryRunRefuse, dryRunDenyPrefix},
+	{rule.Admit, admitFilter, admitAction, rule.DryRunAdmit, dryRunAllowPrefix},
 }
+
+const refuseFilter, admitFilter = "isthmus.refuse", "isthmus.admit"
+
+var (
+	refuseAction = rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_DENY})
+	admitAction  = rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_ALLOW})
+)
 
 // Fields that the linker writes.
 var (
@@ -42,15 +52,19 @@ var (
 	filterRules  = number(&httprbacv3.RBAC{}, "rules")
 	networkRules = number(&rbacnetv3.RBAC{}, "rules")
 	networkStat  = number(&rbacnetv3.RBAC{}, "stat_prefix")
+
+	networkShadowRules  = number(&rbacnetv3.RBAC{}, "shadow_rules")
+	networkShadowPrefix = number(&rbacnetv3.RBAC{}, "shadow_rules_stat_prefix")
 )
 
 // accessFilters ask for the policies of a route, and cost nothing where it has none: a policy that comes or goes changes the
 // route, and no connection.
 func accessFilters() []rule.Filter {
-	out := []rule.Filter{chainFilter(tokensFilter), chainFilter(askFilter)} // policies ask what the first finds
+	// Istio's order: a JWT that the external authorizer adds is verified, and policies see its claims.
+	out := []rule.Filter{chainFilter(askFilter), chainFilter(tokensFilter)}
 	for _, e := range effects {
 		// The prefix keeps what it says of a request apart from what the lists of exports say, see refused.
-		f := httpFilter(e.filter, &httprbacv3.RBAC{RulesStatPrefix: string(e.effect) + "."})
+		f := httpFilter(e.filter, &httprbacv3.RBAC{RulesStatPrefix: string(e.effect) + ".", ShadowRulesStatPrefix: e.prefix})
 		f.Disabled = true
 		out = append(out, rule.Filter{Place: rule.AuthorizationPlace, HTTP: f})
 	}
@@ -61,13 +75,9 @@ func accessFilters() []rule.Filter {
 func (v *view) accessOfRoute(g rule.Guard, services []*mesh.Service, byClaims bool) map[string]*anypb.Any {
 	out := map[string]*anypb.Any{}
 	for _, e := range effects {
-		if all := g.Of(e.effect); len(all) > 0 {
-			rules := v.rules(all, e.action, true)
-			l := &linker{}
-			at := l.open(perRouteRBAC)
-			l.message(filterRules, rules)
-			l.close(at)
-			out[e.filter] = encoded(&httprbacv3.RBACPerRoute{}, l.out)
+		enforced, shadow := g.Of(e.effect), dryRunOf(g, e.dryRun)
+		if len(enforced)+len(shadow) > 0 {
+			out[e.filter] = perRoute(v.rules(enforced, e.action, asRequest), v.rules(shadow, e.action, asRequest))
 		}
 	}
 	if issuers := g.Issuers(); len(issuers) > 0 {
@@ -82,6 +92,20 @@ func (v *view) accessOfRoute(g rule.Guard, services []*mesh.Service, byClaims bo
 	return out
 }
 
+// perRoute is a route's configuration of an RBAC filter. Either set of rules may be nil.
+func perRoute(enforced, shadow rule.Fragment) *anypb.Any {
+	l := &linker{}
+	at := l.open(perRouteRBAC)
+	if enforced != nil {
+		l.message(filterRules, enforced)
+	}
+	if shadow != nil {
+		l.message(shadowRules, shadow)
+	}
+	l.close(at)
+	return encoded(&httprbacv3.RBACPerRoute{}, l.out)
+}
+
 // accessOfConnections ask for the policies of a port whose connections are judged as a whole.
 func (v *view) accessOfConnections(g rule.Guard, stat string) []*listenerv3.Filter {
 	var out []*listenerv3.Filter
@@ -90,29 +114,43 @@ func (v *view) accessOfConnections(g rule.Guard, stat string) []*listenerv3.Filt
 		if e.effect == rule.Refuse {
 			all = refusing(g)
 		}
-		if len(all) > 0 {
-			l := &linker{}
-			l.text(networkStat, stat)
-			l.message(networkRules, v.rules(all, e.action, false))
-			out = append(out, &listenerv3.Filter{Name: e.filter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: encoded(&rbacnetv3.RBAC{}, l.out)}})
+		shadow := dryRunOf(g, e.dryRun)
+		if len(all)+len(shadow) == 0 {
+			continue
 		}
+		l := &linker{}
+		l.text(networkStat, stat)
+		if len(all) > 0 {
+			l.message(networkRules, v.rules(all, e.action, asConnection))
+		}
+		if len(shadow) > 0 {
+			l.message(networkShadowRules, v.rules(shadow, e.action, asConnection))
+			l.text(networkShadowPrefix, e.prefix)
+		}
+		out = append(out, &listenerv3.Filter{Name: e.filter, ConfigType: &listenerv3.Filter_TypedConfig{TypedConfig: encoded(&rbacnetv3.RBAC{}, l.out)}})
 	}
 	return out
 }
 
 // reported writes the calls that policies report to the log of the sidecar's Envoy, one a line; nil where none does.
 func reported(g rule.Guard, what string) []*accesslogv3.AccessLog {
-	if len(g.Of(rule.Report)) == 0 {
-		return nil
+	out := dryRunLogs(g, what)
+	if len(g.Of(rule.Report)) > 0 {
+		hinted := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_BoolMatch{BoolMatch: true}}
+		out = append(out, policyLog("isthmus.audit", "audit", what, "envoy.common", "access_log_hint", hinted))
 	}
+	return out
+}
+
+// policyLog logs the requests or connections for which a filter has set a metadata key to a value.
+func policyLog(name, heading, what, filter, key string, value *matcherv3.ValueMatcher) *accesslogv3.AccessLog {
 	hint := &matcherv3.MetadataMatcher{
-		Filter: "envoy.common", Path: []*matcherv3.MetadataMatcher_PathSegment{{Segment: &matcherv3.MetadataMatcher_PathSegment_Key{Key: "access_log_hint"}}},
-		Value: &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_BoolMatch{BoolMatch: true}},
+		Filter: filter, Path: []*matcherv3.MetadataMatcher_PathSegment{{Segment: &matcherv3.MetadataMatcher_PathSegment_Key{Key: key}}}, Value: value,
 	}
-	line := "[%START_TIME%] audit: %DOWNSTREAM_PEER_URI_SAN% from %DOWNSTREAM_DIRECT_REMOTE_ADDRESS% called " + what + "\n"
+	line := "[%START_TIME%] " + heading + ": %DOWNSTREAM_PEER_URI_SAN% from %DOWNSTREAM_DIRECT_REMOTE_ADDRESS% called " + what + "\n"
 	ended := &accesslogv3.LogTypeFilter{Types: []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_DownstreamEnd, dataaccesslogv3.AccessLogType_TcpConnectionEnd}}
-	return []*accesslogv3.AccessLog{{
-		Name: "isthmus.audit",
+	return &accesslogv3.AccessLog{
+		Name: name,
 		Filter: &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_AndFilter{AndFilter: &accesslogv3.AndFilter{Filters: []*accesslogv3.AccessLogFilter{
 			{FilterSpecifier: &accesslogv3.AccessLogFilter_LogTypeFilter{LogTypeFilter: ended}}, // and not while it lasts
 			{FilterSpecifier: &accesslogv3.AccessLogFilter_MetadataFilter{MetadataFilter: &accesslogv3.MetadataFilter{Matcher: hint, MatchIfKeyNotFound: no()}}},
@@ -122,7 +160,7 @@ func reported(g rule.Guard, what string) []*accesslogv3.AccessLog {
 				Specifier: &corev3.DataSource_InlineString{InlineString: line},
 			}}},
 		}})},
-	}}
+	}
 }
 
 // What of a call is written down: of a request, and of a connection.
@@ -139,16 +177,17 @@ func encoded(m proto.Message, value []byte) *anypb.Any {
 // RuleName is the name under which Envoy has a rule of a policy: its answers and its log say it.
 func RuleName(o rule.Origin) string { return o.Object.Namespace + "/" + o.Object.Name + ":" + o.Path }
 
-// rules links what objects of one effect mean: what they name becomes identities of this federation.
-func (v *view) rules(all []*rule.Access, action rule.Fragment, http bool) rule.Fragment {
-	l := &linker{}
+// rules links what objects of one effect mean: what they name becomes identities of this federation. It is nil without
+// objects, and never otherwise: an ALLOW without rules encodes to no bytes, and denies everything.
+func (v *view) rules(all []*rule.Access, action rule.Fragment, form func(*rule.Calls) *rule.Meant) rule.Fragment {
+	if len(all) == 0 {
+		return nil
+	}
+	l := &linker{out: []byte{}}
 	l.fragment(action)
 	for _, a := range all {
 		for i := range a.Rules {
-			meant := a.Rules[i].TCP
-			if http {
-				meant = a.Rules[i].HTTP
-			}
+			meant := form(&a.Rules[i])
 			if meant == nil {
 				continue
 			}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	extauthzv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ext_authz/v3"
 	httprbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
@@ -36,7 +35,7 @@ func (v *view) asking(g rule.Guard) []*corev3.TypedExtensionConfig {
 	for i, server := range servers {
 		prefix := fmt.Sprintf("ask%d.", i)
 		l := &linker{}
-		l.message(shadowRules, v.rules(by[server], rule.Encode(&rbacv3.RBAC{Action: rbacv3.RBAC_DENY}), true))
+		l.message(shadowRules, v.rules(by[server], refuseAction, asRequest))
 		l.text(shadowPrefix, prefix)
 		out = append(out, &corev3.TypedExtensionConfig{Name: prefix + "meant", TypedConfig: encoded(&httprbacv3.RBAC{}, l.out)},
 			&corev3.TypedExtensionConfig{Name: server.Name, TypedConfig: encoded(&extauthzv3.ExtAuthz{}, slices.Concat(server.HTTP, rule.Encode(askedWhere(server, prefix))))})

@@ -76,7 +76,7 @@ func dialledName(p *mesh.DialledPort) string {
 
 // chosen says which chain a connection takes, by the address and port that it is for: the default one where nothing is said.
 func chosen(d *mesh.Dialled) *xdsmatcherv3.Matcher {
-	list := []*xdsmatcherv3.Matcher_MatcherList_FieldMatcher{within(take(BlackHole), mesh.Virtual)}
+	list := []*xdsmatcherv3.Matcher_MatcherList_FieldMatcher{within(take(BlackHole), mesh.Virtual, loopback)}
 	for _, same := range alike(d) {
 		ports := map[string]*xdsmatcherv3.Matcher_OnMatch{}
 		for target, chain := range same.chains {

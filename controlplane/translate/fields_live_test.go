@@ -108,9 +108,9 @@ spec:
   - route: [{destination: {host: reviews}}]
 `
 
-// onlyRules are ports that one rule governs each, CONNECT too: it has no path to rewrite.
+// onlyRules are ports that one rule governs each, CONNECT too: it has no path to rewrite, and a redirect does not enable it.
 var onlyRules = map[uint32]struct{ hears, sees string }{
-	8081: {"HTTP/1.1 200 ", "CONNECT b:99 "}, 8082: {"HTTP/1.1 200 ", "CONNECT new.example "}, 8083: {"HTTP/1.1 301 ", ""}, 8084: {"HTTP/1.1 301 ", ""},
+	8081: {"HTTP/1.1 200 ", "CONNECT b:99 "}, 8082: {"HTTP/1.1 200 ", "CONNECT new.example "}, 8083: {"HTTP/1.1 403 ", ""}, 8084: {"HTTP/1.1 403 ", ""},
 	8085: {"HTTP/1.1 200 ", "CONNECT b:99 "},
 }
 
@@ -137,7 +137,7 @@ func TestHTTPFields(t *testing.T) {
 	east := l.cluster("east", podIP(1))
 	east.Workloads[mesh.WorkloadName{Namespace: "shop", Name: "caller"}].Labels = map[string]string{"team": "blue", "app": "caller"}
 	big := strings.Repeat("x", 100_000)
-	east.Config.Rules = compiled(t, strings.Replace(everyField, "BIG", big, 1))
+	east.Config.Rules = compiled(t, strings.Replace(everyField, "BIG", big, 1)+allowConnect)
 	for number := range onlyRules {
 		svc := east.Config.Services[reviews]
 		svc.Ports = append(svc.Ports, mesh.Port{Name: fmt.Sprint("http-", number), Number: number, TargetPort: httpPort, Protocol: mesh.HTTP})

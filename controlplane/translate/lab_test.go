@@ -413,6 +413,9 @@ func split(listeners []object, name string, where func(chain object) (string, in
 		byAddress := map[string]object{}
 		for _, c := range l["filterChains"].([]any) {
 			chain := c.(object)
+			if chain["filters"] == nil || chain["name"] == "InboundPassthroughCluster" {
+				continue // needs the original destination of a redirected connection
+			}
 			addr, port := where(chain)
 			delete(chain["filterChainMatch"].(object), "destinationPort")
 			delete(chain["filterChainMatch"].(object), "prefixRanges")

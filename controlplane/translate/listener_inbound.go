@@ -93,6 +93,7 @@ func (v *view) inbound(out Resources, w *mesh.Workload, services []*mesh.Service
 		TrafficDirection:       corev3.TrafficDirection_INBOUND,
 		ListenerFilters:        []*listenerv3.ListenerFilter{originalDst()},
 		ListenerFiltersTimeout: duration(HandshakeTimeout),
+		TcpKeepalive:           inboundKeepalive(),
 	}
 	inspect := guard.AsksSNI()
 	for _, p := range ports {
@@ -130,7 +131,7 @@ func (v *view) inbound(out Resources, w *mesh.Workload, services []*mesh.Service
 		l.ListenerFilters = append(l.ListenerFilters, tlsInspector())
 	}
 	if open {
-		v.open(out, l, ports, guard)
+		v.open(out, l, w, ports, guard)
 	}
 	out.add(xds.ListenerType, inboundListener, l)
 }
@@ -141,8 +142,8 @@ func appPorts(w *mesh.Workload, services []*mesh.Service) []*appPort {
 	for _, svc := range services {
 		for _, p := range svc.Ports {
 			n := w.TargetPort(p)
-			if n == 0 {
-				continue // the workload has no port of that name
+			if n == 0 || slices.Contains(proxyPorts, n) {
+				continue // the workload has no port of that name, or the sidecar would connect to itself
 			}
 			if byNumber[n] == nil {
 				byNumber[n] = &appPort{number: n, services: map[mesh.Protocol][]*mesh.Service{}}
@@ -281,30 +282,32 @@ func refused() *accesslogv3.AccessLogFilter {
 func (v *view) inboundRoutes(p *appPort, c callers, guard rule.Guard) *routev3.RouteConfiguration {
 	asks := v.accessOfRoute(guard, p.http(), false)
 	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: v.rbac(c)}})
+	routes := p.routes()
+	if len(p.services[mesh.HTTP]) > 0 { // an application that speaks HTTP/1.1 may be a forward proxy
+		if tunnel := v.inboundConnect(guard, p.name(mesh.HTTP)); tunnel != nil {
+			routes = slices.Insert(routes, 0, tunnel)
+		}
+	}
 	return &routev3.RouteConfiguration{
 		Name: InboundName(p.number), RequestHeadersToRemove: []string{saidHeader},
 		VirtualHosts: []*routev3.VirtualHost{{
 			Name: InboundName(p.number), Domains: []string{"*"},
-			TypedPerFilterConfig: asks, Routes: p.routes(),
+			TypedPerFilterConfig: asks, Routes: routes,
 		}},
 	}
 }
 
 // routes tell gRPC from other HTTP where services of both stand on the port: the application is spoken to in HTTP/2 or
-// HTTP/1.1 accordingly. One that speaks HTTP/1.1 may be a proxy that is asked to CONNECT.
+// HTTP/1.1 accordingly.
 func (p *appPort) routes() []*routev3.Route {
 	first := p.protocols()[0]
 	fallback := appRoute("default", rule.AnyPath(), p.name(first))
-	if first == mesh.GRPC {
+	if first == mesh.GRPC || len(p.services[mesh.GRPC]) == 0 {
 		return []*routev3.Route{fallback}
-	}
-	all := []*routev3.Route{fallback, appRoute("connect", rule.Connect(), p.name(first))}
-	if len(p.services[mesh.GRPC]) == 0 {
-		return all
 	}
 	grpc := rule.AnyPath()
 	grpc.Grpc = &routev3.RouteMatch_GrpcRouteMatchOptions{}
-	return append([]*routev3.Route{appRoute("grpc", grpc, p.name(mesh.GRPC))}, all...)
+	return []*routev3.Route{appRoute("grpc", grpc, p.name(mesh.GRPC)), fallback}
 }
 
 func appRoute(name string, match *routev3.RouteMatch, cluster string) *routev3.Route {

@@ -29,7 +29,7 @@ const (
 //
 // It takes every redirected connection and hands it to the listener of its original destination: one small listener
 // for each virtual address and port (see [Listener]), which binds to nothing. What has none stays here: a virtual address
-// on a port that no service has is reset, workloads that are dialled are reached as a service's are, everything else (other pods,
+// on a port that no service has is reset, and so is a loopback address, which means that the client dialled this listener; workloads that are dialled are reached as a service's are, everything else (other pods,
 // instances' own addresses, the outside) passes through, or is reset too in a mesh that is closed.
 func Rest(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh.Dialled) xds.Resource {
 	rest := Passthrough
@@ -138,8 +138,9 @@ func connectionManager(stat, routes string) *hcmv3.HttpConnectionManager {
 		NormalizePath:              yes(),
 		// Whether a body is wanted, the application says; its early hints pass too.
 		Proxy_100Continue: true,
-		// Any other upgrade is refused with 403, as by Istio's sidecars.
-		UpgradeConfigs: []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}, {UpgradeType: "CONNECT"}},
+		UpgradeConfigs:    upgrades(),
+		// A client that never completes its headers would hold a connection and 64 KiB for ever.
+		RequestHeadersTimeout: duration(resilience.HeaderTimeout),
 	}
 }
 

@@ -20,6 +20,12 @@ import (
 // 35 us of CPU a report (measured).
 const reportEvery = 10 * time.Second
 
+// inboundKeepalive makes an idle connection send packets, which a revocation by packet filter needs (proxy/redirect): the
+// client is reset within 10 s, the application 5 s later. A client that is unreachable is given up after 130 s.
+func inboundKeepalive() *corev3.TcpKeepalive {
+	return &corev3.TcpKeepalive{KeepaliveTime: u32(10), KeepaliveInterval: u32(5), KeepaliveProbes: u32(24)}
+}
+
 // reportTCP has the proxy report a connection when it is made and as long as it lives. One whose handshake began before the
 // anchors changed is found at once.
 func reportTCP(p *tcpproxyv3.TcpProxy) {

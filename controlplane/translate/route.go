@@ -78,9 +78,8 @@ var (
 	// answersRetried is what routes have in common that retry answers.
 	answersRetried = rule.Encode(&routev3.Route{ResponseHeadersToRemove: []string{resilience.RefusedHeader}})
 	// noPrefix undoes a path that a rule has in place of a prefix: the last of a field counts.
-	noPrefix   = rule.Fragment(protowire.AppendString(protowire.AppendTag(nil, number(&routev3.RouteAction{}, "prefix_rewrite"), protowire.BytesType), ""))
-	anyPath    = rule.Encode(rule.AnyPath())
-	anyConnect = rule.Encode(rule.Connect())
+	noPrefix = rule.Fragment(protowire.AppendString(protowire.AppendTag(nil, number(&routev3.RouteAction{}, "prefix_rewrite"), protowire.BytesType), ""))
+	anyPath  = rule.Encode(rule.AnyPath())
 	// byDefault is what governs a host without rules.
 	byDefault = func() *rule.HTTP {
 		safe, other := resilience.Policies(nil)
@@ -160,17 +159,6 @@ func linkRule(r *rule.HTTP, p mesh.Port, caller rule.Caller, to []Resolved, out 
 	return out
 }
 
-// connect is the route of CONNECT, if there is one: a rule governs it that asks nothing of a request.
-func connect(all []Linked) []Linked {
-	at := slices.IndexFunc(all, func(r Linked) bool { return r.Match.Always })
-	if at < 0 {
-		return nil
-	}
-	r := all[at]
-	r.Match, r.pathless = &rule.Match{Route: anyConnect, Stat: r.Match.Stat}, true
-	return []Linked{r}
-}
-
 // write appends the route to a list of routes: for requests to a port, that may be repeated or not.
 func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	at := l.open(list)
@@ -201,6 +189,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	l.fragment(does)
 	if r.pathless {
 		l.fragment(noPrefix)
+		l.fragment(connectEnabled)
 	}
 	single := len(r.Targets) == 1 && (r.Targets[0].Target == nil || r.Targets[0].Target.Share == nil)
 	if single {

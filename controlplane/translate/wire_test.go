@@ -39,6 +39,7 @@ func TestWire(t *testing.T) {
 		t.Fatal(err)
 	}
 	east.Config.Rules = compiled(t, inPart)
+	west.Config.Rules = compiled(t, allowConnect)
 	l.server(west, 0)
 	l.gateway(west)
 	ports := l.client(east)
@@ -50,6 +51,9 @@ func TestWire(t *testing.T) {
 	t.Run("HTTP/2", func(t *testing.T) { http2Trailers(t, rpc) })
 	t.Run("steering", func(t *testing.T) { l.steered(t, app, web, pod) })
 }
+
+// allowConnect admits every request, and CONNECT.
+var allowConnect = security("AuthorizationPolicy", "shop", "tunnels", "{rules: [{}, {to: [{operation: {methods: [CONNECT]}}]}]}")
 
 // inPart is a rule that governs some paths, and all the rest of some ports.
 const inPart = `

@@ -38,6 +38,7 @@ var (
 		`cluster\.` + mesh.AnyStat + `\.outlier_detection\.ejections_(active|enforced_total)`,
 		`cluster\.` + mesh.AnyStat + `\.ssl\.(handshake|connection_error|fail_verify_[a-z_]+)`,
 		`.*\.rbac\.(allowed|denied)`,
+		`.*\.rbac\.istio_dry_run_(allow|deny)_\.?shadow_(allowed|denied)`,
 		`vhost\..*\.route\.[^.]+\.upstream_rq_(total|completed|retry|time|timeout|[1-5]xx)`, // where a rule asks by statPrefix
 	}
 	sidecarOnly = []string{

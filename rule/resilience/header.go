@@ -1,6 +1,8 @@
 package resilience
 
 import (
+	"time"
+
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 )
 
@@ -14,6 +16,9 @@ const (
 	PassedHeaderFields = HeaderFields + 76
 	PassedHeaderKB     = HeaderKB + 16
 )
+
+// HeaderTimeout is how long a sidecar waits for the headers of a request, from their first byte. It then responds 408.
+const HeaderTimeout = time.Minute
 
 // answers bounds the header fields of answers that come over a connection.
 func answers(o *corev3.HttpProtocolOptions, fields, kb uint32) *corev3.HttpProtocolOptions {

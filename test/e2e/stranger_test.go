@@ -91,6 +91,9 @@ func play(role string, args []string) error {
 	case "evicted":
 		return playEvicted(args)
 	}
+	if strings.HasPrefix(role, "ports-") {
+		return playPorts(role, args)
+	}
 	if strings.HasPrefix(role, "odd-") {
 		return playOdd(role, args)
 	}
