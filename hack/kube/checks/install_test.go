@@ -202,6 +202,7 @@ func TestInstall(t *testing.T) {
 	t.Run("node killed", func(t *testing.T) { nodeKilled(t, east, west) })
 	t.Run("granted", func(t *testing.T) { granted(t, east, north) })
 	t.Run("named", func(t *testing.T) { named(t, east, north) })
+	t.Run("revocation", func(t *testing.T) { revocationClosesConnections(t, east, west, north) })
 }
 
 // purge takes Isthmus and the application out of all clusters.
