@@ -120,6 +120,8 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.StringVar(&o.kubernetes, "kubernetes", "", "run in a pod of Kubernetes, whose token and trust are in this folder: an init container redirects its traffic, the kubelet looks after its application")
 	if kind != mesh.EastWest {
 		f.StringSliceVar(&o.upstreams, "dns-upstream", nil, "IP or IP:port to ask about names that are not the mesh's; none: such names do not exist")
+	} else {
+		f.BoolVar(&o.agent.NoSourceLimit, "no-source-limit", false, "do not limit connections per source address; for a load balancer that hides clients' addresses")
 	}
 	if kind != mesh.Sidecar {
 		f.StringVar(&o.agent.Namespace, "namespace", mesh.SystemNamespace, "namespace of the instance")

@@ -30,6 +30,8 @@ gateway:
   type: LoadBalancer # or NodePort; ClusterIP where another Service leads to them
   # Where other clusters reach them, HOST:PORT each; default: as their Service has it.
   addresses: []
+  # Turns off the connection limit per source address. Set it if the load balancer hides the clients' addresses.
+  noSourceLimit: false
   annotations: {}
   resources:
     requests: {cpu: 100m, memory: 64Mi}

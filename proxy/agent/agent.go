@@ -91,6 +91,8 @@ type Config struct {
 	Probes map[string]Probe
 	// Unmarked says that Envoy's connections are told from the application's by their user: there is no capability to mark them.
 	Unmarked bool
+	// NoSourceLimit turns off an east-west gateway's limit per source address, for a load balancer that hides the sources.
+	NoSourceLimit bool
 	// Probe is how the application is asked whether it answers.
 	Probe mesh.Probe
 	// WorkloadAPI serves the SPIFFE Workload API to the application, at svid.sock beside the other sockets, for
@@ -278,6 +280,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	group.Go(func() error { return a.envoy.count(ctx) })
 	group.Go(func() error { return a.runtime.run(ctx) })
 	group.Go(func() error { return a.telling.run(ctx) })
+	group.Go(func() error { return a.limitSources(ctx) })
 	group.Go(func() error {
 		select {
 		case <-a.stop:

@@ -88,6 +88,7 @@ type envoy struct {
 	agent  *Agent
 	config string // path
 	client *http.Client
+	limits bootstrap.Limits
 	pid    atomic.Int64 // of the latest process
 	// known has what the first Envoy said of itself when it connected; nil without having said anything, it ended.
 	known chan *corev3.BuildVersion
@@ -117,7 +118,7 @@ func newEnvoy(a *Agent) (*envoy, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &envoy{agent: a, config: filepath.Join(a.cfg.StateDir, bootstrapFile), known: make(chan *corev3.BuildVersion, 1), own: levels.From(a.cfg.Log)}
+	e := &envoy{agent: a, limits: limits, config: filepath.Join(a.cfg.StateDir, bootstrapFile), known: make(chan *corev3.BuildVersion, 1), own: levels.From(a.cfg.Log)}
 	if err := os.WriteFile(e.config, text, 0o600); err != nil {
 		return nil, fmt.Errorf("write envoy's bootstrap: %w", err)
 	}

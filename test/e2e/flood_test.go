@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -135,6 +136,41 @@ func TestFlood(t *testing.T) {
 	} {
 		t.Run(a.proxy, func(t *testing.T) { d.survives(t, a) })
 	}
+	t.Run("another source connects during a flood", func(t *testing.T) { d.admitsOthers(t) })
+}
+
+// admitsOthers floods west's gateway from west's own node, while sidecars in east make their first connections.
+func (d *demo) admitsOthers(t *testing.T) {
+	west := d.cluster(t, "west")
+	a := attack{from: "west", to: west.Gateway, sni: "s0.outbound_.8080_._.reviews" + domain}
+	for i := range 3 { // starts the sidecars, which connect to west only when they call it
+		d.call(t, "east", "ratings"+domain, "--as", fmt.Sprint("other-", i))
+	}
+	before := d.sourcesLimited(t)
+	var flood sync.WaitGroup
+	defer flood.Wait()
+	flood.Go(func() { d.flood(t, a, floodSize) })
+	eventually(t, time.Minute, func() string {
+		if d.sourcesLimited(t) == before {
+			return "the gateway has not limited the flooding source"
+		}
+		return ""
+	})
+	for i := range 3 {
+		if got := d.call(t, "east", "reviews"+domain, "--as", fmt.Sprint("other-", i), "--count", "50", "--rps", "50"); got.Failed != 0 {
+			t.Errorf("a new caller during the flood: %v", got)
+		}
+	}
+}
+
+// sourcesLimited counts how often west's gateway has logged that it limits a source.
+func (d *demo) sourcesLimited(t *testing.T) (n int) {
+	for _, co := range d.cluster(t, "west").Components {
+		if log, err := os.ReadFile(co.Log); err == nil && co.Name == "gateway" {
+			n += strings.Count(string(log), "source exceeds its share")
+		}
+	}
+	return n
 }
 
 func (d *demo) survives(t *testing.T, a attack) {
@@ -167,7 +203,7 @@ func (d *demo) survives(t *testing.T, a attack) {
 			t.Errorf("Envoy of %s ended: %v\n%s", a.proxy, err, tail(string(log), 5))
 		}
 	}
-	if count(a.refused) == 0 {
+	if count(a.refused) == 0 && (a.proxy != "gateway" || d.sourcesLimited(t) == 0) {
 		t.Errorf("%s refused no connection: the flood was none", a.proxy)
 	}
 	eventually(t, 50*time.Second, func() string { // ten times the 5 s of a handshake

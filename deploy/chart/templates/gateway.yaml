@@ -94,6 +94,9 @@ spec:
         - --dir=/run/isthmus/state
         - --name=$(POD_NAME)
         - --drain=30s
+        {{- if .Values.gateway.noSourceLimit }}
+        - --no-source-limit
+        {{- end }}
         env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         ports:

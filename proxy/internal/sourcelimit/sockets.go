@@ -1,0 +1,69 @@
+package sourcelimit
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// Layouts of struct inet_diag_req_v2 and struct inet_diag_msg (linux/inet_diag.h), in bytes.
+const (
+	requestSize, requestStates, requestPort = 56, 4, 8
+
+	replySize, replyState, replyInode     = 72, 1, 68
+	replyLocalPort, replyRemotePort       = 4, 6
+	replyLocalAddress, replyRemoteAddress = 8, 24
+)
+
+// listSockets returns the connections that a process holds on a local TCP port, and the sorted inodes of its listeners.
+func listSockets(port uint16) (open []connection, listeners []uint32, err error) {
+	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
+	if err != nil {
+		return nil, nil, fmt.Errorf("list the sockets of port %d: %w", port, err)
+	}
+	defer conn.Close()
+	request := make([]byte, requestSize)
+	request[0], request[1] = unix.AF_INET, unix.IPPROTO_TCP
+	binary.NativeEndian.PutUint32(request[requestStates:], ^uint32(1<<unix.BPF_TCP_TIME_WAIT|1<<unix.BPF_TCP_SYN_RECV|1<<unix.BPF_TCP_NEW_SYN_RECV))
+	binary.BigEndian.PutUint16(request[requestPort:], port)
+	replies, err := conn.Execute(netlink.Message{
+		Header: netlink.Header{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: netlink.Request | netlink.Dump}, Data: request,
+	})
+	if err != nil {
+		return nil, nil, fmt.Errorf("list the sockets of port %d: %w", port, err)
+	}
+	for _, reply := range replies {
+		d := reply.Data
+		if len(d) < replySize {
+			continue
+		}
+		address := func(ip, port int) netip.AddrPort {
+			return netip.AddrPortFrom(netip.AddrFrom4([4]byte(d[ip:])), binary.BigEndian.Uint16(d[port:]))
+		}
+		c := connection{binary.NativeEndian.Uint32(d[replyInode:]), address(replyLocalAddress, replyLocalPort), address(replyRemoteAddress, replyRemotePort)}
+		switch {
+		case c.inode == 0: // not accepted yet, or already closed
+		case d[replyState] != unix.BPF_TCP_LISTEN:
+			open = append(open, c)
+		case c.local.Addr().IsUnspecified():
+			listeners = append(listeners, c.inode)
+		}
+	}
+	slices.Sort(listeners)
+	return open, listeners, nil
+}
+
+// socketsInUse returns the number of TCP sockets in the network namespace, or 0 if it is unknown. Unlike a listing, its
+// cost does not grow with that number.
+func socketsInUse() (n int) {
+	text, _ := os.ReadFile("/proc/net/sockstat")
+	_, rest, _ := bytes.Cut(text, []byte("TCP: inuse "))
+	_, _ = fmt.Sscan(string(rest), &n)
+	return n
+}

@@ -1,0 +1,129 @@
+// Package sourcelimit keeps one source address from using up the connections of an east-west gateway.
+//
+// Envoy has only global connection limits, and a gateway has no capability to change the packet filter. The agent
+// therefore counts Envoy's sockets by source (sock_diag), and steers the SYNs of a source that exceeds its share to a
+// socket that never accepts (SO_ATTACH_REUSEPORT_CBPF). Neither needs a privilege, and neither touches the data path.
+package sourcelimit
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"isthmus.dev/isthmus/proxy/sockdiag"
+)
+
+// Config describes the listener to protect.
+type Config struct {
+	// Ports returns the ports on which Envoy listens now, on every IPv4 address and with SO_REUSEPORT.
+	Ports func() []uint16
+	// Capacity is the number of connections that Envoy accepts.
+	Capacity int
+	Log      *slog.Logger
+}
+
+const (
+	// recountEvery is the longest time between two counts. Growth of the namespace's socket total triggers one earlier.
+	recountEvery = time.Second
+	// fastestFlood is the rate, in connections per second, at which a flood is noticed before it doubles its share.
+	fastestFlood = 50_000
+)
+
+// Run limits sources until ctx ends. If the kernel lacks a feature, it logs that and the gateway runs unlimited.
+func Run(ctx context.Context, config Config) error {
+	l := &limiter{config: config, shares: newShares(config.Capacity), sinks: map[uint16]*sink{}}
+	defer func() {
+		for _, s := range l.sinks {
+			s.close()
+		}
+	}()
+	ticks := time.NewTicker(max(10*time.Millisecond, time.Duration(l.shares.burst)*time.Second/fastestFlood))
+	defer ticks.Stop()
+	var counted time.Time
+	fewest, warnings := 0, rate.Sometimes{Interval: time.Hour}
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case now := <-ticks.C:
+			total := socketsInUse()
+			if fewest = min(fewest, total); total-fewest < l.shares.burst/2 && now.Sub(counted) < recountEvery {
+				continue
+			}
+			counted, fewest = now, total
+			if err := l.recount(now); err != nil {
+				warnings.Do(func() { config.Log.Warn("cannot limit connections per source address", "err", err) })
+			}
+		}
+	}
+}
+
+// limiter is owned by Run.
+type limiter struct {
+	config  Config
+	shares  *shares
+	sinks   map[uint16]*sink // by port, while a source is limited
+	limited []netip.Addr
+}
+
+func (l *limiter) recount(now time.Time) error {
+	var open []connection
+	listeners := map[uint16][]uint32{}
+	for _, port := range l.config.Ports() {
+		connections, inodes, err := listSockets(port)
+		if err != nil {
+			return err
+		}
+		open, listeners[port] = append(open, connections...), inodes
+	}
+	limited, surplus := l.shares.update(now, open)
+	for _, source := range limited {
+		if !slices.Contains(l.limited, source) {
+			l.config.Log.Warn("source exceeds its share of the gateway, dropping its new connections", "address", source)
+		}
+	}
+	l.limited = limited
+	err := l.steer(listeners)
+	for _, c := range surplus {
+		// Without CAP_NET_ADMIN the surplus stays until Envoy's timeouts close it.
+		if err := sockdiag.Close(c.local, c.remote); err != nil && !errors.Is(err, sockdiag.ErrGone) {
+			break
+		}
+	}
+	return err
+}
+
+// steer gives each port a sink for the limited sources, or none if there are none.
+func (l *limiter) steer(listeners map[uint16][]uint32) error {
+	for port, s := range l.sinks {
+		listeners[port] = slices.DeleteFunc(listeners[port], func(inode uint32) bool { return inode == s.inode })
+		if len(l.limited) == 0 || !slices.Equal(s.after, listeners[port]) {
+			s.close()
+			delete(l.sinks, port)
+		}
+	}
+	for port, envoy := range listeners {
+		if len(l.limited) == 0 || len(envoy) == 0 {
+			continue
+		}
+		s := l.sinks[port]
+		if s == nil {
+			var err error
+			if s, err = openSink(port, envoy); err != nil {
+				return err
+			}
+			l.sinks[port] = s
+		}
+		if err := s.attract(l.limited); err != nil {
+			s.close() // without its program it would get a part of every source's connections
+			delete(l.sinks, port)
+			return err
+		}
+	}
+	return nil
+}
