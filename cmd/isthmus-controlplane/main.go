@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/controlplane/app"
@@ -55,7 +56,9 @@ func command() *cobra.Command {
 cluster's proxies and exchanges catalogues with the other clusters.
 
 A new control plane is alone. Found a federation with 'isthmus cluster init', or join one with
-'isthmus cluster join', over the admin socket below --run.`,
+'isthmus cluster join', over the admin socket below --run.
+
+Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgroup's memory limit.`,
 		Args: cobra.NoArgs, Version: version.String(),
 		SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,6 +67,7 @@ A new control plane is alone. Found a federation with 'isthmus cluster init', or
 			}
 			config.OTLP = config.OTLP.FromEnvironment(os.Getenv)
 			config.Log = levels.New(os.Stderr, level).Logger("controlplane")
+			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
 			return app.Run(cmd.Context(), config)
 		},
 	}
