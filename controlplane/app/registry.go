@@ -51,6 +51,9 @@ func openRegistry(ctx context.Context, c Config) (*registry, error) {
 		if err != nil {
 			return nil, err
 		}
+		if err := c.Etcd.CheckKeyMode(); err != nil {
+			c.Log.Warn("the etcd client key is not private", "err", err, "hint", hint.Of(err))
+		}
 		return etcdRegistry(c, client, etcd.NewStore(client)), nil
 	}
 	server, err := etcd.Embedded(ctx, etcd.EmbeddedConfig{
