@@ -1504,7 +1504,9 @@ type CreateTokenRequest struct {
 	Namespaces []string               `protobuf:"bytes,2,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	TtlSeconds int64                  `protobuf:"varint,3,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"` // 0: 15 minutes
 	// For a member that cannot renew its certificates any more.
-	Rejoin        bool `protobuf:"varint,4,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	Rejoin bool `protobuf:"varint,4,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	// The only region in which the cluster may join; empty: the cluster chooses.
+	Region        string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1567,11 +1569,20 @@ func (x *CreateTokenRequest) GetRejoin() bool {
 	return false
 }
 
+func (x *CreateTokenRequest) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
 type CreateTokenResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
-	ExpiresUnix   int64                  `protobuf:"varint,3,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Token       string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Cluster     string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	ExpiresUnix int64                  `protobuf:"varint,3,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
+	// The pinned region. Control planes of earlier releases pin none and leave it empty.
+	Region        string `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1625,6 +1636,13 @@ func (x *CreateTokenResponse) GetExpiresUnix() int64 {
 		return x.ExpiresUnix
 	}
 	return 0
+}
+
+func (x *CreateTokenResponse) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
 }
 
 type ListTokensRequest struct {
@@ -1713,7 +1731,8 @@ type TokenInfo struct {
 	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Namespaces    []string               `protobuf:"bytes,3,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	ExpiresUnix   int64                  `protobuf:"varint,4,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
-	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"` // open, used, expired, revoked
+	State         string                 `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`   // open, used, expired, revoked
+	Region        string                 `protobuf:"bytes,6,opt,name=region,proto3" json:"region,omitempty"` // pinned; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1779,6 +1798,13 @@ func (x *TokenInfo) GetExpiresUnix() int64 {
 func (x *TokenInfo) GetState() string {
 	if x != nil {
 		return x.State
+	}
+	return ""
+}
+
+func (x *TokenInfo) GetRegion() string {
+	if x != nil {
+		return x.Region
 	}
 	return ""
 }
@@ -5728,7 +5754,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x06phases\x18\x03 \x03(\v2\x17.isthmus.admin.v1.PhaseR\x06phases\"+\n" +
 	"\x05Phase\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02ms\x18\x02 \x01(\x01R\x02ms\"\x87\x01\n" +
+	"\x02ms\x18\x02 \x01(\x01R\x02ms\"\x9f\x01\n" +
 	"\x12CreateTokenRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -5736,14 +5762,16 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"namespaces\x12\x1f\n" +
 	"\vttl_seconds\x18\x03 \x01(\x03R\n" +
 	"ttlSeconds\x12\x16\n" +
-	"\x06rejoin\x18\x04 \x01(\bR\x06rejoin\"h\n" +
+	"\x06rejoin\x18\x04 \x01(\bR\x06rejoin\x12\x16\n" +
+	"\x06region\x18\x05 \x01(\tR\x06region\"\x80\x01\n" +
 	"\x13CreateTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12!\n" +
-	"\fexpires_unix\x18\x03 \x01(\x03R\vexpiresUnix\"\x13\n" +
+	"\fexpires_unix\x18\x03 \x01(\x03R\vexpiresUnix\x12\x16\n" +
+	"\x06region\x18\x04 \x01(\tR\x06region\"\x13\n" +
 	"\x11ListTokensRequest\"I\n" +
 	"\x12ListTokensResponse\x123\n" +
-	"\x06tokens\x18\x01 \x03(\v2\x1b.isthmus.admin.v1.TokenInfoR\x06tokens\"\x8e\x01\n" +
+	"\x06tokens\x18\x01 \x03(\v2\x1b.isthmus.admin.v1.TokenInfoR\x06tokens\"\xa6\x01\n" +
 	"\tTokenInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1e\n" +
@@ -5751,7 +5779,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"namespaces\x18\x03 \x03(\tR\n" +
 	"namespaces\x12!\n" +
 	"\fexpires_unix\x18\x04 \x01(\x03R\vexpiresUnix\x12\x14\n" +
-	"\x05state\x18\x05 \x01(\tR\x05state\"$\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x16\n" +
+	"\x06region\x18\x06 \x01(\tR\x06region\"$\n" +
 	"\x12RevokeTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"/\n" +
 	"\x13RevokeTokenResponse\x12\x18\n" +

@@ -20,6 +20,8 @@ import (
 	"isthmus.dev/isthmus/internal/cli/workload"
 )
 
+var _ cli.Identifier = (*kube.Client)(nil)
+
 func main() {
 	os.Exit(run())
 }

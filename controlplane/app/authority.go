@@ -6,6 +6,7 @@ import (
 	"time"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/peers"
 	"isthmus.dev/isthmus/mesh"
@@ -39,11 +40,11 @@ func rootNames(all []mesh.RootID) []string {
 }
 
 // BackupAuthority makes a recovery file, or notes that the one with the given hash is in its place.
-func (r roots) BackupAuthority(_ context.Context, q *adminpb.BackupAuthorityRequest) (*adminpb.BackupAuthorityResponse, error) {
+func (r roots) BackupAuthority(ctx context.Context, q *adminpb.BackupAuthorityRequest) (*adminpb.BackupAuthorityResponse, error) {
 	if len(q.GetWritten()) > 0 {
 		return &adminpb.BackupAuthorityResponse{}, r.PutAway(q.Written)
 	}
-	b, err := r.Backup()
+	b, err := r.BackupAs(audit.UserFrom(ctx))
 	if err != nil {
 		return nil, err
 	}

@@ -40,6 +40,8 @@ type Kubernetes struct {
 	Sidecar inject.Config
 	// WebhookListen is a host:port at which the API server asks what becomes of new pods.
 	WebhookListen string
+	// RequireAdminPermission denies privileged admin requests from users who may only forward a port.
+	RequireAdminPermission bool
 }
 
 // ports of a control plane in its pod, by their names in its Service.

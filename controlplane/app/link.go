@@ -10,6 +10,7 @@ import (
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	docpb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
@@ -76,19 +77,19 @@ func (r roots) ListLinks(context.Context, *adminpb.ListLinksRequest) (*adminpb.L
 }
 
 // AcceptLink has a person vouch for a link's roots.
-func (r roots) AcceptLink(_ context.Context, q *adminpb.AcceptLinkRequest) (*adminpb.Link, error) {
+func (r roots) AcceptLink(ctx context.Context, q *adminpb.AcceptLinkRequest) (*adminpb.Link, error) {
 	name := mesh.ClusterName(q.GetName())
-	if err := r.Core.AcceptLink(name); err != nil {
+	if err := r.AcceptLinkAs(audit.UserFrom(ctx), name); err != nil {
 		return nil, err
 	}
 	return r.linkView(name)
 }
 
 // RemoveLink ends a link, and gives it as it was.
-func (r roots) RemoveLink(_ context.Context, q *adminpb.RemoveLinkRequest) (*adminpb.Link, error) {
+func (r roots) RemoveLink(ctx context.Context, q *adminpb.RemoveLinkRequest) (*adminpb.Link, error) {
 	name := mesh.ClusterName(q.GetName())
 	was, err := r.linkView(name)
-	if gone := r.Unlink(name); gone != nil { // it says where links can be removed
+	if gone := r.UnlinkAs(audit.UserFrom(ctx), name); gone != nil { // it says where links can be removed
 		return nil, gone
 	}
 	return was, err

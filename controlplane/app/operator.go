@@ -9,6 +9,7 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
@@ -38,10 +39,10 @@ func (cp *controlPlane) newOperator(w *workloads) (*operator, error) {
 		Inspect: w.inspector.Ask, Reckon: cp.peers.Reckon, AskRules: cp.peers.AskRules, Folded: cp.world.Folded, Plan: w.xds.Plan,
 		Secrets: cp.secrets, Traffic: cp.telemetry, Look: o.look, Traces: traces{cp}, Queries: w.queries(), Tap: cp.showAllCalls(),
 		Past: &w.past, Events: w.events, Observers: cp.observersOf(),
-		Audit: cp.peers.Audit(), OwnAudit: cp.peers.OwnAudit(),
+		Audit: cp.peers.Audit(), OwnAudit: cp.peers.OwnAudit(), Access: cp.adminAccess(),
 		Checks: func(ctx context.Context) []*adminpb.Check {
 			return append([]*adminpb.Check{cp.registry.check(ctx), w.checkLedger(), checkStore(cp.telemetry.Gaps(), w.intake.Lost()), checkLogs(w.signals.Unwritten(), time.Now()), checkApplications(cp.world.Snapshot().Workloads, w.health.All()),
-				checkAddresses(cp.allocated.Without()), checkSecrets(cp.world.Snapshot().Credentials, time.Now())}, slices.Concat(cp.checkSpire(), checkCollector(cp.collector), checkPeers(cp.peers), cp.checkInside(ctx))...)
+				checkAddresses(cp.allocated.Without()), checkSecrets(cp.world.Snapshot().Credentials, time.Now())}, slices.Concat(cp.checkSpire(), checkCollector(cp.collector), checkPeers(cp.peers), cp.checkInside(ctx), checkEtcdKey(cp.config.Etcd))...)
 		},
 	})
 	return o, nil
@@ -112,19 +113,19 @@ func (o *operator) Init(ctx context.Context, r *adminpb.InitRequest) (*adminpb.I
 
 // CreateToken makes a token for one more cluster, or for a member to join again. Without namespaces a new one may export all; none where
 // the authority is in Kubernetes, whose namespaces belong to many people.
-func (o *operator) CreateToken(_ context.Context, r *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error) {
+func (o *operator) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequest) (*adminpb.CreateTokenResponse, error) {
 	namespaces := r.GetNamespaces()
 	if len(namespaces) == 0 && !r.GetRejoin() && o.config.Kubernetes == nil {
 		namespaces = []string{"*"}
 	}
 	token, expires, err := o.membership.CreateToken(join.Grant{
 		Cluster: mesh.ClusterName(r.GetCluster()), Namespaces: namespaces, Life: time.Duration(r.GetTtlSeconds()) * time.Second,
-		Rejoin: r.GetRejoin(),
+		Rejoin: r.GetRejoin(), Region: r.GetRegion(), By: audit.UserFrom(ctx),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &adminpb.CreateTokenResponse{Token: token, Cluster: r.GetCluster(), ExpiresUnix: expires.Unix()}, nil
+	return &adminpb.CreateTokenResponse{Token: token, Cluster: r.GetCluster(), ExpiresUnix: expires.Unix(), Region: r.GetRegion()}, nil
 }
 
 // catalogues are what each cluster exports, as far as this one has it.
@@ -149,15 +150,15 @@ func (o *operator) ListTokens(context.Context, *adminpb.ListTokensRequest) (*adm
 	out := &adminpb.ListTokensResponse{}
 	for _, t := range o.membership.Tokens().List() {
 		out.Tokens = append(out.Tokens, &adminpb.TokenInfo{
-			Id: t.ID, Cluster: string(t.Cluster), Namespaces: t.Namespaces, ExpiresUnix: t.Expires.Unix(), State: t.State,
+			Id: t.ID, Cluster: string(t.Cluster), Namespaces: t.Namespaces, ExpiresUnix: t.Expires.Unix(), State: t.State, Region: t.Region,
 		})
 	}
 	return out, nil
 }
 
 // RevokeToken ends open tokens by id or cluster.
-func (o *operator) RevokeToken(_ context.Context, r *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error) {
-	n, err := o.membership.Tokens().Revoke(r.GetId())
+func (o *operator) RevokeToken(ctx context.Context, r *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error) {
+	n, err := o.membership.Tokens().RevokeAs(audit.UserFrom(ctx), r.GetId())
 	return &adminpb.RevokeTokenResponse{Revoked: int32(n)}, err
 }
 

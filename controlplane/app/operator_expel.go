@@ -19,7 +19,7 @@ const lookAgain = 50 * time.Millisecond
 
 // EvictCluster throws a member out, and waits until everybody refuses it.
 func (o *operator) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRequest) (*adminpb.EvictClusterResponse, error) {
-	seq, burnt, err := o.membership.Evict(mesh.ClusterName(r.GetCluster()), r.GetReason())
+	seq, burnt, err := o.membership.EvictAs(audit.UserFrom(ctx), mesh.ClusterName(r.GetCluster()), r.GetReason())
 	if err != nil {
 		return nil, err
 	}
@@ -68,8 +68,8 @@ func (o *operator) BlockCluster(ctx context.Context, r *adminpb.BlockClusterRequ
 }
 
 // GrantNamespaces lets a member export from more namespaces, or from fewer.
-func (o *operator) GrantNamespaces(_ context.Context, r *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error) {
-	now, err := o.membership.Grant(mesh.ClusterName(r.GetCluster()), r.GetNamespaces(), r.GetTakeBack())
+func (o *operator) GrantNamespaces(ctx context.Context, r *adminpb.GrantNamespacesRequest) (*adminpb.GrantNamespacesResponse, error) {
+	now, err := o.membership.GrantAs(audit.UserFrom(ctx), mesh.ClusterName(r.GetCluster()), r.GetNamespaces(), r.GetTakeBack())
 	return &adminpb.GrantNamespacesResponse{Namespaces: now}, err
 }
 

@@ -7,6 +7,7 @@ import (
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/peers"
@@ -174,7 +175,7 @@ func (r roots) RotateRoot(ctx context.Context, q *adminpb.RotateRootRequest) (*a
 			return nil, err
 		}
 	}
-	begun, err := r.Rotate(want)
+	begun, err := r.RotateAs(audit.UserFrom(ctx), want)
 	if err == nil {
 		err = r.AwaitHolder(ctx, begun)
 	}
@@ -185,15 +186,15 @@ func (r roots) RotateRoot(ctx context.Context, q *adminpb.RotateRootRequest) (*a
 }
 
 // ResumeRotation ends a pause.
-func (r roots) ResumeRotation(_ context.Context, q *adminpb.ResumeRotationRequest) (*adminpb.ResumeRotationResponse, error) {
+func (r roots) ResumeRotation(ctx context.Context, q *adminpb.ResumeRotationRequest) (*adminpb.ResumeRotationResponse, error) {
 	id := r.present()
-	return &adminpb.ResumeRotationResponse{Id: id}, r.Resume(moment(q.GetDeadlineUnix()))
+	return &adminpb.ResumeRotationResponse{Id: id}, r.ResumeAs(audit.UserFrom(ctx), moment(q.GetDeadlineUnix()))
 }
 
 // AbortRotation undoes the rotation.
-func (r roots) AbortRotation(context.Context, *adminpb.AbortRotationRequest) (*adminpb.AbortRotationResponse, error) {
+func (r roots) AbortRotation(ctx context.Context, _ *adminpb.AbortRotationRequest) (*adminpb.AbortRotationResponse, error) {
 	id := r.present()
-	return &adminpb.AbortRotationResponse{Id: id}, r.Abort()
+	return &adminpb.AbortRotationResponse{Id: id}, r.AbortAs(audit.UserFrom(ctx))
 }
 
 // present names the rotation that is under way; "" if none is.

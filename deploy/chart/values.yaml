@@ -7,6 +7,9 @@ image:
 controlPlane:
   replicas: 2
   logLevel: info
+  # Allow commands that change membership, trust or credentials only to users who have Role isthmus-admin.
+  # Otherwise the permission to forward a port suffices. Earlier releases of the CLI cannot run them when this is set.
+  requireAdminPermission: false
   # More arguments of isthmus-controlplane, as --otlp-endpoint=…
   args: []
   env: []

@@ -1,6 +1,7 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/x509"
@@ -160,9 +161,13 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.
 	if err := document.CheckRegion(r.Region); err != nil {
 		return nil, invalid(err)
 	}
+	if pinned := p.rec.Region; pinned != "" && r.Region != "" && r.Region != pinned {
+		err := fmt.Errorf("the token for cluster %q is for region %q, not %q", p.rec.Cluster, pinned, r.Region)
+		return nil, invalid(hint.Wrap(err, "omit --region, or create another token on the authority"))
+	}
 	// The name and the grants are the token's, whatever the request says.
 	a := Admission{
-		Cluster: mesh.ClusterName(p.rec.Cluster), Region: r.Region, Gateways: gateways, Namespaces: p.rec.Namespaces, Rejoin: p.rec.Rejoin, Key: key,
+		Cluster: mesh.ClusterName(p.rec.Cluster), Region: cmp.Or(p.rec.Region, r.Region), Gateways: gateways, Namespaces: p.rec.Namespaces, Rejoin: p.rec.Rejoin, Key: key,
 		Delegates: ca.AsksToDelegate(r.Csr),
 	}
 	hash, err := ca.KeyHash(key)

@@ -43,6 +43,7 @@ type record struct {
 	UsedKey    []byte    `json:"usedKey,omitempty"` // SHA-256 of the public key it was used for
 	Revoked    bool      `json:"revoked,omitempty"`
 	Rejoin     bool      `json:"rejoin,omitempty"`
+	Region     string    `json:"region,omitempty"`
 }
 
 // Info is a token as it is listed.
@@ -52,6 +53,9 @@ type Info struct {
 	Namespaces []string
 	Expires    time.Time
 	State      string // open, used, expired, revoked
+	Region     string // pinned; empty: none
+	// By is who requested the action that [Tokens].Record is called for. It is zero elsewhere.
+	By audit.User
 }
 
 // Tokens are the authority's tokens, one file each. Its methods may be called from several goroutines.
@@ -103,6 +107,10 @@ type Grant struct {
 	Life       time.Duration // 0: DefaultLife
 	// Rejoin lets a member back in that cannot renew its certificates any more. Its namespaces are what they were.
 	Rejoin bool
+	// Region pins the cluster's region, which decides locality failover in every member. Empty lets the cluster choose.
+	Region string
+	// By is who requests the token, for the audit log.
+	By audit.User
 }
 
 // Create makes a token for d's federation and stores its public side.
@@ -119,6 +127,9 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q to join again: it keeps the namespaces it was granted", g.Cluster), "leave out --namespaces")
 	}
 	if err := document.CheckNamespaces(g.Namespaces); err != nil {
+		return nil, fmt.Errorf("make token for cluster %q: %w", g.Cluster, err)
+	}
+	if err := document.CheckRegion(g.Region); err != nil {
 		return nil, fmt.Errorf("make token for cluster %q: %w", g.Cluster, err)
 	}
 	if g.Life == 0 {
@@ -148,7 +159,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	}
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,
-		Namespaces: out.Namespaces, Expires: time.Unix(out.ExpiresUnix, 0).UTC(), Rejoin: out.Rejoin,
+		Namespaces: out.Namespaces, Expires: time.Unix(out.ExpiresUnix, 0).UTC(), Rejoin: out.Rejoin, Region: g.Region,
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,7 +170,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q: %d are remembered already", g.Cluster, maxTokens),
 			"revoke those that are not needed: isthmus cluster token list")
 	}
-	if err := t.write(audit.TokenCreated, r); err != nil {
+	if err := t.write(audit.TokenCreated, r, g.By); err != nil {
 		return nil, err
 	}
 	t.records[r.ID] = r
@@ -181,9 +192,11 @@ func (t *Tokens) tidy(now time.Time) error {
 }
 
 // write records what is done with a token, then saves it.
-func (t *Tokens) write(what audit.Action, r *record) error {
+func (t *Tokens) write(what audit.Action, r *record, by audit.User) error {
 	if t.Record != nil {
-		if err := t.Record(what, r.info(t.now())); err != nil {
+		info := r.info(t.now())
+		info.By = by
+		if err := t.Record(what, info); err != nil {
 			return err
 		}
 	}
@@ -217,7 +230,7 @@ func (t *Tokens) List() []Info {
 }
 
 func (r *record) info(now time.Time) Info {
-	return Info{ID: r.ID, Cluster: mesh.ClusterName(r.Cluster), Namespaces: r.Namespaces, Expires: r.Expires, State: r.state(now)}
+	return Info{ID: r.ID, Cluster: mesh.ClusterName(r.Cluster), Namespaces: r.Namespaces, Expires: r.Expires, State: r.state(now), Region: r.Region}
 }
 
 func (r *record) state(now time.Time) string {
@@ -235,6 +248,11 @@ func (r *record) state(now time.Time) string {
 // Revoke ends the open tokens of that id or cluster name and says how many. A name that no token has is an error: the
 // one that was meant would stay open.
 func (t *Tokens) Revoke(idOrCluster string) (int, error) {
+	return t.RevokeAs(audit.User{}, idOrCluster)
+}
+
+// RevokeAs is Revoke, recorded in the audit log as requested by user.
+func (t *Tokens) RevokeAs(user audit.User, idOrCluster string) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n, known := 0, false
@@ -246,7 +264,7 @@ func (t *Tokens) Revoke(idOrCluster string) (int, error) {
 		if r.state(t.now()) == "open" {
 			changed := *r
 			changed.Revoked = true
-			if err := t.write(audit.TokenRevoked, &changed); err != nil {
+			if err := t.write(audit.TokenRevoked, &changed, user); err != nil {
 				return n, err
 			}
 			*r = changed
@@ -328,7 +346,7 @@ func (t *Tokens) use(p *proven, key [32]byte) error {
 	}
 	changed := *r
 	changed.Used, changed.UsedKey = t.now().UTC(), key[:]
-	if err := t.write(audit.TokenUsed, &changed); err != nil {
+	if err := t.write(audit.TokenUsed, &changed, audit.User{}); err != nil {
 		return err
 	}
 	*r = changed

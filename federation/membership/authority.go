@@ -21,12 +21,18 @@ import (
 const tailBytes = 1 << 20
 
 // Authority is this cluster's side as the holder of the root. It implements join.Admitter and join.Registrar.
-type Authority struct{ m *Membership }
+type Authority struct {
+	m    *Membership
+	user audit.User // who its audit entries are attributed to
+}
 
 // Authority gives the authority's side; nil where this cluster is not the authority.
-func (m *Membership) Authority() *Authority {
+func (m *Membership) Authority() *Authority { return m.AuthorityAs(audit.User{}) }
+
+// AuthorityAs is Authority. Its changes are recorded in the audit log as requested by user.
+func (m *Membership) AuthorityAs(user audit.User) *Authority {
 	if m.IsAuthority() {
-		return &Authority{m: m}
+		return &Authority{m: m, user: user}
 	}
 	return nil
 }

@@ -17,11 +17,16 @@ const codeSelf = "is_this_cluster"
 // Evict throws a member out of the federation: one document, after which every cluster refuses it and ends what it has open.
 // The reason is for the log. It gives that document's seq, and what it says of the burnt name.
 func (m *Membership) Evict(name mesh.ClusterName, reason string) (seq uint64, burnt document.Burnt, err error) {
+	return m.EvictAs(audit.User{}, name, reason)
+}
+
+// EvictAs is Evict, recorded in the audit log as requested by user.
+func (m *Membership) EvictAs(user audit.User, name mesh.ClusterName, reason string) (seq uint64, burnt document.Burnt, err error) {
 	d := m.roster.Current()
 	if d == nil {
 		return 0, burnt, Alone()
 	}
-	a := m.Authority()
+	a := m.AuthorityAs(user)
 	if a == nil {
 		err := fmt.Errorf("evict cluster %q: this cluster is not the authority of federation %q", name, d.Federation)
 		return 0, burnt, hint.Code(hint.Wrapf(err, "run it on the authority: isthmus --cluster %s cluster evict %s; until then, to refuse it here alone: isthmus cluster block %s",

@@ -17,6 +17,11 @@ const allNamespaces = "*"
 // Grant lets a member export from more namespaces, or from fewer where they are taken back; "*" is all. It gives those that the member has
 // then. Nothing is written where nothing changes.
 func (m *Membership) Grant(name mesh.ClusterName, namespaces []string, back bool) ([]string, error) {
+	return m.GrantAs(audit.User{}, name, namespaces, back)
+}
+
+// GrantAs is Grant, recorded in the audit log as requested by user.
+func (m *Membership) GrantAs(user audit.User, name mesh.ClusterName, namespaces []string, back bool) ([]string, error) {
 	d := m.roster.Current()
 	if d == nil {
 		return nil, Alone()
@@ -25,7 +30,7 @@ func (m *Membership) Grant(name mesh.ClusterName, namespaces []string, back bool
 	if back {
 		verb = "ungrant"
 	}
-	a := m.Authority()
+	a := m.AuthorityAs(user)
 	if a == nil {
 		err := fmt.Errorf("%s namespaces to cluster %q: this cluster is not the authority of federation %q", verb, name, d.Federation)
 		return nil, hint.Code(hint.Wrapf(err, "run it on the authority: isthmus --cluster %s cluster %s %s %s", d.Authority().Name, verb, name, strings.Join(namespaces, " ")), "not_the_authority")

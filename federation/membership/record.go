@@ -38,7 +38,7 @@ func (a *Authority) recorded(e audit.Entry, next func(*document.Sealed, document
 	if _, err := next(d, key); err != nil {
 		return err
 	}
-	if err := a.m.record(e); err != nil {
+	if err := a.m.record(e.By(a.user)); err != nil {
 		return err
 	}
 	return a.change(next)
@@ -47,10 +47,13 @@ func (a *Authority) recorded(e audit.Entry, next func(*document.Sealed, document
 // recordToken writes down what is about to be done with a token.
 func (m *Membership) recordToken(what audit.Action, t join.Info) error {
 	e := audit.Entry{Action: what, Object: string(t.Cluster), Detail: map[string]string{"token": t.ID}}
+	if t.Region != "" {
+		e.Detail["region"] = t.Region
+	}
 	if what == audit.TokenUsed {
 		e.Actor = string(t.Cluster)
 	}
-	return m.record(e)
+	return m.record(e.By(t.By))
 }
 
 // Vouch signs a digest with the root that signs; it waits for nobody.

@@ -269,7 +269,7 @@ func (a *Authority) Backup() (*Backup, error) {
 		return nil, hint.Wrap(hint.Code(errors.New("make a backup of the authority: there is no recovery file that could be made anew"), CodeNotHeld),
 			"make a new recovery secret: isthmus trust authority recovery")
 	}
-	if err := a.m.record(audit.Entry{Action: audit.Recovery, Object: "backup"}); err != nil {
+	if err := a.m.record(audit.Entry{Action: audit.Recovery, Object: "backup"}.By(a.user)); err != nil {
 		return nil, err
 	}
 	out := &Backup{At: d.Version}

@@ -83,7 +83,12 @@ func (o *OpenedRecovery) usable(d *document.Sealed) ([]*ca.Issuer, error) {
 
 // Restore makes this cluster the authority, above the document at, which has to be the present one. Nothing is changed by a
 // failure. With forwardOnly a rotation that is under way is not undone any more.
-func (m *Membership) Restore(o *OpenedRecovery, at *document.Sealed, forwardOnly bool) (_ *document.Sealed, err error) {
+func (m *Membership) Restore(o *OpenedRecovery, at *document.Sealed, forwardOnly bool) (*document.Sealed, error) {
+	return m.RestoreAs(audit.User{}, o, at, forwardOnly)
+}
+
+// RestoreAs is Restore, recorded in the audit log as requested by user.
+func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.Sealed, forwardOnly bool) (_ *document.Sealed, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.standing.Load()
@@ -111,7 +116,7 @@ func (m *Membership) Restore(o *OpenedRecovery, at *document.Sealed, forwardOnly
 	for _, r := range roots { // before whom the document wakes; and the log may need a signature
 		m.holdRoot(rootID(r), r)
 	}
-	if err := m.recordRestore(s.self, at); err != nil {
+	if err := m.recordRestore(user, s.self, at); err != nil {
 		return nil, err
 	}
 	if err := m.seal(o.secret, at, roots...); err != nil {
@@ -152,14 +157,14 @@ func holds(roots []*ca.Issuer, id mesh.RootID) bool {
 }
 
 // recordRestore goes on with the log of the authority before, as far as this cluster has it.
-func (m *Membership) recordRestore(self mesh.ClusterName, at *document.Sealed) error {
+func (m *Membership) recordRestore(user audit.User, self mesh.ClusterName, at *document.Sealed) error {
 	if m.journal == nil {
 		return nil
 	}
 	e := audit.Entry{Actor: string(self), Object: string(self), Detail: map[string]string{
 		"before": string(at.Authority().Name), "document": at.Version.String(), "phase": at.Order().Phase().String(),
 	}}
-	_, err := m.journal.Restored(context.Background(), audit.Head(at.Notes.Audit), e)
+	_, err := m.journal.Restored(context.Background(), audit.Head(at.Notes.Audit), e.By(user))
 	return err
 }
 

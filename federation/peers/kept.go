@@ -56,7 +56,7 @@ func (c *Core) Record(ctx context.Context, e audit.Entry) error {
 	if self, ok := c.membership.Self(); ok && e.Actor == "" {
 		e.Actor = string(self)
 	}
-	_, err := log.Append(ctx, e)
+	_, err := log.Append(ctx, e.By(audit.UserFrom(ctx)))
 	return err
 }
 
@@ -195,7 +195,12 @@ func (c *Core) AwaitHolder(ctx context.Context, r *rotation.Rotation) error {
 
 // Backup makes a recovery file for a place away from here; it counts once PutAway was called with its hash.
 func (c *Core) Backup() (*membership.Backup, error) {
-	if a := c.membership.Authority(); a != nil {
+	return c.BackupAs(audit.User{})
+}
+
+// BackupAs is Backup, recorded in the audit log as requested by user.
+func (c *Core) BackupAs(user audit.User) (*membership.Backup, error) {
+	if a := c.membership.AuthorityAs(user); a != nil {
 		return a.Backup()
 	}
 	return nil, c.notTheAuthority("trust authority backup")
@@ -215,7 +220,7 @@ func (c *Core) PutAway(hash []byte) error {
 // RenewRecovery makes a new recovery secret, see [membership.Authority.RenewRecovery], and waits until every member that is
 // connected holds the file, for a while. It gives who holds it.
 func (c *Core) RenewRecovery(ctx context.Context, passphrase string) (*membership.NewRecovery, []mesh.ClusterName, error) {
-	a := c.membership.Authority()
+	a := c.membership.AuthorityAs(audit.UserFrom(ctx))
 	if a == nil {
 		return nil, nil, c.notTheAuthority("trust authority recovery")
 	}

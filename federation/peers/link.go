@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
@@ -134,7 +135,7 @@ func (c *Core) Links() []LinkStatus {
 // Link makes a link. Its endpoint is asked first: what it answers with has to fit what was given. If nobody answers yet, the roots
 // are not trusted before somebody does.
 func (c *Core) Link(ctx context.Context, l document.Link) error {
-	authority := c.membership.Authority()
+	authority := c.membership.AuthorityAs(audit.UserFrom(ctx))
 	if authority == nil {
 		return c.notTheAuthority("federation link " + string(l.Name))
 	}
@@ -158,7 +159,12 @@ func (c *Core) Link(ctx context.Context, l document.Link) error {
 
 // Unlink ends a link.
 func (c *Core) Unlink(name mesh.ClusterName) error {
-	authority := c.membership.Authority()
+	return c.UnlinkAs(audit.User{}, name)
+}
+
+// UnlinkAs is Unlink, recorded in the audit log as requested by user.
+func (c *Core) UnlinkAs(user audit.User, name mesh.ClusterName) error {
+	authority := c.membership.AuthorityAs(user)
 	if authority == nil {
 		return c.notTheAuthority("federation link remove " + string(name))
 	}
@@ -167,7 +173,12 @@ func (c *Core) Unlink(name mesh.ClusterName) error {
 
 // AcceptLink has a person vouch for the roots of a link, where its endpoint could not.
 func (c *Core) AcceptLink(name mesh.ClusterName) error {
-	authority := c.membership.Authority()
+	return c.AcceptLinkAs(audit.User{}, name)
+}
+
+// AcceptLinkAs is AcceptLink, recorded in the audit log as requested by user.
+func (c *Core) AcceptLinkAs(user audit.User, name mesh.ClusterName) error {
+	authority := c.membership.AuthorityAs(user)
 	if authority == nil {
 		return c.notTheAuthority("federation link accept " + string(name))
 	}

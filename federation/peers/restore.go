@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/streams"
@@ -64,7 +65,7 @@ func (c *Core) Restore(ctx context.Context, r RestoreRequest) (*Restored, error)
 				return nil, err
 			}
 		}
-		out.Document, err = c.membership.Restore(opened, at, r.ForwardOnly)
+		out.Document, err = c.membership.RestoreAs(audit.UserFrom(ctx), opened, at, r.ForwardOnly)
 		if errors.Is(err, membership.ErrMoved) {
 			continue // somebody had a newer one after all
 		} else if err != nil {

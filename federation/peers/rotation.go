@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
@@ -84,7 +85,12 @@ func (c *Core) lead(l *leader, now time.Time) time.Duration {
 
 // Rotate begins a rotation of the root, which then goes on by itself; see [membership.Authority.Rotate].
 func (c *Core) Rotate(r rotation.Rotation) (*rotation.Rotation, error) {
-	authority := c.membership.Authority()
+	return c.RotateAs(audit.User{}, r)
+}
+
+// RotateAs is Rotate, recorded in the audit log as requested by user.
+func (c *Core) RotateAs(user audit.User, r rotation.Rotation) (*rotation.Rotation, error) {
+	authority := c.membership.AuthorityAs(user)
 	if authority == nil {
 		return nil, c.notTheAuthority("trust rotate")
 	}
@@ -115,7 +121,12 @@ func tooOld(members map[mesh.ClusterName]streams.Reported) error {
 
 // Resume ends a pause of the rotation, Abort undoes it.
 func (c *Core) Resume(deadline time.Time) error {
-	if a := c.membership.Authority(); a != nil {
+	return c.ResumeAs(audit.User{}, deadline)
+}
+
+// ResumeAs is Resume, recorded in the audit log as requested by user.
+func (c *Core) ResumeAs(user audit.User, deadline time.Time) error {
+	if a := c.membership.AuthorityAs(user); a != nil {
 		return a.Resume(deadline)
 	}
 	return c.notTheAuthority("trust resume")
@@ -123,7 +134,12 @@ func (c *Core) Resume(deadline time.Time) error {
 
 // Abort undoes the rotation, or begins to.
 func (c *Core) Abort() error {
-	if a := c.membership.Authority(); a != nil {
+	return c.AbortAs(audit.User{})
+}
+
+// AbortAs is Abort, recorded in the audit log as requested by user.
+func (c *Core) AbortAs(user audit.User) error {
+	if a := c.membership.AuthorityAs(user); a != nil {
 		if err := c.undoable(time.Now()); err != nil {
 			return err
 		}

@@ -77,7 +77,7 @@ func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 	}
 	options := wire.ClientOptions()
 	if platform, err := g.platform(); g.inKubernetes() && err == nil {
-		options = append(options, adminrpc.TakingOver(platform.Write))
+		options = append(options, adminrpc.TakingOver(platform.Write), identifying(platform))
 	}
 	options = append(options, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer)), grpc.WithAuthority("isthmus"))

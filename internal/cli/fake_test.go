@@ -233,7 +233,11 @@ func (f *fake) Init(_ context.Context, request *admin.InitRequest) (*admin.InitR
 }
 
 func (f *fake) CreateToken(_ context.Context, request *admin.CreateTokenRequest) (*admin.CreateTokenResponse, error) {
-	return &admin.CreateTokenResponse{Token: "isth1.AAAA", Cluster: request.GetCluster(), ExpiresUnix: 1700000000 + request.GetTtlSeconds()}, nil
+	response := &admin.CreateTokenResponse{Token: "isth1.AAAA", Cluster: request.GetCluster(), ExpiresUnix: 1700000000 + request.GetTtlSeconds()}
+	if request.GetCluster() != "old" { // an earlier release ignores the region
+		response.Region = request.GetRegion()
+	}
+	return response, nil
 }
 
 func (f *fake) ListTokens(context.Context, *admin.ListTokensRequest) (*admin.ListTokensResponse, error) {

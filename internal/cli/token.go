@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -26,12 +27,14 @@ type tokenDoc struct {
 	Cluster    string    `json:"cluster"`
 	Expires    time.Time `json:"expires"`
 	Namespaces []string  `json:"namespaces"`
+	Region     string    `json:"region,omitempty"`
 }
 
 func newTokenCreate(g *Globals) *cobra.Command {
 	var namespaces []string
 	var ttl time.Duration
 	var rejoin bool
+	var region string
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Make a token with which one cluster, of this name, can join once",
@@ -53,13 +56,17 @@ again in its place, with its data and the namespaces it was granted. If its keys
 			if rejoin && len(namespaces) > 0 {
 				return exit.Usagef("--namespaces is for new clusters; with --rejoin a member keeps those it was granted: isthmus cluster grant changes them")
 			}
-			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin}
+			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Region: region}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				response, err := cp.federation.CreateToken(ctx, request)
 				if err != nil {
 					return err
 				}
-				doc := tokenDoc{response.GetToken(), response.GetCluster(), time.Unix(response.GetExpiresUnix(), 0).UTC(), orEmpty(namespaces)}
+				if response.GetRegion() != region {
+					err := hint.Code(errors.New("this control plane cannot pin a region in a token"), "not_supported")
+					return hint.Wrap(err, "upgrade it, or omit --region")
+				}
+				doc := tokenDoc{response.GetToken(), response.GetCluster(), time.Unix(response.GetExpiresUnix(), 0).UTC(), orEmpty(namespaces), region}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Token}, Text: func(p *output.Printer) {
 					p.Printf("%s\n", doc.Token)
 					p.Progressf("for cluster %s, once, until %s; there: isthmus cluster join --token ...", doc.Cluster, doc.Expires.Format(time.RFC3339))
@@ -71,6 +78,7 @@ again in its place, with its data and the namespaces it was granted. If its keys
 		},
 	}
 	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "namespaces the cluster may export, comma-separated; * is all (default: all, in Kubernetes none)")
+	c.Flags().StringVar(&region, "region", "", "the only region in which the cluster may join (default: the cluster chooses)")
 	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "life of the token")
 	c.Flags().BoolVar(&rejoin, "rejoin", false, "for a member that cannot renew its certificate any more")
 	return c
@@ -83,6 +91,7 @@ type tokenInfoDoc struct {
 	Namespaces []string  `json:"namespaces"`
 	Expires    time.Time `json:"expires"`
 	State      string    `json:"state"` // open, used, expired, revoked
+	Region     string    `json:"region,omitempty"`
 }
 
 func newTokenList(g *Globals) *cobra.Command {
@@ -100,7 +109,7 @@ func newTokenList(g *Globals) *cobra.Command {
 				doc := listDoc[tokenInfoDoc]{apiVersion, "TokenList", []tokenInfoDoc{}}
 				var names []string
 				for _, t := range response.GetTokens() {
-					doc.Items = append(doc.Items, tokenInfoDoc{t.GetId(), t.GetCluster(), orEmpty(t.GetNamespaces()), time.Unix(t.GetExpiresUnix(), 0).UTC(), t.GetState()})
+					doc.Items = append(doc.Items, tokenInfoDoc{t.GetId(), t.GetCluster(), orEmpty(t.GetNamespaces()), time.Unix(t.GetExpiresUnix(), 0).UTC(), t.GetState(), t.GetRegion()})
 					names = append(names, "token/"+t.GetId())
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {

@@ -33,6 +33,7 @@ func newTrustAudit(g *Globals) *cobra.Command {
 		Use:   "audit",
 		Short: "Show what was done to the trust of the federation",
 		Long: `Shows tokens, joins, evictions, links, rotations, restores and alarms, oldest first. Every member holds the same log.
+Actions that a user requested have the details user and userVerified.
 --verify fails if an entry was changed or removed, and shows as "gap" what is missing since an authority was restored.`,
 		Example: "  isthmus trust audit --verify",
 		Args:    cobra.NoArgs,

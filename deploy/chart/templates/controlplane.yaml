@@ -75,6 +75,9 @@ spec:
         - --proxy-pull-policy={{ . }}
         {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
+        {{- if .Values.controlPlane.requireAdminPermission }}
+        - --require-admin-permission
+        {{- end }}
         {{- with .Values.controlPlane.args }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

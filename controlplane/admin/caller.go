@@ -1,0 +1,120 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os/user"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// Access says how privileged RPCs ([adminrpc.Privileged]) are authorized when they arrive by a forwarded port. Clients
+// of the Unix socket are authorized by its mode.
+type Access struct {
+	// Review verifies a token of the admin ServiceAccount and returns its credential ID. Nil accepts no token.
+	Review func(ctx context.Context, token string) (credential string, err error)
+	// Required denies privileged RPCs without a valid token. Clients of earlier releases send none.
+	Required bool
+}
+
+// identifyCallers returns the server options that authorize privileged RPCs and attach their [audit.User].
+func (c *Config) identifyCallers() []grpc.ServerOption {
+	return []grpc.ServerOption{
+		grpc.Creds(peerCredentials{insecure.NewCredentials()}),
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+			ctx, err := c.admit(ctx, info.FullMethod)
+			if err != nil {
+				return nil, err
+			}
+			return handle(ctx, request)
+		}),
+		grpc.ChainStreamInterceptor(func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+			if _, err := c.admit(stream.Context(), info.FullMethod); err != nil {
+				return err
+			}
+			return handle(server, stream)
+		}),
+	}
+}
+
+func (c *Config) admit(ctx context.Context, method string) (context.Context, error) {
+	if !adminrpc.Privileged(method) {
+		return ctx, nil
+	}
+	if p, ok := peer.FromContext(ctx); ok {
+		if local, ok := p.AuthInfo.(unixPeer); ok {
+			return audit.WithUser(ctx, audit.User{Name: local.name(), Verified: true}), nil
+		}
+	}
+	id, caller := adminrpc.IdentityFrom(ctx), audit.User{Name: "unknown"}
+	if id.User != "" {
+		caller.Name = fmt.Sprintf("kubernetes:%.256s", id.User)
+	}
+	err := errors.New("the client sent no admin token")
+	if id.Token != "" && c.Access.Review != nil {
+		caller.Credential, err = c.Access.Review(ctx, id.Token)
+	}
+	if err != nil && c.Access.Required {
+		c.Logger.Warn("admin request denied", "method", method, "user", caller.Name, "err", err)
+		denied := status.Errorf(codes.PermissionDenied, "this command requires the Isthmus admin permission: %v", err)
+		return nil, hint.Wrapf(hint.Code(denied, "not_allowed"),
+			"use an isthmus CLI as new as the control plane, and have your user bound to Role isthmus-admin in namespace %s", mesh.SystemNamespace)
+	}
+	c.Logger.Info("admin request", "method", method, "user", caller.Name, "credential", caller.Credential)
+	return audit.WithUser(ctx, caller), nil
+}
+
+// unixPeer is the process at the other end of a Unix socket, as the kernel reports it.
+type unixPeer struct{ uid uint32 }
+
+// AuthType implements credentials.AuthInfo.
+func (unixPeer) AuthType() string { return "unix" }
+
+func (p unixPeer) name() string {
+	id := strconv.FormatUint(uint64(p.uid), 10)
+	if u, err := user.LookupId(id); err == nil {
+		return "unix:" + u.Username
+	}
+	return "unix:" + id
+}
+
+// peerCredentials are plaintext credentials that report the peer of a Unix socket.
+type peerCredentials struct {
+	credentials.TransportCredentials
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (c peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	socket, ok := conn.(*net.UnixConn)
+	if !ok {
+		return c.TransportCredentials.ServerHandshake(conn)
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, nil, fmt.Errorf("identify the admin client: %w", err)
+	}
+	var process *unix.Ucred
+	var failed error
+	err = raw.Control(func(fd uintptr) { process, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err := errors.Join(err, failed); err != nil {
+		return nil, nil, fmt.Errorf("identify the admin client: %w", err)
+	}
+	return conn, unixPeer{uid: process.Uid}, nil
+}
+
+// Clone implements credentials.TransportCredentials.
+func (c peerCredentials) Clone() credentials.TransportCredentials { return c }
