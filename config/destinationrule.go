@@ -25,7 +25,7 @@ const maxSubsets = 128
 // mTLS to each other whatever a rule says, and errors of the connection are always counted apart from answers.
 var destinationRuleFields = fieldTable([]field{
 	{path: "spec.host", producer: allow, note: "a service of the mesh, by either name", test: "rule TestWhoseRuleWins"},
-	{path: "spec.exportTo", standard: "*", producer: allow, note: audienceNote, test: "rule TestAudience"},
+	{path: "spec.exportTo", standard: "defaultDestinationRuleExportTo of MeshSettings", producer: allow, note: audienceNote, test: "rule TestAudience"},
 	{path: "spec.workloadSelector.matchLabels", note: "workloads of the rule's namespace, for whose calls it stands in place of all others; gateways follow rules without one", test: "translate/build TestSelected"},
 	{path: "spec.subsets.name", producer: allow, test: "translate testdata/canary.txtar"},
 	{path: "spec.subsets.labels", producer: allow, note: "and where an endpoint is: topology.kubernetes.io/region and /zone, topology.istio.io/cluster and /network (not for a producer)",
@@ -57,7 +57,7 @@ var policyFields = slices.Concat(poolFields, []field{
 
 // lowerDestinationRule makes the policy of one DestinationRule.
 func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
-	p := &rule.Policy{Origin: m.origin(), Source: m.whole}
+	p := &rule.Policy{Origin: m.origin(), Since: m.item.Created, Source: m.whole}
 	p.Host, _ = m.resolve(spec.Host, "spec", "host")
 	m.forOutside(spec, p.Host)
 	p.Selector = m.callers(spec)
@@ -79,7 +79,7 @@ func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
 			Settings: m.policy(s.GetTrafficPolicy(), spec.TrafficPolicy, append(slices.Clone(at), "trafficPolicy")),
 		})
 	}
-	return &rule.Object{Name: m.item.ID(), Policy: p, Source: m.whole}
+	return &rule.Object{Name: m.item.ID(), Policy: p, DefaultAudience: len(spec.ExportTo) == 0, Source: m.whole}
 }
 
 // policy is what is said for a host, or for a subset of it; below is then what is said for the host.

@@ -25,7 +25,7 @@ const (
 
 // gatewayFields says what is done with each field of networking.istio.io Gateway.
 var gatewayFields = fieldTable([]field{
-	{path: "spec.selector", standard: "all", note: "labels of ingress gateways, whatever namespace the Gateway is in", test: "translate testdata/ingress.txtar"},
+	{path: "spec.selector", standard: "all", note: "labels of ingress gateways, whatever namespace the Gateway is in; istio: ingressgateway and istio: ingress select the same gateways, likewise for egress", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.name", note: "for people", test: "config TestGateway"},
 	{path: "spec.servers.port.number", note: "where the gateway listens; one port is for clear text or for TLS", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.port.name", note: "for people", test: "config TestGateway"},
@@ -33,7 +33,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.servers.port.targetPort", refused: "Istio does not act on it: a gateway listens on number", instead: "write number alone"},
 	{path: "spec.servers.bind", standard: "all addresses", note: "an IPv4 address of the gateway's machine", test: "translate TestWays"},
 	{path: "spec.servers.defaultEndpoint", refused: "Istio does not act on it", instead: "write a VirtualService for the hosts that names the destination"},
-	{path: "spec.servers.hosts", note: "NAMESPACE/HOST limits the VirtualServices to those of a namespace, ./HOST to the Gateway's own", test: "translate testdata/ingress.txtar"},
+	{path: "spec.servers.hosts", note: "NAMESPACE/HOST limits the VirtualServices to those of a namespace, ./HOST to the Gateway's own; of several Gateways the oldest has a port or host, see [namespaces](namespaces.md)", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.httpsRedirect", standard: "false", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH", ours: "has to be said",
 		note: "SIMPLE, MUTUAL, OPTIONAL_MUTUAL; PASSTHROUGH is for the tls routes of VirtualServices, by server name, ISTIO_MUTUAL for callers of the mesh alone; AUTO_PASSTHROUGH is refused: gateways between clusters do it by themselves",
@@ -60,7 +60,7 @@ const gatewayFiles = "gateways read no files: the control plane keeps what they 
 
 // lowerGateway makes the servers of one Gateway.
 func lowerGateway(m *maker, spec *istio.Gateway) *rule.Object {
-	l := &rule.Listen{Origin: m.origin(), Labels: m.selected(spec.Selector, "spec", "selector")}
+	l := &rule.Listen{Origin: m.origin(), Since: m.item.Created, Labels: m.selected(spec.Selector, "spec", "selector")}
 	if n := len(spec.Servers); n == 0 || n > maxServers {
 		m.invalid([]any{"spec", "servers"}, "a Gateway has 1 to %d servers, not %d", maxServers, n)
 		return nil

@@ -103,7 +103,7 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 		{"targetRefs select no sidecar", KindRequestAuthentication, "", "{" + gateway + ", jwtRules: [{issuer: a}]}", "nothing"},
 
 		{"REGISTRY_ONLY and valid hosts hold", KindSidecar, "", "{workloadSelector: {labels: {app: web}}, " + registry + ", egress: [{bind: 127.0.0.1, hosts: [./*, typo]}]}",
-			"REGISTRY_ONLY true, hosts [{shop *}], for map[app:web]"},
+			"REGISTRY_ONLY true, hosts [{. *}], for map[app:web]"},
 		{"REGISTRY_ONLY holds next to an invalid field", KindSidecar, "", "{outboundTrafficPolicy: {mode: REGISTRY_ONLY, egressProxy: {host: a.example}}}", "REGISTRY_ONLY true"},
 		{"ALLOW_ANY does not hold", KindSidecar, "", "{outboundTrafficPolicy: {mode: ALLOW_ANY}, new: 1}", "nothing"},
 
@@ -150,7 +150,7 @@ func TestAcceptedAsInIstio(t *testing.T) {
 		{KindRequestAuthentication, "{" + ref + ", jwtRules: [{issuer: 'https://a.example'}]}", "nothing", mesh.CodeNoTarget},
 		{KindTelemetry, "{" + refs + ", accessLogging: [{disabled: true}]}", "nothing", mesh.CodeNoTarget},
 
-		{KindSidecar, "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}, egress: [{" + port + ", hosts: [bank/*]}, {hosts: [./*]}]}", "REGISTRY_ONLY true, hosts [{bank *} {shop *}]", mesh.CodeListenerIgnored},
+		{KindSidecar, "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}, egress: [{" + port + ", hosts: [bank/*]}, {hosts: [./*]}]}", "REGISTRY_ONLY true, hosts [{bank *} {. *}]", mesh.CodeListenerIgnored},
 		{KindSidecar, "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}, ingress: [{" + port + ", defaultEndpoint: '127.0.0.1:8080'}]}", "REGISTRY_ONLY true", mesh.CodeListenerIgnored},
 
 		{KindRequestAuthentication, keys("http://keycloak:8080/certs"), "keys at http://keycloak.shop.svc.cluster.local:8080/certs", ""},

@@ -31,11 +31,14 @@ const patterns = "names; x* and *x are patterns"
 var meshSettingsFields = fieldTable(sinkFields, []field{
 	{path: "spec.rootNamespace", standard: "istio-system", ours: "both isthmus-system and istio-system, in this order", note: "policies, DestinationRules, Sidecars, Telemetries and ObserverGrants there apply to the whole mesh; a value replaces both defaults", test: "explain TestIstioSystemIsARootNamespace"},
 	{path: "spec.trustDomainAliases", note: "authorization policies treat these trust domains and the cluster's own as one; an alias adds no trusted CA", test: "explain TestTrustDomainAliases"},
+	{path: "spec.defaultServiceExportTo", standard: "*", note: "for ServiceEntries without exportTo, Services without the annotation " + annotationNamespaces + ", and imported services: " + exportNote, test: "explain TestDefaultExportTo"},
+	{path: "spec.defaultVirtualServiceExportTo", standard: "*", note: "for VirtualServices without exportTo: " + exportNote, test: "explain TestDefaultExportTo"},
+	{path: "spec.defaultDestinationRuleExportTo", standard: "*", note: "for DestinationRules without exportTo: " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to what no service names, addresses of pods among them", test: "translate/build TestMeshSettings"},
 	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "so many proxies before ingress gateways are believed: who calls is that last but so many of x-forwarded-for, for remoteIpBlocks; 0 believes nobody", test: "translate TestDoor"},
 	{path: "spec.extensionProviders.name", note: "by which an AuthorizationPolicy or a Telemetry names it", test: "config testdata/settings.txtar"},
 }, beneath([]string{"spec.extensionProviders.envoyExtAuthzHttp", "spec.extensionProviders.envoyExtAuthzGrpc"}, []field{
-	{path: "service", note: "HOST or NAMESPACE/HOST, a service of the mesh: no address", test: "config testdata/settings.txtar"},
+	{path: "service", note: "HOST or NAMESPACE/HOST, a service of the mesh: no address; of several ServiceEntries for the host only that namespace's apply, to all callers", test: "config testdata/settings.txtar"},
 	{path: "port", test: "config testdata/settings.txtar"},
 	{path: "timeout", standard: "600s", test: "config testdata/settings.txtar"},
 	{path: "failOpen", standard: "false", test: "config testdata/settings.txtar"},
@@ -105,6 +108,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		}
 		names[p.GetName()] = true
 	}
+	m.oneNamespaceEach(out.Authorizers)
 	m.report(spec, out)
 	return &rule.Object{Name: m.item.ID(), Mesh: out, Source: m.whole}
 }
@@ -133,6 +137,9 @@ type provider interface {
 func (m *maker) authorizer(name string, p provider, at []any) *rule.Authorizer {
 	below := func(steps ...any) []any { return append(slices.Clone(at), steps...) }
 	a := &rule.Authorizer{Origin: m.origin(at...), Name: name, Server: m.server(p, at)}
+	if namespace, _, qualified := strings.Cut(p.GetService(), "/"); qualified {
+		a.Namespace = namespace
+	}
 	timeout := durationpb.New(checkTimeout)
 	if t := p.GetTimeout(); t != nil {
 		if timeout = t; t.AsDuration() < time.Millisecond || t.AsDuration() > time.Hour {

@@ -45,7 +45,7 @@ func lowerService(m *maker) any {
 		return nil
 	}
 	tcp, udp := m.ports(svc.Spec.Ports)
-	return &mesh.Service{Name: name, Selector: svc.Spec.Selector, Ports: tcp, UDP: udp}
+	return &mesh.Service{Name: name, Selector: svc.Spec.Selector, Ports: tcp, UDP: udp, ExportTo: m.annotatedExportTo()}
 }
 
 // ports are those of a service that the mesh leads to, by number. Others are left out, with a warning if one is left; but for those for UDP in the

@@ -12,8 +12,8 @@ import (
 
 // serviceEntryFields says what is done with each field of networking.istio.io ServiceEntry. Its hosts become services as others are.
 var serviceEntryFields = fieldTable([]field{
-	{path: "spec.hosts", note: "full names, or `*.` and the end of some: such a pattern has one virtual address for every name that no other host has, and rules written for it count for those alone; of several entries for one host the oldest counts; names of Services are refused, and patterns that would have them", test: "translate testdata/patterns.txtar"},
-	{path: "spec.addresses", note: "single IPv4 addresses, for clients that do not ask for the name: a range is refused, as a sidecar has a listener for each; they lead to the first host; names are answered with a virtual address", test: "translate testdata/outside.txtar"},
+	{path: "spec.hosts", note: "full names, or `*.` and the end of some: such a pattern has one virtual address for every name that no other host has, and rules written for it count for those alone; of several entries for one host that of the caller's namespace applies, else the oldest, and those of one namespace merge, see [namespaces](namespaces.md); names of Services are refused, and patterns that would have them", test: "translate testdata/patterns.txtar"},
+	{path: "spec.addresses", note: "single IPv4 addresses, for clients that do not ask for the name: a range is refused, as a sidecar has a listener for each; they lead to the first host; the address of a Service, or of a workload in another namespace, is ignored; names are answered with a virtual address", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.number", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.name", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.protocol", values: []string{"HTTP", "GRPC", "HTTP2", "GRPC-WEB", "TCP", "TLS", "HTTPS", "MONGO", "MYSQL", "REDIS"}, standard: "by the name, else TCP", note: "TLS, HTTPS and those of databases are carried as TCP", test: "translate testdata/outside.txtar"},
@@ -29,7 +29,7 @@ var serviceEntryFields = fieldTable([]field{
 	{path: "spec.endpoints.serviceAccount", note: "no effect: endpoints have no sidecars, and no identity of the mesh; what their certificates must say is in subjectAltNames", test: "config testdata/entries.txtar"},
 	{path: "spec.subjectAltNames", standard: "the host", note: "names, addresses or URIs, of which a server's certificate has to have one where a DestinationRule asks for TLS and names none; workloads that workloadSelector picks are known by their own", test: "translate testdata/outside.txtar"},
 	{path: "spec.workloadSelector.labels", note: "WorkloadEntries of the namespace", test: "world TestOutside"},
-	{path: "spec.exportTo", standard: "*", note: "namespaces, . for the own one, * for all", test: "translate/build TestOutsideSeen"},
+	{path: "spec.exportTo", standard: "defaultServiceExportTo of MeshSettings", note: "namespaces, . for the own one, * for all", test: "translate/build TestOutsideSeen"},
 })
 
 const (
@@ -45,6 +45,7 @@ func lowerServiceEntry(m *maker) any {
 	}
 	ports := m.enteredPorts(spec.Ports)
 	outside := mesh.Outside{Object: m.item.ID(), Since: m.item.Created, Namespaces: m.seenBy(spec.ExportTo, "spec", "exportTo"), Endpoints: m.endpoints(spec, ports), Names: spec.SubjectAltNames}
+	outside.DefaultNamespaces = len(spec.ExportTo) == 0
 	m.serverNames(spec.SubjectAltNames, "spec", "subjectAltNames")
 	switch spec.Resolution {
 	case istio.ServiceEntry_DNS:

@@ -37,7 +37,7 @@ const (
 var virtualServiceFields = fieldTable([]field{
 	{path: "spec.hosts", producer: allow, note: "services of the mesh, by either name; behind gateways any", test: "rule TestWhoseRuleWins"},
 	{path: "spec.gateways", standard: "mesh", producer: allow, note: "for other clusters what is for the mesh counts", test: "translate testdata/ingress.txtar"},
-	{path: "spec.exportTo", standard: "*", producer: allow, note: audienceNote, test: "rule TestAudience"},
+	{path: "spec.exportTo", standard: "defaultVirtualServiceExportTo of MeshSettings", producer: allow, note: audienceNote + "; a Gateway serves it if the list has the Gateway's namespace, isthmus-system or istio-system", test: "rule TestAudience"},
 	{path: "spec.http.name", producer: allow, test: "translate testdata/rules.txtar"},
 }, matchFields, []field{
 	{path: "spec.http.route.destination.host", producer: allow, note: "a producer: its own service", test: "translate testdata/rules.txtar"},
@@ -58,7 +58,7 @@ var virtualServiceFields = fieldTable([]field{
 
 // lowerVirtualService makes the routing of one VirtualService.
 func lowerVirtualService(m *maker, spec *istio.VirtualService) *rule.Object {
-	t := &rule.Traffic{Origin: m.origin(), Source: m.whole, Audience: m.seenBy(spec.ExportTo, "spec", "exportTo")}
+	t := &rule.Traffic{Origin: m.origin(), Since: m.item.Created, Source: m.whole, Audience: m.seenBy(spec.ExportTo, "spec", "exportTo")}
 	if n := len(spec.Hosts); n > maxHosts || n == 0 && len(spec.Http) == 0 { // one that others delegate to has none
 		m.invalid([]any{"spec", "hosts"}, "1 to %d hosts have to be named, not %d", maxHosts, n)
 		return nil
@@ -93,7 +93,7 @@ func lowerVirtualService(m *maker, spec *istio.VirtualService) *rule.Object {
 
 // bind makes one object of the rules for the mesh and of those for gateways.
 func (m *maker) bind(spec *istio.VirtualService, t *rule.Traffic, where attached, outside []mesh.Host) *rule.Object {
-	o := &rule.Object{Name: m.item.ID(), Source: m.whole}
+	o := &rule.Object{Name: m.item.ID(), DefaultAudience: len(spec.ExportTo) == 0, Source: m.whole}
 	if m.bad {
 		return o // its rules need not be as many as are written
 	}
@@ -104,7 +104,7 @@ func (m *maker) bind(spec *istio.VirtualService, t *rule.Traffic, where attached
 		m.govern(o, t)
 		return o
 	}
-	gated := rule.Traffic{Origin: t.Origin, Hosts: outside}
+	gated := rule.Traffic{Origin: t.Origin, Since: t.Since, Audience: t.Audience, Hosts: outside}
 	t.HTTP, gated.HTTP = m.split(spec.Http, t.HTTP, where)
 	t.TLS, gated.TLS = m.splitConnections(writtenIn[*istio.TLSMatchAttributes]("tls", spec.Tls), t.TLS, where)
 	t.TCP, gated.TCP = m.splitConnections(writtenIn[*istio.L4MatchAttributes]("tcp", spec.Tcp), t.TCP, where)

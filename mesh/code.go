@@ -74,6 +74,7 @@ const (
 	CodeSubsetAway      = "ISM0290"
 
 	CodeUnknownTrustDomain = "ISM0224"
+	CodeShadowedRoute      = "ISM0225"
 
 	CodeExportNotGranted = "ISM0301"
 	CodeExportInvalid    = "ISM0302"
@@ -135,8 +136,8 @@ func Codes() []Code {
 		{CodeNoProtocol, "No port of that protocol", "", "http rules act on HTTP and gRPC ports, tcp rules on all others. The host has none of the kind, so the rules have no effect.", "Name the port after its protocol (http-…, grpc-…, tcp-…) or set appProtocol; or write the other kind of rule."},
 		{CodeUnreachable, "A rule that no request reaches", "IST0130", "Rules are tried in order and the first that matches is used. One before it takes everything.", "Move the rule up, or remove it."},
 		{CodeIneffective, "A match that is taken already", "IST0131", "An earlier rule has the same match.", "Remove it, or move it up."},
-		{CodeTwoRoutings, "Two VirtualServices for one host", "IST0109", "Of several VirtualServices of one namespace for one host the first by name counts, the others have no effect on it.", "Write the rules for one host in one VirtualService."},
-		{CodeDoubled, "Said twice", "", "Several DestinationRules of one namespace for one host are merged: the subsets of all, and the first policy. What is said twice counts once, by the first object by name.", "Say it once."},
+		{CodeTwoRoutings, "Two VirtualServices for one host", "IST0109", "Of several VirtualServices of one namespace for one host the oldest counts, the others have no effect on it.", "Write the rules for one host in one VirtualService."},
+		{CodeDoubled, "Said twice", "", "Several DestinationRules of one namespace for one host are merged: the subsets of all, and the first policy. What is said twice counts once, by the oldest object.", "Say it once."},
 		{CodeSelectsNothing, "A subset without endpoints", "IST0173", "No endpoint of the host has the labels that the subset asks for: its requests are answered 503.", "Correct the labels; the finding says which values there are."},
 		{CodeSubsetAway, "A subset that only other clusters have", "", "The route sends requests to a subset by the service's local name (a short one is local), which never leaves the cluster, and all of the subset's instances are in others. These requests are answered 503.", "Call the service by its name in clusterset.local, which the rule governs as well."},
 		{CodeNoRegion, "A region that no cluster is in", "", "Fail-over is between regions of the federation document.", "Name a region of isthmus cluster list."},
@@ -149,8 +150,7 @@ func Codes() []Code {
 		{CodeTwoForms, "Two PeerAuthentications for the same workloads", "", "Of several for the same workloads the oldest counts, the others have no effect.", "Keep one of them."},
 		{CodeHTTPOnly, "A rule asks of a TCP port what only HTTP has", "", "Hosts, methods, paths and header fields are those of requests, and on a TCP port connections are judged. As in Istio, a rule that lets in then lets nobody in there, and one that refuses does so without what it cannot know: it refuses more.", "Name the ports that are meant, or write a rule for each."},
 		{CodeOwnClusterOnly, "Callers of other clusters are not let in", "", "What names no trust domain (cluster.local, a namespace, a service account, an asterisk) lets in workloads of this cluster alone. The service is exported, so callers in other clusters, and those that move there, are refused.", "Name them with their cluster's trust domain, or with the federation's name for those of any cluster."},
-		{CodeUnknownTrustDomain, "A principal of an unknown trust domain", "", "An AuthorizationPolicy names a trust domain that is no member of the federation, no trust-domain link and no alias. No caller can present it: an ALLOW rule admits nobody by it, and a DENY rule denies nobody.", "Write cluster.local for this cluster, or add a former trust domain to trustDomainAliases in MeshSettings."},
-		{CodeSecondEntry, "A host or address that is entered already", "", "Of several ServiceEntries for one host, or one address, the oldest counts, whichever namespace it is in. The others have no effect on it.", "Remove the host from one of them."},
+		{CodeSecondEntry, "A host or address that is entered already", "", "Another object has the host or address of a ServiceEntry. A Service always takes precedence, then an entry in the caller's namespace, then the oldest entry that is exported to the caller. Entries of one namespace merge if they agree on resolution, workloadSelector, addresses and exportTo.", "Remove the host or address from one of them, or limit the entries with exportTo."},
 		{CodeOfGateway, "An entry leads to a gateway", "", "The address is that of a gateway between clusters, behind which are their control planes and services. Who may get there is the federation's to say, and not an entry's.", "Name services of other clusters by their host in clusterset.local."},
 		{CodeNoTokens, "A policy or a route asks for tokens that nobody looks at", "", "The principal and the claims of a request are those of a token that a RequestAuthentication has verified. None is for a workload that the policy selects, so there no condition on them holds: a rule that lets in lets nobody in, and one that refuses refuses nobody by it. A route of an ingress gateway that asks for a claim gets no request.", "Apply a RequestAuthentication that selects the same workloads."},
 		{CodeNoKeys, "An issuer's keys cannot be fetched", "", "The control plane asks the address for the public keys by which tokens are verified, and gets none. Those that it had stay in use, also over a restart. Where it never had any, every token of the issuer is refused, and requests without one pass.", "See what the finding says of the address, or write the keys into jwks."},
@@ -161,7 +161,7 @@ func Codes() []Code {
 		{CodeNoGateway, "A Gateway that is not there", "IST0101", "The VirtualService is for requests that come by a Gateway, and there is none of that name.", "Correct the name (NAMESPACE/NAME for one of another namespace), or apply the Gateway."},
 		{CodeNotServed, "A host that its Gateway does not serve", "IST0132", "No server of the Gateways that a VirtualService is bound to has its host, so that no request for it gets in.", "Add the host to a server of the Gateway, or correct it."},
 		{CodeNobodyListens, "A Gateway for no gateway", "IST0101", "No ingress gateway of this cluster has the labels that the Gateway asks for.", "Correct the selector, or start an ingress gateway with the labels."},
-		{CodeServerTaken, "Two servers for one host or port", "IST0145", "Of several servers of one gateway for the same host on a port the first by namespace and name of its Gateway counts; and a port takes clear text or TLS, as the first server says.", "Serve the host in one Gateway, or use another port."},
+		{CodeServerTaken, "Two servers for one host or port", "IST0145", "Of several servers of one gateway for the same host on a port that of the oldest Gateway counts, and the oldest server decides a port's protocol. A newer Gateway also cannot redirect, or take by SNI, a host that another namespace routes already.", "Serve the host in one Gateway, or use another port."},
 		{CodeNoCredential, "A server without its certificate", "IST0101", "The secret that credentialName names is not in the namespace of the ingress gateways, or lacks what clients are verified by. The server is closed until it is there; others on the port are not.", "isthmus secret create tls NAME --cert FILE --key FILE, with --ca FILE for clients with certificates."},
 		{CodeOtherHost, "A certificate for another host", "", "The certificate of a server is not for one of its hosts: clients refuse it there.", "Use a certificate that names the host in subjectAltName."},
 		{CodeDoorMissed, "A Service and a Gateway that do not meet", "", "Workloads get to a gateway by a Service that selects it, and the gateway listens on the ports that Gateways name. No Service leads to the server, or one leads to a port where nobody listens.", "Let the Service's targetPort be the number that the Gateway's server has."},
@@ -185,7 +185,7 @@ func Codes() []Code {
 		{CodeImportReduced, "Imported with fewer slots", "", "What the exporter's services multiply to is more than one exporter may have: of this one a slot a port and subset is used, so one pod.", "The operators of the exporter can unexport services, or give the largest fewer ports or subsets."},
 		{CodeImportOverBudget, "Not imported: over the budget", "", "Even with one slot a port and subset what the exporter's services multiply to is too much.", "The operators of the exporter can unexport services, or give the largest fewer ports or subsets."},
 		{CodeImportPatterns, "Rules of another cluster are not used: too many patterns", "", "The regular expressions of all rules that the exporter sends along come to more than every proxy should hold: those of this service are left out.", "The operators of the exporter can match by prefix or by whole values."},
-	}, telemetryCodes())
+	}, tenancyCodes(), telemetryCodes())
 }
 
 // telemetryCodes are those about how calls are told about.
@@ -196,5 +196,13 @@ func telemetryCodes() []Code {
 		{CodeStaysOff, "Access logs stay off", "", "A Telemetry above, of the root namespace or for the whole namespace, has disabled: true. As Istio's reference has it, one below has to say disabled: false to switch logs on again.", "Write disabled: false beside the providers."},
 		{CodeNoLabel, "A label that no metric has", "", "A Telemetry takes a label out of metrics, and none has it.", "Correct the name, or leave it out."},
 		{CodeElsewhere, "Calls go elsewhere than they should", "", "What configuration and health say of a workload's calls, and where those of the last minute went, is more than two points apart, and chance does not explain it. What its sidecar has left out by itself, because it answered badly, is the usual reason.", "Look at the reasons with isthmus explain service; isthmus proxy config endpoint shows all that a sidecar thinks of its endpoints."},
+	}
+}
+
+// tenancyCodes are those about names that several namespaces or trust domains share.
+func tenancyCodes() []Code {
+	return []Code{
+		{CodeUnknownTrustDomain, "A principal of an unknown trust domain", "", "An AuthorizationPolicy names a trust domain that is no member of the federation, no trust-domain link and no alias. No caller can present it: an ALLOW rule admits nobody by it, and a DENY rule denies nobody.", "Write cluster.local for this cluster, or add a former trust domain to trustDomainAliases in MeshSettings."},
+		{CodeShadowedRoute, "A route that loses to another namespace", "IST0109", "Another namespace routes the same host and takes precedence: its VirtualService is older, it owns the Gateway, or its callers use its own ServiceEntry. docs/reference/namespaces.md has the order.", "Use another host or match, or limit the VirtualService with exportTo. To share a host at a gateway, list NAMESPACE/HOST for each namespace in one Gateway."},
 	}
 }

@@ -7,19 +7,27 @@ import (
 )
 
 // Outside describes a service that is none of the cluster's own: a host that somebody has entered. Its Service.Name has the host
-// as Name and no Namespace, as no two of them share a host.
+// as Name and no Namespace; further definitions of the same host have a [RivalName].
 type Outside struct {
-	// Object entered it: of several for one host the oldest. Since is its age: less is older, 0 is of one that is not stored yet.
+	// Object entered it: of several that are merged the oldest. Since is its age: less is older, 0 is of one that is not stored yet.
 	Object ObjectName
 	Since  int64
+	// Merged are the newer ServiceEntries of the same namespace whose ports and endpoints it includes.
+	Merged []ObjectName `json:",omitempty"`
+	// Rivals are the host's other definitions, oldest first. Only the oldest definition lists them.
+	Rivals []ServiceName `json:",omitempty"`
 	// Resolution is how the addresses of Endpoints are found.
 	Resolution Resolution
 	// Endpoints serve the host, without sidecars: they get what the application sent. None: the workloads that the selector picks do.
 	Endpoints []Endpoint
 	// Addresses are those by which clients call the host, beside its virtual address.
 	Addresses []netip.Addr
+	// Contested are further addresses, which an older entry claims too. They lead here for the callers for whom this entry wins.
+	Contested []netip.Addr `json:",omitempty"`
 	// Namespaces are those whose workloads see it; empty: all.
 	Namespaces []string
+	// DefaultNamespaces is set if the entry has no exportTo, so that the mesh's default applies.
+	DefaultNamespaces bool `json:",omitempty"`
 	// Names are those of which a server's certificate has to have one, where the sidecar encrypts and no rule says any.
 	Names []string `json:",omitempty"`
 }
@@ -45,7 +53,37 @@ type Endpoint struct {
 	Zone   string
 	// Weight relative to the others, 1 or more.
 	Weight uint32
+	// Targets is set where entries are merged. It maps the service ports that the endpoint serves to its own, and replaces Ports.
+	Targets map[uint32]uint32 `json:",omitempty"`
 }
+
+// Target returns the port at which the endpoint serves a service port; ok is false if it does not serve it.
+func (e *Endpoint) Target(p Port) (port uint32, ok bool) {
+	if e.Targets != nil {
+		port, ok = e.Targets[p.Number]
+		return port, ok
+	}
+	if port, ok = e.Ports[p.Name]; !ok {
+		port = p.TargetPort
+	}
+	return port, true
+}
+
+// Has reports whether a ServiceEntry is part of the service.
+func (o *Outside) Has(entry ObjectName) bool {
+	return o.Object == entry || slices.Contains(o.Merged, entry)
+}
+
+// Claimed returns all addresses that the service's entries list.
+func (o *Outside) Claimed() []netip.Addr { return slices.Concat(o.Addresses, o.Contested) }
+
+// RivalName is the name of the service that a ServiceEntry defines for a host that an older entry defines too.
+func RivalName(h Host, entry ObjectName) ServiceName {
+	return ServiceName{Namespace: entry.Namespace + "/" + entry.Name, Name: string(h)}
+}
+
+// IsRival reports whether s is a [RivalName].
+func (s ServiceName) IsRival() bool { return strings.Contains(s.Namespace, "/") }
 
 // ResolverAddress is where a sidecar's name server answers the sidecar itself, which asks for what is outside of the mesh: none of the
 // mesh's virtual addresses is among the answers.

@@ -46,6 +46,8 @@ type Service struct {
 	Selector map[string]string
 	// Export is nil unless the service is exported.
 	Export *Export
+	// ExportTo lists the namespaces that see the service, in Istio's syntax; empty: the mesh's default.
+	ExportTo []string `json:",omitempty"`
 	// Outside is set for a service that is none of the cluster's own.
 	Outside *Outside `json:",omitempty"`
 	// Address is where clients call it, where somebody else than the mesh has given it one: its cluster IP in Kubernetes.

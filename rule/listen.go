@@ -9,6 +9,8 @@ import (
 // Listen is where gateways let callers in from outside: the servers of one object.
 type Listen struct {
 	Origin
+	// Since is the object's age, see [mesh.CompareAge].
+	Since int64
 	// Labels choose the gateways that it is for; none: all.
 	Labels  map[string]string
 	Servers []Server

@@ -29,6 +29,10 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 				out = append(out, Lost{w.Rule.Origin, "", w.Rule.Audience.reason()})
 				continue
 			}
+			if ns := w.Rule.Object.Namespace; h.Private(namespace) && ns != namespace && !slices.Contains(roots(h.Root, h.SecondRoot), ns) {
+				out = append(out, Lost{w.Rule.Origin, "", "the caller's namespace has its own ServiceEntry for the host"})
+				continue
+			}
 			out = append(out, Lost{w.Rule.Origin, "", h.why(w.Under, w.Rule.Object, namespace, e.Traffic != nil, e.Under, winner(e))})
 		}
 	}
@@ -114,5 +118,5 @@ func (h *Host) why(under mesh.Host, object mesh.ObjectName, namespace string, wo
 	case under != wonUnder:
 		return fmt.Sprintf("%s is written for %s itself, this one for %s", by, h.Name, under)
 	}
-	return fmt.Sprintf("%s counts, the first by namespace and name", by)
+	return fmt.Sprintf("%s counts: it is older, or as old and first by name", by)
 }

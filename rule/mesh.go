@@ -1,5 +1,7 @@
 package rule
 
+import "isthmus.dev/isthmus/mesh"
+
 // Mesh is what counts for the whole mesh of a cluster.
 type Mesh struct {
 	Origin
@@ -8,6 +10,8 @@ type Mesh struct {
 	Root string
 	// Aliases are trust domains that policies treat as this cluster's own, sorted.
 	Aliases []string
+	// Exports apply to objects without exportTo.
+	Exports ExportDefaults
 	// Closed says that connections to what no service names are refused; else they pass.
 	Closed bool
 	// Open says that calls come encrypted or in clear text where no object says in which form: so in Kubernetes, where callers without
@@ -74,12 +78,39 @@ func (m *Mesh) Authorizer(name string) *Authorizer {
 	return m.Authorizers[name]
 }
 
+// AuthorizerHosts returns the hosts of all authorizers, in no order. m may be nil.
+func (m *Mesh) AuthorizerHosts() []mesh.Host {
+	if m == nil {
+		return nil
+	}
+	var out []mesh.Host
+	for _, a := range m.Authorizers {
+		out = append(out, a.Server.Host)
+	}
+	return out
+}
+
+// AuthorizerAt reports whether a host is an authorizer's, and returns its namespace if one is named. m may be nil.
+func (m *Mesh) AuthorizerAt(host mesh.Host) (namespace string, ok bool) {
+	if m == nil {
+		return "", false
+	}
+	for _, a := range m.Authorizers {
+		if a.Server.Host == host {
+			namespace, ok = max(namespace, a.Namespace), true // package config allows one namespace for a host
+		}
+	}
+	return namespace, ok
+}
+
 // Authorizer is a server that is asked whether a call is let in.
 type Authorizer struct {
 	Origin
 	Name string
 	// Server is asked: a host of the mesh and its port.
 	Server Target
+	// Namespace is the one whose ServiceEntry defines Server; empty if MeshSettings names none.
+	Namespace string
 	// GRPC says that it speaks Envoy's protocol by gRPC; else it answers copies of the requests by HTTP.
 	GRPC bool
 	// HTTP is Envoy's filter that asks about requests. It lacks the Envoy cluster of Server: in http_service.server_uri.cluster, or for

@@ -59,6 +59,8 @@ type Object struct {
 	// Observers see more of this cluster than others do.
 	Observers *Observers
 	Telemetry *Telemetry // how calls are counted, logged and traced
+	// DefaultAudience is set for a VirtualService or DestinationRule without exportTo, see [ExportDefaults].
+	DefaultAudience bool
 	// Source is the object as applied (JSON of the whole object), so that it can travel with an export.
 	Source []byte
 }
@@ -81,6 +83,8 @@ func (o *Object) Targets() map[mesh.Host]bool {
 // Traffic is the routing of one or more hosts.
 type Traffic struct {
 	Origin
+	// Since is the object's age, see [mesh.CompareAge].
+	Since int64
 	// Hosts are fully qualified, as the object names them.
 	Hosts []mesh.Host
 	// HTTP and TCP rules in order: the first that matches is used. Those of TLS are for connections that clients encrypt
@@ -211,7 +215,9 @@ type Target struct {
 // Policy is what one object says of the connections to a host.
 type Policy struct {
 	Origin
-	Host mesh.Host
+	// Since is the object's age, see [mesh.CompareAge].
+	Since int64
+	Host  mesh.Host
 	Audience
 	// Selector picks the workloads of the object's namespace whose calls it is for; nil: all that the object is for.
 	Selector map[string]string

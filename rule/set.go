@@ -10,7 +10,7 @@ import (
 // Set are this cluster's rules that may govern one host: those that name it, and for the clusterset name of a service also
 // those that name its local one. It is made when an object changes, once.
 type Set struct {
-	// Both by namespace and name of the object. One that names both hosts is there twice.
+	// Both in the order of [mesh.CompareClaims], the oldest first. One that names both hosts is there twice.
 	Traffic  []Written[Traffic]
 	Policies []Written[Policy]
 }
@@ -55,6 +55,8 @@ type Host struct {
 	Root string
 	// SecondRoot is a further root namespace, over which Root takes precedence; empty if there is only one.
 	SecondRoot string
+	// Entered is set for the host of a ServiceEntry; Service.Namespace is then the entry's. See [Host.Private].
+	Entered bool
 	// Producers are the rules that came along with the exports of other clusters, in document order of the clusters.
 	Producers []*Producer
 	// Owner is the first of all exporters: its routes are the service's.
@@ -95,7 +97,7 @@ type produced struct {
 
 // For says whose rules win for the callers of a namespace; the empty one is any without rules of its own.
 //
-// Routes are those of the caller's namespace, else of the service's, else any of this cluster (Istio exports a
+// Routes are those of the caller's namespace, else of the service's, else the oldest of this cluster (Istio exports a
 // VirtualService to every namespace), else the owner's, unless this cluster has pods of its own behind the host: a producer
 // never moves what a cluster sends to itself (see also Yields). Policies are those of the caller's namespace, else of the service's, else of
 // the root namespace, and nobody else's; several objects of one namespace for one name are merged. Of each namespace, what
@@ -172,7 +174,7 @@ func (h *Host) traffic(namespace string, names []mesh.Host) (Written[Traffic], b
 	for i, in := range []func(string) bool{
 		func(ns string) bool { return mesh.InNamespace(namespace, ns) && ns != "" },
 		func(ns string) bool { return ns == h.Service.Namespace },
-		func(string) bool { return true },
+		func(ns string) bool { return !h.Private(namespace) || ns == h.Root || ns == h.SecondRoot },
 	} {
 		if i > 0 && h.Yields {
 			break

@@ -108,7 +108,7 @@ func hostsOf(s *world.Snapshot, name mesh.ObjectName) map[mesh.Host]bool {
 		return nil
 	}
 	o, _ := (*value).(*rule.Object)
-	if o != nil && o.Gated != nil { // for callers from outside
+	if o = s.Mesh.Defaults().Apply(o); o != nil && o.Gated != nil { // for callers from outside
 		for _, host := range o.Gated.Hosts {
 			out[host] = false
 		}

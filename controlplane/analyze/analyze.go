@@ -40,10 +40,11 @@ func All(s *world.Snapshot) []mesh.Finding {
 // Objects are the findings about each object of a snapshot that has any.
 func Objects(s *world.Snapshot) map[mesh.ObjectName][]mesh.Finding {
 	out, gateways := map[mesh.ObjectName][]mesh.Finding{}, gatewaysOf(s)
+	shadowed := shadowedAtGateways(s, gateways)
 	for _, names := range []iter.Seq[mesh.ObjectName]{s.Objects.Keys(), s.Findings.Keys()} {
 		for name := range names {
 			if _, done := out[name]; !done {
-				out[name] = findings(s, name, gateways)
+				out[name] = findings(s, name, gateways, shadowed)
 			}
 		}
 	}
@@ -53,11 +54,12 @@ func Objects(s *world.Snapshot) map[mesh.ObjectName][]mesh.Finding {
 
 // Object are the findings about one object.
 func Object(s *world.Snapshot, name mesh.ObjectName) []mesh.Finding {
-	return findings(s, name, gatewaysOf(s))
+	gateways := gatewaysOf(s)
+	return findings(s, name, gateways, shadowedAtGateways(s, gateways))
 }
 
-func findings(s *world.Snapshot, name mesh.ObjectName, gateways func() []*mesh.Workload) []mesh.Finding {
-	a := &analysis{snapshot: s, object: name, ingress: gateways}
+func findings(s *world.Snapshot, name mesh.ObjectName, gateways func() []*mesh.Workload, shadowed func() map[mesh.ObjectName][]translate.Shadowed) []mesh.Finding {
+	a := &analysis{snapshot: s, object: name, ingress: gateways, shadowed: shadowed}
 	if own := s.Findings.At(name); own != nil {
 		a.out = slices.Clone(*own)
 	}
@@ -66,6 +68,7 @@ func findings(s *world.Snapshot, name mesh.ObjectName, gateways func() []*mesh.W
 		case *rule.Object:
 			if v.Traffic != nil {
 				a.traffic(v.Traffic)
+				a.foreignRouting(s.Mesh.Defaults().Apply(v).Traffic)
 			}
 			if v.Policy != nil {
 				a.policy(v.Policy)
@@ -78,6 +81,7 @@ func findings(s *world.Snapshot, name mesh.ObjectName, gateways func() []*mesh.W
 			}
 			if v.Gated != nil {
 				a.gated(v.Gated)
+				a.contestedAtGateways(s.Mesh.Defaults().Apply(v).Gated)
 			}
 			if v.Scope != nil {
 				a.scope(v.Scope)
@@ -116,6 +120,7 @@ func Around(names []mesh.ObjectName, snapshots ...*world.Snapshot) []mesh.Object
 				}
 			}
 			aroundFront(s, name, found)
+			aroundContest(s, name, found)
 			for _, host := range hostsOf(s, name) {
 				if rules := s.Rules.At(host); rules != nil {
 					for _, w := range rules.Traffic {
@@ -193,6 +198,7 @@ type analysis struct {
 	snapshot *world.Snapshot
 	object   mesh.ObjectName
 	ingress  func() []*mesh.Workload // gatewaysOf the snapshot
+	shadowed func() map[mesh.ObjectName][]translate.Shadowed
 	out      []mesh.Finding
 }
 
@@ -212,8 +218,10 @@ func (a *analysis) add(level mesh.Level, code string, at rule.Origin, fix, forma
 	})
 }
 
-// host is a host of the snapshot; nil if there is none.
-func (a *analysis) host(h mesh.Host) *translate.Host { return build.Host(a.snapshot, h) }
+// host is a host of the snapshot, as callers in the object's namespace have it; nil if there is none.
+func (a *analysis) host(h mesh.Host) *translate.Host {
+	return build.Host(a.snapshot, h).In(a.object.Namespace)
+}
 
 // find is how a caller of the object's namespace sees other hosts.
 func (a *analysis) find(h mesh.Host) (*translate.Host, rule.Effective) {

@@ -11,20 +11,7 @@ import (
 // entry finds hosts and addresses that another entry has already, and servers that are the mesh's own.
 func (a *analysis) entry(all []*mesh.Service) {
 	for i, s := range all {
-		counts := a.snapshot.Services.At(s.Name)
-		if counts == nil {
-			continue
-		}
-		if by := counts.Outside.Object; by != a.object {
-			a.warn(mesh.CodeSecondEntry, rule.Origin{Path: fmt.Sprintf("spec.hosts[%d]", i)}, "remove the host from one of the two",
-				"%s has entered %s before: this entry has no effect on it", by, s.Name.Name)
-			continue
-		}
-		for _, address := range s.Outside.Addresses {
-			if !slices.Contains(counts.Outside.Addresses, address) {
-				a.warn(mesh.CodeSecondEntry, rule.Origin{Path: "spec.addresses"}, "remove the address from one of the two", "another entry has entered %s before: here it has no effect", address)
-			}
-		}
+		a.enteredHost(s, rule.Origin{Path: fmt.Sprintf("spec.hosts[%d]", i)})
 	}
 	a.gateways(all)
 }

@@ -219,7 +219,7 @@ func (a *analysis) doubled(p *rule.Policy) {
 		}
 		counts, first := "this one counts", p.Object.Name
 		if before {
-			counts, first = "that one counts, the first by name", o.Object.Name
+			counts, first = "that one counts, the oldest", o.Object.Name
 		}
 		for i := range o.Subsets {
 			if at, both := mine[o.Subsets[i].Name]; both {

@@ -118,6 +118,9 @@ func (a *analysis) targets(t *rule.Traffic, h *translate.Host, under mesh.Host, 
 				}
 			}
 		}
+		for _, r := range slices.Concat(all, copies) {
+			a.unexported(r, h, missing)
+		}
 		report := func(r translate.Resolved, effect string) {
 			if r.Target != nil && r.Missing != "" && !missing[r.Target.Path+string(r.Missing)] && !(r.Host == nil && a.unknowable(r.Target.Host)) {
 				missing[r.Target.Path+string(r.Missing)] = true
@@ -274,7 +277,7 @@ func (a *analysis) secondRouting(t *rule.Traffic) {
 		at := rule.Origin{Object: t.Object, Path: fmt.Sprintf("spec.hosts[%d]", i), File: t.File, Line: t.Line}
 		effect := "this one counts"
 		if same[0] != t.Object.Name {
-			effect = "this one has no effect: " + same[0] + " counts, the first by name"
+			effect = "this one has no effect: " + same[0] + " counts, the oldest"
 		}
 		a.warn(mesh.CodeTwoRoutings, at, "write the rules for one host in one VirtualService",
 			"%s is routed by %d VirtualServices of namespace %s (%s); %s", name, len(same), t.Object.Namespace, strings.Join(same, ", "), effect)

@@ -61,7 +61,7 @@ func (q *question) server(t target, p placed) server {
 	s.address = netip.AddrPortFrom(ip, uint16(socket.GetPortValue()))
 	s.name, s.at = s.address.String(), s.address.String()
 	_, _, host, _ := t.parts()
-	service, _ := mesh.ServiceOf(host)
+	service, _ := q.service(host)
 	if b := q.Snapshot.Backends.At(service); b != nil {
 		for _, w := range b.Instances {
 			if w.Address == ip {
@@ -191,7 +191,7 @@ func (q *question) passedOver(t target, told map[string]bool) []Rejected {
 // left are the endpoints of a host's port that are known not to answer, or that cannot be reached, of
 // whatever subset.
 func (q *question) left(host mesh.Host, port uint32) []leftOut {
-	name, clusterSet := mesh.ServiceOf(host)
+	name, clusterSet := q.service(host)
 	if !clusterSet {
 		if service := q.Snapshot.Services.At(name); service != nil {
 			return q.localLeft(service, port)

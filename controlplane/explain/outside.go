@@ -105,6 +105,7 @@ func (q *question) findDoor() (*door, error) {
 func serverFor(fronts []*rule.Front, host mesh.Host, port uint32) *rule.Server {
 	var best *rule.Server
 	rank, first := 0, map[uint32]*rule.Server{}
+	_, refused := translate.Ways(fronts)
 	for _, front := range fronts {
 		for i := range front.Listen.Servers {
 			s := &front.Listen.Servers[i]
@@ -115,6 +116,9 @@ func serverFor(fronts []*rule.Front, host mesh.Host, port uint32) *rule.Server {
 				continue
 			}
 			for _, scope := range s.Hosts {
+				if s.Encrypted() && slices.ContainsFunc(refused, func(r translate.Refused) bool { return r.At == s.Origin && r.Host == scope.Host }) {
+					continue
+				}
 				exact := len(scope.Host)
 				if s.Encrypted() {
 					exact += 1000
@@ -272,26 +276,16 @@ func (q *question) site(m *hcmv3.HttpConnectionManager) (*routev3.VirtualHost, e
 // passedBy says where the rule is written by which connections for a host pass the gateway: by the server name that TLS asks for, or the
 // first for all.
 func (d *door) passedBy(host mesh.Host) Origin {
-	var found Origin
-	longest := 0
-	for _, front := range d.fronts {
-		for _, rules := range front.Routes {
-			if !d.server.Passes {
-				if front.Listen.Object == d.server.Object && len(rules.TCP) > 0 {
-					return originOf(rules.TCP[0].Origin)
-				}
-				continue
-			}
-			for i := range rules.TLS {
-				for _, name := range rules.TLS[i].Names {
-					if common, ok := rule.Meet(host, mesh.Host(name)); ok && common == host && len(name) > longest {
-						found, longest = originOf(rules.TLS[i].Origin), len(name)
-					}
-				}
-			}
+	ways, _ := translate.Ways(d.fronts)
+	for _, way := range ways {
+		if way.Port != d.server.Port || way.Encrypted() && way.Server != d.server {
+			continue
+		}
+		if r := way.ConnectionRule(d.workload.Labels, host); r != nil {
+			return originOf(r.Origin)
 		}
 	}
-	return found
+	return Origin{}
 }
 
 // mayEnter answers a check of a call from outside: the gateway has to let it in, and then the server the gateway.

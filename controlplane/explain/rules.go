@@ -42,11 +42,26 @@ func rejectedOf(lost []rule.Lost) []Rejected {
 // governed is a host with what governs it for the caller: what package translate makes the resources of. It is nil for a
 // name that is no service's.
 func (q *question) governed(host mesh.Host) (*translate.Host, rule.Effective) {
-	h := build.Host(q.Snapshot, host)
+	h := build.Host(q.Snapshot, host).In(q.view())
 	if h == nil {
 		return nil, rule.Effective{}
 	}
 	return h, h.ForWorkload(q.caller.Name.Namespace, q.caller.Labels)
+}
+
+// view is the caller's, see rule.Scopes.
+func (q *question) view() string {
+	return q.Snapshot.Scopes.View(q.caller.Name.Namespace, q.caller.Labels)
+}
+
+// service is the one behind a host for the caller; clusterSet is as in [mesh.ServiceOf].
+func (q *question) service(host mesh.Host) (name mesh.ServiceName, clusterSet bool) {
+	if name, clusterSet = mesh.ServiceOf(host); name.Namespace == "" {
+		if h := build.Host(q.Snapshot, host).In(q.view()); h != nil {
+			name = h.Exporters[0].Local.Name
+		}
+	}
+	return name, clusterSet
 }
 
 // linked are the routes of the host that is called, in the order of its route configuration.

@@ -3,6 +3,7 @@ package translate
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 
@@ -68,8 +69,14 @@ func Doors(w *mesh.Workload, services []*mesh.Service, ways []*Way) []*Door {
 func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Guard, find Lookup) Resources {
 	v, out := newView(t), Resources{}
 	var strangers, all []*listenerv3.FilterChain
+	taken := map[mesh.Host]bool{} // server names: each is reserved for the server that lists it
 	for _, way := range d.Ways {
-		chains := v.chains(way, labels, guard, find)
+		way.reserve(taken, true)
+	}
+	for _, way := range d.Ways {
+		way.reserve(taken, false)
+		chains := v.chains(way, labels, guard, find, taken)
+		way.reserve(taken, true)
 		if all = append(all, chains...); !way.Mesh {
 			strangers = append(strangers, chains...)
 		}
@@ -121,10 +128,17 @@ func inspect(l *listenerv3.Listener, encrypted bool) {
 	}
 }
 
-// chains are those of a way.
-func (v *view) chains(w *Way, labels map[string]string, guard rule.Guard, find Lookup) []*listenerv3.FilterChain {
+// reserve marks the server names that the way lists as taken, or as free.
+func (w *Way) reserve(taken map[mesh.Host]bool, is bool) {
+	for _, name := range w.Names {
+		taken[mesh.Host(name)] = is
+	}
+}
+
+// chains are those of a way. taken are the server names that other chains of the listener have.
+func (v *view) chains(w *Way, labels map[string]string, guard rule.Guard, find Lookup, taken map[mesh.Host]bool) []*listenerv3.FilterChain {
 	if w.Whole {
-		return v.connections(w, labels, guard, find)
+		return v.connections(w, labels, guard, find, taken)
 	}
 	c := &listenerv3.FilterChain{
 		Name:    w.Name,
@@ -147,43 +161,70 @@ func (w *Way) end(c *listenerv3.FilterChain, names []string) {
 // connections are the chains of a way whose connections are routed as a whole. Where clients encrypt for somebody behind the gateway
 // there is one for each rule of TLS, by the server name that they ask for; a name that no rule has is closed. Elsewhere the first rule of
 // TCP counts, for each host that the gateway ends TLS for. Policies for the gateway judge a connection as a whole.
-func (v *view) connections(w *Way, labels map[string]string, guard rule.Guard, find Lookup) []*listenerv3.FilterChain {
+func (v *view) connections(w *Way, labels map[string]string, guard rule.Guard, find Lookup, taken map[mesh.Host]bool) []*listenerv3.FilterChain {
 	var out []*listenerv3.FilterChain
-	port, stat, taken := mesh.Port{Number: w.Port, Protocol: mesh.TCP}, mesh.IngressStatName(w.Port), map[mesh.Host]bool{}
-	for i := range w.Sites {
-		host := w.Sites[i].Host
-		if !w.Encrypted() {
-			host = "*" // nothing tells hosts apart
+	port, stat := mesh.Port{Number: w.Port, Protocol: mesh.TCP}, mesh.IngressStatName(w.Port)
+	for r := range w.connectionRoutes(labels) {
+		names, met := untaken(r.asked, r.host, taken)
+		if !met {
+			continue
 		}
-		for _, b := range w.Sites[i].Routes {
-			rules := rule.Effective{Traffic: &b.Rules.Traffic, Caller: rule.Caller{Namespace: mesh.SystemNamespace, Labels: labels, Gateways: b.By}}
+		c := &listenerv3.FilterChain{
+			Name:    fmt.Sprintf("%s/%d", w.Name, len(out)),
+			Filters: append(v.accessOfConnections(guard, stat), connections(stat, ResolveAll(outside, port, r.rule.Targets, r.rules, find), gatewayCalls[mesh.TCP].connections, reported(guard, connectionLine)...)...),
+		}
+		w.end(c, names)
+		out = append(out, c)
+	}
+	return out
+}
+
+// connectionRoute is a TCP or TLS route of a way, for the server names that both asked and host match.
+type connectionRoute struct {
+	rule  *rule.TCP
+	rules rule.Effective
+	asked []string
+	host  mesh.Host
+}
+
+// connectionRoutes yields the routes for connections to a gateway with the labels, in order of precedence.
+func (w *Way) connectionRoutes(labels map[string]string) iter.Seq[connectionRoute] {
+	return func(yield func(connectionRoute) bool) {
+		for _, b := range w.Routes() {
+			r := connectionRoute{host: b.Host, rules: rule.Effective{Traffic: &b.Rules.Traffic, Caller: rule.Caller{Namespace: mesh.SystemNamespace, Labels: labels, Gateways: b.By}}}
+			if !w.Encrypted() {
+				r.host = "*" // nothing tells hosts apart
+			}
 			all := b.Rules.TCP
 			if w.Passes {
 				all = b.Rules.TLS
 			}
 			for k := range all {
-				r := &all[k]
-				if !r.For(rules.Caller, netip.Addr{}, w.Port) {
-					continue
+				if r.rule, r.asked = &all[k], []string{string(r.host)}; w.Passes {
+					r.asked = r.rule.Names
 				}
-				asked := []string{string(host)}
-				if w.Passes {
-					asked = r.Names
+				if r.rule.For(r.rules.Caller, netip.Addr{}, w.Port) && !yield(r) {
+					return
 				}
-				names, met := untaken(asked, host, taken)
-				if !met {
-					continue
-				}
-				c := &listenerv3.FilterChain{
-					Name:    fmt.Sprintf("%s/%d", w.Name, len(out)),
-					Filters: append(v.accessOfConnections(guard, stat), connections(stat, ResolveAll(outside, port, r.Targets, rules, find), gatewayCalls[mesh.TCP].connections, reported(guard, connectionLine)...)...),
-				}
-				w.end(c, names)
-				out = append(out, c)
 			}
 		}
 	}
-	return out
+}
+
+// ConnectionRule returns the route that takes connections for a host at a gateway with the labels: the first of those that name
+// it most exactly. It returns nil if there is none.
+func (w *Way) ConnectionRule(labels map[string]string, host mesh.Host) *rule.TCP {
+	var found *rule.TCP
+	longest := 0
+	for r := range w.connectionRoutes(labels) {
+		for _, asked := range r.asked {
+			name, ok := rule.Meet(mesh.Host(asked), r.host)
+			if common, meets := rule.Meet(host, name); ok && meets && common == host && len(name) > longest {
+				found, longest = r.rule, len(name)
+			}
+		}
+	}
+	return found
 }
 
 // untaken are the server names that a rule is the first to have, of those that a host allows: none is any. met is false if all are taken, for

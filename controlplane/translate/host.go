@@ -54,7 +54,11 @@ type Host struct {
 	Lingering mesh.Lingering
 	// Outside is set for a host that is none of the cluster's own.
 	Outside *mesh.Outside
-	Self    Self
+	// Rivals are the host as newer ServiceEntries define it; see [Host.In].
+	Rivals []*Host
+	// Audience are the namespaces that see a Service. Those of a ServiceEntry are in Outside.
+	Audience rule.Audience
+	Self     Self
 	// Credential finds what its callers may show to servers outside: set where they are a workload that a rule selects. Without it no
 	// rule that names a credential leads anywhere.
 	Credential func(name string) *mesh.Credential
@@ -79,6 +83,7 @@ func LocalHost(self Self, service *mesh.Service, backends *mesh.Backends, linger
 		Host: rule.Host{Name: service.Name.LocalHost(), Service: mesh.ServiceName{Namespace: service.Home(), Name: service.Name.Name}, Rules: rules, Root: self.Root, SecondRoot: self.SecondRoot, Owner: self.Cluster, OwnPods: true},
 		VIP:  vip, Ports: service.Ports, Exporters: []Exporter{e}, Self: self, Outside: service.Outside,
 	}
+	h.Entered = service.Outside != nil
 	if lingering != nil {
 		if accounts, ok := (*lingering)[self.Cluster]; ok {
 			h.Lingering = mesh.Lingering{self.Cluster: accounts}
@@ -127,7 +132,7 @@ func (h *Host) ForWorkload(view string, labels map[string]string) rule.Effective
 // Sees tells whether callers with a view know the host.
 func (h *Host) Sees(view string) bool {
 	namespace, _, _ := strings.Cut(view, "/")
-	return h.Outside.Sees(namespace) && h.Self.Scope(view).ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
+	return h.Outside.Sees(namespace) && h.Audience.Has(namespace) && h.Self.Scope(view).ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
 }
 
 // Port gives the port of that number.

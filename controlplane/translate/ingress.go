@@ -138,25 +138,32 @@ func (w *Way) manager(guard rule.Guard) *hcmv3.HttpConnectionManager {
 // leaves it without an answer.
 var outside = &Host{}
 
-// LinkSite makes the routes of a site: the rules of all objects one after the other, those that take everything last.
+// LinkSite makes the routes of a site: the rules of all objects one after the other, in each tier those that take everything last.
 func LinkSite(w *Way, s *Site, labels map[string]string, find Lookup) []Linked {
 	var out []Linked
-	for _, b := range s.Routes {
+	first, objects := 0, 0 // of the current tier
+	for i, b := range s.Routes {
 		caller := rule.Caller{Namespace: mesh.SystemNamespace, Labels: labels, Gateways: b.By}
 		out = append(out, linkRules(outside, mesh.Port{Number: w.Port, Protocol: mesh.HTTP}, rule.Effective{Traffic: &b.Rules.Traffic, Caller: caller}, find)...)
-	}
-	if len(s.Routes) > 1 {
-		slices.SortStableFunc(out, func(a, b Linked) int {
-			switch {
-			case a.Match.Always == b.Match.Always:
-				return 0
-			case a.Match.Always:
-				return 1
-			}
-			return -1
-		})
+		if objects++; i+1 < len(s.Routes) && s.Routes[i+1].tier == b.tier {
+			continue
+		}
+		if objects > 1 {
+			slices.SortStableFunc(out[first:], catchAllLast)
+		}
+		first, objects = len(out), 0
 	}
 	return out
+}
+
+func catchAllLast(a, b Linked) int {
+	switch {
+	case a.Match.Always == b.Match.Always:
+		return 0
+	case a.Match.Always:
+		return 1
+	}
+	return -1
 }
 
 // VirtualHost are the routes of a site, as a fragment of a route configuration.

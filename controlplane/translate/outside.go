@@ -21,9 +21,11 @@ import (
 
 // Views are those of callers that may see the host otherwise than all others, sorted.
 func (h *Host) Views() []string {
-	all := slices.Concat(h.Namespaces(), h.Self.Scopes.Views())
+	all := slices.Concat(h.Namespaces(), h.Self.Scopes.Views(), []string(h.Audience))
 	if h.Outside != nil {
-		all = append(all, h.Outside.Namespaces...)
+		for _, definition := range append([]*Host{h}, h.Rivals...) {
+			all = append(append(all, definition.Service.Namespace), definition.Outside.Namespaces...)
+		}
 	}
 	if h.Self.Scope("") != nil { // a mesh-wide Sidecar: "." is the host's namespace for callers there, and gateways are exempt
 		all = append(all, h.Service.Namespace, mesh.SystemNamespace)
@@ -36,15 +38,15 @@ func (h *Host) Views() []string {
 }
 
 // Others are the host under each address that it is known by, beside the virtual one.
+//
+// Deprecated: which host has an address depends on the caller; use [Host.Addresses] and [Host.At].
 func (h *Host) Others() []*Host {
 	if h.Outside == nil {
 		return nil
 	}
 	var out []*Host
 	for _, address := range h.Outside.Addresses {
-		other := *h
-		other.VIP = address
-		out = append(out, &other)
+		out = append(out, h.At(address))
 	}
 	return out
 }
@@ -170,9 +172,9 @@ func plainEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []cand
 	var out []candidate
 	for i := range h.Outside.Endpoints {
 		to := &h.Outside.Endpoints[i]
-		port, ok := to.Ports[p.Name]
+		port, ok := to.Target(p)
 		if !ok {
-			port = p.TargetPort
+			continue
 		}
 		at := mesh.Locality{Region: e.Region, Zone: to.Zone}
 		if inSubset(part, e.Cluster, at, to.Labels) {

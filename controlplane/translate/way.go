@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +18,8 @@ type Way struct {
 	// TLS is nil for clear text. Names are the server names that connections ask for; none is any.
 	TLS   *rule.Terminate
 	Names []string
+	// Server is the one that the way is made of; nil for clear text.
+	Server *rule.Server
 	// Passes: connections go through as their clients have encrypted them. Whole: connections are routed, and not requests.
 	// Mesh: it is for callers of the mesh alone.
 	Passes, Whole, Mesh bool
@@ -42,12 +43,15 @@ type Site struct {
 type Bound struct {
 	Rules *rule.Gated
 	By    []mesh.ObjectName
+	binding
+	// tier numbers the groups of routes that merge: all routes of a lower tier come first.
+	tier int
 }
 
 // Same tells whether two sites have the same rules.
 func (s *Site) Same(o *Site) bool {
 	return s.Host == o.Host && s.Redirect == o.Redirect && slices.EqualFunc(s.Routes, o.Routes, func(a, b Bound) bool {
-		return a.Rules == b.Rules && slices.Equal(a.By, b.By)
+		return a.Rules == b.Rules && a.tier == b.tier && slices.Equal(a.By, b.By)
 	})
 }
 
@@ -55,6 +59,8 @@ func (s *Site) Same(o *Site) bool {
 type Refused struct {
 	At  rule.Origin
 	Why string
+	// Host is set if the server loses only that one.
+	Host mesh.Host
 }
 
 // Ways puts the servers of all gateway objects together that one gateway is chosen by, in the order given: the first that
@@ -66,6 +72,7 @@ func Ways(fronts []*rule.Front) (ways []*Way, refused []Refused) {
 			a.server(front, &front.Listen.Servers[i], i)
 		}
 	}
+	a.settleRedirects()
 	for _, way := range a.ways {
 		way.order()
 	}
@@ -83,6 +90,8 @@ type assembly struct {
 	taken   map[taken]rule.Origin // hosts of servers in TLS
 	ports   []*port
 	sites   map[siteOf]int
+	// redirects are granted once all routes are known.
+	redirects []redirect
 	// hosts are those of the front that was looked at last.
 	last  *rule.Front
 	hosts *directory
@@ -92,6 +101,8 @@ type assembly struct {
 type port struct {
 	first *rule.Server
 	clear *Way // of all its servers where they are not in TLS
+	// wildcards are the TLS servers with a wildcard among their hosts.
+	wildcards []*Way
 }
 
 func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
@@ -103,7 +114,7 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	}
 	p := a.ports[at]
 	refuse := func(format string, args ...any) {
-		a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf(format, args...)})
+		a.refused = append(a.refused, Refused{At: s.Origin, Why: fmt.Sprintf(format, args...)})
 	}
 	switch first := where(p.first.Origin, s.Origin); {
 	case p.first.Bind != s.Bind:
@@ -125,12 +136,16 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	port := portName(s.Bind, s.Port)
 	way := &Way{
 		Bind: s.Bind, Port: s.Port, Name: fmt.Sprintf("https.%s.%d.%s.%s", port, i, s.Object.Name, s.Object.Namespace),
-		TLS: s.TLS, Passes: s.Passes, Whole: s.Whole,
+		Server: s, TLS: s.TLS, Passes: s.Passes, Whole: s.Whole,
 	}
 	for _, scope := range s.Hosts {
 		at := taken{port, scope.Host}
 		if other, is := a.taken[at]; is && other != s.Origin {
-			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is served by %s", scope.Host, s.Port, where(other, s.Origin))})
+			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is served by %s", scope.Host, s.Port, where(other, s.Origin)), scope.Host})
+			continue
+		}
+		if holder := a.routedByWildcard(p, front.Listen, scope.Host); holder != nil {
+			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is routed by %s, which is older", scope.Host, s.Port, holder.Object), scope.Host})
 			continue
 		}
 		a.taken[at] = s.Origin
@@ -141,6 +156,9 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	}
 	if len(hosts) == 0 {
 		return
+	}
+	if slices.ContainsFunc(way.Names, func(name string) bool { return name[0] == '*' }) {
+		p.wildcards = append(p.wildcards, way)
 	}
 	if slices.Contains(way.Names, "*") {
 		way.Names = nil
@@ -170,7 +188,8 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 	gateway, of := front.Listen.Object, a.directory(front)
 	for _, scope := range scopes {
 		if s.Redirect {
-			a.site(w, scope.Host).Redirect = true
+			a.site(w, scope.Host)
+			a.redirects = append(a.redirects, redirect{siteOf{w, scope.Host}, s, front.Listen.Since})
 		}
 		for _, entry := range of.meeting(scope.Host) {
 			if scope.Namespace != "" && scope.Namespace != entry.rules.Object.Namespace {
@@ -180,12 +199,17 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 			if !ok {
 				continue
 			}
-			site := a.site(w, common)
-			site.Redirect = site.Redirect || s.Redirect
+			site, how := a.site(w, common), bindingOf(front.Listen, scope, entry.rules, common)
+			if s.Redirect {
+				a.redirects = append(a.redirects, redirect{siteOf{w, common}, s, how.since})
+			}
 			at := slices.IndexFunc(site.Routes, func(b Bound) bool { return b.Rules == entry.rules })
 			if at < 0 {
-				site.Routes = append(site.Routes, Bound{entry.rules, []mesh.ObjectName{gateway}})
-			} else if !slices.Contains(site.Routes[at].By, gateway) {
+				site.Routes = append(site.Routes, Bound{Rules: entry.rules, By: []mesh.ObjectName{gateway}, binding: how})
+				continue
+			}
+			site.Routes[at].binding = site.Routes[at].stronger(how)
+			if !slices.Contains(site.Routes[at].By, gateway) {
 				site.Routes[at].By = append(site.Routes[at].By, gateway)
 			}
 		}
@@ -226,6 +250,9 @@ func (a *assembly) directory(front *rule.Front) *directory {
 	}
 	d := &directory{exact: map[mesh.Host][]entry{}}
 	for _, rules := range front.Routes {
+		if !rules.Binds(front.Listen.Object) {
+			continue
+		}
 		for _, host := range rules.Hosts {
 			e := entry{host, rules}
 			d.all = append(d.all, e)
@@ -246,14 +273,4 @@ func (d *directory) meeting(host mesh.Host) []entry {
 		return d.all
 	}
 	return slices.Concat(d.exact[host], d.wild)
-}
-
-// order puts the rules of each site in the order of their objects, whichever gateway object brought them.
-func (w *Way) order() {
-	for i := range w.Sites {
-		slices.SortStableFunc(w.Sites[i].Routes, func(a, b Bound) int {
-			x, y := a.Rules.Object, b.Rules.Object
-			return cmp.Or(cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Name, y.Name))
-		})
-	}
 }

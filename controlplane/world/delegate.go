@@ -6,11 +6,14 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// linked is what an object means together with those that it leaves rules to.
+// linked is what an object means together with those that it leaves rules to, and with the mesh's default exportTo.
 func (f *folding) linked(value any) any {
 	o, ok := value.(*rule.Object)
-	if !ok || o.Traffic == nil || len(o.Traffic.Delegates) == 0 {
+	if !ok {
 		return value
+	}
+	if o = f.state.Mesh.Defaults().Apply(o); o.Traffic == nil || len(o.Traffic.Delegates) == 0 {
+		return o
 	}
 	whole := *o
 	whole.Traffic, _ = config.Delegated(o.Traffic, func(name mesh.ObjectName) *rule.Traffic {

@@ -26,9 +26,7 @@ type state struct {
 	unselected unselected
 	// headless are the services without an address.
 	headless set[mesh.ServiceName]
-	// entries are, by the host or address that they claim, the services outside, the oldest first.
-	entries pmap.Map[string, []*mesh.Service]
-	synced  map[mesh.Source]bool
+	synced   map[mesh.Source]bool
 	// left are the servers that have gone and are not forgotten yet.
 	left pmap.Map[mesh.ServiceName, leavers]
 	// unmerged are names of the clusterset that are still to be merged anew.
@@ -84,6 +82,9 @@ type folding struct {
 
 	credentials *pmap.Edit[mesh.CredentialName, mesh.Credential]
 
+	// grouped are the services that the ServiceEntries of the changed hosts come to.
+	grouped map[mesh.ServiceName]*mesh.Service
+
 	// What is to be joined anew: services that changed, or whose backends may have; workloads; names of the clusterset.
 	redefined, touched map[mesh.ServiceName]bool
 	moved              map[mesh.WorkloadName]bool
@@ -98,7 +99,7 @@ func newFolding(s state) *folding {
 		old: s, state: s,
 		objects: s.Objects.Edit(), said: s.Findings.Edit(), instances: s.Workloads.Edit(), vips: s.VIPs.Edit(),
 		placements: s.Placements.Edit(), zones: s.zones.Edit(), listed: s.listed.Edit(), rules: s.Rules.Edit(), senders: s.Senders.Edit(), delegators: s.Delegators.Edit(), access: s.Access.Edit(), reports: s.Reports.Edit(),
-		entries: s.entries.Edit(), keys: s.Keys.Edit(), fronts: s.Fronts.Edit(), credentials: s.Credentials.Edit(),
+		entries: s.Entries.Edit(), keys: s.Keys.Edit(), fronts: s.Fronts.Edit(), credentials: s.Credentials.Edit(),
 		services: filing[mesh.ServiceName]{labels: s.services}, workloads: filing[mesh.WorkloadName]{labels: s.workloads},
 		redefined: map[mesh.ServiceName]bool{}, touched: map[mesh.ServiceName]bool{}, moved: map[mesh.WorkloadName]bool{},
 		imported: map[mesh.ServiceName]bool{},
@@ -166,7 +167,7 @@ func (f *folding) setObject(u mesh.SetObject) {
 	if o, ok := f.objects.Get(u.Name); ok {
 		old = *o
 	}
-	if u.Value == nil && old == nil || reflect.DeepEqual(old, u.Value) {
+	if u.Value = replacing(old, u.Value); u.Value == nil && old == nil || reflect.DeepEqual(old, u.Value) {
 		return
 	}
 	if u.Value == nil {
@@ -184,10 +185,11 @@ func (f *folding) setObject(u mesh.SetObject) {
 	f.setScope(u.Name, was, is)
 	f.setObservers(u.Name, was, is)
 	if was != nil && was.Mesh != nil || is != nil && is.Mesh != nil { // package config lets one object say it
-		f.state.Mesh = nil
+		var settings *rule.Mesh
 		if is != nil {
-			f.state.Mesh = is.Mesh
+			settings = is.Mesh
 		}
+		f.setMesh(settings)
 	}
 	next := f.linked(u.Value)
 	for _, value := range []any{old, u.Value} {
@@ -449,8 +451,8 @@ func (f *folding) govern(host, under mesh.Host, name mesh.ObjectName, next *rule
 	if next != nil && next.Policy != nil && next.Policy.Host == under {
 		policy = next.Policy
 	}
-	rules.Traffic = put(rules.Traffic, name, under, traffic, func(t *rule.Traffic) mesh.ObjectName { return t.Object })
-	rules.Policies = put(rules.Policies, name, under, policy, func(p *rule.Policy) mesh.ObjectName { return p.Object })
+	rules.Traffic = put(rules.Traffic, name, under, traffic, (*rule.Traffic).Claim)
+	rules.Policies = put(rules.Policies, name, under, policy, (*rule.Policy).Claim)
 	if rules.Empty() {
 		f.rules.Drop(host)
 	} else {
@@ -459,16 +461,16 @@ func (f *folding) govern(host, under mesh.Host, name mesh.ObjectName, next *rule
 }
 
 // put gives a copy of list with what the object of that name says under a host replaced, or taken out if it is nil; ordered
-// by namespace and name.
-func put[R any](list []rule.Written[R], name mesh.ObjectName, under mesh.Host, r *R, nameOf func(*R) mesh.ObjectName) []rule.Written[R] {
+// by claim.
+func put[R any](list []rule.Written[R], name mesh.ObjectName, under mesh.Host, r *R, claimOf func(*R) mesh.Claim) []rule.Written[R] {
 	out := make([]rule.Written[R], 0, len(list)+1)
 	for _, w := range list {
-		if nameOf(w.Rule) != name || w.Under != under {
+		if claimOf(w.Rule).Object != name || w.Under != under {
 			out = append(out, w)
 		}
 	}
 	if r != nil {
-		at, _ := slices.BinarySearchFunc(out, name, func(w rule.Written[R], n mesh.ObjectName) int { return compareObjects(nameOf(w.Rule), n) })
+		at, _ := slices.BinarySearchFunc(out, claimOf(r), func(w rule.Written[R], c mesh.Claim) int { return mesh.CompareClaims("", claimOf(w.Rule), c) })
 		out = slices.Insert(out, at, rule.Written[R]{Under: under, Rule: r})
 	}
 	if len(out) == 0 {

@@ -14,7 +14,7 @@ func (f *folding) setFronts(name mesh.ObjectName, was, is *rule.Object) {
 		before = *was
 	}
 	if is != nil {
-		after = *is
+		after = *f.state.Mesh.Defaults().Apply(is)
 	}
 	if before.Listen != nil || after.Listen != nil {
 		f.front(name, func(front *rule.Front) { front.Listen = after.Listen })

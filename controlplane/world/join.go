@@ -16,9 +16,10 @@ func (f *folding) finish() (state, bool) {
 	s := &f.state
 	s.Objects, s.Findings, s.Workloads, s.Placements, s.listed = f.objects.Map(), f.said.Map(), f.instances.Map(), f.placements.Map(), f.listed.Map()
 	s.Rules, s.Senders, s.Delegators, s.Access, s.Reports = f.rules.Map(), f.senders.Map(), f.delegators.Map(), f.access.Map(), f.reports.Map()
-	s.entries, s.Keys = f.entries.Map(), f.keys.Map()
+	s.Entries, s.Keys = f.entries.Map(), f.keys.Map()
 	s.Fronts, s.Credentials = f.fronts.Map(), f.credentials.Map()
 	f.joinKeys()
+	f.groupEntries()
 	f.define()
 	s.VIPs = f.vips.Map()
 	s.services, s.workloads = f.services.close(), f.workloads.close()
@@ -26,6 +27,7 @@ func (f *folding) finish() (state, bool) {
 	f.joinDialled()
 	f.joinServing()
 	f.joinGatewayAccounts()
+	f.joinAddressOwners()
 	f.joinLingering(f.touched, f.joinImports())
 	if zones := f.zones.Map(); !zones.Same(s.zones) {
 		s.zones = zones
@@ -98,8 +100,8 @@ func (f *folding) address(name mesh.ServiceName, old, service *mesh.Service) {
 
 // declared are a service and its export as their objects say.
 func (f *folding) declared(name mesh.ServiceName) (service *mesh.Service, export *mesh.Export) {
-	if name.Namespace == "" {
-		return f.outside(mesh.Host(name.Name)), nil
+	if name.Namespace == "" || name.IsRival() {
+		return f.grouped[name], nil
 	}
 	if o := f.state.Objects.At(mesh.ObjectName{Kind: config.KindService, Namespace: name.Namespace, Name: name.Name}); o != nil {
 		service, _ = (*o).(*mesh.Service)

@@ -2,7 +2,6 @@ package world
 
 import (
 	"cmp"
-	"net/netip"
 	"slices"
 
 	"isthmus.dev/isthmus/mesh"
@@ -60,24 +59,7 @@ func (f *folding) claim(claim string, change func([]*mesh.Service) []*mesh.Servi
 	}
 }
 
-// olderEntry orders by age, then by name.
+// olderEntry orders by claim, then by host.
 func olderEntry(a, b *mesh.Service) int {
-	x, y := a.Outside, b.Outside
-	return cmp.Or(mesh.CompareAge(x.Since, y.Since), compareObjects(x.Object, y.Object), cmp.Compare(a.Name.Name, b.Name.Name))
-}
-
-// outside is the service of a host outside: the oldest that claims it, with those of its addresses that no older one claims.
-func (f *folding) outside(host mesh.Host) *mesh.Service {
-	all := f.state.entries.At(string(host))
-	if all == nil {
-		return nil
-	}
-	s := *(*all)[0]
-	outside := *s.Outside
-	outside.Addresses = slices.DeleteFunc(slices.Clone(outside.Addresses), func(a netip.Addr) bool {
-		by := f.state.entries.At(a.String())
-		return by == nil || (*by)[0].Name != s.Name || (*by)[0].Outside.Object != outside.Object
-	})
-	s.Outside = &outside
-	return &s
+	return cmp.Or(mesh.CompareClaims("", a.Outside.Claim(), b.Outside.Claim()), cmp.Compare(a.Name.Name, b.Name.Name))
 }

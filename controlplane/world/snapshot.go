@@ -29,6 +29,10 @@ type Snapshot struct {
 	Rules pmap.Map[mesh.Host, rule.Set]
 	// Senders are the objects whose rules send requests to a host, by that host.
 	Senders pmap.Map[mesh.Host, pmap.Map[mesh.ObjectName, struct{}]]
+	// Entries are the ServiceEntries that claim a host or an address, one service for each of their hosts, the oldest first.
+	Entries pmap.Map[string, []*mesh.Service]
+	// AddressOwners are the Services and workloads that have one of those addresses.
+	AddressOwners pmap.Map[netip.Addr, mesh.Claim]
 	// Mesh is what counts for the whole mesh of this cluster; nil where nothing is said.
 	Mesh *rule.Mesh
 	// Granted are those who may see more of this cluster than others do, by the object's name; see [Snapshot.Observers].
@@ -76,6 +80,14 @@ func (s *Snapshot) Root() string {
 		return s.Mesh.Root
 	}
 	return mesh.SystemNamespace
+}
+
+// EntriesFor returns the [Snapshot.Entries] of a host or an address.
+func (s *Snapshot) EntriesFor(claim string) []*mesh.Service {
+	if all := s.Entries.At(claim); all != nil {
+		return *all
+	}
+	return nil
 }
 
 // Observers are the grants that count: those of the root namespaces.

@@ -256,6 +256,9 @@ func (n *node[K, V]) at(k K) int {
 	panic("pmap: a leaf has lost a key")
 }
 
+// All yields the entries as they are now. The edit must not be changed meanwhile.
+func (e *Edit[K, V]) All() iter.Seq2[K, *V] { return e.m.All() }
+
 // Map is the result. The edit must not be used after it.
 func (e *Edit[K, V]) Map() Map[K, V] {
 	if e.m.size == 0 {

@@ -119,9 +119,6 @@ func withCode(reply *wire.Msg, code int) *wire.Msg {
 
 // lookup finds a full name, or a short one relative to the namespace (ratings, ratings.shop, ratings.shop.svc), or a pattern that has it.
 func (t *table) lookup(name string) (netip.Addr, bool) {
-	if address, ok := t.names[name]; ok {
-		return address, true
-	}
 	full := ""
 	switch labels := wire.CountLabel(name); {
 	case labels == 1:
@@ -132,6 +129,9 @@ func (t *table) lookup(name string) (netip.Addr, bool) {
 		full = name + clusterZone
 	}
 	if address, ok := t.names[full]; ok {
+		return address, true
+	}
+	if address, ok := t.names[name]; ok { // after the short names, which a ServiceEntry cannot take from a Service
 		return address, true
 	}
 	if t.zone(name) != "" {

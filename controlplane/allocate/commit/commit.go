@@ -244,6 +244,9 @@ func (c *Committer) observe(now time.Time) {
 	}
 	c.seen = s
 	for name := range pmap.Diff(old.Services, s.Services) {
+		if name.IsRival() {
+			continue // it shares the address of its host
+		}
 		service := s.Services.At(name)
 		c.want(name.LocalHost(), service != nil && !service.Address.IsValid() && !service.Headless, "", now)
 		c.wantSet(s, name, now)

@@ -4,6 +4,7 @@
 // differs ([pmap.Diff]) and calls the functions of package translate again for that alone, once for all proxies that see it
 // alike. What a proxy has is the union of shared parts and its own ([Plan.For]):
 //
+//	addresses    listeners at the addresses that ServiceEntries list, for most clients and for some namespaces
 //	common       clusters, listeners, routes and names under the rules that count for most clients
 //	zone         endpoints, as clients in one zone prefer them
 //	namespace    what differs for clients of a namespace with rules or a scope of its own, or of a part of one: it covers or hides what is below
@@ -18,6 +19,7 @@
 package build
 
 import (
+	"net/netip"
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -55,8 +57,11 @@ type Plan struct {
 	// labelled are those of hosts whose rules choose callers by labels.
 	labelled pmap.Map[mesh.Host, built]
 	layers   layers
-	gateway  xds.State
-	tcp      int // exported services with a TCP port
+	// addresses are those that the ServiceEntries of hosts list; addressLayers have their listeners.
+	addresses     pmap.Map[netip.Addr, claimed]
+	addressLayers layers
+	gateway       xds.State
+	tcp           int // exported services with a TCP port
 	// behind are hosts that changed and are not built yet; later those of them whose rules name others.
 	behind, later hostSet
 	work          Work
@@ -134,6 +139,6 @@ func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
 	}
 	own = p.own(id.Workload(), own)
 	own.calls = calls
-	return xds.Union(p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
+	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
 		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state), own
 }

@@ -100,7 +100,7 @@ func (p Plan) secrets(w *mesh.Workload, hosts map[mesh.Host]*forSome) xds.State 
 
 // forSome is what a workload has alone of a host; nil where no rule chooses it by its labels.
 func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
-	h := *b.host
+	h := *b.host.In(view)
 	if !h.Sees(view) {
 		return nil
 	}
@@ -140,7 +140,7 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 			made.resources[xds.RouteType] = append(made.resources[xds.RouteType], translate.Routes(&h, port, rules, find))
 			continue
 		}
-		for _, at := range append(h.Others(), &h) {
+		for _, at := range append(p.addressesWon(&h, port.Number, view), &h) {
 			made.resources[xds.ListenerType] = append(made.resources[xds.ListenerType], translate.Listener(at, port, rules, find))
 		}
 	}

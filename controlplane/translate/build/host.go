@@ -50,18 +50,20 @@ type madeVariant struct {
 
 // build computes everything of a host.
 func (st *step) build(h *translate.Host) (*built, *made) {
-	all, alone := h.For(""), len(h.Targets()) == 0
-	m := &made{common: st.shared(h, all, ""), endpoints: st.assignments(h, all, nil), namespaces: map[string]madeVariant{}}
+	usual := h.In("")
+	all, alone := usual.For(""), len(h.Targets()) == 0
+	m := &made{common: st.shared(usual, all, ""), endpoints: st.assignments(h, all, nil), namespaces: map[string]madeVariant{}}
 	for _, ns := range st.namespacesOf(h) {
-		rules := h.For(ns)
-		if rules.Same(&all) && alone && h.Sees(ns) == h.Sees("") {
+		seen := h.In(ns)
+		rules, alike := seen.For(ns), seen == usual && seen.Sees(ns) == usual.Sees("")
+		if rules.Same(&all) && alone && alike {
 			continue // its rules are for everybody, and name no host that may look otherwise from there
 		}
 		v := madeVariant{}
-		if mine := st.shared(h, rules, ns); !sameResources(mine, m.common) {
+		if mine := st.shared(seen, rules, ns); !sameResources(mine, m.common) {
 			v.common = cover(mine, m.common)
 		}
-		if !rules.SamePolicies(&all) || h.Sees(ns) != h.Sees("") {
+		if !rules.SamePolicies(&all) || !alike {
 			v.endpoints = st.covering(h, rules, m.endpoints, nil)
 			v.names = assignmentNames(h, all, rules)
 		}
@@ -89,10 +91,10 @@ func (st *step) selects(hosts map[mesh.Host]bool) bool {
 // relist computes the endpoints of a host again, in some zones; in all if none is named.
 func (st *step) relist(b *built, zones []string) *made {
 	h := b.host
-	m := &made{endpoints: st.assignments(h, h.For(""), zones), namespaces: map[string]madeVariant{}}
+	m := &made{endpoints: st.assignments(h, h.In("").For(""), zones), namespaces: map[string]madeVariant{}}
 	for ns, v := range b.namespaces {
 		if v.differ {
-			m.namespaces[ns] = madeVariant{endpoints: st.covering(h, h.For(ns), m.endpoints, zones)}
+			m.namespaces[ns] = madeVariant{endpoints: st.covering(h, h.In(ns).For(ns), m.endpoints, zones)}
 		}
 	}
 	return m
@@ -150,10 +152,6 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 		}
 		out[xds.ListenerType] = append(out[xds.ListenerType], translate.Listener(h, p, rules, find))
 		st.work.Listeners++
-		for _, other := range h.Others() {
-			out[xds.ListenerType] = append(out[xds.ListenerType], translate.Listener(other, p, rules, find))
-			st.work.Listeners++
-		}
 	}
 	if h.Named() {
 		out[xds.NameTableType] = []resource{translate.Names(h)}
@@ -165,8 +163,10 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 // finder finds other hosts as clients of a namespace see them, or one of those by its labels.
 func finder(hosts pmap.Map[mesh.Host, built], ns string, labels map[string]string) translate.Lookup {
 	return func(host mesh.Host) (*translate.Host, rule.Effective) {
-		if b := hosts.At(host); b != nil && b.host != nil && b.host.Sees(ns) {
-			return b.host, b.host.ForWorkload(ns, labels)
+		if b := hosts.At(host); b != nil {
+			if h := b.host.In(ns); h != nil && h.Sees(ns) {
+				return h, h.ForWorkload(ns, labels)
+			}
 		}
 		return nil, rule.Effective{}
 	}
@@ -178,7 +178,7 @@ func (st *step) assignments(h *translate.Host, rules rule.Effective, zones []str
 		zones = zonesOf(st.new.Zones)
 	}
 	out := map[string][]resource{}
-	if !h.Sees(rules.Caller.View) {
+	if h = h.In(rules.Caller.View); !h.Sees(rules.Caller.View) {
 		return out
 	}
 	for _, p := range h.Ports {
@@ -244,6 +244,7 @@ func namesByType(of map[string][]resource) map[string][]string {
 func assignmentNames(h *translate.Host, all ...rule.Effective) []string {
 	found := map[string]bool{}
 	for _, rules := range all {
+		h := h.In(rules.Caller.View)
 		for _, p := range h.Ports {
 			for _, subset := range rules.Subsets() {
 				name := translate.ClusterName(p.Number, subset, h.Name)

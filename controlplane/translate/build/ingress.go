@@ -1,7 +1,6 @@
 package build
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -46,7 +45,7 @@ type linkedSite struct {
 	part    rule.Fragment
 }
 
-// Fronts are the gateway objects that a gateway with these labels is chosen by, by namespace and name.
+// Fronts are the gateway objects that a gateway with these labels is chosen by, the oldest first.
 func Fronts(s *world.Snapshot, labels map[string]string) []*rule.Front {
 	var out []*rule.Front
 	for _, front := range s.Fronts.All() {
@@ -60,10 +59,7 @@ func Fronts(s *world.Snapshot, labels map[string]string) []*rule.Front {
 
 // SortFronts puts gateway objects in the order in which they take ports and hosts.
 func SortFronts(fronts []*rule.Front) {
-	slices.SortFunc(fronts, func(a, b *rule.Front) int {
-		x, y := a.Listen.Object, b.Listen.Object
-		return cmp.Or(cmp.Compare(x.Namespace, y.Namespace), cmp.Compare(x.Name, y.Name))
-	})
+	slices.SortFunc(fronts, func(a, b *rule.Front) int { return mesh.CompareClaims("", a.Listen.Claim(), b.Listen.Claim()) })
 }
 
 // Credential finds what an ingress gateway may show: secrets of its own namespace, and of no other.

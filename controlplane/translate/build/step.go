@@ -74,7 +74,8 @@ func (st *step) mark() {
 	st.endpoints, st.whole = map[mesh.Host]bool{}, map[mesh.Host]bool{}
 	behind := st.behind.Edit()
 	changed := func(host mesh.Host) { behind.Put(host, present) }
-	if !sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes { // regions, gateways and grants are everywhere
+	if !sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
+		!slices.Equal(st.old.Mesh.Defaults().Services, st.new.Mesh.Defaults().Services) { // regions, gateways and grants are everywhere
 		for name := range st.new.Services.Keys() {
 			changed(name.LocalHost())
 		}
@@ -164,7 +165,7 @@ const looks = 16
 // translate computes what has changed of the hosts that were taken, of those whose endpoints changed, and of those whose
 // rules name a host that has changed.
 func (st *step) translate() {
-	hosts, referrers := st.hosts.Edit(), st.referrers.Edit()
+	before, hosts, referrers := st.hosts, st.hosts.Edit(), st.referrers.Edit()
 	rebuild, relist := map[mesh.Host]bool{}, map[mesh.Host]bool{}
 	for host := range st.endpoints {
 		if _, known := hosts.Get(host); known && !st.whole[host] {
@@ -223,6 +224,7 @@ func (st *step) translate() {
 			st.edits.relist(b, st.relist(b, all), all)
 		}
 	}
+	st.listenAtAddresses(before, rebuild)
 	st.done = rebuild
 	maps.Copy(st.done, relist)
 }
@@ -340,21 +342,44 @@ func selfOf(s *world.Snapshot) translate.Self {
 func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.Host {
 	name, set := mesh.ServiceOf(host)
 	if !set {
-		if service := s.Services.At(name); service != nil {
-			return translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
-		}
-		return nil
+		return localHost(s, self, name)
 	}
 	if i := s.Imports.At(name); i != nil {
-		return translate.SetHost(self, i, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host), s.Identity)
+		h := translate.SetHost(self, i, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host), s.Identity)
+		var exported *mesh.Service
+		if own := i.Exporter(self.Cluster); own != nil {
+			exported = own.Local
+		}
+		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, exported)
+		return h
 	}
 	return nil
+}
+
+// localHost makes the host of a Service, or of a ServiceEntry with its rivals; nil if there is none.
+func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *translate.Host {
+	service, host := s.Services.At(name), name.LocalHost()
+	if service == nil {
+		return nil
+	}
+	h := translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
+	if service.Outside == nil {
+		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, service)
+		return h
+	}
+	for _, rival := range service.Outside.Rivals {
+		h.Rivals = append(h.Rivals, localHost(s, self, rival))
+	}
+	return h
 }
 
 // sameShape tells whether two forms of a host differ in nothing but endpoints.
 func sameShape(a, b *translate.Host) bool {
 	if a.VIP != b.VIP || a.Outside != b.Outside || a.Owner != b.Owner || a.OwnPods != b.OwnPods || a.Yields != b.Yields || a.Self != b.Self || len(a.Exporters) != len(b.Exporters) ||
 		!slices.Equal(a.Ports, b.Ports) || a.Rules != b.Rules || !slices.Equal(a.Producers, b.Producers) || !reflect.DeepEqual(a.Lingering, b.Lingering) {
+		return false
+	}
+	if !slices.Equal(a.Audience, b.Audience) || !slices.EqualFunc(a.Rivals, b.Rivals, sameShape) {
 		return false
 	}
 	for i := range a.Exporters {

@@ -1,0 +1,43 @@
+package translate
+
+import (
+	"net/netip"
+	"strings"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// In returns the definition of the host that applies to callers with a view: of the ServiceEntries that they see, the one with
+// the strongest claim. If they see none, it returns h, for which Sees is false.
+func (h *Host) In(view string) *Host {
+	if h == nil || len(h.Rivals) == 0 {
+		return h
+	}
+	namespace, _, _ := strings.Cut(view, "/")
+	best, seen := h, h.Sees(view)
+	for _, rival := range h.Rivals {
+		if rival.Sees(view) && (!seen || mesh.CompareClaims(namespace, rival.Outside.Claim(), best.Outside.Claim()) < 0) {
+			best, seen = rival, true
+		}
+	}
+	return best
+}
+
+// At returns the host as it is called at one of its ServiceEntry's addresses.
+func (h *Host) At(address netip.Addr) *Host {
+	other := *h
+	other.VIP = address
+	return &other
+}
+
+// Addresses returns the addresses that any of the host's ServiceEntries claims, possibly with repetitions. h may be nil.
+func (h *Host) Addresses() []netip.Addr {
+	if h == nil || h.Outside == nil {
+		return nil
+	}
+	out := h.Outside.Claimed()
+	for _, rival := range h.Rivals {
+		out = append(out, rival.Outside.Claimed()...)
+	}
+	return out
+}

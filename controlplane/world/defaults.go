@@ -1,0 +1,47 @@
+package world
+
+import (
+	"reflect"
+	"slices"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// replacing gives a value that is not stored yet the age of the one that it would replace.
+func replacing(old, value any) any {
+	was, _ := old.(*rule.Object)
+	if is, _ := value.(*rule.Object); was != nil && is != nil {
+		return is.Replacing(was)
+	}
+	return value
+}
+
+// setMesh replaces the mesh settings, and files again the objects whose meaning depends on what has changed.
+func (f *folding) setMesh(m *rule.Mesh) {
+	old := f.state.Mesh
+	f.state.Mesh = m
+	for _, settings := range []*rule.Mesh{old, m} {
+		for _, host := range settings.AuthorizerHosts() {
+			if name, _ := mesh.ServiceOf(host); name.Namespace == "" {
+				f.redefined[name] = true
+			}
+		}
+	}
+	if reflect.DeepEqual(old.Defaults(), m.Defaults()) {
+		return
+	}
+	for name, value := range f.objects.All() {
+		switch v := (*value).(type) {
+		case *rule.Object:
+			if v.DefaultAudience {
+				f.setRule(v, f.linked(v))
+				f.setFronts(name, v, v)
+			}
+		case []*mesh.Service:
+			if !slices.Equal(old.Defaults().Services, m.Defaults().Services) {
+				f.setEntry(v, v)
+			}
+		}
+	}
+}
