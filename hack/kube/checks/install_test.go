@@ -201,6 +201,7 @@ func TestInstall(t *testing.T) {
 	t.Run("state damaged", func(t *testing.T) { stateDamaged(t, west) })
 	t.Run("node killed", func(t *testing.T) { nodeKilled(t, east, west) })
 	t.Run("granted", func(t *testing.T) { granted(t, east, north) })
+	t.Run("audit names user", func(t *testing.T) { auditNamesUser(t, east) })
 	t.Run("named", func(t *testing.T) { named(t, east, north) })
 	t.Run("revocation", func(t *testing.T) { revocationClosesConnections(t, east, west, north) })
 }
