@@ -107,7 +107,7 @@ func served(m Mesh, w *mesh.Workload, wanted uint32) (servedPort, error) {
 	if serving := m.Snapshot.Serving.At(w.Name); serving != nil {
 		for _, s := range serving.Services {
 			for _, p := range s.Ports {
-				if n := w.TargetPort(p); n != 0 {
+				if n := s.TargetPortAt(w, p); n != 0 {
 					all = append(all, servedPort{n, p, s.Name})
 				}
 			}

@@ -120,6 +120,9 @@ func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
 	if !ok || len(chain.GetFilters()) == 0 {
 		return ruling{reason: fmt.Sprintf("the sidecar of %s has port %d closed", w.Name.Name, c.server.Port())}, nil
 	}
+	if _, fromSidecar := mesh.HostOfSNI(c.sni); fromSidecar && c.identity != "" && chain.GetTransportSocket() == nil {
+		return ruling{reason: fmt.Sprintf("the sidecar of %s does not terminate mTLS for this service on port %d, so the handshake fails", w.Name.Name, c.server.Port())}, nil
+	}
 	if r, err := handshake(state, chain, c); err != nil || !r.allowed {
 		return r, err
 	}

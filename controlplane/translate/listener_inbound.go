@@ -141,7 +141,7 @@ func appPorts(w *mesh.Workload, services []*mesh.Service) []*appPort {
 	byNumber := map[uint32]*appPort{}
 	for _, svc := range services {
 		for _, p := range svc.Ports {
-			n := w.TargetPort(p)
+			n := svc.TargetPortAt(w, p)
 			if n == 0 || slices.Contains(proxyPorts, n) {
 				continue // the workload has no port of that name, or the sidecar would connect to itself
 			}
