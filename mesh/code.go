@@ -124,9 +124,6 @@ func Codes() []Code {
 		{CodeNoRule, "A policy without rules", "", "A policy that refuses or reports calls does so with those that its rules mean. It has none.", "Give it rules. One that is empty, {}, means every call."},
 		{CodeSidecarsMutual, "Sidecars go on with mTLS", "", "PeerAuthentication asks for clear text. The server takes it, and mTLS besides: sidecars call each other by nothing else.", "Nothing has to be done."},
 		{CodeClosed, "Invalid stored object fails closed", "", "The stored object is invalid and has no earlier valid version. An AuthorizationPolicy denies all traffic to the workloads that it selects, unless it is an AUDIT or dry-run policy. A PeerAuthentication keeps its STRICT modes. A Sidecar keeps REGISTRY_ONLY and its valid egress hosts. MeshSettings keep their valid fields. A RequestAuthentication keeps its valid JWT rules and rejects the tokens of the others; if it has no readable rule, it denies every request.", "Correct the errors that the object's other findings name, or delete the object."},
-		{CodeLastValid, "Last valid version stays in force", "", "Kubernetes stored an invalid version of the object, for example while the validating webhook was unreachable. The control plane keeps enforcing the last valid version that it saw, also after a restart.", "Correct the errors that the object's other findings name. Deleting the object removes the last valid version too."},
-		{CodeNoTarget, "Policy with targetRefs selects no workload", "", "targetRef and targetRefs attach a policy to a waypoint or a Gateway API gateway. Isthmus runs neither, and sidecars ignore such a policy, as in Istio.", "Use selector.matchLabels to apply the policy to sidecars or to the ingress gateway."},
-		{CodeListenerIgnored, "Sidecar listener setting is ignored", "", "Isthmus derives a sidecar's listeners from Services, so it ignores ingress and egress.port of a Sidecar. The egress hosts apply on all of their ports, and outboundTrafficPolicy applies.", "Remove the field. Set the application's port in the Service's targetPort, and restrict ports with an AuthorizationPolicy at the server."},
 		{CodeNotGranted, "An export of a namespace that is not granted", "", "The federation document grants each cluster the namespaces from which it may export. This is none of them, so nothing is exported.", "On the authority: isthmus cluster grant NAME NAMESPACE. Or use a granted one."},
 		{CodeLongName, "A name too long for a server name", "", "Gateways tell services apart by server names of at most 255 bytes with labels of at most 63. The name does not fit.", "Give the service or its namespace a shorter name."},
 		{CodeNoHost, "A rule for a host that is not there", "IST0101", "There is no such service, so the rule governs nothing.", "Correct the name, or apply the Service."},
@@ -185,7 +182,7 @@ func Codes() []Code {
 		{CodeImportReduced, "Imported with fewer slots", "", "What the exporter's services multiply to is more than one exporter may have: of this one a slot a port and subset is used, so one pod.", "The operators of the exporter can unexport services, or give the largest fewer ports or subsets."},
 		{CodeImportOverBudget, "Not imported: over the budget", "", "Even with one slot a port and subset what the exporter's services multiply to is too much.", "The operators of the exporter can unexport services, or give the largest fewer ports or subsets."},
 		{CodeImportPatterns, "Rules of another cluster are not used: too many patterns", "", "The regular expressions of all rules that the exporter sends along come to more than every proxy should hold: those of this service are left out.", "The operators of the exporter can match by prefix or by whole values."},
-	}, tenancyCodes(), telemetryCodes())
+	}, tenancyCodes(), telemetryCodes(), admissionCodes())
 }
 
 // telemetryCodes are those about how calls are told about.
@@ -204,5 +201,14 @@ func tenancyCodes() []Code {
 	return []Code{
 		{CodeUnknownTrustDomain, "A principal of an unknown trust domain", "", "An AuthorizationPolicy names a trust domain that is no member of the federation, no trust-domain link and no alias. No caller can present it: an ALLOW rule admits nobody by it, and a DENY rule denies nobody.", "Write cluster.local for this cluster, or add a former trust domain to trustDomainAliases in MeshSettings."},
 		{CodeShadowedRoute, "A route that loses to another namespace", "IST0109", "Another namespace routes the same host and takes precedence: its VirtualService is older, it owns the Gateway, or its callers use its own ServiceEntry. docs/reference/namespaces.md has the order.", "Use another host or match, or limit the VirtualService with exportTo. To share a host at a gateway, list NAMESPACE/HOST for each namespace in one Gateway."},
+	}
+}
+
+// admissionCodes are about objects that are stored although they do not apply as written.
+func admissionCodes() []Code {
+	return []Code{
+		{CodeLastValid, "Last valid version stays in force", "", "Kubernetes stored an invalid version of the object, for example while the validating webhook was unreachable. The control plane keeps enforcing the last valid version that it saw, also after a restart.", "Correct the errors that the object's other findings name. Deleting the object removes the last valid version too."},
+		{CodeNoTarget, "Policy with targetRefs selects no workload", "", "targetRef and targetRefs attach a policy to a waypoint or a Gateway API gateway. Isthmus runs neither, and sidecars ignore such a policy, as in Istio.", "Use selector.matchLabels to apply the policy to sidecars or to the ingress gateway."},
+		{CodeListenerIgnored, "Sidecar listener setting is ignored", "", "Isthmus derives a sidecar's listeners from Services, so it ignores ingress and egress.port of a Sidecar. The egress hosts apply on all of their ports, and outboundTrafficPolicy applies.", "Remove the field. Set the application's port in the Service's targetPort, and restrict ports with an AuthorizationPolicy at the server."},
 	}
 }
