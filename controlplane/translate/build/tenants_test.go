@@ -21,7 +21,10 @@ import (
 // stored compiles one object as a registry would deliver it; id is NAMESPACE/NAME, and a lower age is older.
 func stored(t rapid.TB, kind, id string, age int, spec string) mesh.SetObject {
 	t.Helper()
-	api := map[string]string{"Service": "v1", "AuthorizationPolicy": "security.istio.io/v1", "MeshSettings": "isthmus.dev/v1alpha1"}[kind]
+	api := map[string]string{
+		"Service": "v1", "AuthorizationPolicy": "security.istio.io/v1", "RequestAuthentication": "security.istio.io/v1",
+		"Telemetry": "telemetry.istio.io/v1", "MeshSettings": "isthmus.dev/v1alpha1", "RateLimit": "isthmus.dev/v1alpha1",
+	}[kind]
 	if api == "" {
 		api = "networking.istio.io/v1"
 	}
