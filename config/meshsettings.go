@@ -35,6 +35,7 @@ var meshSettingsFields = fieldTable(sinkFields, []field{
 	{path: "spec.defaultVirtualServiceExportTo", standard: "*", note: "for VirtualServices without exportTo: " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.defaultDestinationRuleExportTo", standard: "*", note: "for DestinationRules without exportTo: " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to what no service names, addresses of pods among them", test: "translate/build TestMeshSettings"},
+	{path: "spec.pathNormalization.normalization", values: []string{"DEFAULT", "BASE", "MERGE_SLASHES", "DECODE_AND_MERGE_SLASHES"}, standard: "BASE", note: "applied by this cluster's proxies before routes and policies; with DECODE_AND_MERGE_SLASHES a DENY on /admin* also matches /x/..%2fadmin", test: "translate TestPathNormalization"},
 	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "so many proxies before ingress gateways are believed: who calls is that last but so many of x-forwarded-for, for remoteIpBlocks; 0 believes nobody", test: "translate TestDoor"},
 	{path: "spec.extensionProviders.name", note: "by which an AuthorizationPolicy or a Telemetry names it", test: "config testdata/settings.txtar"},
 }, beneath([]string{"spec.extensionProviders.envoyExtAuthzHttp", "spec.extensionProviders.envoyExtAuthzGrpc"}, []field{
@@ -82,6 +83,12 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 			m.invalid(at, "it has no mode")("write mode: ALLOW_ANY or mode: REGISTRY_ONLY")
 		}
 		out.Closed = spec.OutboundTrafficPolicy.Mode == meshconfig.MeshConfig_OutboundTrafficPolicy_REGISTRY_ONLY
+	}
+	switch spec.GetPathNormalization().GetNormalization() {
+	case meshconfig.MeshConfig_ProxyPathNormalization_MERGE_SLASHES:
+		out.Paths = rule.Paths{MergeSlashes: true}
+	case meshconfig.MeshConfig_ProxyPathNormalization_DECODE_AND_MERGE_SLASHES:
+		out.Paths = rule.Paths{MergeSlashes: true, DecodeSlashes: true}
 	}
 	if out.Proxies = spec.GetDefaultConfig().GetGatewayTopology().GetNumTrustedProxies(); out.Proxies > maxProxies {
 		m.invalid([]any{"spec", "defaultConfig", "gatewayTopology", "numTrustedProxies"}, "%d proxies, %d at most", out.Proxies, maxProxies)(

@@ -203,8 +203,9 @@ type Guard struct {
 	Said []*Access
 	// forms are those that count for the form of connections, the most special first.
 	forms []*Access
-	// Proxies are those of [Mesh].
+	// Proxies and Paths are those of [Mesh].
 	Proxies uint32
+	Paths   Paths
 	open    bool // that of Mesh
 	// principals is what resolved some of Said; zero where it changed nothing.
 	principals Principals
@@ -221,7 +222,7 @@ func GuardOf(labels map[string]string, own, root *Gate, m *Mesh) Guard {
 func GuardFor(labels []map[string]string, gates Levels[Gate], m *Mesh) Guard {
 	var g Guard
 	if m != nil {
-		g.Proxies, g.open = m.Proxies, m.Open
+		g.Proxies, g.Paths, g.open = m.Proxies, m.Paths, m.Open
 	}
 	var special, namespace, all [2]*Access
 	first := func(at **Access, a *Access) {
@@ -280,7 +281,7 @@ func GuardFor(labels []map[string]string, gates Levels[Gate], m *Mesh) Guard {
 
 // Same tells whether two are made of the same objects.
 func (g Guard) Same(o Guard) bool {
-	return g.Proxies == o.Proxies && g.open == o.open && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
+	return g.Proxies == o.Proxies && g.Paths == o.Paths && g.open == o.open && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
 		return a == b || a.of != nil && a.of == b.of && a.Server == b.Server
 	})
 }

@@ -21,6 +21,8 @@ type Mesh struct {
 	Authorizers map[string]*Authorizer
 	// Proxies is how many there are before ingress gateways that say rightly, in x-forwarded-for, from where they were called.
 	Proxies uint32
+	// Paths is the path normalization of every proxy.
+	Paths Paths
 	// Sinks of access logs, by name; beside them there is [StandardSink], unless it is among them.
 	Sinks map[string]*Sink
 	// Logged is where the calls of workloads are logged of which no object says anything; nil: nowhere.

@@ -50,7 +50,7 @@ func (v *view) clearChain(p *appPort, guard rule.Guard, at place) *listenerv3.Fi
 
 // clearHTTP asks the policies of the route. Who calls is an application, so it may steer nothing.
 func clearHTTP(p *appPort, guard rule.Guard) []*listenerv3.Filter {
-	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number))
+	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths)
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(fromApplication())
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE

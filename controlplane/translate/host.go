@@ -21,6 +21,8 @@ type Self struct {
 	SecondRoot string
 	// Scopes say which callers know which hosts.
 	Scopes *rule.Scopes
+	// Paths is the mesh's path normalization.
+	Paths rule.Paths
 }
 
 // SelfOf reads it from the federation document; the others are the fields of their names.

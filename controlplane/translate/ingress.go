@@ -109,7 +109,7 @@ func (w *Way) context() *tlsv3.DownstreamTlsContext {
 // manager takes requests of strangers: what only proxies say of a request is taken out of theirs, and their address is the one
 // they connect from, unless proxies before the gateway are trusted to say it.
 func (w *Way) manager(guard rule.Guard) *hcmv3.HttpConnectionManager {
-	m := connectionManager(mesh.IngressStatName(w.Port), w.Name)
+	m := connectionManager(mesh.IngressStatName(w.Port), w.Name, guard.Paths)
 	m.UseRemoteAddress, m.XffNumTrustedHops = yes(), guard.Proxies
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE
 	m.EarlyHeaderMutationExtensions = sanitize(fromOutside())

@@ -210,7 +210,7 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 // inboundHTTP tells the application who calls (XFCC), refuses whom the route does not admit, and marks the answers it
 // makes itself because the application could not be reached.
 func inboundHTTP(p *appPort, guard rule.Guard) []*listenerv3.Filter {
-	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number))
+	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths)
 	// A request that is malformed, for example by a rule of its caller, ends alone and not with all others of its connection.
 	m.Http2ProtocolOptions = &corev3.Http2ProtocolOptions{AllowConnect: true, OverrideStreamErrorOnInvalidHttpMessage: yes()}
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)

@@ -87,7 +87,7 @@ func Listener(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resou
 }
 
 func outboundHTTP(h *Host, p mesh.Port, rules rule.Effective) *hcmv3.HttpConnectionManager {
-	m := connectionManager(mesh.StatName(p.Number, "", h.Name), RouteName(h.Name, p.Number))
+	m := connectionManager(mesh.StatName(p.Number, "", h.Name), RouteName(h.Name, p.Number), h.Self.Paths)
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostHeader(h.Name, p.Number)
 	m.EarlyHeaderMutationExtensions = sanitize(fromApplication())
 	last := router()
@@ -121,9 +121,15 @@ func hostHeader(h mesh.Host, port uint32) string {
 
 // connectionManager has the settings both directions share; routes come by RDS. Requests pass as they were sent, but for
 // their path: it is normalised (Istio's BASE: dots and backslashes, and what need not be escaped), because rules are about
-// the normalised one. Slashes, doubled or escaped, stay.
-func connectionManager(stat, routes string) *hcmv3.HttpConnectionManager {
+// the normalised one. Slashes, doubled or escaped, stay unless paths sets otherwise.
+func connectionManager(stat, routes string, paths rule.Paths) *hcmv3.HttpConnectionManager {
+	var escaped hcmv3.HttpConnectionManager_PathWithEscapedSlashesAction
+	if paths.DecodeSlashes {
+		escaped = hcmv3.HttpConnectionManager_UNESCAPE_AND_FORWARD
+	}
 	return &hcmv3.HttpConnectionManager{
+		MergeSlashes: paths.MergeSlashes, PathWithEscapedSlashesAction: escaped,
+
 		StatPrefix: stat,
 		CodecType:  hcmv3.HttpConnectionManager_AUTO,
 		RouteSpecifier: &hcmv3.HttpConnectionManager_Rds{
