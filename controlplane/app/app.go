@@ -164,6 +164,9 @@ func Run(ctx context.Context, config Config) error {
 	if config.Kubernetes != nil {
 		return runInside(ctx, config)
 	}
+	if err := claimDirectory(config.Dir); err != nil {
+		return err
+	}
 	registry, err := openRegistry(ctx, config)
 	if err != nil {
 		return err

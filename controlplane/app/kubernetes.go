@@ -118,6 +118,9 @@ func (h *health) serve(ctx context.Context) error {
 func openKubernetes(c Config, client *kube.Client) (*registry, error) {
 	state := client.State(c.Dir)
 	leaders, err := store.OpenKept(filepath.Join(c.Dir, "leader"), state)
+	if err == nil {
+		err = claimSecrets(leaders)
+	}
 	if err != nil {
 		return nil, err
 	}

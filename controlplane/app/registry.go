@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 
@@ -54,13 +55,20 @@ func openRegistry(ctx context.Context, c Config) (*registry, error) {
 		if err := c.Etcd.CheckKeyMode(); err != nil {
 			c.Log.Warn("the etcd client key is not private", "err", err, "hint", hint.Of(err))
 		}
-		return etcdRegistry(c, client, etcd.NewStore(client)), nil
+		objects := etcd.NewStore(client)
+		if err := objects.ClaimFormat(ctx); err != nil {
+			return nil, errors.Join(err, client.Close())
+		}
+		return etcdRegistry(c, client, objects), nil
 	}
 	server, err := etcd.Embedded(ctx, etcd.EmbeddedConfig{
 		Dir: filepath.Join(c.Dir, "etcd"), RunDir: c.socket("etcd"), Logger: levels.Of(c.Log, "registry"),
 	})
 	if err != nil {
 		return nil, err
+	}
+	if err := server.Store().ClaimFormat(ctx); err != nil {
+		return nil, errors.Join(err, server.Close())
 	}
 	r := etcdRegistry(c, server.Client(), server.Store())
 	r.close = server.Close
