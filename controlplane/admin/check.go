@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/internal/version"
 )
 
 // Results of a check.
@@ -31,6 +32,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
 		out = append(out, checkProxies(max(proxies, snapshot.Workloads.Len()), s.config.Proxies()))
+		out = append(out, checkVersions(version.String(), s.config.Proxies())...)
 	}
 	if s.config.Proxies != nil && s.config.Traffic != nil && snapshot.Trust != nil {
 		now := time.Now()

@@ -348,7 +348,7 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol) *clusterv3
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
 		ConnectTimeout:       duration(resilience.ConnectTimeout),
 		CircuitBreakers:      resilience.Breakers(),
-		UpstreamBindConfig:   inboundBind(),
+		UpstreamBindConfig:   inboundBind(p.number),
 		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{
 			LbEndpoints: []*endpointv3.LbEndpoint{{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{
 				Endpoint: &endpointv3.Endpoint{Address: socketAddress(w.Address.String(), p.number)},
@@ -371,7 +371,18 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol) *clusterv3
 	return c
 }
 
-// inboundBind is where connections to the application come from, at any port.
-func inboundBind() *corev3.BindConfig {
-	return &corev3.BindConfig{SourceAddress: &corev3.SocketAddress{Address: mesh.ApplicationSource, PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: 0}}}
+// inboundBind is where connections to the application come from; port is 0 for any.
+//
+// A socket option here replaces the bootstrap's, which mark the sidecar's sockets. Unmarked connections within a pod pass
+// the redirect of every release, whereas that of afcd4a57 sends marked ones back to the inbound listener. Only port 53 needs
+// the mark, or the agent's DNS server would get the connection.
+func inboundBind(port uint32) *corev3.BindConfig {
+	bind := &corev3.BindConfig{SourceAddress: &corev3.SocketAddress{Address: mesh.ApplicationSource, PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: 0}}}
+	if port != 53 {
+		// 0 and 24 are IPPROTO_IP and IP_BIND_ADDRESS_NO_PORT of Linux: connect chooses the source port.
+		bind.SocketOptions = []*corev3.SocketOption{{
+			Description: "no mark", Level: 0, Name: 24, Value: &corev3.SocketOption_IntValue{IntValue: 1}, State: corev3.SocketOption_STATE_PREBIND,
+		}}
+	}
+	return bind
 }

@@ -77,7 +77,7 @@ func (v *view) open(out Resources, l *listenerv3.Listener, w *mesh.Workload, nam
 		LbPolicy:             clusterv3.Cluster_CLUSTER_PROVIDED,
 		ConnectTimeout:       duration(resilience.ConnectTimeout),
 		CircuitBreakers:      resilience.Breakers(),
-		UpstreamBindConfig:   inboundBind(),
+		UpstreamBindConfig:   inboundBind(0),
 	})
 }
 

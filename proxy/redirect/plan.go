@@ -162,7 +162,7 @@ func New(config Config) (Plan, error) {
 		}},
 		{Name: "answered", Hook: Prerouting, Early: true, Priority: earlyPriority, Rules: []Rule{{Protocol: UDP, SourcePort: dnsPort, Untracked: true}}},
 		{Name: "output", Hook: Output, Priority: outputPriority, Rules: slices.Concat(bypassed, []Rule{
-			{Mark: config.Mark, User: config.User, From: toApplication},
+			{User: config.User, From: toApplication}, // they carry no mark, and cannot leave the pod
 			{Mark: config.Mark, User: config.User, OutInterface: "lo", NotTo: loopback, Protocol: TCP, RedirectTo: config.InboundPort},
 			{Mark: config.Mark, User: config.User},
 			{Protocol: UDP, DestPort: dnsPort, RedirectTo: config.DNSPort},

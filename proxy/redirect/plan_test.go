@@ -26,7 +26,7 @@ func TestPlan(t *testing.T) {
 
 	chain output {
 		type nat hook output priority -100; policy accept;
-		meta mark 0x00001337 ip saddr 127.0.0.6 return
+		ip saddr 127.0.0.6 return
 		meta mark 0x00001337 oifname "lo" ip daddr != 127.0.0.0/8 meta l4proto tcp redirect to :15006
 		meta mark 0x00001337 return
 		udp dport 53 redirect to :15053

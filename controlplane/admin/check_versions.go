@@ -1,0 +1,27 @@
+package admin
+
+import (
+	"fmt"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/several"
+)
+
+// checkVersions names the connected proxies that run another release than the control plane. It returns no check if
+// there are none. Such proxies are served, but lack the other release's fixes.
+func checkVersions(own string, proxies []*admin.Proxy) []*admin.Check {
+	var others []string
+	for _, p := range proxies {
+		if p.GetConnected() && p.GetVersion() != "" && p.GetVersion() != own {
+			others = append(others, fmt.Sprintf("%s (%s)", p.GetInstance(), p.GetVersion()))
+		}
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return []*admin.Check{{
+		Id: "proxy-versions", Status: checkWarn,
+		Message: fmt.Sprintf("the control plane is version %s, and these proxies are not: %s", own, several.Of(others, 3)),
+		Hint:    "finish the upgrade: restart the workloads, on Kubernetes with kubectl rollout restart; isthmus proxy status lists every proxy's version",
+	}}
+}

@@ -1,0 +1,19 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/api/admin"
+)
+
+func TestCheckNamesProxiesOfAnotherVersion(t *testing.T) {
+	proxies := []*admin.Proxy{{Instance: "shop/current", Version: "v2", Connected: true}, {Instance: "shop/gone", Version: "v1"}}
+	if checks := checkVersions("v2", proxies); len(checks) != 0 {
+		t.Errorf("all connected proxies are current: %v", checks)
+	}
+	checks := checkVersions("v2", append(proxies, &admin.Proxy{Instance: "shop/old", Version: "v1", Connected: true}))
+	if len(checks) != 1 || checks[0].GetStatus() != checkWarn || !strings.HasSuffix(checks[0].GetMessage(), ": shop/old (v1)") {
+		t.Errorf("got %v, want a warning that names only shop/old", checks)
+	}
+}

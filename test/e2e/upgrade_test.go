@@ -1,0 +1,118 @@
+package e2e
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// oldDemo is a demo that an earlier release runs from a copy of its binaries, which the test then replaces one by one.
+type oldDemo struct{ bin, dir string }
+
+func (d oldDemo) isthmus(t *testing.T, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(filepath.Join(d.bin, "isthmus"), append(args, "--dir", d.dir)...)
+	var stderr bytes.Buffer
+	cmd.Env, cmd.Stderr = append(os.Environ(), "ISTHMUS_ENVOY="+cmp.Or(os.Getenv("ISTHMUS_ENVOY"), bin("../.tools/envoy"))), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Errorf("isthmus %v: %v\n%s", args, err, tail(stderr.String(), 20))
+	}
+	return string(out)
+}
+
+func (d oldDemo) install(t *testing.T, from string, programs ...string) {
+	t.Helper()
+	for _, program := range programs {
+		if out, err := exec.Command("install", filepath.Join(from, program), d.bin).CombinedOutput(); err != nil {
+			t.Fatalf("install %s: %v\n%s", program, err, out)
+		}
+	}
+}
+
+// servesAll waits until a cluster serves its own ratings, and east reaches west by HTTP or gRPC and by TCP.
+func (d oldDemo) servesAll(t *testing.T, cluster string) {
+	t.Helper()
+	for _, route := range [][2]string{{cluster, "ratings.shop.svc.cluster.local"}, {"east", "inventory" + domain}, {"east", "ledger" + domain}} {
+		eventually(t, time.Minute, func() string {
+			var got calls
+			decode(t, "demo call", d.isthmus(t, "demo", "call", "--from", route[0], "--to", route[1], "--count", "10", "--timeout", "3s", "-o", "json"), &got)
+			if got.Failed > 0 {
+				return fmt.Sprintf("%v: %v", route, got)
+			}
+			return ""
+		})
+	}
+}
+
+// restartUnderLoad restarts a target while east sends requests on a fixed schedule, none of which may fail.
+func (d oldDemo) restartUnderLoad(t *testing.T, target string) {
+	t.Helper()
+	done := make(chan struct{})
+	var load sync.WaitGroup
+	defer load.Wait()
+	defer close(done)
+	load.Go(func() {
+		for {
+			out := d.isthmus(t, "demo", "call", "--from", "east", "--to", "reviews"+domain, "--rps", "50", "--count", "150", "--concurrency", "512", "-o", "json")
+			if !strings.Contains(out, `"failed":0,`) {
+				t.Errorf("while %s restarts: %s", target, out)
+				return
+			}
+			select {
+			case <-done:
+				return
+			default:
+			}
+		}
+	})
+	d.isthmus(t, "demo", "fault", "kill", target)
+	d.isthmus(t, "demo", "fault", "restore", target)
+	cluster, _, _ := strings.Cut(target, "/")
+	d.servesAll(t, cluster)
+}
+
+// TestUpgrade upgrades every release to this build, one cluster at a time. Each control plane opens the data that the
+// release wrote. The proxies of east stay old, because they send the load.
+func TestUpgrade(t *testing.T) {
+	listed, err := os.ReadFile("../../hack/compat/releases")
+	if err != nil {
+		t.Fatal(err)
+	}
+	restarts := map[string][]string{
+		"isthmus-controlplane": {"west/controlplane", "north/controlplane", "east/controlplane"},
+		"isthmus-proxy":        {"west", "north"},
+	}
+	for _, release := range regexp.MustCompile(`(?m)^[0-9a-f]{8,}`).FindAllString(string(listed), -1) {
+		build := exec.Command("../../hack/compat/build.sh", release)
+		build.Stderr = os.Stderr
+		built, err := build.Output()
+		if err != nil {
+			t.Fatalf("build %s: %v", release, err)
+		}
+		for _, order := range [][]string{{"isthmus-controlplane", "isthmus-proxy"}, {"isthmus-proxy", "isthmus-controlplane"}} {
+			t.Run(release+"/"+order[0]+" first", func(t *testing.T) {
+				d := oldDemo{bin: t.TempDir(), dir: filepath.Join(t.TempDir(), "demo")}
+				d.install(t, strings.TrimSpace(string(built)), "isthmus", "isthmus-controlplane", "isthmus-proxy", "isthmus-shop")
+				defer d.isthmus(t, "demo", "down")
+				if d.isthmus(t, "demo", "up", "--detach"); t.Failed() {
+					return
+				}
+				for _, program := range order {
+					d.install(t, bin(""), program)
+					for _, target := range restarts[program] {
+						d.restartUnderLoad(t, target)
+					}
+				}
+			})
+		}
+	}
+}
