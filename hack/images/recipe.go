@@ -115,12 +115,16 @@ func product(source string) (string, error) {
 }
 
 // controlPlane is the product's control plane, a static program.
-func controlPlane(source, _ string) (Image, error) {
+func controlPlane(source, work string) (Image, error) {
 	root, err := product(source)
 	if err != nil {
 		return Image{}, err
 	}
-	return Program(filepath.Join(root, "bin", "isthmus-controlplane"))
+	image, err := Program(filepath.Join(root, "bin", "isthmus-controlplane"))
+	if err != nil {
+		return Image{}, err
+	}
+	return image, image.Files.AddCABundle(filepath.Join(work, "packages"))
 }
 
 // proxy is the product's agent with its Envoy.
@@ -135,6 +139,9 @@ func proxy(source, work string) (Image, error) {
 	}
 	files, err := system(work, "libc6") // all that Envoy loads
 	if err != nil {
+		return Image{}, err
+	}
+	if err := files.AddCABundle(filepath.Join(work, "packages")); err != nil {
 		return Image{}, err
 	}
 	for name, program := range map[string]string{"usr/bin/isthmus-proxy": filepath.Join(root, "bin", "isthmus-proxy"), "usr/bin/envoy": envoy} {
