@@ -58,12 +58,10 @@ func TestThroughEnvoy(t *testing.T) {
 }
 
 func TestThroughNginx(t *testing.T) {
-	nginx, err := exec.LookPath("nginx")
-	if err != nil {
-		if nginx, err = exec.LookPath("/usr/sbin/nginx"); err != nil {
-			t.Fatal("this machine has no nginx: install nginx-light")
-		}
+	if out, err := exec.Command("../hack/nginx.sh").CombinedOutput(); err != nil {
+		t.Fatalf("fetch nginx: %v\n%s", err, out)
 	}
+	const nginx = "../.tools/nginx"
 	behind(t, func(from, to int) *exec.Cmd {
 		folder := t.TempDir()
 		config := fmt.Sprintf(`daemon off;

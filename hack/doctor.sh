@@ -84,16 +84,6 @@ tests() {
 	else
 		warn "no C compiler; make race needs one for Go's race detector" "install gcc"
 	fi
-	if PATH=$PATH:/usr/sbin command -v nginx >/dev/null; then
-		ok "nginx (tests of the dashboard)"
-	else
-		warn "no nginx; a test opens the dashboard through one" "install nginx-light (Fedora: nginx)"
-	fi
-	if [ -n "${ISTHMUS_CHROMIUM-}" ] || ldconfig -p 2>/dev/null | grep -q libnss3.so; then
-		ok "libraries of Chromium (tests of the dashboard)"
-	else
-		warn "no libnss3; the Chromium that looks at the dashboard in tests needs it" "install libnss3 (Fedora: nss), or set ISTHMUS_CHROMIUM to a Chromium that runs here"
-	fi
 	if [ -x "$root/.tools/redis/redis-server" ] || command -v redis-server >/dev/null; then
 		ok "Redis (tests of shared limits)"
 	elif command -v apt-get >/dev/null; then

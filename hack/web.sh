@@ -36,7 +36,7 @@ case ${1-} in
 		exit 1
 	}
 	;;
---install) ;;
+--install) "$root/hack/nss.sh" ;;
 *)
 	echo "web: error: unknown argument $1 (--verify and --install are known)" >&2
 	exit 64

@@ -13,7 +13,9 @@ async function executable(): Promise<string> {
 }
 
 export async function launch(): Promise<Browser> {
-  return chromium.launch({ executablePath: await executable(), args: ['--no-sandbox', '--disable-gpu'] })
+  // hack/nss.sh puts libraries there that the machine lacks.
+  const libraries = [process.env['LD_LIBRARY_PATH'], `${import.meta.dirname}/../../../.tools/nss`].filter(Boolean).join(':')
+  return chromium.launch({ executablePath: await executable(), env: { ...process.env, LD_LIBRARY_PATH: libraries }, args: ['--no-sandbox', '--disable-gpu'] })
 }
 
 /** visitor is a browser of somebody else. All that is waited for in it may take as long as our patience lasts. */
