@@ -43,6 +43,14 @@ binaries:
 envoy:
 	@hack/envoy.sh
 
+PREFIX ?= /usr/local
+
+.PHONY: install
+install: build ## install the binaries and Envoy below PREFIX (default /usr/local)
+	install -d "$(DESTDIR)$(PREFIX)/bin" "$(DESTDIR)$(PREFIX)/libexec/isthmus"
+	install bin/isthmus bin/isthmus-controlplane bin/isthmus-proxy bin/isthmus-shop "$(DESTDIR)$(PREFIX)/bin/"
+	install "$${ISTHMUS_ENVOY:-.tools/envoy}" "$(DESTDIR)$(PREFIX)/libexec/isthmus/envoy"
+
 .PHONY: demo
 demo: build ## three clusters with real Envoy on this machine, no root needed; Ctrl-C takes them down
 	@exec bin/isthmus demo up

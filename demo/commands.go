@@ -3,6 +3,7 @@ package demo
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -19,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/cli/exit"
 	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/hint"
 )
 
 // format is the value of the root's -o.
@@ -65,7 +67,7 @@ func upCommand(cfg Config) *cobra.Command {
 	cmd.Flags().BoolVar(&flags.noApp, "no-app", false, "control planes and gateways only, without the shop")
 	cmd.Flags().BoolVar(&flags.noJoin, "no-join", false, "leave all clusters but the first alone, to be joined by hand")
 	cmd.Flags().BoolVar(&flags.egress, "egress", false, "start an egress gateway in the first cluster, too")
-	cmd.Flags().StringVar(&flags.envoy, "envoy", "", "Envoy to run (default: $"+host.EnvoyEnv+", else the downloaded one)")
+	cmd.Flags().StringVar(&flags.envoy, "envoy", "", "Envoy to run (default: $"+host.EnvoyEnv+", else the installed one, else the one on PATH)")
 	cmd.Flags().StringVar(&flags.upstream, "dns-upstream", "", "IP:PORT that sidecars ask about names outside of the mesh (default: such names do not exist)")
 	cmd.Flags().StringVar(&flags.collector, "otlp-endpoint", "", "collector that control planes send traces and logs on to, as a cluster's node reaches it (default: none)")
 	cmd.Flags().StringVar(&flags.collectorCA, "otlp-ca", "", "authority of that collector, PEM")
@@ -90,6 +92,9 @@ func up(cmd *cobra.Command, cfg Config, flags upFlags) error {
 	programs, err := cfg.Programs(flags.envoy)
 	if err != nil {
 		return err
+	}
+	if programs.Shop == "" && !flags.noApp {
+		return hint.Wrap(hint.Code(errors.New("the demo application isthmus-shop is not installed"), "program_missing"), "install it beside isthmus, or add --no-app")
 	}
 	if programs.Upstream = flags.upstream; flags.upstream != "" {
 		if _, err := netip.ParseAddrPort(flags.upstream); err != nil {

@@ -12,7 +12,6 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"strconv"
 	"syscall"
@@ -23,6 +22,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/locate"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
@@ -34,9 +34,6 @@ import (
 
 // maxToken bounds what is read from the token's descriptor, in bytes.
 const maxToken = 64 << 10
-
-// envoyEnv names the Envoy to run where no flag does.
-const envoyEnv = "ISTHMUS_ENVOY"
 
 func main() {
 	if err := command().Execute(); err != nil {
@@ -103,7 +100,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.StringVar(&o.address, "control-plane", "", "where the control plane is: unix:///path/of/the.sock or HOST:PORT; default: workload.sock in --run")
 	f.StringVar(&o.agent.StateDir, "dir", "", "folder for the key, certificates and the last good configuration (required)")
 	f.StringVar(&o.agent.Instance, "name", "", "name of the instance (required)")
-	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+"; default: "+envoyEnv+", or .tools/envoy beside the folder of this program")
+	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+"; default: "+locate.EnvoyEnv+", else the one installed with this program, else the one on PATH")
 	f.StringVar(&o.agent.Zone, "zone", "", "zone, shown in Envoy's output")
 	listen := "" // a gateway may stand where other clusters reach it
 	if kind == mesh.Sidecar {
@@ -212,7 +209,7 @@ func (o *options) complete() error {
 	if o.agent.Probe, err = mesh.ParseProbe(o.probe); err != nil {
 		return &usageError{fmt.Errorf("--probe: %w", err)}
 	}
-	if o.agent.Envoy, err = findEnvoy(o.agent.Envoy); err != nil {
+	if o.agent.Envoy, err = locate.Envoy(o.agent.Envoy); err != nil {
 		return err
 	}
 	if o.agent.Token, err = readToken(o.tokenFD); err != nil {
@@ -302,25 +299,6 @@ func (o *options) nameServer(address string) (*dns.Server, error) {
 		config.Upstreams = append(config.Upstreams, addr)
 	}
 	return dns.New(config)
-}
-
-// findEnvoy gives the path of Envoy: the flag, the environment, or the folder of tools beside that of this program.
-func findEnvoy(flag string) (string, error) {
-	if flag == "" {
-		flag = os.Getenv(envoyEnv)
-	}
-	if flag == "" {
-		own, err := os.Executable()
-		if err != nil {
-			return "", fmt.Errorf("find own program: %w", err)
-		}
-		flag = filepath.Join(filepath.Dir(own), "..", ".tools", "envoy")
-	}
-	path, err := filepath.Abs(flag)
-	if err != nil {
-		return "", fmt.Errorf("find envoy: %w", err)
-	}
-	return path, nil
 }
 
 // readToken reads the token that the parent handed over, once; nil without a descriptor.

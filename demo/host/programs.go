@@ -7,13 +7,14 @@ import (
 
 	"isthmus.dev/isthmus/demo/supervisor"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/locate"
 )
 
 // EnvoyEnv names the Envoy to run where no flag does.
-const EnvoyEnv = "ISTHMUS_ENVOY"
+const EnvoyEnv = locate.EnvoyEnv
 
 // FindPrograms finds what the demo runs: our own programs beside this one, Envoy
-// by the given path, EnvoyEnv or the folder of downloaded tools beside bin.
+// by the given path, EnvoyEnv, the installation or PATH. Shop is empty if the shop is not installed.
 func FindPrograms(envoy string) (supervisor.Programs, error) {
 	own, err := os.Executable()
 	if err == nil {
@@ -23,13 +24,7 @@ func FindPrograms(envoy string) (supervisor.Programs, error) {
 		return supervisor.Programs{}, fmt.Errorf("find own program: %w", err)
 	}
 	bin := filepath.Dir(own)
-	if envoy == "" {
-		envoy = os.Getenv(EnvoyEnv)
-	}
-	if envoy == "" {
-		envoy = filepath.Join(filepath.Dir(bin), ".tools", "envoy")
-	}
-	if envoy, err = filepath.Abs(envoy); err != nil {
+	if envoy, err = locate.Envoy(envoy); err != nil {
 		return supervisor.Programs{}, fmt.Errorf("find Envoy: %w", err)
 	}
 	p := supervisor.Programs{
@@ -39,14 +34,16 @@ func FindPrograms(envoy string) (supervisor.Programs, error) {
 		Shop:         filepath.Join(bin, "isthmus-shop"),
 		Envoy:        envoy,
 	}
-	for _, ours := range []string{p.ControlPlane, p.Proxy, p.Shop} {
+	if executable(p.Shop) != nil {
+		p.Shop = ""
+	}
+	for _, ours := range []string{p.ControlPlane, p.Proxy} {
 		if err := executable(ours); err != nil {
-			return p, hint.Wrap(hint.Code(err, "program_missing"), "build all programs with: make build")
+			return p, hint.Wrap(hint.Code(err, "program_missing"), "install isthmus, isthmus-controlplane and isthmus-proxy in one directory")
 		}
 	}
 	if err := executable(p.Envoy); err != nil {
-		return p, hint.Wrap(hint.Code(fmt.Errorf("envoy: %w", err), "envoy_missing"),
-			"fetch it with: make build; or name yours with --envoy or "+EnvoyEnv)
+		return p, hint.Wrap(hint.Code(fmt.Errorf("envoy: %w", err), "envoy_missing"), locate.EnvoyHint)
 	}
 	return p, nil
 }

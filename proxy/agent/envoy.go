@@ -23,6 +23,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/locate"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -43,7 +44,7 @@ const greetWait = 10 * time.Second
 
 var versionPattern = regexp.MustCompile(`/(\d+\.\d+\.\d+)/`)
 
-const fixEnvoy = "get it with make envoy, or name yours with --envoy or ISTHMUS_ENVOY"
+const fixEnvoy = locate.EnvoyHint
 
 // findEnvoy makes sure that there is a program. Which it is shows when it runs: see vet.
 func findEnvoy(path string) error {
