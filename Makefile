@@ -165,6 +165,14 @@ lint: ## formatting, staticcheck, and the rules of the layout: sizes, imports
 	.tools/staticcheck ./...
 	go test ./internal/archtest
 
+.PHONY: lint-new
+lint-new: ## gofmt, vet and staticcheck on the Go files added since the first release of the interfaces
+	@hack/lint-new.sh
+
+.PHONY: compat
+compat: binaries ## check that every released interface still exists
+	@hack/compat.sh
+
 .PHONY: clean
 clean: ## remove what was built and fetched
 	rm -rf bin .tools .cache

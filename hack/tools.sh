@@ -3,10 +3,11 @@
 # Go's build cache makes a second run cheap; a tool is replaced by rename, so two runs at once are harmless.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
-[ $# -gt 0 ] || set -- buf protoc-gen-go protoc-gen-go-grpc staticcheck
+[ $# -gt 0 ] || set -- apidiff buf protoc-gen-go protoc-gen-go-grpc staticcheck
 mkdir -p "$root/.tools"
 for tool in "$@"; do
 	case $tool in
+	apidiff) package=golang.org/x/exp/cmd/apidiff ;;
 	buf) package=github.com/bufbuild/buf/cmd/buf ;;
 	protoc-gen-go) package=google.golang.org/protobuf/cmd/protoc-gen-go ;;
 	protoc-gen-go-grpc) package=google.golang.org/grpc/cmd/protoc-gen-go-grpc ;;

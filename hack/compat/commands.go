@@ -1,0 +1,56 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var flagLine = regexp.MustCompile(`^ +(?:(-\w), )?(--[\w-]+)`)
+
+// commandLines lists every command and flag that the binaries' help shows. With inherited it repeats a command's
+// inherited flags, so that a flag may move to a parent command.
+func commandLines(tree string, inherited bool) ([]string, error) {
+	var lines []string
+	for queue := []string{"isthmus", "isthmus-controlplane", "isthmus-proxy"}; len(queue) > 0; queue = queue[1:] {
+		command := queue[0]
+		words := strings.Fields(command)
+		help, err := exec.Command(filepath.Join(tree, "bin", words[0]), append(words[1:], "--help")...).Output()
+		if err != nil {
+			return nil, fmt.Errorf("run %s --help: %w", command, err)
+		}
+		flags, children := parseHelp(string(help), inherited)
+		lines = append(lines, "command "+command)
+		for _, flag := range flags {
+			lines = append(lines, "flag "+command+" "+flag)
+		}
+		for _, child := range children {
+			queue = append(queue, command+" "+child)
+		}
+	}
+	return lines, nil
+}
+
+// parseHelp reads cobra's help text.
+func parseHelp(help string, inherited bool) (flags, children []string) {
+	_, help, _ = strings.Cut(help, "Usage:\n")
+	section := "Usage:"
+	for line := range strings.Lines(help) {
+		words := strings.Fields(line)
+		switch {
+		case len(words) == 0:
+		case line[0] != ' ':
+			section = strings.TrimSpace(line)
+		case section == "Flags:" || section == "Global Flags:" && inherited:
+			if m := flagLine.FindStringSubmatch(line); m != nil && m[2] != "--help" {
+				flags = append(flags, strings.Fields(m[1]+" "+m[2])...)
+			}
+		case section == "Usage:", section == "Aliases:", section == "Examples:", section == "Global Flags:":
+		case words[0] != "help" && words[0] != "completion": // any other section is a group of commands
+			children = append(children, words[0])
+		}
+	}
+	return flags, children
+}

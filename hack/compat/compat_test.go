@@ -1,0 +1,64 @@
+package main
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const released = `package p
+const api = "/ui/"
+type doc struct { Name string ` + "`json:\"name\"`; Age int `json:\"age,omitempty\"`" + ` }
+var requests = "isthmus_requests_total"
+func f() { mux.HandleFunc("GET "+api+"stream", nil) }`
+
+func TestRemovalsAreReportedAndAdditionsAreNot(t *testing.T) {
+	lines := func(source string) []string {
+		file, err := parser.ParseFile(token.NewFileSet(), "p.go", source, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return packageLines([]*ast.File{file})
+	}
+	for _, c := range []struct{ why, from, to, gone string }{
+		{"a renamed type", "type doc", "type person", ""},
+		{"an added field", "struct {", "struct { ID int `json:\"id\"`;", ""},
+		{"a renamed field", `"age,`, `"years,`, "json age name"},
+		{"a renamed metric", "requests_total", "calls_total", "metric isthmus_requests_total"},
+		{"a moved route", "/ui/", "/web/", "route GET /ui/stream"},
+	} {
+		if got := strings.Join(missing(lines(released), lines(strings.Replace(released, c.from, c.to, 1))), "\n"); got != c.gone {
+			t.Errorf("%s: reported %q, want %q", c.why, got, c.gone)
+		}
+	}
+}
+
+func TestHelpGivesCommandsAndFlags(t *testing.T) {
+	flags, children := parseHelp(`Manages clusters:
+  --not-a-flag
+
+Usage:
+  isthmus cluster [command]
+
+Examples:
+  isthmus cluster list
+
+Available Commands:
+  help        Help
+  list        Show clusters
+
+Flags:
+  -h, --help      help
+  -w, --watch     follow changes
+
+Global Flags:
+      --admin string   socket
+`, false)
+	if diff := cmp.Diff([][]string{{"-w", "--watch"}, {"list"}}, [][]string{flags, children}); diff != "" {
+		t.Errorf("flags and commands (-want +got):\n%s", diff)
+	}
+}
