@@ -63,7 +63,7 @@ The commands below it open the pages of other programs, and of a proxy's Envoy.`
 			if err != nil {
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port; 0 takes a free one")
 			}
-			server := New(Config{Admin: conn, DialMetrics: g.DialMetrics, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites})
+			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites})
 			url := server.URL(listener.Addr().String())
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {
 				return errors.Join(err, listener.Close())

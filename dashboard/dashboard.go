@@ -16,7 +16,6 @@ package dashboard
 
 import (
 	"cmp"
-	"context"
 	"embed"
 	"encoding/json"
 	"fmt"
@@ -46,8 +45,8 @@ const api = "/api/isthmus/v1/"
 type Config struct {
 	// Admin is a connection to the admin API of the control plane that is shown. It may come and go.
 	Admin grpc.ClientConnInterface
-	// DialMetrics connects to the metrics endpoint that the control plane's status names. Nil dials it as a Unix socket.
-	DialMetrics func(ctx context.Context, socket string) (net.Conn, error)
+	// Metrics connects to the metrics endpoint that the control plane's status names. Nil dials it as a Unix socket.
+	Metrics MetricsDialer
 	// Bearer is what programs show to get at the data; empty: none gets in.
 	Bearer string
 	// AllowWrites lets people change routes on the page, as whoever may use Admin can.

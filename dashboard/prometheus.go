@@ -21,14 +21,19 @@ const prometheusAPI = "/api/v1/"
 // metricsDialTimeout limits finding and connecting to the control plane's metrics endpoint.
 const metricsDialTimeout = 20 * time.Second
 
+// MetricsDialer connects to a control plane's metrics endpoint.
+type MetricsDialer interface {
+	DialMetrics(ctx context.Context, socket string) (net.Conn, error)
+}
+
 // metricsTransport connects to the control plane's metrics endpoint. It asks for the address on every dial, because the
 // control plane may start after the dashboard.
 func metricsTransport(c Config) *http.Transport {
-	dial := c.DialMetrics
-	if dial == nil {
-		dial = func(ctx context.Context, socket string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", socket)
-		}
+	dial := func(ctx context.Context, socket string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
+	if c.Metrics != nil {
+		dial = c.Metrics.DialMetrics
 	}
 	return &http.Transport{IdleConnTimeout: 30 * time.Second, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, metricsDialTimeout)
