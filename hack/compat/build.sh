@@ -3,15 +3,14 @@
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 release=$1
-tree=$root/.cache/releases/$release
-if [ ! -d "$tree/bin" ]; then
-	rm -rf "$tree"
-	mkdir -p "$tree"
-	git -C "$root" archive "$release" | tar -x -C "$tree"
-	cd "$tree"
+bin=$root/.cache/releases/$release
+if [ ! -d "$bin" ]; then
+	work=$(mktemp -d)
+	trap 'rm -rf "$work"' EXIT
+	git -C "$root" archive "$release" | tar -x -C "$work"
 	flags="-w -X isthmus.dev/isthmus/internal/version.version=$release"
-	go build -ldflags "$flags" -o partial/ ./cmd/...
-	go build -ldflags "$flags" -o partial/isthmus-shop ./demo/shop
-	mv partial bin
+	go build -C "$work" -ldflags "$flags" -o "$bin.partial/" ./cmd/...
+	go build -C "$work" -ldflags "$flags" -o "$bin.partial/isthmus-shop" ./demo/shop
+	mv "$bin.partial" "$bin"
 fi
-echo "$tree/bin"
+echo "$bin"

@@ -49,8 +49,11 @@ func sourceLines(tree string) ([]string, error) {
 func packageLines(files []*ast.File) (lines []string) {
 	constants := constantsOf(files)
 	for _, file := range files {
-		for node := range ast.Preorder(file) {
+		ast.Inspect(file, func(node ast.Node) bool {
 			switch node := node.(type) {
+			case *ast.ValueSpec:
+				_, target := node.Type.(*ast.StructType) // "var x struct{…}" is where input is decoded to, not an output
+				return !target
 			case *ast.StructType:
 				if fields := jsonFields(node); len(fields) > 0 {
 					lines = append(lines, "json "+strings.Join(fields, " "))
@@ -70,7 +73,8 @@ func packageLines(files []*ast.File) (lines []string) {
 					lines = append(lines, "route "+value)
 				}
 			}
-		}
+			return true
+		})
 	}
 	return lines
 }
