@@ -19,6 +19,10 @@ LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isth
 RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... ./controlplane/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/peers/... \
 	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... ./dashboard/... ./internal/meshtest/... \
 	./federation/resolve/... ./controlplane/succession/...
+# The part of RACE that continuous integration runs.
+RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
+# The end-to-end tests that take minutes each. make test-all runs them.
+LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire)
 
 .PHONY: help
@@ -56,7 +60,10 @@ demo: build ## three clusters with real Envoy on this machine, no root needed; C
 	@exec bin/isthmus demo up
 
 .PHONY: test
-test: build capabilities verify-dashboard unit e2e ## all tests: unit and end to end
+test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
+
+.PHONY: test-all
+test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-kube ## every test; takes hours, and needs root and a C compiler
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities
@@ -91,10 +98,9 @@ race: prometheus ## the concurrent packages under the race detector (needs a C c
 		echo 'race: hint: install gcc' >&2; exit 1; }
 	CGO_ENABLED=1 go test -race -vet=off -timeout 30m $(RACE)
 
-# Compiles what race runs, into the build cache.
-.PHONY: race-ahead
-race-ahead:
-	@CGO_ENABLED=1 go list -race -test -deps -export $(RACE) >/dev/null
+.PHONY: race-short
+race-short:
+	CGO_ENABLED=1 go test -race -vet=off $(RACE_SHORT)
 
 .PHONY: fuzz
 fuzz: ## every parser of foreign bytes with 20,000 inputs each (FUZZ_INPUTS)
@@ -110,7 +116,11 @@ verify-dashboard:
 
 .PHONY: e2e
 e2e: build ratelimit collector ## end-to-end tests: whole clusters with real Envoy
-	go run ./hack/gotest ./test/e2e/... -count=1 -timeout 50m
+	go run ./hack/gotest ./test/e2e/... -count=1 -timeout 50m -skip '$(LONG)'
+
+.PHONY: e2e-long
+e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgrades from every release
+	go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run '$(LONG)'
 
 .PHONY: soak-trust
 soak-trust: build ## 60 rotations of the root (ISTHMUS_TRUST_ROUNDS) under 100,000 calls, 20 minutes

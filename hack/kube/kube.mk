@@ -23,10 +23,11 @@ test-kube: kube-build binaries ## the checks of the clusters, and of isthmus in 
 	cd hack/images && go test ./...
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -v -count=1 -timeout 30m
 
-# Compiles what test-kube runs, into the build cache.
-.PHONY: test-kube-ahead
-test-kube-ahead: kubelab
-	@go test -C hack/kube -c -o /dev/null ./checks
+# The part of test-kube that continuous integration runs: install, join, requests across clusters, ordinary workloads.
+.PHONY: test-kube-short
+test-kube-short: kube-build binaries
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test -vet=off ./checks -v -count=1 -timeout 30m \
+		-run '^TestInstall$$/^(captured|any_service|service_after_pods|balanced|closed|unusual|validated|as_from_Istio|strict|checked)$$'
 
 .PHONY: images
 images: binaries ## archives of the images for Kubernetes, for docker load: make images REGISTRY=... TAG=...
