@@ -10,7 +10,9 @@ if [ ! -d "$bin" ]; then
 	git -C "$root" archive "$release" | tar -x -C "$work"
 	flags="-w -X isthmus.dev/isthmus/internal/version.version=$release"
 	go build -C "$work" -ldflags "$flags" -o "$bin.partial/" ./cmd/...
-	go build -C "$work" -ldflags "$flags" -o "$bin.partial/isthmus-shop" ./demo/shop
+	shop=./demo/shop
+	[ -d "$work/$shop" ] || shop=./hack/shop # in the first release
+	go build -C "$work" -ldflags "$flags" -o "$bin.partial/isthmus-shop" "$shop"
 	mv "$bin.partial" "$bin"
 fi
 echo "$bin"
