@@ -87,7 +87,7 @@ func TestNoUpgradeBypassesHTTPPolicies(t *testing.T) {
 						client.hears(t, "\r\n\r\n")
 						_, _ = io.WriteString(client, smuggled)
 					}
-					_, _ = io.Copy(io.Discard, client.r) // whoever parses the second request closes the connection
+					_, _ = io.Copy(io.Discard, client.r) // Envoy or the application closes the connection after the second request
 					if served := app.take(); slices.ContainsFunc(served, func(s string) bool {
 						return strings.Contains(s, "/admin") || strings.Contains(s, "forged") || strings.HasPrefix(s, "CONNECT")
 					}) {
