@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-// TestRights: the guide's table has what the control plane may do, and nothing else.
+// TestRights: the table in docs/security.md has what the control plane may do, and nothing else.
 func TestRights(t *testing.T) {
 	text, err := Render(Options{Version: "v1"})
 	if err != nil {
@@ -30,7 +30,7 @@ func TestRights(t *testing.T) {
 		if o.Name != "isthmus-controlplane" || o.Kind != "Role" && o.Kind != "ClusterRole" {
 			continue
 		}
-		where := "all namespaces"
+		where := "cluster-wide"
 		if o.Kind == "Role" {
 			where = o.Namespace
 		}
@@ -38,11 +38,11 @@ func TestRights(t *testing.T) {
 			want = append(want, strings.Join([]string{strings.Join(r.Verbs, ", "), whatOf(r), where, strings.Join(r.ResourceNames, ", ")}, " | "))
 		}
 	}
-	guide, err := os.ReadFile("../../docs/guides/kubernetes.md")
+	guide, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(guide), "| may | of | in | names |\n|---|---|---|---|\n")
+	_, table, _ := strings.Cut(string(guide), "| Verbs | Resources | Scope | Resource names |\n|---|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	var got []string
 	for _, line := range strings.Split(table, "\n") {
@@ -51,7 +51,7 @@ func TestRights(t *testing.T) {
 	for i := range want {
 		want[i] = strings.TrimSpace(want[i])
 		if i >= len(got) || strings.TrimSpace(got[i]) != want[i] {
-			t.Errorf("right %d of the chart is\n| %s |\nthe guide's table has another or none there", i+1, want[i])
+			t.Errorf("right %d of the chart is\n| %s |\ndocs/security.md has another or none there", i+1, want[i])
 		}
 	}
 	if len(got) != len(want) || len(want) < 10 {
@@ -59,14 +59,14 @@ func TestRights(t *testing.T) {
 	}
 }
 
-// whatOf is what a rule is about, in the guide's words.
+// whatOf is what a rule is about, in the table's words.
 func whatOf(r rbacv1.PolicyRule) string {
 	groups := strings.Join(r.APIGroups, ", ")
 	switch r.Resources[0] {
 	case "*":
-		return "everything of " + groups
+		return "all resources in " + groups
 	case "*/status":
-		return "the status of everything of " + groups
+		return "status of all resources in " + groups
 	}
 	var all []string
 	for _, one := range r.Resources {

@@ -1,4 +1,4 @@
-# What the control plane may do; docs/guides/kubernetes.md has the same as a table.
+# What the control plane may do; docs/security.md has the same as a table.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
