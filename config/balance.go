@@ -125,7 +125,7 @@ func (m *maker) warmup(lb *istio.LoadBalancerSettings, steps func(...any) []any)
 }
 
 // hash keeps each user at one endpoint: the cluster has the table, the route says by what users are told apart. Where a rule does not ask
-// for a ring it is Maglev's table: when endpoints go, a ring moves a fifth of the others' users too (docs/adr/0031).
+// for a ring it is Maglev's table: when endpoints go, a ring moves a fifth of the others' users too (docs/design/routing.md#destinationrule-semantics).
 func (m *maker) hash(h *istio.LoadBalancerSettings_ConsistentHashLB, out *rule.Part, at []any) {
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	c := &clusterv3.Cluster{LbPolicy: clusterv3.Cluster_MAGLEV}

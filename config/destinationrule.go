@@ -176,7 +176,7 @@ const (
 
 // ejection leaves out endpoints for what they answer, by the API's defaults. Envoy has one interval, one ejection time and
 // one greatest share for answers and for failures of the connection: a rule's count for both, and a finding says so
-// (docs/adr/0020).
+// (docs/design/routing.md#destinationrule-semantics).
 func (m *maker) ejection(o *istio.OutlierDetection, at []any) *rule.Part {
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	percent := func(n int32, field string, standard uint32) *wrapperspb.UInt32Value {

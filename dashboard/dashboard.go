@@ -1,6 +1,6 @@
 // Package dashboard is a page that shows every service of every cluster, and who calls whom.
 //
-// It is a client of the admin API, as the command line is (docs/adr/0052): what may be seen and done here may be seen and done there,
+// It is a client of the admin API, as the command line is (docs/design/telemetry.md#dashboard): what may be seen and done here may be seen and done there,
 // and each page names the command that says the same. The control plane opens no port for it. A person runs `isthmus dashboard`, which
 // serves the page on this machine to whoever has its address (package door).
 //

@@ -193,8 +193,8 @@ func (l *lab) failingCalls(t *testing.T, rpc string) {
 }
 
 // TestManyInFlight: each request on a connection that dies is retried, however many there are at once: about 250 here, as a
-// frozen gateway is found after a second. docs/adr/0019 has the figures of four times as many, which a busy machine cannot
-// carry beside other tests.
+// frozen gateway is found after a second (docs/design/routing.md#retry-budget). A busy machine cannot carry four times as many
+// beside other tests.
 func TestManyInFlight(t *testing.T) {
 	for _, c := range []struct{ name, rules string }{{"by default", ""}, {"with a rule", askYAML}} {
 		t.Run(c.name, func(t *testing.T) {

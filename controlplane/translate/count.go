@@ -17,7 +17,7 @@ import (
 )
 
 // What Envoy counts of calls, by its access logger that writes statistics. Names and tags are those of package mesh/traffic, which
-// reads them again. A tag is formatted for each request and costs each listener 0.4 kB of Envoy's memory (docs/adr/0038): there are few.
+// reads them again. A tag is formatted for each request and costs each listener 0.4 kB of Envoy's memory (docs/design/telemetry.md#in-envoy): there are few.
 
 // Most statistics of a scope. What peers or applications vary beyond that is not counted, until others have not moved for a while. One of
 // requests takes 5 kB (measured).

@@ -18,7 +18,7 @@ import (
 )
 
 // Wherever calls are counted an access logger tells the agent of single ones, when it is woken by keys of Envoy's runtime: see
-// traffic.WakeAt. A changed listener would cut connections, so that it is there all the time, and asleep (docs/adr/0044).
+// traffic.WakeAt. A changed listener would cut connections, so that it is there all the time, and asleep (docs/design/telemetry.md#access-logs-and-tap).
 
 // entries tells of requests that have ended, or of connections.
 func (s side) entries(p mesh.Protocol) *accesslogv3.AccessLog {

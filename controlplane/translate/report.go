@@ -16,7 +16,7 @@ import (
 )
 
 // reportEvery is how often a connection whose stream goes on is reported to the agent, which closes those of clusters that
-// are no members any more (docs/adr/0024). It bounds how long such a connection lives on. Half of it costs twice as much:
+// are no members any more (docs/design/trust.md#closing-connections-after-eviction). It bounds how long such a connection lives on. Half of it costs twice as much:
 // 35 us of CPU a report (measured).
 const reportEvery = 10 * time.Second
 

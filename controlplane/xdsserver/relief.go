@@ -10,7 +10,7 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// Bounds of a relief; docs/adr/0065 says what was measured.
+// Bounds of a relief; docs/design/xds.md#slow-sidecars gives the reasons.
 const (
 	// large is the size of some twenty endpoints, in bytes. Fewer cost little, and all of them may be others within seconds.
 	large = 2 << 10

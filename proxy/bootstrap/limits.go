@@ -36,7 +36,7 @@ func most(kind mesh.ProxyKind) uint64 {
 func WantedDescriptors(kind mesh.ProxyKind) uint64 { return 2*most(kind) + ownDescriptors }
 
 // Limits bound the connections of one Envoy. An Envoy that gets no descriptor for a connection of its own ends in a
-// segmentation fault (1.40; docs/adr/0010), so what others open must never use up what it needs: each connection it
+// segmentation fault (1.40; docs/design/routing.md#connection-limits), so what others open must never use up what it needs: each connection it
 // accepts has one of its own behind it at most, and the limit is half of what there is. Requests of HTTP/2 that reach the
 // application over HTTP/1.1 may take more; only members get that far.
 type Limits struct {
@@ -60,7 +60,7 @@ func LimitsOf(kind mesh.ProxyKind, descriptors uint64) Limits {
 }
 
 // ingressHeap is how much memory an ingress gateway takes before it accepts no further connection, in bytes. Envoy counts none by HTTP/3 among its
-// connections, and each takes some 42 kB (docs/adr/0010): there is room for as many as by TCP, beside those.
+// connections, and each takes some 42 kB (docs/design/routing.md#connection-limits): there is room for as many as by TCP, beside those.
 const ingressHeap = 8 << 30
 
 func overload(kind mesh.ProxyKind, connections uint64) *overloadv3.OverloadManager {

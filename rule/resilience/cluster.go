@@ -12,7 +12,7 @@ import (
 )
 
 // Defaults of the passive health checks, measured with a gateway killed, frozen and cut off under load: with these
-// no request of 1,000 fails and none takes longer than 1.7 s (docs/adr/0008-passive-health.md).
+// no request of 1,000 fails and none takes longer than 1.7 s (docs/design/routing.md#failure-detection).
 const (
 	// ConnectTimeout bounds TCP and TLS handshake together, so it also finds a gateway that is frozen: the kernel still
 	// completes the TCP handshake for it. Both are a round trip: clusters on opposite sides of the earth are 0.3 s apart.
