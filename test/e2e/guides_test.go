@@ -1,61 +1,65 @@
 package e2e
 
 import (
+	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
+
+	"isthmus.dev/isthmus/internal/manual"
 )
 
-var fence = regexp.MustCompile("(?s)```sh\n(.*?)```")
-
-// commands are those of a guide, in their order.
-func commands(t *testing.T, guide string) string {
-	t.Helper()
-	text, err := os.ReadFile(guide)
+// TestGuides runs every page of the manual that runs on the demo, in an empty directory and with isthmus on PATH.
+// A translation, NAME.LANGUAGE.md, must have the same commands as NAME.md and is not run again.
+func TestGuides(t *testing.T) {
+	root := filepath.Dir(filepath.Dir(bin("isthmus")))
+	docs, ran := filepath.Join(root, "docs"), 0
+	err := filepath.WalkDir(docs, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".md" {
+			return err
+		}
+		page, err := manual.Read(path)
+		if err != nil {
+			t.Error(err)
+			return nil
+		}
+		if name, _, translated := strings.Cut(strings.TrimSuffix(filepath.Base(path), ".md"), "."); translated {
+			original, err := manual.Read(filepath.Join(filepath.Dir(path), name+".md"))
+			if err == nil && (page.Commands != original.Commands || page.RunsOn != original.RunsOn) {
+				t.Errorf("%s has other commands than %s", path, original.Path)
+			}
+			return err
+		}
+		if page.RunsOn == manual.Demo {
+			ran++
+			t.Run(filepath.Base(path), func(t *testing.T) { runPage(t, page, root) })
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var script strings.Builder
-	for _, block := range fence.FindAllStringSubmatch(string(text), -1) {
-		script.WriteString(block[1])
+	if ran == 0 {
+		t.Fatalf("no page below %s runs on the demo", docs)
 	}
-	return script.String()
 }
 
-// TestGuides runs every command of every guide, in order, as a reader would: in a shell that
-// stops at the first command that fails. NAME.LANGUAGE.md is NAME.md in another language, with the same commands.
-func TestGuides(t *testing.T) {
-	guides, err := filepath.Glob("../../docs/guides/*.md")
-	if err != nil || len(guides) == 0 {
-		t.Fatalf("no guides: %v", err)
+// runPage runs a page against a demo of its own. With -v it logs the output, to copy into the page.
+func runPage(t *testing.T, page manual.Page, root string) {
+	if !strings.Contains(page.Commands, `"failed":0`) { // a page that counts failed requests needs the CPUs to itself
+		t.Parallel()
 	}
-	for _, guide := range guides {
-		script := commands(t, guide)
-		if script == "" || filepath.Base(guide) == "kubernetes.md" {
-			continue // the list of guides; one that needs other clusters, in which hack/kube/checks runs it
-		}
-		if name, _, other := strings.Cut(strings.TrimSuffix(filepath.Base(guide), ".md"), "."); other {
-			if script != commands(t, filepath.Join(filepath.Dir(guide), name+".md")) {
-				t.Errorf("%s has other commands than %s.md", guide, name)
-			}
-			continue
-		}
-		t.Run(filepath.Base(guide), func(t *testing.T) {
-			if !strings.Contains(script, `"failed":0`) { // who counts lost calls has the machine alone
-				t.Parallel()
-			}
-			cmd := exec.Command("bash", "-ec", "set -o pipefail -m\n"+script)
-			cmd.Dir = "../.."
-			dir := filepath.Join(t.TempDir(), "demo")
-			cmd.Env = append(os.Environ(), "ISTHMUS_DEMO_DIR="+dir)
-			out, err := cmd.CombinedOutput()
-			if err != nil {
-				t.Errorf("%s: %v\n%s", guide, err, tail(string(out), 60))
-				run(t, "", "demo", "down", "--dir", dir)
-			}
-		})
+	dir := filepath.Join(t.TempDir(), "demo")
+	cmd := page.Command(t.Context())
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "ISTHMUS_DEMO_DIR="+dir, "ISTHMUS_SOURCE="+root,
+		"PATH="+filepath.Join(root, "bin")+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("%s: %v\n%s", page.Path, err, tail(string(out), 60))
+		run(t, "", "demo", "down", "--dir", dir)
+		return
 	}
+	t.Logf("%s", out)
 }

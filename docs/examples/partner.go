@@ -1,7 +1,9 @@
 //go:build ignore
 
-// A program of another trust domain that calls a service here: partner.go BUNDLE GATEWAY HOST PORT.
-// BUNDLE is a file with the bundle of the cluster that serves, GATEWAY the address of its gateway.
+// Command partner sends a request from another trust domain to a service of the demo's cluster east.
+//
+// Usage: partner BUNDLE GATEWAY HOST PORT. BUNDLE is a file with east's SPIFFE bundle, and GATEWAY is the address of
+// its east-west gateway.
 package main
 
 import (
@@ -22,12 +24,12 @@ import (
 func main() {
 	file, gateway, host, port := os.Args[1], os.Args[2], os.Args[3], os.Args[4]
 	cluster := spiffeid.RequireTrustDomainFromString("east.demo.isthmus.internal")
-	bundle, err := spiffebundle.Load(cluster, file) // whom it trusts
+	bundle, err := spiffebundle.Load(cluster, file) // the server's root CAs
 	check(err)
-	self, err := workloadapi.NewX509Source(context.Background()) // who it is
+	self, err := workloadapi.NewX509Source(context.Background()) // the client's SVID
 	check(err)
 	config := tlsconfig.MTLSClientConfig(self, bundle, tlsconfig.AuthorizeMemberOf(cluster))
-	config.ServerName = "outbound_." + port + "_._." + host // by which the gateway knows where to
+	config.ServerName = "outbound_." + port + "_._." + host // the gateway routes by SNI
 	client := &http.Client{Transport: &http.Transport{
 		TLSClientConfig: config, ForceAttemptHTTP2: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
