@@ -1,4 +1,4 @@
-// Package bench measures the figures that the pages of docs/reference quote: `make bench`.
+// Package bench measures the figures that docs/performance.md quotes: `make bench`.
 //
 // It drives whole federations with the public commands, as package e2e does, and measures from outside: a watch beside
 // the command, a client in a pod, the kernel's count of a process's memory. The benchmarks named Core run one control

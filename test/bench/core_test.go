@@ -2,6 +2,7 @@ package bench
 
 import (
 	"math"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -179,8 +180,8 @@ func BenchmarkCoreRestart(b *testing.B) {
 	figures.report(b, before)
 }
 
-// BenchmarkCoreGrowth is one endpoint change at growing numbers of services, with ten proxies. With -update it writes the
-// plot of docs/reference.
+// BenchmarkCoreGrowth is one endpoint change at growing numbers of services, with ten proxies. With -update it plots
+// the result in .cache/growth.svg.
 func BenchmarkCoreGrowth(b *testing.B) {
 	var curve []point
 	for text := range strings.SplitSeq(*growth, ",") {
@@ -206,6 +207,9 @@ func BenchmarkCoreGrowth(b *testing.B) {
 		})
 	}
 	if golden.Updating() {
-		write(b, "../../docs/reference/growth.svg", plot(curve))
+		if err := os.MkdirAll("../../.cache", 0o755); err != nil {
+			b.Fatal(err)
+		}
+		write(b, "../../.cache/growth.svg", plot(curve))
 	}
 }

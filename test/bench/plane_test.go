@@ -22,7 +22,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Sizes of the benchmarks of the core; the defaults are those of the figures in docs/reference/core.md. A small run:
+// Sizes of the benchmarks of the core; the defaults are those of the figures in docs/performance.md. A small run:
 // go test ./test/bench -run '^$' -bench Core -benchtime 1x -services 50 -pods 2 -proxies 5 -changes 5 -imports 200 -growth 10,50
 var (
 	services = flag.Int("services", 1000, "services of a control plane")
