@@ -13,11 +13,8 @@ import (
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/inject/manifest"
 	"isthmus.dev/isthmus/dashboard"
-	"isthmus.dev/isthmus/demo"
-	"isthmus.dev/isthmus/demo/story"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/workload"
 )
 
 var _ cli.Identifier = (*kube.Client)(nil)
@@ -33,7 +30,7 @@ func run() int {
 	context.AfterFunc(ctx, stop)
 	return cli.Run(ctx, cli.Config{
 		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv,
-		Locate: demo.AdminSocket, Analyze: analyze.Alone,
+		Locate: demoAdminSocket, Analyze: analyze.Alone,
 		Objects: func(ctx context.Context, from cli.Kubernetes, namespace string) ([]config.File, error) {
 			return kube.Objects(ctx, kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context}, namespace)
 		},
@@ -43,8 +40,8 @@ func run() int {
 		Commands: []func(*cli.Globals) *cobra.Command{
 			dashboard.Command,
 			manifest.Command,
-			func(g *cli.Globals) *cobra.Command { return workload.Command(g, demo.Place) },
-			func(*cli.Globals) *cobra.Command { return demo.Command(demo.Config{Story: story.Tell}) },
+			workloadCommand,
+			demoCommand,
 		},
 	}, os.Args[1:])
 }

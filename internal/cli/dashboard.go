@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
-	"os/exec"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -158,7 +157,7 @@ func (g *Globals) show(ctx context.Context, address string, w window) error {
 
 // OpenBrowser asks the desktop to open an address that is printed already.
 func (g *Globals) OpenBrowser(ctx context.Context, address string) {
-	if err := exec.CommandContext(ctx, "xdg-open", address).Run(); err != nil {
+	if err := browserCommand(ctx, address).Run(); err != nil {
 		g.Printer.Progressf("no browser opens: %v; open the address yourself", err)
 	}
 }

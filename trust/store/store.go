@@ -1,3 +1,5 @@
+//go:build unix
+
 // Package store keeps keys and secrets on disk: files of mode 0600 in folders of mode 0700, written atomically.
 //
 // A key that others could read is no longer a key, so reading is strict: a file or folder with laxer permissions, of

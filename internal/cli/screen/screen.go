@@ -9,7 +9,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"isthmus.dev/isthmus/internal/cli/output"
 )
@@ -39,9 +39,9 @@ func New(out io.Writer, env func(string) string) *Screen {
 // Size is the terminal's, in characters; elsewhere a fixed width and no height.
 func (s *Screen) Size() (width, height int) {
 	if f, ok := s.out.(*os.File); ok && s.Live {
-		if ws, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil && ws.Col > 0 {
+		if columns, rows, err := term.GetSize(int(f.Fd())); err == nil && columns > 0 {
 			// A line as wide as the terminal would wrap on some.
-			return int(ws.Col) - 1, int(ws.Row)
+			return columns - 1, rows
 		}
 		return 79, 24
 	}

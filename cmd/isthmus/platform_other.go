@@ -1,0 +1,20 @@
+//go:build !linux
+
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/cli/linuxonly"
+)
+
+func demoAdminSocket(_, cluster string) (string, error) { return "", linuxonly.DemoCluster(cluster) }
+
+func workloadCommand(*cli.Globals) *cobra.Command {
+	return linuxonly.Command("workload", "Run an application with a sidecar")
+}
+
+func demoCommand(*cli.Globals) *cobra.Command {
+	return linuxonly.Command("demo", "Run a federation of clusters on this machine")
+}

@@ -1,0 +1,18 @@
+package cli
+
+import (
+	"context"
+	"os/exec"
+	"runtime"
+)
+
+// browserCommand opens address in the desktop's default browser.
+func browserCommand(ctx context.Context, address string) *exec.Cmd {
+	switch runtime.GOOS {
+	case "darwin":
+		return exec.CommandContext(ctx, "open", address)
+	case "windows":
+		return exec.CommandContext(ctx, "rundll32", "url.dll,FileProtocolHandler", address)
+	}
+	return exec.CommandContext(ctx, "xdg-open", address)
+}
