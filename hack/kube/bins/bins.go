@@ -23,42 +23,36 @@ import (
 	"isthmus.dev/isthmus/hack/images"
 )
 
-// Version is that of Kubernetes; the go.mod of hack/kube requires the same.
-const Version = "v1.37.2"
-
 // step is one call of the Go command: packages into a folder, one program each.
 type step struct {
 	what     string
-	out      string // folder, below the result
+	out      string // file or folder (with a trailing slash), below the result
 	ldflags  string
 	packages []string
+	module   string // below hack/kube
 }
 
-// steps lists what is built. It is all of one module, so that what several programs are made of is compiled once.
+// steps lists what is always built. Its libraries have the product's versions, so the build cache has most of them.
 func steps() []step {
-	major, minor, _ := strings.Cut(strings.TrimPrefix(Version, "v"), ".")
-	minor, _, _ = strings.Cut(minor, ".")
-	stamp := "-s -w" // without a stamp nodes report v0.0.0-master
-	for _, pkg := range []string{"k8s.io/component-base/version", "k8s.io/client-go/pkg/version"} {
-		stamp += fmt.Sprintf(" -X %[1]s.gitVersion=%[2]s -X %[1]s.gitMajor=%[3]s -X %[1]s.gitMinor=%[4]s", pkg, Version, major, minor)
-	}
 	const containerd, cni = "github.com/containerd/containerd/v2/cmd/", "github.com/containernetworking/plugins/plugins/"
 	return []step{
-		{"Kubernetes " + Version + ", containerd and CoreDNS", "", stamp, []string{"./cmd/kube", "./cmd/coredns",
-			containerd + "containerd", containerd + "containerd-shim-runc-v2", containerd + "ctr"}},
-		{"network plugins", "cni", "-s -w", []string{cni + "ipam/host-local", cni + "main/loopback", cni + "main/ptp", cni + "meta/portmap"}},
+		{"containerd and CoreDNS", "/", "-s -w", []string{"./cmd/coredns", containerd + "containerd", containerd + "containerd-shim-runc-v2", containerd + "ctr"}, "."},
+		{"etcd", "/etcd", "-s -w", []string{"go.etcd.io/etcd/server/v3"}, "."},
+		{"network plugins", "/cni/", "-s -w", []string{cni + "ipam/host-local", cni + "main/loopback", cni + "main/ptp", cni + "meta/portmap"}, "."},
 	}
 }
 
 // programs are the files that a folder of ready programs must hold.
-var programs = []string{"kube", "containerd", "containerd-shim-runc-v2", "ctr", "coredns",
-	"cni/host-local", "cni/loopback", "cni/ptp", "cni/portmap", "images/pause.tar", "images/coredns.tar"}
+var programs = slices.Concat(kubernetes, []string{"etcd", "containerd", "containerd-shim-runc-v2", "ctr", "coredns",
+	"cni/host-local", "cni/loopback", "cni/ptp", "cni/portmap", "images/pause.tar", "images/coredns.tar"})
 
 // Builder builds into a cache.
 type Builder struct {
 	Source string // folder hack/kube of the sources
 	Cache  string // folder of the cache; made when missing
 	Say    func(format string, args ...any)
+	// Micromamba is the program that installs Kubernetes from conda-forge. Without one, Kubernetes is compiled.
+	Micromamba string
 }
 
 // CacheDir is the folder that ISTHMUS_CACHE names, or one in the user's cache folder.
@@ -118,14 +112,12 @@ func (b Builder) Build(ctx context.Context) (string, error) {
 }
 
 func (b Builder) build(ctx context.Context, dir string) error {
+	if err := b.kubernetes(ctx, dir); err != nil {
+		return err
+	}
 	for _, s := range steps() {
-		b.Say("building %s", s.what)
-		watch := newProgress(s.what, b.Say)
-		out := filepath.Join(dir, s.out) + string(filepath.Separator)
-		command := b.golang(ctx, slices.Concat([]string{"build", "-v"}, images.GoFlags, []string{"-ldflags", s.ldflags, "-o", out}, s.packages)...)
-		command.Stderr = watch
-		if err := command.Run(); err != nil {
-			return fmt.Errorf("build %s: %w: %s", s.what, err, watch.problem())
+		if err := b.compile(ctx, dir, s); err != nil {
+			return err
 		}
 	}
 	if err := b.definitions(ctx, filepath.Join(dir, "crds")); err != nil {
@@ -152,6 +144,17 @@ func (b Builder) build(ctx context.Context, dir string) error {
 		return err
 	}
 	return os.RemoveAll(filepath.Join(dir, "work"))
+}
+
+func (b Builder) compile(ctx context.Context, dir string, s step) error {
+	b.Say("building %s", s.what)
+	watch := newProgress(s.what, b.Say)
+	command := b.golang(ctx, slices.Concat([]string{"build", "-C", s.module, "-v"}, images.GoFlags, []string{"-ldflags", s.ldflags, "-o", dir + s.out}, s.packages)...)
+	command.Stderr = watch
+	if err := command.Run(); err != nil {
+		return fmt.Errorf("build %s: %w: %s", s.what, err, watch.problem())
+	}
+	return nil
 }
 
 // definitions copies the MCS API's resource definitions of the version that CoreDNS was built with.
@@ -193,9 +196,9 @@ func (b Builder) golang(ctx context.Context, args ...string) *exec.Cmd {
 // key hashes what decides the result.
 func (b Builder) key() (string, error) {
 	sum := sha256.New()
-	fmt.Fprintln(sum, runtime.Version(), runtime.GOARCH, images.GoFlags, steps())
+	fmt.Fprintln(sum, runtime.Version(), runtime.GOARCH, images.GoFlags, steps(), b.Version())
 	kube := func(name string) string { return filepath.Join(b.Source, name) }
-	files := []string{kube("go.mod"), kube("go.sum"), kube("cmd/kube/main.go"), kube("cmd/coredns/main.go"),
+	files := []string{kube("go.mod"), kube("go.sum"), kube("source/go.mod"), kube("source/main.go"), kube("cmd/coredns/main.go"),
 		kube("../images/image.go"), kube("../images/pause/main.go")}
 	for _, name := range files {
 		file, err := os.Open(name)

@@ -10,21 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
 	authentication "k8s.io/api/authentication/v1"
 	core "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/keyutil"
-	internal "k8s.io/kubernetes/pkg/apis/core"
-	"k8s.io/kubernetes/pkg/serviceaccount"
 
 	"isthmus.dev/isthmus/hack/kube/bins"
 )
 
 // asking is how long a proxy asks for its identity here at most.
 const asking = 30 * time.Second
-
-// issuer is what the API servers of the lab call themselves in tokens.
-const issuer = "https://kubernetes.default.svc.cluster.local"
 
 // identities: a proxy gets a certificate by the token of its own pod, and by no other.
 func identities(t *testing.T, c *cluster) {
@@ -109,23 +106,26 @@ func (c *cluster) token(t *testing.T, audience string, of *core.Pod) string {
 // expired is a token that the API server gave a pod for a time that is over: it gives none for less than ten minutes.
 func (c *cluster) expired(t *testing.T, of *core.Pod) string {
 	t.Helper()
-	account, err := c.typed.CoreV1().ServiceAccounts(of.Namespace).Get(t.Context(), "default", metav1.GetOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
 	key, err := keyutil.PrivateKeyFromFile(filepath.Join(filepath.Dir(c.Kubeconfig), "pki", "accounts.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	claims, private, err := serviceaccount.Claims(internal.ServiceAccount{ObjectMeta: account.ObjectMeta}, &internal.Pod{ObjectMeta: of.ObjectMeta}, nil, nil, nil, nil, -3600, 0, []string{"isthmus.dev"}, nil)
+	valid, err := jwt.ParseSigned(c.token(t, "isthmus.dev", of), []jose.SignatureAlgorithm{jose.RS256, jose.ES256})
 	if err != nil {
 		t.Fatal(err)
 	}
-	signer, err := serviceaccount.JWTTokenGenerator(issuer, key)
+	var claims map[string]any
+	if err := valid.UnsafeClaimsWithoutVerification(&claims); err != nil {
+		t.Fatal(err)
+	}
+	issued := time.Now().Add(-2 * time.Hour).Unix()
+	claims["iat"], claims["nbf"], claims["exp"] = issued, issued, issued+3600
+	header := valid.Headers[0]
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.SignatureAlgorithm(header.Algorithm), Key: jose.JSONWebKey{Key: key, KeyID: header.KeyID}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, err := signer.GenerateToken(t.Context(), claims, private)
+	token, err := jwt.Signed(signer).Claims(claims).Serialize()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -139,7 +139,7 @@ func (c *cluster) apiserver(etcd string) []string {
 // daemon describes a program of the control plane.
 func (c *cluster) daemon(name string, args ...string) *process.Daemon {
 	return process.NewDaemon(c.keeper.reaper, c.keeper.log.With("cluster", c.plan.Name), process.Spec{
-		Name: name, Path: filepath.Join(c.keeper.config.Bin, "kube"), Args: append([]string{name}, args...),
+		Name: name, Path: filepath.Join(c.keeper.config.Bin, name), Args: args,
 		Log: filepath.Join(c.dir, "log", strings.TrimPrefix(name, "kube-")+".log"), Inside: c.ns,
 	})
 }

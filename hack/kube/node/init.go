@@ -133,13 +133,13 @@ func (n *node) up(ctx context.Context) error {
 	if err := waitAPI(ctx, n.config.API, diskDir+"/pki/ca.crt"); err != nil {
 		return err
 	}
-	if err := n.daemon("kubelet", binDir+"/kube", "kubelet",
+	if err := n.daemon("kubelet", binDir+"/kubelet",
 		"--config", diskDir+"/etc/kubelet.yaml", "--kubeconfig", diskDir+"/pki/kubelet.kubeconfig",
 		"--housekeeping-interval", "1m", // how often it reads the statistics of each container; nobody here looks at them
 		"--root-dir", diskDir+"/kubelet", "--hostname-override", n.config.Name, "--node-ip", n.config.Address.String()); err != nil {
 		return err
 	}
-	return n.daemon("kube-proxy", binDir+"/kube", "kube-proxy", "--config", diskDir+"/etc/proxy.yaml")
+	return n.daemon("kube-proxy", binDir+"/kube-proxy", "--config", diskDir+"/etc/proxy.yaml")
 }
 
 // images puts the archives into the node's store, once in the life of its disk.

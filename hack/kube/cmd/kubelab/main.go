@@ -108,6 +108,9 @@ func (c *command) programs(ctx context.Context) (string, error) {
 		return "", err
 	}
 	builder := bins.Builder{Source: c.source, Cache: cache, Say: func(format string, args ...any) { say(fmt.Sprintf(format, args...)) }}
+	if os.Getenv("ISTHMUS_KUBE_FROM_SOURCE") == "" {
+		builder.Micromamba, _ = exec.LookPath("micromamba") // empty if there is none
+	}
 	return builder.Build(ctx)
 }
 
@@ -259,7 +262,7 @@ func (c *command) kubectl() *cobra.Command {
 			}
 			// Its cache goes into the lab's folder and away with it.
 			env := append(os.Environ(), "KUBECONFIG="+s.Kubeconfig, "KUBECACHEDIR="+filepath.Join(l.Dir, s.Name, "kubectl-cache"))
-			return syscall.Exec(filepath.Join(bin, "kube"), append([]string{"kube", "kubectl"}, args[1:]...), env)
+			return syscall.Exec(filepath.Join(bin, "kubectl"), append([]string{"kubectl"}, args[1:]...), env)
 		}}
 }
 

@@ -1,5 +1,5 @@
 // Command kube is every program of a Kubernetes cluster in one file: API server, controller manager, scheduler,
-// kubelet, kube-proxy, kubectl and etcd. One file means one set of text pages in memory for all of them, which is
+// kubelet, kube-proxy and kubectl. One file means one set of text pages in memory for all of them, which is
 // what lets three clusters fit on a small machine. The program is chosen by the name it is called by, or else by
 // its first argument, so symlinks to it stand in for the real ones.
 package main
@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
-	"go.etcd.io/etcd/server/v3/etcdmain"
 	"k8s.io/component-base/cli"
 	_ "k8s.io/component-base/logs/json/register"
 	_ "k8s.io/component-base/metrics/prometheus/clientgo"
@@ -42,8 +41,6 @@ func main() {
 		os.Args = os.Args[1:]
 	}
 	switch name {
-	case "etcd":
-		etcdmain.Main(os.Args)
 	case "kubectl":
 		if err := cli.RunNoErrOutput(kubectl.NewDefaultKubectlCommand()); err != nil {
 			kubectlutil.CheckErr(err)
@@ -52,7 +49,7 @@ func main() {
 		build, ok := programs[name]
 		if !ok {
 			fmt.Fprintf(os.Stderr, "kube: error: no program %q\nkube: hint: call it as kube-apiserver, "+
-				"kube-controller-manager, kube-scheduler, kubelet, kube-proxy, kubectl or etcd\n", name)
+				"kube-controller-manager, kube-scheduler, kubelet, kube-proxy or kubectl\n", name)
 			os.Exit(64)
 		}
 		os.Exit(cli.Run(build()))
