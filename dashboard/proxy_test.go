@@ -163,14 +163,12 @@ func behind(t *testing.T, proxy func(from, to int) *exec.Cmd) {
 		t.Fatal(err)
 	}
 	defer stream.Body.Close()
+	// These few events never fill a buffer, so a proxy that buffers would hold them until the stream is closed.
+	defer time.AfterFunc(time.Minute, func() { stream.Body.Close() }).Stop()
 	events := newReader(t, stream)
 	for n := uint32(1); n < 4; n++ {
 		p.healthy.Store(n)
 		s.feeds.anew()
-		begun := time.Now()
 		events.until(t, fmt.Sprintf(`"healthy":%d`, n))
-		if took := time.Since(begun); took > 3*readEvery {
-			t.Errorf("an event takes %v: the proxy holds it back", took)
-		}
 	}
 }

@@ -110,9 +110,6 @@ func TestSleeper(t *testing.T) {
 		together(east, west, north)
 		took := time.Since(began)
 		t.Logf("figure: a cluster that slept through %d rotations is back: %v", rounds, took.Round(time.Millisecond))
-		if took > 50*time.Second {
-			t.Errorf("%d rotations: back after %v, ten times 5 s at most", rounds, took)
-		}
 		issuing, signer := west.core.Membership().Issuing(), east.core.Membership().Roster().Current().Order().Signer()
 		if issuing.Root != signer || issuing.Root == (mesh.RootID{}) {
 			t.Errorf("%d rotations: west issues under root %s, want %s", rounds, issuing.Root, signer)

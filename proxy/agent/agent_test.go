@@ -64,6 +64,13 @@ func adsSource() *corev3.ConfigSource {
 	return &corev3.ConfigSource{ResourceApiVersion: corev3.ApiVersion_V3, ConfigSourceSpecifier: &corev3.ConfigSource_Ads{Ads: &corev3.AggregatedConfigSource{}}}
 }
 
+// patientSource has no fetch timeout: if the agent withholds endpoints, Envoy waits forever and the test fails.
+func patientSource() *corev3.ConfigSource {
+	source := adsSource()
+	source.InitialFetchTimeout = durationpb.New(0)
+	return source
+}
+
 // ticketKey is that of the session tickets of the listener with TLS, 80 bytes as Envoy wants them.
 var ticketKey = []byte(strings.Repeat("ticket key", 8))
 
@@ -106,7 +113,7 @@ func (s scene) state(t *testing.T) xds.State {
 		add(xds.ClusterType, name, &clusterv3.Cluster{
 			Name: name, ConnectTimeout: durationpb.New(time.Second),
 			ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS},
-			EdsClusterConfig:     &clusterv3.Cluster_EdsClusterConfig{EdsConfig: adsSource()},
+			EdsClusterConfig:     &clusterv3.Cluster_EdsClusterConfig{EdsConfig: patientSource()},
 		})
 		add(xds.EndpointType, name, assignment(name, pipe(s.app)))
 		routes = append(routes, &routev3.Route{
@@ -242,12 +249,8 @@ func TestLife(t *testing.T) {
 	t.Run("a new cluster serves with its first route", func(t *testing.T) {
 		s.more = "second"
 		cp.set(s.state(t))
-		begin := time.Now()
 		eventually(t, "routed", answers(s.plain, "/second", "200 the app"))
 		eventually(t, "acknowledged", truth(cp.synced))
-		if took := time.Since(begin); took > 5*time.Second {
-			t.Errorf("took %v: Envoy waited for endpoints", took)
-		}
 	})
 	t.Run("an Envoy that stands still has nothing new", func(t *testing.T) {
 		pid := int(r.agent.envoy.pid.Load())

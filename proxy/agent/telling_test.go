@@ -153,18 +153,11 @@ func TestSlowReader(t *testing.T) {
 	defer reader.Close()
 	logs, _ := tell.logsOf([2]*workload.TelemetrySide{{Logs: []*workload.AccessLog{{File: path, Text: strings.Repeat("a", 4000)}}}})
 	w := tell.open(logs[0])
-	begun := time.Now()
 	const all = 3 * logRoom
 	for range all {
 		tell.agent.entries.hand(call("/", traffic.Source), nil)
 	}
-	if took := time.Since(begun); took > 2*time.Second {
-		t.Errorf("calls waited %v", took)
-	}
-	w.close()
-	if took := time.Since(begun); took > 20*time.Second {
-		t.Errorf("the end took %v", took)
-	}
+	w.close() // the pipe is never read: if this or the calls above waited for it, the test would not end
 	if lost, written := tell.lost.Load(), tell.written.Load(); lost < logRoom || lost+written != all {
 		t.Errorf("%d lost and %d written of %d", lost, written, all)
 	}

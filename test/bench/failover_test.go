@@ -25,6 +25,7 @@ func failover(b *testing.B, d *demo) {
 		{"kill", "north"},
 		{"kill", "north/gateway"},
 		{"freeze", "north/gateway"},
+		{"freeze", "north/reviews-v1-1/sidecar"},
 		{"kill", "north/apps"},
 		{"cut", "north"},
 		{"kill", "north/controlplane"},

@@ -191,12 +191,14 @@ func (b *books) canary(t *testing.T) {
 }
 
 func (b *books) death(t *testing.T) {
-	for _, from := range []string{"east", "north"} {
-		b.call(t, from, "reviews", "--rps", "20", "--count", "120")
-		b.call(t, from, "inventory", "--rps", "20", "--count", "120")
-		b.call(t, from, "ledger", "--rps", "10", "--count", "60")
-	}
-	time.Sleep(time.Second) // calls are under way
+	callers := []string{"east", "north"}
+	b.demo.afterRequests(t, 10, "reviews", callers, func() {
+		for _, from := range callers {
+			b.call(t, from, "reviews", "--rps", "20", "--count", "120")
+			b.call(t, from, "inventory", "--rps", "20", "--count", "120")
+			b.call(t, from, "ledger", "--rps", "10", "--count", "60")
+		}
+	})
 	b.demo.fault(t, "freeze", "north/controlplane")
 	b.demo.fault(t, "kill", "west")
 	b.demo.fault(t, "restore", "west")
@@ -214,10 +216,11 @@ func (b *books) killed(t *testing.T) {
 	d := b.demo
 	before := d.seen(t, "east")["ratings"]
 	done := make(chan calls, 1)
-	go func() {
-		done <- d.call(t, "east", "ratings"+domain, "--rps", "50", "--count", "200", "--timeout", "3s")
-	}()
-	time.Sleep(1500 * time.Millisecond)
+	d.afterRequests(t, 60, "ratings", []string{"east"}, func() {
+		go func() {
+			done <- d.call(t, "east", "ratings"+domain, "--rps", "50", "--count", "200", "--timeout", "3s")
+		}()
+	})
 	if err := syscall.Kill(d.envoyOf(t, "east", "caller-eu-a"), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}

@@ -151,6 +151,7 @@ func faultsCostNothing(t *testing.T, d *demo) {
 		{"kill", "north"},
 		{"kill", "north/gateway"},
 		{"freeze", "north/gateway"},
+		{"freeze", "north/reviews-v1-1/sidecar"},
 		{"kill", "north/apps"},
 		{"cut", "north"},
 		{"kill", "north/controlplane"},
@@ -158,12 +159,14 @@ func faultsCostNothing(t *testing.T, d *demo) {
 		t.Run(f.verb+" "+strings.ReplaceAll(f.target, "/", " "), func(t *testing.T) {
 			northAnswers(t, d)
 			done := make(chan calls, 1)
-			go func() { done <- d.call(t, "east", "reviews"+domain, "--rps", load, "--count", "1200") }()
-			time.Sleep(1500 * time.Millisecond) // the load is running
+			d.afterRequests(t, 100, "reviews", []string{"east"}, func() {
+				go func() { done <- d.call(t, "east", "reviews"+domain, "--rps", load, "--count", "1000") }()
+			})
 			d.fault(t, f.verb, f.target)
 			got := <-done
 			d.fault(t, "restore", f.target)
-			if got.Failed != 0 || got.MaxMs > 2000 {
+			// The fault outlasts the requests, so one that waited for north has failed. BenchmarkRunning/failover has the latency.
+			if got.Failed != 0 {
 				t.Errorf("%s %s: %v", f.verb, f.target, got)
 			}
 			northAnswers(t, d)

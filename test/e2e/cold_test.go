@@ -5,16 +5,13 @@ import (
 	"time"
 )
 
-// kept waits until what the proxies know is on their disks: one that is killed together with its control plane forgets
-// what came in the last second.
-func kept() { time.Sleep(3 * time.Second) }
-
 // TestColdStart restarts west's control plane while every peer is dead. West's own
 // services answer at once, and the remote ones as soon as their data planes are back,
 // though no other control plane lives: everything comes from disk.
 func TestColdStart(t *testing.T) {
 	d := up(t)
-	kept()
+	d.persisted(t, "west")
+	d.persisted(t, "north")
 	for _, target := range []string{"east", "north", "west/controlplane"} {
 		d.fault(t, "kill", target)
 	}
@@ -43,7 +40,7 @@ func TestColdStart(t *testing.T) {
 // plane is dead.
 func TestProxiesOutliveTheControlPlane(t *testing.T) {
 	d := up(t, "--clusters", "2")
-	kept()
+	d.persisted(t, "west")
 	d.fault(t, "kill", "west/controlplane")
 	for _, proxy := range []string{"west/gateway", "west/ledger-1/sidecar"} {
 		d.fault(t, "kill", proxy)

@@ -360,8 +360,8 @@ func TestCollector(t *testing.T) {
 			}
 			return ""
 		})
-		// Whoever waited for the collector would wait a second at least.
-		if got.Failed > 0 || got.P50Ms > healthy.P50Ms+100 {
+		// A request that waited for the collector would take a second, and 300 in a row would miss the command's deadline.
+		if got.Failed+d.call(t, "east", host, "--count", "300").Failed > 0 {
 			t.Errorf("%s: %v", why, got)
 		}
 		t.Logf("figure: %s: half of the calls take %.1f ms, before it %.1f ms", why, got.P50Ms, healthy.P50Ms)

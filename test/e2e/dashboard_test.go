@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"bufio"
 	"os"
 	"os/exec"
@@ -19,7 +20,14 @@ func TestDashboard(t *testing.T) {
 		d.call(t, from, "reviews.shop.svc.clusterset.local", "--count", "100")
 		d.call(t, from, "ledger.shop.svc.clusterset.local", "--count", "20")
 	}
-	time.Sleep(5 * time.Second) // until all sidecars have told
+	eventually(t, deadline, func() string {
+		for _, c := range d.doc.Clusters {
+			if seen := d.seen(t, c.Name); seen["reviews"].received < 100 || seen["ledger"].received < 20 {
+				return fmt.Sprintf("%s has not counted all requests: %+v", c.Name, seen)
+			}
+		}
+		return ""
+	})
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

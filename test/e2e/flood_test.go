@@ -29,9 +29,13 @@ const (
 
 // playFlood holds args[2] half-open connections to args[0] for 12 s: TCP, the first flight of a handshake for server name
 // args[1], and then nothing. What the other side closes is opened again, until 6 s have passed. It prints how many it
-// had at first, and when the last was gone.
+// had at first, and when the last was gone. With args[3] above 0 it uses that many loopback addresses as sources.
 func playFlood(args []string) error {
 	size, err := strconv.Atoi(args[2])
+	if err != nil {
+		return err
+	}
+	sources, err := strconv.Atoi(args[3])
 	if err != nil {
 		return err
 	}
@@ -50,7 +54,11 @@ func playFlood(args []string) error {
 				conns[i] = nil
 			}
 			if conns[i] == nil && time.Since(start) < 6*time.Second {
-				if c, err := net.DialTimeout("tcp", args[0], time.Second); err == nil {
+				dialer := net.Dialer{Timeout: time.Second}
+				if sources > 0 {
+					dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+i%sources))}
+				}
+				if c, err := dialer.Dial("tcp", args[0]); err == nil {
 					_, _ = c.Write(hello)
 					conns[i] = c
 				}
@@ -118,6 +126,7 @@ type attack struct {
 	proxy          string // of west, the one under attack
 	refused        string // the counter of what it refused
 	caller, callee string
+	sources        int // addresses that it floods from, if more than its node's
 }
 
 // TestFlood: a stranger holds half-open connections, more than there are descriptors for, to a gateway and to a sidecar.
@@ -126,12 +135,13 @@ func TestFlood(t *testing.T) {
 	d := upWithDescriptors(t, floodDescriptors, "--clusters", "2")
 	for _, a := range []attack{
 		{
-			"east", d.cluster(t, "west").Gateway, "s0.outbound_.8080_._.reviews" + domain,
+			"west", d.cluster(t, "west").Gateway, "s0.outbound_.8080_._.reviews" + domain,
 			"gateway", "downstream_global_cx_overflow", "east", "reviews" + domain,
+			50, // no source exceeds its share, so Envoy's own limit has to hold
 		},
 		{
 			"west", podAddress(t, d, "west", "ratings-1") + ":8080", "outbound_.8080_._.ratings" + domain,
-			"ratings-1", "downstream_cx_overflow", "west", "ratings" + domain,
+			"ratings-1", "downstream_cx_overflow", "west", "ratings" + domain, 0,
 		},
 	} {
 		t.Run(a.proxy, func(t *testing.T) { d.survives(t, a) })
@@ -203,7 +213,7 @@ func (d *demo) survives(t *testing.T, a attack) {
 			t.Errorf("Envoy of %s ended: %v\n%s", a.proxy, err, tail(string(log), 5))
 		}
 	}
-	if count(a.refused) == 0 && (a.proxy != "gateway" || d.sourcesLimited(t) == 0) {
+	if count(a.refused) == 0 {
 		t.Errorf("%s refused no connection: the flood was none", a.proxy)
 	}
 	eventually(t, 50*time.Second, func() string { // ten times the 5 s of a handshake
@@ -237,7 +247,7 @@ func (d *demo) flood(t *testing.T, a attack, size int) string {
 	}
 	defer func() { _ = r.Close() }()
 	p, err := d.control(t).Start(t.Context(), control.Exec{
-		ExecRequest: control.ExecRequest{Cluster: a.from, Argv: []string{self, a.to, a.sni, strconv.Itoa(size)}, Env: append(os.Environ(), roleEnv+"=flood")},
+		ExecRequest: control.ExecRequest{Cluster: a.from, Argv: []string{self, a.to, a.sni, strconv.Itoa(size), strconv.Itoa(a.sources)}, Env: append(os.Environ(), roleEnv+"=flood")},
 		Files:       []*os.File{null, w, w},
 	})
 	_ = w.Close()

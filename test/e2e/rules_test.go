@@ -68,7 +68,7 @@ func merged(t *testing.T, d *demo) {
 func badRequests(t *testing.T, d *demo) {
 	d.apply(t, "north", istio("DestinationRule", "ratings", "{host: ratings, trafficPolicy: {outlierDetection: {consecutive5xxErrors: 2, interval: 1s, baseEjectionTime: 20s}}}"))
 	d.removeAtEnd(t, "north", "DestinationRule", "ratings")
-	time.Sleep(2 * time.Second)
+	d.delivered(t, "north", "north")
 	d.call(t, "north", "ratings.shop.svc.cluster.local:8080/?status=500", "--count", "20")
 	if got := d.call(t, "north", "ratings.shop.svc.cluster.local", "--count", "20"); got.Failed > 0 {
 		t.Errorf("after 20 bad requests: %v", got)
@@ -114,7 +114,7 @@ func producers(t *testing.T, d *demo) {
 		"pool": istio("DestinationRule", "mine", "{host: "+host+", trafficPolicy: {connectionPool: {http: {http2MaxRequests: 1, http1MaxPendingRequests: 1, maxRetries: 1}}}}"),
 	} {
 		d.apply(t, "west", yaml)
-		time.Sleep(2 * time.Second) // it would have come to north by then: a rule takes some milliseconds
+		d.delivered(t, "west", "north", "east")
 		for _, from := range []string{"north", "east"} {
 			if got := d.call(t, from, host, "--count", "400", "--concurrency", "16"); got.Failed > 0 || got.ByCluster["north"] != 400 {
 				t.Errorf("%s, from %s: %v", name, from, got)

@@ -29,8 +29,8 @@ type still struct {
 }
 
 // TestStandsStill stops programs of the mesh in the midst of requests and lets them go on later. They neither answer nor
-// refuse meanwhile, and find all timers overdue afterwards. Nobody who calls loses a request, what has to answer instead
-// does so soon, and everything that was missed is made up for.
+// refuse meanwhile, and find all timers overdue afterwards. Nobody who calls loses a request, and everything that was
+// missed is made up for. TestShop shows that other endpoints respond while a proxy is frozen.
 func TestStandsStill(t *testing.T) {
 	d := up(t)
 	stops := []still{
@@ -85,12 +85,13 @@ func stopsAndGoesOn(t *testing.T, d *demo, s still, length time.Duration, fresh 
 	const rps = 50
 	count := strconv.Itoa(rps * int((time.Second + length + 2*time.Second).Seconds()))
 	done := map[string]chan calls{"east": make(chan calls, 1), "west": make(chan calls, 1)}
-	for from, got := range done {
-		go func() {
-			got <- d.call(t, from, "reviews"+domain, "--rps", strconv.Itoa(rps), "--count", count, "--timeout", fmt.Sprint(10*time.Second+length))
-		}()
-	}
-	time.Sleep(time.Second) // the load is running
+	d.afterRequests(t, rps/2, "reviews", []string{"east", "west"}, func() {
+		for from, got := range done {
+			go func() {
+				got <- d.call(t, from, "reviews"+domain, "--rps", strconv.Itoa(rps), "--count", count, "--timeout", fmt.Sprint(10*time.Second+length))
+			}()
+		}
+	})
 	for _, pid := range pids {
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
@@ -115,10 +116,6 @@ func stopsAndGoesOn(t *testing.T, d *demo, s still, length time.Duration, fresh 
 		}
 		if failed := got.Requests - got.ByCode["200"]; failed > mayFail {
 			t.Errorf("from %s: %d failed, want %d at most: %v", from, failed, mayFail, got)
-		}
-		// Twice what a fail-over may take; without one they would wait for the end of the stop.
-		if length >= 5*time.Second && got.MaxMs > 4000 && !(s.held && from == "east") {
-			t.Errorf("from %s: others should have answered within 2 s: %v", from, got)
 		}
 		t.Logf("from %s: %v", from, got)
 	}

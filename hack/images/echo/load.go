@@ -55,7 +55,9 @@ func load(args []string) error {
 	began := time.Now()
 	for start := began; out.Sent == 0 || start.Sub(began) < *lasting && !over.Load(); start = start.Add(time.Second / time.Duration(*rps)) {
 		time.Sleep(time.Until(start))
-		out.Sent++
+		if out.Sent++; *input && out.Sent == *rps {
+			fmt.Fprintln(os.Stderr, "load is running")
+		}
 		sent.Go(func() {
 			by, err := ask(&client, flags.Arg(0))
 			seconds := time.Since(start).Seconds()

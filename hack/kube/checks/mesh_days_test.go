@@ -7,9 +7,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,13 +34,19 @@ type load struct {
 	text           string // all that is known
 }
 
+// onWrite is a writer that calls a function for each write.
+type onWrite func()
+
+func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
+
 // load has a pod of a deployment of shop call a URL 200 times a second, until the function that it returns is called.
 func (c *cluster) load(t testing.TB, deployment, url string) (end func() load) {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), "kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/"+deployment, "-c", "echo", "--",
 		"/echo", "load", "--for", "15m", "--while-input", "--rps", fmt.Sprint(rps), url)
 	var out, problems bytes.Buffer
-	command.Stdout, command.Stderr = &out, &problems
+	started := make(chan struct{})
+	command.Stdout, command.Stderr = &out, io.MultiWriter(&problems, onWrite(sync.OnceFunc(func() { close(started) })))
 	input, err := command.StdinPipe()
 	if err == nil {
 		err = command.Start()
@@ -47,7 +55,11 @@ func (c *cluster) load(t testing.TB, deployment, url string) (end func() load) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { input.Close() })
-	time.Sleep(3 * time.Second) // the load has begun
+	select {
+	case <-started: // echo reports its first second of load on standard error
+	case <-time.After(patience):
+		t.Fatal("the load did not start")
+	}
 	begun := time.Now()
 	return func() (l load) {
 		t.Helper()
