@@ -26,23 +26,23 @@ func Command(g *cli.Globals) *cobra.Command {
 	var allowTap, allowWrites bool
 	c := &cobra.Command{
 		Use:   "dashboard",
-		Short: "Show every service of every cluster on a page",
-		Long: `Serves a page on this machine that shows the services of all clusters, who calls whom, and what is wrong, as the control plane
-knows it that --cluster or --admin names. It prints the page's address, which works once and for ten minutes, and serves until
-it is interrupted. Nothing can be changed there, unless --allow-writes is given: then weights of routes can, as by isthmus route.
+		Short: "Serve the web dashboard",
+		Long: `Serves a web dashboard with the services, traffic, routes and health of all clusters, as seen by one control plane.
+The command prints a login URL that works once, within 10 minutes, and runs until interrupted.
+The dashboard is read-only unless you pass --allow-writes, which lets users change route weights and roll back a VirtualService.
 
-With --api-token-file programs get the data of the pages as JSON, below /api/isthmus/v1/, with the file's content as bearer
-token. The Prometheus API is below /api/v1/, with the same token.
+With --api-token-file, API clients can read the dashboard's data as JSON under /api/isthmus/v1/ and use the Prometheus API
+under /api/v1/. They send the file's content as a bearer token.
 
-It answers to this machine alone. Where a proxy in front of it lets others in, --external-url says by which address: the proxy
-has to pass on the Host that the browser sent, and to hold back nothing of an answer.
+The dashboard listens on 127.0.0.1 only. To share it, put a reverse proxy in front and set --external-url to the proxy's URL.
+The proxy must forward the Host header and must not buffer responses.
 
-The commands below it open the pages of other programs, and of a proxy's Envoy.`,
-		Example: "  isthmus --cluster east dashboard",
+The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admin interface.`,
+		Example: "  isthmus --context east dashboard --show browser\n  isthmus --cluster east dashboard --allow-writes",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if show != "url" && show != "browser" {
-				return exit.Usagef("--show %q is neither url nor browser", show)
+				return exit.Usagef("invalid --show %q: must be url or browser", show)
 			}
 			bearer, err := readBearer(tokenFile)
 			if err != nil {
@@ -61,7 +61,7 @@ The commands below it open the pages of other programs, and of a proxy's Envoy.`
 			defer conn.Close()
 			listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
 			if err != nil {
-				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port; 0 takes a free one")
+				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
 			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites})
 			url := server.URL(listener.Addr().String())
@@ -79,12 +79,12 @@ The commands below it open the pages of other programs, and of a proxy's Envoy.`
 			return nil // that is how it ends
 		},
 	}
-	c.Flags().Uint16Var(&port, "port", 0, "port on this machine; 0 takes a free one")
-	c.Flags().StringVar(&show, "show", "url", "url prints the address alone, browser opens it too")
-	c.Flags().StringVar(&tokenFile, "api-token-file", "", "file with the token by which programs get at the data")
-	c.Flags().BoolVar(&allowWrites, "allow-writes", false, "let whoever has opened the page change routes")
-	c.Flags().StringVar(&external, "external-url", "", "address of a proxy in front of it, as https://mesh.example.com")
-	c.Flags().BoolVar(&allowTap, "allow-tap", false, "show single calls as they happen, as isthmus tap does; the control plane has to run with --allow-tap, too")
+	c.Flags().Uint16Var(&port, "port", 0, "local port to listen on; 0 picks a free port")
+	c.Flags().StringVar(&show, "show", "url", "url prints the login URL; browser also opens it")
+	c.Flags().StringVar(&tokenFile, "api-token-file", "", "file containing the bearer token for API clients")
+	c.Flags().BoolVar(&allowWrites, "allow-writes", false, "allow logged-in users to change route weights and roll back routes")
+	c.Flags().StringVar(&external, "external-url", "", "URL of a reverse proxy in front of the dashboard, such as https://mesh.example.com")
+	c.Flags().BoolVar(&allowTap, "allow-tap", false, "enable the Live requests page; the control plane must also run with --allow-tap")
 	c.AddCommand(cli.Dashboards(g)...)
 	return c
 }
@@ -98,11 +98,11 @@ func readBearer(path string) (string, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return "", hint.Code(fmt.Errorf("read the token: %w", err), "unreadable_file")
+		return "", hint.Code(fmt.Errorf("read the API token: %w", err), "unreadable_file")
 	}
 	bearer := strings.TrimSpace(string(text))
 	if len(bearer) < shortestBearer {
-		return "", hint.Wrap(exit.Usagef("the token in %s has %d characters, %d are the least", path, len(bearer), shortestBearer), "make one: head -c 24 /dev/urandom | base64 > "+path)
+		return "", hint.Wrap(exit.Usagef("the API token in %s has %d characters; at least %d are required", path, len(bearer), shortestBearer), "generate one: head -c 24 /dev/urandom | base64 > "+path)
 	}
 	return bearer, nil
 }

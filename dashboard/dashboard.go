@@ -144,7 +144,7 @@ func (s *Server) admitted(next func(http.ResponseWriter, *http.Request) error) h
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		if !s.door.Admits(r) {
-			refuse(w, http.StatusUnauthorized, "not_admitted", "this page has not been let in", "open the address that isthmus dashboard prints")
+			refuse(w, http.StatusUnauthorized, "not_admitted", "not logged in: the session or bearer token is missing or invalid", "open the login URL printed by isthmus dashboard")
 			return
 		}
 		if err := next(w, r); err != nil {

@@ -75,11 +75,11 @@ func readGraph(ctx context.Context, c clients, a ask) (any, error) {
 	if text := q.Get("hops"); text != "" {
 		var err error
 		if hops, err = strconv.ParseUint(text, 10, 4); err != nil {
-			return nil, status.Errorf(codes.InvalidArgument, "%q is no number of hops", text)
+			return nil, status.Errorf(codes.InvalidArgument, "invalid hops %q: must be a number from 0 to 15", text)
 		}
 	}
 	if !mesh.IsLabel(of.GetIn()) && (!mesh.IsLabel(namespace) || !mesh.IsLabel(name)) {
-		return nil, status.Error(codes.InvalidArgument, "a map of services is asked for as graph?cluster=NAME or graph?service=NAMESPACE/NAME")
+		return nil, status.Error(codes.InvalidArgument, "invalid graph request: use graph?cluster=NAME or graph?service=NAMESPACE/NAME")
 	}
 	known, err := readServices(ctx, c, of)
 	if err != nil {

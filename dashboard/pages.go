@@ -133,7 +133,7 @@ func find(text string) (ask, error) {
 	if text := said.Get("at"); text != "" {
 		at, err := time.Parse(time.RFC3339, text)
 		if err != nil || at.Unix() <= 0 {
-			return ask{}, status.Errorf(codes.InvalidArgument, "%q is no time: it is written as 2006-01-02T15:04:05Z", text)
+			return ask{}, status.Errorf(codes.InvalidArgument, "invalid time %q: use RFC 3339, such as 2006-01-02T15:04:05Z", text)
 		}
 		a.at = at.Unix()
 		said.Del("at")
@@ -144,11 +144,11 @@ func find(text string) (ask, error) {
 	service := page == "service" || page == "shares"
 	switch detail := service || page == "route" || page == "draft"; {
 	case pages[page] == nil, !detail && page != "trace" && rest != "":
-		return ask{}, status.Error(codes.NotFound, "there is no such page")
+		return ask{}, status.Error(codes.NotFound, "page not found")
 	case detail && (!mesh.IsLabel(namespace) || name == "" || service && !mesh.IsLabel(name)):
-		return ask{}, status.Errorf(codes.InvalidArgument, "a %s is asked for as %s/NAMESPACE/NAME", page, page)
+		return ask{}, status.Errorf(codes.InvalidArgument, "invalid %s path: use %s/NAMESPACE/NAME", page, page)
 	case len(a.query) > longestQuery:
-		return ask{}, status.Errorf(codes.InvalidArgument, "the question has %d bytes, %d at most", len(a.query), longestQuery)
+		return ask{}, status.Errorf(codes.InvalidArgument, "the query string has %d bytes; the limit is %d", len(a.query), longestQuery)
 	}
 	return a, nil
 }
@@ -219,7 +219,7 @@ func readService(ctx context.Context, c clients, a ask) (any, error) {
 	}
 	detail := view.DetailOf(all, a.namespace, a.name, edges, events)
 	if detail == nil {
-		return nil, status.Errorf(codes.NotFound, "this cluster knows no service %s/%s", a.namespace, a.name)
+		return nil, status.Errorf(codes.NotFound, "service %s/%s not found", a.namespace, a.name)
 	}
 	return detail, nil
 }
@@ -252,7 +252,7 @@ func readExplanation(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
 	port, err := strconv.ParseUint(cmp.Or(q.Get("port"), "0"), 10, 16)
 	if err != nil {
-		return nil, status.Errorf(codes.InvalidArgument, "%q is no port", q.Get("port"))
+		return nil, status.Errorf(codes.InvalidArgument, "invalid port %q", q.Get("port"))
 	}
 	r := &admin.ExplainRequest{From: q.Get("from"), Namespace: q.Get("namespace"), Host: q.Get("host"), Port: uint32(port), Path: cmp.Or(q.Get("path"), "/"), Method: q.Get("method")}
 	r.Changes = changesOf(q)
@@ -324,7 +324,7 @@ func readTrace(ctx context.Context, c clients, a ask) (any, error) {
 	}
 	path := view.PathOf(r)
 	if path == nil {
-		return nil, status.Error(codes.NotFound, "no cluster that answers has seen this request")
+		return nil, status.Error(codes.NotFound, "trace not found in any reachable cluster")
 	}
 	return path, nil
 }

@@ -43,7 +43,7 @@ func metricsTransport(c Config) *http.Transport {
 			return nil, err
 		}
 		if status.GetMetricsSocket() == "" {
-			return nil, errors.New("the control plane serves no metrics; upgrade it")
+			return nil, errors.New("the control plane serves no metrics API; upgrade it")
 		}
 		return dial(ctx, status.GetMetricsSocket())
 	}}

@@ -18,7 +18,7 @@ import (
 
 const front = "mesh.example.com"
 
-// TestThroughEnvoy and TestThroughNginx: what docs/guides/dashboard.md says of a proxy in front is enough for people to get in by its name,
+// TestThroughEnvoy and TestThroughNginx: what docs/tasks/dashboard.md says of a proxy in front is enough for people to get in by its name,
 // and for events to arrive when they happen.
 func TestThroughEnvoy(t *testing.T) {
 	envoy, err := filepath.Abs(cmp.Or(os.Getenv("ISTHMUS_ENVOY"), "../.tools/envoy"))

@@ -64,7 +64,7 @@ func readQuery(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
 	since, err := time.ParseDuration(cmp.Or(q.Get("since"), "1h"))
 	if err != nil || since < 0 {
-		return nil, status.Errorf(codes.InvalidArgument, "%.40q is no time like 30m", q.Get("since"))
+		return nil, status.Errorf(codes.InvalidArgument, "invalid time range %.40q: use a duration such as 30m", q.Get("since"))
 	}
 	expression := q.Get("expression")
 	r, err := c.mesh.Query(ctx, &admin.QueryRequest{Expression: expression, EndUnixMs: a.end().UnixMilli(), SpanMs: since.Milliseconds()})

@@ -49,10 +49,10 @@ func (s *Server) once(w http.ResponseWriter, r *http.Request) error {
 func (s *Server) stream(w http.ResponseWriter, r *http.Request) error {
 	said := r.URL.Query()["page"]
 	if len(said) == 0 || len(said) > mostPages {
-		return status.Errorf(codes.InvalidArgument, "%d pages are asked for: a stream has one to %d, each as page=NAME", len(said), mostPages)
+		return status.Errorf(codes.InvalidArgument, "%d pages requested: a stream needs 1 to %d page=NAME parameters", len(said), mostPages)
 	}
 	if !s.streams.begin(r.Header.Get("Cookie")) {
-		return status.Errorf(codes.ResourceExhausted, "this browser has %d streams: ask for single pages", mostStreams)
+		return status.Errorf(codes.ResourceExhausted, "this browser has reached the limit of %d streams: poll individual pages instead", mostStreams)
 	}
 	defer s.streams.end(r.Header.Get("Cookie"))
 	asks, places := make([]ask, 0, len(said)), make([]int, 0, len(said))

@@ -95,7 +95,7 @@ func TestStream(t *testing.T) {
 func TestSeveral(t *testing.T) {
 	_, address := serve(t, &plane{name: "reviews"})
 	events := newReader(t, get(t, address, api+"stream?page=explain%3Fport%3Dhttp&page=service/shop&page=services", true))
-	want := map[string]string{"0": "no port", "1": "service/NAMESPACE/NAME", "2": "reviews"}
+	want := map[string]string{"0": "invalid port", "1": "service/NAMESPACE/NAME", "2": "reviews"}
 	for len(want) > 0 {
 		e := events.next(t)
 		place, _, _ := strings.Cut(e.id, ".")

@@ -31,7 +31,7 @@ const (
 // for another. Why there is nothing is told as an event, too.
 func (s *Server) tap(w http.ResponseWriter, r *http.Request) error {
 	if !s.streams.begin(r.Header.Get("Cookie")) {
-		return hint.Wrap(status.Errorf(codes.ResourceExhausted, "this browser has %d streams", mostStreams), "close another tab of this page")
+		return hint.Wrap(status.Errorf(codes.ResourceExhausted, "this browser has reached the limit of %d streams", mostStreams), "close another dashboard tab")
 	}
 	defer s.streams.end(r.Header.Get("Cookie"))
 	ctx, cancel := context.WithCancel(r.Context())
@@ -82,11 +82,11 @@ func (s *Server) tap(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) openTap(ctx context.Context, r *http.Request) (adminrpc.Mesh_TapClient, error) {
 	if !s.allowTap {
-		err := hint.Code(status.Error(codes.PermissionDenied, "this dashboard shows nobody single calls"), "tap_off")
-		return nil, hint.Wrap(err, "start it with --allow-tap: isthmus dashboard --allow-tap")
+		err := hint.Code(status.Error(codes.PermissionDenied, "live requests are disabled in this dashboard"), "tap_off")
+		return nil, hint.Wrap(err, "restart it with isthmus dashboard --allow-tap")
 	}
 	if len(r.URL.RawQuery) > longestQuery {
-		return nil, status.Errorf(codes.InvalidArgument, "%d bytes say which calls to show, %d at most", len(r.URL.RawQuery), longestQuery)
+		return nil, status.Errorf(codes.InvalidArgument, "the request filter has %d bytes; the limit is %d", len(r.URL.RawQuery), longestQuery)
 	}
 	q := r.URL.Query()
 	request, err := cli.TapRequest(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"))

@@ -31,7 +31,7 @@ func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) error {
 	}
 	var said routeChange
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, longestChange)).Decode(&said); err != nil {
-		return exit.Usagef("the change cannot be read: %v", err)
+		return exit.Usagef("invalid request body: %v", err)
 	}
 	c, kept := s.feeds.clients(time.Time{}).config, &admin.HistoryRequest{Kind: config.KindVirtualService, Namespace: r.PathValue("namespace"), Name: r.PathValue("name")}
 	history, err := c.History(r.Context(), kept)

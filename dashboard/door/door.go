@@ -139,11 +139,11 @@ func (d *Door) Admits(r *http.Request) bool {
 func (d *Door) MayWrite(r *http.Request) error {
 	switch {
 	case !d.AllowWrites:
-		return refusal("read_only", "this dashboard only shows: it was started without --allow-writes", "isthmus dashboard --allow-writes")
+		return refusal("read_only", "the dashboard is read-only: it was started without --allow-writes", "isthmus dashboard --allow-writes")
 	case !d.isPage(r):
-		return refusal("not_admitted", "only a page that was let in may change something", "programs do it by isthmus apply")
+		return refusal("not_admitted", "changes require a logged-in browser session", "in scripts, use isthmus apply")
 	case r.Header.Get("Origin") == "": // one of others does not get past [Guard]
-		return refusal("not_admitted", "the request does not say that it is from a page of this server", "open the page at the address that isthmus dashboard prints")
+		return refusal("not_admitted", "the request has no Origin header", "open the login URL printed by isthmus dashboard")
 	}
 	return nil
 }
@@ -175,14 +175,14 @@ func (d *Door) isPage(r *http.Request) bool {
 // show what a link leads to, uses nothing up.
 func (d *Door) Login(w http.ResponseWriter, r *http.Request) {
 	if !d.tries.Allow() {
-		http.Error(w, "too many tries: wait a second", http.StatusTooManyRequests)
+		http.Error(w, "too many login attempts: retry in a second", http.StatusTooManyRequests)
 		return
 	}
 	var said struct {
 		Token string `json:"token"`
 	}
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1<<10)).Decode(&said); err != nil {
-		http.Error(w, "no token", http.StatusBadRequest)
+		http.Error(w, "invalid login request: expected a JSON body with a token", http.StatusBadRequest)
 		return
 	}
 	had := ""
@@ -191,7 +191,7 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request) {
 	}
 	cookie, page, ok := d.redeem(said.Token, had)
 	if !ok {
-		http.Error(w, "this address has been used, or is older than ten minutes", http.StatusForbidden)
+		http.Error(w, "the login URL was already used or is older than 10 minutes", http.StatusForbidden)
 		return
 	}
 	http.SetCookie(w, &http.Cookie{
@@ -212,7 +212,7 @@ func ParseOutside(text string) (Outside, error) {
 		return Outside{}, err
 	}
 	if u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return Outside{}, fmt.Errorf("%q is not https://HOST or http://HOST: the page needs a host of its own, without a path", text)
+		return Outside{}, fmt.Errorf("%q must be https://HOST or http://HOST, without a path", text)
 	}
 	host := strings.ToLower(u.Host)
 	if usual := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]; u.Port() != "" {
@@ -241,11 +241,11 @@ func Guard(outside Outside, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		own := outside.origin(r.Host)
 		if own == "" {
-			http.Error(w, "this name is not the dashboard's: ask by an address of this machine, or start it with --external-url and have the proxy in front pass on the Host", http.StatusForbidden)
+			http.Error(w, "unexpected Host header: use a loopback address, or set --external-url and configure the reverse proxy to forward the Host header", http.StatusForbidden)
 			return
 		}
 		if origin := r.Header.Get("Origin"); origin != "" && !strings.EqualFold(origin, own) {
-			http.Error(w, "only pages of "+own+" may ask here; a proxy in front has to pass on the Host that the browser sent", http.StatusForbidden)
+			http.Error(w, "cross-origin request denied: the Origin must be "+own+"; a reverse proxy must forward the browser's Host header", http.StatusForbidden)
 			return
 		}
 		h := w.Header()

@@ -101,7 +101,7 @@ type Kept struct {
 // RouteOf shows the newest of some versions. Policies are the DestinationRules that there are.
 func RouteOf(versions, policies []*admin.Object) (*Route, error) {
 	if len(versions) == 0 {
-		return nil, fmt.Errorf("no version of it is kept")
+		return nil, fmt.Errorf("the VirtualService has no stored version")
 	}
 	now, err := draft.RouteOf(versions[0])
 	if err != nil {

@@ -38,7 +38,7 @@ export function App() {
     document.documentElement.dataset['theme'] = theme.value
   })
   useEffect(() => { document.title = title + ' · Isthmus' }, [title])
-  if (locked.value) return <main id="content" class="locked"><h1>Isthmus</h1><Empty text={t('locked')} command="isthmus dashboard" /><p>{t('lockedDo')}</p></main>
+  if (locked.value) return <main id="content" class="locked"><h1>Isthmus</h1><Empty text={t('locked')} command="isthmus dashboard" /><Empty text={t('lockedDo')} command="isthmus demo dashboard" /></main>
   return (
     <>
       <a class="skip" href="#content">{t('skip')}</a>

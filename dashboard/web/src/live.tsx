@@ -22,7 +22,7 @@ export function Live<P extends keyof Pages>({ page, path = '', quiet = false, ch
   if (quiet) return now.data && <>{children(now.data)}</>
   if (!now.data) {
     if (now.gone) return <Lost />
-    if (now.failure) return <Empty text={now.failure.code === 'notfound' ? t('noSuchService') : now.failure.message} command={now.failure.hint} />
+    if (now.failure) return <Empty text={page === 'service' && now.failure.code === 'notfound' ? t('noSuchService') : now.failure.message} command={now.failure.hint} />
     return <p class="quiet" role="status">{t('connecting')}</p>
   }
   return (

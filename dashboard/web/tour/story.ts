@@ -35,7 +35,7 @@ async function loss(page: Page, origin: string) {
   for (const service of ['reviews', 'ledger']) isthmus('demo', 'call', '--from', 'east', '--to', host(service), '--count', '50')
   await page.goto(origin + '/whatif')
   await page.getByRole('button', { name: 'west', exact: true }).click()
-  const foreseen = page.locator('.banner', { hasText: 'Nobody would answer' })
+  const foreseen = page.locator('.banner', { hasText: 'No endpoints would remain' })
   await foreseen.filter({ hasText: host('ledger') }).waitFor()
   const hosts = ((await foreseen.textContent()) ?? '').match(/[a-z0-9-]+(?=\.shop\.svc)/g) ?? []
   await page.goto(origin + '/services')

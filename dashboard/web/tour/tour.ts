@@ -38,7 +38,7 @@ try {
   await calls(page, origin)
   wrong.splice(0) // the browser tells of each answer that is an error, and one was wanted
   await exports(page, origin)
-  isthmus('--cluster', 'east', 'apply', '-f', '../../docs/guides/canary.yaml') // there is a rule to look at
+  isthmus('--cluster', 'east', 'apply', '-f', 'tour/canary.yaml') // there is a rule to look at
   await looks(page, origin)
   for (const kind of ['virtualservice', 'destinationrule']) isthmus('--cluster', 'east', 'delete', kind, 'reviews', '-n', 'shop')
   await broken(page, origin)
@@ -96,7 +96,7 @@ function perSecond(text: string): number {
   return text.startsWith('<') ? 0 : Number(text.replace('/s', '').replace(',', ''))
 }
 
-/** Pictures for docs/guides, while the calls are fresh. */
+/** Pictures for docs/images, while the calls are fresh. */
 async function paint(page: Page, origin: string) {
   if (!pictures) return
   for (const [path, colorScheme] of [['services', 'light'], ['map', 'light'], ['explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'dark']] as const) {
@@ -149,7 +149,7 @@ async function keyboard(page: Page, origin: string) {
 /** A call is on the page while it is fresh; and what the page draws is what the command says. */
 async function calls(page: Page, origin: string) {
   await page.goto(origin + '/tap?to=reviews.shop&method=PUT')
-  await page.locator('main .empty', { hasText: 'Nothing has been called' }).waitFor()
+  await page.locator('main .empty', { hasText: 'Waiting for matching requests' }).waitFor()
   await page.waitForTimeout(3000) // until proxies know that somebody looks
   isthmus('demo', 'call', '--from', 'east', '--to', 'reviews.shop.svc.clusterset.local', '--method', 'PUT', '--count', '20')
   await page.locator('tbody tr', { hasText: 'PUT' }).first().waitFor()
@@ -170,7 +170,7 @@ async function exports(page: Page, origin: string) {
   const list = JSON.parse(String(await save(page, page, 'JSON'))) as unknown[]
   const lines = String(await save(page, page, 'CSV')).trim().split('\r\n')
   assert.equal(lines.length, list.length + 1)
-  assert.ok(lines[0]!.startsWith('Service,Health,Rate'), lines[0])
+  assert.ok(lines[0]!.startsWith('Service,Health,Request rate'), lines[0])
   seen(`${list.length} services were saved as JSON and as CSV`)
   await page.goto(origin + '/map')
   await page.locator('.stage canvas').waitFor()
@@ -178,7 +178,7 @@ async function exports(page: Page, origin: string) {
   const map = await drawn(page, page.locator('.map'))
   for (const cluster of ['east', 'west', 'north']) assert.ok(map.texts.includes(cluster), map.texts.join())
   let saved = 1
-  for (const [language, title] of [['en', 'Rate'], ['zh', '速率']] as const) for (const path of ['service/shop/reviews', 'query?expression=' + encodeURIComponent('sum by (cluster) (isthmus_build_info)')]) {
+  for (const [language, title] of [['en', 'Request rate'], ['zh', '请求速率']] as const) for (const path of ['service/shop/reviews', 'query?expression=' + encodeURIComponent('sum by (cluster) (isthmus_build_info)')]) {
     await page.evaluate((l) => localStorage.setItem('language', l), language)
     await page.goto(`${origin}/${path}`)
     await page.locator('.plot canvas').first().waitFor()

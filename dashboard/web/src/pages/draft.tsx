@@ -27,7 +27,7 @@ function Answer({ data, apply }: { data: Pages['draft']; apply: (version: number
   if (data.diff === '') return <p class="quiet">{t('sameAsNow')}</p>
   const shifts: Shown<Shifted>[] = [
     { key: 'cluster', title: t('cluster'), value: (s) => s.cluster, cell: (s) => s.cluster || <span class="bad">{t('nobody')}</span> },
-    { key: 'zone', title: t('localities'), minor: true, value: (s) => s.zone },
+    { key: 'zone', title: t('zone'), minor: true, value: (s) => s.zone },
     { key: 'subset', title: t('subset'), value: (s) => s.subset },
     { key: 'now', title: t('now'), number: true, value: (s) => s.now, cell: (s) => percent(s.now, l) },
     { key: 'then', title: t('then'), number: true, value: (s) => s.then, cell: (s) => <span class="part"><meter min={0} max={1} value={s.then} aria-hidden="true" /> {percent(s.then, l)}</span> },

@@ -4,6 +4,7 @@ import { once } from '../feed'
 import { Live } from '../live'
 import { Command } from '../parts'
 import { choose, route } from '../route'
+import { shell } from '../rows'
 import { Table } from '../table'
 import { known, t, type Key } from '../text'
 import { shareColumns, shareID } from './shares'
@@ -49,7 +50,7 @@ export function Explain() {
 
 function command(from: string, host: string, port: string, path: string, method: string, ifs: string): string {
   const to = host + (port && ':' + port) + path
-  return ['isthmus explain route --from', from, '--to', to, method && '--method ' + method, ...ifs.split(/\s+/).filter(Boolean).map((c) => '--if ' + c)].filter(Boolean).join(' ')
+  return ['isthmus explain route --from', shell(from), '--to', shell(to), method && '--method ' + shell(method), ...ifs.split(/\s+/).filter(Boolean).map((c) => '--if ' + shell(c))].filter(Boolean).join(' ')
 }
 
 function Answer({ data }: { data: Explanation }) {

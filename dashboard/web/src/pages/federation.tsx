@@ -8,7 +8,7 @@ import { worstFirst } from './services'
 /** FederationPage shows who belongs to the federation, and who may come in. */
 export function FederationPage({ data }: { data: Federation }) {
   const l = language.value
-  if (data.members.length === 0) return <><Empty text={t('alone')} command="isthmus cluster init NAME --federation mesh.example.com" /><Command text="isthmus cluster join --token-file FILE" label="" /></>
+  if (data.members.length === 0) return <><Empty text={t('alone')} command="isthmus cluster init NAME --federation mesh.example.com" /><Command text="isthmus cluster join --token TOKEN" label="" /></>
   return (
     <>
       <p class="facts"><b>{data.name}</b> <span class="quiet">{t('newestDocument', { document: data.document })} · {t('controlPlane', { version: data.version })}</span></p>
@@ -16,7 +16,7 @@ export function FederationPage({ data }: { data: Federation }) {
       <p class={behind(data).length ? 'level warn' : 'quiet'}>{believing(data)}</p>
       <Command text="isthmus cluster list -o wide" />
       <h2>{t('tokens')}</h2>
-      <Table name="tokens" rows={data.tokens} columns={tokens(l)} id={(k) => k.id} order="-expires" empty={<Empty text={t('noTokens')} command="isthmus cluster token create NAME" />} />
+      <Table name="tokens" rows={data.tokens} columns={tokens(l)} id={(k) => k.id} order="-expires" empty={<Empty text={t('noTokens')} command="isthmus cluster token create NAME --namespaces NAMESPACE" />} />
       <Command text="isthmus cluster token list" />
       <h2>{t('links')}</h2>
       <Table name="links" rows={data.links} columns={links(l)} id={(k) => k.name} order="name" empty={<Empty text={t('noLinks')} command="isthmus federation link --help" />} />
@@ -71,11 +71,11 @@ function members(data: Federation): Shown<Member>[] {
     { key: 'region', title: t('region'), minor: true, value: (m) => m.region },
     { key: 'trip', title: t('trip'), number: true, value: (m) => m.roundTripMs, cell: (m) => (m.self ? '' : milliseconds(m.roundTripMs, l)) },
     { key: 'seen', title: t('seen'), number: true, minor: true, value: (m) => m.lastSeenSeconds, cell: (m) => (m.self ? '' : duration(m.lastSeenSeconds, l)) },
-    { key: 'document', title: t('document'), number: true, minor: true, value: (m) => m.documentSeq, cell: (m) => <span class={m.documentSeq !== null && m.documentSeq < last ? 'level warn' : ''}>{whole(m.documentSeq, l)}</span> },
-    { key: 'protocol', title: t('protocol'), number: true, minor: true, value: (m) => m.wireVersion, cell: (m) => <span class={m.wireVersion !== null && m.wireVersion < wire ? 'level warn' : ''}>{whole(m.wireVersion, l)}</span> },
+    { key: 'document', title: t('documentVersion'), number: true, minor: true, value: (m) => m.documentSeq, cell: (m) => <span class={m.documentSeq !== null && m.documentSeq < last ? 'level warn' : ''}>{whole(m.documentSeq, l)}</span> },
+    { key: 'protocol', title: t('wireVersion'), number: true, minor: true, value: (m) => m.wireVersion, cell: (m) => <span class={m.wireVersion !== null && m.wireVersion < wire ? 'level warn' : ''}>{whole(m.wireVersion, l)}</span> },
     { key: 'exports', title: t('exports'), number: true, value: (m) => m.catalogue && m.catalogue.services, cell: (m) => <Exports of={m} /> },
-    { key: 'services', title: t('services'), number: true, minor: true, value: (m) => m.pulse && m.pulse.well, cell: (m) => <Of well={m.pulse?.well} bad={sick(m)} /> },
-    { key: 'proxies', title: t('proxies'), number: true, minor: true, value: (m) => m.pulse && m.pulse.synced, cell: (m) => <Of well={m.pulse?.synced} bad={m.pulse?.behind} /> },
+    { key: 'services', title: t('healthyServices'), number: true, minor: true, value: (m) => m.pulse && m.pulse.well, cell: (m) => <Of well={m.pulse?.well} bad={sick(m)} /> },
+    { key: 'proxies', title: t('syncedProxies'), number: true, minor: true, value: (m) => m.pulse && m.pulse.synced, cell: (m) => <Of well={m.pulse?.synced} bad={m.pulse?.behind} /> },
     { key: 'told', title: t('told'), number: true, minor: true, value: (m) => m.pulse && m.pulse.ageSeconds, cell: (m) => <span class={m.pulse?.stale ? 'level warn' : ''}>{duration(m.pulse?.ageSeconds, l)}</span> },
     { key: 'gateways', title: t('gateways'), minor: true, value: (m) => m.gateways.join(' ') },
   ]

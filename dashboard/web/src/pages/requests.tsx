@@ -50,7 +50,7 @@ export function TracePage({ data, id }: { data: Path; id: string }) {
     { key: 'proxy', title: t('proxy'), value: (s) => s.proxy, cell: (s) => <span class="branch" style={{ paddingInlineStart: s.depth * 18 + 'px' }}>{s.proxy}</span> },
     { key: 'request', title: t('request'), minor: true, value: (s) => s.name },
     { key: 'tried', title: t('tried'), minor: true, value: (s) => s.attributes?.['isthmus.tried'] ?? null },
-    { key: 'status', title: t('state'), value: (s) => s.attributes?.['http.response.status_code'] ?? null, cell: (s) => <span class={s.failed ? 'bad' : ''}>{s.attributes?.['http.response.status_code']}<Flags of={s.attributes?.['isthmus.response_flags']} /></span> },
+    { key: 'status', title: t('status'), value: (s) => s.attributes?.['http.response.status_code'] ?? null, cell: (s) => <span class={s.failed ? 'bad' : ''}>{s.attributes?.['http.response.status_code']}<Flags of={s.attributes?.['isthmus.response_flags']} /></span> },
     { key: 'took', title: t('took'), number: true, value: (s) => s.tookMs, cell: (s) => milliseconds(s.tookMs, l) },
     { key: 'when', title: t('after'), value: (s) => s.afterMs, cell: (s) => (
       <span class="span" title={milliseconds(s.afterMs, l)}><i class={s.failed ? 'failed' : ''} style={{ marginInlineStart: (100 * s.afterMs) / all + '%', width: Math.max(0.5, (100 * s.tookMs) / all) + '%' }} /></span>

@@ -16,7 +16,7 @@ export function Routes({ data }: { data: Pages['routes'] }) {
   return (
     <>
       <Table name="routes" rows={data.items} columns={columns} id={(r) => JSON.stringify([r.host, r.kind, r.namespace, r.name, r.producer])} order="host"
-        text={(r) => [r.host, r.kind, r.namespace, r.name, r.producer].join(' ')} empty={<Empty text={t('noRoutes')} command="isthmus apply -f docs/guides/canary.yaml" />} />
+        text={(r) => [r.host, r.kind, r.namespace, r.name, r.producer].join(' ')} empty={<Empty text={t('noRoutes')} command="isthmus apply -f virtualservice.yaml" />} />
       <Command text="isthmus route list" />
     </>
   )

@@ -13,7 +13,7 @@ export function shareColumns(): Shown<Share>[] {
   const l = language.value
   return [
     { key: 'cluster', title: t('cluster'), value: (s) => s.cluster, cell: (s) => s.cluster || <span class="bad">{t('nobody')}</span> },
-    { key: 'zone', title: t('localities'), minor: true, value: (s) => s.zone },
+    { key: 'zone', title: t('zone'), minor: true, value: (s) => s.zone },
     { key: 'subset', title: t('subset'), value: (s) => s.subset },
     { key: 'share', title: t('share'), number: true, value: (s) => s.predicted, cell: (s) => <span class="part"><meter min={0} max={1} value={s.predicted} {...(s.cluster ? {} : lost)} aria-hidden="true" /> {percent(s.predicted, l)}</span> },
     { key: 'measured', title: t('measured'), number: true, value: (s) => s.measured, cell: (s) => percent(s.measured, l) },

@@ -15,7 +15,7 @@ export function Findings({ data }: { data: Pages['findings'] }) {
     { key: 'object', title: t('object'), value: (f) => f.object, cell: (f) => <div class="long"><code>{f.object}</code> <span class="quiet">{f.path}</span></div> },
     { key: 'message', title: t('message'), value: (f) => f.message, cell: (f) => <span class="long">{f.message}</span> },
     { key: 'fix', title: t('fix'), minor: true, value: (f) => f.fix, cell: (f) => <span class="long">{f.fix}</span> },
-    { key: 'code', title: 'Code', minor: true, value: (f) => f.code },
+    { key: 'code', title: t('code'), minor: true, value: (f) => f.code },
   ]
   const checks: Shown<Check>[] = [
     { key: 'status', title: t('state'), value: (c) => results.indexOf(c.status), cell: (c) => <span class={'level ' + c.status}>{known(c.status)}</span> },
@@ -51,7 +51,7 @@ export function Proxies({ data }: { data: Pages['proxies'] }) {
     <>
       {self.value && <p class="quiet">{t('ownProxies', { cluster: self.value })}</p>}
       <Table name="proxies" rows={data.items} columns={columns} id={(p) => p.namespace + '/' + p.name} order="health"
-        text={(p) => [p.namespace, p.name, p.kind].join(' ')} empty={<Empty text={t('noProxies')} command="isthmus workload run --help" />} />
+        text={(p) => [p.namespace, p.name, p.kind].join(' ')} empty={<Empty text={t('noProxies')} command="kubectl label namespace NAMESPACE isthmus.dev/inject=enabled" />} />
       <Command text="isthmus proxy status" />
     </>
   )

@@ -5,6 +5,7 @@ import { rate } from '../format'
 import { Live } from '../live'
 import { Command } from '../parts'
 import { choose, route } from '../route'
+import { shell } from '../rows'
 import { Table, type Shown } from '../table'
 import { language, t, type Key } from '../text'
 
@@ -37,7 +38,7 @@ export function WhatIf() {
         </form>
       </div>
       {chosen.length === 0 ? <p class="quiet">{t('whatifHint')}</p> : <Live key={query.toString()} page="whatif" path={'?' + query}>{(d) => <Answer data={d} factor={Number(factor) || 2} />}</Live>}
-      {chosen.length > 0 && <Command text={'isthmus whatif ' + chosen.map((c) => '--if ' + c).join(' ') + (factor === '2' ? '' : ' --factor ' + factor)} />}
+      {chosen.length > 0 && <Command text={'isthmus whatif ' + chosen.map((c) => '--if ' + shell(c)).join(' ') + (factor === '2' ? '' : ' --factor ' + factor)} />}
     </>
   )
 }

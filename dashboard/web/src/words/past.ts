@@ -1,17 +1,17 @@
 export const en = {
-  changes: 'Changes', moment: 'Moment that is shown', present: 'Now', toPresent: 'Back to now', sinceThen: 'since {time}',
-  pastShown: 'This is how it was at {time}, {age} ago.', noPast: 'This page knows the present only.',
-  compared: 'Compared with', untilNow: 'now', was: 'Before', became: 'After', earlier: '{time} earlier', noChanges: 'Nothing is different.', changesOf: 'From {from} to {to}', moreLeft: '{n} more are left out.',
-  Cluster: 'Cluster', Endpoints: 'Endpoints', Finding: 'Finding', Federation: 'Federation', Proxy: 'Proxy', Root: 'Root', Service: 'Service',
-  keyEarlier: 'a minute earlier', keyLater: 'a minute later', keyPresent: 'back to now',
-  known: 'known', applied: 'applied', 'applied anew': 'applied anew',
+  changes: 'Changes', moment: 'Point in time', present: 'Now', toPresent: 'Back to now', sinceThen: 'since {time}',
+  pastShown: 'Showing the state at {time}, {age} ago.', noPast: 'This page has no history. Select "Back to now" to see it.',
+  compared: 'Compare with', untilNow: 'now', was: 'Before', became: 'After', earlier: '{time} earlier', noChanges: 'No changes in this time range.', changesOf: 'From {from} to {to}', moreLeft: '{n} more changes are not shown.',
+  Cluster: 'Cluster', Endpoints: 'Endpoints', Finding: 'Finding', Federation: 'Federation', Proxy: 'Proxy', Root: 'Root CA', Service: 'Service',
+  keyEarlier: 'go back one minute', keyLater: 'go forward one minute', keyPresent: 'back to now',
+  known: 'present', applied: 'applied', 'applied anew': 'updated',
 }
 
 export const zh: Record<keyof typeof en, string> = {
-  sinceThen: '自 {time} 起', changes: '变化', moment: '所显示的时刻', present: '现在', toPresent: '回到现在',
-  pastShown: '这是 {time}（{age}前）的状态。', noPast: '此页只显示当前状态。',
-  compared: '对比时刻', untilNow: '现在', was: '之前', became: '之后', earlier: '{time}之前', noChanges: '没有差异。', changesOf: '从 {from} 到 {to}', moreLeft: '另有 {n} 项未列出。',
-  Cluster: '集群', Endpoints: '端点', Finding: '问题', Federation: '联邦', Proxy: '代理', Root: '根证书', Service: '服务',
-  keyEarlier: '往前一分钟', keyLater: '往后一分钟', keyPresent: '回到现在',
-  known: '已知', applied: '已应用', 'applied anew': '已重新应用',
+  sinceThen: '自 {time} 起', changes: '变更', moment: '时间点', present: '现在', toPresent: '回到现在',
+  pastShown: '正在显示 {time}（{age} 前）的状态。', noPast: '此页面没有历史数据。请点击“回到现在”查看。',
+  compared: '对比时间点', untilNow: '现在', was: '之前', became: '之后', earlier: '{time} 前', noChanges: '此时间范围内没有变更。', changesOf: '从 {from} 到 {to}', moreLeft: '另有 {n} 项变更未显示。',
+  Cluster: '集群', Endpoints: '端点', Finding: '配置诊断', Federation: '联邦', Proxy: '代理', Root: '根 CA', Service: '服务',
+  keyEarlier: '后退一分钟', keyLater: '前进一分钟', keyPresent: '回到现在',
+  known: '存在', applied: '已应用', 'applied anew': '已更新',
 }

@@ -1,13 +1,13 @@
 export const en = {
-  says: 'What it says', trust: 'Trust', phase: 'Phase', idle: 'no rotation', distribute: 'distribute', switch: 'switch', soak: 'soak', retire: 'retire', rollback: 'rollback',
-  rotating: 'The root is being replaced', until: 'until {time} at most', blocking: 'Whom the rotation waits for', begun: 'begun {time}', roots: 'Roots', ends: 'Ends', document: 'Document', root: 'Root', trusting: 'Trust it', renewed: 'Renewed', away: 'Away', leaf: 'Last certificate ends', burnt: 'Names that are not free yet', paused: 'paused', forced: 'forced',
+  says: 'Message', trust: 'Trust', phase: 'Phase', idle: 'No root CA rotation in progress', distribute: 'distribute', switch: 'switch', soak: 'soak', retire: 'retire', rollback: 'rollback',
+  rotating: 'Root CA rotation in progress', until: 'until {time} at the latest', blocking: 'The rotation is waiting for', begun: 'started {time}', roots: 'Root CAs', ends: 'Expires', document: 'Federation document', root: 'Root CA', trusting: 'Proxies with current roots', renewed: 'Proxies with reissued certificates', away: 'Disconnected proxies', leaf: 'Last certificate expires', burnt: 'Reserved names of former members', paused: 'paused', forced: 'forced',
   ready: 'ready', suspect: 'suspect', dead: 'dead', behind: 'behind', authority: 'authority', member: 'member',
   absent: 'absent', blocked: 'blocked', active: 'active', published: 'published', tainted: 'tainted',
 }
 
 export const zh: Record<keyof typeof en, string> = {
-  says: '结果', trust: '信任', phase: '阶段', idle: '无轮换', distribute: '分发', switch: '切换', soak: '观察', retire: '退役', rollback: '回退',
-  rotating: '正在替换根证书', until: '最迟到 {time}', blocking: '轮换正在等待', begun: '开始于 {time}', roots: '根证书', ends: '到期', document: '文档', root: '根', trusting: '已信任', renewed: '已换发', away: '离线', leaf: '最后一张证书到期', burnt: '尚不可用的名称', paused: '已暂停', forced: '强制',
-  ready: '就绪', suspect: '可疑', dead: '失联', behind: '落后', authority: '权威集群', member: '成员',
+  says: '消息', trust: '信任', phase: '阶段', idle: '没有进行中的根 CA 轮换', distribute: '分发', switch: '切换', soak: '观察', retire: '退役', rollback: '回滚',
+  rotating: '正在轮换根 CA', until: '最迟到 {time}', blocking: '轮换正在等待', begun: '开始于 {time}', roots: '根 CA', ends: '到期时间', document: '联邦文档', root: '根 CA', trusting: '已信任当前根 CA 的代理', renewed: '已换发证书的代理', away: '已断开的代理', leaf: '最晚的证书到期时间', burnt: '前成员的保留名称', paused: '已暂停', forced: '强制',
+  ready: '就绪', suspect: '疑似失联', dead: '失联', behind: '落后', authority: '权威集群', member: '成员',
   absent: '缺席', blocked: '已屏蔽', active: '使用中', published: '已发布', tainted: '已失信',
 }
