@@ -113,7 +113,7 @@ func prometheus(s Source, _ string) ([]File, error) {
   evaluation_interval: 30s
 rule_files: [isthmus.rules.yml]
 scrape_configs:
-# Calls, as this cluster's proxies have counted them. What other clusters tell it is left to them.
+# Traffic metrics from this cluster's proxies. Metrics imported from other clusters are excluded; scrape each cluster separately.
 - job_name: %[1]s
   scheme: %[2]s
   metrics_path: %[3]q
@@ -124,7 +124,7 @@ scrape_configs:
   - targets: [%[5]q]
   metric_relabel_configs:
   - {action: labeldrop, regex: job|instance}
-# The control plane itself: peers, proxies, certificates.
+# Control plane metrics: federation members, proxies, certificates.
 - job_name: %[6]s
   scheme: %[2]s
   metrics_path: %[8]q
@@ -142,7 +142,7 @@ func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", "''"
 func ParseSource(address, cluster string) (Source, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
-		return Source{}, fmt.Errorf("%s is no address like http://127.0.0.1:9090", strconv.Quote(address))
+		return Source{}, fmt.Errorf("%s is not a valid base URL, such as http://127.0.0.1:9090", strconv.Quote(address))
 	}
 	if u.Port() == "" {
 		u.Host += map[string]string{"http": ":80", "https": ":443"}[u.Scheme]

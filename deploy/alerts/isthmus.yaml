@@ -1,10 +1,10 @@
-# What somebody should look at, for Prometheus: rule_files: [isthmus.yaml]. `runbook` is the section that says what it means and what
-# to type. promtool tests them by test.yaml. A critical one is felt by callers, or will be soon; a warning has time until tomorrow.
+# Prometheus alerting rules for Isthmus. Load them with rule_files: [isthmus.yaml].
+# Critical alerts affect clients now or soon; warnings can wait for working hours. The runbook annotation names the section to read.
 groups:
 
 - name: isthmus-calls
   rules:
-  # Calls that fail, as their callers see it: no answer, a 5xx, or a gRPC status that is the server's fault.
+  # Client-side error rate: no response, a 5xx, or a gRPC server error.
   - record: service:isthmus_failed:ratio_rate5m
     expr: |
       sum by (destination_service_namespace, destination_service_name) (
@@ -22,15 +22,16 @@ groups:
       )
       / sum by (destination_service_namespace, destination_service_name) (rate(istio_requests_total{reporter="source"}[1h]))
 
-  # The hour says that it matters, the five minutes that it is still so.
+  # The 1-hour window ignores short spikes; the 5-minute window resolves the alert soon after recovery.
   - alert: IsthmusCallsFail
     expr: service:isthmus_failed:ratio_rate5m > 0.05 and service:isthmus_failed:ratio_rate1h > 0.05
     labels: {severity: critical}
     annotations:
-      summary: "{{ $value | humanizePercentage }} of the calls to {{ $labels.destination_service_namespace }}/{{ $labels.destination_service_name }} fail"
+      summary: "{{ $value | humanizePercentage }} of requests to {{ $labels.destination_service_namespace }}/{{ $labels.destination_service_name }} are failing"
+      description: "The error rate is above 5% over both the last hour and the last 5 minutes."
       runbook: docs/reference/alerts.md#isthmuscallsfail
 
-  # A server that has told nothing has no series, so that unknown is not lost.
+  # A cluster that reports no metrics has no series, so missing data does not count as loss.
   - alert: IsthmusCallsLost
     expr: |
       1 - sum by (source_cluster, destination_cluster) (increase(istio_requests_total{reporter="destination"}[5m]))
@@ -39,7 +40,8 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $value | humanizePercentage }} of what {{ $labels.source_cluster }} sends to {{ $labels.destination_cluster }} does not arrive"
+      summary: "{{ $value | humanizePercentage }} of request attempts from {{ $labels.source_cluster }} to {{ $labels.destination_cluster }} are lost"
+      description: "More than 1% of attempts reach no server sidecar. Retries may hide the loss from clients."
       runbook: docs/reference/alerts.md#isthmuscallslost
 
   - alert: IsthmusNoEndpoint
@@ -47,7 +49,8 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: "no instance of {{ $labels.namespace }}/{{ $labels.service }} in {{ $labels.cluster }} is ready"
+      summary: "Service {{ $labels.namespace }}/{{ $labels.service }} has no ready endpoints in cluster {{ $labels.cluster }}"
+      description: "Requests fail unless they can fail over to another cluster that exports the service."
       runbook: docs/reference/alerts.md#isthmusnoendpoint
 
 - name: isthmus-federation
@@ -57,10 +60,11 @@ groups:
     for: 2m
     labels: {severity: critical}
     annotations:
-      summary: "{{ $labels.member }} is not heard by {{ $value }} of the other clusters"
+      summary: "Cluster {{ $labels.member }} is unreachable from {{ $value }} of the other clusters"
+      description: "Requests to its services fail unless another cluster also runs them."
       runbook: docs/reference/alerts.md#isthmusmemberdown
 
-  # A catalogue is confirmed each second. Where the member is down, that is said already.
+  # Members confirm their catalogue every second. IsthmusMemberDown covers members that are down.
   - alert: IsthmusCatalogueStale
     expr: |
       time() - isthmus_federation_catalogue_received_timestamp_seconds > 60
@@ -68,50 +72,56 @@ groups:
     for: 2m
     labels: {severity: warning}
     annotations:
-      summary: "what {{ $labels.cluster }} knows of the services of {{ $labels.member }} is {{ $value | humanizeDuration }} old"
+      summary: "Cluster {{ $labels.cluster }} has received no service catalogue update from {{ $labels.member }} for {{ $value | humanizeDuration }}"
+      description: "The last known list of exported services stays in use, so requests may go to endpoints that no longer exist."
       runbook: docs/reference/alerts.md#isthmuscataloguestale
 
-  # From 5 seconds on, times in logs and traces do not fit together; from 5 minutes on, new certificates are refused.
+  # Above 5 seconds, log and trace timestamps do not line up. Above 5 minutes, new certificates are rejected.
   - alert: IsthmusClocksApart
     expr: abs(isthmus_federation_clock_offset_seconds) > 5
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "the clocks of {{ $labels.cluster }} and {{ $labels.member }} are {{ $value | humanizeDuration }} apart"
+      summary: "Clock skew between clusters {{ $labels.cluster }} and {{ $labels.member }} is {{ $value | humanizeDuration }}"
+      description: "Log and trace timestamps do not line up. Above 5 minutes, newly issued certificates are rejected."
       runbook: docs/reference/alerts.md#isthmusclocksapart
 
 - name: isthmus-trust
   rules:
-  # A year: it can be replaced at leisure. Below 90 days, the life of what it signs, it is late.
+  # Fires a year ahead. Rotate before 90 days remain, the lifetime of an intermediate CA.
   - alert: IsthmusRootExpires
     expr: min by (root_id) (isthmus_trust_root_expiry_timestamp_seconds) - time() < 365 * 86400
     labels: {severity: warning}
     annotations:
-      summary: "root {{ $labels.root_id }} ends in {{ $value | humanizeDuration }}"
+      summary: "Root CA {{ $labels.root_id }} expires in {{ $value | humanizeDuration }}"
+      description: "Rotate the root CA with isthmus trust rotate on the authority cluster."
       runbook: docs/reference/alerts.md#isthmusrootexpires
 
-  # It has 90 days and is renewed after 30.
+  # An intermediate CA is valid for 90 days and is renewed after 30.
   - alert: IsthmusIntermediateExpires
     expr: isthmus_trust_intermediate_expiry_timestamp_seconds - time() < 30 * 86400
     labels: {severity: warning}
     annotations:
-      summary: "the signing key of {{ $labels.cluster }} ends in {{ $value | humanizeDuration }} and was not renewed"
+      summary: "The intermediate CA of cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}"
+      description: "Automatic renewal has failed. Check that the cluster can reach the authority cluster."
       runbook: docs/reference/alerts.md#isthmusintermediateexpires
 
-  # It has 12 hours and is renewed at half of them.
+  # A proxy certificate is valid for 12 hours and is renewed after about 6.
   - alert: IsthmusLeafExpires
     expr: isthmus_trust_leaf_expiry_timestamp_seconds - time() < 2 * 3600
     for: 5m
     labels: {severity: critical}
     annotations:
-      summary: "a proxy of {{ $labels.cluster }} has a certificate for {{ $value | humanizeDuration }} more and does not renew it"
+      summary: "A proxy certificate in cluster {{ $labels.cluster }} expires in {{ $value | humanizeDuration }}"
+      description: "Automatic renewal has failed. The proxy's mTLS handshakes will fail when the certificate expires."
       runbook: docs/reference/alerts.md#isthmusleafexpires
 
   - alert: IsthmusRotationStuck
     expr: time() - min(isthmus_trust_rotation_started_timestamp_seconds) > 3600
     labels: {severity: warning}
     annotations:
-      summary: "the root has been in rotation for {{ $value | humanizeDuration }}"
+      summary: "Root CA rotation has been running for {{ $value | humanizeDuration }}"
+      description: "The rotation is paused or is waiting for a cluster or proxy. Run isthmus trust status on the authority cluster."
       runbook: docs/reference/alerts.md#isthmusrotationstuck
 
 - name: isthmus-configuration
@@ -120,7 +130,8 @@ groups:
     expr: sum by (cluster, type) (increase(isthmus_xds_nacks_total[10m])) > 0
     labels: {severity: warning}
     annotations:
-      summary: "an Envoy of {{ $labels.cluster }} refuses its configuration ({{ $labels.type }}) and goes on with what it had"
+      summary: "A proxy in cluster {{ $labels.cluster }} rejected an xDS update ({{ $labels.type }})"
+      description: "Envoy keeps its previous configuration, so recent changes have no effect on that proxy."
       runbook: docs/reference/alerts.md#isthmusconfigurationrefused
 
   - alert: IsthmusProxiesBehind
@@ -128,5 +139,6 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "{{ $value }} proxies of {{ $labels.cluster }} have not taken their configuration for 5 minutes"
+      summary: "Cluster {{ $labels.cluster }} has proxies out of sync ({{ $value }})"
+      description: "For 5 minutes, at least one connected proxy has not acknowledged its latest configuration."
       runbook: docs/reference/alerts.md#isthmusproxiesbehind
