@@ -47,7 +47,7 @@ func TestGuide(t *testing.T) {
 	if err := os.Mkdir(bin, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for name, program := range map[string]string{"isthmus": os.Getenv("ISTHMUS"), "kubectl": filepath.Join(strings.TrimSpace(programs), "kube")} {
+	for name, program := range map[string]string{"isthmus": os.Getenv("ISTHMUS"), "kubectl": filepath.Join(strings.TrimSpace(programs), "kubectl")} {
 		if err := os.Symlink(program, filepath.Join(bin, name)); err != nil {
 			t.Fatal(err)
 		}
