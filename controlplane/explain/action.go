@@ -47,7 +47,7 @@ func actionOf(r *routev3.Route, asked request) (out []target, decision string, e
 			return out, decision, nil
 		}
 	case *routev3.Route_DirectResponse:
-		decision = fmt.Sprintf("the proxy answers %d itself", a.DirectResponse.GetStatus())
+		decision = fmt.Sprintf("the proxy responds directly with %d", a.DirectResponse.GetStatus())
 		return []target{{share: 1, problem: decision}}, decision, nil
 	case *routev3.Route_Redirect:
 		to, err := location(r, asked)
@@ -117,10 +117,10 @@ func rewritten(r *routev3.Route, asked request) (string, error) {
 	}
 	var out []string
 	if path != asked.path {
-		out = append(out, "the service is asked for "+path)
+		out = append(out, "the path is rewritten to "+path)
 	}
 	if host := a.GetHostRewriteLiteral(); host != "" {
-		out = append(out, "the host is "+host)
+		out = append(out, "the host is rewritten to "+host)
 	}
 	return strings.Join(out, ", "), nil
 }
@@ -155,12 +155,12 @@ func altered(r *routev3.Route) string {
 	for _, of := range []struct {
 		what  string
 		names []string
-	}{{"the request", requests}, {"the answer", answers}} {
+	}{{"request", requests}, {"response", answers}} {
 		// Every route that retries answers takes this one away: it is no rule's doing.
 		names := slices.DeleteFunc(of.names, func(name string) bool { return name == resilience.RefusedHeader })
 		slices.Sort(names)
 		if names = slices.Compact(names); len(names) > 0 {
-			out = append(out, "header fields of "+of.what+" are changed: "+strings.Join(names, " "))
+			out = append(out, of.what+" headers are modified: "+strings.Join(names, " "))
 		}
 	}
 	return strings.Join(out, ", ")
@@ -184,20 +184,20 @@ func preflight(r *routev3.Route, asked request) (string, error) {
 	}
 	for _, m := range policy.GetAllowOriginStringMatch() {
 		if ok, err := matchString(m, origin); ok || err != nil || m.GetExact() == "*" {
-			return "the proxy answers the preflight: origin " + origin + " is allowed", err
+			return "the proxy responds to the CORS preflight: origin " + origin + " is allowed", err
 		}
 	}
 	if policy.GetForwardNotMatchingPreflights().GetValue() {
 		return "", nil
 	}
-	return "the proxy answers the preflight: origin " + origin + " is not allowed", nil
+	return "the proxy responds to the CORS preflight: origin " + origin + " is not allowed", nil
 }
 
 // copies says where copies of the requests go; nobody waits for what answers them.
 func copies(a *routev3.RouteAction) string {
 	var out []string
 	for _, m := range a.GetRequestMirrorPolicies() {
-		out = append(out, fmt.Sprintf("copies of %s go to %s", percent(fractionOf(m.GetRuntimeFraction().GetDefaultValue())), target{cluster: m.GetCluster()}))
+		out = append(out, fmt.Sprintf("%s of requests are mirrored to %s", percent(fractionOf(m.GetRuntimeFraction().GetDefaultValue())), target{cluster: m.GetCluster()}))
 	}
 	return strings.Join(out, ", ")
 }
@@ -217,7 +217,7 @@ func faultOf(r *routev3.Route) (aborted float64, decision string, err error) {
 	}
 	var out []string
 	if d := f.GetDelay(); d != nil {
-		out = append(out, fmt.Sprintf("%s wait %s", percent(fractionOf(d.GetPercentage())), d.GetFixedDelay().AsDuration()))
+		out = append(out, fmt.Sprintf("%s are delayed by %s", percent(fractionOf(d.GetPercentage())), d.GetFixedDelay().AsDuration()))
 	}
 	if a := f.GetAbort(); a != nil {
 		aborted = fractionOf(a.GetPercentage())

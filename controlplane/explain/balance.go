@@ -194,7 +194,7 @@ func (q *question) balance(t target) ([]picked, error) {
 		return nil, err
 	}
 	if !ok {
-		q.step(Policy, Origin{}, nil, "none", t.String()+": there is no such destination, answered 503")
+		q.step(Policy, Origin{}, nil, "none", t.String()+": the destination does not exist, so the proxy responds with 503")
 		return []picked{{target: t, load: t.share}}, nil
 	}
 	origin, rejected := q.policy(host, port, subset, q.Snapshot.Identity.Self)
@@ -203,7 +203,7 @@ func (q *question) balance(t target) ([]picked, error) {
 		return nil, err
 	}
 	if len(parts) > 0 {
-		q.step(Policy, origin, rejected, "in parts", t.String()+": the clusters that serve it do not say the same of connections, so each has an Envoy cluster of its own")
+		q.step(Policy, origin, rejected, "split by cluster", t.String()+": the exporting clusters have different connection settings, so each gets its own Envoy cluster")
 	} else {
 		q.step(Policy, origin, rejected, strings.ToLower(c.GetLbPolicy().String()), policyReason(c, t))
 	}
@@ -283,15 +283,15 @@ func (q *question) assignmentOf(c *clusterv3.Cluster) (parts map[*endpointv3.Loc
 func policyReason(c *clusterv3.Cluster, t target) string {
 	out := t.String() + ": "
 	if d := c.GetConnectTimeout(); d != nil {
-		out += fmt.Sprintf("connections within %s; ", d.AsDuration())
+		out += fmt.Sprintf("connect timeout %s; ", d.AsDuration())
 	}
 	if p := c.GetLbPolicy(); p == clusterv3.Cluster_RING_HASH || p == clusterv3.Cluster_MAGLEV {
-		out += "one user's calls go to one endpoint, so the shares are those of many users; "
+		out += "consistent hashing pins each client to one endpoint, so shares are averages over many clients; "
 	}
 	if c.GetOutlierDetection() == nil {
-		return out + "endpoints that fail are not left out"
+		return out + "outlier detection is off"
 	}
-	return out + "endpoints that fail are left out for a while (which ones now is not known here)"
+	return out + "outlier detection ejects failing endpoints (current ejections are not known here)"
 }
 
 // locality says which priorities take the calls.
@@ -310,14 +310,14 @@ func (q *question) locality(t target, all []picked, loads []priorityLoad, a *end
 		}
 	}
 	var reasons []string
-	decision := "nobody"
+	decision := "none"
 	for i, l := range loads {
 		text := fmt.Sprintf("priority %d: %s, %d of %d healthy, %s", i, strings.Join(rows[i], " and "), l.healthy, l.total, percent(l.load/100))
 		if l.panics {
-			text += ", in panic: health does not count"
+			text += ", in panic mode: health is ignored"
 		}
 		if l.load > 0 && l.total > 0 && (l.healthy > 0 || l.panics) {
-			if decision == "nobody" {
+			if decision == "none" {
 				decision = strings.Join(rows[i], " and ")
 			} else {
 				decision += ", then " + strings.Join(rows[i], " and ")
@@ -326,8 +326,8 @@ func (q *question) locality(t target, all []picked, loads []priorityLoad, a *end
 		reasons = append(reasons, text)
 	}
 	if len(loads) == 0 {
-		reasons = []string{t.String() + " has no endpoint that answers"}
+		reasons = []string{t.String() + " has no healthy endpoint"}
 	}
 	here := mesh.Locality{Region: q.region(q.Snapshot.Identity.Self), Zone: q.caller.Zone}
-	q.step(Locality, Origin{}, q.passedOver(t, told), decision, fmt.Sprintf("the caller is in %s; %s", place(here, ""), strings.Join(reasons, "; ")))
+	q.step(Locality, Origin{}, q.passedOver(t, told), decision, fmt.Sprintf("the client is in %s; %s", place(here, ""), strings.Join(reasons, "; ")))
 }

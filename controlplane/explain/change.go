@@ -51,7 +51,7 @@ type Change struct {
 
 func wrong(text, why string) error {
 	err := hint.Code(fmt.Errorf("--if %s: %s", text, why), CodeGrammar)
-	return hint.Wrap(err, "--if takes "+Grammar)
+	return hint.Wrap(err, "--if accepts "+Grammar)
 }
 
 // ParseChange reads the grammar of --if. Whether there are such things is not looked at.
@@ -64,11 +64,11 @@ func ParseChange(text string) (Change, error) {
 	}
 	end, known := ends[c.Kind]
 	if !known {
-		return Change{}, wrong(text, fmt.Sprintf("there is no change %q", kind))
+		return Change{}, wrong(text, fmt.Sprintf("unknown change %q", kind))
 	}
 	name, ok := strings.CutSuffix(rest, end)
 	if !ok {
-		return Change{}, wrong(text, fmt.Sprintf("it has to end in %q", end))
+		return Change{}, wrong(text, fmt.Sprintf("it must end in %q", end))
 	}
 	if name == "" {
 		return Change{}, wrong(text, "the name is missing")
@@ -77,11 +77,11 @@ func ParseChange(text string) (Change, error) {
 	if c.Kind == WorkloadGone || c.Kind == ZoneGone {
 		var ok bool
 		if c.A, c.B, ok = strings.Cut(name, "/"); !ok || c.A == "" || c.B == "" {
-			return Change{}, wrong(text, fmt.Sprintf("%q is not two names with / between them", name))
+			return Change{}, wrong(text, fmt.Sprintf("%q is not two names separated by /", name))
 		}
 	}
 	if c.Kind == LinkCut && !strings.Contains(name, "-") {
-		return Change{}, wrong(text, fmt.Sprintf("%q is not two clusters with - between them", name))
+		return Change{}, wrong(text, fmt.Sprintf("%q is not two clusters separated by -", name))
 	}
 	return c, nil
 }
@@ -93,7 +93,7 @@ func parseWeight(c Change, text, rest string) (Change, error) {
 	c.A, c.B, ok2 = strings.Cut(rule, "/")
 	c.Subset, number, ok3 = strings.Cut(rest, "=")
 	if !ok1 || !ok2 || !ok3 || c.A == "" || c.B == "" || c.Subset == "" {
-		return Change{}, wrong(text, "it is not weight:NS/ROUTE:SUBSET=W")
+		return Change{}, wrong(text, "expected weight:NS/ROUTE:SUBSET=W")
 	}
 	w, err := strconv.ParseUint(number, 10, 32)
 	if err != nil || w > 100 {

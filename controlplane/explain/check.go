@@ -83,15 +83,15 @@ func MayCall(m Mesh, c Check) (*Ruled, error) {
 	at.request = newRequest(q.call, fmt.Sprintf("%s:%d", p.service.LocalHost(), p.of.Number))
 	r, err := enter(m, w, at)
 	if err != nil {
-		return nil, fmt.Errorf("the inbound side of %s: %w", w.Name, err)
+		return nil, fmt.Errorf("inbound configuration of %s: %w", w.Name, err)
 	}
 	out.Allowed, out.Origin, out.Reason = r.allowed, r.origin, r.reason
 	return out, nil
 }
 
 func alone() error {
-	return hint.Wrap(hint.Code(errors.New("this cluster is in no federation, so its proxies have no configuration"), CodeAlone),
-		"found one with isthmus cluster init, or join one with isthmus cluster join")
+	return hint.Wrap(hint.Code(errors.New("this cluster is not in a federation, so its proxies have no configuration"), CodeAlone),
+		"create one with 'isthmus cluster init' or join one with 'isthmus cluster join'")
 }
 
 // servedPort is a port of a workload, with the service's port that leads there.
@@ -114,7 +114,7 @@ func served(m Mesh, w *mesh.Workload, wanted uint32) (servedPort, error) {
 		}
 	}
 	if len(all) == 0 {
-		return servedPort{}, hint.Wrap(hint.Code(fmt.Errorf("workload %s serves no port, so nobody can call it", w.Name), CodeNoHost), "apply a Service that selects it")
+		return servedPort{}, hint.Wrap(hint.Code(fmt.Errorf("workload %s serves no port", w.Name), CodeNoHost), "apply a Service that selects it")
 	}
 	for _, number := range []func(servedPort) uint32{func(p servedPort) uint32 { return p.number }, func(p servedPort) uint32 { return p.of.Number }} {
 		for _, p := range all {
@@ -128,7 +128,7 @@ func served(m Mesh, w *mesh.Workload, wanted uint32) (servedPort, error) {
 	case wanted != 0:
 		return servedPort{number: wanted, service: all[0].service}, nil // closed, which the sidecar says
 	case several:
-		return servedPort{}, hint.Wrap(hint.Code(fmt.Errorf("workload %s serves several ports", w.Name), CodeGrammar), "say which: --to WORKLOAD.NS:PORT")
+		return servedPort{}, hint.Wrap(hint.Code(fmt.Errorf("workload %s serves several ports", w.Name), CodeGrammar), "specify one: --to WORKLOAD.NS:PORT")
 	}
 	return all[0], nil
 }

@@ -29,7 +29,7 @@ func place(l mesh.Locality, c mesh.ClusterName) string {
 	at := strings.Trim(l.Region+"/"+l.Zone, "/")
 	switch {
 	case c == "":
-		return cmp.Or(at, "an unknown place")
+		return cmp.Or(at, "an unknown locality")
 	case at == "":
 		return string(c)
 	}
@@ -141,9 +141,9 @@ func (p picked) idle() string {
 	case p.load > 0 || !p.placed.healthy:
 		return ""
 	case p.target.share == 0:
-		return "the rule gives its destination a weight of 0"
+		return "the route gives its destination a weight of 0"
 	case p.placed.group.GetPriority() > 0:
-		return fmt.Sprintf("priority %d: those before it answer", p.placed.group.GetPriority())
+		return fmt.Sprintf("priority %d: higher priorities are healthy", p.placed.group.GetPriority())
 	}
 	return "its weight is 0"
 }
@@ -211,9 +211,9 @@ func (q *question) left(host mesh.Host, port uint32) []leftOut {
 		}
 		reason := ""
 		if m, ok := q.Snapshot.Identity.Member(e.Cluster); !ok || len(m.Gateways) == 0 {
-			reason = fmt.Sprintf("cluster %s has no gateway", e.Cluster)
+			reason = fmt.Sprintf("cluster %s has no east-west gateway", e.Cluster)
 		} else if !slices.Contains(e.Ports, port) {
-			reason = fmt.Sprintf("cluster %s does not serve port %d as this protocol", e.Cluster, port)
+			reason = fmt.Sprintf("cluster %s does not serve port %d with this protocol", e.Cluster, port)
 		}
 		for _, slot := range e.Remote.Slots {
 			why := reason
@@ -222,7 +222,7 @@ func (q *question) left(host mesh.Host, port uint32) []leftOut {
 			case slot.Healthy == 0:
 				why = "not ready"
 			case slices.Contains(slot.Down, port):
-				why = fmt.Sprintf("port %d does not answer", port)
+				why = fmt.Sprintf("port %d does not respond", port)
 			default:
 				continue
 			}
@@ -240,9 +240,9 @@ func (q *question) notExporters(name mesh.ServiceName, imported *mesh.Import) (o
 		if catalogue == nil || catalogue.Services[name] == nil || slices.ContainsFunc(imported.Exporters, func(e mesh.Exporter) bool { return e.Cluster == m.Name }) {
 			continue
 		}
-		why := fmt.Sprintf("cluster %s exports it to others only", m.Name)
+		why := fmt.Sprintf("cluster %s does not export it to this cluster", m.Name)
 		if !m.Grants(name.Namespace) {
-			why = fmt.Sprintf("the federation does not let cluster %s export namespace %s", m.Name, name.Namespace)
+			why = fmt.Sprintf("cluster %s is not allowed to export from namespace %s", m.Name, name.Namespace)
 		}
 		for _, slot := range catalogue.Services[name].Slots {
 			out = append(out, leftOut{Endpoint{Name: fmt.Sprintf("slot %d", slot.Index), Excluded: why, Weight: slot.Healthy}, m.Name, slot.Zone, slot.Labels})
@@ -264,9 +264,9 @@ func (q *question) localLeft(service *mesh.Service, port uint32) []leftOut {
 		case !w.Ready:
 			why = "not ready"
 		case target == 0:
-			why = "it has no port called " + p.TargetName
+			why = "it has no port named " + p.TargetName
 		case !w.Serves(target):
-			why = fmt.Sprintf("port %d does not answer", target)
+			why = fmt.Sprintf("port %d does not respond", target)
 		case !w.Address.IsValid():
 			why = "it has no address"
 		default:

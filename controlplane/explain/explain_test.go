@@ -78,14 +78,14 @@ func TestCalls(t *testing.T) {
 	}{
 		{"a short name is local: the caller's zone serves it alone", nil, explain.Call{Host: "ratings"}, explain.Forwarded,
 			map[string]int{"east eu-a": 100}, map[explain.Name]string{
-				explain.Identity: "spiffe://east.demo.isthmus.internal/ns/shop/sa/caller", explain.Listener: "is the virtual address of ratings.shop.svc.cluster.local",
+				explain.Identity: "spiffe://east.demo.isthmus.internal/ns/shop/sa/caller", explain.Listener: "is the virtual IP of ratings.shop.svc.cluster.local",
 				explain.Destination: "ratings.shop.svc.cluster.local 100 %", explain.Gateway: "reached directly",
 				explain.Peer: "spiffe://east.demo.isthmus.internal/ns/shop/sa/ratings", explain.Authorization: "policy callers allows"}},
 		{"the zone is gone: the other one of the cluster", []mesh.Update{mesh.SetHealth{Name: mesh.WorkloadName{Namespace: "shop", Name: "ratings-1"}}},
 			explain.Call{Host: "ratings.shop"}, explain.Forwarded, map[string]int{"east eu-b": 100}, nil},
 		{"the clusterset name: the cluster of the same region", nil, explain.Call{Host: reviews, Port: 8080}, explain.Forwarded,
 			map[string]int{"north eu-c": 100}, map[explain.Name]string{
-				explain.Rule: "no rule is in force", explain.Gateway: "north at 192.0.2.3:15443", explain.Locality: "priority 1: west (us/us-a), 4 of 4 healthy, 0 %",
+				explain.Rule: "no VirtualService applies", explain.Gateway: "north at 192.0.2.3:15443", explain.Locality: "priority 1: west (us/us-a), 4 of 4 healthy, 0 %",
 				explain.Peer: "spiffe://north.demo.isthmus.internal/ns/shop/sa/reviews", explain.Authorization: "decided by cluster north's sidecars"}},
 		{"that cluster is dead: the other region", []mesh.Update{mesh.SetRemote{Cluster: "north"}}, explain.Call{Host: reviews}, explain.Forwarded,
 			map[string]int{"west us-a": 100}, nil},
@@ -96,7 +96,7 @@ func TestCalls(t *testing.T) {
 		{"a port nobody has is reset", nil, explain.Call{Host: "ratings", Port: 81}, explain.NoRoute, map[string]int{},
 			map[explain.Name]string{explain.Listener: "ratings.shop.svc.cluster.local has no port 81"}},
 		{"nobody is behind it", []mesh.Update{mesh.DeleteWorkload{Name: mesh.WorkloadName{Namespace: "shop", Name: "payroll-1"}}},
-			explain.Call{Host: "payroll"}, explain.NoRoute, map[string]int{"": 100}, map[explain.Name]string{explain.Locality: "no endpoint that answers"}},
+			explain.Call{Host: "payroll"}, explain.NoRoute, map[string]int{"": 100}, map[explain.Name]string{explain.Locality: "no healthy endpoint"}},
 		{"TCP is allowed at the handshake and by the filter", nil, explain.Call{Host: "payroll"}, explain.Forwarded,
 			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Listener: "TCP", explain.Authorization: "policy callers allows"}},
 		{"TCP by weight; a subset that there is not gets its share and fails", applied(t, `
@@ -115,7 +115,7 @@ spec:
   hosts: [ratings]
   http: [{route: [{destination: {host: ratings, subset: nope}}]}]
 `), explain.Call{Host: "ratings"}, explain.NoRoute, map[string]int{}, map[explain.Name]string{
-			explain.Rule: `has no subset "nope"`, explain.Destination: "the proxy answers 503 itself"}},
+			explain.Rule: `has no subset "nope"`, explain.Destination: "the proxy responds directly with 503"}},
 		{"no rule for the path", applied(t, `
 apiVersion: networking.istio.io/v1
 kind: VirtualService
@@ -123,28 +123,28 @@ metadata: {name: ratings}
 spec:
   hosts: [ratings]
   http: [{match: [{uri: {exact: /a}}], route: [{destination: {host: ratings}}]}]
-`), explain.Call{Host: "ratings", Path: "/b"}, explain.NoRoute, map[string]int{}, map[explain.Name]string{explain.Rule: "GET /b: answered 404"}},
+`), explain.Call{Host: "ratings", Path: "/b"}, explain.NoRoute, map[string]int{}, map[explain.Name]string{explain.Rule: "GET /b: the proxy responds with 404"}},
 		{"a virtual address is its host", []mesh.Update{mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{name("ratings").LocalHost(): netip.MustParseAddr("240.240.9.9")}}},
 			explain.Call{Host: "240.240.9.9", Port: 8080}, explain.Forwarded, map[string]int{"east eu-a": 100},
 			map[explain.Name]string{explain.Listener: "ratings.shop.svc.cluster.local"}},
 		{"a virtual address that nobody has is reset", nil, explain.Call{Host: "240.240.9.9", Port: 8080}, explain.NoRoute, map[string]int{},
 			map[explain.Name]string{explain.Listener: "240.240.9.9 has no port 8080"}},
 		{"an exporter's list has this cluster on it", []mesh.Update{listed("north", "east", "west")}, explain.Call{Host: reviews}, explain.Forwarded,
-			map[string]int{"north eu-c": 100}, map[explain.Name]string{explain.Authorization: "east is on the list"}},
+			map[string]int{"north eu-c": 100}, map[explain.Name]string{explain.Authorization: "east is among the clusters"}},
 		{"an exporter's list has not: its part is none", []mesh.Update{listed("north", "west")}, explain.Call{Host: reviews}, explain.Forwarded,
 			map[string]int{"west us-a": 100}, nil},
 		{"an address outside is none of the mesh's business", nil, explain.Call{Host: "10.9.9.9", Port: 80}, explain.Forwarded,
 			map[string]int{"": 100}, map[explain.Name]string{explain.Listener: "leaves the mesh"}},
 		{"a host that a pattern means", outsidePattern(t), explain.Call{Host: "api.example.com", Port: 80}, explain.Forwarded,
-			map[string]int{"": 100}, map[explain.Name]string{explain.Listener: "the virtual address of *.example.com"}},
+			map[string]int{"": 100}, map[explain.Name]string{explain.Listener: "the virtual IP of *.example.com"}},
 		{"by the server name of its handshake", outsidePattern(t), explain.Call{Host: "api.example.com", Port: 443}, explain.Forwarded, map[string]int{"": 100}, nil},
 		{"a service that Kubernetes has given its address", kubernetes(), explain.Call{Host: "web"}, explain.Forwarded,
-			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Listener: "10.96.0.7 is the virtual address of web.shop.svc.cluster.local"}},
+			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Listener: "10.96.0.7 is the virtual IP of web.shop.svc.cluster.local"}},
 		{"that address", kubernetes(), explain.Call{Host: "10.96.0.7", Port: 80}, explain.Forwarded, map[string]int{"east eu-a": 100}, nil},
 		{"a headless service is its workloads' own addresses", kubernetes(), explain.Call{Host: "db"}, explain.Forwarded,
-			map[string]int{"east": 100}, map[explain.Name]string{explain.Listener: "10.0.0.3:7000 is a workload's own address"}},
+			map[string]int{"east": 100}, map[explain.Name]string{explain.Listener: "10.0.0.3:7000 is a workload's IP address"}},
 		{"another port there is none of the service's", kubernetes(), explain.Call{Host: "db", Port: 7001}, explain.Forwarded,
-			map[string]int{"": 100}, map[explain.Name]string{explain.Listener: "10.0.0.3:7001 is no virtual address"}},
+			map[string]int{"": 100}, map[explain.Name]string{explain.Listener: "10.0.0.3:7001 is not a virtual IP"}},
 		{"another account calls", nil, explain.Call{Host: "ratings", Account: "other"}, explain.Forwarded,
 			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Identity: "sa/other"}},
 	}
@@ -189,7 +189,7 @@ func TestLeftOut(t *testing.T) {
 		mesh.SetHealth{Name: mesh.WorkloadName{Namespace: "shop", Name: "ratings-2"}},
 		remote("west", slot(0, "us-a", "v1", 0), slot(1, "us-a", "v2", 1)))
 	for host, want := range map[string][]string{
-		"ratings":                           {"ratings-1 port 8080 does not answer", "ratings-2 not ready"},
+		"ratings":                           {"ratings-1 port 8080 does not respond", "ratings-2 not ready"},
 		"reviews.shop.svc.clusterset.local": {"slot 0 not ready"},
 	} {
 		var got []string
@@ -216,7 +216,7 @@ func TestLeftOutByName(t *testing.T) {
 			got = append(got, fmt.Sprint(e.Name, ": ", e.Excluded))
 		}
 	}
-	if diff := cmp.Diff([]string{"ratings-1: it has no port called web", "ratings-2: it has no port called web"}, got); diff != "" {
+	if diff := cmp.Diff([]string{"ratings-1: it has no port named web", "ratings-2: it has no port named web"}, got); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}
 }
@@ -282,7 +282,7 @@ spec: {hosts: [ratings], http: [{fault: {abort: {percentage: {value: 25}, httpSt
 	if diff := cmp.Diff(map[string]int{"": 25, "east eu-a": 75}, byCluster(a)); diff != "" || a.Verdict != explain.Forwarded {
 		t.Errorf("%s, -want +got\n%s", a.Verdict, diff)
 	}
-	if got := step(t, a, explain.Rule).Reason; !strings.Contains(got, "10 % wait 5s, 25 % are aborted with HTTP 503") || !strings.Contains(got, "copies of 100 % go to ratings") {
+	if got := step(t, a, explain.Rule).Reason; !strings.Contains(got, "10 % are delayed by 5s, 25 % are aborted with HTTP 503") || !strings.Contains(got, "100 % of requests are mirrored to ratings") {
 		t.Errorf("the rule says %q", got)
 	}
 }
@@ -314,14 +314,14 @@ spec:
 		verdict      explain.Verdict
 		says         string
 	}{
-		{"GET", "/bank", nil, explain.Forwarded, "the first that matches"},
-		{"GET", "/mine", nil, explain.NoRoute, "the proxy answers 204 itself"},
+		{"GET", "/bank", nil, explain.Forwarded, "the first matching route"},
+		{"GET", "/mine", nil, explain.NoRoute, "the proxy responds directly with 204"},
 		{"GET", "/moved/x?a=b", nil, explain.NoRoute, "redirects with 308 to https://ratings:8443/there/x?a=b"},
 		{"GET", "/secure", []explain.Header{{Name: "Host", Value: "a:80"}}, explain.NoRoute, "redirects with 301 to https://a/secure"},
 		{"GET", "/exact?a=b", nil, explain.NoRoute, "redirects with 301 to http://there.example/there?c=1"},
-		{"GET", "/old/x", nil, explain.Forwarded, "the service is asked for /new/x, the host is new.example, header fields of the request are changed: x-a, header fields of the answer are changed: server"},
-		{"GET", "/regex/a/b?c=d", nil, explain.Forwarded, "the service is asked for /b$/a"},
-		{"OPTIONS", "/cors", preflight, explain.Forwarded, "the first that matches"},
+		{"GET", "/old/x", nil, explain.Forwarded, "the path is rewritten to /new/x, the host is rewritten to new.example, request headers are modified: x-a, response headers are modified: server"},
+		{"GET", "/regex/a/b?c=d", nil, explain.Forwarded, "the path is rewritten to /b$/a"},
+		{"OPTIONS", "/cors", preflight, explain.Forwarded, "the first matching route"},
 		{"OPTIONS", "/cors", []explain.Header{preflight[0], {Name: "Origin", Value: "https://a.example"}}, explain.NoRoute, "https://a.example is allowed"},
 		{"OPTIONS", "/strict", preflight, explain.NoRoute, "https://b.example is not allowed"},
 	} {
@@ -354,7 +354,7 @@ func TestParts(t *testing.T) {
 		if diff := cmp.Diff(c.want, byCluster(a)); diff != "" || a.Verdict != explain.Forwarded {
 			t.Errorf("%s: %s, -want +got\n%s", c.why, a.Verdict, diff)
 		}
-		if p := step(t, a, explain.Policy); p.Decision != "in parts" {
+		if p := step(t, a, explain.Policy); p.Decision != "split by cluster" {
 			t.Errorf("%s: policy %+v", c.why, p)
 		}
 	}
@@ -401,9 +401,9 @@ func TestMistakes(t *testing.T) {
 	}{
 		{"a misspelt workload", explain.Call{From: "caler-eu-a.shop", Host: "ratings"}, explain.CodeNoWorkload, "did you mean caller-eu-a.shop?"},
 		{"a misspelt host", explain.Call{From: "caller.shop", Host: "rating"}, explain.CodeNoHost, "did you mean ratings.shop.svc.cluster.local?"},
-		{"nothing like it", explain.Call{From: "caller.shop", Host: "www.example.com"}, explain.CodeNoHost, "isthmus service list"},
-		{"a name of no likeness but its domain's", explain.Call{From: "caller.shop", Host: "zz.shop.svc.cluster.local"}, explain.CodeNoHost, "isthmus service list shows"},
-		{"a name that is none", explain.Call{From: "caller.shop", Host: strings.Repeat("a", 100_000)}, explain.CodeNoHost, "isthmus service list shows"},
+		{"nothing like it", explain.Call{From: "caller.shop", Host: "www.example.com"}, explain.CodeNoHost, "'isthmus service list'"},
+		{"a name of no likeness but its domain's", explain.Call{From: "caller.shop", Host: "zz.shop.svc.cluster.local"}, explain.CodeNoHost, "'isthmus service list' shows"},
+		{"a name that is none", explain.Call{From: "caller.shop", Host: strings.Repeat("a", 100_000)}, explain.CodeNoHost, "'isthmus service list' shows"},
 		{"an account that is none", explain.Call{From: "caller.shop", Host: "ratings", Account: "A B"}, explain.CodeNoWorkload, "name a service account"},
 	} {
 		t.Run(test.why, func(t *testing.T) {

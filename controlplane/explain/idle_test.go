@@ -25,8 +25,8 @@ func TestIdle(t *testing.T) {
 		change mesh.Update
 		want   string
 	}{
-		{"the nearest cluster answers", nil, "priority 1: those before it answer"},
-		{"the nearest may not export it", mesh.SetTrust{Trust: &trust}, "the federation does not let cluster north export namespace shop"},
+		{"the nearest cluster answers", nil, "priority 1: higher priorities are healthy"},
+		{"the nearest may not export it", mesh.SetTrust{Trust: &trust}, "cluster north is not allowed to export from namespace shop"},
 	} {
 		next := state
 		if test.change != nil {

@@ -33,7 +33,7 @@ type ruling struct {
 // says is the reason, with what is left open.
 func (r ruling) says() string {
 	if r.allowed && r.asks != "" {
-		return r.reason + ", if " + r.asks + " says so, who is asked"
+		return r.reason + ", subject to external authorization by " + r.asks
 	}
 	return r.reason
 }
@@ -46,11 +46,11 @@ func (q *question) authorize(cluster mesh.ClusterName, some []picked, protected 
 	}
 	var rulings []ruling
 	for _, p := range some {
-		r := ruling{allowed: true, reason: "the endpoint is no workload of this cluster's registry, its rules are not known"}
+		r := ruling{allowed: true, reason: "the endpoint is not a workload of this cluster, so its policies are unknown"}
 		if p.server.workload != nil {
 			var err error
 			if r, err = q.ask(p, protected); err != nil {
-				return false, fmt.Errorf("the inbound side of %s: %w", p.server.workload.Name, err)
+				return false, fmt.Errorf("inbound configuration of %s: %w", p.server.workload.Name, err)
 			}
 		}
 		if !slices.Contains(rulings, r) {
@@ -78,13 +78,13 @@ func (q *question) consumers(cluster mesh.ClusterName) string {
 	}
 	switch {
 	case service == nil:
-		return fmt.Sprintf("cluster %s says nothing of %s now", cluster, name)
+		return fmt.Sprintf("cluster %s does not currently export %s", cluster, name)
 	case len(service.To) == 0:
-		return fmt.Sprintf("its catalogue offers %s to every member", name)
+		return fmt.Sprintf("it exports %s to every member", name)
 	case slices.Contains(service.To, self):
-		return fmt.Sprintf("%s is on the list of those that its catalogue offers %s to", self, name)
+		return fmt.Sprintf("%s is among the clusters that it exports %s to", self, name)
 	}
-	return fmt.Sprintf("%s is not on the list of those that its catalogue offers %s to", self, name)
+	return fmt.Sprintf("%s is not among the clusters that it exports %s to", self, name)
 }
 
 // ask evaluates the inbound side of the workload behind an endpoint.
@@ -118,7 +118,7 @@ func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
 	}
 	chain := chainOf(l, c.server, c.sni, offers...)
 	if !ok || len(chain.GetFilters()) == 0 {
-		return ruling{reason: fmt.Sprintf("the sidecar of %s has port %d closed", w.Name.Name, c.server.Port())}, nil
+		return ruling{reason: fmt.Sprintf("the sidecar of %s does not accept connections on port %d", w.Name.Name, c.server.Port())}, nil
 	}
 	if _, fromSidecar := mesh.HostOfSNI(c.sni); fromSidecar && c.identity != "" && chain.GetTransportSocket() == nil {
 		return ruling{reason: fmt.Sprintf("the sidecar of %s does not terminate mTLS for this service on port %d, so the handshake fails", w.Name.Name, c.server.Port())}, nil
@@ -138,7 +138,7 @@ func handshake(state xds.State, chain *listenerv3.FilterChain, c caller) (ruling
 		return ruling{allowed: true}, err
 	}
 	if c.identity == "" {
-		return ruling{reason: "the server wants mTLS and the connection is clear text"}, nil
+		return ruling{reason: "the server requires mTLS, but the connection is plaintext"}, nil
 	}
 	all, err := matchers(tls.GetCommonTlsContext(), state)
 	if err != nil {
@@ -152,7 +152,7 @@ func handshake(state xds.State, chain *listenerv3.FilterChain, c caller) (ruling
 			return ruling{allowed: ok}, err
 		}
 	}
-	return ruling{allowed: len(all) == 0, reason: "the handshake fails: " + c.identity + " is none of the identities that may connect"}, nil
+	return ruling{allowed: len(all) == 0, reason: "the handshake fails: " + c.identity + " is not an identity that may connect"}, nil
 }
 
 // decisive says where the rule is written by which a call was judged. Where none lets it in, the first object counts that lets
@@ -174,7 +174,7 @@ func decisive(m Mesh, w *mesh.Workload, r ruling) Origin {
 
 // filters runs the call through the RBAC filters of a chain, in order; the first that refuses ends it.
 func filters(state xds.State, chain *listenerv3.FilterChain, c caller) (ruling, error) {
-	out := ruling{allowed: true, reason: "no rule of the server's sidecar restricts its callers"}
+	out := ruling{allowed: true, reason: "no policy restricts this workload's clients"}
 	for _, f := range chain.GetFilters() {
 		m, err := f.GetTypedConfig().UnmarshalNew()
 		if err != nil {
@@ -205,7 +205,7 @@ func httpFilters(state xds.State, m *hcmv3.HttpConnectionManager, c caller, out 
 	host := virtualHost(config, authority)
 	found, _, err := firstMatch(host, c.request)
 	if err != nil || len(found) == 0 {
-		return ruling{reason: "the server's sidecar has no route for it"}, err
+		return ruling{reason: "the server's sidecar has no route for the request"}, err
 	}
 	brought := c.claims
 	c.claims = nil

@@ -40,16 +40,16 @@ func (q *question) listen(to netip.AddrPort) (*flow, error) {
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: %w", name, err)
 		}
-		kind := "its requests are routed one by one (HTTP)"
+		kind := "each request is routed separately (HTTP)"
 		if f.tcp != nil {
-			kind = "its connections are routed whole (TCP)"
+			kind = "each connection is routed as a whole (TCP)"
 		}
-		q.step(Listener, Origin{}, nil, "listener "+name, fmt.Sprintf("%s is the virtual address of %s; %s", to.Addr(), q.out.Host, kind))
+		q.step(Listener, Origin{}, nil, "listener "+name, fmt.Sprintf("%s is the virtual IP of %s; %s", to.Addr(), q.out.Host, kind))
 		return f, nil
 	}
 	l, ok, err = resource[*listenerv3.Listener](q.state, xds.ListenerType, translate.OutboundListener)
 	if err != nil || !ok {
-		q.step(Listener, Origin{}, nil, "none", "the sidecar has no listener at all yet")
+		q.step(Listener, Origin{}, nil, "none", "the sidecar has no listeners yet")
 		return nil, err
 	}
 	chain, err := matched(l, to)
@@ -61,20 +61,20 @@ func (q *question) listen(to netip.AddrPort) (*flow, error) {
 		return nil, err
 	}
 	if f.tcp.GetCluster() == translate.Dialled {
-		q.step(Listener, Origin{}, nil, "as dialled", fmt.Sprintf("%s is a workload's own address: the connection goes to that one as it is, by mTLS", to))
+		q.step(Listener, Origin{}, nil, "original destination", fmt.Sprintf("%s is a workload's IP address, so the connection goes directly to it over mTLS", to))
 		q.out.Verdict, q.out.Chosen = Forwarded, true
 		q.out.Shares = []Share{{Host: q.out.Host, Cluster: q.Snapshot.Identity.Self, Predicted: 1, Endpoints: []Endpoint{{Name: to.String(), Healthy: true, Weight: 1}}}}
 		return nil, nil
 	}
 	if f.tcp.GetCluster() == translate.Passthrough {
-		q.step(Listener, Origin{}, nil, "passes through", fmt.Sprintf("%s is no virtual address: the connection leaves the mesh as it is", to))
+		q.step(Listener, Origin{}, nil, "passthrough", fmt.Sprintf("%s is not a virtual IP, so the connection leaves the mesh unchanged", to))
 		q.out.Verdict = Forwarded
 		q.out.Shares = []Share{{Host: q.out.Host, Predicted: 1, Endpoints: []Endpoint{{Name: to.String(), Healthy: true, Weight: 1}}}}
 		return nil, nil
 	}
 	why := fmt.Sprintf("%s has no port %d", q.out.Host, to.Port())
 	if chain.GetName() == translate.Passthrough {
-		why = fmt.Sprintf("no service names %s, and outboundTrafficPolicy is REGISTRY_ONLY", to)
+		why = fmt.Sprintf("%s belongs to no service, and outboundTrafficPolicy is REGISTRY_ONLY", to)
 	}
 	q.step(Listener, Origin{}, nil, "reset", why)
 	return nil, nil
@@ -163,7 +163,7 @@ func routesOf(s xds.State, m *hcmv3.HttpConnectionManager) (*routev3.RouteConfig
 	name := m.GetRds().GetRouteConfigName()
 	r, ok, err := resource[*routev3.RouteConfiguration](s, xds.RouteType, name)
 	if err == nil && !ok {
-		err = fmt.Errorf("route configuration %s is not there", name)
+		err = fmt.Errorf("route configuration %s does not exist", name)
 	}
 	return r, err
 }

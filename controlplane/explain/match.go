@@ -47,7 +47,7 @@ func (r request) header(name string) (string, bool) {
 }
 
 // unknown is an error about what this package does not know of Envoy.
-func unknown(what string, v any) error { return fmt.Errorf("%s is not known to explain: %v", what, v) }
+func unknown(what string, v any) error { return fmt.Errorf("explain does not support %s: %v", what, v) }
 
 // matchRoute tells why a request is not the route's: why is empty if it is; fraction is the part of such requests that are
 // (1 but for runtime_fraction). Every condition has to hold, see RouteMatch,
@@ -75,12 +75,12 @@ func matchRoute(m *routev3.RouteMatch, r request) (why string, fraction float64,
 			return "", 0, err
 		}
 		if !ok {
-			return fmt.Sprintf("claim %s of a verified token is not as asked", claimed(claim)), 0, nil
+			return fmt.Sprintf("JWT claim %s does not match", claimed(claim)), 0, nil
 		}
 	}
 	if m.GetGrpc() != nil {
 		if kind, _ := r.header("content-type"); kind != "application/grpc" && !strings.HasPrefix(kind, "application/grpc+") {
-			return "it is no gRPC call", 0, nil
+			return "it is not a gRPC request", 0, nil
 		}
 	}
 	if f := m.GetRuntimeFraction(); f != nil {
@@ -122,7 +122,7 @@ func matchPath(m *routev3.RouteMatch, r request) (string, error) {
 			return fmt.Sprintf("path %s does not match %s", r.path, p.SafeRegex.GetRegex()), err
 		}
 	case *routev3.RouteMatch_ConnectMatcher_:
-		return "it is no CONNECT request", nil
+		return "it is not a CONNECT request", nil
 	default:
 		return "", unknown("a path of a route", m)
 	}
@@ -203,7 +203,7 @@ func matchParameter(p *routev3.QueryParameterMatcher, r request) (string, error)
 			return "", nil
 		}
 	}
-	return fmt.Sprintf("query parameter %s is not as asked for", p.GetName()), nil
+	return fmt.Sprintf("query parameter %s does not match", p.GetName()), nil
 }
 
 // matchString is a StringMatcher; ignore_case does not concern regular expressions.
@@ -233,15 +233,15 @@ func describe(m *matcherv3.StringMatcher) string {
 	case *matcherv3.StringMatcher_Exact:
 		return strconv.Quote(p.Exact)
 	case *matcherv3.StringMatcher_Prefix:
-		return strconv.Quote(p.Prefix) + " and more"
+		return "prefixed with " + strconv.Quote(p.Prefix)
 	case *matcherv3.StringMatcher_Suffix:
-		return "something that ends in " + strconv.Quote(p.Suffix)
+		return "suffixed with " + strconv.Quote(p.Suffix)
 	case *matcherv3.StringMatcher_Contains:
-		return "something with " + strconv.Quote(p.Contains)
+		return "a value containing " + strconv.Quote(p.Contains)
 	case *matcherv3.StringMatcher_SafeRegex:
-		return "what " + p.SafeRegex.GetRegex() + " matches"
+		return "matched by " + p.SafeRegex.GetRegex()
 	}
-	return "what is wanted"
+	return "the expected value"
 }
 
 // virtualHost is that of an authority: its exact domain, else the longest suffix wildcard, else the longest prefix wildcard,

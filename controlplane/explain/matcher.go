@@ -36,7 +36,7 @@ func nameIn(m *xdsmatcherv3.Matcher, to netip.AddrPort) (string, error) {
 	for _, f := range m.GetMatcherList().GetMatchers() {
 		in := &ipv3.Ip{}
 		if err := f.GetPredicate().GetSinglePredicate().GetCustomMatch().GetTypedConfig().UnmarshalTo(in); err != nil {
-			return "", fmt.Errorf("a table by something else than addresses: %w", err)
+			return "", fmt.Errorf("the matcher is not keyed by IP address: %w", err)
 		}
 		if slices.ContainsFunc(in.GetCidrRanges(), func(r *corev3.CidrRange) bool { return holds(r, to.Addr()) }) {
 			return nameOf(f.GetOnMatch(), to)

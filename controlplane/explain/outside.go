@@ -49,7 +49,7 @@ func (q *question) enterBy(address netip.Addr) (*Answer, error) {
 		return nil, alone()
 	}
 	if q.call.Account != "" {
-		return nil, hint.Wrap(hint.Code(errors.New("a caller from outside has no service account"), CodeGrammar), "leave --as out")
+		return nil, hint.Wrap(hint.Code(errors.New("an external client has no service account"), CodeGrammar), "omit --as")
 	}
 	q.out.Host = mesh.Host(strings.ToLower(strings.TrimSuffix(q.call.Host, ".")))
 	d, err := q.findDoor()
@@ -60,11 +60,11 @@ func (q *question) enterBy(address netip.Addr) (*Answer, error) {
 	trust := q.Snapshot.Identity
 	q.identity = mesh.WorkloadID(mesh.TrustDomainOf(trust.Self, trust.Federation), d.workload.Name.Namespace, d.workload.ServiceAccount).String()
 	q.state, _ = q.Plan.For(mesh.ProxyID{Kind: mesh.Ingress, Namespace: d.workload.Name.Namespace, Instance: d.workload.Name.Name}, build.Own{})
-	from := "from an address that is not said"
+	from := "from an unspecified address"
 	if address.IsValid() {
 		from = "from " + address.String()
 	}
-	q.step(Identity, Origin{}, nil, "nobody of the mesh", "a caller from outside, "+from)
+	q.step(Identity, Origin{}, nil, "no mesh identity", "an external client, "+from)
 	flow, err := q.knock()
 	if err != nil || flow == nil {
 		return &q.out, err
@@ -90,7 +90,7 @@ func (q *question) findDoor() (*door, error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, hint.Wrap(hint.Code(errors.New("this cluster has no ingress gateway, so nobody gets in from outside"), CodeNoWorkload), "start one: isthmus-proxy ingress; or ask another cluster, --cluster")
+		return nil, hint.Wrap(hint.Code(errors.New("this cluster has no ingress gateway"), CodeNoWorkload), "start one with 'isthmus-proxy ingress', or select another cluster")
 	}
 	slices.SortFunc(all, func(a, b *door) int { return cmp.Compare(a.workload.Name.Name, b.workload.Name.Name) })
 	d := all[max(0, slices.IndexFunc(all, func(d *door) bool { return d.server != nil }))]
@@ -147,13 +147,13 @@ func (q *question) knock() (*entry, error) {
 	}
 	if d.server == nil {
 		if q.call.Port != 0 {
-			return none("no server of gateway %s is for %s on port %d", d.workload.Name, q.out.Host, q.call.Port)
+			return none("no server of gateway %s matches %s on port %d", d.workload.Name, q.out.Host, q.call.Port)
 		}
-		return none("no server of gateway %s is for %s", d.workload.Name, q.out.Host)
+		return none("no server of gateway %s matches %s", d.workload.Name, q.out.Host)
 	}
 	if d.server.TLS != nil {
 		if missing := translate.Lacking(d.server.TLS, build.Credential(q.Snapshot)); missing != "" {
-			q.step(Listener, originOf(d.server.Origin), nil, "closed", "secret "+missing+" is missing, or lacks what clients are verified by")
+			q.step(Listener, originOf(d.server.Origin), nil, "closed", "secret "+missing+" is missing, or has no CA certificate to verify clients")
 			return nil, nil
 		}
 	}
@@ -167,7 +167,7 @@ func (q *question) knock() (*entry, error) {
 	}
 	chain := chainOf(l, netip.AddrPortFrom(d.workload.Address, uint16(d.server.Port)), sni, "h2")
 	if !ok || chain == nil {
-		return none("gateway %s has nothing for %s on port %d", d.workload.Name, q.out.Host, d.server.Port)
+		return none("gateway %s does not serve %s on port %d", d.workload.Name, q.out.Host, d.server.Port)
 	}
 	f, err := flowOf(chain)
 	if err != nil {
@@ -177,9 +177,9 @@ func (q *question) knock() (*entry, error) {
 	if udp, _, err := resource[*listenerv3.Listener](q.state, xds.ListenerType, translate.HTTP3Name(d.server.Bind, d.server.Port)); err != nil {
 		return nil, err
 	} else if slices.ContainsFunc(udp.GetFilterChains(), func(c *listenerv3.FilterChain) bool { return c.GetName() == chain.GetName() }) {
-		besides = ", by HTTP/3 too"
+		besides = ", also over HTTP/3"
 	}
-	q.step(Listener, originOf(d.server.Origin), nil, "listener "+name, fmt.Sprintf("gateway %s takes %s there %s%s", d.workload.Name, q.out.Host, shows(d.server), besides))
+	q.step(Listener, originOf(d.server.Origin), nil, "listener "+name, fmt.Sprintf("gateway %s accepts %s %s%s", d.workload.Name, q.out.Host, shows(d.server), besides))
 	return &entry{f, chain}, nil
 }
 
@@ -187,11 +187,11 @@ func (q *question) knock() (*entry, error) {
 func shows(s *rule.Server) string {
 	switch {
 	case s.Passes:
-		return "as clients encrypt it, and looks at nothing but the server name"
+		return "with TLS passthrough, routed by SNI"
 	case s.TLS == nil:
-		return "in clear text"
+		return "in plaintext"
 	case s.TLS.CA != "":
-		return fmt.Sprintf("with certificate %s, and verifies those of clients by the authorities of %s", strings.Join(s.TLS.Credentials, ", "), s.TLS.CA)
+		return fmt.Sprintf("with certificate %s, and verifies client certificates against the CAs in %s", strings.Join(s.TLS.Credentials, ", "), s.TLS.CA)
 	}
 	return "with certificate " + strings.Join(s.TLS.Credentials, ", ")
 }

@@ -96,12 +96,12 @@ func TestFromOutside(t *testing.T) {
 		last            string                  // of the last
 	}{
 		{"a host in TLS", "198.51.100.1 www.example.com/ratings", "", explain.Forwarded, map[explain.Name]string{
-			explain.Identity: "198.51.100.1", explain.Listener: "certificate www, and verifies those of clients", explain.Authorization: "allowed the gateway: no rule", explain.Rule: "route ratings"}, "allowed"},
-		{"one that is reached by UDP as well", "198.51.100.1 www.example.com/ratings", byUDP, explain.Forwarded, map[explain.Name]string{explain.Listener: "authorities of www, by HTTP/3 too"}, "allowed"},
-		{"another one of a wildcard has no route", "outside other.example.com/", "", explain.NoRoute, map[explain.Name]string{explain.Listener: "certificate wild"}, "answered 404"},
+			explain.Identity: "198.51.100.1", explain.Listener: "certificate www, and verifies client certificates", explain.Authorization: "allowed the gateway: no policy", explain.Rule: "route ratings"}, "allowed"},
+		{"one that is reached by UDP as well", "198.51.100.1 www.example.com/ratings", byUDP, explain.Forwarded, map[explain.Name]string{explain.Listener: "CAs in www, also over HTTP/3"}, "allowed"},
+		{"another one of a wildcard has no route", "outside other.example.com/", "", explain.NoRoute, map[explain.Name]string{explain.Listener: "certificate wild"}, "the proxy responds with 404"},
 		{"a host whose certificate is missing", "outside late.example.com/", "", explain.NoRoute, nil, "closed secret missing is missing"},
-		{"a host that nobody serves", "outside www.example.org:443/", "", explain.NoRoute, nil, "no server of gateway isthmus-system/ingress is for www.example.org on port 443"},
-		{"a port without TLS", "198.51.100.1 www.example.com:8080/ratings", "", explain.Forwarded, map[explain.Name]string{explain.Listener: "in clear text"}, "allowed"},
+		{"a host that nobody serves", "outside www.example.org:443/", "", explain.NoRoute, nil, "no server of gateway isthmus-system/ingress matches www.example.org on port 443"},
+		{"a port without TLS", "198.51.100.1 www.example.com:8080/ratings", "", explain.Forwarded, map[explain.Name]string{explain.Listener: "in plaintext"}, "allowed"},
 		{"what is sent to HTTPS", "outside www.example.com:80/ratings", "", explain.NoRoute, nil, "301 to https://www.example.com/ratings"},
 		{"a path that is refused", "198.51.100.1 www.example.com/ratings/closed", "", explain.Refused, map[explain.Name]string{explain.Authorization: "refused the gateway: policy isthmus-system/closed:spec.rules[0]"}, "refused"},
 		{"an address that is refused", "192.0.2.7 www.example.com/ratings", "", explain.Refused, nil, "isthmus-system/closed:spec.rules[1]"},
@@ -110,10 +110,10 @@ func TestFromOutside(t *testing.T) {
 		{"who says that it is refused", "198.51.100.1 www.example.com/ratings x-forwarded-for=192.0.2.7", "", explain.Forwarded, nil, "allowed"},
 		{"whom the server refuses", "198.51.100.1 www.example.com/ratings/inside", "", explain.Refused, map[explain.Name]string{explain.Authorization: "allowed"}, "shop/no-gateway"},
 		{"a claim that leads to another cluster", `198.51.100.1 www.example.com/ claims={"iss":"a","groups":["staff"]}`, "", explain.Forwarded, map[explain.Name]string{explain.Rule: "route staff"}, "decided by cluster"},
-		{"another claim leads nowhere", `198.51.100.1 www.example.com/ claims={"iss":"a","groups":["x"]}`, "", explain.NoRoute, map[explain.Name]string{explain.Rule: "route none"}, "the proxy answers 404 itself"},
-		{"nor does no token", "198.51.100.1 www.example.com/", "", explain.NoRoute, nil, "the proxy answers 404 itself"},
-		{"a token that nobody takes", `198.51.100.1 www.example.com/ claims={"iss":"b","groups":["staff"]}`, "", explain.Refused, nil, `no RequestAuthentication takes tokens of issuer "b"`},
-		{"TLS that passes", "198.51.100.1 own.example.com", "", explain.Forwarded, map[explain.Name]string{explain.Listener: "as clients encrypt it", explain.Rule: "TCP"}, "allowed"},
+		{"another claim leads nowhere", `198.51.100.1 www.example.com/ claims={"iss":"a","groups":["x"]}`, "", explain.NoRoute, map[explain.Name]string{explain.Rule: "route none"}, "the proxy responds directly with 404"},
+		{"nor does no token", "198.51.100.1 www.example.com/", "", explain.NoRoute, nil, "the proxy responds directly with 404"},
+		{"a token that nobody takes", `198.51.100.1 www.example.com/ claims={"iss":"b","groups":["staff"]}`, "", explain.Refused, nil, `no RequestAuthentication accepts JWTs from issuer "b"`},
+		{"TLS that passes", "198.51.100.1 own.example.com", "", explain.Forwarded, map[explain.Name]string{explain.Listener: "with TLS passthrough", explain.Rule: "TCP"}, "allowed"},
 	} {
 		a, err := explain.Explain(opened(t, c.more), fromOutside(t, c.call))
 		if err != nil {
@@ -141,7 +141,7 @@ func TestFromOutside(t *testing.T) {
 	if _, err := explain.Explain(explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}, fromOutside(t, "outside www.example.com")); err == nil || !strings.Contains(err.Error(), "no ingress gateway") {
 		t.Errorf("without a gateway: %v", err)
 	}
-	if _, err := explain.Explain(opened(t, ""), fromOutside(t, "outside www.example.com/ratings")); err == nil || !strings.Contains(err.Error(), "address, which is not known") {
+	if _, err := explain.Explain(opened(t, ""), fromOutside(t, "outside www.example.com/ratings")); err == nil || !strings.Contains(err.Error(), "address, which was not specified") {
 		t.Errorf("an address that a policy asks for is not said: %v", err)
 	}
 }

@@ -74,20 +74,20 @@ func (q *question) reach(some []picked) (reached, protected bool, err error) {
 			return false, false, err
 		}
 		if len(addresses) == 0 {
-			q.step(Gateway, Origin{}, nil, "none", fmt.Sprintf("cluster %s has no gateway that this cluster knows", first.server.cluster))
+			q.step(Gateway, Origin{}, nil, "none", fmt.Sprintf("cluster %s has no known east-west gateway", first.server.cluster))
 			return false, false, nil
 		}
-		q.step(Gateway, Origin{}, nil, fmt.Sprintf("%s at %s", first.server.cluster, strings.Join(addresses, ", ")), "each slot is a server name of its own there, the first is "+name)
+		q.step(Gateway, Origin{}, nil, fmt.Sprintf("%s at %s", first.server.cluster, strings.Join(addresses, ", ")), "each slot has its own SNI name; the first is "+name)
 	}
 	if tls == nil {
-		q.step(Peer, Origin{}, nil, "anyone", "the connection is clear text")
+		q.step(Peer, Origin{}, nil, "unverified", "the connection is plaintext")
 		return true, false, nil
 	}
 	identities, err := expected(tls.GetCommonTlsContext(), q.state)
 	if err != nil {
 		return false, false, err
 	}
-	q.step(Peer, Origin{}, nil, strings.Join(identities, ", "), fmt.Sprintf("mTLS to one of the identities that %s serves %s with, server name %s", first.server.cluster, q.out.Host, name))
+	q.step(Peer, Origin{}, nil, strings.Join(identities, ", "), fmt.Sprintf("mTLS to an identity with which %s serves %s, SNI %s", first.server.cluster, q.out.Host, name))
 	return true, true, nil
 }
 
@@ -171,7 +171,7 @@ func expected(c *tlsv3.CommonTlsContext, s xds.State) ([]string, error) {
 		out = append(out, strings.Trim(describe(m.GetMatcher()), `"`))
 	}
 	if len(out) == 0 {
-		out = []string{"anyone the anchor admits"}
+		out = []string{"any identity that the trust anchor accepts"}
 	}
 	return out, nil
 }

@@ -44,9 +44,9 @@ func judge(rules *rbacv3.RBAC, c caller, so ruling) (ruling, error) {
 	}
 	names := slices.Sorted(maps.Keys(rules.GetPolicies()))
 	if len(names) == 0 {
-		return ruling{reason: "nobody is admitted"}, nil
+		return ruling{reason: "all requests are denied"}, nil
 	}
-	return ruling{reason: fmt.Sprintf("no policy allows %s (there is %s)", c.name(), strings.Join(names, ", "))}, nil
+	return ruling{reason: fmt.Sprintf("no policy allows %s (checked: %s)", c.name(), strings.Join(names, ", "))}, nil
 }
 
 func policyMatches(p *rbacv3.Policy, c caller) (bool, error) {
@@ -112,14 +112,14 @@ func permits(p *rbacv3.Permission, c caller) (bool, error) {
 // inNetwork tells whether an address is in a network. An address that is not known is an error: nothing is guessed.
 func inNetwork(network *corev3.CidrRange, address netip.Addr) (bool, error) {
 	if !address.IsValid() {
-		return false, hint.Wrap(errors.New("a policy asks for the caller's address, which is not known"), "say it: --ip ADDRESS of authz check, or --from ADDRESS for a caller from outside")
+		return false, hint.Wrap(errors.New("a policy matches on the client's IP address, which was not specified"), "pass --ip ADDRESS to authz check, or --from ADDRESS for an external client")
 	}
 	base, err := netip.ParseAddr(network.GetAddressPrefix())
 	return err == nil && netip.PrefixFrom(base, int(network.GetPrefixLen().GetValue())).Contains(address), err
 }
 
 // name is the identity, if there is one.
-func (c caller) name() string { return cmp.Or(c.identity, "a caller without an identity") }
+func (c caller) name() string { return cmp.Or(c.identity, "a client without an identity") }
 
 // forwarded is the address that Envoy takes for the client's: the last that the request names, where it names any.
 func (c caller) forwarded() netip.Addr {

@@ -63,16 +63,16 @@ func (q *question) find() (w *mesh.Workload, how string, err error) {
 	}
 	for _, name := range names {
 		if all := q.group(name); len(all) > 0 {
-			return all[0], fmt.Sprintf(" (%s is no instance's name: the first of %d that it describes)", q.call.From, len(all)), nil
+			return all[0], fmt.Sprintf(" (%s is not an instance name; using the first of %d matching instances)", q.call.From, len(all)), nil
 		}
 	}
-	missing := hint.Code(fmt.Errorf("there is no workload %s in namespace %s of this cluster", names[0].Name, names[0].Namespace), CodeNoWorkload)
+	missing := hint.Code(fmt.Errorf("workload %s does not exist in namespace %s of this cluster", names[0].Name, names[0].Namespace), CodeNoWorkload)
 	var known []string
 	for name := range q.Snapshot.Workloads.Keys() {
 		known = append(known, name.Name+"."+name.Namespace)
 	}
 	return nil, "", hint.Wrap(missing, similar(names[0].Name+"."+names[0].Namespace, known,
-		"isthmus get workloadentry -A shows the workloads; --from takes INSTANCE.NAMESPACE"))
+		"'isthmus get workloadentry -A' lists the workloads; --from accepts INSTANCE.NAMESPACE"))
 }
 
 // group are the instances that a name describes which is none's own, by name.
@@ -151,8 +151,8 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 			known = append(known, string(name.LocalHost()))
 		}
 	}
-	return netip.Addr{}, "", hint.Wrap(hint.Code(fmt.Errorf("no name %s is known to %s", q.call.Host, q.caller.Name), CodeNoHost),
-		similar(candidates(asked, q.caller.Name.Namespace)[0], known, "isthmus service list shows the hosts; a service of another cluster has to be exported to this one"))
+	return netip.Addr{}, "", hint.Wrap(hint.Code(fmt.Errorf("host %s does not resolve for %s", q.call.Host, q.caller.Name), CodeNoHost),
+		similar(candidates(asked, q.caller.Name.Namespace)[0], known, "'isthmus service list' shows the hosts; a service in another cluster must be exported to this one"))
 }
 
 // headless is the service of a host without an address, and the first of its workloads; nil if it has none, or is another.
@@ -205,11 +205,11 @@ func named(r xds.Resource) (mesh.Host, netip.Addr, error) {
 	for host, text := range table.GetAddresses() {
 		address, err := netip.ParseAddr(text)
 		if err != nil { // none was allocated yet
-			return "", netip.Addr{}, hint.Wrap(hint.Code(fmt.Errorf("%s has no virtual address yet", host), CodeNoHost), "try again in a second")
+			return "", netip.Addr{}, hint.Wrap(hint.Code(fmt.Errorf("%s has no virtual IP yet", host), CodeNoHost), "try again in a second")
 		}
 		return mesh.Host(host), address, nil
 	}
-	return "", netip.Addr{}, fmt.Errorf("the name table has nothing of %s", r.Name)
+	return "", netip.Addr{}, fmt.Errorf("the DNS table has no entry for %s", r.Name)
 }
 
 // onlyPort is the port of a virtual address that has one, or 80.

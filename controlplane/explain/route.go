@@ -64,7 +64,7 @@ func (q *question) route(f *flow) ([]target, error) {
 	authority, _ := r.header(":authority")
 	host := virtualHost(config, authority)
 	if host == nil {
-		q.step(Rule, Origin{}, nil, "none", fmt.Sprintf("no virtual host of %s is for %s: answered 404", config.GetName(), authority))
+		q.step(Rule, Origin{}, nil, "none", fmt.Sprintf("no virtual host of %s matches %s: the proxy responds with 404", config.GetName(), authority))
 		return nil, nil
 	}
 	found, refused, err := firstMatch(host, r)
@@ -77,7 +77,7 @@ func (q *question) route(f *flow) ([]target, error) {
 		rejected = append(rejected, Rejected{subject(routeOrigin(linked, o.index), o.route), o.why})
 	}
 	if len(found) == 0 {
-		q.step(Rule, Origin{}, slices.Concat(rejected, lost), "none", fmt.Sprintf("no route of %s matches %s %s: answered 404", config.GetName(), r.headers[":method"][0], q.call.Path))
+		q.step(Rule, Origin{}, slices.Concat(rejected, lost), "none", fmt.Sprintf("no route of %s matches %s %s: the proxy responds with 404", config.GetName(), r.headers[":method"][0], q.call.Path))
 		return nil, nil
 	}
 	var out []target
@@ -99,7 +99,7 @@ func (q *question) route(f *flow) ([]target, error) {
 		got += m.share
 		q.out.Routes = append(q.out.Routes, traffic.RuleOf(m.route.GetName()))
 		if aborted > 0 {
-			out = append(out, target{share: aborted * m.share, problem: "aborted by the fault of the rule"})
+			out = append(out, target{share: aborted * m.share, problem: "aborted by fault injection"})
 		}
 		for _, t := range some {
 			if t.share *= m.share * (1 - aborted); t.share > 0 {
@@ -130,12 +130,12 @@ func subject(o Origin, route string) string {
 }
 
 func reasonOf(m routed, decision string) string {
-	reason := "the first that matches"
+	reason := "the first matching route"
 	if m.share < 1 {
-		reason = percent(m.share) + " of the calls that match"
+		reason = percent(m.share) + " of matching requests"
 	}
 	if m.route.GetName() == "default" {
-		reason = "no rule is in force for this host and port"
+		reason = "no VirtualService applies to this host and port"
 	}
 	if decision != "" {
 		reason += "; " + decision
@@ -162,9 +162,9 @@ func (q *question) routeTCP(p *tcpproxyv3.TcpProxy) ([]target, error) {
 	default:
 		return nil, unknown("a TCP proxy", p)
 	}
-	reason := "a connection is routed whole: no path, method or header counts"
+	reason := "the connection is routed as a whole; path, method and headers are ignored"
 	if len(out) == 1 && out[0].cluster == translate.BlackHole {
-		out = []target{{share: 1, problem: "the connection is closed: the rule has no destination"}}
+		out = []target{{share: 1, problem: "the connection is closed: the route has no destination"}}
 	}
 	q.step(Rule, q.tcpOrigin(), q.lostRoutes(), "TCP", reason)
 	return q.destinations(out), nil
@@ -176,7 +176,7 @@ func (q *question) destinations(all []target) []target {
 	anybody := false
 	for _, t := range all {
 		if t.problem != "" {
-			decisions = append(decisions, "nobody "+percent(t.share))
+			decisions = append(decisions, "none "+percent(t.share))
 			continue
 		}
 		anybody = true
@@ -188,7 +188,7 @@ func (q *question) destinations(all []target) []target {
 	}
 	reason := "the only destination"
 	if len(all) > 1 {
-		reason = "by the weights of the rule"
+		reason = "by the route's weights"
 	}
 	q.step(Destination, Origin{}, nil, strings.Join(decisions, ", "), reason)
 	return all

@@ -90,7 +90,7 @@ func (q *question) otherCallers() []Rejected {
 	for i := range rules.Traffic.HTTP {
 		for _, m := range rules.Traffic.HTTP[i].Matches {
 			if !m.From.Has(rules.Caller) {
-				out = append(out, Rejected{subject(originOf(m.Origin), ""), "it is for callers " + m.From.String()})
+				out = append(out, Rejected{subject(originOf(m.Origin), ""), "it applies only to clients " + m.From.String()})
 			}
 		}
 	}

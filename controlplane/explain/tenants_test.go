@@ -74,7 +74,7 @@ func outcome(t *testing.T, m explain.Mesh, request string) string {
 	}
 	answer, err := explain.Explain(m, call)
 	switch {
-	case err != nil && strings.HasPrefix(err.Error(), "no name"):
+	case err != nil && strings.Contains(err.Error(), "does not resolve"):
 		return "unknown host"
 	case err != nil:
 		t.Fatalf("%s: %v", request, err)

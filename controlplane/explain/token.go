@@ -65,9 +65,9 @@ func verified(authn *jwtv3.JwtAuthentication, claims map[string]any, so ruling) 
 		}
 	}
 	if known {
-		return ruling{reason: "the token is for another audience"}
+		return ruling{reason: "the JWT is for another audience"}
 	}
-	return ruling{reason: fmt.Sprintf("no RequestAuthentication takes tokens of issuer %q", claims["iss"])}
+	return ruling{reason: fmt.Sprintf("no RequestAuthentication accepts JWTs from issuer %q", claims["iss"])}
 }
 
 // texts are a claim that is a text, or those in one that is a list.

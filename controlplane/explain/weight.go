@@ -9,7 +9,7 @@ import (
 func weigh(name mesh.ObjectName, objects map[mesh.ObjectName]config.Object, changes []Change) ([]mesh.Update, error) {
 	o, ok := objects[name]
 	if !ok {
-		return nil, absent(name.String(), "isthmus get virtualservice -A shows the rules of this cluster; a rule of another cluster is changed there")
+		return nil, absent(name.String(), "'isthmus get virtualservice -A' lists this cluster's VirtualServices; change an imported one in its own cluster")
 	}
 	weights := map[string]uint32{}
 	for _, c := range changes {

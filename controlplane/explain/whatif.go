@@ -22,7 +22,7 @@ func Apply(state world.Folded, changes []Change, objects map[mesh.ObjectName]con
 		return state, nil
 	}
 	if len(changes) > maxChanges {
-		return world.Folded{}, hint.Wrap(hint.Code(fmt.Errorf("%d changes are too many", len(changes)), CodeGrammar), fmt.Sprintf("--if may be given %d times", maxChanges))
+		return world.Folded{}, hint.Wrap(hint.Code(fmt.Errorf("%d changes are too many", len(changes)), CodeGrammar), fmt.Sprintf("--if may be given at most %d times", maxChanges))
 	}
 	objects = maps.Collect(maps.All(objects)) // never nil
 	weighed := map[mesh.ObjectName]bool{}
@@ -61,7 +61,7 @@ func (c Change) updates(s *world.Snapshot) ([]mesh.Update, error) {
 	case WorkloadGone:
 		workload := mesh.WorkloadName{Namespace: c.A, Name: c.B}
 		if s.Workloads.At(workload) == nil {
-			return nil, absent("workload "+workload.String(), "isthmus get workloadentry -A shows them")
+			return nil, absent("workload "+workload.String(), "'isthmus get workloadentry -A' lists the workloads")
 		}
 		return []mesh.Update{mesh.DeleteWorkload{Name: workload}}, nil
 	case LinkCut:
@@ -71,8 +71,8 @@ func (c Change) updates(s *world.Snapshot) ([]mesh.Update, error) {
 		return nil, absent("cluster "+c.A, "isthmus cluster list shows the members")
 	}
 	if name == trust.Self && (c.Kind == ClusterGone || c.Kind == Evict) {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("cluster %s is the one that is asked, and makes no calls without itself", name), CodeNoObject),
-			"ask another cluster what it would do without this one: isthmus --cluster NAME explain route")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("cannot simulate the loss of cluster %s from that cluster itself", name), CodeNoObject),
+			"run the command against another cluster, with --context or --cluster")
 	}
 	switch c.Kind {
 	case ClusterGone:
@@ -122,7 +122,7 @@ func cut(t *mesh.Trust, ends string) ([]mesh.Update, error) {
 			return nil, nil
 		}
 	}
-	return nil, absent("pair of clusters "+ends, "isthmus cluster list shows the members; link:A-B=cut names two of them")
+	return nil, absent("pair of clusters "+ends, "'isthmus cluster list' shows the members; link:A-B=cut names two of them")
 }
 
 // zone empties a zone: of this cluster the workloads, of another the slots.
@@ -150,7 +150,7 @@ func zone(s *world.Snapshot, cluster mesh.ClusterName, zone string) ([]mesh.Upda
 		}
 	}
 	if len(out) == 0 {
-		return nil, absent(fmt.Sprintf("zone %s with anybody in it in cluster %s", zone, cluster), "isthmus service list -o wide shows where instances are")
+		return nil, absent(fmt.Sprintf("zone %s with endpoints in cluster %s", zone, cluster), "'isthmus service list -o wide' shows the zones of endpoints")
 	}
 	return out, nil
 }

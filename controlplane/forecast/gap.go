@@ -78,7 +78,7 @@ type Gap struct {
 
 // Finding is the gap as something that is wrong.
 func (g Gap) Finding() mesh.Finding {
-	to, object, name := "nobody", g.By, mesh.ServiceName{}
+	to, object, name := "no endpoint", g.By, mesh.ServiceName{}
 	if g.To.Cluster != "" {
 		to = string(g.To.Cluster)
 	}
@@ -90,8 +90,8 @@ func (g Gap) Finding() mesh.Finding {
 	}
 	return mesh.Finding{
 		Code: mesh.CodeElsewhere, Level: mesh.LevelWarning, Object: object,
-		Message: fmt.Sprintf("of %d calls of %s/%s to %s %.0f %% went to %s, and %.0f %% should", g.Number, g.Namespace, g.Workload, g.Host, 100*g.Measured, to, 100*g.Predicted),
-		Fix:     fmt.Sprintf("isthmus explain service %s -n %s says who should answer, who does, and whom the callers' own sidecars have left out", name.Name, name.Namespace),
+		Message: fmt.Sprintf("of %d requests from %s/%s to %s, %.0f%% went to %s instead of the expected %.0f%%", g.Number, g.Namespace, g.Workload, g.Host, 100*g.Measured, to, 100*g.Predicted),
+		Fix:     fmt.Sprintf("run 'isthmus explain service %s -n %s' to compare expected and actual endpoints and to see which ones the clients' sidecars have ejected", name.Name, name.Namespace),
 	}
 }
 
