@@ -81,7 +81,7 @@ func allHealthy(ctx context.Context, live Live, from string, to topology.Service
 			}
 		}
 		if healthy[c.Name] < want {
-			return fmt.Errorf("cluster %s knows %d of %d instances of %s in %s to answer", from, healthy[c.Name], want, to.Name, c.Name)
+			return fmt.Errorf("cluster %s sees %d of %d healthy instances of %s in %s", from, healthy[c.Name], want, to.Name, c.Name)
 		}
 	}
 	return nil
@@ -99,7 +99,7 @@ func awaitAnswer(ctx context.Context, cfg Config, live Live, from string, to top
 		}
 		select {
 		case <-ctx.Done():
-			err := fmt.Errorf("%s does not answer from %s within %s: %w", to.Host(), from, answersLimit, last)
+			err := fmt.Errorf("%s did not respond to requests from %s within %s: %w", to.Host(), from, answersLimit, last)
 			return hint.Wrapf(hint.Code(err, exit.CodeTimeout), "see the logs with: isthmus demo logs %s", from)
 		case <-time.After(answersPause):
 		}
@@ -113,7 +113,7 @@ func answeredByCall(ctx context.Context, live Live, from string, to topology.Ser
 	}
 	own, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find own program: %w", err)
+		return fmt.Errorf("locate the isthmus binary: %w", err)
 	}
 	cmd := exec.CommandContext(ctx, own, "demo", "call", "--dir", live.Document.Dir, "--from", from,
 		"--to", fmt.Sprintf("%s:%d", to.Host(), to.Port), "--protocol", string(to.Protocol), "--timeout", "3s", "-o", "json")
@@ -128,7 +128,7 @@ func answeredByCall(ctx context.Context, live Live, from string, to topology.Ser
 		FirstError *string `json:"firstError"`
 	}
 	if err := json.Unmarshal(stdout.Bytes(), &result); err != nil {
-		return fmt.Errorf("read the answer of isthmus demo call: %w", err)
+		return fmt.Errorf("read the output of isthmus demo call: %w", err)
 	}
 	if result.Failed == 0 && result.Requests > 0 {
 		return nil

@@ -31,7 +31,7 @@ func format(cmd *cobra.Command) (output.Format, error) {
 	}
 	f, err := output.ParseFormat(text)
 	if err == nil && f != output.Table && f != output.JSON {
-		err = exit.Usagef("-o %s: demo commands print table or json", text)
+		err = exit.Usagef("-o %s: demo commands support only table and json", text)
 	}
 	return f, err
 }
@@ -58,20 +58,22 @@ func upCommand(cfg Config) *cobra.Command {
 	var flags upFlags
 	cmd := &cobra.Command{
 		Use:   "up",
-		Short: "Bring the demo up: in the foreground with its story, or detached",
-		Args:  cobra.NoArgs,
-		RunE:  func(cmd *cobra.Command, _ []string) error { return up(cmd, cfg, flags) },
+		Short: "Start the demo: a guided tour in the foreground, or in the background with --detach",
+		Example: `  isthmus demo up
+  isthmus demo up --detach --clusters 2`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return up(cmd, cfg, flags) },
 	}
-	cmd.Flags().BoolVar(&flags.detach, "detach", false, "return when everything is ready, and leave it running")
+	cmd.Flags().BoolVar(&flags.detach, "detach", false, "run in the background; return when everything is ready")
 	cmd.Flags().IntVar(&flags.clusters, "clusters", 3, fmt.Sprintf("number of clusters, 1 to %d", topology.MaxClusters))
-	cmd.Flags().BoolVar(&flags.noApp, "no-app", false, "control planes and gateways only, without the shop")
-	cmd.Flags().BoolVar(&flags.noJoin, "no-join", false, "leave all clusters but the first alone, to be joined by hand")
-	cmd.Flags().BoolVar(&flags.egress, "egress", false, "start an egress gateway in the first cluster, too")
-	cmd.Flags().StringVar(&flags.envoy, "envoy", "", "Envoy to run (default: $"+host.EnvoyEnv+", else the installed one, else the one on PATH)")
-	cmd.Flags().StringVar(&flags.upstream, "dns-upstream", "", "IP:PORT that sidecars ask about names outside of the mesh (default: such names do not exist)")
-	cmd.Flags().StringVar(&flags.collector, "otlp-endpoint", "", "collector that control planes send traces and logs on to, as a cluster's node reaches it (default: none)")
-	cmd.Flags().StringVar(&flags.collectorCA, "otlp-ca", "", "authority of that collector, PEM")
-	cmd.Flags().BoolVar(&flags.once, "once", false, "end the demo when its story has been told; an act that failed is an error")
+	cmd.Flags().BoolVar(&flags.noApp, "no-app", false, "start only control planes and gateways, without the shop application")
+	cmd.Flags().BoolVar(&flags.noJoin, "no-join", false, "do not join the other clusters to the first; join them yourself")
+	cmd.Flags().BoolVar(&flags.egress, "egress", false, "also start an egress gateway in the first cluster")
+	cmd.Flags().StringVar(&flags.envoy, "envoy", "", "path of the Envoy binary (default: $"+host.EnvoyEnv+", else the installed one, else the one on PATH)")
+	cmd.Flags().StringVar(&flags.upstream, "dns-upstream", "", "IP:PORT of a DNS server for names outside the mesh (default: such names do not resolve)")
+	cmd.Flags().StringVar(&flags.collector, "otlp-endpoint", "", "OTLP collector for traces and logs, as reachable from a cluster's node (default: none)")
+	cmd.Flags().StringVar(&flags.collectorCA, "otlp-ca", "", "CA certificate of the collector, PEM")
+	cmd.Flags().BoolVar(&flags.once, "once", false, "stop after the guided tour; fail if any step failed")
 	_ = cmd.Flags().MarkHidden("once") // the flag exists
 	return cmd
 }
@@ -94,7 +96,7 @@ func up(cmd *cobra.Command, cfg Config, flags upFlags) error {
 		return err
 	}
 	if programs.Shop == "" && !flags.noApp {
-		return hint.Wrap(hint.Code(errors.New("the demo application isthmus-shop is not installed"), "program_missing"), "install it beside isthmus, or add --no-app")
+		return hint.Wrap(hint.Code(errors.New("the demo application isthmus-shop is not installed"), "program_missing"), "install it in the same directory as isthmus, or add --no-app")
 	}
 	if programs.Upstream = flags.upstream; flags.upstream != "" {
 		if _, err := netip.ParseAddrPort(flags.upstream); err != nil {
@@ -121,7 +123,7 @@ func up(cmd *cobra.Command, cfg Config, flags upFlags) error {
 		if err := awaitAnswers(ctx, cfg, live); err != nil {
 			return joinStop(err, d)
 		}
-		progress("every exported service answers from every cluster")
+		progress("every exported service is reachable from every cluster")
 	}
 	if flags.detach {
 		if err := d.Detach(); err != nil {
@@ -166,9 +168,9 @@ func foreground(ctx context.Context, cmd *cobra.Command, cfg Config, d *host.Dem
 	<-ended
 	select {
 	case <-d.Done():
-		fmt.Fprintln(cmd.ErrOrStderr(), "the demo has ended")
+		fmt.Fprintln(cmd.ErrOrStderr(), "the demo has stopped")
 	default:
-		fmt.Fprintln(cmd.ErrOrStderr(), "taking the demo down")
+		fmt.Fprintln(cmd.ErrOrStderr(), "stopping the demo")
 	}
 	return joinStop(err, d)
 }
@@ -184,9 +186,10 @@ func joinStop(err error, d *host.Demo) error {
 
 func downCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "down",
-		Short: "Take the demo down and wait until nothing of it is left",
-		Args:  cobra.NoArgs,
+		Use:     "down",
+		Short:   "Stop the demo and wait until all its processes have exited",
+		Example: "  isthmus demo down",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f, err := format(cmd)
 			if err != nil {
@@ -206,9 +209,10 @@ func downCommand() *cobra.Command {
 
 func statusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "status",
-		Short: "Show what runs and in which state",
-		Args:  cobra.NoArgs,
+		Use:     "status",
+		Short:   "Show the demo's components and their state",
+		Example: "  isthmus demo status",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f, err := format(cmd)
 			if err != nil {
@@ -229,9 +233,10 @@ func statusCommand() *cobra.Command {
 
 func dashboardCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "dashboard",
-		Short: "Print an address that opens the demo's dashboard, once",
-		Args:  cobra.NoArgs,
+		Use:     "dashboard",
+		Short:   "Print a single-use URL for the demo's dashboard",
+		Example: "  isthmus demo dashboard",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f, err := format(cmd)
 			if err != nil {
@@ -252,9 +257,10 @@ func dashboardCommand() *cobra.Command {
 
 func logsCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "logs [CLUSTER[/COMPONENT]]",
-		Short: "Print the logs, also of a demo that has ended",
-		Args:  cobra.MaximumNArgs(1),
+		Use:     "logs [CLUSTER[/COMPONENT]]",
+		Short:   "Print the demo's logs, even after it has stopped",
+		Example: "  isthmus demo logs east/controlplane",
+		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := format(cmd)
 			if err != nil {
@@ -351,18 +357,20 @@ func printLog(w io.Writer, f host.LogFile, prefix string) error {
 
 func faultCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "fault",
-		Short: "Break a part of the demo, or mend it",
+		Use:     "fault",
+		Short:   "Inject a failure into the demo, or undo it",
+		Example: "  isthmus demo fault kill west",
 	}
-	const component = "TARGET is CLUSTER, CLUSTER/COMPONENT (a name of `isthmus demo status`) or CLUSTER/apps, which are all its applications."
+	const component = "COMPONENT is a name from 'isthmus demo status', or apps for all of the cluster's applications."
 	for _, v := range []struct{ action, use, short, long string }{
-		{control.Kill, "CLUSTER[/COMPONENT]", "Kill processes as a crash would; they stay dead until restored", component},
-		{control.Freeze, "CLUSTER[/COMPONENT]", "Stop processes without ending them: connections stay open, nothing answers", component},
-		{control.Cut, "CLUSTER", "Drop a cluster's packets on the link all clusters share", ""},
-		{control.Restore, "CLUSTER[/COMPONENT]", "Undo every fault and wait until all is ready again", component},
+		{control.Kill, "CLUSTER[/COMPONENT]", "Kill processes to simulate a crash; they stay down until restored", component},
+		{control.Freeze, "CLUSTER[/COMPONENT]", "Suspend processes to simulate a hang; connections stay open", component},
+		{control.Cut, "CLUSTER", "Drop all packets between a cluster and the others", ""},
+		{control.Restore, "CLUSTER[/COMPONENT]", "Undo all faults and wait until everything is ready", component},
 	} {
 		cmd.AddCommand(&cobra.Command{
 			Use: v.action + " " + v.use, Short: v.short, Long: v.short + ".\n\n" + v.long, Args: cobra.ExactArgs(1),
+			Example: "  isthmus demo fault " + v.action + " west",
 			RunE: func(cmd *cobra.Command, args []string) error {
 				f, err := format(cmd)
 				if err != nil {
@@ -389,9 +397,10 @@ func faultCommand() *cobra.Command {
 
 func probeCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "probe",
-		Short: "Try everything the demo needs of this system, and say what to change",
-		Args:  cobra.NoArgs,
+		Use:     "probe",
+		Short:   "Check that this system can run the demo",
+		Example: "  isthmus demo probe",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f, err := format(cmd)
 			if err != nil {
@@ -401,7 +410,7 @@ func probeCommand() *cobra.Command {
 				return err
 			}
 			return show(cmd, f, map[string]bool{"ok": true}, func(w io.Writer) {
-				fmt.Fprintln(w, "this system has all that the demo needs")
+				fmt.Fprintln(w, "this system can run the demo")
 			})
 		},
 	}
@@ -431,7 +440,7 @@ func summary(w io.Writer, doc control.Document) {
 	}
 	t.Flush()
 	if doc.Dashboard != nil {
-		fmt.Fprintf(w, "\nall of it on a page: %s\n", *doc.Dashboard)
+		fmt.Fprintf(w, "\ndashboard: %s\n", *doc.Dashboard)
 	}
 }
 

@@ -55,9 +55,11 @@ func Command(cfg Config) *cobra.Command {
 	}
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Run a federation of clusters on this machine",
-		Long: "Run a federation of clusters on this machine: each with its own control plane, real Envoys and a shop to call.\n" +
-			"Needs Linux, and neither root nor any tool.",
+		Short: "Run a local multi-cluster demo",
+		Long: `Runs several clusters on this machine, each with its own control plane, Envoy proxies and a
+sample\nshop application. ` +
+			"It requires Linux, but not root, Docker or Kubernetes.",
+		Example: "  isthmus demo up",
 	}
 	inPods := pods{demo: cmd}
 	cmd.AddCommand(upCommand(cfg), downCommand(), statusCommand(), call.Command(inPods, inPods), call.WorkerCommand(),

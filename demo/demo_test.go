@@ -80,9 +80,9 @@ func TestOnce(t *testing.T) {
 		code           int
 		stdout, stderr string // parts
 	}{
-		{"the demo ends with its story", "well", nil, 0, "the story\n", "taking the demo down"},
+		{"the demo ends with its story", "well", nil, 0, "the story\n", "stopping the demo"},
 		{"an act that failed is an error", "act 3 failed", nil, 1, "the story\n", "act 3 failed"},
-		{"JSON is one document: no story", "well", []string{"-o", "json"}, 0, `{"dir":`, "taking the demo down"},
+		{"JSON is one document: no story", "well", []string{"-o", "json"}, 0, `{"dir":`, "stopping the demo"},
 	} {
 		l := newLab(t)
 		cmd := l.command(append([]string{"up", "--once", "--clusters", "1"}, tc.args...)...)
@@ -132,7 +132,7 @@ func TestForeignFolder(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(l.dir, "east", "precious"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if r := l.run("up", "--detach"); r.code != 1 || !strings.Contains(r.stderr, "not made by a demo") {
+	if r := l.run("up", "--detach"); r.code != 1 || !strings.Contains(r.stderr, "not created by a demo") {
 		t.Errorf("up over someone's folder: exit %d %s", r.code, r.stderr)
 	}
 	if _, err := os.Stat(filepath.Join(l.dir, "east", "precious")); err != nil {

@@ -75,7 +75,7 @@ func TestDetached(t *testing.T) {
 			}
 		}
 	}
-	if r := l.run("status"); r.code != 1 || !strings.Contains(r.stderr, "no demo runs") {
+	if r := l.run("status"); r.code != 1 || !strings.Contains(r.stderr, "no demo is running") {
 		t.Errorf("status after down: exit %d, %s", r.code, r.stderr)
 	}
 	l.must("down") // is no error without a demo

@@ -50,16 +50,17 @@ func Command(exec Execer, services Services) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "call --from CLUSTER[/ZONE] --to HOST[:PORT][/PATH]",
-		Short: "Send requests from a workload of the demo and say who answered",
-		Long: `Sends requests from the workload "caller" (namespace shop) of a cluster, through its sidecar, and reports what came of
-them. Failed requests are part of the result: the exit code is 0 unless the requests could not be sent at all.
+		Short: "Send test requests from a demo workload and summarize the responses",
+		Long: `Sends requests from the workload "caller" (namespace shop) through its sidecar, and reports status
+codes, latency and which instances responded. Failed requests are part of the result: the exit code
+is 0 unless the requests could not be sent at all.
 
-PORT is by default the service's only port, and 80 where that is not known; the protocol is that of the port.
-With --rps request number i is due i/R seconds after the first and its latency counts from then, whatever happened to
-the ones before it. Nothing is ever sent twice.
+PORT defaults to the service's only port, or 80 if that is unknown. With --rps, the load is open
+loop: requests start on a fixed schedule, and latency counts from the scheduled time. The command
+never retries.
 
-For gRPC, PATH is /package.Service/Method (by default the shop's Echo/Call). The shop's services take the parameters
-status=503, delay=200ms and size=10k in PATH's query.`,
+For gRPC, PATH is /package.Service/Method (default: the shop's Echo/Call). The shop's services
+accept the query parameters status=503, delay=200ms and size=10k.`,
 		Example: `  isthmus demo call --from east --to reviews.shop.svc.clusterset.local --count 100
   isthmus demo call --from north --to inventory.shop.svc.clusterset.local -o json
   isthmus demo call --from east/eu-b --to 'ratings/?delay=50ms' --rps 200 --count 1000`,
@@ -70,18 +71,18 @@ status=503, delay=200ms and size=10k in PATH's query.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&o.from, "from", "", "cluster, and zone, that the requests come from")
-	flags.StringVar(&o.to, "to", "", "host, port and path that they go to")
+	flags.StringVar(&o.from, "from", "", "source cluster, and optionally zone")
+	flags.StringVar(&o.to, "to", "", "destination: HOST[:PORT][/PATH]")
 	flags.IntVar(&o.config.Count, "count", 1, "number of requests")
-	flags.IntVar(&o.config.Concurrency, "concurrency", 1, "requests kept under way at once; with --rps as many as are due")
-	flags.Float64Var(&o.config.RPS, "rps", 0, "requests a second, in open loop (0: each when one before it is done)")
+	flags.IntVar(&o.config.Concurrency, "concurrency", 1, "number of concurrent requests; with --rps, as many as the schedule requires")
+	flags.Float64Var(&o.config.RPS, "rps", 0, "requests per second, open loop; 0 sends each request when another completes")
 	flags.StringVar(&o.config.Method, "method", "GET", "HTTP method")
-	flags.StringArrayVar(&o.headers, "header", nil, "request header as name=value (repeatable)")
-	flags.IntVar(&o.config.BodyBytes, "body-bytes", 0, "bytes of body in each request")
-	flags.DurationVar(&o.timeout, "timeout", DefaultTimeout, "longest time of one request")
+	flags.StringArrayVar(&o.headers, "header", nil, "request header, NAME=VALUE; repeatable")
+	flags.IntVar(&o.config.BodyBytes, "body-bytes", 0, "size of each request body in bytes")
+	flags.DurationVar(&o.timeout, "timeout", DefaultTimeout, "timeout of each request")
 	flags.BoolVar(&o.config.NoReuse, "no-reuse", false, "open a connection for every request")
-	flags.StringVar(&o.protocol, "protocol", "", "http, grpc or tcp (default: what the service speaks, http where that is not known)")
-	flags.StringVar(&o.account, "as", "caller", "service account of the caller")
+	flags.StringVar(&o.protocol, "protocol", "", "http, grpc or tcp (default: the service's protocol, or http if unknown)")
+	flags.StringVar(&o.account, "as", "caller", "service account of the client")
 	return cmd
 }
 
@@ -97,7 +98,7 @@ func (o options) run(cmd *cobra.Command, exec Execer, services Services) error {
 		return usage(err)
 	}
 	if o.timeout <= 0 {
-		return usage(fmt.Errorf("--timeout %s: want more than 0", o.timeout))
+		return usage(fmt.Errorf("--timeout %s must be positive", o.timeout))
 	}
 	place, err := ParsePlace(o.from, o.account)
 	if err != nil {
@@ -113,7 +114,7 @@ func (o options) run(cmd *cobra.Command, exec Execer, services Services) error {
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find this program: %w", err)
+		return fmt.Errorf("locate the isthmus binary: %w", err)
 	}
 	argv := append([]string{program}, strings.Fields(cmd.CommandPath())[1:]...)
 	argv[len(argv)-1] = workerName
@@ -160,7 +161,7 @@ func (o options) resolve(ctx context.Context, place Place, services Services, lo
 		lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		if known, err = services.Services(lookup, place.Cluster); err != nil {
-			fmt.Fprintf(log, "isthmus: warning: the services of %s are not known, port and protocol may be wrong: %v\n", place.Cluster, err)
+			fmt.Fprintf(log, "isthmus: warning: cannot list the services of %s, so port and protocol may be wrong: %v\n", place.Cluster, err)
 		}
 	}
 	config.Host, config.Path = target.Host, target.Path

@@ -100,7 +100,7 @@ func (c Config) Validate() error {
 		_, _, err := c.grpcCall()
 		check(err == nil, "path %q: %w", c.Path, err)
 	}
-	check(c.Method == "" || httpguts.ValidHeaderFieldName(c.Method), "method %q is no HTTP method", c.Method) // both are tokens
+	check(c.Method == "" || httpguts.ValidHeaderFieldName(c.Method), "method %q is not an HTTP method", c.Method) // both are tokens
 	for _, h := range c.Headers {
 		check(httpguts.ValidHeaderFieldName(h.Name) && httpguts.ValidHeaderFieldValue(h.Value),
 			"header %q: %q cannot be sent", h.Name, h.Value)

@@ -97,7 +97,7 @@ func (c *httpClient) do(ctx context.Context, _ int) outcome {
 		_, err = io.Copy(io.Discard, response.Body)
 	}
 	if err != nil {
-		return unanswered(ctx, fmt.Errorf("read the answer of %s: %w", c.address, err), false)
+		return unanswered(ctx, fmt.Errorf("read the response from %s: %w", c.address, err), false)
 	}
 	keep = !c.config.NoReuse && !response.Close
 	o := outcome{code: strconv.Itoa(response.StatusCode), answer: parseOrigin(body)}

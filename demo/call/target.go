@@ -47,7 +47,7 @@ func ParseTarget(text string) (Target, error) {
 	if host, port, err := net.SplitHostPort(authority); err == nil {
 		number, err := strconv.ParseUint(port, 10, 16)
 		if err != nil || number == 0 {
-			return Target{}, fmt.Errorf("to %q: %q is no port, want 1 to 65535", text, port)
+			return Target{}, fmt.Errorf("to %q: %q is not a valid port, want 1 to 65535", text, port)
 		}
 		authority, target.Port = host, uint16(number)
 	}

@@ -80,7 +80,7 @@ func cause(ctx context.Context, err error) error {
 
 func ended(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		return hint.Code(errors.New("the demo ended meanwhile"), CodeNotRunning)
+		return hint.Code(errors.New("the demo stopped during the request"), CodeNotRunning)
 	}
 	return err
 }
@@ -92,7 +92,7 @@ func (c Client) Status(ctx context.Context) (Document, error) {
 		return Document{}, err
 	}
 	if reply.Document == nil {
-		return Document{}, errors.New("the demo answered without a document")
+		return Document{}, errors.New("the demo's response has no status document")
 	}
 	return *reply.Document, nil
 }
@@ -125,7 +125,7 @@ func (c Client) Capture(ctx context.Context, cluster, pod string) (*os.File, err
 	}
 	if len(files) != 1 {
 		CloseAll(files)
-		return nil, fmt.Errorf("the demo answered with %d sockets instead of one", len(files))
+		return nil, fmt.Errorf("the demo sent %d sockets instead of one", len(files))
 	}
 	return files[0], nil
 }
@@ -282,7 +282,7 @@ func (r *Running) Wait() (int, error) {
 		return 0, err
 	}
 	if reply.Exit == nil {
-		return 0, errors.New("the demo answered without an exit code")
+		return 0, errors.New("the demo's response has no exit code")
 	}
 	return *reply.Exit, nil
 }

@@ -71,7 +71,7 @@ func (r record) end(ctx context.Context) error {
 		wait   time.Duration
 	}{{unix.SIGTERM, stopLimit}, {unix.SIGKILL, stopLimit}} {
 		if err := unix.PidfdSendSignal(fd, try.signal, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
-			err = fmt.Errorf("end the demo (process %d): %w", r.PID, err)
+			err = fmt.Errorf("stop the demo (process %d): %w", r.PID, err)
 			if errors.Is(err, unix.EPERM) {
 				err = hint.Wrap(hint.Code(err, exit.CodeNotAllowed), "run the command as the user that started the demo")
 			}
@@ -86,7 +86,7 @@ func (r record) end(ctx context.Context) error {
 			return nil
 		}
 	}
-	return hint.Code(fmt.Errorf("the demo (process %d) does not end", r.PID), exit.CodeTimeout)
+	return hint.Code(fmt.Errorf("the demo (process %d) did not exit", r.PID), exit.CodeTimeout)
 }
 
 // awaitEnd waits until the process of a pidfd has ended, up to the limit.
@@ -98,7 +98,7 @@ func awaitEnd(ctx context.Context, fd int, limit time.Duration) (bool, error) {
 		}
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, slice)
 		if err != nil && !errors.Is(err, unix.EINTR) {
-			return false, fmt.Errorf("wait for the demo's end: %w", err)
+			return false, fmt.Errorf("wait for the demo to exit: %w", err)
 		}
 		if n > 0 {
 			return true, nil

@@ -60,11 +60,11 @@ func Locate(dir string) (Home, error) {
 	}
 	abs, err := filepath.Abs(dir)
 	if err != nil {
-		return Home{}, fmt.Errorf("find the demo's folder %s: %w", dir, err)
+		return Home{}, fmt.Errorf("find the demo directory %s: %w", dir, err)
 	}
 	resolved, err := resolve(abs)
 	if err != nil {
-		return Home{}, fmt.Errorf("find the demo's folder %s: %w", dir, err)
+		return Home{}, fmt.Errorf("find the demo directory %s: %w", dir, err)
 	}
 	return Home{Dir: resolved}, nil
 }
@@ -76,7 +76,7 @@ func stateFolder() (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", hint.Wrap(fmt.Errorf("find the demo's folder: %w", err), "name one with --dir or "+DirEnv)
+		return "", hint.Wrap(fmt.Errorf("find the demo directory: %w", err), "set it with --dir or "+DirEnv)
 	}
 	return filepath.Join(home, ".local", "state"), nil
 }
@@ -130,24 +130,24 @@ func (h Home) read() (record, error) {
 
 // unread explains why the record cannot be read: mostly because the demo is another user's.
 func (h Home) unread(err error) error {
-	err = fmt.Errorf("read the demo's record: %w", err)
+	err = fmt.Errorf("read the demo's state file: %w", err)
 	if errors.Is(err, fs.ErrPermission) {
-		return hint.Wrapf(hint.Code(err, exit.CodeNotAllowed), "the demo in %s is another user's: run the command as that user, or name another with --dir", h.Dir)
+		return hint.Wrapf(hint.Code(err, exit.CodeNotAllowed), "the demo in %s belongs to another user; run the command as that user, or choose another --dir", h.Dir)
 	}
-	return hint.Wrapf(err, "if %s is damaged, remove it once nothing of that demo runs", filepath.Join(h.Dir, recordName))
+	return hint.Wrapf(err, "if %s is corrupt, remove it after all of that demo's processes have exited", filepath.Join(h.Dir, recordName))
 }
 
 func (h Home) write(r record) error {
 	b, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
-		return fmt.Errorf("write the demo's record: %w", err)
+		return fmt.Errorf("write the demo's state file: %w", err)
 	}
 	path := filepath.Join(h.Dir, recordName)
 	if err := os.WriteFile(path+".new", append(b, '\n'), 0o600); err != nil {
-		return fmt.Errorf("write the demo's record: %w", err)
+		return fmt.Errorf("write the demo's state file: %w", err)
 	}
 	if err := os.Rename(path+".new", path); err != nil {
-		return fmt.Errorf("write the demo's record: %w", err)
+		return fmt.Errorf("write the demo's state file: %w", err)
 	}
 	return nil
 }
@@ -187,7 +187,7 @@ func (h Home) Client() (control.Client, error) {
 func (h Home) running() (record, error) {
 	r, err := h.read()
 	if err == nil && !r.alive() {
-		err = fmt.Errorf("no demo runs in %s", h.Dir)
+		err = fmt.Errorf("no demo is running in %s", h.Dir)
 		err = hint.Wrap(hint.Code(err, CodeNotRunning), "start it with: isthmus demo up")
 	}
 	return r, err
@@ -210,12 +210,12 @@ func (h Home) AdminSocket(cluster string) (string, error) {
 func (h Home) lock() (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(h.Dir, lockName), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("lock the demo's folder: %w", err)
+		return nil, fmt.Errorf("lock the demo directory: %w", err)
 	}
 	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		err = hint.Wrap(hint.Code(fmt.Errorf("a demo is already running in %s", h.Dir), "already_running"),
-			"see it with: isthmus demo status; end it with: isthmus demo down; or start another with --dir")
+			"inspect it with 'isthmus demo status', stop it with 'isthmus demo down', or start another with --dir")
 	}
 	if err != nil {
 		f.Close()
@@ -242,7 +242,7 @@ func (h Home) clean(r record, data bool) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("remove what the last demo left: %w", err)
+		return fmt.Errorf("clean up after the previous demo: %w", err)
 	}
 	return nil
 }
@@ -269,8 +269,8 @@ func (h Home) runFolder() (string, error) {
 		}
 		errs = append(errs, err)
 	}
-	return "", hint.Wrap(fmt.Errorf("make a folder for sockets: %w", errors.Join(errs...)),
-		"set TMPDIR to a short path of your own")
+	return "", hint.Wrap(fmt.Errorf("create a directory for sockets: %w", errors.Join(errs...)),
+		"set TMPDIR to a short path that you own")
 }
 
 // guarded makes sure that a folder exists, is this user's and closed to others:
@@ -288,7 +288,7 @@ func guarded(base string) error {
 	}
 	owner, ok := st.Sys().(*syscall.Stat_t)
 	if !ok || !st.IsDir() || int(owner.Uid) != os.Getuid() || st.Mode().Perm()&0o077 != 0 {
-		return hint.Code(fmt.Errorf("%s: not a folder of yours alone", base), exit.CodeNotAllowed)
+		return hint.Code(fmt.Errorf("%s: not a directory that only you can access", base), exit.CodeNotAllowed)
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func Inside(registrar supervisor.Registrar) error {
 	raiseFileLimit()
 	var o order
 	if err := json.NewDecoder(os.Stdin).Decode(&o); err != nil {
-		return fail(fmt.Errorf("read the order: %w", err))
+		return fail(fmt.Errorf("read the demo's configuration: %w", err))
 	}
 	tree, err := sandbox.Setup(o.Scratch, topology.ResolverAddress, topology.Namespace)
 	if err != nil {
@@ -152,7 +152,7 @@ func run(ctx context.Context, o order, tree *sandbox.Tree, doors supervisor.Door
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	for _, w := range tree.Warnings {
-		log.Warn("the tree lacks something it can do without", "err", w)
+		log.Warn("an optional sandbox feature is unavailable", "err", w)
 	}
 	s, err := supervisor.New(supervisor.Config{
 		Options: o.Options, Tree: tree, Doors: doors, Registrar: registrar, Log: log,

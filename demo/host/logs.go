@@ -59,7 +59,7 @@ func (h Home) Logs(target string) ([]LogFile, error) {
 		if len(names) == 0 {
 			return nil, hint.Wrap(err, "start a demo with: isthmus demo up")
 		}
-		return nil, hint.Wrap(err, "there are: "+strings.Join(names, ", "))
+		return nil, hint.Wrap(err, "available logs: "+strings.Join(names, ", "))
 	}
 	return found, nil
 }

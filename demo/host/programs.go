@@ -21,7 +21,7 @@ func FindPrograms(envoy string) (supervisor.Programs, error) {
 		own, err = filepath.EvalSymlinks(own)
 	}
 	if err != nil {
-		return supervisor.Programs{}, fmt.Errorf("find own program: %w", err)
+		return supervisor.Programs{}, fmt.Errorf("locate the isthmus binary: %w", err)
 	}
 	bin := filepath.Dir(own)
 	if envoy, err = locate.Envoy(envoy); err != nil {
@@ -54,7 +54,7 @@ func executable(path string) error {
 		return fmt.Errorf("find %s: %w", filepath.Base(path), err)
 	}
 	if st.IsDir() || st.Mode()&0o111 == 0 {
-		return fmt.Errorf("%s is not a program", path)
+		return fmt.Errorf("%s is not an executable file", path)
 	}
 	return nil
 }

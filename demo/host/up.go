@@ -56,7 +56,7 @@ func (h Home) Up(ctx context.Context, cfg UpConfig) (*Demo, error) {
 		return nil, hint.Code(err, exit.CodeUsage)
 	}
 	if err := os.MkdirAll(filepath.Join(h.Dir, filepath.Dir(LogName)), 0o700); err != nil {
-		return nil, hint.Wrap(fmt.Errorf("make the demo's folder: %w", err), "name another with --dir")
+		return nil, hint.Wrap(fmt.Errorf("create the demo directory: %w", err), "choose another with --dir")
 	}
 	lock, err := h.lock()
 	if err != nil {
@@ -119,11 +119,11 @@ func makeDoors() (doors []*os.File, err error) {
 	for _, listen := range []func() (socket, error){tcp, tcp, udp, tcp} { // fdHTTP, fdHTTPS, fdHTTP3, fdDashboard
 		s, err := listen()
 		if err != nil {
-			return doors, fmt.Errorf("open a port of the host: %w", err)
+			return doors, fmt.Errorf("listen on a host port: %w", err)
 		}
 		door, err := s.File()
 		if err := errors.Join(err, s.Close()); err != nil {
-			return doors, fmt.Errorf("open a port of the host: %w", err)
+			return doors, fmt.Errorf("listen on a host port: %w", err)
 		}
 		doors = append(doors, door)
 	}
@@ -146,8 +146,8 @@ func (h Home) reap(ctx context.Context, top topology.Topology) error {
 	for _, c := range top.Clusters {
 		_, err := os.Lstat(filepath.Join(h.Dir, c.Name))
 		if !errors.Is(err, fs.ErrNotExist) {
-			err := fmt.Errorf("%s exists and was not made by a demo", filepath.Join(h.Dir, c.Name))
-			return hint.Wrap(hint.Code(err, "already_exists"), "choose an empty folder with --dir")
+			err := fmt.Errorf("%s exists and was not created by a demo", filepath.Join(h.Dir, c.Name))
+			return hint.Wrap(hint.Code(err, "already_exists"), "choose an empty directory with --dir")
 		}
 	}
 	return nil
@@ -188,7 +188,7 @@ func (d *Demo) Stop() error {
 func Probe(ctx context.Context) error {
 	scratch, err := os.MkdirTemp("", "isthmus-probe-")
 	if err != nil {
-		return fmt.Errorf("make a folder to try things in: %w", err)
+		return fmt.Errorf("create a temporary directory: %w", err)
 	}
 	defer os.RemoveAll(scratch)
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
@@ -222,17 +222,17 @@ func start(o order, tied bool, log, lock *os.File, doors ...*os.File) (*tree, er
 	}
 	text, err := json.Marshal(o)
 	if err != nil {
-		return nil, fmt.Errorf("write the order: %w", err)
+		return nil, fmt.Errorf("write the demo's configuration: %w", err)
 	}
 	lifeRead, life, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("start the tree: %w", err)
+		return nil, fmt.Errorf("start the demo's sandbox: %w", err)
 	}
 	defer lifeRead.Close()
 	report, reportWrite, err := os.Pipe()
 	if err != nil {
 		life.Close()
-		return nil, fmt.Errorf("start the tree: %w", err)
+		return nil, fmt.Errorf("start the demo's sandbox: %w", err)
 	}
 	defer reportWrite.Close()
 	cmd := exec.Command("/proc/self/exe", InsideArgs...)
@@ -285,9 +285,9 @@ func (t *tree) await(ctx context.Context, progress func(string), wanted func(mes
 		case ctx.Err() != nil:
 			return m, context.Cause(ctx)
 		case errors.Is(err, io.EOF):
-			return m, hint.Code(errors.New("the demo's first process ended unexpectedly"), "demo_ended")
+			return m, hint.Code(errors.New("the demo's supervisor exited unexpectedly"), "demo_ended")
 		case err != nil:
-			return m, fmt.Errorf("read from the demo's first process: %w", err)
+			return m, fmt.Errorf("read from the demo's supervisor: %w", err)
 		case m.Failure != nil:
 			return m, sandbox.ReadGuards().Explain(m.Failure.Err())
 		case m.Error != nil:

@@ -28,7 +28,7 @@ func New(sysctls map[string]string) (*Namespace, error) {
 	n := &Namespace{}
 	err := OnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-			return fmt.Errorf("make a network namespace: %w", err)
+			return fmt.Errorf("create a network namespace: %w", err)
 		}
 		f, err := os.Open(threadNetns)
 		if err != nil {
@@ -51,7 +51,7 @@ func New(sysctls map[string]string) (*Namespace, error) {
 func Current() (*Namespace, error) {
 	f, err := os.Open(threadNetns)
 	if err != nil {
-		return nil, fmt.Errorf("hold the own network namespace: %w", err)
+		return nil, fmt.Errorf("open the current network namespace: %w", err)
 	}
 	return &Namespace{file: f}, nil
 }

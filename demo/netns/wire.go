@@ -112,10 +112,10 @@ func (n *Node) RemovePod(address netip.Addr) error {
 	return n.links(func(h *netlink.Handle) error {
 		link, err := h.LinkByName(podPort(address))
 		if err != nil {
-			return fmt.Errorf("find the cable of pod %s: %w", address, err)
+			return fmt.Errorf("find the veth of pod %s: %w", address, err)
 		}
 		if err := h.LinkDel(link); err != nil {
-			return fmt.Errorf("remove the cable of pod %s: %w", address, err)
+			return fmt.Errorf("remove the veth of pod %s: %w", address, err)
 		}
 		return nil
 	})
@@ -177,7 +177,7 @@ func (l *Link) drop(clusters []string) error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("cut %v off the link: %w", clusters, err)
+		return fmt.Errorf("disconnect %v from the shared network: %w", clusters, err)
 	}
 	l.cut = clusters
 	return nil

@@ -52,7 +52,7 @@ type Status struct {
 // String is for people: "exit code 1", "killed by killed".
 func (s Status) String() string {
 	if s.Signal != 0 {
-		return "ended by signal " + unix.SignalName(s.Signal)
+		return "killed by signal " + unix.SignalName(s.Signal)
 	}
 	return fmt.Sprintf("exit code %d", s.Code)
 }
@@ -172,7 +172,7 @@ func enter(s Spec) error {
 	if s.Mounts != nil || s.Umask >= 0 {
 		// Working directory and umask belong to all threads until unshared.
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
-			return fmt.Errorf("separate a thread's file view: %w", err)
+			return fmt.Errorf("unshare a thread's filesystem attributes: %w", err)
 		}
 	}
 	if s.Mounts != nil {
@@ -243,7 +243,7 @@ func (p *Process) Kill() error {
 			}
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("kill process %d: %d processes do not end", p.pid, len(members))
+			return fmt.Errorf("kill process %d: %d processes did not exit", p.pid, len(members))
 		}
 		time.Sleep(2 * time.Millisecond)
 	}

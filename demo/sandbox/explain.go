@@ -69,7 +69,7 @@ func (g Guards) CheckCapacity(need int) error {
 	}
 	err := &StepError{StepCapacity, fmt.Errorf("the demo needs %d network namespaces, user.max_net_namespaces allows %d", need, g.MaxNet)}
 	return hint.Wrapf(hint.Code(err, "namespaces_forbidden"),
-		"as root: sysctl user.max_net_namespaces=%d, or take fewer --clusters", max(1000, 2*need))
+		"as root: sysctl user.max_net_namespaces=%d, or use fewer --clusters", max(1000, 2*need))
 }
 
 // Explain adds to a failed step why this system refuses it and what to change.
@@ -90,7 +90,7 @@ func (g Guards) Explain(err error) error {
 			code = "kernel_lacks_module"
 		}
 	}
-	return hint.Wrap(hint.Code(fmt.Errorf("this system does not let the demo run: %w", err), code), fix)
+	return hint.Wrap(hint.Code(fmt.Errorf("the demo cannot run on this system: %w", err), code), fix)
 }
 
 const containerFix = "start the container with --privileged, or with --security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined"
@@ -101,7 +101,7 @@ func (g Guards) cloneFix(err error) string {
 	case errors.Is(err, syscall.ENOSPC) || g.MaxUser == 0:
 		return "user namespaces are limited to " + strconv.Itoa(g.MaxUser) + "; as root: sysctl user.max_user_namespaces=10000"
 	case g.UnprivilegedClone == 0 && g.UID != 0:
-		return "user namespaces are for root only here; as root: sysctl kernel.unprivileged_userns_clone=1, or run the demo as root"
+		return "unprivileged user namespaces are disabled; as root: sysctl kernel.unprivileged_userns_clone=1, or run the demo as root"
 	case g.AppArmor == 1 && g.UID != 0:
 		return fmt.Sprintf("AppArmor restricts user namespaces here; as root, either sysctl kernel.apparmor_restrict_unprivileged_userns=0, "+
 			"or load a profile with apparmor_parser -r: \"abi <abi/4.0>, profile isthmus %s flags=(unconfined) { userns, }\", or run the demo as root", g.Program)
@@ -113,9 +113,9 @@ func (g Guards) cloneFix(err error) string {
 
 func (g Guards) procFix() string {
 	if g.Container {
-		return "the container hides parts of /proc, so no new one may be mounted: " + containerFix
+		return "the container masks parts of /proc, so a new /proc cannot be mounted: " + containerFix
 	}
-	return "parts of /proc are covered or read-only, as in a container or a hardened service: run where they are not, for example in a login shell"
+	return "parts of /proc are masked or read-only, as in a container or a hardened service; run the demo elsewhere, for example in a login shell"
 }
 
 func (g Guards) networkFix(s Step, err error) string {
@@ -132,7 +132,7 @@ func (g Guards) networkFix(s Step, err error) string {
 		}[s]
 		fix := "the kernel lacks a module; as root: modprobe -a " + modules
 		if g.WSL {
-			fix += "; under WSL 2 run wsl --update first, and take the stock kernel"
+			fix += "; under WSL 2 run wsl --update first, and use the stock kernel"
 		}
 		return fix
 	}
@@ -147,7 +147,7 @@ func isMissing(err error) bool {
 
 func (g Guards) general() string {
 	if g.UID == 0 {
-		return "root lacks the right to make namespaces here (a container, or a reduced service): " + containerFix
+		return "root is not permitted to create namespaces here (a container or a restricted service): " + containerFix
 	}
 	return "run the demo outside any container or chroot, or as root (sudo)"
 }

@@ -62,7 +62,7 @@ func parsePort(text string) (port, error) {
 	}
 	number, err := strconv.ParseUint(parts[1], 10, 16)
 	if err != nil || number == 0 {
-		return port{}, fmt.Errorf("--port %q: %q is no port, want 1 to 65535", text, parts[1])
+		return port{}, fmt.Errorf("--port %q: %q is not a valid port, want 1 to 65535", text, parts[1])
 	}
 	protocol, err := server.ParseProtocol(parts[2])
 	if err != nil {

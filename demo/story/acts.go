@@ -46,9 +46,9 @@ func (s *story) join(context.Context) error {
 		where := fmt.Sprintf("%s, gateway %s", strings.Join(c.Zones, " and "), c.Gateway)
 		switch {
 		case c.Role == control.RoleAuthority:
-			s.screen.Say(fmt.Sprintf("  %-6s founded %s: %s", c.Name, s.live.Document.Federation, where))
+			s.screen.Say(fmt.Sprintf("  %-6s created federation %s: %s", c.Name, s.live.Document.Federation, where))
 		case c.Join == nil:
-			s.screen.Say(fmt.Sprintf("  %-6s is alone: %s", c.Name, where))
+			s.screen.Say(fmt.Sprintf("  %-6s has not joined: %s", c.Name, where))
 		default:
 			var phases []string
 			for _, p := range c.Join.Phases {
@@ -82,7 +82,7 @@ func (s *story) calls(ctx context.Context) error {
 			}
 		}
 		s.screen.Say(fmt.Sprintf("  %-6s ← %s", c.Name, strings.Join(who, ", ")),
-			fmt.Sprintf("    who see %s", peer))
+			fmt.Sprintf("    the servers see the client as %s", peer))
 	}
 	if err := s.secret(ctx); err != nil {
 		errs = append(errs, err)
@@ -90,7 +90,7 @@ func (s *story) calls(ctx context.Context) error {
 	for _, c := range s.live.Topology.Clusters {
 		s.loads.start(ctx, c.Name, s.live.Topology.Exported())
 	}
-	s.screen.Say("  from now on they do so " + loadRPS + " times a second, " + connectRPS + " times for TCP")
+	s.screen.Say("  background load starts: " + loadRPS + " requests/s per cluster and service, " + connectRPS + " connections/s for TCP")
 	_, _ = s.watch.upTo(ctx, time.Now().Add(pause)) // the act is told, whether anybody counts or not
 	return errors.Join(errs...)
 }
@@ -107,9 +107,9 @@ func (s *story) secret(ctx context.Context) error {
 		return err
 	}
 	if got.ByCode["dns"] != 1 {
-		return fmt.Errorf("payroll is not exported, and %s was answered with %v", from, got.ByCode)
+		return fmt.Errorf("payroll is not exported, but a request from %s got %v", from, got.ByCode)
 	}
-	s.screen.Say(fmt.Sprintf("  payroll is not exported: in %s there is no such name", from))
+	s.screen.Say(fmt.Sprintf("  payroll is not exported, so its name does not resolve in %s", from))
 	return nil
 }
 
@@ -153,7 +153,7 @@ func (s *story) canary(ctx context.Context) error {
 		return err
 	}
 	row := after.Since(s.watch.at(changed))[reviews]
-	s.screen.Say(fmt.Sprintf("  they delete their rules, the nearest answer again; %d requests failed meanwhile", row.Errors))
+	s.screen.Say(fmt.Sprintf("  the VirtualServices are deleted and traffic returns to the nearest cluster; %d requests failed meanwhile", row.Errors))
 	return nil
 }
 
@@ -186,7 +186,7 @@ func (s *story) shift(ctx context.Context, toWest int) error {
 	}
 	begin, err := s.watch.until(ctx, settleLimit, holds)
 	if err != nil {
-		return fmt.Errorf("wait for requests to be divided %d/%d: %w", toWest, 100-toWest, err)
+		return fmt.Errorf("wait for a traffic split of %d/%d: %w", toWest, 100-toWest, err)
 	}
 	end, err := s.watch.upTo(ctx, begin.At.Add(measured))
 	if err != nil {
@@ -194,7 +194,7 @@ func (s *story) shift(ctx context.Context, toWest int) error {
 	}
 	share, answers := westShare(end.Since(begin))
 	row := end.Since(s.watch.at(changed))[reviews]
-	s.screen.Say(fmt.Sprintf("  west answered %.1f%%, north %.1f%% of %d requests; since the change %d failed",
+	s.screen.Say(fmt.Sprintf("  west served %.1f%%, north %.1f%% of %d requests; %d failed since the change",
 		share, 100-share, answers, row.Errors))
 	return nil
 }
@@ -219,7 +219,7 @@ func (s *story) loss(ctx context.Context) error {
 	if err := s.live.Client.Fault(ctx, control.Kill, west); err != nil {
 		return err
 	}
-	s.screen.Say("  west is dead: control plane, gateway, sidecars and applications")
+	s.screen.Say("  west is down: its control plane, gateway, sidecars and applications were killed")
 	if _, err := s.watch.upTo(ctx, time.Now().Add(deadFor-behind)); err != nil {
 		return err
 	}
@@ -227,13 +227,13 @@ func (s *story) loss(ctx context.Context) error {
 	if err := s.live.Client.Fault(ctx, control.Restore, west); err != nil {
 		return err
 	}
-	s.screen.Say(fmt.Sprintf("  west is back: restarted in %.1f s, from what it had on disk", time.Since(begin).Seconds()))
+	s.screen.Say(fmt.Sprintf("  west is back: restarted in %.1f s from its state on disk", time.Since(begin).Seconds()))
 	s.loads.start(ctx, west, s.live.Topology.Exported())
 	after, err := s.watch.upTo(ctx, time.Now().Add(aftermath))
 	if err != nil {
 		return err
 	}
-	s.screen.Say("  since it died, as the callers' Envoys count it:")
+	s.screen.Say("  requests since the failure, counted by the clients' sidecars:")
 	s.screen.Say(s.cost(after.Since(before))...)
 	return nil
 }
@@ -245,7 +245,7 @@ func (s *story) cost(rows meter.Rows) []string {
 		row := rows[meter.Service{Namespace: topology.Namespace, Name: service.Name}]
 		line := fmt.Sprintf("    %-10s %5d requests, %d failed", service.Name, row.Requests, row.Errors)
 		if homes := s.homes(service); len(homes) == 1 && homes[0] == west {
-			line += ", as it runs in west only"
+			line += ", because it runs only in west"
 		}
 		lines = append(lines, line)
 	}

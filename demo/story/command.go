@@ -85,7 +85,7 @@ func (c commands) call(ctx context.Context, from string, to topology.Service) (a
 	}
 	var a answer
 	if err := json.Unmarshal(out, &a); err != nil {
-		return answer{}, fmt.Errorf("read the answer of isthmus demo call: %w", err)
+		return answer{}, fmt.Errorf("read the output of isthmus demo call: %w", err)
 	}
 	return a, nil
 }
@@ -101,7 +101,7 @@ func (a answer) problem() error {
 	case a.FirstError != nil:
 		return errors.New(*a.FirstError)
 	case a.Failed > 0 || a.FirstAnswer == nil:
-		return fmt.Errorf("answered with %v", a.ByCode)
+		return fmt.Errorf("got responses %v", a.ByCode)
 	}
 	return nil
 }

@@ -20,20 +20,20 @@ func (s *story) next() []string {
 			service = topology.Service{Name: reviews.Name}
 		}
 		call := "demo call --from " + from + " --to " + service.Host() + " --count 100"
-		add("who answers?", call)
+		add("see which cluster serves the requests", call)
 		if s.hasCanary() {
-			add("now without the cluster that answers", "demo fault kill "+north)
+			add("kill that cluster and watch the failover", "demo fault kill "+north)
 			lines = append(lines, "  "+isthmus+" "+call, "  "+isthmus+" demo fault restore "+north)
 		}
-		add("a program of your own, as a workload of "+from, "--cluster "+from+
+		add("run your own command as a workload in "+from, "--cluster "+from+
 			" workload run --name mine -n shop -- curl -s http://ratings.shop.svc.clusterset.local:8080/")
 	}
-	add("what "+from+" knows, and of whom", "--cluster "+from+" service list")
+	add("list the services and clusters that "+from+" sees", "--cluster "+from+" service list")
 	lines = append(lines, "  "+isthmus+" --cluster "+from+" cluster list")
-	add("the page again, in another browser", "demo dashboard")
-	add("is every proxy up to date?", "--cluster "+from+" proxy status")
-	add("replace the root of trust while all of it runs", "--cluster "+from+" trust rotate")
-	return append(lines, "", "Ctrl-C here takes everything down.", "")
+	add("get a new dashboard URL", "demo dashboard")
+	add("check that every proxy is synced", "--cluster "+from+" proxy status")
+	add("rotate the root CA under load", "--cluster "+from+" trust rotate")
+	return append(lines, "", "Press Ctrl-C here to stop the demo.", "")
 }
 
 // quoted is a word for a shell.

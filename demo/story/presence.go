@@ -55,7 +55,7 @@ func (p *presence) step(connected map[sidecar]bool) []string {
 	if !more {
 		come, p.coming = p.coming, nil
 	}
-	return append(told("-", "no longer heard of", gone), told("+", "heard of", come)...)
+	return append(told("-", "stopped reporting", gone), told("+", "started reporting", come)...)
 }
 
 // told is a line a cluster.

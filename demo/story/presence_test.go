@@ -26,11 +26,11 @@ func TestPresence(t *testing.T) {
 	}{
 		{"the first round is no news", []map[sidecar]bool{all, all}, ""},
 		{"two rounds missed may be a busy machine", []map[sidecar]bool{all, east, east, all}, ""},
-		{"a cluster that dies is one line", []map[sidecar]bool{all, east, east, east, east}, "- west: 4 sidecars no longer heard of"},
-		{"few are named", []map[sidecar]bool{heard("east/a", "west/b", "west/a"), east, east, east}, "- west: the sidecars of a, b no longer heard of"},
-		{"one is named, when no more follow", []map[sidecar]bool{east, heard("east/a", "east/mine"), heard("east/a", "east/mine")}, "+ east: the sidecar of mine heard of"},
+		{"a cluster that dies is one line", []map[sidecar]bool{all, east, east, east, east}, "- west: 4 sidecars stopped reporting"},
+		{"few are named", []map[sidecar]bool{heard("east/a", "west/b", "west/a"), east, east, east}, "- west: the sidecars of a, b stopped reporting"},
+		{"one is named, when no more follow", []map[sidecar]bool{east, heard("east/a", "east/mine"), heard("east/a", "east/mine")}, "+ east: the sidecar of mine started reporting"},
 		{"those that come up one by one are one line", []map[sidecar]bool{
-			east, heard("east/a", "west/a"), heard("east/a", "west/a", "west/b", "west/c"), all, all}, "+ west: 4 sidecars heard of"},
+			east, heard("east/a", "west/a"), heard("east/a", "west/a", "west/b", "west/c"), all, all}, "+ west: 4 sidecars started reporting"},
 	} {
 		var p presence
 		var got []string

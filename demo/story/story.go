@@ -41,7 +41,7 @@ type story struct {
 func Tell(ctx context.Context, live demo.Live) error {
 	program, err := os.Executable()
 	if err != nil {
-		return fmt.Errorf("find own program: %w", err)
+		return fmt.Errorf("locate the isthmus binary: %w", err)
 	}
 	s := &story{live: live, screen: screen.New(os.Stdout, os.Getenv), commands: commands{program: program, dir: live.Document.Dir}}
 	if h, err := host.Locate(""); err != nil || h.Dir != live.Document.Dir || os.Getenv(host.DirEnv) != "" {
@@ -69,7 +69,7 @@ func Tell(ctx context.Context, live demo.Live) error {
 	if live.Once {
 		s.screen.Keep()
 		if failed > 0 {
-			return hint.Wrapf(fmt.Errorf("%d of the story's acts failed", failed), "see what each said above, and the logs below %s", live.Document.Dir)
+			return hint.Wrapf(fmt.Errorf("%d steps of the tour failed", failed), "see the errors above, and the logs in %s", live.Document.Dir)
 		}
 		return nil
 	}
@@ -89,7 +89,7 @@ func (s *story) acts(ctx context.Context) int {
 		number++
 		heading := s.screen.Bold(fmt.Sprintf("%d. %s", number, name))
 		if s.live.Document.Dashboard != nil {
-			heading += "  (on the page: " + page + ")"
+			heading += "  (dashboard: " + page + ")"
 		}
 		s.screen.Say("", heading)
 		err := act(ctx)
@@ -103,15 +103,15 @@ func (s *story) acts(ctx context.Context) int {
 		s.standing(ctx)
 	}
 	if url := s.live.Document.Dashboard; url != nil {
-		s.screen.Say("", "All of it on a page, which opens once: "+*url)
+		s.screen.Say("", "Dashboard (single-use URL): "+*url)
 	}
 	tell("Three clusters become one mesh", "Map", s.join)
 	if s.hasShop() {
-		tell("Every exported service answers in every cluster", "Services", s.calls)
+		tell("Every exported service is reachable from every cluster", "Services", s.calls)
 	}
 	if s.hasCanary() {
 		tell("A canary moves from west to north", "Services, reviews", s.canary)
-		tell("West is killed, and comes back", "Map", s.loss)
+		tell("West fails and recovers", "Map", s.loss)
 	}
 	if ctx.Err() == nil {
 		s.screen.Say(s.next()...)
@@ -123,7 +123,7 @@ func (s *story) acts(ctx context.Context) int {
 func (s *story) complain(err error) {
 	lines := []string{"  ! " + output.Clean(err.Error())}
 	if errors.Is(err, errLate) && hint.Of(err) == "" {
-		err = hint.Wrap(err, "this machine may be too busy; the table below shows what goes on")
+		err = hint.Wrap(err, "this machine may be overloaded; the table below shows the current traffic")
 	}
 	if fix := hint.Of(err); fix != "" {
 		lines = append(lines, "    hint: "+output.Clean(fix))
@@ -158,7 +158,7 @@ func (s *story) table(p meter.Point) []string {
 	for _, e := range s.live.Topology.Exported() {
 		exported = append(exported, meter.Service{Namespace: topology.Namespace, Name: e.Name})
 	}
-	heading := screen.Title(fmt.Sprintf("as %d Envoys count it: who asked, and who answers", s.sidecars.Load()), width)
+	heading := screen.Title(fmt.Sprintf("live traffic, as counted by %d sidecars", s.sidecars.Load()), width)
 	return append([]string{heading}, meter.Table(p.Rows(exported), l)...)
 }
 

@@ -113,7 +113,7 @@ func (w *watch) upTo(ctx context.Context, t time.Time) (meter.Point, error) {
 }
 
 // errLate says that what was waited for did not come.
-var errLate = errors.New("not in time")
+var errLate = errors.New("timed out")
 
 // until waits for a point as wanted, at most for a limit.
 func (w *watch) until(ctx context.Context, limit time.Duration, wanted func(meter.Point) bool) (meter.Point, error) {

@@ -78,7 +78,7 @@ func (s *Supervisor) joinCluster(ctx context.Context, authority, c *cluster) err
 		Token string `json:"token"`
 	}
 	if err := json.Unmarshal(out, &made); err != nil || made.Token == "" {
-		return fmt.Errorf("the authority gave no token: %w", errors.Join(err, errors.New(strings.TrimSpace(string(out)))))
+		return fmt.Errorf("the authority cluster returned no join token: %w", errors.Join(err, errors.New(strings.TrimSpace(string(out)))))
 	}
 	out, err = s.command(ctx, c, s.Programs.joinArgs(c.folders, c.Cluster), strings.NewReader(made.Token+"\n"))
 	if err != nil {
@@ -86,12 +86,12 @@ func (s *Supervisor) joinCluster(ctx context.Context, authority, c *cluster) err
 	}
 	var join control.Join
 	if err := json.Unmarshal(out, &join); err != nil {
-		return fmt.Errorf("read what the join took: %w", err)
+		return fmt.Errorf("read the join result: %w", err)
 	}
 	c.admitted(&join)
 	s.Progress(fmt.Sprintf("%s joined in %.0f ms", c.Name, join.TotalMs))
 	if _, err := s.command(ctx, c, s.Programs.applyArgs(c.folders), strings.NewReader(grantTo(authority.Name))); err != nil {
-		return fmt.Errorf("let %s see what is called in %s: %w", authority.Name, c.Name, err)
+		return fmt.Errorf("grant %s access to the metrics of %s: %w", authority.Name, c.Name, err)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (s *Supervisor) watchJoins(ctx context.Context) error {
 			err := s.start(ctx, c, c.byKind(topology.KindGateway, topology.KindSidecar, topology.KindApp))
 			if err != nil && ctx.Err() == nil {
 				// Visible in `demo status`; the other clusters go on.
-				s.Log.Error("cluster joined but does not start", "cluster", c.Name, "err", err)
+				s.Log.Error("cluster joined but failed to start", "cluster", c.Name, "err", err)
 			}
 			return nil
 		})

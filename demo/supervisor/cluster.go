@@ -80,8 +80,8 @@ func (c *cluster) addPod(i topology.Instance, w Workload) (*pod, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.pods[i.Name] != nil {
-		err := fmt.Errorf("a workload named %q runs in %s already", i.Name, c.Name)
-		return nil, hint.Wrap(hint.Code(err, "already_exists"), "choose another --name, or end the other one first")
+		err := fmt.Errorf("a workload named %q is already running in %s", i.Name, c.Name)
+		return nil, hint.Wrap(hint.Code(err, "already_exists"), "choose another --name, or stop the other workload first")
 	}
 	if !i.Pod.IsValid() {
 		address, err := c.freeAddress()

@@ -154,7 +154,7 @@ func killAll(ns *netns.Namespace) error {
 			}
 		}
 		if time.Now().After(deadline) {
-			return hint.Code(fmt.Errorf("processes %v do not end", pids), exit.CodeTimeout)
+			return hint.Code(fmt.Errorf("processes %v did not exit", pids), exit.CodeTimeout)
 		}
 		time.Sleep(2 * time.Millisecond)
 	}

@@ -17,7 +17,7 @@ func isolate(own string, parents ...string) (*os.File, error) {
 	var view *os.File
 	err := netns.OnThread(func() error {
 		if err := unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS); err != nil {
-			return fmt.Errorf("make a mount namespace: %w", err)
+			return fmt.Errorf("create a mount namespace: %w", err)
 		}
 		for _, parent := range parents {
 			if err := showOnly(parent, own); err != nil {

@@ -96,7 +96,7 @@ func (s *Supervisor) answer(ctx context.Context, conn control.Conn) error {
 	case r.Dashboard != nil && s.Doors.Dashboard != nil:
 		return conn.Send(control.Reply{URL: *s.dashboardURL(true)})
 	}
-	return exit.Usagef("the demo does not know this request; it may be older than this command")
+	return exit.Usagef("the demo does not support this request; it may be older than this CLI")
 }
 
 // checkPeer admits the demo's own user only. The socket's mode says the same;
@@ -211,7 +211,7 @@ func (s *Supervisor) wantMember(ctx context.Context, c *cluster) error {
 	if member, err := s.Registrar.Member(ctx, c.admin()); err == nil && member {
 		return nil
 	}
-	err := fmt.Errorf("%s has not joined a federation, its workloads have no identity", c.Name)
+	err := fmt.Errorf("%s has not joined a federation, so its workloads have no identity", c.Name)
 	return hint.Wrap(hint.Code(err, "not_joined"), "join it with: isthmus --cluster "+c.Name+" cluster join --token …")
 }
 

@@ -218,13 +218,13 @@ func refused(err error) bool {
 func tokenFile(token []byte) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("hand over its token: %w", err)
+		return nil, fmt.Errorf("pass its token: %w", err)
 	}
 	defer w.Close()
 	// A pipe holds 4096 bytes without a reader everywhere, far more than a token.
 	if _, err := w.Write(token); err != nil {
 		r.Close()
-		return nil, fmt.Errorf("hand over its token: %w", err)
+		return nil, fmt.Errorf("pass its token: %w", err)
 	}
 	return r, nil
 }
@@ -243,7 +243,7 @@ func (s *Supervisor) awaitReady(ctx context.Context, c *cluster, co *component, 
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-p.Done():
-			err = fmt.Errorf("%s/%s ended before it was ready: %s", c.Name, co.Name, p.Status())
+			err = fmt.Errorf("%s/%s exited before it was ready: %s", c.Name, co.Name, p.Status())
 		case <-timer.C:
 			err = fmt.Errorf("%s/%s is not ready after %s: %w", c.Name, co.Name, readyLimit, last)
 		case <-time.After(pause):
@@ -311,7 +311,7 @@ func askAgent(ctx context.Context, socket, method, page string) ([]byte, error) 
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("its status socket answers %s", reply.Status)
+		return nil, fmt.Errorf("its status socket responded with %s", reply.Status)
 	}
 	return io.ReadAll(reply.Body)
 }

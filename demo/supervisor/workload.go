@@ -70,7 +70,7 @@ func (s *Supervisor) admit(ctx context.Context, c *cluster, r workload.Request) 
 	}
 	callers := func(zone string) bool { return r.Name == topology.CallerName(zone) }
 	if !mesh.IsLabel(r.Name) || r.Name == gatewayName || r.Name == ingressName || slices.ContainsFunc(c.Zones, callers) {
-		return nil, nil, exit.Usagef("workload %q: want a DNS-1123 label, and none of the demo's own names", r.Name)
+		return nil, nil, exit.Usagef("workload %q: the name must be a DNS-1123 label that the demo does not already use", r.Name)
 	}
 	if err := s.wantMember(ctx, c); err != nil {
 		return nil, nil, err
@@ -86,7 +86,7 @@ func (s *Supervisor) admit(ctx context.Context, c *cluster, r workload.Request) 
 	}
 	// The identity of one that was killed with the demo is another's.
 	if err := os.RemoveAll(c.workload(r.Name)); err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("prepare the workload's folder: %w", err), c.removePod(p))
+		return nil, nil, errors.Join(fmt.Errorf("prepare the workload's directory: %w", err), c.removePod(p))
 	}
 	return p, c.addSidecar(p), nil
 }
@@ -210,7 +210,7 @@ func (s *Supervisor) health(ctx context.Context, r control.HealthRequest) ([]wor
 	}
 	var report workloadpb.HealthReport
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, &report); err != nil {
-		return nil, fmt.Errorf("read what the sidecar of %s says: %w", r.Pod, err)
+		return nil, fmt.Errorf("read the sidecar status of %s: %w", r.Pod, err)
 	}
 	var out []workload.PortHealth
 	for _, p := range report.GetPorts() {
@@ -231,7 +231,7 @@ func (s *Supervisor) deregister(ctx context.Context, c *cluster, p *pod) error {
 	defer cancel()
 	if err := s.Registrar.Deregister(ctx, c.admin(), p.workload.Namespace, p.workload.Name); err != nil {
 		err = fmt.Errorf("deregister %s/%s from %s: %w", p.workload.Namespace, p.workload.Name, c.Name, err)
-		return hint.Wrap(err, "the demo does so as soon as the control plane answers")
+		return hint.Wrap(err, "the demo deregisters it as soon as the control plane responds")
 	}
 	return nil
 }

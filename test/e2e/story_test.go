@@ -120,7 +120,7 @@ func TestStory(t *testing.T) {
 	s.await(t, 4*time.Minute, "2. Every exported service")
 	// payroll is called by nobody in the story, so each request that its row shows is the stranger's.
 	const strangers = 137
-	for _, wait := range []string{"3. A canary", "4. West is killed", "Try this next"} {
+	for _, wait := range []string{"3. A canary", "4. West fails", "Try this next"} {
 		s.await(t, 3*time.Minute, wait)
 		if wait != "3. A canary" {
 			continue
@@ -133,19 +133,19 @@ func TestStory(t *testing.T) {
 	}
 	text := s.text()
 	for reason, want := range map[string]string{
-		"the authority":                        `(?m)^  east +founded demo\.isthmus\.internal`,
+		"the authority":                        `(?m)^  east +created federation demo\.isthmus\.internal`,
 		"a join with its milliseconds":         `(?m)^  west +joined with its token in \d+ ms`,
 		"and its phases":                       `(?m)^ +\w+ \d+, .*admit \d+.* ms$`,
 		"calls to all services from a cluster": `(?m)^  north +← \S+/ratings-\d, \S+/reviews-\S+, \S+/inventory-\d, west/ledger-\d$`,
 		"the caller as the servers saw it":     `spiffe://east\.demo\.isthmus\.internal/ns/shop/sa/caller`,
 		"what is not exported":                 `payroll is not exported`,
-		"the canary at 90/10":                  `west answered (8[0-9]|9[0-9])\.\d%, north \d+\.\d% of \d+ requests`,
-		"the canary at 50/50":                  `west answered (4[0-9]|5[0-9])\.\d%, north [45]\d\.\d% of \d+ requests`,
-		"west's death":                         `west is dead`,
-		"seen from outside":                    `(?m)^  - west: \d+ sidecars no longer heard of$`,
+		"the canary at 90/10":                  `west served (8[0-9]|9[0-9])\.\d%, north \d+\.\d% of \d+ requests`,
+		"the canary at 50/50":                  `west served (4[0-9]|5[0-9])\.\d%, north [45]\d\.\d% of \d+ requests`,
+		"west's death":                         `west is down`,
+		"seen from outside":                    `(?m)^  - west: \d+ sidecars stopped reporting$`,
 		"its return":                           `west is back: restarted in \d`,
 		"what was not lost":                    `(?m)^    inventory +\d+ requests, \d+ failed$`,
-		"what had to be":                       `(?m)^    ledger +\d+ requests, [1-9]\d* failed, as it runs in west only$`,
+		"what had to be":                       `(?m)^    ledger +\d+ requests, [1-9]\d* failed, because it runs only in west$`,
 	} {
 		if !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("%s: the story has no line like %s", reason, want)

@@ -50,7 +50,7 @@ func Table(rows []Live, l Layout) []string {
 	rest := l.Width - utf8.RuneCountInString(titles) - 2
 	workloads := l.Width == 0 || rest >= workloadsWidth
 	if workloads {
-		titles += "  ANSWERS/S"
+		titles += "  RESPONSES/S"
 	}
 	lines := []string{shorten(titles, l.Width)}
 	for _, row := range rows {
