@@ -64,7 +64,7 @@ func (s *meshServer) checkRegistry(ctx context.Context) (check *admin.Check, pro
 	defer cancel()
 	objects, _, err := s.config.Registry.List(ctx, config.Query{})
 	if err != nil {
-		return &admin.Check{Id: "registry", Status: checkFail, Message: err.Error(), Hint: "look at the log of the control plane, and at the disk of its folder"}, 0
+		return &admin.Check{Id: "registry", Status: checkFail, Message: err.Error(), Hint: "check the control plane's log, and the disk that holds its data directory"}, 0
 	}
 	for _, o := range objects {
 		if o.Name.Kind == config.KindWorkloadEntry {
@@ -76,7 +76,7 @@ func (s *meshServer) checkRegistry(ctx context.Context) (check *admin.Check, pro
 
 func checkState(snapshot *world.Snapshot) *admin.Check {
 	if !snapshot.Ready {
-		return &admin.Check{Id: "state", Status: checkFail, Message: "the state is not loaded, so proxies get no answer", Hint: "wait a moment; if it stays, look at the log of the control plane"}
+		return &admin.Check{Id: "state", Status: checkFail, Message: "the state is not loaded yet, so proxies get no configuration", Hint: "wait a moment; if this persists, check the control plane's log"}
 	}
 	broken := 0
 	for _, findings := range snapshot.Findings.All() {
@@ -85,7 +85,7 @@ func checkState(snapshot *world.Snapshot) *admin.Check {
 		}
 	}
 	if broken > 0 {
-		return &admin.Check{Id: "state", Status: checkWarn, Message: fmt.Sprintf("%d objects are left out because they have errors", broken), Hint: "isthmus get KIND -A -o json shows the status of each"}
+		return &admin.Check{Id: "state", Status: checkWarn, Message: fmt.Sprintf("%d resources are ignored because they have errors", broken), Hint: "list the errors: isthmus analyze"}
 	}
 	return &admin.Check{Id: "state", Status: checkOK, Message: fmt.Sprintf("%d services, %d workloads", snapshot.Services.Len(), snapshot.Workloads.Len())}
 }
@@ -93,10 +93,10 @@ func checkState(snapshot *world.Snapshot) *admin.Check {
 func checkMembership(snapshot *world.Snapshot) *admin.Check {
 	t := snapshot.Trust
 	if t == nil {
-		return &admin.Check{Id: "federation", Status: checkWarn, Message: "this control plane is in no federation", Hint: "isthmus cluster init, or isthmus cluster join"}
+		return &admin.Check{Id: "federation", Status: checkWarn, Message: "this cluster is not in a federation", Hint: "create one with 'isthmus cluster init' or join one with 'isthmus cluster join'"}
 	}
 	if _, ok := t.Member(t.Self); !ok {
-		return &admin.Check{Id: "federation", Status: checkFail, Message: fmt.Sprintf("cluster %s is no member of the document any more", t.Self), Hint: "ask the authority for a token and join again"}
+		return &admin.Check{Id: "federation", Status: checkFail, Message: fmt.Sprintf("cluster %s is no longer a member of the federation", t.Self), Hint: "create a join token on the authority cluster and join again"}
 	}
 	return &admin.Check{Id: "federation", Status: checkOK, Message: fmt.Sprintf("%s in %s, %d members, document %d.%d", t.Self, t.Federation, len(t.Members), t.Term, t.Seq)}
 }
@@ -117,7 +117,7 @@ func checkPeers(snapshot *world.Snapshot) *admin.Check {
 	}
 	slices.Sort(lost)
 	return &admin.Check{Id: "peers", Status: checkWarn, Message: "cannot reach " + strings.Join(lost, ", ") + "; their last known state is used",
-		Hint: "check that they run, and that this cluster reaches their gateways (isthmus cluster list shows the addresses)"}
+		Hint: "check that they are running and that their east-west gateways are reachable; 'isthmus cluster list' shows the addresses"}
 }
 
 // mostUnanswered services are named.
@@ -136,10 +136,10 @@ func checkServices(snapshot *world.Snapshot, now time.Time) *admin.Check {
 		}
 	}
 	if len(silent) == 0 {
-		return &admin.Check{Id: "services", Status: checkOK, Message: "every service that has instances has one that is ready"}
+		return &admin.Check{Id: "services", Status: checkOK, Message: "every service with endpoints has a ready one"}
 	}
-	return &admin.Check{Id: "services", Status: checkWarn, Message: "nobody answers for " + several.Of(silent, mostUnanswered) + ": no instance is ready in any cluster",
-		Hint: "isthmus events says since when, isthmus get services -A where they are"}
+	return &admin.Check{Id: "services", Status: checkWarn, Message: "no ready endpoint in any cluster for " + several.Of(silent, mostUnanswered),
+		Hint: "'isthmus events' shows when this began, and 'isthmus service list' shows where the endpoints are"}
 }
 
 // Synced tells whether a proxy has taken everything that there is for it.
@@ -169,12 +169,12 @@ func checkProxies(registered int, proxies []*admin.Proxy) *admin.Check {
 	slices.Sort(behind)
 	switch {
 	case registered > 0 && connected == 0:
-		return &admin.Check{Id: "proxies", Status: checkFail, Message: fmt.Sprintf("none of the proxies that are registered (%d) is connected", registered),
-			Hint: "they come back by themselves within a minute of a start; if not, look at the log of one: it says why (an identity that expired more than a week ago takes a new start of the workload)"}
+		return &admin.Check{Id: "proxies", Status: checkFail, Message: fmt.Sprintf("none of the %d registered proxies is connected", registered),
+			Hint: "proxies reconnect within a minute of a control plane restart; if they do not, check a proxy's log (restart any workload whose certificate expired more than a week ago)"}
 	case len(refused) > 0:
-		return &admin.Check{Id: "proxies", Status: checkFail, Message: "refused their configuration: " + several.Of(refused, 10), Hint: "isthmus proxy status says why; please report it"}
+		return &admin.Check{Id: "proxies", Status: checkFail, Message: "proxies rejected their configuration: " + several.Of(refused, 10), Hint: "'isthmus proxy status' shows the reason; please report this as a bug"}
 	case len(behind) > 0:
-		return &admin.Check{Id: "proxies", Status: checkWarn, Message: "not up to date: " + several.Of(behind, 10), Hint: "isthmus proxy status shows what they miss"}
+		return &admin.Check{Id: "proxies", Status: checkWarn, Message: "proxies are not synced: " + several.Of(behind, 10), Hint: "'isthmus proxy status' shows which resources are stale"}
 	}
-	return &admin.Check{Id: "proxies", Status: checkOK, Message: fmt.Sprintf("%d up to date", len(proxies))}
+	return &admin.Check{Id: "proxies", Status: checkOK, Message: fmt.Sprintf("%d synced", len(proxies))}
 }

@@ -27,8 +27,8 @@ func TestUnanswered(t *testing.T) {
 	}{
 		{1, 2, 1, ""},
 		{0, 0, 1, ""},
-		{0, 2, 1, "shop/web-0: "},
-		{0, 2, mostUnanswered + 2, "shop/web-4 and 2 more: "},
+		{0, 2, 1, "in any cluster for shop/web-0"},
+		{0, 2, mostUnanswered + 2, "shop/web-4 and 2 more"},
 	} {
 		services := map[mesh.ServiceName]*mesh.ExportedService{}
 		for i := range test.services {

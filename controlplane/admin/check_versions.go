@@ -21,7 +21,7 @@ func checkVersions(own string, proxies []*admin.Proxy) []*admin.Check {
 	}
 	return []*admin.Check{{
 		Id: "proxy-versions", Status: checkWarn,
-		Message: fmt.Sprintf("the control plane is version %s, and these proxies are not: %s", own, several.Of(others, 3)),
+		Message: fmt.Sprintf("the control plane is version %s, but these proxies run another version: %s", own, several.Of(others, 3)),
 		Hint:    "finish the upgrade: restart the workloads, on Kubernetes with kubectl rollout restart; isthmus proxy status lists every proxy's version",
 	}}
 }

@@ -302,15 +302,15 @@ func checkTraffic(proxies []*admin.Proxy, now, heard time.Time) *admin.Check {
 			connected++
 		}
 	}
-	check := &admin.Check{Id: "counts", Status: checkOK, Message: "proxies tell what they count"}
+	check := &admin.Check{Id: "counts", Status: checkOK, Message: "proxies are reporting metrics"}
 	switch age := now.Sub(heard); {
 	case connected == 0:
 	case heard.IsZero():
-		check.Status, check.Message = checkWarn, fmt.Sprintf("%d proxies are connected, and none has told what it counts", connected)
-		check.Hint = "look at the log of one; proxies that are older than this control plane count nothing"
+		check.Status, check.Message = checkWarn, fmt.Sprintf("%d proxies are connected, but none has reported metrics", connected)
+		check.Hint = "check a proxy's log; proxies older than this control plane may not report metrics"
 	case age > stat.Slack(0):
-		check.Status, check.Message = checkWarn, fmt.Sprintf("no proxy has told what it counts for %.0f s", age.Seconds())
-		check.Hint = "they go on counting, and tell when they can; look at the log of one"
+		check.Status, check.Message = checkWarn, fmt.Sprintf("no proxy has reported metrics for %.0f s", age.Seconds())
+		check.Hint = "proxies keep counting and report when they can; check a proxy's log"
 	}
 	return check
 }

@@ -126,9 +126,9 @@ func TestCheckTraffic(t *testing.T) {
 		status    string
 		says      string
 	}{
-		{"nobody is there", false, time.Time{}, checkOK, "proxies tell"},
-		{"they tell", true, now, checkOK, "proxies tell"},
-		{"they never did", true, time.Time{}, checkWarn, "none has told"},
+		{"nobody is there", false, time.Time{}, checkOK, "proxies are reporting"},
+		{"they tell", true, now, checkOK, "proxies are reporting"},
+		{"they never did", true, time.Time{}, checkWarn, "none has reported"},
 		{"they have stopped to", true, now.Add(-time.Minute), checkWarn, "for 60 s"},
 	} {
 		got := checkTraffic([]*admin.Proxy{{Connected: test.connected}}, now, test.heard)

@@ -14,7 +14,7 @@ import (
 // checkAddresses says whose names have no virtual address, so that nothing in this cluster can reach them; without counts
 // them by the cluster that exports them, "" is this one.
 func checkAddresses(without map[mesh.ClusterName]int) *adminpb.Check {
-	check := &adminpb.Check{Id: "addresses", Status: "ok", Message: "every name has its virtual address"}
+	check := &adminpb.Check{Id: "addresses", Status: "ok", Message: "every service has a virtual IP"}
 	if len(without) == 0 {
 		return check
 	}
@@ -24,10 +24,10 @@ func checkAddresses(without map[mesh.ClusterName]int) *adminpb.Check {
 		if cluster != "" {
 			whose = string(cluster)
 		}
-		short = append(short, fmt.Sprintf("%d of %s", without[cluster], whose))
+		short = append(short, fmt.Sprintf("%d from %s", without[cluster], whose))
 	}
 	check.Status = "warn"
-	check.Message = "names without a virtual address, which nothing in this cluster reaches: " + strings.Join(short, ", ")
-	check.Hint = fmt.Sprintf("a cluster has %d addresses in another one: let it export fewer services; an address that nobody names any more is free after %v", allocate.PerExporter, allocate.Idle)
+	check.Message = "services without a virtual IP are unreachable from this cluster: " + strings.Join(short, ", ")
+	check.Hint = fmt.Sprintf("each exporting cluster gets at most %d virtual IPs here, so export fewer services; an unused virtual IP is released after %v", allocate.PerExporter, allocate.Idle)
 	return check
 }

@@ -12,7 +12,7 @@ func TestCheckAddresses(t *testing.T) {
 		t.Errorf("nothing is short: %v", c)
 	}
 	c := checkAddresses(map[mesh.ClusterName]int{"west": 12, "": 3})
-	if c.Status != "warn" || !strings.Contains(c.Message, "3 of this cluster, 12 of west") || c.Hint == "" {
+	if c.Status != "warn" || !strings.Contains(c.Message, "3 from this cluster, 12 from west") || c.Hint == "" {
 		t.Errorf("12 of west and 3 of this cluster have none: %v", c)
 	}
 }

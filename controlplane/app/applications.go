@@ -31,14 +31,14 @@ func checkApplications(registered pmap.Map[mesh.WorkloadName, mesh.Workload], sa
 	}
 	slices.Sort(loopback)
 	slices.Sort(nobody)
-	check := &adminpb.Check{Id: "applications", Status: "ok", Message: "every application that runs listens where its services lead to"}
+	check := &adminpb.Check{Id: "applications", Status: "ok", Message: "every running application listens on its services' target ports"}
 	switch {
 	case len(loopback) > 0:
-		check.Status, check.Message = "warn", "listen on 127.0.0.1 only, where no other workload reaches them: "+strings.Join(loopback, ", ")
-		check.Hint = "make them listen on 0.0.0.0"
+		check.Status, check.Message = "warn", "applications listen only on 127.0.0.1, so other workloads cannot reach them: "+strings.Join(loopback, ", ")
+		check.Hint = "configure them to listen on 0.0.0.0"
 	case len(nobody) > 0:
-		check.Status, check.Message = "warn", "a service leads to a port that does not answer: "+strings.Join(nobody, ", ")
-		check.Hint = "correct the targetPort of the service (isthmus get services -A shows them), or make the application listen there"
+		check.Status, check.Message = "warn", "nothing responds on a service's target port: "+strings.Join(nobody, ", ")
+		check.Hint = "correct the service's targetPort (see 'isthmus get services -A -o yaml'), or configure the application to listen on it"
 	}
 	return check
 }

@@ -24,8 +24,8 @@ func TestCheckApplications(t *testing.T) {
 		{"all answer", web, []proxies.Port{up}, ""},
 		{"not started yet", web, []proxies.Port{down}, ""},
 		{"somebody's service has a wrong port", web, []proxies.Port{up, down}, "me/web-1 on port 9999"},
-		{"it listens on loopback", web, []proxies.Port{shy}, "127.0.0.1 only, where no other workload reaches them: me/web-1 on port 8000"},
-		{"loopback first", web, []proxies.Port{{Number: 7000}, shy, down}, "127.0.0.1 only"},
+		{"it listens on loopback", web, []proxies.Port{shy}, "only on 127.0.0.1, so other workloads cannot reach them: me/web-1 on port 8000"},
+		{"loopback first", web, []proxies.Port{{Number: 7000}, shy, down}, "only on 127.0.0.1"},
 		{"busy is no mistake", web, []proxies.Port{up, {Number: 9000, State: proxies.Busy}}, ""},
 		{"not registered any more", gone, []proxies.Port{shy}, ""},
 	}

@@ -163,14 +163,14 @@ func openKubernetes(c Config, client *kube.Client) (*registry, error) {
 
 // checkState is the check of the disk, where that is Secrets.
 func checkState(damaged []string, unwritten error) *adminpb.Check {
-	check := checkDisk("the state is in Secrets of namespace "+mesh.SystemNamespace+", as it was written", nil)
+	check := checkDisk("the state Secrets in namespace "+mesh.SystemNamespace+" are intact", nil)
 	switch {
 	case len(damaged) > 0:
-		check.Status, check.Message = "fail", "somebody has deleted or edited Secrets that the next control plane starts with: "+several.Of(damaged, 3)
-		check.Hint = "restore them in namespace " + mesh.SystemNamespace + " from a backup of the cluster, while this control plane still runs"
+		check.Status, check.Message = "fail", "state Secrets that the next leader needs were deleted or edited: "+several.Of(damaged, 3)
+		check.Hint = "restore them in namespace " + mesh.SystemNamespace + " from a backup before this control plane stops"
 	case unwritten != nil:
-		check.Status, check.Message = "warn", "the next control plane may start with older state: "+unwritten.Error()
-		check.Hint = "nothing is lost while the other clusters answer; look at the API server and at the namespace's quota, or let them export less"
+		check.Status, check.Message = "warn", "the next leader may start with outdated state: "+unwritten.Error()
+		check.Hint = "nothing is lost while the other clusters are reachable; check the API server and the namespace's quota, or reduce the other clusters' exports"
 	}
 	return check
 }

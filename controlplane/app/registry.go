@@ -73,7 +73,7 @@ func openRegistry(ctx context.Context, c Config) (*registry, error) {
 	r := etcdRegistry(c, server.Client(), server.Store())
 	r.close = server.Close
 	r.check = func(context.Context) *adminpb.Check {
-		return checkDisk("there is room for more objects", server.Space())
+		return checkDisk("the registry has free space", server.Space())
 	}
 	r.watch = func(ctx context.Context) error {
 		select {
@@ -90,7 +90,7 @@ func openRegistry(ctx context.Context, c Config) (*registry, error) {
 func etcdRegistry(c Config, client *clientv3.Client, objects *etcd.Store) *registry {
 	return &registry{
 		objects: objects, allocated: objects, close: client.Close, watch: untilEnd,
-		check: func(context.Context) *adminpb.Check { return checkDisk("the registry is outside", nil) },
+		check: func(context.Context) *adminpb.Check { return checkDisk("the registry is an external etcd", nil) },
 		source: func(send func(context.Context, ...mesh.Update) error) source {
 			return etcd.NewSource(etcd.SourceConfig{Store: objects, Logger: levels.Of(c.Log, "registry"), Send: send})
 		},

@@ -79,7 +79,7 @@ const endsSoon = 7 * 24 * time.Hour
 
 // checkSecrets names the certificates that gateways will soon be refused for, or are.
 func checkSecrets(all pmap.Map[mesh.CredentialName, mesh.Credential], now time.Time) *adminpb.Check {
-	check := &adminpb.Check{Id: "secrets", Status: "ok", Message: fmt.Sprintf("%d certificates of gateways, none ends within a week", all.Len())}
+	check := &adminpb.Check{Id: "secrets", Status: "ok", Message: fmt.Sprintf("%d gateway certificates, none expires within a week", all.Len())}
 	var soon []string
 	for name, c := range all.All() {
 		if c.NotAfter.Sub(now) < endsSoon {
@@ -88,8 +88,8 @@ func checkSecrets(all pmap.Map[mesh.CredentialName, mesh.Credential], now time.T
 	}
 	if len(soon) > 0 {
 		slices.Sort(soon)
-		check.Status, check.Message = "warn", "clients will refuse gateways for the end of their certificates, or do: "+strings.Join(soon, ", ")
-		check.Hint = "keep new ones under the same names: isthmus secret create tls NAME --cert FILE --key FILE"
+		check.Status, check.Message = "warn", "gateway certificates have expired or expire within a week: "+strings.Join(soon, ", ")
+		check.Hint = "replace them under the same names: isthmus secret create tls NAME --cert FILE --key FILE"
 	}
 	return check
 }

@@ -43,14 +43,14 @@ const mostBare, mostRestarts = 3, 5
 
 func bareOf(m inject.Missing) *adminpb.Check {
 	if len(m.Pods) == 0 {
-		return &adminpb.Check{Id: "sidecars", Status: "ok", Message: "every pod that is to have a sidecar has one"}
+		return &adminpb.Check{Id: "sidecars", Status: "ok", Message: "every pod selected for injection has a sidecar"}
 	}
 	fix := strings.Join(m.Commands[:min(len(m.Commands), mostRestarts)], " && ")
 	if len(m.Alone) > 0 {
 		if fix != "" {
 			fix += "; "
 		}
-		fix += "make anew " + several.Of(m.Alone, mostBare) + ", which nothing else does"
+		fix += "recreate these pods manually, because no controller will: " + several.Of(m.Alone, mostBare)
 	}
-	return &adminpb.Check{Id: "sidecars", Status: "warn", Message: "started without the sidecar that their namespaces are to have: " + several.Of(m.Pods, mostBare), Hint: fix}
+	return &adminpb.Check{Id: "sidecars", Status: "warn", Message: "pods selected for injection are running without a sidecar: " + several.Of(m.Pods, mostBare), Hint: fix}
 }

@@ -14,10 +14,10 @@ func TestBare(t *testing.T) {
 	c := bareOf(inject.Missing{
 		Pods: []string{"pay/a", "shop/b", "shop/c", "shop/d", "shop/tools"}, Commands: []string{"kubectl one", "kubectl two"}, Alone: []string{"shop/tools"},
 	})
-	if want := "started without the sidecar that their namespaces are to have: pay/a, shop/b, shop/c and 2 more"; c.GetStatus() != "warn" || c.GetMessage() != want {
+	if want := "pods selected for injection are running without a sidecar: pay/a, shop/b, shop/c and 2 more"; c.GetStatus() != "warn" || c.GetMessage() != want {
 		t.Errorf("%s %q, want %q", c.GetStatus(), c.GetMessage(), want)
 	}
-	if want := "kubectl one && kubectl two; make anew shop/tools, which nothing else does"; c.GetHint() != want {
+	if want := "kubectl one && kubectl two; recreate these pods manually, because no controller will: shop/tools"; c.GetHint() != want {
 		t.Errorf("hint %q, want %q", c.GetHint(), want)
 	}
 }

@@ -109,15 +109,15 @@ func (cp *controlPlane) checkSpire() []*adminpb.Check {
 	if h == nil {
 		return nil
 	}
-	check := &adminpb.Check{Id: "spire", Status: "ok", Message: fmt.Sprintf("the SPIRE server at %s signs for this cluster's proxies", h.Socket)}
+	check := &adminpb.Check{Id: "spire", Status: "ok", Message: fmt.Sprintf("the SPIRE server at %s issues this cluster's proxy certificates", h.Socket)}
 	switch {
 	case h.Err != nil:
 		check.Status, check.Hint = "fail", hint.Of(h.Err)
-		check.Message = fmt.Sprintf("certificates of proxies are not renewed since %s: %v", h.Since.UTC().Format(time.RFC3339), h.Err)
+		check.Message = fmt.Sprintf("proxy certificates have not been renewed since %s: %v", h.Since.UTC().Format(time.RFC3339), h.Err)
 	case len(h.Lingering) > 0:
 		check.Status = "warn"
 		check.Message = fmt.Sprintf("the SPIRE server at %s still publishes roots that the federation does not trust: %s", h.Socket, strings.Join(h.Lingering, ", "))
-		check.Hint = "the mesh is not concerned, but SPIRE's own workloads trust them until they end; start SPIRE with an empty data_dir to be rid of them"
+		check.Hint = "the mesh is not affected, but SPIRE's own workloads trust these roots until they expire; to remove them, restart SPIRE with an empty data_dir"
 	}
 	return []*adminpb.Check{check}
 }

@@ -190,7 +190,7 @@ func (w *workloads) pulseOf(f *metric.Facts) *observe.Pulse {
 
 // checkStore is about what of the counts of calls there is not, or not as it was counted. lost is what proxies had no room for.
 func checkStore(gaps telemetry.Gaps, lost uint64) *adminpb.Check {
-	check := &adminpb.Check{Id: "telemetry-store", Status: "ok", Message: "what was counted of calls is kept for an hour"}
+	check := &adminpb.Check{Id: "telemetry-store", Status: "ok", Message: "request metrics are retained for an hour"}
 	var wrong []string
 	say := func(when bool, hint, format string, values ...any) {
 		if when {
@@ -198,10 +198,10 @@ func checkStore(gaps telemetry.Gaps, lost uint64) *adminpb.Check {
 			check.Hint = cmp.Or(check.Hint, hint)
 		}
 	}
-	say(lost > 0, "the control plane was away, or slow, for longer than proxies can remember all; from now on counts are right", "proxies had no room for %d counts since the start", lost)
-	say(gaps.Refused > 0, "sums are too low; the log of the control plane says more", "%d reports could not be taken", gaps.Refused)
-	say(gaps.Unnamed > 0, "sums are right; isthmus stat cluster shows which cluster has very many callers", "%d reports were counted without names: a cluster has too many", gaps.Unnamed)
-	say(gaps.Kept > 0, "have a Prometheus keep more: it reads /federate (docs/reference/telemetry.md)", "there is room for the last %s, not for an hour", gaps.Kept.Round(time.Minute))
+	say(lost > 0, "the control plane was down or slow for longer than proxies can buffer; new metrics are accurate", "proxies have dropped %d metric samples since the control plane started", lost)
+	say(gaps.Refused > 0, "totals are too low; check the control plane's log", "%d metrics reports were rejected", gaps.Refused)
+	say(gaps.Unnamed > 0, "totals are correct; 'isthmus stat cluster' shows which cluster has too many clients", "%d metrics reports were stored without names, because a cluster has too many series", gaps.Unnamed)
+	say(gaps.Kept > 0, "for longer retention, scrape /federate with Prometheus (docs/reference/metrics.md)", "the store holds only the last %s instead of an hour", gaps.Kept.Round(time.Minute))
 	if len(wrong) > 0 {
 		check.Status, check.Message = "warn", strings.Join(wrong, "; ")
 	}
@@ -213,13 +213,13 @@ const logsLate = 5 * time.Minute
 
 // checkLogs is about what access logs have not.
 func checkLogs(missing intake.Unwritten, now time.Time) *adminpb.Check {
-	check := &adminpb.Check{Id: "access-logs", Status: "ok", Message: "access logs have all calls that they are to have"}
+	check := &adminpb.Check{Id: "access-logs", Status: "ok", Message: "no access log entries were dropped"}
 	if missing.Calls > 0 {
-		check.Message = fmt.Sprintf("access logs have all calls again, but for %d that are missing since the start", missing.Calls)
+		check.Message = fmt.Sprintf("access logs are being written again; %d entries were dropped since the control plane started", missing.Calls)
 	}
 	if ago := now.Sub(missing.At); missing.Calls > 0 && ago < logsLate {
-		check.Status, check.Message = "warn", fmt.Sprintf("%d calls are missing in access logs; %s ago %s had no room for some: %s", missing.Calls, ago.Round(time.Second), missing.Workload, missing.Why)
-		check.Hint = "make room where it writes, or have MeshSettings name another file; calls do not suffer"
+		check.Status, check.Message = "warn", fmt.Sprintf("%d access log entries were dropped, most recently %s ago by %s: %s", missing.Calls, ago.Round(time.Second), missing.Workload, missing.Why)
+		check.Hint = "free space at the log's destination, or set another file in MeshSettings; traffic is not affected"
 	}
 	return check
 }

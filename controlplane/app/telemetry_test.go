@@ -17,9 +17,9 @@ func TestCheckStore(t *testing.T) {
 		remedyMention string
 	}{
 		{telemetry.Gaps{}, 0, "ok", "for an hour", ""},
-		{telemetry.Gaps{Kept: 40 * time.Minute}, 0, "warn", "room for the last 40m0s", "Prometheus"},
-		{telemetry.Gaps{Unnamed: 3}, 7, "warn", "no room for 7 counts since the start; 3 reports were counted without names", "away"},
-		{telemetry.Gaps{Refused: 2}, 0, "warn", "2 reports could not be taken", "too low"},
+		{telemetry.Gaps{Kept: 40 * time.Minute}, 0, "warn", "only the last 40m0s", "Prometheus"},
+		{telemetry.Gaps{Unnamed: 3}, 7, "warn", "dropped 7 metric samples since the control plane started; 3 metrics reports were stored without names", "down or slow"},
+		{telemetry.Gaps{Refused: 2}, 0, "warn", "2 metrics reports were rejected", "too low"},
 	} {
 		got := checkStore(test.gaps, test.lost)
 		if got.Status != test.status || !strings.Contains(got.Message, test.says) || !strings.Contains(got.Hint, test.remedyMention) {
@@ -38,9 +38,9 @@ func TestCheckLogs(t *testing.T) {
 		missing      intake.Unwritten
 		status, says string
 	}{
-		{intake.Unwritten{}, "ok", "have all calls"},
-		{missing, "warn", "7 calls are missing in access logs; 3s ago shop/web-v1 had no room for some: write /log: no space left on device"},
-		{long, "ok", "7 that are missing since the start"},
+		{intake.Unwritten{}, "ok", "no access log entries were dropped"},
+		{missing, "warn", "7 access log entries were dropped, most recently 3s ago by shop/web-v1: write /log: no space left on device"},
+		{long, "ok", "written again; 7 entries were dropped"},
 	} {
 		if got := checkLogs(test.missing, now); got.Status != test.status || !strings.Contains(got.Message, test.says) || (got.Hint == "") != (test.status == "ok") {
 			t.Errorf("%+v: %v, want %s: %s", test.missing, got, test.status, test.says)

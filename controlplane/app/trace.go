@@ -36,13 +36,13 @@ func checkCollector(s *otlp.Sender) []*adminpb.Check {
 		return nil
 	}
 	now := s.Status()
-	check := &adminpb.Check{Id: "collector", Status: "ok", Message: fmt.Sprintf("traces and logs are sent on to %s: %d of them so far", now.Endpoint, now.Sent)}
+	check := &adminpb.Check{Id: "collector", Status: "ok", Message: fmt.Sprintf("exporting traces and logs to %s: %d sent", now.Endpoint, now.Sent)}
 	if now.Lost > 0 {
-		check.Message += fmt.Sprintf(", %d are lost", now.Lost)
+		check.Message += fmt.Sprintf(", %d dropped", now.Lost)
 	}
 	if now.Err != nil {
-		check.Status, check.Message = "warn", fmt.Sprintf("%s does not accept all traces and logs, %d are lost: %v", now.Endpoint, now.Lost, now.Err)
-		check.Hint = "look at the collector, its certificate and --otlp-endpoint; calls do not suffer, and isthmus trace has the traces"
+		check.Status, check.Message = "warn", fmt.Sprintf("%s does not accept all traces and logs, %d dropped: %v", now.Endpoint, now.Lost, now.Err)
+		check.Hint = "check the collector, its certificate and --otlp-endpoint; traffic is not affected, and 'isthmus trace list' still shows the traces"
 	}
 	return []*adminpb.Check{check}
 }

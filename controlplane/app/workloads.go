@@ -307,14 +307,14 @@ func (w *workloads) MintToken(proxy mesh.ProxyID, account string) ([]byte, error
 
 // checkLedger is the part of `isthmus check` about issued certificates.
 func (w *workloads) checkLedger() *adminpb.Check {
-	check := &adminpb.Check{Id: "ledger", Status: "ok", Message: fmt.Sprintf("%d certificates of proxies and their applications may be in use", len(w.ledger.Leaves()))}
+	check := &adminpb.Check{Id: "ledger", Status: "ok", Message: fmt.Sprintf("%d issued workload certificates may be in use", len(w.ledger.Leaves()))}
 	switch aside, until, failure := w.ledger.Standing(); {
 	case failure != nil:
 		check.Status, check.Message, check.Hint = "fail", failure.Error(), hint.Of(failure)
 	case aside != "":
 		check.Status = "warn"
-		check.Message = fmt.Sprintf("the ledger was damaged and is set aside as %s: until %s certificates may be in use that it has lost", aside, until.UTC().Format(time.RFC3339))
-		check.Hint = "look at the disk; nothing else is to be done, for proxies renew their certificates by then"
+		check.Message = fmt.Sprintf("the record of issued certificates was corrupt and was moved to %s; unrecorded certificates may be in use until %s", aside, until.UTC().Format(time.RFC3339))
+		check.Hint = "check the disk; no other action is needed, because proxies renew their certificates by then"
 	}
 	return check
 }

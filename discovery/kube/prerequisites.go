@@ -52,7 +52,7 @@ func (c *Client) Prerequisites(ctx context.Context, documents []byte) ([]*admin.
 func (c *Client) lookVersion(ctx context.Context) (*admin.Check, error) {
 	text, err := c.core().Get().AbsPath("/version").SetHeader("Accept", "application/json").DoRaw(ctx)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "ask for the version")
+		return nil, explain(err, c.connection.Host, "get the server version")
 	}
 	var is struct{ Major, Minor, GitVersion string }
 	if err := json.Unmarshal(text, &is); err != nil {
@@ -61,7 +61,7 @@ func (c *Client) lookVersion(ctx context.Context) (*admin.Check, error) {
 	minor, err := strconv.Atoi(strings.TrimRight(is.Minor, "+")) // so clouds say that it is theirs
 	out := &admin.Check{Id: "version", Status: "ok", Message: "Kubernetes " + is.GitVersion}
 	if is.Major != "1" || err != nil || minor < oldest {
-		out.Status, out.Message = "fail", fmt.Sprintf("this is Kubernetes %s, 1.%d or newer is needed", is.GitVersion, oldest)
+		out.Status, out.Message = "fail", fmt.Sprintf("Kubernetes %s is not supported; 1.%d or newer is required", is.GitVersion, oldest)
 		out.Hint = "upgrade the cluster"
 	}
 	return out, nil
@@ -88,7 +88,7 @@ func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructure
 				}},
 			}}, metav1.CreateOptions{})
 			if err != nil {
-				return nil, explain(err, c.connection.Host, "ask what you may do")
+				return nil, explain(err, c.connection.Host, "check your RBAC permissions")
 			}
 			if allowed, _, _ := unstructured.NestedBool(answer.Object, "status", "allowed"); !allowed {
 				missing = append(missing, what)
@@ -96,9 +96,9 @@ func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructure
 		}
 	}
 	if len(missing) == 0 {
-		return &admin.Check{Id: "rights", Status: "ok", Message: "you may make everything that is installed"}, nil
+		return &admin.Check{Id: "rights", Status: "ok", Message: "you have the RBAC permissions to install Isthmus"}, nil
 	}
-	return &admin.Check{Id: "rights", Status: "fail", Message: "you may not " + strings.Join(missing, ", nor "), Hint: "let an administrator of the cluster install it: isthmus install -o yaml prints what is made"}, nil
+	return &admin.Check{Id: "rights", Status: "fail", Message: "missing RBAC permissions: " + strings.Join(missing, ", "), Hint: "ask a cluster administrator to install it; 'isthmus install -o yaml' prints the manifests"}, nil
 }
 
 // hooksOf is what documents say of webhooks.
@@ -133,7 +133,7 @@ func byIstio(config *admissionregistrationv1.MutatingWebhookConfiguration) bool 
 
 // lookInjectors looks for others that would put their sidecars into the same pods.
 func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
-	out := &admin.Check{Id: "injectors", Status: "ok", Message: "nobody else puts sidecars into the same pods"}
+	out := &admin.Check{Id: "injectors", Status: "ok", Message: "no other sidecar injector selects the same pods"}
 	own, err := hooksOf(all)
 	if err != nil {
 		return nil, err
@@ -152,8 +152,8 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 		}
 	}
 	if len(others) > 0 {
-		out.Status, out.Message = "fail", "the labels istio-injection and istio.io/rev are another's already: MutatingWebhookConfiguration "+strings.Join(others, ", ")
-		out.Hint = "install with --set injection.istioLabel=false; namespaces get sidecars by isthmus.dev/inject=enabled then"
+		out.Status, out.Message = "fail", "another injector already uses the labels istio-injection and istio.io/rev: MutatingWebhookConfiguration "+strings.Join(others, ", ")
+		out.Hint = "install with --set injection.istioLabel=false, and label namespaces with isthmus.dev/inject=enabled"
 	}
 	return out, nil
 }
@@ -162,10 +162,10 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 func (c *Client) lookAddresses(ctx context.Context) (*admin.Check, error) {
 	var s corev1.Service
 	if err := c.core().Get().Namespace("default").Resource("services").Name("kubernetes").Do(ctx).Into(&s); err != nil {
-		return nil, explain(err, c.connection.Host, "see which addresses there are")
+		return nil, explain(err, c.connection.Host, "get Service default/kubernetes")
 	}
 	if a, err := netip.ParseAddr(s.Spec.ClusterIP); err == nil && !a.Is4() {
-		return &admin.Check{Id: "addresses", Status: "fail", Message: "Services of this cluster have IPv6 addresses first, and the mesh redirects IPv4", Hint: "a cluster with both is possible where IPv4 comes first"}, nil
+		return &admin.Check{Id: "addresses", Status: "fail", Message: "the cluster's primary IP family is IPv6, but the mesh redirects only IPv4", Hint: "use an IPv4 cluster, or a dual-stack cluster with IPv4 as the primary family"}, nil
 	}
 	var nodes corev1.NodeList
 	if err := c.core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {
@@ -173,7 +173,7 @@ func (c *Client) lookAddresses(ctx context.Context) (*admin.Check, error) {
 	}
 	for _, n := range nodes.Items {
 		if slices.ContainsFunc(n.Spec.PodCIDRs, func(s string) bool { return strings.Contains(s, ":") }) {
-			return &admin.Check{Id: "addresses", Status: "warn", Message: "pods have IPv6 addresses, too, at which those with a sidecar neither call nor answer", Hint: "call by names or IPv4 addresses"}, nil
+			return &admin.Check{Id: "addresses", Status: "warn", Message: "pods also have IPv6 addresses, but pods with a sidecar cannot send or receive IPv6 traffic", Hint: "use DNS names or IPv4 addresses"}, nil
 		}
 	}
 	return &admin.Check{Id: "addresses", Status: "ok", Message: "pods have IPv4 addresses"}, nil
@@ -181,7 +181,7 @@ func (c *Client) lookAddresses(ctx context.Context) (*admin.Check, error) {
 
 // lookGateway looks whether a load balancer would get an address, by those that are there.
 func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
-	out := &admin.Check{Id: "gateway", Status: "ok", Message: "its address needs no load balancer"}
+	out := &admin.Check{Id: "gateway", Status: "ok", Message: "the east-west gateway does not need a load balancer"}
 	if !slices.ContainsFunc(all, func(u *unstructured.Unstructured) bool {
 		kind, _, _ := unstructured.NestedString(u.Object, "spec", "type")
 		return u.GetKind() == "Service" && kind == string(corev1.ServiceTypeLoadBalancer)
@@ -197,15 +197,15 @@ func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructur
 		switch {
 		case s.Spec.Type != corev1.ServiceTypeLoadBalancer:
 		case len(s.Status.LoadBalancer.Ingress) > 0:
-			out.Message = "load balancers get addresses: " + s.Namespace + "/" + s.Name + " has one"
+			out.Message = "LoadBalancer Services get addresses: " + s.Namespace + "/" + s.Name + " has one"
 			return out, nil
 		default:
 			waits = cmp.Or(waits, s.Namespace+"/"+s.Name)
 		}
 	}
-	if out.Message = "no load balancer is there by which to tell whether they get addresses"; waits != "" {
-		out.Status, out.Message = "warn", "load balancer "+waits+" has no address: perhaps nothing gives them any"
-		out.Hint = "install with --gateway-type nodeport where that is so"
+	if out.Message = "cannot tell whether LoadBalancer Services get addresses: the cluster has none"; waits != "" {
+		out.Status, out.Message = "warn", "LoadBalancer Service "+waits+" has no address; the cluster may have no load balancer controller"
+		out.Hint = "if so, install with --gateway-type nodeport"
 	}
 	return out, nil
 }
@@ -236,8 +236,8 @@ func (c *Client) lookLevels(ctx context.Context, asked selectors) (*admin.Check,
 		}
 	}
 	if len(strict) == 0 {
-		return &admin.Check{Id: "pod-security", Status: "ok", Message: "no namespace forbids the sidecars that it is to have"}, nil
+		return &admin.Check{Id: "pod-security", Status: "ok", Message: "Pod Security admission allows sidecars in all injected namespaces"}, nil
 	}
-	return &admin.Check{Id: "pod-security", Status: "warn", Message: "pods could not start in namespaces that forbid the capability NET_ADMIN: " + strings.Join(strict, ", "),
+	return &admin.Check{Id: "pod-security", Status: "warn", Message: "Pod Security admission forbids NET_ADMIN, so injected pods cannot start in: " + strings.Join(strict, ", "),
 		Hint: "label them pod-security.kubernetes.io/enforce=privileged, or isthmus.dev/inject=disabled"}, nil
 }

@@ -17,7 +17,7 @@ func (c *Client) Standing(ctx context.Context) []*admin.Check {
 	look := func(id string, at func(context.Context) (*admin.Check, error)) *admin.Check {
 		check, err := at(ctx)
 		if err != nil {
-			return &admin.Check{Id: id, Status: "warn", Message: "cannot be looked at: " + err.Error(), Hint: hint.Of(err)}
+			return &admin.Check{Id: id, Status: "warn", Message: "cannot run this check: " + err.Error(), Hint: hint.Of(err)}
 		}
 		return check
 	}
@@ -34,7 +34,7 @@ func (c *Client) Standing(ctx context.Context) []*admin.Check {
 func (c *Client) lookDefinitions(ctx context.Context) (*admin.Check, error) {
 	served, err := resources(ctx, c.connection)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "ask for the APIs")
+		return nil, explain(err, c.connection.Host, "list API resources")
 	}
 	var missing []string
 	for _, k := range config.Kinds() {
@@ -43,7 +43,7 @@ func (c *Client) lookDefinitions(ctx context.Context) (*admin.Check, error) {
 		}
 	}
 	if len(missing) > 0 {
-		return &admin.Check{Id: "crds", Status: "warn", Message: "the cluster has no definition of " + several.Of(missing, 3), Hint: "isthmus install --crds-only"}, nil
+		return &admin.Check{Id: "crds", Status: "warn", Message: "CRDs are missing for " + several.Of(missing, 3), Hint: "isthmus install --crds-only"}, nil
 	}
-	return &admin.Check{Id: "crds", Status: "ok", Message: "the cluster has a definition of every kind"}, nil
+	return &admin.Check{Id: "crds", Status: "ok", Message: "all CRDs are installed"}, nil
 }

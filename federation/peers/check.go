@@ -50,12 +50,12 @@ func (c *Core) Checks() []Check {
 		out = append(out, checkRotation(c.Gate(now), now.Sub(began.Issued))...)
 	}
 	if err := c.endpoint.Fault(); err != nil {
-		out = append(out, Check{ID: idEndpoint, Status: Warn, Message: "links of others cannot see new roots of this cluster: " + err.Error(), Hint: hint.Of(err)})
+		out = append(out, Check{ID: idEndpoint, Status: Warn, Message: "linked trust domains cannot fetch this cluster's new root CAs: " + err.Error(), Hint: hint.Of(err)})
 	}
 	if failed := c.gateways.Failed(); len(failed) > 0 {
 		names := slices.Sorted(maps.Keys(failed))
-		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "see whether this cluster's name servers know them, and whether their addresses are reachable from other hosts; addresses that were found before stay in use",
-			Message: fmt.Sprintf("gateways of other clusters are not found: %s (%v)", several.Of(names, 3), failed[names[0]])})
+		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "check that this cluster's DNS resolves the names to addresses that other hosts can reach; previously resolved addresses stay in use",
+			Message: fmt.Sprintf("cannot resolve the east-west gateways of other clusters: %s (%v)", several.Of(names, 3), failed[names[0]])})
 	}
 	return append(out, c.checkDropped()...)
 }
@@ -65,7 +65,7 @@ const idEndpoint = "bundle-endpoint"
 
 // checkLinks is about where trust domains of others publish their roots. One that was not asked yet is not told.
 func checkLinks(links []LinkStatus) Check {
-	check := Check{ID: "links", Status: OK, Message: "the endpoint of every link answers with the roots that are trusted"}
+	check := Check{ID: "links", Status: OK, Message: "every link's bundle endpoint serves the trusted root CAs"}
 	var wrong []string
 	for _, l := range links {
 		if l.State == link.Linked || l.Err == nil {
@@ -108,9 +108,9 @@ func checkStreams(peers []streams.PeerStatus) Check {
 	check := Check{ID: "streams", Status: OK, Message: "every member's catalogue stream is up"}
 	switch {
 	case len(down) > 0:
-		check.Status, check.Hint = Warn, "its last known services go on being used; see whether its gateway and its control plane run"
+		check.Status, check.Hint = Warn, "its last known services stay in use; check that its east-west gateway and control plane are running"
 	case len(leftOut) > 0:
-		check.Status, check.Hint = Warn, "the rest is used; the operator of that cluster can repair what it exports"
+		check.Status, check.Hint = Warn, "its other exports are in use; the operator of that cluster must fix these"
 	default:
 		return check
 	}
@@ -126,17 +126,17 @@ func checkTelling(members map[mesh.ClusterName]stream.Status) Check {
 		switch s := members[name]; {
 		case !s.Connected:
 		case s.Refused:
-			wrong = append(wrong, fmt.Sprintf("cluster %q tells nothing: too many others ask it", name))
+			wrong = append(wrong, fmt.Sprintf("cluster %q sends no metrics: it has too many subscribers", name))
 		case s.Rest > 0:
-			wrong = append(wrong, fmt.Sprintf("cluster %q leaves out %d of its services, the least busy", name, s.Rest))
+			wrong = append(wrong, fmt.Sprintf("cluster %q omits metrics for its %d least busy services", name, s.Rest))
 		case s.Asked > 0 && s.Period > 3*s.Asked:
-			wrong = append(wrong, fmt.Sprintf("cluster %q tells every %s, not every %s: many others ask it", name, s.Period.Round(time.Second), s.Asked.Round(time.Second)))
+			wrong = append(wrong, fmt.Sprintf("cluster %q sends metrics every %s instead of every %s: it has many subscribers", name, s.Period.Round(time.Second), s.Asked.Round(time.Second)))
 		}
 	}
-	check := Check{ID: "telemetry", Status: OK, Message: "every member that is asked tells what is called there"}
+	check := Check{ID: "telemetry", Status: OK, Message: "every subscribed member sends its metrics"}
 	if len(wrong) > 0 {
 		check.Status, check.Message = Warn, strings.Join(wrong, "; ")
-		check.Hint = "calls go on; isthmus stat on that cluster has all of it, and fewer control planes with --record-federation leave more for each"
+		check.Hint = "traffic is not affected; run 'isthmus stat' on that cluster for complete metrics, or use --record-federation on fewer control planes"
 	}
 	return check
 }
@@ -150,26 +150,26 @@ func checkFresh(peers []streams.PeerStatus, told map[mesh.ClusterName]stream.Sta
 	for _, p := range peers {
 		var old []string
 		add := func(what string, at time.Time) {
-			old = append(old, fmt.Sprintf("%s of %s ago", what, now.Sub(at).Round(time.Second)))
+			old = append(old, fmt.Sprintf("%s last updated %s ago", what, now.Sub(at).Round(time.Second)))
 		}
 		if !p.LastSeen.IsZero() && now.Sub(p.LastSeen) > CatalogueQuiet {
 			add("services", p.LastSeen)
 		}
 		s := told[p.Cluster]
 		if s.Asked > 0 && s.Stale(now) {
-			add("calls", s.Told)
+			add("metrics", s.Told)
 		}
 		if s.Pulse != nil && s.Pulse.Stale(now) {
-			add("how it is", s.Pulse.At)
+			add("health summary", s.Pulse.At)
 		}
 		if len(old) > 0 {
 			wrong = append(wrong, fmt.Sprintf("cluster %q: %s", p.Cluster, strings.Join(old, ", ")))
 		}
 	}
-	check := Check{ID: "freshness", Status: OK, Message: "what is known of every member is new"}
+	check := Check{ID: "freshness", Status: OK, Message: "data from every member is current"}
 	if len(wrong) > 0 {
-		check.Status, check.Message = Warn, "the last that is known: "+strings.Join(wrong, "; ")
-		check.Hint = "it goes on being used; see whether the control plane of that cluster runs and is reached: isthmus cluster list, isthmus trust verify"
+		check.Status, check.Message = Warn, "stale data from "+strings.Join(wrong, "; ")
+		check.Hint = "the last known data stays in use; check that the cluster's control plane is running and reachable: isthmus cluster list, isthmus trust verify"
 	}
 	return check
 }

@@ -38,8 +38,8 @@ func checkRotation(gate rotation.Gate, waited time.Duration) []Check {
 		who += fmt.Sprintf(" and %d more", more)
 	}
 	return []Check{{
-		ID: idRotation, Status: Warn, Message: fmt.Sprintf("the rotation of the root has waited %d minutes for %s", int(waited.Minutes()), who),
-		Hint: "see isthmus proxy status there, and start again what does not answer; isthmus trust status names all",
+		ID: idRotation, Status: Warn, Message: fmt.Sprintf("the root CA rotation has waited %d minutes for %s", int(waited.Minutes()), who),
+		Hint: "run 'isthmus proxy status' on that cluster and restart unresponsive proxies; 'isthmus trust status' lists all of them",
 	}}
 }
 
@@ -58,7 +58,7 @@ func checkRoot(d *document.Sealed, now time.Time) Check {
 		return check
 	}
 	end := root.Certificate.NotAfter
-	check.Message = fmt.Sprintf("the root that signs is good until %s", end.UTC().Format(time.DateOnly))
+	check.Message = fmt.Sprintf("the active root CA is valid until %s", end.UTC().Format(time.DateOnly))
 	switch left := end.Sub(now); {
 	case left < ca.IntermediateLife:
 		check.Status = Fail
@@ -67,7 +67,7 @@ func checkRoot(d *document.Sealed, now time.Time) Check {
 	default:
 		return check
 	}
-	check.Hint = fmt.Sprintf("replace it: isthmus --cluster %s trust rotate", d.Authority().Name)
+	check.Hint = fmt.Sprintf("rotate it on the authority cluster (%s): isthmus trust rotate", d.Authority().Name)
 	return check
 }
 
@@ -77,20 +77,20 @@ func (c *Core) checkRecovery(d *document.Sealed) Check {
 	authority := c.membership.Authority()
 	switch {
 	case authority == nil && held == [32]byte{}:
-		check.Message = "the authority can be restored from its backup alone"
+		check.Message = "the authority cluster can be restored only from a backup"
 	case authority == nil && c.membership.RecoveryHeld() == held:
-		check.Message = "this cluster can take the authority's place"
+		check.Message = "this cluster can replace the authority cluster"
 	case authority == nil:
-		check.Status, check.Message = Warn, "this cluster does not hold the recovery file of now"
-		check.Hint = "it comes with the authority's stream: isthmus check says whether that is up, and whether the disk has room"
+		check.Status, check.Message = Warn, "this cluster does not have the current recovery file"
+		check.Hint = "the authority cluster sends it over the catalogue stream; run 'isthmus check' to check the stream and free disk space"
 	default:
 		if others := len(c.Holders()) - 1; held != [32]byte{} && others > 0 {
-			check.Message = fmt.Sprintf("other clusters that can take this one's place: %d", others)
+			check.Message = fmt.Sprintf("members that can replace this authority cluster: %d", others)
 		} else if authority.BackedUp(d.Order().Signer()) {
-			check.Message = "a backup has the root that signs"
+			check.Message = "a backup contains the active root CA"
 		} else {
-			check.Status, check.Message = Warn, "if this cluster is lost nobody can take its place: no other holds the recovery file, and no backup has the root that signs"
-			check.Hint = "make a backup: isthmus trust authority backup --out FILE"
+			check.Status, check.Message = Warn, "this authority cluster cannot be replaced if it is lost: no member has the recovery file, and no backup contains the active root CA"
+			check.Hint = "create a backup: isthmus trust authority backup --out FILE"
 		}
 	}
 	return check
@@ -98,11 +98,11 @@ func (c *Core) checkRecovery(d *document.Sealed) Check {
 
 // checkAudit reads the log of what the authority did, and compares it with the document.
 func (c *Core) checkAudit(d *document.Sealed) Check {
-	check := Check{ID: "audit", Status: OK, Message: "the audit log is whole, and the one that the document speaks of"}
+	check := Check{ID: "audit", Status: OK, Message: "the audit log is intact and matches the federation document"}
 	log, spoken := c.Audit(), audit.Head(d.Notes.Audit)
 	_, err := log.Verify()
 	if err == nil && spoken != (audit.Head{}) && !log.Has(spoken) {
-		err = hint.Wrap(errors.New("the audit log here lacks what the document speaks of"), "it comes with the authority's stream: isthmus check says whether that is up")
+		err = hint.Wrap(errors.New("the local audit log lacks entries that the federation document refers to"), "the authority cluster sends them over the catalogue stream; run 'isthmus check' to check the stream")
 		check.Status = Warn
 	}
 	if err != nil {

@@ -116,7 +116,7 @@ func (r *refusals) settled(held streams.DocumentVersion, peers []streams.PeerSta
 func (r *refusals) check(held streams.DocumentVersion) Check {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	check := Check{ID: "document", Status: OK, Message: "every member that is heard holds the same federation document"}
+	check := Check{ID: "document", Status: OK, Message: "all reachable members have the same federation document"}
 	if held.Seq == 0 {
 		check.Message = "none"
 	}
@@ -128,7 +128,7 @@ func (r *refusals) check(held streams.DocumentVersion) Check {
 		case errors.As(err, new(*document.Alarm)):
 			check.Status, check.Hint = Fail, hint.Of(err)
 		case check.Status == OK:
-			check.Status, check.Hint = Warn, "see whether that cluster is what it says; if its data was restored from an old copy, let it leave and join again"
+			check.Status, check.Hint = Warn, "verify that cluster's identity; if its data was restored from an old copy, make it leave and join again"
 		}
 	}
 	if len(said) > 0 {

@@ -207,7 +207,7 @@ func (c *Core) Dropped() ([]Dropped, error) {
 func (c *Core) checkDropped() []Check {
 	dropped, err := c.Dropped()
 	if err != nil {
-		return []Check{{ID: idDropped, Status: Warn, Message: err.Error(), Hint: "see what is in the folder, then delete it"}}
+		return []Check{{ID: idDropped, Status: Warn, Message: err.Error(), Hint: "inspect the directory, then delete it"}}
 	}
 	if len(dropped) == 0 {
 		return nil
@@ -220,8 +220,8 @@ func (c *Core) checkDropped() []Check {
 		said = append(said, fmt.Sprintf("and %d more", more))
 	}
 	return []Check{{
-		ID: idDropped, Status: Warn, Message: "since another authority was restored, this does not count any more: " + strings.Join(said, "; "),
-		Hint: "do again on the authority what is still wanted, an eviction above all, then delete the folder federation/dropped of this control plane's data",
+		ID: idDropped, Status: Warn, Message: "these changes were discarded when the authority was restored: " + strings.Join(said, "; "),
+		Hint: "repeat the changes you still need, especially evictions, on the authority cluster; then delete federation/dropped in this control plane's data directory",
 	}}
 }
 

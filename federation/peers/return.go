@@ -188,7 +188,7 @@ func (c *Core) catchUp(ctx context.Context, member mesh.ClusterName) (useless er
 
 // checkCertificate is about this cluster's own certificate: whether it has a way back.
 func (c *Core) checkCertificate(now time.Time) Check {
-	check := Check{ID: "certificate", Status: OK, Message: "the other members take this cluster's certificate"}
+	check := Check{ID: "certificate", Status: OK, Message: "the other members accept this cluster's certificate"}
 	issuer, d := c.membership.Issuer(), c.membership.Roster().Current()
 	if issuer == nil || d == nil {
 		check.Message = "none"
@@ -197,19 +197,19 @@ func (c *Core) checkCertificate(now time.Time) Check {
 	self, _ := c.membership.Self()
 	authority := d.Authority().Name
 	if self == authority {
-		check.Message = "this cluster is the authority and renews its certificate itself"
+		check.Message = "this cluster is the authority and renews its own certificate"
 		return check
 	}
-	again := fmt.Sprintf("let it join anew, in its place and with its data; on the authority: isthmus --cluster %s cluster token create %s --rejoin; then here: isthmus --cluster %s cluster join --token -",
+	again := fmt.Sprintf("rejoin it, which keeps its name and data; on the authority cluster (%s): isthmus cluster token create %s --rejoin; then on %s: isthmus cluster join --token -",
 		authority, self, self)
 	if end := issuer.Certificate.NotAfter; now.After(end) {
 		check.Status, check.Hint = Fail, again
-		check.Message = fmt.Sprintf("the intermediate certificate of cluster %q ended at %s, before it could be renewed", self, end.UTC().Format(time.RFC3339))
+		check.Message = fmt.Sprintf("the intermediate CA certificate of cluster %q expired at %s, before it could be renewed", self, end.UTC().Format(time.RFC3339))
 		return check
 	}
 	if me, ok := d.Member(self); ok && d.Certified(me) == [32]byte{} {
 		check.Status, check.Hint = Fail, again
-		check.Message = fmt.Sprintf("cluster %q was away when a forced rotation gave intermediates other keys, and is cut off when that ends", self)
+		check.Message = fmt.Sprintf("cluster %q was unreachable when a forced rotation replaced the intermediate CA keys, and is cut off when the rotation completes", self)
 		return check
 	}
 	connected := c.connected()
@@ -224,14 +224,14 @@ func (c *Core) checkCertificate(now time.Time) Check {
 	switch {
 	case len(said) > 0:
 		// Any other may be the one that is behind; the authority is not.
-		check.Status, check.Hint = Warn, "wait for the authority; if it refuses this cluster as well, "+again
+		check.Status, check.Hint = Warn, "wait for the authority cluster; if it also rejects this cluster, "+again
 		if c.lost.helpless[authority] != nil {
 			check.Status, check.Hint = Fail, again
 		}
-		check.Message = "this cluster is cut off, and has not got the documents that it missed: " + strings.Join(said, "; ")
+		check.Message = "this cluster is cut off and cannot fetch the federation documents that it missed: " + strings.Join(said, "; ")
 	case c.membership.Issuing().Root == (mesh.RootID{}):
-		check.Status, check.Hint = Warn, fmt.Sprintf("it asks again by itself; see whether the control plane of cluster %q runs", authority)
-		check.Message = "the root above this cluster's certificate has ended, and the authority has not renewed it yet"
+		check.Status, check.Hint = Warn, fmt.Sprintf("renewal is retried automatically; check that the control plane of cluster %q is running", authority)
+		check.Message = "the root CA of this cluster's certificate was retired, and the authority cluster has not renewed the certificate yet"
 	}
 	return check
 }

@@ -269,7 +269,7 @@ func TestTainted(t *testing.T) {
 	rotated(t, true, east, north)
 	west = west.wake()
 	before := west.core.Membership().Roster().Current().Version
-	if check := west.cutOff(); !contains(check.Hint, "isthmus --cluster east cluster token create west --rejoin") {
+	if check := west.cutOff(); !contains(check.Hint, "authority cluster (east): isthmus cluster token create west --rejoin") {
 		t.Errorf("check = %+v, want the command that helps", check)
 	}
 	if now := west.core.Membership().Roster().Current().Version; now != before {

@@ -79,7 +79,7 @@ func (c *Core) handshake(ctx context.Context, to mesh.ClusterName) error {
 
 // checkChains verifies what this control plane shows.
 func (c *Core) checkChains() Check {
-	check := Check{ID: "chains", Status: OK, Message: "every certificate of this control plane verifies by its own anchors"}
+	check := Check{ID: "chains", Status: OK, Message: "every certificate of this control plane verifies against its trust anchors"}
 	for path, usage := range map[string]anchor.Usage{mesh.PathFederation: anchor.Server, mesh.PathControlPlane: anchor.Server, mesh.PathBundle: anchor.Server, mesh.PathCatalog: anchor.Signing} {
 		leaf, err := c.membership.Certificate(path)
 		if err == nil {
@@ -87,7 +87,7 @@ func (c *Core) checkChains() Check {
 		}
 		if err != nil {
 			check.Status, check.Message = Fail, err.Error()
-			check.Hint = "this cluster slept through a rotation, or its data is of another time; isthmus trust status says which root signs"
+			check.Hint = "this cluster missed a root CA rotation, or its data was restored from an old copy; 'isthmus trust status' shows the active root"
 			return check
 		}
 	}
@@ -97,27 +97,27 @@ func (c *Core) checkChains() Check {
 // checkAnchors is about what this cluster's Envoys verify by.
 func (c *Core) checkAnchors() Check {
 	p := c.config.Progress().Proxies
-	check := Check{ID: "anchors", Status: OK, Message: fmt.Sprintf("%d of %d proxies verify by the roots of now", p.Acked, p.Total)}
+	check := Check{ID: "anchors", Status: OK, Message: fmt.Sprintf("%d of %d proxies trust the current root CAs", p.Acked, p.Total)}
 	if p.Acked < p.Total {
-		check.Status, check.Hint = Warn, "isthmus proxy status shows who is behind, or away"
+		check.Status, check.Hint = Warn, "'isthmus proxy status' shows which proxies are stale or disconnected"
 	}
 	return check
 }
 
 // checkCatalogues is about what the members hold of each other.
 func (c *Core) checkCatalogues(peers []streams.PeerStatus) Check {
-	check := Check{ID: "catalogues", Status: OK, Message: "every member's catalogue verifies, and all have taken this cluster's"}
+	check := Check{ID: "catalogues", Status: OK, Message: "every member's catalogue verifies, and all members have this cluster's catalogue"}
 	var wrong []string
 	for _, p := range peers {
 		if p.Version.Revision == 0 {
-			wrong = append(wrong, fmt.Sprintf("none is held of cluster %q", p.Cluster))
+			wrong = append(wrong, fmt.Sprintf("no catalogue received from cluster %q", p.Cluster))
 		}
 	}
 	for _, m := range c.publisher.Missing() {
-		wrong = append(wrong, fmt.Sprintf("cluster %q has not taken this cluster's newest", m))
+		wrong = append(wrong, fmt.Sprintf("cluster %q has not acknowledged this cluster's latest catalogue", m))
 	}
 	if len(wrong) > 0 {
-		check.Status, check.Message, check.Hint = Warn, strings.Join(wrong, "; "), "see whether these clusters run and are reached: isthmus check"
+		check.Status, check.Message, check.Hint = Warn, strings.Join(wrong, "; "), "check that these clusters are running and reachable: isthmus check"
 	}
 	return check
 }
@@ -132,9 +132,9 @@ func (c *Core) checkBridge(d *document.Sealed) Check {
 	for i := 0; err == nil && i < len(d.Roots); i++ {
 		err = takes(d.Roots[i].Certificate, d.Hosts(), leaf.Certificate)
 	}
-	check.Message = "who trusts either root alone takes this cluster's certificates"
+	check.Message = "this cluster's certificates verify against either root CA"
 	if err != nil {
-		check.Status, check.Message, check.Hint = Warn, err.Error(), "before the new root signs for this cluster that is as it should be; later, see isthmus trust status"
+		check.Status, check.Message, check.Hint = Warn, err.Error(), "this is expected until this cluster switches to the new root CA; after that, check 'isthmus trust status'"
 	}
 	return check
 }
@@ -150,14 +150,14 @@ func takes(root *x509.Certificate, hosts []mesh.TrustDomain, chain [][]byte) err
 		return err
 	}
 	if _, err = v.VerifyDER(chain, anchor.Server); err != nil {
-		return fmt.Errorf("who trusts %q alone: %w", root.Subject.CommonName, err)
+		return fmt.Errorf("verify against root %q only: %w", root.Subject.CommonName, err)
 	}
 	return nil
 }
 
 // checkClock compares this clock with those of members that are connected.
 func checkClock(peers []streams.PeerStatus) Check {
-	check := Check{ID: "clock", Status: OK, Message: "the clocks of members that are connected agree"}
+	check := Check{ID: "clock", Status: OK, Message: "the clocks of connected members agree"}
 	var wrong []string
 	for _, p := range peers {
 		off, way := p.Ahead.Abs(), "ahead of"
@@ -177,7 +177,7 @@ func checkClock(peers []streams.PeerStatus) Check {
 	}
 	if len(wrong) > 0 {
 		check.Message = strings.Join(wrong, "; ")
-		check.Hint = fmt.Sprintf("set both by the network (chrony, systemd-timesyncd); from %s on, times in logs and traces of the two do not fit together, and from %s on new certificates are refused: calls fail as proxies renew theirs", ClocksApart, ca.Backdate)
+		check.Hint = fmt.Sprintf("synchronize both clocks with NTP (chrony, systemd-timesyncd); a skew of %s misaligns logs and traces, and at %s new certificates are rejected, so requests fail as proxies renew theirs", ClocksApart, ca.Backdate)
 	}
 	return check
 }

@@ -290,7 +290,7 @@ func stateDamaged(t *testing.T, c *cluster) {
 		return map[string][]byte{"gzip": out.Bytes()}
 	}
 	put(cut)
-	eventually(t, "who runs says it", func() error { return c.says(t, "starts with: "+key.Name) })
+	eventually(t, "who runs says it", func() error { return c.says(t, "deleted or edited: "+key.Name) })
 	for _, damage := range []struct {
 		want string
 		data map[string][]byte

@@ -173,7 +173,7 @@ endpoints: [{addresses: [ADDRESS]}]
 func undefined(t *testing.T, c *cluster) {
 	const object = "{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: default, namespace: default}, spec: {egress: [{hosts: [./*]}]}}"
 	c.kubectl(t, "delete", "crd", "sidecars.networking.istio.io")
-	eventually(t, "check says it", func() error { return c.says(t, "no definition of Sidecar\n     fix: isthmus install --crds-only") })
+	eventually(t, "check says it", func() error { return c.says(t, "CRDs are missing for Sidecar\n     fix: isthmus install --crds-only") })
 	if _, err := c.tryIsthmus(t, object, "apply", "-f", "-"); err == nil || !strings.Contains(err.Error(), "isthmus install") {
 		t.Errorf("an object without a definition: %v", err)
 	}
