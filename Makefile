@@ -30,7 +30,7 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: doctor
-doctor: ## check this machine: tools, versions, kernel capabilities; says how to fix what is missing
+doctor: ## check this machine's tools and kernel features, and suggest fixes
 	@hack/doctor.sh
 
 .PHONY: build
@@ -56,7 +56,7 @@ install: build ## install the binaries and Envoy below PREFIX (default /usr/loca
 	install "$${ISTHMUS_ENVOY:-.tools/envoy}" "$(DESTDIR)$(PREFIX)/libexec/isthmus/envoy"
 
 .PHONY: demo
-demo: build ## three clusters with real Envoy on this machine, no root needed; Ctrl-C takes them down
+demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops them
 	@exec bin/isthmus demo up
 
 .PHONY: test
@@ -103,11 +103,11 @@ race-short:
 	CGO_ENABLED=1 go test -race -vet=off $(RACE_SHORT)
 
 .PHONY: fuzz
-fuzz: ## every parser of foreign bytes with 20,000 inputs each (FUZZ_INPUTS)
+fuzz: ## fuzz every parser of untrusted input with 20,000 inputs each (FUZZ_INPUTS)
 	@hack/fuzz.sh
 
 .PHONY: dashboard
-dashboard: ## build the dashboard's page, dashboard/dist, from dashboard/web
+dashboard: ## build dashboard/dist from dashboard/web
 	@hack/web.sh
 
 .PHONY: verify-dashboard
@@ -123,11 +123,11 @@ e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgra
 	go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run '$(LONG)'
 
 .PHONY: soak-trust
-soak-trust: build ## 60 rotations of the root (ISTHMUS_TRUST_ROUNDS) under 100,000 calls, 20 minutes
+soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 100,000 requests; takes 20 minutes
 	ISTHMUS_TRUST_ROUNDS=$${ISTHMUS_TRUST_ROUNDS:-60} go test ./test/e2e -run 'TestRotation$$' -count=1 -v -timeout 2h
 
 .PHONY: figures-trust
-figures-trust: build ## what a rotation, an eviction, a return and a restore take, a line each
+figures-trust: build ## measure root CA rotation, eviction, rejoin and authority restore
 	@go test ./federation/document ./federation/peers ./controlplane/app ./test/e2e -p 1 -count=1 -v -timeout 30m \
 		-run '^(TestRotationOfThousand|TestSleeper|TestRestore|TestReissue|TestRotation|TestEvict)$$' | \
 		awk '/figure: / { sub(/.*figure: /, ""); print; fflush() } /^(FAIL|--- FAIL)/ { print; bad = 1 } END { exit bad }'
@@ -144,7 +144,7 @@ bench: build ## measure the figures that the documentation quotes
 
 # Benchmarks and tests beside the code that they are about. Each has its baseline in the same run.
 .PHONY: figures-telemetry
-figures-telemetry: build ## what counting calls, keeping counts and telling others of them costs, a line each
+figures-telemetry: build ## measure the cost of collecting, storing and exchanging metrics
 	@go test ./controlplane/translate ./controlplane/telemetry/... ./controlplane/stat ./federation/observe/... ./proxy/metrics/... -p 1 -count=1 -v \
 		-timeout 30m -run '^(TestHostilePeers|TestQuiet|TestReportSize|TestFigures|TestBudget)$$' -bench '^Benchmark(Counting|Hour|Query|Add|Proxies|Edges)$$' -benchtime 1x | \
 		awk '/figure: / { sub(/.*figure: /, ""); print; fflush() } /^Benchmark.*\t/ { print; fflush() } /^(FAIL|--- FAIL)/ { print; bad = 1 } END { exit bad }'
@@ -168,7 +168,7 @@ vet:
 	go vet ./...
 
 .PHONY: lint
-lint: ## formatting, staticcheck, and the rules of the layout: sizes, imports
+lint: ## check formatting, staticcheck, and the size and import rules
 	@hack/tools.sh staticcheck
 	@unformatted=$$(gofmt -l $$(git ls-files -co --exclude-standard '*.go')); [ -z "$$unformatted" ] || { \
 		echo "lint: error: not formatted: $$unformatted" >&2; echo 'lint: hint: run make fmt' >&2; exit 1; }

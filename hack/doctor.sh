@@ -40,7 +40,7 @@ system() {
 	if [ "$free" -ge 5 ]; then
 		ok "$free GiB free in $root"
 	else
-		warn "only $free GiB free in $root; a first build with its caches takes about 4" "free some space, or move GOCACHE and GOMODCACHE"
+		warn "only $free GiB free in $root; a first build with its caches takes about 4 GiB" "free some space, or move GOCACHE and GOMODCACHE"
 	fi
 	[ -w "$root" ] || bad "$root is not writable by $(id -un)" "clone the repository as the user who builds it"
 }
@@ -53,7 +53,7 @@ golang() {
 	fi
 	got=$(cd "$root" && go env GOVERSION 2>/dev/null | sed 's/^go//')
 	if [ -z "$got" ]; then
-		bad "go.mod asks for Go $want and $(go version 2>/dev/null) cannot provide it" "install Go ${want%.*} or newer from https://go.dev/dl"
+		bad "go.mod requires Go $want and $(go version 2>/dev/null) cannot provide it" "install Go ${want%.*} or newer from https://go.dev/dl"
 	elif atleast "$got" "$want"; then
 		ok "Go $got"
 	else
@@ -85,11 +85,11 @@ tests() {
 		warn "no C compiler; make race needs one for Go's race detector" "install gcc"
 	fi
 	if [ -x "$root/.tools/redis/redis-server" ] || command -v redis-server >/dev/null; then
-		ok "Redis (tests of shared limits)"
+		ok "Redis (global rate limit tests)"
 	elif command -v apt-get >/dev/null; then
-		ok "Redis is not fetched yet; make test does it (tests of shared limits)"
+		ok "Redis is not fetched yet; make test fetches it (global rate limit tests)"
 	else
-		warn "no redis-server; tests of shared limits run it" "install redis-server (Fedora: valkey-compat-redis)"
+		warn "no redis-server; the global rate limit tests need it" "install redis-server (Fedora: valkey-compat-redis)"
 	fi
 }
 
@@ -101,10 +101,10 @@ built() {
 			bad "$(echo "$message" | sed -n 's/^envoy: error: //p')" "$(echo "$message" | sed -n 's/^envoy: hint: //p')"
 		fi
 	else
-		ok "Envoy is not fetched yet; make build does it"
+		ok "Envoy is not fetched yet; make build fetches it"
 	fi
 	if [ ! -x "$root/bin/isthmus" ]; then
-		ok "not built yet; run make build, then make doctor again: it then tries namespaces and nftables too"
+		ok "not built yet; run make build, then make doctor again to check namespaces and nftables"
 		return
 	fi
 	# Does what the demo does (namespaces, mounts, veth, nftables) and names each capability the kernel lacks.

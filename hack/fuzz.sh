@@ -38,14 +38,14 @@ while read -r folder package; do
 		if ! fuzz "$target" && ! { hung "$target" && fuzz "$target"; }; then
 			cat "$work/log" >&2
 			echo "fuzz: error: $package $target failed" >&2
-			echo "fuzz: hint: go test -run $target $package runs its failing input again" >&2
+			echo "fuzz: hint: go test -run $target $package reruns the failing input" >&2
 			exit 1
 		fi
 		ran=$(sed -n 's/.*execs: \([0-9]*\).*/\1/p' "$work/log" | tail -n 1)
 		echo "fuzz: $package $target: ${ran:-0} inputs"
 		if [ "${ran:-0}" -lt "$least" ]; then
 			cat "$work/log" >&2
-			echo "fuzz: error: $package $target ran ${ran:-0} inputs, $least at least" >&2
+			echo "fuzz: error: $package $target ran ${ran:-0} inputs, expected at least $least" >&2
 			exit 1
 		fi
 		count=$((count + 1))

@@ -55,7 +55,7 @@ definitions "$stage"
 if [ "${1-}" = --verify ]; then
 	status=0
 	for file in $( (generated "$root"; generated "$stage") | LC_ALL=C sort -u); do
-		[ -f "$stage/$file" ] || { echo "gen: $file has no .proto any more" >&2; status=1; continue; }
+		[ -f "$stage/$file" ] || { echo "gen: $file no longer has a .proto source" >&2; status=1; continue; }
 		diff -u "$root/$file" "$stage/$file" >&2 || status=1
 	done
 	[ $status -eq 0 ] || echo "gen: hint: run 'make gen' and commit the result" >&2

@@ -30,6 +30,6 @@ for module in $(cut -d' ' -f1 "$work/packages" | sort -u); do
 		sed "s|^\./||; s|^|${prefix#/}|" "$work/output" | awk -F: 'NR == FNR { new[$0]; next } $1 in new' "$work/new" - >>"$work/findings"
 	done
 done
-[ -s "$work/findings" ] || { echo "lint: $(wc -l <"$work/new") new Go files have no finding"; exit 0; }
+[ -s "$work/findings" ] || { echo "lint: $(wc -l <"$work/new") new Go files have no findings"; exit 0; }
 cat "$work/findings" >&2
 exit 1

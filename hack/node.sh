@@ -17,7 +17,7 @@ fail() {
 program=$1
 shift
 if [ -n "${ISTHMUS_NODE-}" ]; then
-	[ -x "$ISTHMUS_NODE" ] || fail "ISTHMUS_NODE=$ISTHMUS_NODE is not a program" "unset it to use the one from PyPI"
+	[ -x "$ISTHMUS_NODE" ] || fail "ISTHMUS_NODE=$ISTHMUS_NODE is not an executable file" "unset it to use the one from PyPI"
 	[ "$program" = node ] && exec "$ISTHMUS_NODE" "$@"
 	PATH=$(dirname "$ISTHMUS_NODE"):$PATH exec npm "$@"
 fi

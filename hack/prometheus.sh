@@ -16,7 +16,7 @@ trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 echo 'prometheus: fetching Prometheus (19 MB)' >&2
 "$root/hack/debian.sh" "$work" prometheus || {
-	echo 'prometheus: error: the package prometheus could not be fetched; tests compare answers with it' >&2
+	echo 'prometheus: error: the package prometheus could not be fetched; tests compare query results with it' >&2
 	echo 'prometheus: hint: install Prometheus' >&2
 	exit 1
 }

@@ -12,7 +12,7 @@ for tool in "$@"; do
 	protoc-gen-go) package=google.golang.org/protobuf/cmd/protoc-gen-go ;;
 	protoc-gen-go-grpc) package=google.golang.org/grpc/cmd/protoc-gen-go-grpc ;;
 	staticcheck) package=honnef.co/go/tools/cmd/staticcheck ;;
-	*) echo "tools: error: no tool is called $tool" >&2 && exit 64 ;;
+	*) echo "tools: error: unknown tool $tool" >&2 && exit 64 ;;
 	esac
 	out=$root/.tools/$tool
 	# A tool that is newer than the module file that pins it is current.

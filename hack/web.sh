@@ -12,7 +12,7 @@ node=$root/hack/node.sh
 "$node" node --version >/dev/null
 stamp=$(cat package-lock.json "$root/hack/node-requirements.txt" | cksum)
 if [ "$(cat node_modules/.isthmus 2>/dev/null)" != "$stamp" ]; then
-	echo 'web: fetching what the page is built and tested with from npm (170 MB)' >&2
+	echo 'web: fetching the dashboard dependencies from npm (170 MB)' >&2
 	"$node" npm ci --no-audit --no-fund --loglevel=error >&2 || {
 		echo 'web: error: npm could not fetch the packages of dashboard/web/package-lock.json' >&2
 		echo 'web: hint: check the network and the settings of npm (npm config list)' >&2
@@ -31,7 +31,7 @@ case ${1-} in
 	trap 'rm -rf "$stage"' EXIT
 	"$node" node node_modules/vite/bin/vite.js build --logLevel warn --emptyOutDir --outDir "$stage"
 	diff -r "$root/dashboard/dist" "$stage" >/dev/null || {
-		echo 'web: error: dashboard/dist is not what dashboard/web gives' >&2
+		echo 'web: error: dashboard/dist is out of date with dashboard/web' >&2
 		echo 'web: hint: run make dashboard and commit the result' >&2
 		exit 1
 	}
