@@ -51,15 +51,16 @@ func command() *cobra.Command {
 	level := slog.LevelInfo
 	cmd := &cobra.Command{
 		Use:   "isthmus-controlplane --dir DIR --run DIR",
-		Short: "The control plane of one cluster",
-		Long: `The control plane of one cluster: keeps the registry, issues identities, configures this
-cluster's proxies and exchanges catalogues with the other clusters.
+		Short: "Run the control plane of one cluster",
+		Long: `Runs the control plane of one cluster. It stores the service registry, issues workload certificates,
+configures the cluster's proxies and exchanges exported services with other clusters.
 
-A new control plane is alone. Found a federation with 'isthmus cluster init', or join one with
-'isthmus cluster join', over the admin socket below --run.
+A new control plane belongs to no federation. Create one with 'isthmus cluster init', or join one
+with 'isthmus cluster join'. Both use the admin socket in the --run directory.
 
 Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgroup's memory limit.`,
-		Args: cobra.NoArgs, Version: version.String(),
+		Example: "  isthmus-controlplane --dir /var/lib/isthmus --run /run/isthmus",
+		Args:    cobra.NoArgs, Version: version.String(),
 		SilenceUsage: true, SilenceErrors: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if kubernetes {
@@ -72,27 +73,27 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&config.Dir, "dir", "", "folder for registry, keys, documents and catalogues (required)")
-	f.StringVar(&config.Run, "run", "", "folder for sockets, with a short path (required)")
-	f.StringVar(&config.Listen, "listen", "", "HOST:PORT to serve this cluster's proxies on as well, with the same TLS; default: only on the socket below --run")
-	f.StringVar(&config.ObserveListen, "observe-listen", "", "HOST:PORT at which programs elsewhere read telemetry, with a certificate from 'isthmus observe credential'; default: nowhere")
-	f.BoolVar(&kubernetes, "kubernetes", false, "serve the cluster of Kubernetes that this runs in, as the chart starts it: services and configuration are its objects, keys and documents Secrets")
-	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, allow commands that change membership, trust or credentials only to users who have Role isthmus-admin")
-	f.StringVar(&inside.Pod, "pod", "", "name of this pod, for --kubernetes")
-	f.TextVar(&inside.Address, "pod-ip", netip.Addr{}, "address of this pod, where gateways of --kubernetes find it")
-	f.StringVar(&inside.Sidecar.Image, "proxy-image", "", "image of the proxy that pods of --kubernetes get")
-	f.StringVar(&inside.Sidecar.PullPolicy, "proxy-pull-policy", "", "when it is fetched: Always, IfNotPresent or Never; default: as Kubernetes does it")
-	f.StringSliceVar(&config.Etcd.Endpoints, "etcd-endpoints", nil, "https://host:port of an outside etcd; default: an embedded one below --dir")
+	f.StringVar(&config.Dir, "dir", "", "directory for the registry, keys and federation state (required)")
+	f.StringVar(&config.Run, "run", "", "directory for Unix sockets; keep the path short (required)")
+	f.StringVar(&config.Listen, "listen", "", "also serve this cluster's proxies on HOST:PORT, with the same TLS (default: only the socket in --run)")
+	f.StringVar(&config.ObserveListen, "observe-listen", "", "serve telemetry on HOST:PORT to clients with a certificate from 'isthmus observe credential' (default: off)")
+	f.BoolVar(&kubernetes, "kubernetes", false, "run in Kubernetes, as the Helm chart does: read configuration from the API server, store keys and federation state in Secrets")
+	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")
+	f.StringVar(&inside.Pod, "pod", "", "with --kubernetes, the name of this pod")
+	f.TextVar(&inside.Address, "pod-ip", netip.Addr{}, "with --kubernetes, the IP address at which gateways reach this pod")
+	f.StringVar(&inside.Sidecar.Image, "proxy-image", "", "with --kubernetes, the image of injected sidecars")
+	f.StringVar(&inside.Sidecar.PullPolicy, "proxy-pull-policy", "", "imagePullPolicy of injected sidecars: Always, IfNotPresent or Never (default: the Kubernetes default)")
+	f.StringSliceVar(&config.Etcd.Endpoints, "etcd-endpoints", nil, "https://HOST:PORT of an external etcd (default: an embedded etcd in --dir)")
 	f.StringVar(&config.Etcd.Cert, "etcd-cert", "", "client certificate for --etcd-endpoints, PEM")
-	f.StringVar(&config.Etcd.Key, "etcd-key", "", "its private key, PEM; isthmus check warns if other users can access it")
-	f.StringVar(&config.Etcd.CA, "etcd-ca", "", "authority of the etcd servers, PEM")
-	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "collector that traces and logs are sent on to: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318; default: none.\nHeaders are those of OTEL_EXPORTER_OTLP_HEADERS; OTEL_EXPORTER_OTLP_INSECURE=true sends by gRPC without TLS")
-	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "authority of the collector, PEM; default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system's")
-	f.BoolVar(&config.AllowTap, "allow-tap", false, "let 'isthmus tap' show single calls as they happen, here and, of their own calls, in the other clusters")
-	f.DurationVar(&config.AgentReturn, "agent-return", 15*time.Second, "how long instances known from before a start count as they were, until their agents are back")
-	f.StringVar(&config.Prometheus.URL, "prometheus-url", "", "address of a Prometheus that reads this control plane: it is asked about what was more than an hour ago")
-	f.StringVar(&config.Prometheus.HTTP, "prometheus-http-config", "", "how it is reached, in the form of Prometheus' http_config: basic_auth, authorization, tls_config")
-	f.BoolVar(&config.RecordFederation, "record-federation", false, "have more than 50 other clusters tell all the time of calls there, for an hour's history; fewer always do, and more while somebody looks")
-	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; isthmus log changes it later")
+	f.StringVar(&config.Etcd.Key, "etcd-key", "", "private key for --etcd-cert, PEM; 'isthmus check' warns if other users can access it")
+	f.StringVar(&config.Etcd.CA, "etcd-ca", "", "CA certificate of the etcd servers, PEM")
+	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
+	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
+	f.BoolVar(&config.AllowTap, "allow-tap", false, "allow 'isthmus tap' to stream individual requests; other clusters see only their own requests")
+	f.DurationVar(&config.AgentReturn, "agent-return", 15*time.Second, "how long workloads keep their last known health after a restart, while their proxies reconnect")
+	f.StringVar(&config.Prometheus.URL, "prometheus-url", "", "URL of a Prometheus that scrapes this control plane; used for queries older than one hour")
+	f.StringVar(&config.Prometheus.HTTP, "prometheus-http-config", "", "file in Prometheus http_config format (basic_auth, authorization, tls_config) for --prometheus-url")
+	f.BoolVar(&config.RecordFederation, "record-federation", false, "with more than 50 other clusters, collect their metrics continuously instead of on demand, to keep an hour of history")
+	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
 }

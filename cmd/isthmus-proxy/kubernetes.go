@@ -47,7 +47,8 @@ func redirectCommand() *cobra.Command {
 	var inbound, outbound []uint
 	c := &cobra.Command{
 		Use: "redirect --user UID", Args: cobra.NoArgs,
-		Short: "Redirect the traffic of this network namespace through the sidecar that a user runs, and end",
+		Short:   "Install the nftables rules that redirect this network namespace's traffic to the sidecar",
+		Example: "  isthmus-proxy redirect --user 1337 --exclude-outbound 5432",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := errors.Join(ports("--exclude-inbound", inbound, &config.ExcludeInbound), ports("--exclude-outbound", outbound, &config.ExcludeOutbound)); err != nil {
 				return &usageError{err}
@@ -66,9 +67,9 @@ func redirectCommand() *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().Uint32Var(&config.User, "user", 0, "id of the user that runs the sidecar, and nothing else of the pod (required)")
-	c.Flags().UintSliceVar(&outbound, "exclude-outbound", nil, "ports that are called directly, without the sidecar")
-	c.Flags().UintSliceVar(&inbound, "exclude-inbound", nil, "ports that are reached directly, without the sidecar")
+	c.Flags().Uint32Var(&config.User, "user", 0, "UID of the sidecar; no other process in the pod may use it (required)")
+	c.Flags().UintSliceVar(&outbound, "exclude-outbound", nil, "outbound ports that bypass the sidecar")
+	c.Flags().UintSliceVar(&inbound, "exclude-inbound", nil, "inbound ports that bypass the sidecar")
 	c.Flags().StringSliceVar(&config.ExcludeInterfaces, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
 	_ = c.MarkFlagRequired("user")
 	return c
@@ -78,7 +79,7 @@ func redirectCommand() *cobra.Command {
 func ports(flag string, numbers []uint, into *[]uint16) error {
 	for _, n := range numbers {
 		if n == 0 || n > 65535 {
-			return fmt.Errorf("%s %d is no port", flag, n)
+			return fmt.Errorf("%s: %d is not a valid port", flag, n)
 		}
 		*into = append(*into, uint16(n))
 	}
@@ -89,11 +90,12 @@ func ports(flag string, numbers []uint, into *[]uint16) error {
 func waitCommand() *cobra.Command {
 	var late time.Duration
 	c := &cobra.Command{
-		Use: "wait", Args: cobra.NoArgs, Short: "Wait until the proxy whose agent's socket " + readyEnv + " names is ready",
+		Use: "wait", Args: cobra.NoArgs, Short: "Wait until the proxy at the agent socket in " + readyEnv + " is ready",
+		Example: "  isthmus-proxy wait --timeout 2m",
 		RunE: func(c *cobra.Command, _ []string) error {
 			socket := os.Getenv(readyEnv)
 			if socket == "" {
-				return &usageError{fmt.Errorf("%s does not name the agent's socket", readyEnv)}
+				return &usageError{fmt.Errorf("%s is not set to the agent's socket", readyEnv)}
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM)
 			defer stop()
@@ -102,7 +104,7 @@ func waitCommand() *cobra.Command {
 			return await(ctx, socket)
 		},
 	}
-	c.Flags().DurationVar(&late, "timeout", 10*time.Minute, "give up after this time")
+	c.Flags().DurationVar(&late, "timeout", 10*time.Minute, "maximum time to wait")
 	return c
 }
 
@@ -130,7 +132,7 @@ func await(ctx context.Context, socket string) error {
 		last = err.Error()
 		select {
 		case <-ctx.Done():
-			return hint.Wrap(fmt.Errorf("the proxy is not ready: %s", last), "its log says more: kubectl logs POD -c isthmus-proxy")
+			return hint.Wrap(fmt.Errorf("the proxy is not ready: %s", last), "check its log: kubectl logs POD -c isthmus-proxy")
 		case <-time.After(min(max(time.Since(begin)/10, 20*time.Millisecond), time.Second)): // asking takes from a slow proxy what it starts with
 		}
 	}

@@ -72,16 +72,17 @@ type options struct {
 func command() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "isthmus-proxy",
-		Short:         "Runs one Envoy: a workload's sidecar or a cluster's gateways",
+		Short:         "Run Envoy as a sidecar or a gateway",
+		Example:       "  isthmus-proxy sidecar --run /run/isthmus --dir /var/lib/isthmus-proxy --name web-1 --token-fd 3",
 		Version:       version.String(),
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &usageError{err} })
 	root.AddCommand(
-		role(mesh.Sidecar, "Stand beside a workload: redirect its traffic, answer its DNS, speak mTLS for it"),
-		role(mesh.EastWest, "Pass other clusters' connections to this cluster's workloads"),
-		role(mesh.Ingress, "Take requests from outside, as Gateways say, and send them to services of any cluster"),
+		role(mesh.Sidecar, "Run a sidecar: redirect a workload's traffic, serve its DNS and handle its mTLS"),
+		role(mesh.EastWest, "Run an east-west gateway: forward connections from other clusters to local workloads"),
+		role(mesh.Ingress, "Run an ingress gateway: route external requests to services, as Gateway resources specify"),
 		redirectCommand(), waitCommand(),
 	)
 	return root
@@ -90,33 +91,34 @@ func command() *cobra.Command {
 func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	o := options{agent: agent.Config{Kind: kind}}
 	cmd := &cobra.Command{
-		Use:   string(kind) + " --run DIR --dir DIR --name INSTANCE [--control-plane ADDRESS]",
-		Short: short,
-		Args:  cobra.NoArgs,
-		RunE:  func(*cobra.Command, []string) error { return run(o) },
+		Use:     string(kind) + " --run DIR --dir DIR --name INSTANCE [--control-plane ADDRESS]",
+		Short:   short,
+		Example: "  isthmus-proxy " + string(kind) + " --run /run/isthmus --dir /var/lib/isthmus-proxy --name " + string(kind) + "-1 --token-fd 3",
+		Args:    cobra.NoArgs,
+		RunE:    func(*cobra.Command, []string) error { return run(o) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.agent.RunDir, "run", "", "folder for sockets, with a short path (required)")
-	f.StringVar(&o.address, "control-plane", "", "where the control plane is: unix:///path/of/the.sock or HOST:PORT; default: workload.sock in --run")
-	f.StringVar(&o.agent.StateDir, "dir", "", "folder for the key, certificates and the last good configuration (required)")
+	f.StringVar(&o.agent.RunDir, "run", "", "directory for Unix sockets; keep the path short (required)")
+	f.StringVar(&o.address, "control-plane", "", "control plane address: unix:///PATH or HOST:PORT (default: workload.sock in --run)")
+	f.StringVar(&o.agent.StateDir, "dir", "", "directory for the key, certificates and last good configuration (required)")
 	f.StringVar(&o.agent.Instance, "name", "", "name of the instance (required)")
-	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+"; default: "+locate.EnvoyEnv+", else the one installed with this program, else the one on PATH")
+	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+" (default: "+locate.EnvoyEnv+", else the Envoy installed with this binary, else PATH)")
 	f.StringVar(&o.agent.Zone, "zone", "", "zone, shown in Envoy's output")
 	listen := "" // a gateway may stand where other clusters reach it
 	if kind == mesh.Sidecar {
 		listen = fmt.Sprintf(":%d", agent.MetricsPort)
 	}
-	f.StringVar(&o.agent.Metrics, "metrics", listen, "IP:port at which Prometheus finds /metrics, for whoever can connect to it; empty: nowhere")
-	f.IntVar(&o.agent.Concurrency, "concurrency", 1, "worker threads of Envoy")
-	f.DurationVar(&o.agent.Drain, "drain", 5*time.Second, "how long an orderly end waits for connections to finish")
-	f.IntVar(&o.tokenFD, "token-fd", -1, "open file descriptor to read the identity token from; none: go on with the identity in --dir")
-	f.TextVar(&o.level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error; isthmus proxy log changes it later")
+	f.StringVar(&o.agent.Metrics, "metrics", listen, "IP:PORT that serves /metrics, without authentication; empty disables it")
+	f.IntVar(&o.agent.Concurrency, "concurrency", 1, "number of Envoy worker threads")
+	f.DurationVar(&o.agent.Drain, "drain", 5*time.Second, "how long a graceful shutdown waits for connections to finish")
+	f.IntVar(&o.tokenFD, "token-fd", -1, "file descriptor to read the identity token from (default: reuse the identity in --dir)")
+	f.TextVar(&o.level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error; change it at run time with 'isthmus proxy log'")
 	for _, name := range []string{"run", "dir", "name"} {
 		_ = cmd.MarkFlagRequired(name)
 	}
-	f.StringVar(&o.kubernetes, "kubernetes", "", "run in a pod of Kubernetes, whose token and trust are in this folder: an init container redirects its traffic, the kubelet looks after its application")
+	f.StringVar(&o.kubernetes, "kubernetes", "", "run in a Kubernetes pod; the value is the directory with the service account token and root certificates")
 	if kind != mesh.EastWest {
-		f.StringSliceVar(&o.upstreams, "dns-upstream", nil, "IP or IP:port to ask about names that are not the mesh's; none: such names do not exist")
+		f.StringSliceVar(&o.upstreams, "dns-upstream", nil, "IP or IP:PORT of a DNS server for names outside the mesh (default: such names do not resolve)")
 	} else {
 		f.BoolVar(&o.agent.NoSourceLimit, "no-source-limit", false, "do not limit connections per source address; for a load balancer that hides clients' addresses")
 	}
@@ -125,12 +127,12 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		return cmd
 	}
 	f.StringVar(&o.agent.Namespace, "namespace", "default", "namespace of the instance")
-	f.StringVar(&o.probe, "probe", string(mesh.ProbeTCP), "how to ask whether the application answers: tcp, http:/PATH or none")
-	f.Uint16Var(&o.agent.Application.Port, "application-metrics-port", 0, "port of the application's own metrics on 127.0.0.1, which are added to the proxy's; 0: it has none")
-	f.StringVar(&o.agent.Application.Path, "application-metrics-path", "", "path of the application's own metrics (default /metrics)")
-	f.BoolVar(&o.agent.WorkloadAPI, "workload-api", false, "serve the SPIFFE workload API to programs of this user, at svid.sock beside the other sockets of the instance")
-	f.StringVar(&o.agent.WorkloadSocket, "workload-api-socket", "", "serve it at this path instead, to programs of every user that can connect there")
-	f.BoolVar(&o.redirect, "redirect", true, "redirect the traffic of this network namespace through the sidecar (nftables); false: somebody else does, by the sidecar's user")
+	f.StringVar(&o.probe, "probe", string(mesh.ProbeTCP), "application health check: tcp, http:/PATH or none")
+	f.Uint16Var(&o.agent.Application.Port, "application-metrics-port", 0, "port on 127.0.0.1 with application metrics to merge into the proxy's; 0 disables merging")
+	f.StringVar(&o.agent.Application.Path, "application-metrics-path", "", "path of the application's metrics (default /metrics)")
+	f.BoolVar(&o.agent.WorkloadAPI, "workload-api", false, "serve the SPIFFE Workload API to processes of this user, at svid.sock in the instance's socket directory")
+	f.StringVar(&o.agent.WorkloadSocket, "workload-api-socket", "", "serve the Workload API at this path instead, to any user who can connect to it")
+	f.BoolVar(&o.redirect, "redirect", true, "install nftables rules that redirect this network namespace's traffic; set to false if they are already installed")
 	f.StringSliceVar(&o.excluded, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
 	return cmd
 }
@@ -155,7 +157,7 @@ func run(o options) error {
 	for _, server := range servers {
 		// Rules before listeners would send questions to nobody.
 		if err := server.Listen(); err != nil {
-			return fmt.Errorf("answer DNS: %w", err)
+			return fmt.Errorf("serve DNS: %w", err)
 		}
 		group.Go(func() error { return server.Run(ctx) })
 	}
@@ -190,7 +192,7 @@ func run(o options) error {
 			case <-signals:
 			}
 			if stopping {
-				log.Warn("ending at once")
+				log.Warn("exiting immediately")
 				cancel()
 				return nil
 			}
@@ -239,7 +241,7 @@ func (o *options) redirection() (redirect.Config, error) {
 	}
 	port, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
-		return redirect.Config{}, &usageError{fmt.Errorf("--metrics %q: the port is no number up to 65535", o.agent.Metrics)}
+		return redirect.Config{}, &usageError{fmt.Errorf("--metrics %q: the port must be a number up to 65535", o.agent.Metrics)}
 	}
 	return redirect.Config{ExcludeInbound: []uint16{uint16(port)}, ExcludeInterfaces: o.excluded}, nil
 }
@@ -292,7 +294,7 @@ func (o *options) nameServer(address string) (*dns.Server, error) {
 		if err != nil {
 			ip, ipErr := netip.ParseAddr(text)
 			if ipErr != nil {
-				return nil, &usageError{fmt.Errorf("--dns-upstream %q is no IP address", text)}
+				return nil, &usageError{fmt.Errorf("--dns-upstream %q is not an IP address", text)}
 			}
 			addr = netip.AddrPortFrom(ip, 53)
 		}

@@ -28,7 +28,12 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return cli.Run(ctx, cli.Config{
+	return cli.Run(ctx, cliConfig(), os.Args[1:])
+}
+
+// cliConfig connects the command line to the process and to the commands of other packages.
+func cliConfig() cli.Config {
+	return cli.Config{
 		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv,
 		Locate: demoAdminSocket, Analyze: analyze.Alone,
 		Objects: func(ctx context.Context, from cli.Kubernetes, namespace string) ([]config.File, error) {
@@ -43,5 +48,5 @@ func run() int {
 			workloadCommand,
 			demoCommand,
 		},
-	}, os.Args[1:])
+	}
 }

@@ -16,5 +16,5 @@ func workloadCommand(*cli.Globals) *cobra.Command {
 }
 
 func demoCommand(*cli.Globals) *cobra.Command {
-	return linuxonly.Command("demo", "Run a federation of clusters on this machine")
+	return linuxonly.Command("demo", "Run a local multi-cluster demo")
 }

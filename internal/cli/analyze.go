@@ -16,14 +16,18 @@ import (
 func newAnalyze(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "analyze [FILE...]",
-		Short: "Say what is wrong with configuration, without applying it",
-		Long: `Checks files as apply would and changes nothing: against what the cluster has or, when none is named, alone. Without files it
-checks what the cluster has, and what came along with the exports of others. Exit code 79 if a finding is of level error. What each
-code means is in docs/reference/findings.md.
+		Short: "Check configuration for problems without applying it",
+		Long: `Validates files as apply does, and changes nothing. If a cluster is selected, the files are checked
+together with its configuration. Without files, the command checks the cluster's configuration and
+the resources imported from other clusters.
 
-With --context or --kubeconfig the cluster is one of Kubernetes, in which nothing of Isthmus has to run: so it says what Isthmus would
-make of the Services and of Istio's objects that are there, with no right but to list them. Pods are not looked at.`,
-		Example: "  isthmus analyze canary.yaml\n  isthmus --cluster west analyze canary.yaml\n  isthmus --cluster west analyze\n  isthmus analyze --context my-cluster",
+With --context or --kubeconfig, it reads Services and Istio resources from the Kubernetes API
+server. Isthmus need not be installed, and only list permission is required. Pods are not inspected.
+
+The exit code is 79 if any finding is an error. docs/reference/findings.md explains each code.`,
+		Example: `  isthmus analyze canary.yaml
+  isthmus --context west analyze
+  isthmus --context west analyze canary.yaml`,
 		RunE: func(c *cobra.Command, args []string) error {
 			request, err := g.applyRequest(args, true)
 			if err != nil {
@@ -31,7 +35,7 @@ make of the Services and of Istio's objects that are there, with no right but to
 			}
 			if g.inKubernetes() {
 				if !g.at.IsZero() {
-					return exit.Usagef("--at is about a control plane's past: an API server has none")
+					return exit.Usagef("--at needs a control plane's history and cannot be used with a Kubernetes API server")
 				}
 				return g.analyzeKubernetes(c.Context(), g.Kubernetes, request)
 			}
@@ -45,7 +49,7 @@ make of the Services and of Istio's objects that are there, with no right but to
 				})
 			}
 			if _, nowhere := g.AdminSocket(); hint.CodeOf(nowhere) == exit.CodeUsage {
-				g.Printer.Progressf("no cluster is named: the files are checked alone, not against what a cluster has")
+				g.Printer.Progressf("no cluster selected: checking the files without any cluster's configuration")
 				objects, findings := decoded(request)
 				return g.printAnalyzed(docOfFound(append(findings, g.config.Analyze(nil, objects)...)))
 			}

@@ -53,17 +53,19 @@ func newApply(g *Globals) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
 		Use:   "apply -f FILE",
-		Short: "Apply configuration: all documents or, if one has an error, none",
-		Long: `Applies the YAML or JSON documents of all files as one change: all of them or, if one has a finding of level error, none
-(exit code 79). Warnings are printed and do not stop it. FILE may be a folder (its *.yaml, *.yml and *.json) or - for stdin.
+		Short: "Apply configuration from files",
+		Long: `Applies the YAML or JSON documents of all files as one change. If any document has an error, nothing
+is applied (exit code 79). Warnings are printed and do not block the change. FILE may be a directory
+(*.yaml, *.yml, *.json) or - for stdin.
 
-What Kubernetes and Helm print is taken as it is: lists, what an API server adds to an object (it is not kept), and objects that
-are not the mesh's affair, such as Deployments, which are left out with a warning.
+Output from kubectl and Helm is accepted. Lists are expanded and server-set fields are dropped.
+Kinds that do not configure the mesh, such as Deployments, are skipped with a warning.
 
-A document with metadata.resourceVersion, as isthmus get -o yaml prints it, is applied only if the object has not been changed
-since (else exit code 1, error code conflict). Without it a document replaces whatever there is.`,
-		Example: "  isthmus --cluster west apply -f canary.yaml\n  cat canary.yaml | isthmus --cluster west apply -f -",
-		Args:    cobra.NoArgs,
+A document with metadata.resourceVersion is applied only if the resource has not changed since
+(otherwise exit code 1, error code conflict). A document without it replaces the stored resource.`,
+		Example: `  isthmus --context west apply -f canary.yaml
+  cat canary.yaml | isthmus --context west apply --dry-run -f -`,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			request, err := g.applyRequest(files, dryRun)
 			if err != nil {
@@ -78,8 +80,8 @@ since (else exit code 1, error code conflict). Without it a document replaces wh
 			})
 		},
 	}
-	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or folder, - for stdin; may be repeated")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "check everything, change nothing")
+	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or directory, - for stdin; repeatable")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "validate only; change nothing")
 	must(c.MarkFlagRequired("filename"))
 	return c
 }
@@ -101,7 +103,7 @@ func (g *Globals) applyRequest(paths []string, dryRun bool) (*admin.ApplyRequest
 				return nil, err
 			}
 			if total += len(raw); total > maxInput {
-				return nil, hint.Wrap(hint.Code(fmt.Errorf("the files have more than %d bytes together", maxInput), "too_large"), "apply them in several steps")
+				return nil, hint.Wrap(hint.Code(fmt.Errorf("the files exceed %d bytes in total", maxInput), "too_large"), "apply them in several steps")
 			}
 			request.Files = append(request.Files, &admin.File{Name: name, Yaml: raw})
 		}
@@ -146,12 +148,12 @@ func expand(path string) ([]string, error) {
 	for _, pattern := range []string{"*.yaml", "*.yml", "*.json"} {
 		found, err := filepath.Glob(filepath.Join(path, pattern))
 		if err != nil {
-			return nil, exit.Usagef("folder %s: %v", path, err)
+			return nil, exit.Usagef("directory %s: %v", path, err)
 		}
 		files = append(files, found...)
 	}
 	if len(files) == 0 {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("folder %s has no *.yaml, *.yml or *.json", path), "unreadable_file"), "name the file itself")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("directory %s has no *.yaml, *.yml or *.json file", path), "unreadable_file"), "pass the path of the file")
 	}
 	sort.Strings(files)
 	return files, nil
@@ -180,7 +182,7 @@ func (g *Globals) printApplied(response *admin.ApplyResponse, dryRun bool) error
 			p.Printf("%s %s%s\n", names[i], object.Outcome, suffix)
 		}
 		if len(doc.Objects) == 0 {
-			p.Progressf("nothing to apply: there is no configuration of the mesh in the files")
+			p.Progressf("nothing to apply: the files contain no mesh configuration")
 		}
 	}})
 	if err != nil || refused == 0 {
@@ -238,7 +240,7 @@ func errorsIn(findings []findingDoc) int {
 
 // refusal is the error behind exit code 79.
 func refusal(message string) error {
-	return hint.Wrap(hint.Code(errors.New(message), exit.CodeFindings), "each finding says where and how; correct the file and try again, nothing was changed")
+	return hint.Wrap(hint.Code(errors.New(message), exit.CodeFindings), "fix the findings above and try again; nothing was changed")
 }
 
 // count writes "1 error", "2 errors".

@@ -14,7 +14,7 @@ import (
 )
 
 func newAuthz(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "authz", Short: "Say who may call a workload"}
+	c := &cobra.Command{Use: "authz", Short: "Check authorization policies", Example: "  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/"}
 	c.AddCommand(newAuthzCheck(g))
 	return c
 }
@@ -37,20 +37,20 @@ func newAuthzCheck(g *Globals) *cobra.Command {
 	var headers []string
 	c := &cobra.Command{
 		Use:   "check --from NS/ACCOUNT[@CLUSTER] --to WORKLOAD[.NS][:PORT][/PATH]",
-		Short: "Say whether a workload lets a caller in, and which policy decides",
-		Long: `Says whether a workload of this cluster lets a caller in, by the configuration that its sidecar is given: the lists of exports and the
-policies together. Nothing is sent. How the caller gets there is explain route's to say.
+		Short: "Show whether a request is allowed, and which policy decides",
+		Long: `Evaluates a request against the export lists and authorization policies of a workload in this
+cluster. No request is sent. To see how the request is routed, use 'isthmus explain route'.
 
-The caller is a service account of this cluster or of another; - is one without an identity, who calls in clear text. WORKLOAD is an
-instance, or the service account, "app" label or service of several, the first of which is meant.
+--from is a service account in this or another cluster, or - for a plaintext client without an
+identity. WORKLOAD is an instance name, or a service account, "app" label or service; the first
+matching instance is used.
 
-With --from outside, or an address there, it says whether a caller from outside gets in by an ingress gateway of this cluster: --to is
-then the host that it asks for, as HOST[:PORT][/PATH].
+With --from outside or --from IP, the request arrives at an ingress gateway of this cluster, and
+--to is the requested HOST[:PORT][/PATH].
 
-The exit code is 0 if the call is allowed, and 77 if it is not.`,
-		Example: `  isthmus authz check --from shop/storefront --to reviews.shop:8080/
-  isthmus authz check --from shop/caller@east --to reviews.shop:8080/admin --method DELETE
-  isthmus authz check --from 203.0.113.9 --to www.example.com/admin`,
+The exit code is 0 if the request is allowed and 77 if it is denied.`,
+		Example: `  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/
+  isthmus --context west authz check --from shop/caller@east --to reviews.shop:8080/admin --method DELETE`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			request, err := g.authorizeRequest(from, to, ip, headers)
@@ -58,7 +58,7 @@ The exit code is 0 if the call is allowed, and 77 if it is not.`,
 				return err
 			}
 			if request.Method, request.Claims = method, claims; claims != "" && json.Unmarshal([]byte(claims), &map[string]any{}) != nil {
-				return exit.Usagef("--claims %q is no JSON object", claims)
+				return exit.Usagef("--claims %q is not a JSON object", claims)
 			}
 			refused := false
 			err = g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -77,12 +77,12 @@ The exit code is 0 if the call is allowed, and 77 if it is not.`,
 		},
 	}
 	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "who calls, NAMESPACE/ACCOUNT[@CLUSTER], - for clear text, or outside or an ADDRESS there")
-	flags.StringVar(&to, "to", "", "whom it calls, WORKLOAD[.NAMESPACE][:PORT][/PATH]")
+	flags.StringVar(&from, "from", "", "client: NAMESPACE/ACCOUNT[@CLUSTER], - for plaintext, or outside or an IP address for ingress traffic")
+	flags.StringVar(&to, "to", "", "destination: WORKLOAD[.NAMESPACE][:PORT][/PATH]")
 	flags.StringVar(&method, "method", "GET", "HTTP method")
-	flags.StringArrayVar(&headers, "header", nil, "header of the request, k=v; may be repeated")
-	flags.StringVar(&ip, "ip", "", "address from which it calls, for policies that ask for it")
-	flags.StringVar(&claims, "claims", "", `claims of a token that is rightly signed and still good, as JSON: {"iss": "…", "sub": "…"}`)
+	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")
+	flags.StringVar(&ip, "ip", "", "client IP address, for policies that match on it")
+	flags.StringVar(&claims, "claims", "", `claims of a JWT that is assumed valid, as JSON: {"iss": "…", "sub": "…"}`)
 	must(c.MarkFlagRequired("from"))
 	must(c.MarkFlagRequired("to"))
 	return c
@@ -98,7 +98,7 @@ func (g *Globals) authorizeRequest(from, to, ip string, headers []string) (*admi
 		Address: ip, Workload: target.GetHost(), WorkloadNamespace: target.GetNamespace(), Port: target.GetPort(), Path: target.GetPath(), Headers: target.GetHeaders(),
 	}
 	if _, err := netip.ParseAddr(ip); ip != "" && err != nil {
-		return nil, exit.Usagef("--ip %q is not an address", ip)
+		return nil, exit.Usagef("--ip %q is not an IP address", ip)
 	}
 	if _, err := netip.ParseAddr(from); err == nil {
 		request.Outside, request.Address = true, from
@@ -130,13 +130,13 @@ func verb(doc authzDoc) string {
 	if doc.Allowed {
 		return "allowed"
 	}
-	return "refused"
+	return "denied"
 }
 
 func printRuling(p *output.Printer, doc authzDoc, from string) {
 	color, caller := output.Green, from
 	if from == "-" {
-		caller = "clear text"
+		caller = "plaintext"
 	}
 	if !doc.Allowed {
 		color = output.Red

@@ -31,12 +31,15 @@ func newCheck(g *Globals) *cobra.Command {
 	var before bool
 	c := &cobra.Command{
 		Use:   "check",
-		Short: "Check that the control plane and what it depends on are well",
-		Long: `Checks the control plane and what it depends on. Exit code 1 if a check fails; a control plane that cannot be reached is a failed check.
+		Short: "Check the health of the control plane and its dependencies",
+		Long: `Checks the control plane, its proxies, its certificates and its connections to other clusters. The
+exit code is 1 if a check fails or the control plane is unreachable.
 
-With --pre a cluster of Kubernetes is checked into which isthmus install is to put a control plane; nothing is changed there.
+--pre checks whether a Kubernetes cluster is ready for 'isthmus install', and changes nothing.
 
-With --at there are the checks of what is remembered: the state, the federation, the other clusters, the proxies.`,
+--at runs only the checks that have history: state, federation, peers, services and proxies.`,
+		Example: `  isthmus --context east check
+  isthmus --context east check --pre`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if before {
@@ -53,7 +56,7 @@ With --at there are the checks of what is remembered: the state, the federation,
 				return err
 			}
 			if !g.at.IsZero() {
-				g.Printer.Progressf("the registry, disks, certificates and whatever else takes a look are known of the present only, and left out")
+				g.Printer.Progressf("checks without history (registry, disk, certificates and others) are omitted with --at")
 			}
 			if err != nil {
 				if hint.Of(err) == "" {
@@ -64,7 +67,7 @@ With --at there are the checks of what is remembered: the state, the federation,
 			return g.printChecks(doc)
 		},
 	}
-	c.Flags().BoolVar(&before, "pre", false, "check a cluster of Kubernetes before isthmus install")
+	c.Flags().BoolVar(&before, "pre", false, "check a Kubernetes cluster before installation")
 	return g.dated(c)
 }
 
@@ -140,8 +143,10 @@ func newVersion(g *Globals) *cobra.Command {
 	var clientOnly bool
 	c := &cobra.Command{
 		Use:   "version",
-		Short: "Show the version of this program and of the control plane",
-		Args:  cobra.NoArgs,
+		Short: "Show the CLI and control plane versions",
+		Example: `  isthmus --context east version
+  isthmus version --client`,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			doc := versionDoc{Client: version.Get()}
 			var unreached error // the client's part is printed all the same
@@ -158,7 +163,7 @@ func newVersion(g *Globals) *cobra.Command {
 			return errors.Join(unreached, err)
 		},
 	}
-	c.Flags().BoolVar(&clientOnly, "client", false, "this program only; asks no control plane")
+	c.Flags().BoolVar(&clientOnly, "client", false, "show only the CLI version; do not contact a control plane")
 	return c
 }
 
@@ -169,6 +174,6 @@ func printVersion(p *output.Printer, doc versionDoc) {
 	}
 	p.Printf("control plane: %s\n", output.Clean(doc.ControlPlane.Version))
 	if doc.ControlPlane.Version != doc.Client.Version {
-		p.Progressf("isthmus: warning: client and control plane are of different versions; use the isthmus that came with the control plane")
+		p.Progressf("isthmus: warning: the CLI and the control plane have different versions; use the CLI from the control plane's release")
 	}
 }

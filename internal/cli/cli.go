@@ -98,9 +98,9 @@ func advice(number int, command *cobra.Command) string {
 	case exit.Usage:
 		return "see " + command.CommandPath() + " --help"
 	case exit.Timeout:
-		return "try again, with a longer --timeout if the control plane is busy; isthmus check says how it is"
+		return "try again with a longer --timeout, or run 'isthmus check'"
 	case exit.Unreachable:
-		return "see whether the control plane runs: isthmus check"
+		return "check that the control plane is running: isthmus check"
 	case exit.NotAllowed:
 		return "run this as the user who started the control plane"
 	}
@@ -110,26 +110,34 @@ func advice(number int, command *cobra.Command) string {
 func newRoot(g *Globals) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "isthmus",
-		Short: "Join clusters into one service mesh",
-		Long: `Isthmus joins the service meshes of many clusters: each keeps its own control plane, and exported services are
-called across clusters with mTLS from workload to workload.
+		Short: "Manage an Isthmus multi-cluster service mesh",
+		Long: `Isthmus is a multi-cluster service mesh. Each cluster runs its own control plane, and workloads call
+exported services in other clusters over end-to-end mTLS.
 
-Results go to stdout, everything else to stderr; -o json is stable. Exit codes: 0 done, 1 failed, 2 differences found,
-64 wrong usage, 69 control plane unreachable, 75 timed out, 77 not allowed, 79 findings of level error, 130 interrupted.`,
+Select a cluster with --context (Kubernetes), --cluster (the local demo) or --admin (a control
+plane's Unix socket). Examples use --context; in the demo, write --cluster instead.
+
+Results go to stdout and everything else to stderr. The output of -o json is stable.
+
+Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 control plane unreachable,
+75 timeout, 77 not allowed, 79 configuration errors found, 130 interrupted.`,
+		Example: `  isthmus demo up
+  isthmus install --context east --cluster east --federation mesh.example.com
+  isthmus --context east check`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
 	flags := root.PersistentFlags()
-	flags.StringVar(&g.Cluster, "cluster", "", "cluster to speak to, of the demo in --dir")
-	flags.StringVar(&g.Dir, "dir", "", "folder of the demo (ISTHMUS_DEMO_DIR; default: below the user's state directory)")
-	flags.StringVar(&g.Admin, "admin", "", "admin socket of a control plane (ISTHMUS_ADMIN)")
-	flags.StringVar(&g.Kubernetes.Context, "context", "", "context of kubectl's that leads to a cluster with a control plane")
-	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "file with the context (default: KUBECONFIG, else ~/.kube/config)")
+	flags.StringVar(&g.Cluster, "cluster", "", "demo cluster to use (env ISTHMUS_CLUSTER)")
+	flags.StringVar(&g.Dir, "dir", "", "demo directory (env ISTHMUS_DEMO_DIR; default: in the user's state directory)")
+	flags.StringVar(&g.Admin, "admin", "", "path of a control plane's admin socket (env ISTHMUS_ADMIN)")
+	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use")
+	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "kubeconfig file (default: KUBECONFIG, else ~/.kube/config)")
 	must(root.MarkPersistentFlagFilename("kubeconfig"))
-	flags.StringVarP(&g.Namespace, "namespace", "n", "", "namespace")
-	flags.BoolVarP(&g.AllNamespaces, "all-namespaces", "A", false, "all namespaces")
+	flags.StringVarP(&g.Namespace, "namespace", "n", "", "namespace to use")
+	flags.BoolVarP(&g.AllNamespaces, "all-namespaces", "A", false, "use all namespaces")
 	flags.StringVarP(&g.format, "output", "o", "", "output format: "+strings.Join(output.Formats, ", ")+" (default table)")
-	flags.DurationVar(&g.Timeout, "timeout", 30*time.Second, "give up after this time")
+	flags.DurationVar(&g.Timeout, "timeout", 30*time.Second, "maximum time to wait for the command")
 	must(root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(output.Formats, cobra.ShellCompDirectiveNoFileComp)))
 
 	root.AddCommand(newApply(g), newAnalyze(g), newGet(g), newDelete(g), newInstall(g), newUninstall(g), newCluster(g), newService(g), newProxy(g), newTrust(g), newFederation(g), newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newSecret(g), newRateLimit(g), newStat(g), newTop(g), newEdges(g), newObserve(g), newCheck(g), newVersion(g), newTrace(g), newTap(g), newLog(g), newEvents(g), newDiff(g))
@@ -138,7 +146,18 @@ Results go to stdout, everything else to stderr; -o json is stable. Exit codes: 
 		root.AddCommand(build(g))
 	}
 	root.InitDefaultCompletionCmd() // now, so that prepare sees it too
+	addCompletionExamples(root)
 	return root
+}
+
+// addCompletionExamples gives cobra's generated completion commands an example, as every other command has.
+func addCompletionExamples(root *cobra.Command) {
+	completion, _, err := root.Find([]string{"completion"})
+	must(err)
+	completion.Example = "  source <(isthmus completion bash)"
+	for _, shell := range completion.Commands() {
+		shell.Example = "  " + shell.CommandPath() + " > isthmus." + shell.Name()
+	}
 }
 
 // prepare makes every command below c of the same manner: a command that only groups others wants one of them, and
@@ -194,10 +213,10 @@ func (g *Globals) complete() error {
 		g.Dir = g.config.Env("ISTHMUS_DEMO_DIR")
 	}
 	if g.Timeout <= 0 {
-		return exit.Usagef("--timeout %v is not positive", g.Timeout)
+		return exit.Usagef("--timeout %v must be positive", g.Timeout)
 	}
 	if g.AllNamespaces && g.Namespace != "" {
-		return exit.Usagef("-A and -n %s exclude each other", g.Namespace)
+		return exit.Usagef("-A and -n %s cannot be used together", g.Namespace)
 	}
 	return nil
 }

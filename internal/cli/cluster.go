@@ -19,7 +19,7 @@ import (
 )
 
 func newCluster(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "cluster", Short: "Found, join, leave and show a federation of clusters"}
+	c := &cobra.Command{Use: "cluster", Short: "Create, join, leave and inspect a federation of clusters", Example: "  isthmus --context east cluster list"}
 	c.AddCommand(newClusterInit(g), newToken(g), newClusterJoin(g), newClusterLeave(g), newClusterEvict(g), newClusterBlock(g), newClusterUnblock(g), newClusterGrant(g), newClusterUngrant(g), newClusterList(g), newClusterStatus(g))
 	return c
 }
@@ -65,14 +65,17 @@ func newClusterInit(g *Globals) *cobra.Command {
 	var ca caFlags
 	c := &cobra.Command{
 		Use:   "init NAME --federation F",
-		Short: "Make this cluster the authority of a new federation",
-		Long: `Makes the control plane the authority of a new federation: it makes and holds the root of trust, and alone issues
-tokens and admits clusters. A recovery file is written, encrypted with a passphrase: with both, another member can
-take the authority's place. The passphrase is shown once unless it was given.
+		Short: "Create a federation with this cluster as its authority",
+		Long: `Creates a federation. This cluster becomes the authority cluster: it generates and holds the root CA
+key, issues join tokens and admits members.
 
-With --ca spire a SPIRE server signs for the cluster's workloads, below the cluster's own authority. It has to run; where it
-does not, the error says with which configuration, and nothing is founded.`,
-		Example: "  isthmus cluster init east --federation mesh.example.com --region eu --gateway 192.0.2.10:15443",
+The command also writes an encrypted recovery file. With the file and its passphrase, another member
+can replace a lost authority cluster. A generated passphrase is shown only once.
+
+With --ca spire, a SPIRE server issues this cluster's workload certificates under the cluster's
+intermediate CA. If that server is not running, nothing is created and the error shows the
+configuration to start it with.`,
+		Example: "  isthmus --context east cluster init east --federation mesh.example.com --region eu",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := checkNames(args[0], federation); err != nil {
@@ -98,16 +101,16 @@ does not, the error says with which configuration, and nothing is founded.`,
 					p.Printf("recovery file: %s\n", doc.RecoveryFile)
 					if doc.Passphrase != "" {
 						p.Printf("passphrase:    %s\n", doc.Passphrase)
-						p.Progressf("the passphrase is not shown again: keep it and the recovery file away from this machine, and apart")
+						p.Progressf("the passphrase is not shown again; store it and the recovery file separately, off this machine")
 					}
 				}})
 			})
 		},
 	}
-	c.Flags().StringVar(&federation, "federation", "", "DNS name of the federation, two labels or more")
+	c.Flags().StringVar(&federation, "federation", "", "DNS name of the federation, with at least two labels")
 	c.Flags().StringVar(&region, "region", "", "region of this cluster")
-	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT where other clusters reach this one; may be repeated")
-	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the recovery file's passphrase, - for stdin (default: one is made)")
+	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT of this cluster's east-west gateway, as other clusters reach it; repeatable")
+	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the passphrase for the recovery file, - for stdin (default: generate one)")
 	ca.add(c)
 	must(c.MarkFlagRequired("federation"))
 	return c
@@ -162,12 +165,17 @@ func newClusterJoin(g *Globals) *cobra.Command {
 	var ca caFlags
 	c := &cobra.Command{
 		Use:   "join --token T",
-		Short: "Join the federation that made a token",
-		Long: `Joins the federation whose authority made the token. The token says which cluster this becomes; with --cluster it must
-be that one. On a member it fails and changes nothing, unless the token was made with --rejoin: then that member keeps its
-place and its data, and gets a new certificate. --token - reads the token from stdin. With --ca spire a SPIRE server signs
-for the cluster's workloads, as with cluster init; the token is not used up before that server is ready.`,
-		Example: "  isthmus --cluster west cluster join --token isth1... --region us --gateway 192.0.2.20:15443",
+		Short: "Join a federation with a join token",
+		Long: `Joins the federation that issued the token. The token sets this cluster's name; in the demo it must
+match --cluster.
+
+On a cluster that is already a member, the command fails and changes nothing, unless the token was
+created with --rejoin. A rejoining member keeps its name and data and gets a new intermediate CA
+certificate.
+
+With --ca spire, a SPIRE server issues this cluster's workload certificates. The token is not
+consumed until that server is ready.`,
+		Example: "  isthmus --context east cluster token create west --namespaces shop | isthmus --context west cluster join --token -",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			spire, err := ca.spire()
@@ -203,9 +211,9 @@ for the cluster's workloads, as with cluster init; the token is not used up befo
 			})
 		},
 	}
-	c.Flags().StringVar(&token, "token", "", "the token, - to read it from stdin")
+	c.Flags().StringVar(&token, "token", "", "join token, or - to read it from stdin")
 	c.Flags().StringVar(&region, "region", "", "region of this cluster")
-	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT where other clusters reach this one; may be repeated")
+	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT of this cluster's east-west gateway, as other clusters reach it; repeatable")
 	ca.add(c)
 	must(c.MarkFlagRequired("token"))
 	return c
@@ -236,19 +244,20 @@ func newClusterList(g *Globals) *cobra.Command {
 	return g.dated(&cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "Show the federation's clusters as this one sees them",
-		Long: `Shows the federation's clusters as this one sees them. -o wide adds the number of services that each exports, as
-this cluster has them, and how each says that it is, which it does every 30 seconds:
+		Short:   "List the federation's clusters",
+		Long: `Lists the federation's clusters as this cluster sees them. -o wide adds the number of services that
+each exports and the health summary that each sends every 30 seconds:
 
-  SERVICES   that are well / of which more than 1 call in 20 fails / of which no instance answers
-  PROXIES    that have taken their configuration / that have not yet
-  REQUESTS, FAILED, P99  of the calls to it in those 30 seconds
-  FINDINGS   errors / warnings of isthmus analyze
-  EXPIRES    what ends first of its certificates, and when
-  TOLD       how long ago that was, by the clock of this cluster; "stale" after three such times
+  SERVICES   healthy / more than 5% of requests fail / no healthy endpoint
+  PROXIES    synced / not synced
+  REQUESTS, FAILED, P99   requests to the cluster in those 30 seconds
+  FINDINGS   configuration errors / warnings
+  EXPIRES    the certificate that expires first
+  REPORTED   age of the summary; "stale" after three missed summaries
 
-"-" is unknown, which is not 0.`,
-		Args: cobra.NoArgs,
+"-" means unknown, not 0.`,
+		Example: "  isthmus --context east cluster list -o wide",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				response, err := cp.federation.ListClusters(ctx, &admin.ListClustersRequest{})
@@ -295,7 +304,7 @@ func printClusters(p *output.Printer, clusters []clusterDoc) {
 		}
 		grid.Cells(row...)
 	}
-	grid.Print(p, "this cluster is in no federation; found one with: isthmus cluster init, or join one with: isthmus cluster join")
+	grid.Print(p, "this cluster is not in a federation; create one with 'isthmus cluster init' or join one with 'isthmus cluster join'")
 }
 
 // statusDoc is cluster status in JSON.
@@ -335,9 +344,10 @@ func stateOf(s *admin.StatusResponse) string {
 
 func newClusterStatus(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "status",
-		Short: "Show what this control plane is and whether it serves",
-		Args:  cobra.NoArgs,
+		Use:     "status",
+		Short:   "Show this cluster's name, role and readiness",
+		Example: "  isthmus --context east cluster status",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				s, err := cp.federation.Status(ctx, &admin.StatusRequest{})
@@ -357,7 +367,7 @@ func newClusterStatus(g *Globals) *cobra.Command {
 						output.Cell{Text: fmt.Sprintf("%d.%d", doc.DocumentTerm, doc.DocumentSeq)}, output.Cell{Text: doc.Version}, output.Cell{Text: strings.Join(doc.Gateways, ",")})
 					grid.Print(p, "")
 					if o := doc.Observing; o.Clusters > 0 {
-						p.Printf("\n%d other clusters tell of their calls every %g s: %.0f bytes/s\n", o.Clusters, float64(o.PeriodMs)/1000, o.BytesPerSecond)
+						p.Printf("\n%d other clusters report metrics every %g s: %.0f bytes/s\n", o.Clusters, float64(o.PeriodMs)/1000, o.BytesPerSecond)
 					}
 				}})
 			})

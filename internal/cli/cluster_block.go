@@ -23,11 +23,15 @@ type blockDoc struct {
 func newClusterBlock(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "block NAME",
-		Short: "Refuse another cluster here, whatever the federation says",
-		Long: `Ends this cluster's dealings with another one: its certificates and requests are refused, what it has open is cut within
-seconds, its services are forgotten, and its control plane is not spoken to. All other clusters go on with it, and it stays a
-member. It lasts until isthmus cluster unblock. To throw it out of the federation: isthmus cluster evict, on the authority.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Block traffic from and to another cluster, in this cluster only",
+		Long: `Blocks another member in this cluster only. Its certificates and requests are rejected, its open
+connections close within seconds, its services are removed, and its control plane is no longer
+contacted. It remains a member, and other clusters are not affected.
+
+The block lasts until 'isthmus cluster unblock'. To remove a cluster from the federation, run
+'isthmus cluster evict' on the authority cluster.`,
+		Example: "  isthmus --context east cluster block west",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.block(c.Context(), &admin.BlockClusterRequest{Cluster: args[0], WaitMs: g.patience(c, blockPatience).Milliseconds()})
 		},
@@ -36,9 +40,10 @@ member. It lasts until isthmus cluster unblock. To throw it out of the federatio
 
 func newClusterUnblock(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "unblock NAME",
-		Short: "Deal with a blocked cluster again",
-		Args:  cobra.ExactArgs(1),
+		Use:     "unblock NAME",
+		Short:   "Unblock a blocked cluster",
+		Example: "  isthmus --context east cluster unblock west",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.block(c.Context(), &admin.BlockClusterRequest{Cluster: args[0], Unblock: true})
 		},
@@ -57,7 +62,7 @@ func (g *Globals) block(ctx context.Context, request *admin.BlockClusterRequest)
 		doc := blockDoc{Cluster: request.GetCluster(), Blocked: r.GetBlocked(), TrustedBy: trustedDocs(r.GetTrustedBy())}
 		err = g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
 			if doc.Blocked {
-				p.Printf("cluster %s is blocked here; isthmus cluster unblock %s undoes it\n", doc.Cluster, doc.Cluster)
+				p.Printf("cluster %s is blocked in this cluster; to undo: isthmus cluster unblock %s\n", doc.Cluster, doc.Cluster)
 			} else {
 				p.Printf("cluster %s is not blocked\n", doc.Cluster)
 			}
@@ -65,6 +70,6 @@ func (g *Globals) block(ctx context.Context, request *admin.BlockClusterRequest)
 		if err != nil {
 			return err
 		}
-		return stillTrusted(doc.Cluster, doc.TrustedBy, "it is blocked all the same; see what keeps them with isthmus proxy status")
+		return stillTrusted(doc.Cluster, doc.TrustedBy, "the block is in effect; find out why these proxies are not synced: isthmus proxy status")
 	})
 }

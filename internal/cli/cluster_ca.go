@@ -12,7 +12,7 @@ import (
 type caFlags struct{ ca, socket string }
 
 func (f *caFlags) add(c *cobra.Command) {
-	c.Flags().StringVar(&f.ca, "ca", "isthmus", "who signs for this cluster's workloads: isthmus or spire")
+	c.Flags().StringVar(&f.ca, "ca", "isthmus", "CA that issues this cluster's workload certificates: isthmus or spire")
 	c.Flags().StringVar(&f.socket, "spire-socket", "", "with --ca spire: the admin socket of this cluster's SPIRE server")
 }
 
@@ -20,11 +20,11 @@ func (f *caFlags) add(c *cobra.Command) {
 func (f *caFlags) spire() (string, error) {
 	switch {
 	case f.ca != "isthmus" && f.ca != "spire":
-		return "", exit.Usagef("--ca %s: it is isthmus or spire", f.ca)
+		return "", exit.Usagef("--ca %s: must be isthmus or spire", f.ca)
 	case f.ca == "spire" && f.socket == "":
 		return "", exit.Usagef("--ca spire needs --spire-socket PATH, the admin socket of this cluster's SPIRE server")
 	case f.ca == "isthmus" && f.socket != "":
-		return "", exit.Usagef("--spire-socket is for --ca spire")
+		return "", exit.Usagef("--spire-socket requires --ca spire")
 	case f.socket == "":
 		return "", nil
 	}

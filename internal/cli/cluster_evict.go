@@ -44,14 +44,16 @@ func newClusterEvict(g *Globals) *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "evict NAME",
-		Short: "Throw a cluster out of the federation, for good",
-		Long: `Throws a cluster out of the federation. It runs on the authority, and the cluster is not asked. Every other cluster then
-refuses its certificates and each request on connections that it has open, cuts what it has open within seconds, and forgets
-its services. The connections of others are left alone. No cluster can join under its name before its certificates have ended.
+		Short: "Permanently remove a cluster from the federation",
+		Long: `Removes a cluster from the federation without its consent. Run it on the authority cluster. All
+other members then reject the cluster's certificates and requests, close its connections within
+seconds, and remove its services. Other connections are not affected. The name stays reserved until
+the cluster's certificates expire.
 
-The command waits until nobody trusts the cluster any more. Whoever still may is named, with exit code 75: the cluster is
-evicted all the same, and a cluster that is away refuses it as soon as it is back.`,
-		Example: `  isthmus --cluster east cluster evict west --reason "its keys were found in a public bucket"`,
+The command waits until no member or proxy trusts the cluster. If some still might, it lists them
+and exits with code 75. The eviction still applies, and an unreachable member enforces it when it
+reconnects.`,
+		Example: "  isthmus --context east cluster evict west --reason \"keys were leaked\"",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			name, patience := args[0], g.patience(c, evictPatience)
@@ -75,7 +77,7 @@ evicted all the same, and a cluster that is away refuses it as soon as it is bac
 					g.Printer.Progressf("isthmus: warning: %s", output.Clean(warning))
 				}
 				err = g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + name}, Text: func(p *output.Printer) {
-					p.Printf("cluster %s is evicted; no cluster can join under its name until %s\n", name, doc.BurntUntil)
+					p.Printf("cluster %s is evicted; its name is reserved until %s\n", name, doc.BurntUntil)
 					if doc.RecoveryPassphrase != nil {
 						p.Printf("the recovery file has a new passphrase, which is not shown again: %s\n", *doc.RecoveryPassphrase)
 					}
@@ -83,12 +85,12 @@ evicted all the same, and a cluster that is away refuses it as soon as it is bac
 				if err != nil {
 					return err
 				}
-				return stillTrusted(name, doc.TrustedBy, "it is evicted all the same; whoever is away refuses it when it is back: isthmus cluster list")
+				return stillTrusted(name, doc.TrustedBy, "the eviction is in effect, and unreachable members enforce it when they reconnect; see isthmus cluster list")
 			})
 		},
 	}
-	c.Flags().StringVar(&reason, "reason", "", "why, for the log")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	c.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return c
 }
 
@@ -113,9 +115,9 @@ func (g *Globals) agreeToEvict(ctx context.Context, name string) error {
 		return err
 	}
 	if !output.IsTerminal(g.In) {
-		return hint.Wrap(hint.Code(fmt.Errorf("evict cluster %q: nobody is there to be asked", name), exit.CodeNotAllowed), "it cannot be undone; --yes does it without a question")
+		return hint.Wrap(hint.Code(fmt.Errorf("evict cluster %q: confirmation is required, but stdin is not a terminal", name), exit.CodeNotAllowed), "eviction cannot be undone; pass --yes to confirm")
 	}
-	g.Printer.Progressf("cluster %s is about to be thrown out: what it has open is cut, and to come back it has to join under another name", name)
+	g.Printer.Progressf("cluster %s is about to be evicted: its connections will close, and it can return only under another name", name)
 	if err := g.confirm(ctx, "evict it?"); err != nil {
 		return fmt.Errorf("cluster %s stays a member: %w", name, err)
 	}

@@ -19,10 +19,11 @@ type grantDoc struct {
 func newClusterGrant(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "grant NAME NAMESPACE...",
-		Short: "Let a cluster export from more namespaces",
-		Long: `Lets a member export services from more namespaces than those that its token named; "*" is all of them. It runs on the authority, and counts
-everywhere within moments. isthmus cluster ungrant takes them back: what the cluster exports from there is then refused by all others.`,
-		Example: "  isthmus --cluster east cluster grant west bank",
+		Short: "Allow a cluster to export from more namespaces",
+		Long: `Allows a member to export services from namespaces that its join token did not list; "*" means all.
+Run it on the authority cluster. The change reaches all members within seconds. To revoke a grant,
+use 'isthmus cluster ungrant'.`,
+		Example: "  isthmus --context east cluster grant west bank",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.grant(c.Context(), &admin.GrantNamespacesRequest{Cluster: args[0], Namespaces: args[1:]})
@@ -32,9 +33,10 @@ everywhere within moments. isthmus cluster ungrant takes them back: what the clu
 
 func newClusterUngrant(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "ungrant NAME NAMESPACE...",
-		Short: "Take namespaces back from a cluster, which it may export from",
-		Args:  cobra.MinimumNArgs(2),
+		Use:     "ungrant NAME NAMESPACE...",
+		Short:   "Revoke a cluster's permission to export from namespaces",
+		Example: "  isthmus --context east cluster ungrant west bank",
+		Args:    cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.grant(c.Context(), &admin.GrantNamespacesRequest{Cluster: args[0], Namespaces: args[1:], TakeBack: true})
 		},

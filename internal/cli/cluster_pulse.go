@@ -78,7 +78,7 @@ func docOfPulse(c *admin.Cluster) *pulseDoc {
 	return doc
 }
 
-var pulseHeader = []string{"SERVICES", "PROXIES", "REQUESTS", "FAILED", "P99", "FINDINGS", "EXPIRES", "TOLD"}
+var pulseHeader = []string{"SERVICES", "PROXIES", "REQUESTS", "FAILED", "P99", "FINDINGS", "EXPIRES", "REPORTED"}
 
 // cells are as pulseHeader says.
 func (d *pulseDoc) cells(now time.Time) []output.Cell {

@@ -92,7 +92,7 @@ func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 func (g *Globals) dialer() (func(context.Context) (net.Conn, error), error) {
 	if g.inKubernetes() {
 		if g.Admin != "" || g.Cluster != "" {
-			return nil, exit.Usagef("--context and --kubeconfig name a control plane as --admin and --cluster do: give one")
+			return nil, exit.Usagef("--context and --kubeconfig cannot be combined with --admin or --cluster")
 		}
 		platform, err := g.platform()
 		if err != nil {
@@ -129,8 +129,8 @@ func (g *Globals) AdminSocket() (string, error) {
 	if _, err := os.Stat(g.config.DefaultSocket); err == nil {
 		return g.config.DefaultSocket, nil
 	}
-	return "", hint.Wrap(exit.Usagef("no cluster is named and %s does not exist", g.config.DefaultSocket),
-		"name a cluster of the demo with --cluster (east, west, north), or a control plane's socket with --admin")
+	return "", hint.Wrap(exit.Usagef("no cluster selected, and %s does not exist", g.config.DefaultSocket),
+		"select one with --context (Kubernetes), --cluster (demo: east, west, north) or --admin (a control plane's socket)")
 }
 
 // DemoCluster is the name of the cluster that the flags or the environment choose, for what works in a demo only.
@@ -143,18 +143,18 @@ func (g *Globals) DemoCluster() (string, error) {
 		outside = err == nil
 	}
 	if outside {
-		err := errors.New("this works in a demo only so far, and the control plane that was named is in none")
-		return "", hint.Wrap(hint.Code(err, "not_a_demo"), "start one with isthmus demo up, and name one of its clusters: --cluster east")
+		err := errors.New("this command works only in the demo, and the selected control plane is not part of one")
+		return "", hint.Wrap(hint.Code(err, "not_a_demo"), "start the demo with 'isthmus demo up', then select one of its clusters: --cluster east")
 	}
 	if named == "" {
-		return "", hint.Wrap(exit.Usagef("no cluster is named"), "name a cluster of the demo with --cluster (east, west, north)")
+		return "", hint.Wrap(exit.Usagef("no cluster selected"), "select a demo cluster with --cluster (east, west, north)")
 	}
 	return named, nil
 }
 
 func (g *Globals) locate(cluster string) (string, error) {
 	if g.config.Locate == nil {
-		return "", exit.Usagef("--cluster %s: this program knows no demo; use --admin", cluster)
+		return "", exit.Usagef("--cluster %s: this build does not include the demo; use --admin", cluster)
 	}
 	socket, err := g.config.Locate(g.Dir, cluster)
 	if err != nil && hint.CodeOf(err) == "" {
@@ -187,11 +187,11 @@ func explainDial(socket string, err error) error {
 	failed := fmt.Errorf("connect to the control plane at %s: %w", socket, cause)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "nothing runs there; start it (isthmus demo up, or isthmus-controlplane), or name another with --cluster or --admin")
+		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "no control plane is running there; start one ('isthmus demo up' or isthmus-controlplane), or select another with --context, --cluster or --admin")
 	case errors.Is(err, fs.ErrPermission):
 		return hint.Wrap(hint.Code(failed, exit.CodeNotAllowed), "only the user who started the control plane may use its admin socket")
 	case cause == syscall.ECONNREFUSED:
-		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "the control plane is not running (its socket was left behind); start it again: in the demo, isthmus demo fault restore CLUSTER/controlplane")
+		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "the control plane is not running (the socket is stale); restart it, in the demo with: isthmus demo fault restore CLUSTER/controlplane")
 	}
 	return hint.Code(failed, exit.CodeUnreachable)
 }

@@ -48,20 +48,19 @@ func newCredential(g *Globals) *cobra.Command {
 	var ttl time.Duration
 	c := &cobra.Command{
 		Use:   "credential NAME --out DIR",
-		Short: "Let a program elsewhere read the metrics, by a certificate",
-		Long: `Makes a key and a certificate by which a program on another machine reads what isthmus observe serve gives on this one, and writes them
-into a new folder, with the authority that the server is known by and a job for Prometheus. It can read and nothing else: the mesh does not
-know these certificates.
+		Short: "Create a client certificate for reading metrics remotely",
+		Long: `Creates a key and a client certificate with which a remote client can read the APIs of 'isthmus
+observe serve'. It writes them to a new directory, with the server's CA certificate and a Prometheus
+scrape configuration. The certificate is read-only and is not a mesh identity.
 
-The control plane has to listen: isthmus-controlplane --observe-listen HOST:PORT. Give each program a credential of its own, so that one
-can be revoked. Before one ends, make another of the same name: both count.`,
-		Example: `  isthmus observe credential grafana --out grafana-credential
-  isthmus observe credential list
-  isthmus observe credential revoke grafana`,
-		Args: cobra.ExactArgs(1),
+The control plane must run with --observe-listen HOST:PORT. Give each client its own credential, so
+that you can revoke it separately. To renew a credential, create another with the same name; both
+stay valid.`,
+		Example: "  isthmus --context east observe credential grafana --out grafana-credential",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if out == "" {
-				return exit.Usagef("--out is missing: the folder to write the credential into")
+				return exit.Usagef("--out is required: the directory to write the credential to")
 			}
 			if ttl < time.Minute {
 				return exit.Usagef("--ttl %v is less than a minute", ttl)
@@ -83,14 +82,14 @@ can be revoked. Before one ends, make another of the same name: both count.`,
 					return err
 				}
 				if err := writeCredential(out, key, r); err != nil {
-					return hint.Wrapf(fmt.Errorf("write credential %s: %w", args[0], err), "isthmus observe credential revoke %s takes it back; then choose another --out", args[0])
+					return hint.Wrapf(fmt.Errorf("write credential %s: %w", args[0], err), "revoke it with 'isthmus observe credential revoke %s', then choose another --out", args[0])
 				}
 				return g.printIssued(out, r)
 			})
 		},
 	}
-	c.Flags().StringVar(&out, "out", "", "folder to write the files into; it must not have any yet (required)")
-	c.Flags().DurationVar(&ttl, "ttl", 30*24*time.Hour, "how long it counts")
+	c.Flags().StringVar(&out, "out", "", "new or empty directory to write the files to (required)")
+	c.Flags().DurationVar(&ttl, "ttl", 30*24*time.Hour, "lifetime of the certificate")
 	c.AddCommand(newCredentialList(g), newCredentialRevoke(g))
 	return c
 }
@@ -102,9 +101,9 @@ func checkEmpty(dir string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("look at --out: %w", err)
+		return fmt.Errorf("check --out: %w", err)
 	case len(entries) > 0:
-		return hint.Wrap(hint.Code(fmt.Errorf("%s is not empty, and nothing in it is replaced", dir), "exists"), "choose a folder that is new")
+		return hint.Wrap(hint.Code(fmt.Errorf("%s is not empty", dir), "exists"), "choose a new directory; existing files are never overwritten")
 	}
 	return nil
 }
@@ -174,9 +173,9 @@ scrape_configs:
 func (g *Globals) printIssued(dir string, r *admin.IssueCredentialResponse) error {
 	doc := issuedDoc{docOfCredential(r.GetCredential()), dir, optional(r.GetAddress())}
 	return g.Printer.Print(output.View{Doc: doc, Names: []string{"credential/" + doc.Name}, Text: func(p *output.Printer) {
-		p.Printf("credential %s is in %s, and counts until %s\n", doc.Name, dir, doc.Ends.Format(time.RFC3339))
+		p.Printf("credential %s is in %s and is valid until %s\n", doc.Name, dir, doc.Ends.Format(time.RFC3339))
 		if doc.Address == nil {
-			p.Progressf("this control plane does not listen yet: start it with --observe-listen HOST:PORT")
+			p.Progressf("this control plane does not serve remote clients yet: start it with --observe-listen HOST:PORT")
 		}
 		host, port, err := net.SplitHostPort(listensAt(r))
 		if err != nil {
@@ -190,9 +189,10 @@ func (g *Globals) printIssued(dir string, r *admin.IssueCredentialResponse) erro
 
 func newCredentialList(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "list",
-		Short: "Show the credentials that count",
-		Args:  cobra.NoArgs,
+		Use:     "list",
+		Short:   "List valid credentials",
+		Example: "  isthmus --context east observe credential list",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				r, err := cp.observers.ListCredentials(ctx, &admin.ListCredentialsRequest{})
@@ -205,7 +205,7 @@ func newCredentialList(g *Globals) *cobra.Command {
 					names = append(names, "credential/"+one.GetName())
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
-					grid := output.NewGrid("NAME", "CREATED", "ENDS", "SERIAL")
+					grid := output.NewGrid("NAME", "CREATED", "EXPIRES", "SERIAL")
 					for _, d := range doc.Items {
 						grid.Row(d.Name, d.Created.Format(time.RFC3339), d.Ends.Format(time.RFC3339), d.Serial)
 					}
@@ -218,9 +218,10 @@ func newCredentialList(g *Globals) *cobra.Command {
 
 func newCredentialRevoke(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "revoke NAME",
-		Short: "Take back the credentials of a name, and end what they have open",
-		Args:  cobra.ExactArgs(1),
+		Use:     "revoke NAME",
+		Short:   "Revoke all credentials with a name and close their connections",
+		Example: "  isthmus --context east observe credential revoke grafana",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				r, err := cp.observers.RevokeCredential(ctx, &admin.RevokeCredentialRequest{Name: args[0]})

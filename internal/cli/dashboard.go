@@ -23,8 +23,8 @@ type window struct {
 }
 
 func (w *window) flags(c *cobra.Command) {
-	c.Flags().Uint16Var(&w.port, "port", 0, "port on this machine, where something is served; 0 takes a free one")
-	c.Flags().StringVar(&w.show, "show", "url", "url prints the address alone, browser opens it too")
+	c.Flags().Uint16Var(&w.port, "port", 0, "local port to serve on; 0 picks a free port")
+	c.Flags().StringVar(&w.show, "show", "url", "url prints the URL; browser also opens it")
 	must(c.RegisterFlagCompletionFunc("show", cobra.FixedCompletions([]string{"url", "browser"}, cobra.ShellCompDirectiveNoFileComp)))
 }
 
@@ -51,11 +51,11 @@ type page struct {
 
 var pages = []page{
 	{"prometheus", "Prometheus", (*admin.StatusResponse).GetPrometheusUrl, "/", "",
-		"If neither does, it is the control plane's --prometheus-url. Without that its own API answers, on this machine alone, until this is interrupted."},
+		"If neither is set, it uses the control plane's --prometheus-url. Without that, it serves\nthe control plane's own Prometheus API on localhost until interrupted."},
 	{"jaeger", "Jaeger", nil, "/api/services", "",
-		"If neither does, the control plane answers Jaeger's API itself, if it has traces: on this machine alone, until this is interrupted."},
-	{"grafana", "Grafana", nil, "", "; isthmus observe grafana prints the dashboards and data sources that it is to have", "isthmus observe grafana prints what it is to have, so that it shows this mesh."},
-	{"kiali", "Kiali", nil, "", "; isthmus observe kiali prints what it is to be told", "isthmus observe kiali prints what it is to be told, so that it shows this mesh."},
+		"If neither is set, it serves the control plane's traces through the Jaeger API on\nlocalhost until interrupted."},
+	{"grafana", "Grafana", nil, "", "; 'isthmus observe grafana' prints the dashboards and data sources to install", "'isthmus observe grafana' prints the dashboards and data sources for this mesh."},
+	{"kiali", "Kiali", nil, "", "; 'isthmus observe kiali' prints the Kiali configuration", "'isthmus observe kiali' prints the Kiali configuration for this mesh."},
 }
 
 func newDashboardPage(g *Globals, of page) *cobra.Command {
@@ -63,10 +63,11 @@ func newDashboardPage(g *Globals, of page) *cobra.Command {
 	var address string
 	variable := "ISTHMUS_" + strings.ToUpper(of.name) + "_URL"
 	c := &cobra.Command{
-		Use:   of.name,
-		Short: "Open " + of.title,
-		Long:  "Prints where " + of.title + " is: as --url says, else " + variable + ".\n" + of.here,
-		Args:  cobra.NoArgs,
+		Use:     of.name,
+		Short:   "Open " + of.title,
+		Long:    "Prints the URL of " + of.title + ", from --url or " + variable + ".\n" + of.here,
+		Example: "  isthmus dashboard " + of.name + " --url http://" + of.name + ".example.com --show browser",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if address == "" {
 				address = g.config.Env(variable)
@@ -88,7 +89,7 @@ func newDashboardPage(g *Globals, of page) *cobra.Command {
 			return g.showHere(c.Context(), w, of.ours, here)
 		},
 	}
-	c.Flags().StringVar(&address, "url", "", "where it is ("+variable+")")
+	c.Flags().StringVar(&address, "url", "", "URL of "+of.title+" (env "+variable+")")
 	w.flags(c)
 	return c
 }
@@ -117,11 +118,11 @@ func (h *head) WriteHeader(code int)        { h.code = code }
 // elsewhere shows a program that somebody has installed.
 func (g *Globals) elsewhere(ctx context.Context, of page, address, variable string, w window) error {
 	if address == "" {
-		err := hint.Code(fmt.Errorf("nobody has said where %s is", of.title), "not_configured")
-		return hint.Wrap(err, "say it with --url or "+variable+of.help)
+		err := hint.Code(fmt.Errorf("the URL of %s is not configured", of.title), "not_configured")
+		return hint.Wrap(err, "set it with --url or "+variable+of.help)
 	}
 	if !strings.HasPrefix(address, "http://") && !strings.HasPrefix(address, "https://") {
-		return exit.Usagef("%q is no address like http://%s.example.com", address, of.name)
+		return exit.Usagef("%q is not a URL such as http://%s.example.com", address, of.name)
 	}
 	return g.show(ctx, address, w)
 }
@@ -158,32 +159,33 @@ func (g *Globals) show(ctx context.Context, address string, w window) error {
 // OpenBrowser asks the desktop to open an address that is printed already.
 func (g *Globals) OpenBrowser(ctx context.Context, address string) {
 	if err := browserCommand(ctx, address).Run(); err != nil {
-		g.Printer.Progressf("no browser opens: %v; open the address yourself", err)
+		g.Printer.Progressf("cannot open a browser: %v; open the URL manually", err)
 	}
 }
 
 // envoyPages are the pages of an Envoy's admin that a control plane asks for, by their paths there.
 var envoyPages = []struct{ Path, subject, kind, About string }{
-	{"/config_dump", "all", "application/json", "the whole configuration"},
-	{"/clusters", "hosts", "application/json", "endpoints as Envoy finds them: health, ejections, weights"},
+	{"/config_dump", "all", "application/json", "full configuration"},
+	{"/clusters", "hosts", "application/json", "endpoints with health, ejections and weights"},
 	{"/stats", "stats", "text/plain; charset=utf-8", "statistics"},
-	{"/server_info", "server", "application/json", "version, state, how long it runs"},
+	{"/server_info", "server", "application/json", "version, state and uptime"},
 	{"/logging", "loggers", "text/plain; charset=utf-8", "loggers and their levels"},
 }
 
 var envoyIndex = template.Must(template.New("").Parse(`<!doctype html><meta charset="utf-8"><title>Envoy {{.Name}}</title><h1>Envoy of {{.Name}}</h1><ul>
 {{range .Pages}}<li><a href="{{.Path}}">{{.Path}}</a>: {{.About}}</li>
-{{end}}</ul><p>To read only. <code>isthmus proxy config</code> shows tables, <code>isthmus proxy log</code> sets levels.</p>
+{{end}}</ul><p>Read-only. <code>isthmus proxy config</code> shows tables, <code>isthmus proxy log</code> sets log levels.</p>
 `))
 
 func newDashboardEnvoy(g *Globals) *cobra.Command {
 	var w window
 	c := &cobra.Command{
 		Use:   "envoy NAME.NAMESPACE",
-		Short: "Serve the admin pages of a proxy's Envoy, to read only",
-		Long: `Serves pages of the admin of one Envoy on this machine, under the paths that they have there, until it is interrupted. The proxy's agent is asked
-through its control plane, so that nothing has to reach the proxy itself. Nothing can be changed there, and private keys are left out.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Serve a proxy's Envoy admin pages, read-only",
+		Long: `Serves the admin pages of one Envoy on localhost until interrupted. Requests go through the control
+plane, so the proxy need not be reachable. The pages are read-only and omit private keys.`,
+		Example: "  isthmus --context east dashboard envoy reviews-v1-1.shop",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			namespace, name, err := g.proxyName(args[0])
 			if err != nil {

@@ -25,21 +25,23 @@ func newDelete(g *Globals) *cobra.Command {
 	var files []string
 	c := &cobra.Command{
 		Use:   "delete (KIND NAME | -f FILE)",
-		Short: "Delete configuration: one object, or those of a file",
-		Long: `Deletes one object, or all that are in files, in the reverse of the order in which apply takes them. What that leaves behind, such
-as a route to a subset that nobody defines any more, is said as a warning. One that is not there does not stop the others (exit code 1).`,
-		Example:           "  isthmus --cluster west delete virtualservice reviews -n shop\n  isthmus --cluster west delete -f canary.yaml",
+		Short: "Delete a resource by name, or the resources in files",
+		Long: `Deletes one resource, or all resources in the files, in the reverse of the order in which apply
+creates them. Dangling references, such as a route to a deleted subset, are reported as warnings. A
+missing resource does not stop the other deletions, but the exit code is 1.`,
+		Example: `  isthmus --context west delete virtualservice reviews -n shop
+  isthmus --context west delete -f canary.yaml`,
 		ValidArgsFunction: completeKinds,
 		RunE: func(c *cobra.Command, args []string) error {
 			switch {
 			case g.AllNamespaces:
-				return exit.Usagef("delete takes objects by name: -A is not possible, name their namespace with -n")
+				return exit.Usagef("delete does not support -A; specify the namespace with -n")
 			case len(files) > 0 && len(args) > 0:
-				return exit.Usagef("name an object, or files with -f, not both")
+				return exit.Usagef("specify either KIND NAME or -f, not both")
 			case len(files) > 0:
 				return g.deleteFiles(c.Context(), files)
 			case len(args) != 2:
-				return exit.Usagef("name one object as KIND NAME, or files with -f")
+				return exit.Usagef("specify a resource as KIND NAME, or files with -f")
 			}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				one := deletedDoc{Kind: kindNamed(args[0]).name, Name: args[1], Namespace: g.namespace()}
@@ -51,7 +53,7 @@ as a route to a subset that nobody defines any more, is said as a warning. One t
 			})
 		},
 	}
-	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or folder, - for stdin; may be repeated")
+	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or directory, - for stdin; repeatable")
 	return c
 }
 

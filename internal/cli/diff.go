@@ -17,10 +17,10 @@ import (
 // dated gives a command the flag --at: what it shows is how it was then.
 func (g *Globals) dated(c *cobra.Command) *cobra.Command {
 	var at string
-	c.Flags().StringVar(&at, "at", "", "show how it was at a time of the past hour: 10m ago, or 2006-01-02T15:04:05Z")
+	c.Flags().StringVar(&at, "at", "", "show the state at a time in the past hour: 10m (ago) or 2006-01-02T15:04:05Z")
 	c.PreRunE = func(c *cobra.Command, _ []string) error {
 		if watch := c.Flags().Lookup("watch"); at != "" && watch != nil && watch.Changed {
-			return exit.Usagef("--watch follows what happens, and --at is about the past: choose one")
+			return exit.Usagef("--watch and --at cannot be used together")
 		}
 		var err error
 		g.at, err = asof.Parse(at, time.Now())
@@ -51,14 +51,15 @@ func newDiff(g *Globals) *cobra.Command {
 	var from, to string
 	c := &cobra.Command{
 		Use:   "diff",
-		Short: "Show what is different between two moments of the past hour",
-		Long: `Shows what is different between two moments of the past hour: clusters that came, went or were lost, the root and its rotation,
-services and how many of their endpoints answer, objects of the configuration, what isthmus analyze finds, proxies.
+		Short: "Compare the mesh's state at two times in the past hour",
+		Long: `Compares cluster membership, root CAs, services and their healthy endpoints, configuration, findings
+and proxies at two times.
 
-A control plane remembers an hour, to the second, and begins anew when it starts. isthmus events tells what happened between the two; what was
-undone by then is no difference. The exit code is 2 if there are differences, else 0.`,
-		Example: `  isthmus --cluster east diff
-  isthmus --cluster east diff --from 30m --to 10m -o json`,
+The control plane keeps one hour of history in memory, at one-second resolution, and loses it on
+restart. A change that was reverted between the two times is not shown; use 'isthmus events' for
+those. The exit code is 2 if there are differences, otherwise 0.`,
+		Example: `  isthmus --context east diff
+  isthmus --context east diff --from 30m --to 10m -o json`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			request, now := &admin.CompareRequest{}, time.Now()
@@ -93,8 +94,8 @@ undone by then is no difference. The exit code is 2 if there are differences, el
 			})
 		},
 	}
-	c.Flags().StringVar(&from, "from", "", "how long ago the first moment was, or when (default 10m, or since the control plane started)")
-	c.Flags().StringVar(&to, "to", "now", "the same of the second")
+	c.Flags().StringVar(&from, "from", "", "start time, as a duration ago or a timestamp (default 10m, or when the control plane started)")
+	c.Flags().StringVar(&to, "to", "now", "end time, as a duration ago or a timestamp")
 	return c
 }
 
@@ -110,9 +111,9 @@ func (g *Globals) printDifferences(r *admin.CompareResponse) error {
 		for _, d := range docs {
 			grid.Cells(output.Cell{Text: d.Kind}, output.Cell{Text: d.Name}, output.Cell{Text: orNone(d.Cluster, "%s")}, output.Cell{Text: orNone(d.Before, "%s")}, output.Cell{Text: orNone(d.After, "%s")})
 		}
-		grid.Print(p, "nothing is different")
+		grid.Print(p, "no differences")
 		if r.GetRest() > 0 {
-			p.Progressf("%s", fmt.Sprintf("%d more are left out", r.GetRest()))
+			p.Progressf("%s", fmt.Sprintf("%d more not shown", r.GetRest()))
 		}
 	}})
 }

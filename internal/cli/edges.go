@@ -48,22 +48,22 @@ func newEdges(g *Globals) *cobra.Command {
 	request := &admin.EdgesRequest{}
 	c := &cobra.Command{
 		Use:   "edges [NAME]",
-		Short: "Show who calls whom, as both ends have counted it",
-		Long: `Shows who has called whom in the last minute; with NAME the calls of that workload and for that service, with -n those of one
-namespace.
+		Short: "Show traffic between clients and services",
+		Long: `Shows traffic in the last minute for each client and service. NAME limits it to one workload or
+service, and -n to one namespace. Both proxies count each request:
 
-Both ends of a call count it. REQUESTS and ATTEMPTS are the caller's: a request that was sent again is one request, and an
-attempt at each of its servers. RECEIVED is the servers' count, LOST the attempts that none of them has seen; those of the
-last seconds may still be on their way and are left out. Where more was received than attempted, a caller's sidecar was killed
-before it could tell of its last two seconds. "-" is unknown: another cluster tells how often this one has called a service
-there, and its own clients one here, not which workloads did. --by-cluster adds up workloads, and so knows what got lost
-between this cluster and any other.
+  REQUESTS   requests sent by the client; a retried request counts once
+  ATTEMPTS   attempts sent by the client, including retries
+  RECEIVED   attempts counted by the servers
+  LOST       attempts that no server counted, excluding the last few seconds
 
-Of a large mesh --by-pair has one row for all calls from one cluster to another, --in shows one cluster, --hops what is around a
-service, and --busiest leaves out what is called little and goes well.`,
-		Example: `  isthmus --cluster east edges reviews -n shop
-  isthmus --cluster east edges --by-cluster -o json
-  isthmus --cluster east edges reviews -n shop --by-service --hops 2`,
+RECEIVED can exceed ATTEMPTS if a client's sidecar was killed before it reported its last two
+seconds. "-" means unknown: other clusters report totals per service, not per workload. Use
+--by-cluster to see losses between clusters.
+
+In a large mesh, reduce the output with --by-pair, --in, --hops or --busiest.`,
+		Example: `  isthmus --context east edges reviews -n shop
+  isthmus --context east edges reviews -n shop --by-service --hops 2`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := checkWindow(window); err != nil {
@@ -71,7 +71,7 @@ service, and --busiest leaves out what is called little and goes well.`,
 			}
 			request.Namespace, request.Name, request.WindowMs = g.Namespace, strings.Join(args, ""), window.Milliseconds()
 			if request.GetHops() > 0 && request.GetName() == "" {
-				return exit.Usagef("--hops is from a workload or service: name it")
+				return exit.Usagef("--hops requires the NAME of a workload or service")
 			}
 			return g.again(c.Context(), watch, func(ctx context.Context, cp client) error {
 				r, err := adminrpc.Whole(cp.mesh.Edges(ctx, request))
@@ -79,21 +79,21 @@ service, and --busiest leaves out what is called little and goes well.`,
 					return err
 				}
 				if r.GetRest() > 0 {
-					g.Printer.Progressf("%d more are not shown", r.GetRest())
+					g.Printer.Progressf("%d more not shown", r.GetRest())
 				}
 				return g.printEdges(r.GetEdges())
 			})
 		},
 	}
-	c.Flags().DurationVar(&window, "window", time.Minute, "count what was called in this time up to now")
-	c.Flags().BoolVar(&request.ByCluster, "by-cluster", false, "add up the workloads of each cluster")
-	c.Flags().BoolVar(&request.ByService, "by-service", false, "add up the versions of each workload, and the workloads of each service")
-	c.Flags().BoolVar(&request.ByPair, "by-pair", false, "add up all calls from one cluster to another")
+	c.Flags().DurationVar(&window, "window", time.Minute, "time window, ending now")
+	c.Flags().BoolVar(&request.ByCluster, "by-cluster", false, "aggregate the workloads of each cluster")
+	c.Flags().BoolVar(&request.ByService, "by-service", false, "aggregate the versions of each workload and the workloads of each service")
+	c.Flags().BoolVar(&request.ByPair, "by-pair", false, "aggregate all traffic between each pair of clusters")
 	c.MarkFlagsMutuallyExclusive("by-cluster", "by-service", "by-pair")
-	c.Flags().StringVar(&request.In, "in", "", "show the calls from and to this cluster")
-	c.Flags().Uint32Var(&request.Hops, "hops", 0, "with NAME, show what is so many calls away from it, too")
-	c.Flags().Uint32Var(&request.Busiest, "busiest", 0, "show only so many with the most calls, and those that go wrong")
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "print it again every 2 seconds, until interrupted")
+	c.Flags().StringVar(&request.In, "in", "", "show only traffic from and to this cluster")
+	c.Flags().Uint32Var(&request.Hops, "hops", 0, "with NAME, also show edges up to this many hops away")
+	c.Flags().Uint32Var(&request.Busiest, "busiest", 0, "show only this many of the busiest edges, plus those with errors")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2 seconds until interrupted")
 	return g.dated(c)
 }
 
@@ -129,7 +129,7 @@ func (g *Globals) printEdges(edges []*admin.Edge) error {
 func printEdgeGrid(p *output.Printer, docs []edgeDoc) {
 	header := []string{"CALLER", "SERVICE", "SERVER", "REQUESTS", "ERRORS", "ATTEMPTS", "RECEIVED", "LOST", "P99", "MTLS"}
 	if p.Format == output.Wide {
-		header = append(header, "PROTOCOL", "IDENTITY", "HEARD")
+		header = append(header, "PROTOCOL", "IDENTITY", "LAST SEEN")
 	}
 	grid := output.NewGrid(header...)
 	for _, d := range docs {
@@ -153,7 +153,7 @@ func printEdgeGrid(p *output.Printer, docs []edgeDoc) {
 		}
 		grid.Cells(row...)
 	}
-	grid.Print(p, "no calls")
+	grid.Print(p, "no traffic")
 }
 
 // path joins what is known of a name.

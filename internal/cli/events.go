@@ -33,21 +33,22 @@ func newEvents(g *Globals) *cobra.Command {
 	var since time.Duration
 	c := &cobra.Command{
 		Use:   "events [NAME]",
-		Short: "Show what has happened in this cluster, and in the others as far as it knows",
-		Long: `Shows what has changed, the newest last: clusters that came, went or were lost, services without endpoints, exports, proxies and
-what they refused, objects that were applied, rotations of the root, certificates that end soon. NAME is that of the object.
+		Short: "List recent events in the mesh",
+		Long: `Lists events, oldest first: membership changes, unreachable clusters, services without endpoints,
+exports, proxies that rejected configuration, applied resources, root CA rotations and expiring
+certificates. NAME selects the events of one object.
 
-Only changes are events. What happens to the same object again is counted, with its first and its last time; the table shows
-the last. A control plane keeps the newest thousand or so in memory, and begins anew when it starts.`,
-		Example: `  isthmus --cluster east events --since 10m --type Warning
-  isthmus --cluster east events reviews -n shop -w`,
+A repeated event is counted, and the table shows its latest time. The control plane keeps about
+1,000 events in memory and loses them on restart.`,
+		Example: `  isthmus --context east events --since 10m --type Warning
+  isthmus --context east events reviews -n shop -w`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if since < 0 {
-				return exit.Usagef("--since %v is not in the past", since)
+				return exit.Usagef("--since %v must not be negative", since)
 			}
 			if f := g.Printer.Format; request.Watch && f == output.YAML {
-				return exit.Usagef("-w prints one line an event; use -o json, name or table")
+				return exit.Usagef("-w prints one line per event; use -o json, name or table")
 			}
 			request.SinceMs, request.Namespace = since.Milliseconds(), g.Namespace
 			if len(args) > 0 {
@@ -66,9 +67,9 @@ the last. A control plane keeps the newest thousand or so in memory, and begins 
 			return g.printEvents(docs)
 		},
 	}
-	c.Flags().BoolVarP(&request.Watch, "watch", "w", false, "go on with what happens, one a line, until interrupted")
-	c.Flags().DurationVar(&since, "since", 0, "show only what has happened within this time")
-	c.Flags().StringVar(&request.Type, "type", "", "show only Normal or only Warning")
+	c.Flags().BoolVarP(&request.Watch, "watch", "w", false, "stream new events until interrupted")
+	c.Flags().DurationVar(&since, "since", 0, "show only events newer than this duration")
+	c.Flags().StringVar(&request.Type, "type", "", "show only events of this type: Normal or Warning")
 	must(c.RegisterFlagCompletionFunc("type", cobra.FixedCompletions([]string{"Normal", "Warning"}, cobra.ShellCompDirectiveNoFileComp)))
 	return c
 }
@@ -115,7 +116,7 @@ func (g *Globals) printEvents(docs []happenedDoc) error {
 			grid.Cells(output.Cell{Text: d.LastTime.Format(time.RFC3339)}, output.Cell{Text: d.Type, Color: eventColor(d.Type)}, output.Cell{Text: d.Reason},
 				output.Cell{Text: d.Object}, output.Cell{Text: orNone(d.Cluster, "%s")}, output.Cell{Text: fmt.Sprint(d.Count)}, output.Cell{Text: d.Message})
 		}
-		grid.Print(p, "nothing has happened")
+		grid.Print(p, "no events")
 	}})
 }
 

@@ -20,7 +20,7 @@ import (
 const outside = "outside"
 
 func newExplain(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "explain", Short: "Say what becomes of a call, and why"}
+	c := &cobra.Command{Use: "explain", Short: "Explain how requests are routed", Example: "  isthmus --context east explain route --from storefront.shop --to reviews.shop.svc.clusterset.local:8080/"}
 	c.AddCommand(newExplainRoute(g), newExplainService(g))
 	return c
 }
@@ -82,26 +82,27 @@ func newExplainRoute(g *Globals) *cobra.Command {
 	var headers, changes []string
 	c := &cobra.Command{
 		Use:   "route --from WORKLOAD[.NS] --to HOST[:PORT][/PATH]",
-		Short: "Say which rule, cluster and endpoints take a call",
-		Long: `Says what becomes of one call of a workload of this cluster, step by step, by the configuration that its sidecar is given: who
-it is, which listener and rule take it, which clusters and endpoints get which share, through which gateway, and whether the
-server lets it in. Nothing is sent. Shares are what configuration and health say. MEASURED is what of the workload's calls of the last minute that the same rule took
-really went there; where that is something else, its sidecar is asked which endpoints it has left out by itself.
+		Short: "Show which route, cluster and endpoints handle a request",
+		Long: `Traces one request through the configuration of a workload's sidecar: identity, listener, route,
+traffic shares, east-west gateway and authorization at the server. No request is sent.
 
-WORKLOAD is an instance, or the service account, "app" label or service of several, the first of which is meant. With --from outside, or
-an address there, the call comes by an ingress gateway of this cluster: which server takes it, with which certificate, what the gateway's
-policies say, and then where it goes.
+SHARE is predicted from configuration and endpoint health. MEASURED is the actual share of the
+workload's requests on the same route in the last minute. If the two differ, the command asks the
+sidecar which endpoints it has ejected.
 
---if says what would be if something were otherwise, and may be repeated:
+WORKLOAD is an instance name, or a service account, "app" label or service; the first matching
+instance is used. With --from outside or --from IP, the request arrives at an ingress gateway, and
+the steps include the Gateway server, its certificate and its policies.
+
+--if simulates a change without applying it, and is repeatable:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
   link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
-A file's objects count as if applied. W is the part of 100 that a subset of a VirtualService's destinations gets; those that
-are not named share the rest. Nothing is changed.
+file: treats the file's resources as applied. weight: gives a subset W percent of a VirtualService's
+traffic; the other subsets share the rest.
 
-The exit code is 0 for an answer, whatever it is, and 1 when there is no such workload or host.`,
-		Example: `  isthmus explain route --from caller.shop --to reviews.shop.svc.clusterset.local:8080/
-  isthmus explain route --from caller.shop --to reviews.shop.svc.clusterset.local --if cluster:north=gone
-  isthmus explain route --from outside --to www.example.com/reviews`,
+The exit code is 0 for any verdict, and 1 if the workload or host does not exist.`,
+		Example: `  isthmus --context east explain route --from storefront.shop --to reviews.shop.svc.clusterset.local:8080/
+  isthmus --context east explain route --from storefront.shop --to reviews.shop.svc.clusterset.local --if cluster:north=gone`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			request, err := g.explainRequest(from, to, headers, changes)
@@ -109,7 +110,7 @@ The exit code is 0 for an answer, whatever it is, and 1 when there is no such wo
 				return err
 			}
 			if request.Method, request.Account, request.Claims = method, account, claims; claims != "" && json.Unmarshal([]byte(claims), &map[string]any{}) != nil {
-				return exit.Usagef("--claims %q is no JSON object", claims)
+				return exit.Usagef("--claims %q is not a JSON object", claims)
 			}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				response, err := cp.mesh.Explain(ctx, request)
@@ -122,13 +123,13 @@ The exit code is 0 for an answer, whatever it is, and 1 when there is no such wo
 		},
 	}
 	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "workload that calls, INSTANCE[.NAMESPACE] or NAMESPACE/INSTANCE; outside or an ADDRESS there")
-	flags.StringVar(&to, "to", "", "what it calls, HOST[:PORT][/PATH]")
+	flags.StringVar(&from, "from", "", "client: INSTANCE[.NAMESPACE] or NAMESPACE/INSTANCE, or outside or an IP address for ingress traffic")
+	flags.StringVar(&to, "to", "", "destination: HOST[:PORT][/PATH]")
 	flags.StringVar(&method, "method", "GET", "HTTP method")
-	flags.StringArrayVar(&headers, "header", nil, "header of the request, k=v; may be repeated")
-	flags.StringVar(&account, "as", "", "service account that calls (default: the workload's own)")
-	flags.StringVar(&claims, "claims", "", `claims of a token that is rightly signed and still good, as JSON: {"iss": "…", "sub": "…"}`)
-	flags.StringArrayVar(&changes, "if", nil, "what would be otherwise; may be repeated")
+	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")
+	flags.StringVar(&account, "as", "", "service account of the client (default: the workload's own)")
+	flags.StringVar(&claims, "claims", "", `claims of a JWT that is assumed valid, as JSON: {"iss": "…", "sub": "…"}`)
+	flags.StringArrayVar(&changes, "if", nil, "change to simulate; repeatable")
 	must(c.MarkFlagRequired("from"))
 	must(c.MarkFlagRequired("to"))
 	return g.dated(c)
@@ -146,7 +147,7 @@ func (g *Globals) explainRequest(from, to string, headers, changes []string) (*a
 	for _, h := range headers {
 		name, value, ok := strings.Cut(h, "=")
 		if name = strings.ToLower(strings.TrimSpace(name)); !ok || name == "" {
-			return nil, exit.Usagef("--header %q is not k=v", h)
+			return nil, exit.Usagef("--header %q is not NAME=VALUE", h)
 		}
 		request.Headers = append(request.Headers, &admin.ExplainHeader{Name: name, Value: value})
 	}
@@ -255,7 +256,7 @@ func printAnswer(p *output.Printer, doc explainDoc) {
 // printShares prints a line a share: what should be, what was, and who is left out.
 func printShares(p *output.Printer, shares []explainShareDoc) {
 	measured := slices.ContainsFunc(shares, func(s explainShareDoc) bool { return s.Measured != nil })
-	header := []string{"SHARE", "CLUSTER", "ZONE", "SUBSET", "HOST", "ENDPOINTS", "LEFT OUT"}
+	header := []string{"SHARE", "CLUSTER", "ZONE", "SUBSET", "HOST", "ENDPOINTS", "EXCLUDED"}
 	if measured {
 		header = slices.Insert(header, 1, "MEASURED")
 	}

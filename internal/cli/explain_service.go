@@ -22,13 +22,14 @@ type sharesDoc struct {
 func newExplainService(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "service NAME",
-		Short: "Show where the calls for a service go, beside where they should",
-		Long: `Shows, for each workload of this cluster that has called a service in the last minute, which part of its calls each cluster and zone
-should get by configuration and health, which part it got, and why an instance gets none.
+		Short: "Compare a service's expected and actual traffic distribution",
+		Long: `For each local workload that called the service in the last minute, shows the expected and measured
+share of each cluster and zone, and why an endpoint gets no traffic. For a workload with several
+instances, the first instance is shown.
 
-A part that is more than two points off, where neither chance nor a change explains it, is a finding; isthmus analyze has those of all
-services. Of a workload with several instances the first one's shares are shown.`,
-		Example: "  isthmus --cluster east explain service reviews -n shop",
+A share that is off by more than two percentage points is reported as a finding, unless chance or a
+recent change explains it. 'isthmus analyze' lists these findings for all services.`,
+		Example: "  isthmus --context east explain service reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -51,13 +52,13 @@ services. Of a workload with several instances the first one's shares are shown.
 
 func printSharesOf(p *output.Printer, all []sharesDoc) {
 	if len(all) == 0 {
-		p.Printf("no workload of this cluster has called it in the last minute\n")
+		p.Printf("no workload in this cluster called the service in the last minute\n")
 	}
 	for i, s := range all {
 		if i > 0 {
 			p.Printf("\n")
 		}
-		p.Printf("%s -> %s: %d calls\n", output.Clean(s.Source), output.Clean(s.Host), s.Calls)
+		p.Printf("%s -> %s: %d requests\n", output.Clean(s.Source), output.Clean(s.Host), s.Calls)
 		printShares(p, s.Shares)
 		for _, f := range s.Findings {
 			p.Printf("%s %s: %s\n", p.Paint(output.Yellow, output.Clean(f.Code)), output.Clean(f.Object), output.Clean(f.Message))

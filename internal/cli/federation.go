@@ -18,7 +18,7 @@ import (
 )
 
 func newFederation(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "federation", Short: "Link the federation with SPIFFE trust domains of others"}
+	c := &cobra.Command{Use: "federation", Short: "Federate with external SPIFFE trust domains", Example: "  isthmus --context east federation link list"}
 	c.AddCommand(newLink(g), newServeBundle(g))
 	return c
 }
@@ -89,16 +89,19 @@ func newLink(g *Globals) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "link NAME",
-		Short: "Let workloads of a SPIFFE trust domain call services here",
-		Long: `Links the federation with the trust domain of somebody else: a SPIRE server's, or a cluster's of another federation. Its
-workloads may then call what is exported to everybody in the namespaces given, and what is exported to the link by name
-(isthmus service export --to NAME); nothing else, and its roots speak for nobody but itself. Without --namespaces only what is
-exported to the link by name is open to it.
+		Short: "Allow workloads of an external SPIFFE trust domain to call services",
+		Long: `Creates a trust-domain link to a SPIRE server or to a cluster of another federation. Its workloads
+may call services that are exported to all clusters from --namespaces, and services exported to the
+link by name ('isthmus service export SERVICE --to NAME'). Its root CAs are trusted only for its own
+trust domain.
 
-The first bundle is given, as you got it from who runs that trust domain. The authority then looks at the endpoint for new
-roots. While nobody answers there the link is proposed, and the roots are not trusted. For calls the other side has to trust
-this one, too: isthmus trust bundle prints its bundle, isthmus federation serve-bundle publishes it.`,
-		Example: `  isthmus --cluster east federation link partner --trust-domain partner.example.org --profile https_spiffe \
+Get the initial bundle from the operator of that trust domain. The authority cluster then polls the
+bundle endpoint for new roots. Until the endpoint responds, the link is "proposed" and its roots are
+not trusted.
+
+The other side must also trust this federation. 'isthmus trust bundle' prints this cluster's bundle,
+and 'isthmus federation serve-bundle' publishes it.`,
+		Example: `  isthmus --context east federation link partner --trust-domain partner.example.org --profile https_spiffe \
     --bundle-endpoint https://spire.partner.example.org:8443 --bundle partner.jwks --namespaces shop`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -117,12 +120,12 @@ this one, too: isthmus trust bundle prints its bundle, isthmus federation serve-
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&request.TrustDomain, "trust-domain", "", "the other trust domain")
-	f.StringVar(&request.Endpoint, "bundle-endpoint", "", "https URL where it publishes its bundle")
-	f.StringVar(&request.Profile, "profile", "", "how that server is known: https_spiffe or https_web")
-	f.StringVar(&request.EndpointId, "endpoint-id", "", "its SPIFFE ID, with https_spiffe (default: a SPIRE server's)")
-	f.StringVar(&file, "bundle", "", "file with the first bundle, JWKS or PEM, - for stdin")
-	f.StringSliceVar(&request.Namespaces, "namespaces", nil, "namespaces whose exported services it may call, comma-separated; * is all")
+	f.StringVar(&request.TrustDomain, "trust-domain", "", "name of the external trust domain")
+	f.StringVar(&request.Endpoint, "bundle-endpoint", "", "HTTPS URL of its SPIFFE bundle endpoint")
+	f.StringVar(&request.Profile, "profile", "", "bundle endpoint profile: https_spiffe or https_web")
+	f.StringVar(&request.EndpointId, "endpoint-id", "", "SPIFFE ID of the endpoint, for https_spiffe (default: the ID of a SPIRE server)")
+	f.StringVar(&file, "bundle", "", "file with the initial bundle, JWKS or PEM, - for stdin")
+	f.StringSliceVar(&request.Namespaces, "namespaces", nil, "comma-separated namespaces whose exported services it may call; * means all")
 	for _, name := range []string{"trust-domain", "bundle-endpoint", "profile", "bundle"} {
 		must(c.MarkFlagRequired(name))
 	}
@@ -166,7 +169,8 @@ func newLinkList(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "Show the links, and how their bundle endpoints are",
+		Short:   "List trust-domain links and their status",
+		Example: "  isthmus --context east federation link list",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -188,10 +192,12 @@ func newLinkList(g *Globals) *cobra.Command {
 func newLinkAccept(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept NAME",
-		Short: "Vouch for the roots of a link where its endpoint cannot",
-		Long: `Trusts roots that nothing but you vouches for: of a link whose endpoint answers with roots of which none was known, those; of
-one whose endpoint has never answered, those that were given with it. Compare them first with who runs that trust domain.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Trust a link's unverified root CAs",
+		Long: `Trusts root CAs that Isthmus cannot verify. If the bundle endpoint serves only unknown roots, those
+are trusted. If it has never responded, the initial bundle is trusted. Confirm the roots with the
+operator of that trust domain first.`,
+		Example: "  isthmus --context east federation link accept partner",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.printLink(c.Context(), func(ctx context.Context, cp client) (*admin.Link, error) {
 				return cp.trust.AcceptLink(ctx, &admin.AcceptLinkRequest{Name: args[0]})
@@ -204,7 +210,8 @@ func newLinkRemove(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME",
 		Aliases: []string{"rm"},
-		Short:   "End a link: nobody trusts its roots any more",
+		Short:   "Remove a link and stop trusting its root CAs",
+		Example: "  isthmus --context east federation link remove partner",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.printLink(c.Context(), func(ctx context.Context, cp client) (*admin.Link, error) {
@@ -217,7 +224,7 @@ func newLinkRemove(g *Globals) *cobra.Command {
 // printServing says what others need for a link to this cluster.
 func printServing(p *output.Printer, l linkDoc) {
 	if l.Endpoint == "" {
-		p.Printf("the bundle of %s is not published any more\n", l.TrustDomain)
+		p.Printf("the bundle of %s is no longer published\n", l.TrustDomain)
 		return
 	}
 	p.Printf("the bundle of %s is published at %s, profile %s\n", l.TrustDomain, strings.TrimPrefix(l.Endpoint, "https://"), l.Profile)
@@ -232,23 +239,24 @@ func newServeBundle(g *Globals) *cobra.Command {
 	var off bool
 	c := &cobra.Command{
 		Use:   "serve-bundle --listen HOST:PORT",
-		Short: "Publish this cluster's SPIFFE bundle for trust domains of others",
-		Long: `Has the control plane answer at an address with the roots by which this cluster is verified, and new ones as soon as there are
-any; below /TRUST-DOMAIN with those of another member. It goes on after a restart, until --off.
+		Short: "Publish this cluster's SPIFFE bundle endpoint",
+		Long: `Makes the control plane serve this cluster's current root CAs as a SPIFFE bundle endpoint. The
+bundle of another member is at /TRUST-DOMAIN. The setting survives restarts, until you pass --off.
 
-With https_spiffe it proves who it is by its identity, which is printed: the other side has to be given it, and the first
-bundle (isthmus trust bundle). With https_web it has the certificate that you give, as any web server.`,
-		Example: `  isthmus --cluster east federation serve-bundle --listen :8443
-  isthmus --cluster east federation serve-bundle --listen :8443 --profile https_web --cert tls.crt --key tls.key`,
+With https_spiffe, the endpoint presents its SPIFFE ID, which the command prints. Give the other
+side that ID and the initial bundle ('isthmus trust bundle'). With https_web, the endpoint presents
+the certificate in --cert.`,
+		Example: `  isthmus --context east federation serve-bundle --listen :8443
+  isthmus --context east federation serve-bundle --listen :8443 --profile https_web --cert tls.crt --key tls.key`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			switch {
 			case off == (request.Address != ""):
-				return exit.Usagef("say where with --listen, or --off")
+				return exit.Usagef("either --listen or --off is required")
 			case request.Profile != "https_spiffe" && request.Profile != "https_web":
 				return exit.Usagef("--profile %q is neither https_spiffe nor https_web", request.Profile)
 			case !off && (request.Profile == "https_web") != (certificate != "" && key != ""):
-				return exit.Usagef("--cert and --key are for https_web, which needs both")
+				return exit.Usagef("--profile https_web requires both --cert and --key; other profiles accept neither")
 			}
 			if certificate != "" {
 				var err, keyErr error
@@ -262,10 +270,10 @@ bundle (isthmus trust bundle). With https_web it has the certificate that you gi
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&request.Address, "listen", "", "HOST:PORT, or :PORT for every address")
-	f.StringVar(&request.Profile, "profile", "https_spiffe", "https_spiffe or https_web")
-	f.StringVar(&certificate, "cert", "", "PEM file with certificate and intermediates, for https_web")
-	f.StringVar(&key, "key", "", "PEM file with its key")
-	f.BoolVar(&off, "off", false, "publish it no longer")
+	f.StringVar(&request.Address, "listen", "", "HOST:PORT to listen on, or :PORT for all addresses")
+	f.StringVar(&request.Profile, "profile", "https_spiffe", "bundle endpoint profile: https_spiffe or https_web")
+	f.StringVar(&certificate, "cert", "", "PEM file with the certificate and intermediates, for https_web")
+	f.StringVar(&key, "key", "", "PEM file with the private key, for https_web")
+	f.BoolVar(&off, "off", false, "stop publishing the bundle")
 	return c
 }

@@ -31,10 +31,12 @@ const apiVersion = "isthmus.dev/v1"
 func newGet(g *Globals) *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
-		Use:               "get KIND [NAME]",
-		Short:             "Show configuration as it was applied, with its status",
-		Long:              "Shows configuration as it was applied, with its status. With --at there are the rules that were in force then; of services, exports and\nworkloads that is not kept.",
-		Example:           "  isthmus --cluster west get virtualservice -A\n  isthmus --cluster west get vs reviews -n shop -o yaml",
+		Use:   "get KIND [NAME]",
+		Short: "Show configuration resources and their status",
+		Long: `Shows resources as they were applied, with their status. --at shows the routing and policy resources
+that were in effect at that time; services, exports and workloads have no such history.`,
+		Example: `  isthmus --context west get virtualservice -A
+  isthmus --context west get vs reviews -n shop -o yaml`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: completeKinds,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -43,7 +45,7 @@ func newGet(g *Globals) *cobra.Command {
 				name = args[1]
 			}
 			if name != "" && g.AllNamespaces {
-				return exit.Usagef("-A lists; %s %s is in one namespace, name it with -n", args[0], name)
+				return exit.Usagef("-A cannot be used with a name; specify the namespace of %s %s with -n", args[0], name)
 			}
 			if watch {
 				return g.connected(c.Context(), func(ctx context.Context, cp client) error {
@@ -55,7 +57,7 @@ func newGet(g *Globals) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "show the objects, then every change, one a line, until interrupted")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "list the resources, then stream changes until interrupted")
 	return g.dated(c)
 }
 
@@ -68,7 +70,7 @@ func (g *Globals) get(ctx context.Context, cp client, k kind, name string) error
 		return explainMissing(err, k, g.namespace(), name)
 	}
 	if n := response.GetRefused(); n > 0 {
-		g.Printer.Progressf("%s with errors left out: isthmus analyze --at names them", count(int(n), "object"))
+		g.Printer.Progressf("%s with errors omitted; list them with 'isthmus analyze --at TIME'", count(int(n), "object"))
 	}
 	stored := response.GetObjects()
 	if name != "" && len(stored) == 0 {
@@ -104,7 +106,7 @@ func (g *Globals) printObjects(p *output.Printer, k kind, stored []*admin.Object
 	}
 	if wide {
 		if k.travels() {
-			header = append(header, "IN FORCE IN")
+			header = append(header, "ACCEPTED BY")
 		}
 		header = append(header, "API VERSION", "LABELS", "REVISION")
 	}
@@ -141,7 +143,7 @@ type eventDoc struct {
 
 func (g *Globals) watch(ctx context.Context, cp client, k kind, name string) error {
 	if f := g.Printer.Format; f == output.YAML {
-		return exit.Usagef("-w prints one line an event; use -o json, name or table")
+		return exit.Usagef("-w prints one line per event; use -o json, name or table")
 	}
 	stream, err := cp.config.Watch(ctx, &admin.WatchRequest{Kind: k.name, Namespace: g.namespace(), AllNamespaces: g.AllNamespaces})
 	if err != nil {
@@ -181,5 +183,5 @@ func explainMissing(err error, k kind, namespace, name string) error {
 	if status.Code(err) != codes.NotFound || hint.Of(err) != "" {
 		return err
 	}
-	return hint.Wrapf(err, "look for it with: isthmus get %s -A (this looked for %s in namespace %s)", k.name, name, namespace)
+	return hint.Wrapf(err, "search all namespaces: isthmus get %s -A (%s is not in namespace %s)", k.name, name, namespace)
 }

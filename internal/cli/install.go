@@ -47,18 +47,20 @@ func newInstall(g *Globals) *cobra.Command {
 	var gateway gatewayFlags
 	c := &cobra.Command{
 		Use:   "install [--context NAME] [--cluster NAME --federation F]",
-		Short: "Put a control plane into a cluster of Kubernetes",
-		Long: `Makes the objects of Isthmus' Helm chart in a cluster of Kubernetes, and waits until the control plane serves, 5 minutes at most unless
---timeout says otherwise. A second run changes what is different, and nothing else. With -o yaml the objects are printed and nothing is done.
+		Short: "Install Isthmus in a Kubernetes cluster",
+		Long: `Applies the Isthmus Helm chart and waits until the control plane is ready (5 minutes unless
+--timeout is set). Running it again applies only what changed. -o yaml prints the manifests and
+applies nothing.
 
-With --federation the cluster founds a federation, whose authority it is then. The recovery file, with which another member can take that place,
-is written where this runs; its passphrase is shown once.`,
+With --cluster and --federation, the command also creates a federation with this cluster as its
+authority. It writes the recovery file to this machine and shows its passphrase once. You need both
+to replace a lost authority cluster.`,
 		Example: "  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			g.patiently(c)
 			if (found.cluster == "") != (found.federation == "") {
-				return exit.Usagef("--cluster and --federation found a federation together")
+				return exit.Usagef("--cluster and --federation must be used together")
 			}
 			if found.federation != "" {
 				if err := checkNames(found.cluster, found.federation); err != nil {
@@ -80,17 +82,17 @@ is written where this runs; its passphrase is shown once.`,
 			return g.install(c.Context(), apis, documents, found)
 		},
 	}
-	c.Flags().StringArrayVarP(&files, "values", "f", nil, "YAML file with values of the chart; may be repeated")
-	c.Flags().StringArrayVar(&set, "set", nil, "a value of the chart: a.b=c; may be repeated")
-	c.Flags().StringVar(&gateway.kind, "gateway-type", "", "type of the gateways' Service: loadbalancer (default), nodeport or clusterip")
-	c.Flags().StringSliceVar(&gateway.addresses, "gateway", nil, "HOST:PORT where other clusters reach this one; may be repeated (default: as the Service has it)")
-	c.Flags().BoolVar(&apis.only, "crds-only", false, "make the definitions of APIs, for which a cluster's administrator may be needed, and nothing else")
-	c.Flags().BoolVar(&apis.skip, "skip-crds", false, "leave the definitions of APIs as they are")
+	c.Flags().StringArrayVarP(&files, "values", "f", nil, "YAML file with Helm values; repeatable")
+	c.Flags().StringArrayVar(&set, "set", nil, "Helm value, KEY=VALUE; repeatable")
+	c.Flags().StringVar(&gateway.kind, "gateway-type", "", "Service type of the east-west gateway: loadbalancer (default), nodeport or clusterip")
+	c.Flags().StringSliceVar(&gateway.addresses, "gateway", nil, "HOST:PORT of the east-west gateway, as other clusters reach it; repeatable (default: from the Service)")
+	c.Flags().BoolVar(&apis.only, "crds-only", false, "install only the CRDs, which may require a cluster administrator")
+	c.Flags().BoolVar(&apis.skip, "skip-crds", false, "do not install or update the CRDs")
 	c.MarkFlagsMutuallyExclusive("crds-only", "skip-crds")
-	c.Flags().StringVar(&found.cluster, "cluster", "", "name of this cluster in the federation that it founds")
-	c.Flags().StringVar(&found.federation, "federation", "", "found a federation of this DNS name, two labels or more")
+	c.Flags().StringVar(&found.cluster, "cluster", "", "name of this cluster in the new federation")
+	c.Flags().StringVar(&found.federation, "federation", "", "create a federation with this DNS name (at least two labels)")
 	c.Flags().StringVar(&found.region, "region", "", "region of this cluster")
-	c.Flags().StringVar(&found.recovery, "recovery-file", "", "where the recovery file is written (default: isthmus-recovery-FEDERATION.age)")
+	c.Flags().StringVar(&found.recovery, "recovery-file", "", "path to write the recovery file to (default: isthmus-recovery-FEDERATION.age)")
 	return c
 }
 
@@ -246,8 +248,8 @@ func (g *Globals) found(ctx context.Context, cp client, f founding, doc *install
 		if now.GetFederation() == f.federation && now.GetCluster() == f.cluster {
 			return nil
 		}
-		err := hint.Code(fmt.Errorf("the cluster is %s of federation %s already", now.GetCluster(), now.GetFederation()), "member")
-		return hint.Wrap(err, "leave out --cluster and --federation, or let it leave first: isthmus cluster leave")
+		err := hint.Code(fmt.Errorf("this cluster is already member %s of federation %s", now.GetCluster(), now.GetFederation()), "member")
+		return hint.Wrap(err, "omit --cluster and --federation, or leave the federation first: isthmus cluster leave")
 	}
 	made, err := cp.federation.Init(ctx, &admin.InitRequest{Cluster: f.cluster, Federation: f.federation, Region: f.region})
 	if err != nil {
@@ -261,7 +263,7 @@ func (g *Globals) found(ctx context.Context, cp client, f founding, doc *install
 		doc.RecoveryFile = path
 	}
 	if _, err := g.backUp(ctx, cp, doc.RecoveryFile); err != nil { // the passphrase is shown all the same: it is only known now
-		g.Printer.Progressf("the recovery file is not written: %v; later: isthmus trust authority backup --out FILE", err)
+		g.Printer.Progressf("cannot write the recovery file: %v; write it later with: isthmus trust authority backup --out FILE", err)
 		doc.RecoveryFile = ""
 	}
 	return nil
@@ -287,13 +289,13 @@ func (doc installedDoc) counted() string {
 	}
 	text := fmt.Sprintf("%d objects: %d created, %d configured, %d unchanged", len(doc.Objects), count["created"], count["configured"], count["unchanged"])
 	if n := count["kept"]; n > 0 {
-		text += fmt.Sprintf(", %d of somebody else kept", n)
+		text += fmt.Sprintf(", %d not managed by Isthmus and left unchanged", n)
 	}
 	return text
 }
 
 func (doc installedDoc) print(p *output.Printer) {
-	p.Printf("the control plane serves; %s\n", doc.counted())
+	p.Printf("the control plane is ready; %s\n", doc.counted())
 	if doc.Federation == "" {
 		return
 	}
@@ -303,7 +305,7 @@ func (doc installedDoc) print(p *output.Printer) {
 	}
 	if doc.Passphrase != "" {
 		p.Printf("passphrase:    %s\n", doc.Passphrase)
-		p.Progressf("the passphrase is not shown again: keep it and the recovery file away from this machine, and apart")
+		p.Progressf("the passphrase is not shown again; store it and the recovery file separately, off this machine")
 	}
-	p.Progressf("pods of a namespace get sidecars from now on, when they start: kubectl label namespace NAME isthmus.dev/inject=enabled")
+	p.Progressf("to enable sidecar injection for new pods in a namespace: kubectl label namespace NAME isthmus.dev/inject=enabled")
 }

@@ -43,7 +43,7 @@ func (g *Globals) inKubernetes() bool { return g.kubernetes || g.Kubernetes != K
 // platform opens the cluster that the flags name.
 func (g *Globals) platform() (Platform, error) {
 	if g.config.Platform == nil {
-		return nil, exit.Usagef("this program knows no Kubernetes")
+		return nil, exit.Usagef("this build does not include Kubernetes support")
 	}
 	return g.config.Platform(g.Kubernetes)
 }
@@ -59,7 +59,7 @@ func (g *Globals) sayMissing(ctx context.Context, cp client) {
 	}
 	for _, c := range response.GetChecks() {
 		if c.GetId() == "sidecars" && c.GetStatus() != "ok" {
-			g.Printer.Progressf("pods %s\n  to give them one: %s", output.Clean(c.GetMessage()), output.Clean(c.GetHint()))
+			g.Printer.Progressf("%s\n  fix: %s", output.Clean(c.GetMessage()), output.Clean(c.GetHint()))
 		}
 	}
 }

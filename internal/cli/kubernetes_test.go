@@ -80,7 +80,7 @@ func TestInstall(t *testing.T) {
 	if !strings.Contains(errs, "nobody gives addresses") || len(p.applied) != 2 || !strings.Contains(p.applied[1], "replicas: 3") {
 		t.Errorf("it says %q and applies %d", errs, len(p.applied))
 	}
-	if out, _, _ := p.in(t, "install"); out != "the control plane serves; 2 objects: 1 created, 0 configured, 0 unchanged, 1 of somebody else kept\n" {
+	if out, _, _ := p.in(t, "install"); out != "the control plane is ready; 2 objects: 1 created, 0 configured, 0 unchanged, 1 not managed by Isthmus and left unchanged\n" {
 		t.Errorf("for people: %q", out)
 	}
 
@@ -125,7 +125,7 @@ func TestContext(t *testing.T) {
 	if out, errs, code := p.in(t, "--context", "east", "cluster", "list", "-o", "name"); code != 0 || !strings.Contains(out, "cluster/west") {
 		t.Errorf("exit %d: %s%s", code, out, errs)
 	}
-	if _, errs, code := p.in(t, "--context", "east", "--admin", socket, "cluster", "list"); code != exit.Usage || !strings.Contains(errs, "give one") {
+	if _, errs, code := p.in(t, "--context", "east", "--admin", socket, "cluster", "list"); code != exit.Usage || !strings.Contains(errs, "cannot be combined") {
 		t.Errorf("two control planes: exit %d, %q", code, errs)
 	}
 }

@@ -30,12 +30,13 @@ func newClusterLeave(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "leave",
 		Short: "Leave the federation",
-		Long: `Leaves the federation. It says first what stops, and until when this cluster cannot join again under its name. On a
-terminal it then asks; without one it goes on, so that scripts can use it.
+		Long: `Removes this cluster from the federation. The command first lists what will stop working and how
+long the cluster's name stays reserved. It asks for confirmation only on a terminal.
 
-If the authority cannot be told, nothing changes. With --local this cluster leaves all the same, and the others count it as a
-member that is away until the authority evicts it.`,
-		Args: cobra.NoArgs,
+If the authority cluster is unreachable, nothing changes. With --local, this cluster leaves anyway,
+and the others treat it as an unreachable member until it is evicted.`,
+		Example: "  isthmus --context west cluster leave",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var before *admin.StatusResponse
 			err := g.with(c.Context(), func(ctx context.Context, cp client) (err error) {
@@ -72,14 +73,14 @@ member that is away until the authority evicts it.`,
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
 					p.Printf("cluster %s left federation %s\n", doc.Cluster, doc.Federation)
 					if doc.BurntUntil == nil {
-						p.Printf("its authority was not told; there, run: isthmus cluster evict %s\n", doc.Cluster)
+						p.Printf("the authority cluster was not notified; run there: isthmus cluster evict %s\n", doc.Cluster)
 					}
 				}})
 			})
 		},
 	}
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	c.Flags().BoolVar(&local, "local", false, "leave also if the authority cannot be told")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	c.Flags().BoolVar(&local, "local", false, "leave even if the authority cluster is unreachable")
 	return c
 }
 
@@ -91,11 +92,11 @@ const mostNamed = 10
 func farewell(before *admin.StatusResponse, services []*admin.Service) []string {
 	name := before.GetCluster()
 	lines := []string{fmt.Sprintf("cluster %s is about to leave federation %s:", name, before.GetFederation())}
-	until := "for as long as its certificates are valid" // of a control plane that does not say it yet
+	until := "until its certificates expire" // of a control plane that does not say it yet
 	if t := before.GetLeaveBurnsUntilUnix(); t != 0 {
 		until = "until " + time.Unix(t, 0).UTC().Format(time.RFC3339)
 	}
-	lines = append(lines, fmt.Sprintf("- the name %s is burnt: no cluster can join as %s again %s; to come back sooner, join under another name", name, name, until))
+	lines = append(lines, fmt.Sprintf("- the name %s is reserved: no cluster can join as %s %s; to return sooner, join under another name", name, name, until))
 	var exports, imports []string
 	for _, s := range services {
 		elsewhere := slices.ContainsFunc(s.GetClusters(), func(c *admin.ServiceCluster) bool { return c.GetName() != before.GetCluster() })
@@ -107,13 +108,13 @@ func farewell(before *admin.StatusResponse, services []*admin.Service) []string 
 		}
 	}
 	if len(exports) > 0 {
-		lines = append(lines, "- other clusters can no longer call what it exports: "+several.Of(exports, mostNamed))
+		lines = append(lines, "- other clusters can no longer call its exported services: "+several.Of(exports, mostNamed))
 	}
 	if len(imports) > 0 {
-		lines = append(lines, "- it can no longer call the instances that other clusters have of: "+several.Of(imports, mostNamed))
+		lines = append(lines, "- it can no longer call these services in other clusters: "+several.Of(imports, mostNamed))
 	}
 	return append(lines,
-		"- its proxies keep their identity and go on within the cluster, but their certificates are not renewed and no workload can start; once it is in a federation again, start all of them again")
+		"- its proxies keep serving local traffic, but their certificates are not renewed and no new workload can start; restart all workloads after it joins a federation again")
 }
 
 // confirm asks on the terminal, and returns an error unless the answer is yes.
@@ -132,6 +133,6 @@ func (g *Globals) confirm(ctx context.Context, question string) error {
 		if a == "y" || a == "yes" {
 			return nil
 		}
-		return hint.Wrap(hint.Code(errors.New("the answer was not yes"), "declined"), "nothing was changed; --yes does not ask")
+		return hint.Wrap(hint.Code(errors.New("not confirmed"), "declined"), "nothing was changed; pass --yes to skip the confirmation")
 	}
 }

@@ -19,15 +19,15 @@ func TestFarewell(t *testing.T) {
 	for i := range mostNamed + 3 {
 		many = append(many, &admin.Service{Name: fmt.Sprintf("s%d", i), Namespace: "shop", Exported: true, Clusters: at("north")})
 	}
-	const exports, imports = "other clusters can no longer call what it exports: ", "that other clusters have of: "
+	const exports, imports = "other clusters can no longer call its exported services: ", "these services in other clusters: "
 	for _, c := range []struct {
 		reason     string
 		until      int64
 		services   []*admin.Service
 		has, hasNo []string
 	}{
-		{"the name's time is the control plane's", 1707776000, nil, []string{"join as north again until 2024-02-12T22:13:20Z;"}, []string{exports, imports}},
-		{"one that says no time", 0, nil, []string{"join as north again for as long as its certificates are valid;"}, []string{"1970"}},
+		{"the name's time is the control plane's", 1707776000, nil, []string{"join as north until 2024-02-12T22:13:20Z;"}, []string{exports, imports}},
+		{"one that says no time", 0, nil, []string{"join as north until its certificates expire;"}, []string{"1970"}},
 		{"what is here alone stops for the others", 1, []*admin.Service{{Name: "a", Namespace: "shop", Exported: true, Clusters: at("north")}},
 			[]string{exports + "a.shop"}, []string{imports}},
 		{"what is kept here goes on", 1, []*admin.Service{{Name: "a", Namespace: "shop", Host: "a.shop.svc.cluster.local", Clusters: at("north")}},

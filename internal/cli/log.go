@@ -20,12 +20,14 @@ func newLog(g *Globals) *cobra.Command {
 	var level string
 	c := &cobra.Command{
 		Use:   "log",
-		Short: "Show or set how much the control plane logs",
-		Long: `Shows how much each subsystem of the control plane logs, and sets it before with --level: one level for all, or some by name,
-or both: --level warning,xds=debug. The levels are debug, info, warning, error and off. They hold until the control plane is started again.
+		Short: "Show or set the control plane's log levels",
+		Long: `Shows the log level of each control plane subsystem. --level sets one level for all subsystems,
+levels for individual ones, or both. The levels are debug, info, warning, error and off. They last
+until the control plane restarts.
 
-'isthmus proxy log' does the same for a proxy, and its agent.`,
-		Args: cobra.NoArgs,
+For a proxy, use 'isthmus proxy log'.`,
+		Example: "  isthmus --context east log --level warning,xds=debug",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			levels, err := parseLevels(level)
 			if err != nil {
@@ -42,7 +44,7 @@ or both: --level warning,xds=debug. The levels are debug, info, warning, error a
 					names = append(names, "logger/"+name)
 				}
 				if len(levels) > 0 {
-					g.Printer.Progressf("set; the levels hold until the control plane is started again")
+					g.Printer.Progressf("levels set; they last until the control plane restarts")
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 					grid := output.NewGrid("SUBSYSTEM", "LEVEL")

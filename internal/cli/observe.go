@@ -21,7 +21,7 @@ import (
 )
 
 func newObserve(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "observe", Short: "Let other programs see the mesh's calls"}
+	c := &cobra.Command{Use: "observe", Short: "Query metrics and connect Prometheus, Grafana, Jaeger and Kiali", Example: "  isthmus --context east observe serve --port 9090"}
 	for _, tool := range deploy.Tools {
 		c.AddCommand(newObserveTool(g, tool))
 	}
@@ -33,12 +33,14 @@ func newObserveServe(g *Globals) *cobra.Command {
 	var port uint16
 	c := &cobra.Command{
 		Use:   "serve",
-		Short: "Answer Prometheus' and Jaeger's API on this machine, for Grafana and Kiali",
-		Long: `Prints an address and answers there until it is interrupted, as a Prometheus would: query, query_range, series, labels and /federate, about the
-calls of the past hour under Istio's names. /metrics there is about the control plane itself, and Jaeger's
-read calls are answered about traces. Only this machine reaches it, and whoever does may ask.`,
-		Example: `  isthmus observe serve --cluster east --port 9090
-  curl -s "$ADDRESS/api/v1/query" --data-urlencode 'query=sum by (destination_service) (rate(istio_requests_total[1m]))'`,
+		Short: "Serve the Prometheus and Jaeger APIs on localhost",
+		Long: `Prints a localhost URL and serves these APIs there, without authentication, until interrupted:
+
+  Prometheus   query, query_range, series, labels and /federate: the past hour, with Istio's metric names
+  /metrics     the control plane's own metrics
+  Jaeger       the query API for traces`,
+		Example: `  isthmus --context east observe serve --port 9090
+  curl -s http://127.0.0.1:9090/api/v1/query --data-urlencode 'query=sum(rate(istio_requests_total[1m]))'`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			status, err := g.observed(c.Context())
@@ -58,7 +60,7 @@ read calls are answered about traces. Only this machine reaches it, and whoever 
 			return serveHere(c.Context(), listener, g.handOn(status.GetMetricsSocket()))
 		},
 	}
-	c.Flags().Uint16Var(&port, "port", 0, "port on this machine; 0 takes a free one")
+	c.Flags().Uint16Var(&port, "port", 0, "local port to serve on; 0 picks a free port")
 	return c
 }
 
@@ -69,8 +71,8 @@ func (g *Globals) observed(ctx context.Context) (status *admin.StatusResponse, e
 		return err
 	})
 	if err == nil && status.GetMetricsSocket() == "" {
-		err := hint.Code(errors.New("this control plane keeps no metrics"), "not_supported")
-		return nil, hint.Wrap(err, "it is older than this command: upgrade it")
+		err := hint.Code(errors.New("this control plane does not store metrics"), "not_supported")
+		return nil, hint.Wrap(err, "it is older than this CLI; upgrade it")
 	}
 	return status, err
 }
@@ -79,7 +81,7 @@ func (g *Globals) observed(ctx context.Context) (status *admin.StatusResponse, e
 func listenHere(port uint16) (net.Listener, string, error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
 	if err != nil {
-		return nil, "", hint.Wrap(fmt.Errorf("serve on this machine: %w", err), "choose another --port; 0 takes a free one")
+		return nil, "", hint.Wrap(fmt.Errorf("listen on localhost: %w", err), "choose another --port; 0 picks a free port")
 	}
 	return listener, "http://" + listener.Addr().String(), nil
 }
@@ -110,7 +112,7 @@ func (g *Globals) handOn(socket string) http.Handler {
 func serveHere(ctx context.Context, l net.Listener, handler http.Handler) error {
 	server := &http.Server{ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !loopback.Means(r.Host) {
-			http.Error(w, "ask by an address of this machine, not by the name "+strconv.Quote(r.Host), http.StatusForbidden)
+			http.Error(w, "use a loopback address, not the host name "+strconv.Quote(r.Host), http.StatusForbidden)
 			return
 		}
 		handler.ServeHTTP(w, r)
@@ -118,7 +120,7 @@ func serveHere(ctx context.Context, l net.Listener, handler http.Handler) error 
 	stop := context.AfterFunc(ctx, func() { server.Close() })
 	defer stop()
 	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve on this machine: %w", err)
+		return fmt.Errorf("serve on localhost: %w", err)
 	}
 	return ctx.Err()
 }

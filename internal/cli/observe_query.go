@@ -39,16 +39,17 @@ func newObserveQuery(g *Globals) *cobra.Command {
 	var since, step time.Duration
 	c := &cobra.Command{
 		Use:   "query [EXPRESSION]",
-		Short: "Answer a question in PromQL about the past hour",
-		Long: `Evaluates an expression in PromQL over what this cluster knows of calls, under Istio's names, and of its control plane. With --since there are
-values from then on, and the table has the least, the last and the greatest of each series; -o json has all of them.
-Without an expression it lists what there is to ask about.`,
-		Example: `  isthmus --cluster east observe query 'sum by (destination_cluster) (rate(istio_requests_total[1m]))'
-  isthmus --cluster east observe query 'isthmus_federation_round_trip_seconds' --since 30m --step 1m -o json`,
+		Short: "Run a PromQL query over the past hour",
+		Long: `Evaluates a PromQL expression over this cluster's request metrics (with Istio's names) and control
+plane metrics. --since runs a range query: the table shows the minimum, last and maximum of each
+series, and -o json shows every sample. Without an expression, the command lists the available
+metrics.`,
+		Example: `  isthmus --context east observe query 'sum by (destination_cluster) (rate(istio_requests_total[1m]))'
+  isthmus --context east observe query isthmus_federation_round_trip_seconds --since 30m --step 1m`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if since < 0 || step < 0 {
-				return exit.Usagef("--since and --step are not negative")
+				return exit.Usagef("--since and --step must not be negative")
 			}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				if len(args) == 0 {
@@ -62,8 +63,8 @@ Without an expression it lists what there is to ask about.`,
 			})
 		},
 	}
-	c.Flags().DurationVar(&since, "since", 0, "give values from so long ago on; 0: the present one alone")
-	c.Flags().DurationVar(&step, "step", 0, "time between two values; 0: so long that there are about 240")
+	c.Flags().DurationVar(&since, "since", 0, "run a range query from this long ago; 0 runs an instant query")
+	c.Flags().DurationVar(&step, "step", 0, "interval between samples; 0 gives about 240 samples")
 	return c
 }
 
@@ -72,13 +73,13 @@ func (g *Globals) listMetrics(ctx context.Context, cp client) error {
 	if err != nil {
 		return err
 	}
-	doc, grid := listDoc[metricDoc]{apiVersion, "MetricList", []metricDoc{}}, output.NewGrid("NAME", "TYPE", "WHAT IT IS")
+	doc, grid := listDoc[metricDoc]{apiVersion, "MetricList", []metricDoc{}}, output.NewGrid("NAME", "TYPE", "DESCRIPTION")
 	var names []string
 	for _, m := range r.GetMetrics() {
 		doc.Items, names = append(doc.Items, metricDoc{m.GetName(), m.GetType(), m.GetHelp()}), append(names, m.GetName())
 		grid.Cells(output.Cell{Text: m.GetName()}, output.Cell{Text: m.GetType()}, output.Cell{Text: m.GetHelp()})
 	}
-	return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { grid.Print(p, "nothing is kept yet") }})
+	return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { grid.Print(p, "no metrics yet") }})
 }
 
 func (g *Globals) printSeries(r *admin.QueryResponse) error {
@@ -86,11 +87,11 @@ func (g *Globals) printSeries(r *admin.QueryResponse) error {
 		g.Printer.Progressf("%s", output.Clean(w))
 	}
 	if r.GetRest() > 0 {
-		g.Printer.Progressf("%d more series are left out: add them up, or ask for topk(20, …)", r.GetRest())
+		g.Printer.Progressf("%d more series not shown; aggregate them, or use topk(20, …)", r.GetRest())
 	}
 	header := []string{"SERIES", "VALUE"}
 	if r.GetStepMs() > 0 {
-		header = []string{"SERIES", "LEAST", "LAST", "GREATEST"}
+		header = []string{"SERIES", "MIN", "LAST", "MAX"}
 	}
 	doc, grid := listDoc[seriesDoc]{apiVersion, "SeriesList", []seriesDoc{}}, output.NewGrid(header...)
 	for _, s := range r.GetSeries() {
@@ -121,7 +122,7 @@ func (g *Globals) printSeries(r *admin.QueryResponse) error {
 		grid.Cells(cells...)
 	}
 	return g.Printer.Print(output.View{Doc: doc, Text: func(p *output.Printer) {
-		grid.Print(p, "nothing is like this; isthmus observe query lists what there is")
+		grid.Print(p, "no matching series; 'isthmus observe query' lists the available metrics")
 	}})
 }
 

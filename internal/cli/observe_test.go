@@ -28,7 +28,7 @@ func TestObserveServe(t *testing.T) {
 
 	address, stop := serving(t, "--admin", socket, "observe", "serve")
 	for _, test := range []struct{ host, want string }{
-		{"", "/api/v1/query?query=1"}, {"localhost:9090", "/api/v1/query?query=1"}, {"rebound.example.com", "ask by an address"},
+		{"", "/api/v1/query?query=1"}, {"localhost:9090", "/api/v1/query?query=1"}, {"rebound.example.com", "use a loopback address"},
 	} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address+"/api/v1/query?query=1", nil)
 		if err != nil {

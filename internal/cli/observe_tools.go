@@ -33,11 +33,11 @@ func newObserveTool(g *Globals, tool deploy.Tool) *cobra.Command {
 	var address, out string
 	c := &cobra.Command{
 		Use:   tool.Name,
-		Short: "Print what " + tool.Title + " is to be told",
-		Long: `Prints the files that ` + tool.Title + ` is to have, so that it finds the calls of this mesh: YAML documents, each below its name. -o json has them
-in a list. With --out they are written into a folder; files of others are left as they are.
+		Short: "Print the " + tool.Title + " configuration for this mesh",
+		Long: `Prints the configuration files that ` + tool.Title + ` needs to show this mesh, as YAML documents.
+--out writes them to a directory instead, and overwrites only files with "isthmus" in their name.
 
-The address in them is that of isthmus observe serve --port 9090. --url gives another one, as ` + tool.Title + ` reaches it.`,
+The files use the address of 'isthmus observe serve --port 9090', unless --url sets another.`,
 		Example: "  isthmus observe " + tool.Name + " -o yaml --url http://metrics.example.com",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -71,8 +71,8 @@ The address in them is that of isthmus observe serve --port 9090. --url gives an
 			return g.printFiles(files)
 		},
 	}
-	c.Flags().StringVar(&address, "url", prometheusAddress, "where it reaches this control plane's API")
-	c.Flags().StringVar(&out, "out", "", "folder to write the files into, instead of printing them")
+	c.Flags().StringVar(&address, "url", prometheusAddress, "URL at which the tool reaches this control plane's API")
+	c.Flags().StringVar(&out, "out", "", "directory to write the files to, instead of printing them")
 	return c
 }
 
@@ -114,10 +114,10 @@ func (g *Globals) writeFiles(folder string, files []deploy.File) error {
 		}
 		file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|how, 0o644)
 		if errors.Is(err, fs.ErrExist) {
-			g.Printer.Progressf("%s is there already: add what this command prints without --out", name)
+			g.Printer.Progressf("%s already exists; run without --out and merge the output into it", name)
 			continue
 		} else if err != nil {
-			return hint.Wrap(fmt.Errorf("write %s: %w", name, err), "choose a folder that you may write to with --out")
+			return hint.Wrap(fmt.Errorf("write %s: %w", name, err), "choose a writable directory with --out")
 		}
 		_, err = file.WriteString(f.Text)
 		if err = errors.Join(err, file.Close()); err != nil {

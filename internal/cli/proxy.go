@@ -10,7 +10,7 @@ import (
 )
 
 func newProxy(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "proxy", Short: "Show the proxies of this cluster, and what each Envoy has"}
+	c := &cobra.Command{Use: "proxy", Short: "Inspect this cluster's proxies", Example: "  isthmus --context east proxy status"}
 	config := newProxyConfig(g, "config")
 	config.Aliases = []string{"pc"}
 	c.AddCommand(newProxyStatus(g, "status"), config, newProxyLog(g))
@@ -48,9 +48,10 @@ type proxyTypeDoc struct {
 
 func newProxyStatus(g *Globals, use string) *cobra.Command {
 	return g.dated(&cobra.Command{
-		Use:   use,
-		Short: "Show which proxies are connected and whether they took their configuration",
-		Args:  cobra.NoArgs,
+		Use:     use,
+		Short:   "Show whether each proxy is connected and synced",
+		Example: "  isthmus --context east proxy status",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				response, err := cp.mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
@@ -85,7 +86,7 @@ func docOfProxy(p *admin.Proxy) proxyDoc {
 }
 
 func printProxies(p *output.Printer, proxies []proxyDoc) {
-	grid := output.NewGrid("INSTANCE", "KIND", "VERSION", "CONNECTED", "CLUSTERS", "LISTENERS", "ROUTES", "ENDPOINTS", "SECRETS", "REFUSED")
+	grid := output.NewGrid("INSTANCE", "KIND", "VERSION", "CONNECTED", "CLUSTERS", "LISTENERS", "ROUTES", "ENDPOINTS", "SECRETS", "REJECTED")
 	for _, proxy := range proxies {
 		connected := output.Cell{Text: "yes", Color: output.Green}
 		if !proxy.Connected {

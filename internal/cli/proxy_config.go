@@ -26,27 +26,28 @@ type configKind struct {
 
 // configKinds are the commands but for all, in the order in which that one prints them.
 var configKinds = []configKind{
-	{"cluster", []string{"clusters", "c"}, "Show the clusters: the hosts that a proxy calls, by port and subset", []string{"clusters"}, []string{"name", "fqdn", "port"}, clusterTable},
-	{"listener", []string{"listeners", "l"}, "Show the listeners: what a proxy takes, and where it goes", []string{"listeners"}, []string{"name", "port"}, listenerTable},
-	{"route", []string{"routes", "r"}, "Show the routes: which request goes to which cluster", []string{"routes"}, []string{"name"}, routeTable},
-	{"endpoint", []string{"endpoints", "ep", "e"}, "Show the endpoints of the clusters, with their health", []string{"endpoints", "hosts"}, []string{"name", "fqdn", "port"}, endpointTable},
-	{"secret", []string{"secrets", "s"}, "Show the certificates and anchors, without keys", []string{"secrets"}, []string{"name"}, secretTable},
-	{"bootstrap", []string{"b"}, "Show what Envoy was started with", []string{"bootstrap"}, nil, bootstrapTable},
+	{"cluster", []string{"clusters", "c"}, "Show a proxy's Envoy clusters", []string{"clusters"}, []string{"name", "fqdn", "port"}, clusterTable},
+	{"listener", []string{"listeners", "l"}, "Show a proxy's listeners", []string{"listeners"}, []string{"name", "port"}, listenerTable},
+	{"route", []string{"routes", "r"}, "Show a proxy's routes", []string{"routes"}, []string{"name"}, routeTable},
+	{"endpoint", []string{"endpoints", "ep", "e"}, "Show a proxy's endpoints and their health", []string{"endpoints", "hosts"}, []string{"name", "fqdn", "port"}, endpointTable},
+	{"secret", []string{"secrets", "s"}, "Show a proxy's certificates and trust anchors, without keys", []string{"secrets"}, []string{"name"}, secretTable},
+	{"bootstrap", []string{"b"}, "Show a proxy's bootstrap configuration", []string{"bootstrap"}, nil, bootstrapTable},
 }
 
 // configAll shows everything in one document.
-var configAll = configKind{use: "all", aliases: []string{"a"}, short: "Show all of it", subjects: []string{"all", "hosts"}, table: allTables}
+var configAll = configKind{use: "all", aliases: []string{"a"}, short: "Show a proxy's whole configuration", subjects: []string{"all", "hosts"}, table: allTables}
 
 func newProxyConfig(g *Globals, use string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   use,
-		Short: "Show what a proxy's Envoy has been configured with",
-		Long: `Shows the configuration that the Envoy of one proxy has now, as that Envoy tells it: NAME.NAMESPACE names the proxy, as
-isthmus proxy status shows it; NAMESPACE/NAME is the same. Gateways are proxies too.
+		Short: "Show a proxy's current Envoy configuration",
+		Long: `Shows the live configuration of one sidecar or gateway. Name the proxy as NAME.NAMESPACE (as in
+'isthmus proxy status') or NAMESPACE/NAME.
 
--o json is Envoy's own document, the one of its page /config_dump: {"configs":[…]} with one dump of each kind; endpoint
-and all have beside it the "cluster_statuses" of its page /clusters. Envoy leaves private keys and session ticket keys
-out. The proxy's agent is asked through its control plane; one that is away or stands still is the error proxy_away.`,
+-o json prints Envoy's /config_dump format, without private keys and session ticket keys. For
+endpoint and all, it also includes "cluster_statuses" from Envoy's /clusters. The request goes
+through the control plane; a disconnected or hung proxy gives the error code proxy_away.`,
+		Example: "  isthmus --context east proxy config cluster reviews-v1-1.shop",
 	}
 	for _, kind := range append(slices.Clone(configKinds), configAll) {
 		c.AddCommand(newProxyConfigKind(g, kind))
@@ -60,6 +61,7 @@ func newProxyConfigKind(g *Globals, kind configKind) *cobra.Command {
 		Use:     kind.use + " NAME.NAMESPACE",
 		Aliases: kind.aliases,
 		Short:   kind.short,
+		Example: "  isthmus --context east proxy config " + kind.use + " reviews-v1-1.shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			namespace, name, err := g.proxyName(args[0])
@@ -67,7 +69,7 @@ func newProxyConfigKind(g *Globals, kind configKind) *cobra.Command {
 				return err
 			}
 			if only.port < 0 || only.port > 65535 {
-				return exit.Usagef("--port %d is no port", only.port)
+				return exit.Usagef("--port %d is not a valid port", only.port)
 			}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				d := &dump{Configs: []map[string]any{}}
@@ -84,11 +86,11 @@ func newProxyConfigKind(g *Globals, kind configKind) *cobra.Command {
 	for _, flag := range kind.filters {
 		switch flag {
 		case "name":
-			c.Flags().StringVar(&only.name, flag, "", "only the one of this name in Envoy")
+			c.Flags().StringVar(&only.name, flag, "", "show only the Envoy resource with this name")
 		case "fqdn":
-			c.Flags().StringVar(&only.fqdn, flag, "", "only those of this host")
+			c.Flags().StringVar(&only.fqdn, flag, "", "show only entries for this host")
 		case "port":
-			c.Flags().IntVar(&only.port, flag, 0, "only those of this port")
+			c.Flags().IntVar(&only.port, flag, 0, "show only entries for this port")
 		}
 	}
 	return c
@@ -98,7 +100,7 @@ func newProxyConfigKind(g *Globals, kind configKind) *cobra.Command {
 // unless it ends with that namespace.
 func (g *Globals) proxyName(arg string) (namespace, name string, err error) {
 	if g.AllNamespaces {
-		return "", "", exit.Usagef("-A: a proxy is in one namespace")
+		return "", "", exit.Usagef("-A cannot be used with a proxy name")
 	}
 	namespace, name, given := strings.Cut(arg, "/")
 	switch dot := strings.LastIndexByte(arg, '.'); {
@@ -112,9 +114,9 @@ func (g *Globals) proxyName(arg string) (namespace, name string, err error) {
 	}
 	switch {
 	case namespace == "" || name == "" || strings.Contains(name, "/"):
-		return "", "", exit.Usagef("%q is no proxy: write NAME.NAMESPACE", arg)
+		return "", "", exit.Usagef("%q is not a proxy name; use NAME.NAMESPACE", arg)
 	case g.Namespace != "" && g.Namespace != namespace:
-		return "", "", exit.Usagef("%q is in another namespace than -n %s", arg, g.Namespace)
+		return "", "", exit.Usagef("the namespace of %q does not match -n %s", arg, g.Namespace)
 	}
 	return namespace, name, nil
 }

@@ -34,12 +34,12 @@ func (c client) inspect(ctx context.Context, r *admin.InspectProxyRequest) ([]by
 			return nil, wire.Error(err)
 		}
 		if zipped.Write(part.GetGzip()); zipped.Len() > maxPage {
-			return nil, fmt.Errorf("the answer of %s.%s has more than %d MiB", r.GetName(), r.GetNamespace(), maxPage>>20)
+			return nil, fmt.Errorf("the response from %s.%s exceeds %d MiB", r.GetName(), r.GetNamespace(), maxPage>>20)
 		}
 	}
 	page, err := unzip(&zipped)
 	if err != nil {
-		return nil, fmt.Errorf("read the answer of %s.%s: %w", r.GetName(), r.GetNamespace(), err)
+		return nil, fmt.Errorf("read the response from %s.%s: %w", r.GetName(), r.GetNamespace(), err)
 	}
 	return page, nil
 }
@@ -51,7 +51,7 @@ func unzip(r io.Reader) ([]byte, error) {
 	}
 	page, err := io.ReadAll(io.LimitReader(z, maxPage+1))
 	if err == nil && len(page) > maxPage {
-		err = fmt.Errorf("it has more than %d MiB", maxPage>>20)
+		err = fmt.Errorf("it exceeds %d MiB", maxPage>>20)
 	}
 	return page, err
 }
@@ -71,7 +71,7 @@ func (c client) dump(ctx context.Context, namespace, name, subject string, d *du
 		return err
 	}
 	if err := decodeJSON(page, d); err != nil {
-		return fmt.Errorf("read the answer of %s.%s about %s: %w", name, namespace, subject, err)
+		return fmt.Errorf("read the response from %s.%s for %s: %w", name, namespace, subject, err)
 	}
 	return nil
 }

@@ -31,12 +31,13 @@ func newProxyLog(g *Globals) *cobra.Command {
 	var level string
 	c := &cobra.Command{
 		Use:   "log NAME.NAMESPACE",
-		Short: "Show or set the levels of the loggers of a proxy's Envoy and of its agent",
-		Long: `Shows the levels of the loggers of one proxy, and sets them before with --level: one for all loggers, or some by
-name, or both: --level warning,http:debug,router:debug. Those that begin with "agent" are its agent's, the others its Envoy's. The levels
-are ` + strings.Join(logLevels, ", ") + `.
-They hold until the program is started again.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Show or set a proxy's log levels",
+		Long: `Shows the log levels of one proxy. --level sets one level for all loggers, levels for individual
+ones, or both. Loggers whose names start with "agent" belong to the agent, the rest to Envoy.
+The levels are ` + strings.Join(logLevels, ", ") + `.
+They last until the proxy restarts.`,
+		Example: "  isthmus --context east proxy log reviews-v1-1.shop --level warning,http:debug",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			namespace, name, err := g.proxyName(args[0])
 			if err != nil {
@@ -49,7 +50,7 @@ They hold until the program is started again.`,
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				page, err := cp.inspect(ctx, &admin.InspectProxyRequest{Namespace: namespace, Name: name, Subject: "loggers", Levels: levels})
 				if hint.CodeOf(err) == "proxy_refused" && len(levels) > 0 {
-					err = hint.Wrapf(err, "isthmus proxy log %s shows its loggers", args[0])
+					err = hint.Wrapf(err, "list its loggers: isthmus proxy log %s", args[0])
 				}
 				if err != nil {
 					return err
@@ -60,7 +61,7 @@ They hold until the program is started again.`,
 					names = append(names, "logger/"+l.Name)
 				}
 				if len(levels) > 0 {
-					g.Printer.Progressf("set; the levels hold until the program is started again")
+					g.Printer.Progressf("levels set; they last until the proxy restarts")
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 					grid := output.NewGrid("LOGGER", "LEVEL")
@@ -90,7 +91,7 @@ func parseLevels(list string) (map[string]string, error) {
 		_, twice := levels[logger]
 		switch {
 		case named && logger == "":
-			return nil, exit.Usagef("--level %q names no logger before its level", list)
+			return nil, exit.Usagef("--level %q has an empty logger name", list)
 		case !slices.Contains(logLevels, level):
 			return nil, exit.Usagef("--level: %q is not one of %s", level, strings.Join(logLevels, ", "))
 		case twice:

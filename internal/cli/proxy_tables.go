@@ -55,7 +55,7 @@ func listenerTable(p *output.Printer, d *dump, _ time.Time) {
 		}
 		switch {
 		case otherwise != nil && len(chains) > 0:
-			row("otherwise", chainDestination(otherwise))
+			row("default", chainDestination(otherwise))
 		case otherwise != nil:
 			row("all", chainDestination(otherwise))
 		case len(chains) == 0:
@@ -101,7 +101,7 @@ func chainMatch(match any) string {
 	add("to ", strings.Join(ranges, ","))
 	add("port ", text(match, "destination_port"))
 	add("", text(match, "transport_protocol"))
-	add("server name ", shorten(texts(list(match, "server_names"))))
+	add("SNI ", shorten(texts(list(match, "server_names"))))
 	add("ALPN ", texts(list(match, "application_protocols")))
 	if len(all) == 0 {
 		return "all"
@@ -124,7 +124,7 @@ func chainDestination(chain any) string {
 			return inlineRoute(field(config, "route_config"))
 		case strings.HasSuffix(kind, ".TcpProxy"):
 			if bySNI {
-				return "cluster of the server name"
+				return "cluster named by SNI"
 			}
 			return "cluster " + targets(config)
 		}
@@ -226,7 +226,7 @@ func routeTarget(route any) string {
 	case field(route, "redirect") != nil:
 		return "redirect"
 	case field(route, "direct_response") != nil:
-		return "answer " + text(route, "direct_response", "status")
+		return "direct response " + text(route, "direct_response", "status")
 	case text(route, "route", "cluster_header") != "":
 		return "header " + text(route, "route", "cluster_header")
 	}
@@ -277,7 +277,7 @@ func healthCells(health any) (status, outlier output.Cell) {
 }
 
 func bootstrapTable(p *output.Printer, d *dump, _ time.Time) {
-	grid := output.NewGrid("WHAT", "VALUE")
+	grid := output.NewGrid("FIELD", "VALUE")
 	for _, config := range d.Configs {
 		b := field(config, "bootstrap")
 		if b == nil {

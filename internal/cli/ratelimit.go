@@ -9,12 +9,13 @@ import (
 )
 
 func newRateLimit(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "ratelimit", Short: "Prepare a server that counts requests for many"}
+	c := &cobra.Command{Use: "ratelimit", Short: "Configure a global rate limit server", Example: "  isthmus ratelimit config"}
 	c.AddCommand(&cobra.Command{
 		Use:   "config",
-		Short: "Print the configuration of envoyproxy/ratelimit, which is the same for all limits",
-		Long: `Prints what envoyproxy/ratelimit has to be configured with to count for RateLimits with shared.server. It stays the same whatever is
-limited: the limits themselves come along with each request.`,
+		Short: "Print the configuration for envoyproxy/ratelimit",
+		Long: `Prints the configuration that envoyproxy/ratelimit needs to serve RateLimit resources with
+shared.server. It does not change when limits change, because proxies send the limit with each
+request.`,
 		Example: `  isthmus ratelimit config > /srv/ratelimit/config/isthmus.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

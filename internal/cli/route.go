@@ -15,7 +15,7 @@ import (
 )
 
 func newRoute(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "route", Short: "Show the rules for calls across clusters, and shift traffic"}
+	c := &cobra.Command{Use: "route", Short: "Inspect routing rules and shift traffic", Example: "  isthmus --context west route list"}
 	c.AddCommand(newRouteList(g), newRouteGet(g), newSetWeight(g), newRouteDiff(g), newRouteHistory(g), newRouteUndo(g))
 	return c
 }
@@ -39,11 +39,13 @@ func newRouteList(g *Globals) *cobra.Command {
 	return g.dated(&cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "Show every rule for calls, and which clusters follow it",
-		Long: `Shows the VirtualServices and DestinationRules that govern calls of this cluster: its own, and those that came along with the
-exports of others. A rule for an exported service travels with it: each cluster that may import the service is asked what it
-made of the rule. Who followed a rule earlier is not remembered. -n shows one namespace only.`,
-		Args: cobra.NoArgs,
+		Short:   "List routing rules and the clusters that accept them",
+		Long: `Lists the VirtualServices and DestinationRules that apply in this cluster, including those imported
+from other clusters. A resource for an exported service is propagated with the export, and each
+importing cluster is asked whether it accepted it. That status has no history. -n limits the list to
+one namespace.`,
+		Example: "  isthmus --context west route list -n shop",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				routes, err := g.routes(ctx, cp, g.Namespace, "")
@@ -59,8 +61,8 @@ made of the rule. Who followed a rule earlier is not remembered. -n shows one na
 func newRouteGet(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "get NAME",
-		Short:   "Show where one VirtualService sends requests, and which clusters follow it",
-		Example: "  isthmus --cluster west route get reviews -n shop",
+		Short:   "Show a VirtualService's destinations and the clusters that accept it",
+		Example: "  isthmus --context west route get reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -119,7 +121,7 @@ func (g *Globals) routes(ctx context.Context, cp client, namespace, name string)
 
 // printRoutes prints a line a rule, and below each why a cluster does not follow it.
 func printRoutes(p *output.Printer, routes []routeDoc) {
-	grid := output.NewGrid("HOST", "OBJECT", "FROM", "IN FORCE IN", "NOT, OR NOT WHOLLY")
+	grid := output.NewGrid("HOST", "OBJECT", "FROM", "ACCEPTED BY", "PROBLEMS")
 	for _, r := range routes {
 		color := output.Plain
 		var accepted, reasons []string
@@ -139,7 +141,7 @@ func printRoutes(p *output.Printer, routes []routeDoc) {
 		grid.Cells(output.Cell{Text: r.Host}, output.Cell{Text: r.Object}, output.Cell{Text: from}, output.Cell{Text: strings.Join(accepted, ", ")},
 			output.Cell{Text: strings.Join(reasons, "; "), Color: color})
 	}
-	grid.Print(p, "no rules")
+	grid.Print(p, "no routing rules")
 }
 
 // printDestinations prints the routes of a VirtualService.
@@ -159,13 +161,13 @@ func printDestinations(p *output.Printer, route draft.Route) {
 		before = d.Route
 		grid.Row(name, matches, d.Host, d.Subset, weight)
 	}
-	grid.Print(p, "it has no routes")
+	grid.Print(p, "no routes")
 }
 
 // virtualService reads one of the namespace that is named.
 func (g *Globals) virtualService(ctx context.Context, cp client, name string) (*admin.Object, error) {
 	if g.AllNamespaces {
-		return nil, exit.Usagef("%s is in one namespace: -A is not possible, name it with -n", name)
+		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", name)
 	}
 	k := kindNamed(config.KindVirtualService)
 	response, err := cp.config.Get(ctx, &admin.GetRequest{Kind: k.name, Namespace: g.namespace(), Name: name})
@@ -173,7 +175,7 @@ func (g *Globals) virtualService(ctx context.Context, cp client, name string) (*
 		return nil, explainMissing(err, k, g.namespace(), name)
 	}
 	if len(response.GetObjects()) != 1 {
-		return nil, fmt.Errorf("the control plane gave %d objects for %s", len(response.GetObjects()), name)
+		return nil, fmt.Errorf("the control plane returned %d objects for %s", len(response.GetObjects()), name)
 	}
 	return response.GetObjects()[0], nil
 }

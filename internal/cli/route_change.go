@@ -26,10 +26,10 @@ func newRouteDiff(g *Globals) *cobra.Command {
 	var files []string
 	c := &cobra.Command{
 		Use:   "diff -f FILE",
-		Short: "Say what apply would change",
-		Long: `Compares the documents of files with what the cluster has, as apply would take them, and changes nothing. The exit code is 0 if
-nothing differs, 2 if something does, and 79 if apply would refuse the files.`,
-		Example: "  isthmus --cluster west route diff -f canary.yaml",
+		Short: "Show what apply would change",
+		Long: `Compares the files with the cluster's configuration and changes nothing. The exit code is 0 if there
+are no differences, 2 if there are, and 79 if apply would reject the files.`,
+		Example: "  isthmus --context west route diff -f canary.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			request, err := g.applyRequest(files, true)
@@ -47,7 +47,7 @@ nothing differs, 2 if something does, and 79 if apply would refuse the files.`,
 			return err
 		},
 	}
-	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or folder, - for stdin; may be repeated")
+	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or directory, - for stdin; repeatable")
 	must(c.MarkFlagRequired("filename"))
 	return c
 }
@@ -79,11 +79,11 @@ func (g *Globals) diff(ctx context.Context, cp client, request *admin.ApplyReque
 			printDiff(p, c.Diff)
 		}
 		if wrong == 0 && len(changes) == 0 {
-			p.Progressf("nothing differs")
+			p.Progressf("no differences")
 		}
 	}})
 	if err == nil && wrong > 0 {
-		err = refusal("apply would refuse the files: " + count(wrong, "error"))
+		err = refusal("apply would reject the files: " + count(wrong, "error"))
 	}
 	return len(changes) > 0, err
 }
@@ -139,9 +139,10 @@ func newRouteHistory(g *Globals) *cobra.Command {
 	var kindName string
 	c := &cobra.Command{
 		Use:   "history NAME",
-		Short: "Show how a rule became what it is",
-		Long: `Shows the versions of a VirtualService that are still kept, the newest first, with what each changed. The registry keeps the last
-1,000 changes of all objects, and here the last 20 of one are shown.`,
+		Short: "Show the change history of a VirtualService",
+		Long: `Shows up to 20 stored versions of a resource, newest first, with the diff of each. The registry
+retains the last 1,000 changes across all resources. On Kubernetes, only the current version is
+stored.`,
 		Example: "  isthmus --cluster west route history reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -164,7 +165,7 @@ func newRouteHistory(g *Globals) *cobra.Command {
 				return g.Printer.Print(output.View{Doc: listDoc[keptDoc]{apiVersion, "VersionList", docs}, Text: func(p *output.Printer) {
 					for _, d := range docs {
 						if d.Diff == "" {
-							p.Printf("version %d is the oldest that is kept\n", d.Version)
+							p.Printf("version %d is the oldest stored version\n", d.Version)
 							continue
 						}
 						printDiff(p, d.Diff)
@@ -173,7 +174,7 @@ func newRouteHistory(g *Globals) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&kindName, "kind", config.KindVirtualService, "another kind of object")
+	c.Flags().StringVar(&kindName, "kind", config.KindVirtualService, "kind of the resource")
 	return c
 }
 
@@ -182,9 +183,10 @@ func newRouteUndo(g *Globals) *cobra.Command {
 	var version int64
 	c := &cobra.Command{
 		Use:   "undo NAME",
-		Short: "Take back the last change of a rule",
-		Long: `Puts the version before the present one in its place, as a new change: a second undo takes the first back. What would be refused
-when it is applied is refused here, too.`,
+		Short: "Revert the last change to a VirtualService",
+		Long: `Applies the previous version as a new change, so a second undo reverts the first. The version is
+validated as in apply. On Kubernetes, no earlier version is stored, so this command is not
+available.`,
 		Example: "  isthmus --cluster west route undo reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -197,18 +199,18 @@ when it is applied is refused here, too.`,
 				if err != nil {
 					return err
 				}
-				return g.put(ctx, cp, next, fmt.Sprintf("is as in version %d again", to))
+				return g.put(ctx, cp, next, fmt.Sprintf("was reverted to version %d", to))
 			})
 		},
 	}
-	c.Flags().StringVar(&kindName, "kind", config.KindVirtualService, "another kind of object")
-	c.Flags().Int64Var(&version, "to", 0, "the version to go back to (default: the one before the present one)")
+	c.Flags().StringVar(&kindName, "kind", config.KindVirtualService, "kind of the resource")
+	c.Flags().Int64Var(&version, "to", 0, "version to revert to (default: the previous one)")
 	return c
 }
 
 func (g *Globals) history(ctx context.Context, cp client, kindName, name string) ([]*admin.Object, error) {
 	if g.AllNamespaces {
-		return nil, exit.Usagef("%s is in one namespace: -A is not possible, name it with -n", name)
+		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", name)
 	}
 	k := kindNamed(kindName)
 	response, err := cp.config.History(ctx, &admin.HistoryRequest{Kind: k.name, Namespace: g.namespace(), Name: name})

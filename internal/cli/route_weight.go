@@ -16,14 +16,15 @@ func newSetWeight(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set-weight NAME SUBSET=W[,SUBSET=W...]",
 		Short: "Shift traffic between the subsets of a service",
-		Long: `Changes the weights of a VirtualService: each subset that is named gets its part of 100, and together they have all of it. A subset
-that the route for all requests does not have yet is added to it, so that a canary can begin; a route for some requests only
-keeps the one destination that it has.
+		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. A subset that the
+catch-all route lacks is added to it, which starts a canary. A route with match conditions and a
+single destination is not changed.
 
---preview changes nothing and says which cluster, zone and subset would get which share of a caller's requests, beside what
-they get now. The caller is a workload of this cluster, the first of the namespace unless --from names one.`,
-		Example: "  isthmus --cluster west route set-weight reviews -n shop v1=90,v2=10\n  isthmus --cluster west route set-weight reviews -n shop v1=50,v2=50 --preview",
-		Args:    cobra.ExactArgs(2),
+--preview changes nothing and shows one client's traffic share for each cluster, zone and subset,
+before and after. The client is the first workload in the namespace, unless --from names one.`,
+		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
+  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview`,
+		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			weights, err := draft.ParseWeights(args[1])
 			if err != nil {
@@ -41,13 +42,13 @@ they get now. The caller is a workload of this cluster, the first of the namespa
 				if preview {
 					return g.preview(ctx, cp, next, from, to)
 				}
-				return g.put(ctx, cp, next, "has "+draft.Text(weights))
+				return g.put(ctx, cp, next, "now has weights "+draft.Text(weights))
 			})
 		},
 	}
-	c.Flags().BoolVar(&preview, "preview", false, "say what would change, and change nothing")
-	c.Flags().StringVar(&from, "from", "", "with --preview: workload that calls, INSTANCE[.NAMESPACE]")
-	c.Flags().StringVar(&to, "to", "", "with --preview: what it calls, HOST[:PORT][/PATH] (default: the first host of the rule)")
+	c.Flags().BoolVar(&preview, "preview", false, "show the resulting traffic shares; change nothing")
+	c.Flags().StringVar(&from, "from", "", "with --preview: the client workload, INSTANCE[.NAMESPACE]")
+	c.Flags().StringVar(&to, "to", "", "with --preview: the destination, HOST[:PORT][/PATH] (default: the VirtualService's first host)")
 	return c
 }
 
@@ -124,11 +125,11 @@ func (g *Globals) preview(ctx context.Context, cp client, next draft.Draft, from
 		doc.Shares = append(doc.Shares, shiftDoc{s.Cluster, known(s.Zone), known(s.Subset), s.Now, s.Then})
 	}
 	return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Object}, Text: func(p *output.Printer) {
-		p.Progressf("requests of %s to %s; nothing was changed", output.Clean(doc.From), output.Clean(doc.Host))
-		grid := output.NewGrid("CLUSTER", "ZONE", "SUBSET", "NOW", "THEN")
+		p.Progressf("requests from %s to %s; nothing was changed", output.Clean(doc.From), output.Clean(doc.Host))
+		grid := output.NewGrid("CLUSTER", "ZONE", "SUBSET", "BEFORE", "AFTER")
 		for _, s := range doc.Shares {
 			grid.Row(s.Cluster, orDash(s.Zone), orDash(s.Subset), hundredths(s.Now), hundredths(s.Then))
 		}
-		grid.Print(p, "nobody answers")
+		grid.Print(p, "no endpoints")
 	}})
 }

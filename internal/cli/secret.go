@@ -18,8 +18,8 @@ import (
 )
 
 func newSecret(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "secret", Short: "Keep the certificates that gateways show to callers from outside"}
-	create := &cobra.Command{Use: "create", Short: "Keep one more, or replace it"}
+	c := &cobra.Command{Use: "secret", Short: "Manage TLS certificates for gateways and TLS origination", Example: "  isthmus --cluster east secret list"}
+	create := &cobra.Command{Use: "create", Short: "Create or replace a secret", Example: "  isthmus --cluster east secret create tls myapp-tls --cert myapp.crt --key myapp.key"}
 	create.AddCommand(newSecretTLS(g))
 	c.AddCommand(create, newSecretList(g), newSecretDelete(g))
 	return c
@@ -44,18 +44,18 @@ func newSecretTLS(g *Globals) *cobra.Command {
 	var cert, key, ca string
 	c := &cobra.Command{
 		Use:   "tls NAME --cert FILE --key FILE",
-		Short: "Keep a certificate with its key, for credentialName of a Gateway or a DestinationRule",
-		Long: `Keeps a certificate with its key, under the name by which credentialName of a Gateway finds it. Gateways read the secrets of
-their own namespace, ` + mesh.SystemNamespace + `, where it is kept unless -n says otherwise. One of that name is replaced: new connections
-get the new certificate, those that are open go on.
+		Short: "Store a certificate and key for use as a credentialName",
+		Long: `Stores a certificate and key under a name that credentialName refers to. Gateways read secrets from
+` + mesh.SystemNamespace + `, the default namespace of this command. An existing secret is replaced: new
+connections use the new certificate, and open connections continue.
 
-Workloads show one to servers outside of the mesh where a DestinationRule of their namespace with a workloadSelector names it: keep
-it there with -n. Its key is given to the sidecars of those workloads alone.
+For TLS origination, store the secret in the workloads' namespace (-n) and name it in a
+DestinationRule with a workloadSelector. Only the selected sidecars receive the key.
 
-The control plane keeps it in a file that only its user can read. With --ca it can verify the other side: clients for the modes MUTUAL and
-OPTIONAL_MUTUAL of a Gateway, servers for a DestinationRule.`,
-		Example: `  isthmus secret create tls myapp-tls --cert myapp.crt --key myapp.key
-  isthmus secret create tls partner --cert client.crt --key client.key --ca partner-ca.crt -n shop`,
+The control plane stores the secret in a file that only its user can read. --ca verifies the peer:
+clients of a Gateway in MUTUAL or OPTIONAL_MUTUAL mode, or the server of a DestinationRule.`,
+		Example: `  isthmus --cluster east secret create tls myapp-tls --cert myapp.crt --key myapp.key
+  isthmus --cluster east secret create tls partner --cert client.crt --key client.key --ca partner-ca.crt -n shop`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			request := &admin.CreateSecretRequest{Namespace: g.Namespace, Name: args[0]}
@@ -81,17 +81,17 @@ OPTIONAL_MUTUAL of a Gateway, servers for a DestinationRule.`,
 					if s.GetReplaced() {
 						done = "replaced"
 					}
-					p.Printf("%s secret %s/%s: %s, until %s\n", done, s.GetNamespace(), s.GetName(), cmp.Or(strings.Join(s.GetHosts(), ", "), "for no host"), time.Unix(s.GetNotAfterUnix(), 0).UTC().Format(time.RFC3339))
+					p.Printf("%s secret %s/%s: %s, expires %s\n", done, s.GetNamespace(), s.GetName(), cmp.Or(strings.Join(s.GetHosts(), ", "), "no hosts"), time.Unix(s.GetNotAfterUnix(), 0).UTC().Format(time.RFC3339))
 					if s.GetNamespace() != mesh.SystemNamespace {
-						p.Progressf("workloads of %s show it whom a DestinationRule selects that names it; gateways read those of %s: leave -n out to keep it there", s.GetNamespace(), mesh.SystemNamespace)
+						p.Progressf("only workloads in %s that a DestinationRule selects can use this secret; gateways read secrets from %s, so omit -n for a gateway", s.GetNamespace(), mesh.SystemNamespace)
 					}
 				}})
 			})
 		},
 	}
-	c.Flags().StringVar(&cert, "cert", "", "file of the certificate and its chain, PEM (required)")
-	c.Flags().StringVar(&key, "key", "", "file of its key, PEM (required)")
-	c.Flags().StringVar(&ca, "ca", "", "file of the authorities that sign certificates of the other side, PEM")
+	c.Flags().StringVar(&cert, "cert", "", "PEM file with the certificate and its chain (required)")
+	c.Flags().StringVar(&key, "key", "", "PEM file with the private key (required)")
+	c.Flags().StringVar(&ca, "ca", "", "PEM file with the CA certificates that verify the peer")
 	for _, name := range []string{"cert", "key"} {
 		must(c.MarkFlagRequired(name))
 	}
@@ -104,7 +104,7 @@ const maxSecretFile = 1 << 20
 func readSecretFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, hint.Wrap(fmt.Errorf("read a secret: %w", err), "name a file that there is and that you may read")
+		return nil, hint.Wrap(fmt.Errorf("read a secret: %w", err), "pass the path of a readable file")
 	}
 	defer f.Close()
 	raw, err := io.ReadAll(io.LimitReader(f, maxSecretFile+1))
@@ -112,7 +112,7 @@ func readSecretFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("read a secret: %w", err)
 	}
 	if len(raw) > maxSecretFile {
-		return nil, hint.Wrap(fmt.Errorf("read a secret: %s is larger than %d bytes", path, maxSecretFile), "give the certificate or the key alone")
+		return nil, hint.Wrap(fmt.Errorf("read a secret: %s is larger than %d bytes", path, maxSecretFile), "pass a file that contains only the certificate or the key")
 	}
 	return raw, nil
 }
@@ -121,7 +121,8 @@ func newSecretList(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "Show the certificates that are kept, without their keys",
+		Short:   "List stored certificates, without their keys",
+		Example: "  isthmus --cluster east secret list",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -138,7 +139,7 @@ func newSecretList(g *Globals) *cobra.Command {
 					}
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
-					grid := output.NewGrid("NAMESPACE", "NAME", "HOSTS", "CLIENTS", "UNTIL")
+					grid := output.NewGrid("NAMESPACE", "NAME", "HOSTS", "CLIENTS", "EXPIRES")
 					for _, s := range doc.Items {
 						clients := "-"
 						if s.Authorities {
@@ -155,9 +156,10 @@ func newSecretList(g *Globals) *cobra.Command {
 
 func newSecretDelete(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "delete NAME",
-		Short: "Delete a certificate with its key; gateways close the hosts that need it",
-		Args:  cobra.ExactArgs(1),
+		Use:     "delete NAME",
+		Short:   "Delete a secret; gateways stop serving the hosts that use it",
+		Example: "  isthmus --cluster east secret delete myapp-tls",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				if _, err := cp.secrets.DeleteSecret(ctx, &admin.DeleteSecretRequest{Namespace: g.Namespace, Name: args[0]}); err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 func newService(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "service", Aliases: []string{"svc"}, Short: "Show services across clusters, export them"}
+	c := &cobra.Command{Use: "service", Aliases: []string{"svc"}, Short: "List and export services", Example: "  isthmus --context east service list"}
 	c.AddCommand(newServiceList(g), newServiceExport(g), newServiceUnexport(g))
 	return c
 }
@@ -51,8 +51,9 @@ func newServiceList(g *Globals) *cobra.Command {
 	return g.dated(&cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "Show every service this cluster knows, and where its instances are",
-		Long:    "Shows every service this cluster knows, its own and the imported ones; -n shows one namespace only.",
+		Short:   "List services and their endpoints in each cluster",
+		Long:    `Lists local and imported services. -n limits the list to one namespace.`,
+		Example: "  isthmus --context east service list -n shop",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -132,18 +133,20 @@ func newServiceExport(g *Globals) *cobra.Command {
 	var to []string
 	c := &cobra.Command{
 		Use:   "export NAME",
-		Short: "Let other clusters call a service",
-		Long: `Exports a service: every cluster of the federation, or those of --to, may call it as <name>.<namespace>.svc.clusterset.local.
+		Short: "Export a service to other clusters",
+		Long: `Exports a service to all members, or to those in --to. They can then call it as
+SERVICE.NAMESPACE.svc.clusterset.local.
 
-All that a cluster exports may multiply to 100,000 (ports x slots x subsets; a slot is a pod, 64 at most). Where one more
-service takes it beyond, the largest are announced with one slot a port and subset, and a warning says which.`,
-		Example: "  isthmus --cluster west service export reviews -n shop --to east,north",
+A cluster's exports are limited to 100,000 combinations of port, subset and slot (one slot per pod,
+at most 64). Above the limit, the largest services get one slot per port and subset, and a warning
+lists them.`,
+		Example: "  isthmus --context west service export reviews -n shop --to east,north",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.export(c.Context(), &admin.ExportServiceRequest{Name: args[0], To: to})
 		},
 	}
-	c.Flags().StringSliceVar(&to, "to", nil, "clusters that may call it, comma-separated (default: all)")
+	c.Flags().StringSliceVar(&to, "to", nil, "comma-separated clusters that may call the service (default: all)")
 	return c
 }
 
@@ -151,21 +154,23 @@ func newServiceUnexport(g *Globals) *cobra.Command {
 	var from []string
 	c := &cobra.Command{
 		Use:   "unexport NAME",
-		Short: "Take an export back; calls from other clusters are refused from then on",
-		Long: `Takes an export back from every cluster, or from those of --to. What was exported to all is then exported to the other
-members of today; clusters that join later may not call it.`,
-		Args: cobra.ExactArgs(1),
+		Short: "Stop exporting a service",
+		Long: `Withdraws the export from all clusters, or from those in --to, and denies their requests. If the
+service was exported to all, --to leaves it exported to the other current members only; clusters
+that join later cannot call it.`,
+		Example: "  isthmus --context west service unexport reviews -n shop",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.export(c.Context(), &admin.ExportServiceRequest{Name: args[0], To: from, Unexport: true})
 		},
 	}
-	c.Flags().StringSliceVar(&from, "to", nil, "clusters that may no longer call it, comma-separated (default: all)")
+	c.Flags().StringSliceVar(&from, "to", nil, "comma-separated clusters that may no longer call the service (default: all)")
 	return c
 }
 
 func (g *Globals) export(ctx context.Context, request *admin.ExportServiceRequest) error {
 	if g.AllNamespaces {
-		return exit.Usagef("%s is in one namespace: -A is not possible, name it with -n", request.GetName())
+		return exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", request.GetName())
 	}
 	request.Namespace = g.namespace()
 	return g.with(ctx, func(ctx context.Context, cp client) error {

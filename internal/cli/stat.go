@@ -63,7 +63,7 @@ type statFlags struct {
 }
 
 func (f *statFlags) add(g *Globals, c *cobra.Command, window time.Duration) {
-	c.Flags().DurationVar(&f.window, "window", window, "count what was called in this time up to now")
+	c.Flags().DurationVar(&f.window, "window", window, "time window, ending now")
 	c.ValidArgsFunction = func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) == 0 {
 			return statKinds, cobra.ShellCompDirectiveNoFileComp
@@ -76,7 +76,7 @@ func (f *statFlags) add(g *Globals, c *cobra.Command, window time.Duration) {
 func (f *statFlags) parse(g *Globals, args []string) error {
 	kind := strings.TrimSuffix(strings.ToLower(args[0]), "s")
 	if !slices.Contains(statKinds, kind) {
-		return exit.Usagef("calls are counted by %s, not by %q", strings.Join(statKinds, ", "), args[0])
+		return exit.Usagef("the resource type must be one of %s, not %q", strings.Join(statKinds, ", "), args[0])
 	}
 	if err := checkWindow(f.window); err != nil {
 		return err
@@ -101,28 +101,27 @@ func newStat(g *Globals) *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
 		Use:   "stat service|workload|cluster|route|gateway [NAME]",
-		Short: "Show how many calls there were, how well they went and how long they took",
-		Long: `Shows the calls of the last minute to each service, to each workload or into each cluster; -n shows one namespace only.
-What runs in several clusters has a row for each.
+		Short: "Show request rate, success rate and latency",
+		Long: `Shows traffic in the last minute, with one row per cluster. -n limits it to one namespace.
 
-Every call counts once: as its caller's sidecar saw it where that is in this cluster, else as the server's does. Where none has
-arrived here that another cluster has sent, it counts as that one tells.
-ATTEMPTS has those that were sent again, too. A connection of TCP counts when it has ended. How long requests took is told
-by the servers, so that the way to them is not in it; where they do not tell, it is how long callers have waited.
+Each request counts once: at the client's sidecar if the client is in this cluster, otherwise at the
+server's. If no request from another cluster arrived, that cluster's own count is used. ATTEMPTS
+includes retries. A TCP connection counts when it closes. Latency is measured at the server, without
+network time, or at the client if the server does not report it.
 
-RPS is how often they come now: the mean of that time, but without what was before they began, and 0 where they have stopped. With --window 3m
-and more it is the mean.
+RPS is the current rate: it ignores the time before traffic began, and is 0 once traffic stops. With
+--window 3m or more, it is the mean over the window. A row without a cluster counts requests to
+external services and requests that found no endpoint. "-" means unknown, not 0. "stale" means that
+no report arrived for several seconds.
 
-A row without a cluster has the calls that found no server, and those to servers outside of the mesh. "-" is unknown, which
-is not 0; stale is what was not heard of for more than some seconds.
+route shows each route of the VirtualService NAME, as counted by clients in this cluster. Requests
+that match no route are omitted.
 
-Routes are the rules of VirtualServices; NAME is the object's. Their requests are counted by the callers of this cluster, whose sidecars follow
-the rules; one that took none has a row, too. What no rule took is not there.
-
-Gateway shows the connections that other clusters have made to services of this one through its east-west gateways. REFUSED are those that found no
-server; without a name are those for names that nobody has here. Bytes are known when a connection has ended, which takes an hour at most: --window 1h.`,
-		Example: `  isthmus --cluster east stat cluster
-  isthmus --cluster east stat service reviews -n shop --window 5m -o json`,
+gateway shows connections from other clusters through the east-west gateways. REFUSED counts
+connections that found no endpoint; the row without a name counts unknown SNI names. Bytes are
+counted when a connection closes, which can take an hour, so use --window 1h.`,
+		Example: `  isthmus --context east stat cluster
+  isthmus --context east stat service reviews -n shop --window 5m`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := flags.parse(g, args); err != nil {
@@ -138,7 +137,7 @@ server; without a name are those for names that nobody has here. Bytes are known
 		},
 	}
 	flags.add(g, c, time.Minute)
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "print it again every 2 seconds, until interrupted")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2 seconds until interrupted")
 	return g.dated(c)
 }
 
@@ -230,13 +229,13 @@ func (g *Globals) printStats(docs []statDoc) error {
 		names = append(names, strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/"))
 	}
 	return g.Printer.Print(output.View{Doc: listDoc[statDoc]{apiVersion, "StatList", docs}, Names: slices.Compact(names), Text: func(p *output.Printer) {
-		statGrid(docs, p.Format == output.Wide).Print(p, "no calls, and nothing that could be called")
+		statGrid(docs, p.Format == output.Wide).Print(p, "no traffic and no services")
 	}})
 }
 
 // gatewayGrid is about connections.
 func gatewayGrid(docs []statDoc) *output.Grid {
-	grid := output.NewGrid("NAMESPACE", "NAME", "OPEN NOW", "OPENED", "ENDED", "REFUSED", "BYTES TO CALLERS", "FROM CALLERS", "STATE")
+	grid := output.NewGrid("NAMESPACE", "NAME", "OPEN NOW", "OPENED", "CLOSED", "REFUSED", "BYTES SENT", "BYTES RECEIVED", "STATE")
 	for _, d := range docs {
 		n := func(v uint64) output.Cell { return output.Cell{Text: strconv.FormatUint(v, 10)} }
 		open := output.Cell{Text: "-"}
@@ -254,7 +253,7 @@ func gatewayGrid(docs []statDoc) *output.Grid {
 
 func freshness(d statDoc) output.Cell {
 	if d.State == "stale" {
-		return output.Cell{Text: "stale, heard " + ago(*d.AgeSeconds) + " ago", Color: output.Yellow}
+		return output.Cell{Text: "stale, last seen " + ago(*d.AgeSeconds) + " ago", Color: output.Yellow}
 	}
 	return output.Cell{Text: d.State}
 }

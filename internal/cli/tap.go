@@ -51,17 +51,18 @@ func newTap(g *Globals) *cobra.Command {
 	var flags tapFlags
 	c := &cobra.Command{
 		Use:   "tap [NAME]",
-		Short: "Show calls as they happen",
-		Long: `Shows calls as they end, a line each, until interrupted: of all workloads, or those that the workload, application or service NAME
-has made or received; -n shows one namespace only. --from and --to take NAME or NAME.NAMESPACE.
+		Short: "Stream live requests",
+		Long: `Prints one line per completed request until interrupted. NAME selects requests from or to one
+workload, application or service, and -n one namespace. --from and --to accept NAME or
+NAME.NAMESPACE. The control plane must run with --allow-tap. Proxies report requests only while a
+tap is open.
 
-Each call within a cluster has one line, as its caller's sidecar saw it. Of a call between clusters the server's cluster may tell, too:
-of your workloads' calls it says between whom, when, and how they ended; what was asked for only if an ObserverGrant there includes traces.
+A request within a cluster is reported by the client's sidecar. For a cross-cluster request, the
+server's cluster may also report the client, server, time and result. It includes the request
+details only if an ObserverGrant there includes traces.
 
-At most --max-rps calls a second are shown, over all proxies. Where there are more, a share of them is looked at, and it is said how many
-were left out. No header is shown, and of paths no query, in which tokens may stand, without --query.
-
-The control plane has to run with --allow-tap. While nobody looks, proxies tell nothing.`,
+Above --max-rps, requests are sampled and the number omitted is reported. Headers are never shown.
+Query strings can contain secrets and are shown only with --query.`,
 		Example: `  isthmus --cluster east tap reviews -n shop
   isthmus --cluster east tap --to reviews --status 5xx --count 10 -o json`,
 		Args: cobra.MaximumNArgs(1),
@@ -71,20 +72,20 @@ The control plane has to run with --allow-tap. While nobody looks, proxies tell 
 				return err
 			}
 			if f := g.Printer.Format; f == output.YAML || f == output.Name {
-				return exit.Usagef("tap prints one line a call; use -o json or table")
+				return exit.Usagef("tap prints one line per request; use -o json or table")
 			}
 			return g.connected(c.Context(), func(ctx context.Context, cp client) error { return g.tap(ctx, cp, request, flags.count) })
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&flags.from, "from", "", "only calls by this workload or application")
-	f.StringVar(&flags.to, "to", "", "only calls to this service, workload or application")
-	f.StringVar(&flags.path, "path", "", "only requests whose path begins with this")
-	f.StringVar(&flags.method, "method", "", "only requests by this method")
-	f.StringVar(&flags.status, "status", "", "only requests with this status: 404, 5xx or '>=400'")
-	f.BoolVar(&flags.query, "query", false, "show the query strings of paths, too")
-	f.IntVar(&flags.most, "max-rps", usualMost, "show at most so many calls a second")
-	f.IntVar(&flags.count, "count", 0, "end after so many calls; 0: never")
+	f.StringVar(&flags.from, "from", "", "show only requests from this workload or application")
+	f.StringVar(&flags.to, "to", "", "show only requests to this service, workload or application")
+	f.StringVar(&flags.path, "path", "", "show only requests with this path prefix")
+	f.StringVar(&flags.method, "method", "", "show only requests with this HTTP method")
+	f.StringVar(&flags.status, "status", "", "show only requests with this status: 404, 5xx or '>=400'")
+	f.BoolVar(&flags.query, "query", false, "include query strings")
+	f.IntVar(&flags.most, "max-rps", usualMost, "maximum requests per second to show, across all proxies")
+	f.IntVar(&flags.count, "count", 0, "exit after this many requests; 0 means no limit")
 	return c
 }
 
@@ -98,7 +99,7 @@ func TapRequest(from, to, path, method, status string) (*admin.TapRequest, error
 
 func (f *tapFlags) request(namespace string, args []string) (*admin.TapRequest, error) {
 	if f.most < 1 || f.most > 1000 {
-		return nil, exit.Usagef("--max-rps %d is not from 1 to 1000", f.most)
+		return nil, exit.Usagef("--max-rps %d must be between 1 and 1000", f.most)
 	}
 	if f.count < 0 {
 		return nil, exit.Usagef("--count %d is negative", f.count)
@@ -133,7 +134,7 @@ func statuses(text string) (least, most uint32, err error) {
 	number := func(s string) uint32 {
 		n, fail := strconv.ParseUint(s, 10, 16)
 		if fail != nil || n < 100 || n > 599 {
-			err = exit.Usagef("--status %q is neither a status, as 404, nor several, as 5xx or '>=400'", text)
+			err = exit.Usagef("--status %q is not a status such as 404, 5xx or '>=400'", text)
 		}
 		return uint32(n)
 	}
@@ -165,7 +166,7 @@ func (g *Globals) tap(ctx context.Context, cp client, request *admin.TapRequest,
 		if matched > shown && matched-shown > said {
 			said, last = matched-shown, time.Now()
 			share := slices.Min(append(slices.Collect(maps.Values(shares)), traffic.WholeShare))
-			g.Printer.Progressf("about %d calls were left out: there are more than %d a second, and of some proxies' only %s are looked at",
+			g.Printer.Progressf("about %d requests omitted: the rate exceeds %d per second, and some proxies sample only %s",
 				said, request.GetMost(), hundredths(float64(share)/traffic.WholeShare))
 		}
 	}
@@ -178,7 +179,7 @@ func (g *Globals) tap(ctx context.Context, cp client, request *admin.TapRequest,
 			return wire.Error(err)
 		}
 		if r.GetSilent() != "" {
-			g.Printer.Progressf("cluster %s tells nothing: %s", output.Clean(r.GetCluster()), output.Clean(r.GetSilent()))
+			g.Printer.Progressf("cluster %s does not report requests: %s", output.Clean(r.GetCluster()), output.Clean(r.GetSilent()))
 		}
 		matched += r.GetTold().GetMatched()
 		if s := r.GetTold().GetShare(); s > 0 {

@@ -16,7 +16,7 @@ import (
 )
 
 func newToken(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "token", Short: "Make, show and revoke the tokens with which clusters join"}
+	c := &cobra.Command{Use: "token", Short: "Create, list and revoke join tokens", Example: "  isthmus --context east cluster token create west --namespaces shop"}
 	c.AddCommand(newTokenCreate(g), newTokenList(g), newTokenRevoke(g))
 	return c
 }
@@ -37,24 +37,26 @@ func newTokenCreate(g *Globals) *cobra.Command {
 	var region string
 	c := &cobra.Command{
 		Use:   "create NAME",
-		Short: "Make a token with which one cluster, of this name, can join once",
-		Long: `Makes a token on the authority. It is bound to the cluster's name and to the namespaces that cluster may export, can be
-used once, and ends by itself. Alone on stdout, so that a script can pass it on; hand it over as you would a password.
+		Short: "Create a single-use join token for a cluster",
+		Long: `Creates a join token. Run it on the authority cluster. The token is bound to the cluster's name and
+to the namespaces that it may export from. It works once and expires after --ttl. Only the token is
+printed to stdout; treat it as a password.
 
-With --rejoin it is for a member whose certificate ended while it was away, or that the others do not take any more: it joins
-again in its place, with its data and the namespaces it was granted. If its keys may be in other hands, evict it instead.`,
-		Example: `  isthmus --cluster east cluster token create west --namespaces shop
-  isthmus --cluster east cluster token create west --rejoin | isthmus --cluster west cluster join --token -`,
+--rejoin creates a token for a member whose certificate expired while it was offline, or is no
+longer accepted. The member keeps its name, data and namespaces. If its keys may be compromised,
+evict it instead.`,
+		Example: `  isthmus --context east cluster token create west --namespaces shop
+  isthmus --context east cluster token create west --rejoin | isthmus --context west cluster join --token -`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := mesh.ClusterName(args[0]).Validate(); err != nil {
 				return hint.Code(err, exit.CodeUsage)
 			}
 			if ttl < time.Second || ttl%time.Second != 0 {
-				return exit.Usagef("--ttl %v is not a whole number of seconds, one or more", ttl)
+				return exit.Usagef("--ttl %v must be a whole number of seconds, at least 1", ttl)
 			}
 			if rejoin && len(namespaces) > 0 {
-				return exit.Usagef("--namespaces is for new clusters; with --rejoin a member keeps those it was granted: isthmus cluster grant changes them")
+				return exit.Usagef("--namespaces cannot be used with --rejoin: a member keeps its namespaces; change them with 'isthmus cluster grant'")
 			}
 			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Region: region}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -69,18 +71,18 @@ again in its place, with its data and the namespaces it was granted. If its keys
 				doc := tokenDoc{response.GetToken(), response.GetCluster(), time.Unix(response.GetExpiresUnix(), 0).UTC(), orEmpty(namespaces), region}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Token}, Text: func(p *output.Printer) {
 					p.Printf("%s\n", doc.Token)
-					p.Progressf("for cluster %s, once, until %s; there: isthmus cluster join --token ...", doc.Cluster, doc.Expires.Format(time.RFC3339))
+					p.Progressf("single-use token for cluster %s, valid until %s; run there: isthmus cluster join --token TOKEN", doc.Cluster, doc.Expires.Format(time.RFC3339))
 					if g.inKubernetes() && len(namespaces) == 0 && !rejoin {
-						p.Progressf("without --namespaces it calls others and exports nothing; later: isthmus cluster grant %s NAMESPACE", doc.Cluster)
+						p.Progressf("without --namespaces the cluster can call services but not export any; to allow it later: isthmus cluster grant %s NAMESPACE", doc.Cluster)
 					}
 				}})
 			})
 		},
 	}
-	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "namespaces the cluster may export, comma-separated; * is all (default: all, in Kubernetes none)")
+	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "comma-separated namespaces the cluster may export from; * means all (default: none on Kubernetes, otherwise all)")
 	c.Flags().StringVar(&region, "region", "", "the only region in which the cluster may join (default: the cluster chooses)")
-	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "life of the token")
-	c.Flags().BoolVar(&rejoin, "rejoin", false, "for a member that cannot renew its certificate any more")
+	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "lifetime of the token")
+	c.Flags().BoolVar(&rejoin, "rejoin", false, "create the token for an existing member that can no longer renew its certificate")
 	return c
 }
 
@@ -98,7 +100,8 @@ func newTokenList(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "Show the tokens that were made, without their secrets",
+		Short:   "List join tokens, without their secrets",
+		Example: "  isthmus --context east cluster token list",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -126,9 +129,10 @@ func newTokenList(g *Globals) *cobra.Command {
 
 func newTokenRevoke(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:   "revoke ID|CLUSTER",
-		Short: "Make an open token useless: one by its id, or all of a cluster",
-		Args:  cobra.ExactArgs(1),
+		Use:     "revoke ID|CLUSTER",
+		Short:   "Revoke an unused join token by ID, or all tokens for a cluster",
+		Example: "  isthmus --context east cluster token revoke west",
+		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				response, err := cp.federation.RevokeToken(ctx, &admin.RevokeTokenRequest{Id: args[0]})

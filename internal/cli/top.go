@@ -34,10 +34,10 @@ func newTop(g *Globals) *cobra.Command {
 	var by string
 	c := &cobra.Command{
 		Use:   "top [service|workload|cluster|route|gateway] [NAME]",
-		Short: "Watch what is called most, or fails most",
-		Long: `Shows what isthmus stat does, the busiest first, and again every 2 seconds until interrupted. On a terminal the table stays in
-its place; elsewhere one follows the other. With --at it is shown once.`,
-		Example: "  isthmus --cluster east top --sort errors",
+		Short: "Watch the busiest or most failing services",
+		Long: `Shows the table of 'isthmus stat', sorted, and refreshes it every 2 seconds until interrupted. On a
+terminal, the table updates in place. With --at, it is printed once.`,
+		Example: "  isthmus --context east top --sort errors",
 		Args:    cobra.RangeArgs(0, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -63,14 +63,14 @@ its place; elsewhere one follows the other. With --at it is shown once.`,
 				}
 				var table bytes.Buffer
 				p := output.Printer{Out: &table, Err: &table, Color: place.Color}
-				statGrid(docs, g.Printer.Format == output.Wide).Print(&p, "no calls yet")
+				statGrid(docs, g.Printer.Format == output.Wide).Print(&p, "no traffic yet")
 				place.Show(strings.Split(strings.TrimSuffix(table.String(), "\n"), "\n"))
 				return nil
 			})
 		},
 	}
 	flags.add(g, c, 10*time.Second)
-	c.Flags().StringVar(&by, "sort", "rate", "what comes first: rate, errors, p99")
+	c.Flags().StringVar(&by, "sort", "rate", "sort by rate, errors or p99")
 	must(c.RegisterFlagCompletionFunc("sort", cobra.FixedCompletions([]string{"rate", "errors", "p99"}, cobra.ShellCompDirectiveNoFileComp)))
 	return g.dated(c)
 }

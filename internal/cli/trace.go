@@ -49,7 +49,7 @@ type wholeTraceDoc struct {
 }
 
 func newTrace(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "trace", Short: "Follow single requests from proxy to proxy"}
+	c := &cobra.Command{Use: "trace", Short: "List and show distributed traces", Example: "  isthmus --context east trace list --error"}
 	c.AddCommand(newTraceList(g), newTraceGet(g))
 	return c
 }
@@ -59,16 +59,16 @@ func newTraceList(g *Globals) *cobra.Command {
 	var least, since time.Duration
 	c := &cobra.Command{
 		Use:   "list",
-		Short: "List the newest traces that this cluster's proxies had a part in",
-		Long: `Lists the newest traces: requests that proxies have followed, with all that they led to. One request in a hundred is
-traced, and each that its caller asks to be: by the header traceparent, which programs with OpenTelemetry send by themselves.
-Applications hand traceparent on, or each of their own calls begins a trace.`,
-		Example: `  isthmus --cluster east trace list --service reviews --min 100ms
-  isthmus --cluster east trace list --error --since 5m -o json`,
+		Short: "List recent traces that involve this cluster",
+		Long: `Lists the most recent traces. By default, proxies sample 1% of requests, plus every request whose
+traceparent header is marked as sampled. Applications must propagate traceparent, or each outgoing
+request starts a new trace.`,
+		Example: `  isthmus --context east trace list --service reviews --min 100ms
+  isthmus --context east trace list --error --since 5m`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if least < 0 || since < 0 {
-				return exit.Usagef("--min and --since are no times before now")
+				return exit.Usagef("--min and --since must not be negative")
 			}
 			request.Namespace, request.MinMs, request.SinceMs = g.Namespace, least.Milliseconds(), since.Milliseconds()
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -80,11 +80,11 @@ Applications hand traceparent on, or each of their own calls begins a trace.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&request.Service, "service", "", "with a call for this service: its name or a host")
-	c.Flags().DurationVar(&least, "min", 0, "that took at least this time")
-	c.Flags().BoolVar(&request.Failed, "error", false, "in which something failed")
-	c.Flags().DurationVar(&since, "since", 0, "that began within this time; default: all that are kept")
-	c.Flags().Uint32Var(&request.Limit, "limit", 20, "how many at most")
+	c.Flags().StringVar(&request.Service, "service", "", "show only traces with a request to this service name or host")
+	c.Flags().DurationVar(&least, "min", 0, "show only traces that took at least this long")
+	c.Flags().BoolVar(&request.Failed, "error", false, "show only traces with an error")
+	c.Flags().DurationVar(&since, "since", 0, "show only traces newer than this duration (default: all stored traces)")
+	c.Flags().Uint32Var(&request.Limit, "limit", 20, "maximum number of traces")
 	return g.dated(c)
 }
 
@@ -100,7 +100,7 @@ func (g *Globals) printTraces(traces []*admin.Trace) error {
 		names = append(names, t.GetId())
 	}
 	return g.Printer.Print(output.View{Doc: listDoc[traceDoc]{apiVersion, "TraceList", docs}, Names: names, Text: func(p *output.Printer) {
-		grid := output.NewGrid("TRACE", "BEGAN", "TOOK", "SPANS", "ERRORS", "FROM", "REQUEST", "CLUSTERS")
+		grid := output.NewGrid("TRACE", "STARTED", "DURATION", "SPANS", "ERRORS", "FROM", "REQUEST", "CLUSTERS")
 		for _, d := range docs {
 			failed := output.Plain
 			if d.Errors > 0 {
@@ -117,10 +117,10 @@ func (g *Globals) printTraces(traces []*admin.Trace) error {
 func newTraceGet(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "get ID",
-		Short: "Show what became of one request, proxy by proxy",
-		Long: `Shows a trace as a tree: what each proxy has seen of the request, and of those that it led to. A bar shows when, from the
-beginning to the end of the whole. TRIED is where a caller's proxy sent it, until somebody answered.`,
-		Example: `  isthmus --cluster east trace get 4bf92f3577b34da6a3ce929d0e0e4736`,
+		Short: "Show the spans of one trace",
+		Long: `Shows a trace as a tree of spans, with a timeline. TRIED lists the endpoints that the client's proxy
+attempted.`,
+		Example: "  isthmus --context east trace get 4bf92f3577b34da6a3ce929d0e0e4736",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -155,7 +155,7 @@ func printSpans(p *output.Printer, r *admin.GetTraceResponse) {
 	for _, s := range spans {
 		begin, end = min(begin, s.GetStartNs()), max(end, s.GetStartNs()+s.GetTookNs())
 	}
-	grid := output.NewGrid("PROXY", "REQUEST", "STATUS", "AFTER", "TOOK", "WHEN", "TRIED")
+	grid := output.NewGrid("PROXY", "REQUEST", "STATUS", "START", "DURATION", "TIMELINE", "TRIED")
 	for depth, s := range outline.Of(spans, (*admin.Span).GetId, (*admin.Span).GetParent) {
 		code, color := s.GetAttributes()["http.response.status_code"], output.Plain
 		if flags := s.GetAttributes()["isthmus.response_flags"]; flags != "" {
@@ -170,10 +170,10 @@ func printSpans(p *output.Printer, r *admin.GetTraceResponse) {
 	}
 	grid.Print(p, "no spans")
 	if n := r.GetHidden(); n > 0 {
-		p.Printf("%d spans are of other clusters' own calls, which they do not show\n", n)
+		p.Printf("%d spans are hidden: they belong to other clusters' own requests\n", n)
 	}
 	if missing := r.GetMissing(); len(missing) > 0 {
-		p.Printf("did not answer what they have seen: %s\n", strings.Join(missing, ", "))
+		p.Printf("spans may be missing from clusters that did not respond: %s\n", strings.Join(missing, ", "))
 	}
 }
 

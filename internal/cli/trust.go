@@ -15,7 +15,7 @@ import (
 )
 
 func newTrust(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "trust", Short: "Show the federation's roots of trust, and replace them"}
+	c := &cobra.Command{Use: "trust", Short: "Inspect and rotate the federation's root CA", Example: "  isthmus --context east trust status"}
 	c.AddCommand(newTrustStatus(g), newTrustRotate(g), newTrustResume(g), newTrustAbort(g), newTrustVerify(g), newTrustAudit(g), newTrustBundle(g), newTrustAuthority(g))
 	return c
 }
@@ -183,14 +183,17 @@ func newTrustStatus(g *Globals) *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show the roots, and how far a rotation is",
-		Long: `Shows the roots that the federation trusts, and, while one replaces another, the phase, whom it waits for and how far the
-proxies of each cluster are. The authority knows of all clusters, any other of itself alone.
+		Short: "Show the root CAs and the progress of a rotation",
+		Long: `Shows the trusted root CAs. During a rotation, it also shows the phase and what the rotation is
+waiting for. The authority cluster shows all members; any other member shows only itself.
 
-ACKED are proxies whose Envoy verifies by the roots of now, REISSUED those that show a certificate under the root that
-signs, DRAINED those for which both is so for longer than a handshake may take. CA is who signs for them: isthmus, or spire
-where the cluster has a SPIRE server.`,
-		Args: cobra.NoArgs,
+  CA             issuer of workload certificates: isthmus or spire
+  ACKED          proxies that trust the current root CAs
+  REISSUED       proxies whose certificate chains to the active root CA
+  DRAINED        proxies that have met both conditions for longer than a TLS handshake can take
+  DISCONNECTED   proxies that are not connected to their control plane`,
+		Example: "  isthmus --context east trust status -w",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !watch {
 				return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -214,7 +217,7 @@ where the cluster has a SPIRE server.`,
 			})
 		},
 	}
-	c.Flags().BoolVarP(&watch, "watch", "w", false, "print it again whenever it changes, until interrupted")
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "print the status again on every change, until interrupted")
 	return g.dated(c)
 }
 
@@ -264,7 +267,7 @@ func (g *Globals) printTrust(doc *trustDoc) error {
 	}
 	return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 		p.Printf("federation %s, authority %s, document %d.%d, epoch %d\n\n", doc.Federation, doc.Authority, doc.Term, doc.Seq, doc.Epoch)
-		grid := output.NewGrid("ROOT", "STATE", "UNTIL")
+		grid := output.NewGrid("ROOT", "STATE", "EXPIRES")
 		for _, r := range doc.Roots {
 			color := output.Plain
 			if r.State == "tainted" {
@@ -277,7 +280,7 @@ func (g *Globals) printTrust(doc *trustDoc) error {
 			printRotation(p, doc)
 		}
 		p.Printf("\n")
-		grid = output.NewGrid("CLUSTER", "STATE", "CA", "DOCUMENT", "EPOCH", "ROOT", "PROXIES", "ACKED", "REISSUED", "DRAINED", "AWAY")
+		grid = output.NewGrid("CLUSTER", "STATE", "CA", "DOCUMENT", "EPOCH", "ROOT", "PROXIES", "ACKED", "REISSUED", "DRAINED", "DISCONNECTED")
 		for _, c := range doc.Clusters {
 			color, n := output.Green, func(n uint32) string { return fmt.Sprint(n) }
 			if c.State != "ready" {
@@ -308,7 +311,7 @@ func printRotation(p *output.Printer, doc *trustDoc) {
 	r := doc.Rotation
 	line := fmt.Sprintf("\nrotation %s (%s) from %s to %s: phase %s", r.ID, r.Reason, r.From, r.To, doc.Phase)
 	if r.Paused {
-		line += p.Paint(output.Yellow, ", paused") + ": go on with isthmus trust resume"
+		line += p.Paint(output.Yellow, ", paused") + "; to continue: isthmus trust resume"
 	}
 	p.Printf("%s\n", line)
 	if doc.Gate != nil && !doc.Gate.Open && len(doc.Gate.WaitingFor) > 0 {
@@ -318,7 +321,7 @@ func printRotation(p *output.Printer, doc *trustDoc) {
 			p.Printf("    %s\n", describeWaiting(w))
 		}
 		if more := len(doc.Gate.WaitingFor) - len(named); more > 0 {
-			p.Printf("    and %d more; -o json has all that are known here\n", more)
+			p.Printf("    and %d more; use -o json to list them\n", more)
 		}
 	}
 }

@@ -31,11 +31,13 @@ func newTrustAudit(g *Globals) *cobra.Command {
 	request := &admin.AuditRequest{}
 	c := &cobra.Command{
 		Use:   "audit",
-		Short: "Show what was done to the trust of the federation",
-		Long: `Shows tokens, joins, evictions, links, rotations, restores and alarms, oldest first. Every member holds the same log.
-Actions that a user requested have the details user and userVerified.
---verify fails if an entry was changed or removed, and shows as "gap" what is missing since an authority was restored.`,
-		Example: "  isthmus trust audit --verify",
+		Short: "Show the federation's audit log",
+		Long: `Lists join tokens, joins, evictions, links, rotations, restores and alarms, oldest first. Every
+member holds the same log. Actions that a user requested have the details user and userVerified.
+
+--verify fails if an entry was changed or removed. Entries lost when an authority cluster was
+restored appear as "gap".`,
+		Example: "  isthmus --context east trust audit --verify",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
@@ -53,9 +55,9 @@ Actions that a user requested have the details user and userVerified.
 			})
 		},
 	}
-	c.Flags().Uint64Var(&request.Since, "since", 0, "show entries from this number on")
-	c.Flags().BoolVar(&request.Verify, "verify", false, "check every entry")
-	c.Flags().BoolVar(&request.Own, "own", false, "show what this cluster alone did or noticed")
+	c.Flags().Uint64Var(&request.Since, "since", 0, "start at this sequence number")
+	c.Flags().BoolVar(&request.Verify, "verify", false, "verify the integrity of every entry")
+	c.Flags().BoolVar(&request.Own, "own", false, "show this cluster's local audit log instead")
 	return c
 }
 
@@ -83,5 +85,5 @@ func printAudit(p *output.Printer, items []auditDoc) {
 		}
 		grid.Row(strconv.FormatUint(i.Seq, 10), at, i.Actor, i.Action, i.Object, strings.Join(detail, " "))
 	}
-	grid.Print(p, "nothing was done yet")
+	grid.Print(p, "no entries")
 }

@@ -25,7 +25,7 @@ type recoveryDoc struct {
 }
 
 func newTrustAuthority(g *Globals) *cobra.Command {
-	c := &cobra.Command{Use: "authority", Short: "Prepare for the loss of the authority, and replace it"}
+	c := &cobra.Command{Use: "authority", Short: "Back up and restore the authority cluster", Example: "  isthmus --context east trust authority backup --out recovery.age"}
 	c.AddCommand(newAuthorityBackup(g), newAuthorityRecovery(g), newAuthorityRestore(g))
 	return c
 }
@@ -44,20 +44,21 @@ func newAuthorityBackup(g *Globals) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "backup --out FILE|-",
-		Short: "Write a recovery file for a place away from the federation",
-		Long: `Writes the keys of the federation's roots, sealed: the passphrase of cluster init, or of the last trust authority recovery,
-opens the file. The file also has the root that the next rotation leads to, and so outlives that rotation.
+		Short: "Write an encrypted backup of the root CA keys",
+		Long: `Writes a recovery file with the federation's root CA keys. It is encrypted with the passphrase from
+'isthmus cluster init' or the last 'isthmus trust authority recovery'. It includes the next root CA,
+so it stays usable after one rotation.
 
-Members hold such a file by themselves, unless a person chose its passphrase. Where none does, trust rotate asks for a
-backup first.`,
-		Example: "  isthmus trust authority backup --out /mnt/safe/recovery.age",
+Members store a copy automatically, unless you chose the passphrase yourself. If no member has a
+copy, 'isthmus trust rotate' requires a backup first.`,
+		Example: "  isthmus --context east trust authority backup --out /mnt/safe/recovery.age",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if file == "" {
-				return exit.Usagef("--out is missing: the file to write, or - for stdout")
+				return exit.Usagef("--out is required: the file to write, or - for stdout")
 			}
 			if file == "-" && g.Printer.Format != output.Table {
-				return exit.Usagef("--out - writes the file to stdout, where -o %s would stand", g.Printer.Format)
+				return exit.Usagef("--out - writes the file to stdout and cannot be used with -o %s", g.Printer.Format)
 			}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				made, err := g.backUp(ctx, cp, file)
@@ -69,7 +70,7 @@ backup first.`,
 				}
 				doc := backupDoc{file, orEmpty(made.GetRootIds()), made.GetTerm(), made.GetSeq(), optional(made.GetNextRootId())}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{file}, Text: func(p *output.Printer) {
-					p.Printf("%s holds the keys of the federation's roots; keep it away from this machine, and from its passphrase\n", file)
+					p.Printf("%s holds the federation's root CA keys; store it off this machine, separately from its passphrase\n", file)
 				}})
 			})
 		},
@@ -131,13 +132,14 @@ func newAuthorityRecovery(g *Globals) *cobra.Command {
 	var passphraseFile string
 	c := &cobra.Command{
 		Use:   "recovery",
-		Short: "Make a new recovery secret, and seal the recovery file afresh",
-		Long: `Makes a new passphrase for the recovery file and prints it, alone on stdout and only this once. Members are given the new
-file. With a passphrase of your own they are not, since it could be guessed: keep a backup then.
+		Short: "Change the passphrase of the recovery file",
+		Long: `Generates a new passphrase, prints it once to stdout, and encrypts the recovery file with it.
+Members receive the new file. If you supply your own passphrase, they do not, because it could be
+guessed; make a backup in that case.
 
-Files from before still open with the passphrase from before, and hold the roots of then: if both may be in wrong hands,
-rotate the root as well.`,
-		Example: "  isthmus trust authority recovery > passphrase",
+Older recovery files still open with the old passphrase. If both may be compromised, also rotate the
+root CA.`,
+		Example: "  isthmus --context east trust authority recovery > passphrase",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			passphrase, err := g.readSecret("passphrase", passphraseFile)
@@ -156,12 +158,12 @@ rotate the root as well.`,
 						p.Progressf("the passphrase is not shown again; the recovery file is held by %s", output.Clean(strings.Join(doc.HeldBy, ", ")))
 						return
 					}
-					p.Progressf("the recovery file is %s, and no other cluster has it: isthmus trust authority backup --out FILE", output.Clean(doc.File))
+					p.Progressf("the recovery file is %s, and no other cluster has a copy; back it up: isthmus trust authority backup --out FILE", output.Clean(doc.File))
 				}})
 			})
 		},
 	}
-	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with a passphrase of your own, - for stdin (default: one is made)")
+	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with your own passphrase, - for stdin (default: generate one)")
 	return c
 }
 
@@ -189,18 +191,18 @@ func newAuthorityRestore(g *Globals) *cobra.Command {
 	request := &admin.RestoreAuthorityRequest{}
 	c := &cobra.Command{
 		Use:   "restore --passphrase-file F",
-		Short: "Make this cluster the authority, in the place of one that is lost",
-		Long: `Opens the recovery file that this cluster holds, or the one given with --from, takes the newest federation document that
-any member has, and makes this cluster the authority. A rotation of the root that was under way goes on from here. The old
-authority, should it come back, follows as a member.
+		Short: "Make this cluster the authority after the authority cluster is lost",
+		Long: `Decrypts this cluster's copy of the recovery file, or the file in --from, and makes this cluster the
+authority. It continues from the newest federation document that any member has, including a root CA
+rotation in progress. If the old authority cluster returns, it becomes an ordinary member.
 
-As long as the present authority can be reached it refuses. It also refuses if no other member can be asked for its newest
-document; --forward-only goes on all the same, and keeps a rotation from being undone.`,
-		Example: "  isthmus --cluster west trust authority restore --passphrase-file passphrase",
+The command fails while the current authority cluster is reachable. It also fails if no other member
+is reachable, unless you pass --forward-only.`,
+		Example: "  isthmus --context west trust authority restore --passphrase-file passphrase",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if passphraseFile == "" {
-				return exit.Usagef("--passphrase-file is missing: the file with the recovery file's passphrase, or - for stdin")
+				return exit.Usagef("--passphrase-file is required: the file with the recovery passphrase, or - for stdin")
 			}
 			var err error
 			if request.Passphrase, err = g.readSecret("passphrase", passphraseFile); err != nil {
@@ -223,9 +225,9 @@ document; --forward-only goes on all the same, and keeps a rotation from being u
 			})
 		},
 	}
-	c.Flags().StringVar(&from, "from", "", "recovery file (default: the copy that this cluster holds)")
-	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with its passphrase, - for stdin")
-	c.Flags().BoolVar(&request.ForwardOnly, "forward-only", false, "go on although no other member can be asked, and never undo a rotation that is under way")
+	c.Flags().StringVar(&from, "from", "", "recovery file (default: this cluster's copy)")
+	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the recovery passphrase, - for stdin")
+	c.Flags().BoolVar(&request.ForwardOnly, "forward-only", false, "proceed even if no other member is reachable; a rotation in progress can then no longer be aborted")
 	return c
 }
 
@@ -243,7 +245,7 @@ func readRecovery(path string) ([]byte, error) {
 		return nil, hint.Code(fmt.Errorf("read the recovery file: %w", err), "unreadable_file")
 	}
 	if len(data) == 0 {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("the recovery file %s is empty", path), "recovery_damaged"), "take another copy")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("the recovery file %s is empty", path), "recovery_damaged"), "use another copy")
 	}
 	return data, nil
 }
@@ -257,15 +259,15 @@ func (g *Globals) printRestored(r *admin.RestoreAuthorityResponse) error {
 		doc.DroppedDocuments = append(doc.DroppedDocuments, droppedDoc{d.GetTerm(), d.GetSeq(), d.GetHash(), d.GetChange()})
 	}
 	return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
-		p.Printf("cluster %s is the authority, from document %d.%d on\n", doc.Cluster, doc.Term, doc.Seq)
+		p.Printf("cluster %s is now the authority, starting at document %d.%d\n", doc.Cluster, doc.Term, doc.Seq)
 		if doc.Phase != "idle" {
-			p.Printf("a rotation of the root goes on in phase %s; watch it with isthmus trust resume\n", doc.Phase)
+			p.Printf("a root CA rotation continues in phase %s; to watch it: isthmus trust resume\n", doc.Phase)
 		}
 		if len(doc.Unheard) > 0 {
-			p.Printf("not heard: %s; what they alone know is dropped when they come back\n", output.Clean(strings.Join(doc.Unheard, ", ")))
+			p.Printf("unreachable: %s; changes known only to them are discarded when they reconnect\n", output.Clean(strings.Join(doc.Unheard, ", ")))
 		}
 		for _, d := range doc.DroppedDocuments {
-			p.Printf("document %d.%d does not count any more: %s\n", d.Term, d.Seq, output.Clean(d.Change))
+			p.Printf("document %d.%d was discarded: %s\n", d.Term, d.Seq, output.Clean(d.Change))
 		}
 	}})
 }

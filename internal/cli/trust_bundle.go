@@ -14,18 +14,18 @@ func newTrustBundle(g *Globals) *cobra.Command {
 	request := &admin.TrustBundleRequest{}
 	c := &cobra.Command{
 		Use:   "bundle",
-		Short: "Print the roots by which others verify a cluster, as a SPIFFE bundle",
-		Long: `Prints the roots of one trust domain, for who is in no federation with it: a SPIRE server, or any program that knows SPIFFE
-takes the bundle as JWKS, others take certificates as PEM. The roots change when the federation replaces its own.`,
-		Example: `  isthmus --cluster east trust bundle > east.jwks
-  isthmus trust bundle --trust-domain west.mesh.example.com --format pem`,
+		Short: "Print a cluster's root CAs as a SPIFFE bundle",
+		Long: `Prints the root CAs of one trust domain, for use outside the federation. SPIRE and other SPIFFE
+software read JWKS; most other software reads PEM. The bundle changes when the root CA is rotated.`,
+		Example: `  isthmus --context east trust bundle > east.jwks
+  isthmus --context east trust bundle --trust-domain west.mesh.example.com --format pem`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			switch {
 			case request.Format != "jwks" && request.Format != "pem":
 				return exit.Usagef("--format %q is neither jwks nor pem", request.Format)
 			case g.Printer.Format != output.Table && (g.Printer.Format != output.JSON || request.Format == "pem"):
-				return exit.Usagef("the bundle has a format of its own: leave out -o %s, and choose with --format", g.Printer.Format)
+				return exit.Usagef("-o %s does not apply to a bundle; use --format", g.Printer.Format)
 			}
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				r, err := cp.trust.TrustBundle(ctx, request)
@@ -38,6 +38,6 @@ takes the bundle as JWKS, others take certificates as PEM. The roots change when
 		},
 	}
 	c.Flags().StringVar(&request.TrustDomain, "trust-domain", "", "trust domain of a member or a link (default: this cluster's)")
-	c.Flags().StringVar(&request.Format, "format", "jwks", "jwks or pem")
+	c.Flags().StringVar(&request.Format, "format", "jwks", "bundle format: jwks or pem")
 	return c
 }

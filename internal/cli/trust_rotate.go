@@ -49,7 +49,7 @@ type rotating struct {
 const rotationTimeout = 15 * time.Minute
 
 func (w *rotating) flags(c *cobra.Command) {
-	c.Flags().BoolVar(&w.detach, "detach", false, "do not wait: the rotation goes on by itself")
+	c.Flags().BoolVar(&w.detach, "detach", false, "return immediately; the rotation continues in the background")
 }
 
 // patience is --timeout, for which a rotation has a default of its own.
@@ -69,25 +69,32 @@ func newTrustRotate(g *Globals) *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "rotate",
-		Short: "Replace the federation's root of trust, without anybody noticing",
-		Long: `Makes a new root, has every proxy of every cluster trust it, has everything that is in use signed by it, and then ends the
-trust in the old one and destroys its key. Each step waits until every Envoy has taken the one before; nobody's connections
-fail. The rotation belongs to the control plane: this command watches it, and ending the command changes nothing.
+		Short: "Rotate the federation's root CA without downtime",
+		Long: `Creates a new root CA, distributes it to every proxy, reissues all certificates, then retires the
+old root and destroys its key. Each phase waits until every Envoy has acknowledged the previous one,
+so no connection fails. Run it on the authority cluster. The control plane drives the rotation;
+interrupting this command does not stop it.
 
-Whoever is away does not hold up the new root, but the end of the old one: until it is back, its certificates have ended, it
-is evicted, or the --deadline has passed, after which it is left behind. With --force the old root is taken to be in other
-hands: nothing new rests on it from the moment the new one signs, and every cluster's own signing key is replaced, too. A
-cluster that is away when that begins has to join again.`,
+An unreachable cluster or proxy does not delay the new root, but it delays retiring the old one. The
+rotation waits until it reconnects, its certificates expire, it is evicted or --deadline passes.
+After the deadline, it is cut off.
+
+Use --force if the old root may be compromised. Once the new root is active, nothing new chains to
+the old one, and every cluster's intermediate CA key is replaced. A cluster that is unreachable at
+that point must rejoin.`,
+		Example: `  isthmus --context east trust rotate
+  isthmus --context east trust rotate --pause-after switch --canary west
+  isthmus --context east trust rotate --force --deadline 5m`,
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if soak < 0 || deadline < 0 {
-				return exit.Usagef("--soak and --deadline are times to come")
+				return exit.Usagef("--soak and --deadline must not be negative")
 			}
 			request.SoakMs = float64(soak.Milliseconds())
 			if deadline > 0 {
 				request.DeadlineUnix = time.Now().Add(deadline).Unix()
 			} else if request.Forced {
-				return exit.Usagef("--force needs a --deadline, after which the old root is not trusted any more: for example --deadline 5m")
+				return exit.Usagef("--force requires --deadline, after which the old root is no longer trusted; for example --deadline 5m")
 			}
 			return g.connected(c.Context(), func(ctx context.Context, cp client) error {
 				if deadline > 0 {
@@ -99,17 +106,17 @@ cluster that is away when that begins has to join again.`,
 				if err != nil {
 					return err
 				}
-				g.Printer.Progressf("root %s is to replace %s; ending this command changes nothing", begun.GetRotation().GetTo(), begun.GetRotation().GetFrom())
+				g.Printer.Progressf("root %s will replace %s; interrupting this command does not stop the rotation", begun.GetRotation().GetTo(), begun.GetRotation().GetFrom())
 				return w.watch(ctx, cp, begun.GetRotation().GetId(), w.patience(c))
 			})
 		},
 	}
-	c.Flags().StringVar(&request.PauseAfter, "pause-after", "", "stop after this phase until trust resume: distribute, switch, soak")
-	c.Flags().StringSliceVar(&request.Canaries, "canary", nil, "clusters that go first; repeatable")
-	c.Flags().DurationVar(&soak, "soak", 0, "how long to look at the result before the old root goes (default 10s)")
-	c.Flags().DurationVar(&deadline, "deadline", 0, "go on after this time without those who are away or behind")
-	c.Flags().BoolVar(&request.Forced, "force", false, "the old root may be in other hands")
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask who may be left behind")
+	c.Flags().StringVar(&request.PauseAfter, "pause-after", "", "pause after this phase: distribute, switch or soak")
+	c.Flags().StringSliceVar(&request.Canaries, "canary", nil, "cluster that switches to the new root first; repeatable")
+	c.Flags().DurationVar(&soak, "soak", 0, "how long to wait before retiring the old root (default 10s)")
+	c.Flags().DurationVar(&deadline, "deadline", 0, "after this time, continue without unreachable or lagging clusters and proxies")
+	c.Flags().BoolVar(&request.Forced, "force", false, "treat the old root as compromised; requires --deadline")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation when clusters or proxies may be cut off")
 	w.flags(c)
 	return c
 }
@@ -118,9 +125,10 @@ func newTrustResume(g *Globals) *cobra.Command {
 	w := &rotating{g: g}
 	var deadline time.Duration
 	c := &cobra.Command{
-		Use:   "resume",
-		Short: "Go on after a pause, or watch a rotation to its end",
-		Args:  cobra.NoArgs,
+		Use:     "resume",
+		Short:   "Resume a paused root CA rotation, or wait for a running one",
+		Example: "  isthmus --context east trust resume",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			request := &admin.ResumeRotationRequest{}
 			if deadline > 0 {
@@ -135,7 +143,7 @@ func newTrustResume(g *Globals) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&deadline, "deadline", 0, "go on after this time without those who are away or behind")
+	c.Flags().DurationVar(&deadline, "deadline", 0, "after this time, continue without unreachable or lagging clusters and proxies")
 	w.flags(c)
 	return c
 }
@@ -143,9 +151,10 @@ func newTrustResume(g *Globals) *cobra.Command {
 func newTrustAbort(g *Globals) *cobra.Command {
 	w := &rotating{g: g}
 	c := &cobra.Command{
-		Use:   "abort",
-		Short: "Undo a rotation, as long as the old root is trusted",
-		Args:  cobra.NoArgs,
+		Use:     "abort",
+		Short:   "Roll back a root CA rotation while the old root is still trusted",
+		Example: "  isthmus --context east trust abort",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.connected(c.Context(), func(ctx context.Context, cp client) error {
 				r, err := cp.trust.AbortRotation(ctx, &admin.AbortRotationRequest{})
@@ -180,11 +189,11 @@ func (w *rotating) agree(ctx context.Context, cp client, yes bool) error {
 	}
 	who := strings.Join(behind, ", ")
 	if !output.IsTerminal(w.g.In) {
-		return hint.Wrap(hint.Code(fmt.Errorf("these are away now and would be cut off when the deadline passes: %s", who), exit.CodeNotAllowed),
-			"bring them back first, or accept it with --yes")
+		return hint.Wrap(hint.Code(fmt.Errorf("these are unreachable and would be cut off at the deadline: %s", who), exit.CodeNotAllowed),
+			"reconnect them first, or pass --yes to continue")
 	}
-	w.g.Printer.Progressf("away now, and cut off if not back when the deadline passes: %s", output.Clean(who))
-	return w.g.confirm(ctx, "rotate the root all the same?")
+	w.g.Printer.Progressf("unreachable, and cut off unless they reconnect before the deadline: %s", output.Clean(who))
+	return w.g.confirm(ctx, "rotate the root CA anyway?")
 }
 
 // watch follows a rotation to its end, or to a pause.
@@ -222,7 +231,7 @@ func (w *rotating) watch(ctx context.Context, cp client, id string, patience tim
 		return err
 	}
 	if doc.State == "aborted" && !w.undoing {
-		return hint.Code(hint.Wrap(fmt.Errorf("rotation %s was aborted: root %s signs again", id, doc.From), "see isthmus trust status"), "rotation_aborted")
+		return hint.Code(hint.Wrap(fmt.Errorf("rotation %s was aborted: root %s is active again", id, doc.From), "see isthmus trust status"), "rotation_aborted")
 	}
 	return nil
 }
@@ -247,7 +256,7 @@ func (d *courseDoc) take(c *admin.TrustCourse) {
 
 // late says that the gate still waits, and for whom.
 func (w *rotating) late(id, phase string, waiting []waitingDoc) error {
-	who := "nobody was named"
+	who := "an unknown cluster or proxy"
 	if len(waiting) > 0 {
 		who = describeWaiting(waiting[0])
 		if more := len(waiting) - 1; more > 0 {
@@ -255,23 +264,23 @@ func (w *rotating) late(id, phase string, waiting []waitingDoc) error {
 		}
 	}
 	return hint.Code(hint.Wrap(fmt.Errorf("rotation %s is still in phase %s, waiting for %s", id, phase, who),
-		"it goes on by itself; watch it with isthmus trust resume, or leave them behind with isthmus trust resume --deadline 5m"), exit.CodeTimeout)
+		"the rotation continues; watch it with 'isthmus trust resume', or stop waiting for them with 'isthmus trust resume --deadline 5m'"), exit.CodeTimeout)
 }
 
 func (g *Globals) printCourse(doc courseDoc) error {
 	return g.Printer.Print(output.View{Doc: doc, Names: []string{"rotation/" + doc.ID}, Text: func(p *output.Printer) {
 		switch doc.State {
 		case "done":
-			p.Printf("root %s signs for the federation; %s is not trusted any more, and its key is destroyed\n", doc.To, doc.From)
+			p.Printf("root %s is active; root %s is no longer trusted, and its key is destroyed\n", doc.To, doc.From)
 		case "aborted":
-			p.Printf("root %s signs for the federation as before; the key of %s is destroyed\n", doc.From, doc.To)
+			p.Printf("root %s is active again; the key of root %s is destroyed\n", doc.From, doc.To)
 		case "paused":
-			p.Printf("rotation %s pauses, as asked; go on with isthmus trust resume, or undo it with isthmus trust abort\n", doc.ID)
+			p.Printf("rotation %s is paused; continue with 'isthmus trust resume' or roll back with 'isthmus trust abort'\n", doc.ID)
 		default:
-			p.Printf("rotation %s goes on; watch it with isthmus trust status -w\n", doc.ID)
+			p.Printf("rotation %s is running; to watch it: isthmus trust status -w\n", doc.ID)
 		}
 		if len(doc.Phases) > 0 {
-			grid := output.NewGrid("PHASE", "TOOK", "GATE")
+			grid := output.NewGrid("PHASE", "DURATION", "WAITED")
 			for _, t := range doc.Phases {
 				grid.Row(t.Name, fmt.Sprintf("%.1f s", t.Ms/1000), fmt.Sprintf("%.1f s", t.GateMs/1000))
 			}
@@ -282,7 +291,7 @@ func (g *Globals) printCourse(doc courseDoc) error {
 			if l.Proxy != nil {
 				line += ": " + *l.Proxy
 			}
-			p.Printf("left behind: %s\n", output.Clean(line))
+			p.Printf("cut off: %s\n", output.Clean(line))
 		}
 	}})
 }

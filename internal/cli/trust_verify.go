@@ -28,9 +28,11 @@ func newTrustVerify(g *Globals) *cobra.Command {
 	request := &admin.VerifyTrustRequest{}
 	c := &cobra.Command{
 		Use:   "verify",
-		Short: "Make a handshake with every member, and check every certificate in use",
-		Long:  "Makes a real handshake from this cluster to every other member, and checks every chain in use here against every anchor in use here. Exit code 1 if one of them fails.",
-		Args:  cobra.NoArgs,
+		Short: "Verify certificates and test a TLS handshake with every member",
+		Long: `Performs a TLS handshake from this cluster to every other member, and verifies every certificate
+chain in use here against every local trust anchor. The exit code is 1 if any check fails.`,
+		Example: "  isthmus --context east trust verify",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return g.with(c.Context(), func(ctx context.Context, cp client) error {
 				r, err := cp.trust.VerifyTrust(ctx, request)
@@ -55,11 +57,11 @@ func newTrustVerify(g *Globals) *cobra.Command {
 				if err := g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printVerify(p, doc) }}); err != nil || failed == 0 {
 					return err
 				}
-				return hint.Wrap(hint.Code(fmt.Errorf("%s failed", count(failed, "check")), "trust_broken"), "see isthmus trust status on the authority, and isthmus check on the cluster that fails")
+				return hint.Wrap(hint.Code(fmt.Errorf("%s failed", count(failed, "check")), "trust_broken"), "run 'isthmus trust status' on the authority cluster, and 'isthmus check' on the failing cluster")
 			})
 		},
 	}
-	c.Flags().StringSliceVar(&request.Clusters, "cluster-to", nil, "make handshakes with these clusters only; repeatable")
+	c.Flags().StringSliceVar(&request.Clusters, "cluster-to", nil, "test the handshake only with this cluster; repeatable")
 	return c
 }
 

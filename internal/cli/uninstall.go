@@ -12,27 +12,31 @@ func newUninstall(g *Globals) *cobra.Command {
 	var purge, yes bool
 	c := &cobra.Command{
 		Use:   "uninstall [--context NAME]",
-		Short: "Take the control plane out of a cluster of Kubernetes",
-		Long: `Deletes what install has made. The cluster's keys and documents stay, as Secrets of namespace isthmus-system, and so do the definitions of
-APIs with all objects of theirs: after another install the cluster is in its federation as before.
+		Short: "Remove Isthmus from a Kubernetes cluster",
+		Long: `Deletes the resources that install created. The CRDs, their resources and the Secrets in
+isthmus-system with the cluster's keys and federation state are kept, so a reinstalled cluster is
+still a member.
 
-With --purge keys and documents go, too: the cluster can then only join anew, and if it is the authority, the federation has none. Leave first:
-isthmus cluster leave. Of the definitions of APIs those go then that install has made and nobody uses.
+--purge also deletes the keys, the federation state, and unused CRDs that install created. Run
+'isthmus cluster leave' first. Purging the authority cluster leaves the federation without an
+authority.
 
-Pods keep their sidecars until they are restarted, and go on calling each other for as long as their certificates last, some hours.`,
-		Args: cobra.NoArgs,
+Pods keep their sidecars until they restart. They can call each other until their certificates
+expire, which takes a few hours.`,
+		Example: "  isthmus uninstall --context west",
+		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			g.patiently(c)
 			if purge && !yes {
-				if err := g.confirm(c.Context(), "delete the cluster's keys, for good?"); err != nil {
+				if err := g.confirm(c.Context(), "permanently delete the cluster's keys?"); err != nil {
 					return err
 				}
 			}
 			return g.uninstall(c.Context(), purge)
 		},
 	}
-	c.Flags().BoolVar(&purge, "purge", false, "delete the cluster's keys and documents, too")
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&purge, "purge", false, "also delete the cluster's keys and federation state")
+	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }
 

@@ -50,19 +50,22 @@ func newWhatIf(g *Globals) *cobra.Command {
 	var factor float64
 	c := &cobra.Command{
 		Use:   "whatif --if CHANGE",
-		Short: "Show where the calls of now would go if something were otherwise",
-		Long: `Shows, before anything is touched, where the calls that this cluster's workloads make now would go after a change: which
-clusters would carry more, which hosts nobody would answer, whom policies would refuse. FACTOR counts what a cluster answers all
-callers; the calls of other clusters' workloads are taken to stay as they are: ask those clusters, too.
+		Short: "Predict how a change or failure would shift current traffic",
+		Long: `Predicts where this cluster's current requests would go after a change: which clusters would get
+more load, which hosts would have no endpoints, and which requests would be denied. Nothing is
+changed. The prediction combines the proxies' routing logic with measured request rates.
 
-Where a call goes is worked out by the functions that configure the proxies, and how much is called is what they have counted.
---if takes cluster:NAME=gone, zone:CLUSTER/ZONE=gone, gateway:CLUSTER=gone, link:A-B=cut, workload:NS/NAME=gone, evict:NAME,
-weight:NS/ROUTE:SUBSET=W and file:PATH, whose objects are as if applied. It may be repeated.`,
-		Example: "  isthmus --cluster east whatif --if cluster:north=gone",
+FACTOR compares a cluster's total load after and before. Traffic from other clusters is assumed not
+to change, so run the command there too.
+
+--if is repeatable and accepts:
+  cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
+  link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W`,
+		Example: "  isthmus --context east whatif --if cluster:north=gone",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !g.at.IsZero() {
-				return hint.Wrap(exit.Usagef("changes are tried on the present, not on the past"), "leave out --at; isthmus explain --at says what became of a call then")
+				return hint.Wrap(exit.Usagef("whatif does not support --at"), "omit --at, or explain a past request with 'isthmus explain route --at TIME'")
 			}
 			if err := checkWindow(window); err != nil {
 				return err
@@ -77,16 +80,16 @@ weight:NS/ROUTE:SUBSET=W and file:PATH, whose objects are as if applied. It may 
 					return err
 				}
 				if r.GetRest() > 0 {
-					g.Printer.Progressf("%d calls are left out: these are the busiest", r.GetRest())
+					g.Printer.Progressf("showing the busiest routes; %d more not shown", r.GetRest())
 				}
 				doc := docOfForecast(r, factor)
 				return g.Printer.Print(output.View{Doc: doc, Names: doc.Unserved, Text: func(p *output.Printer) { printForecast(p, doc, factor) }})
 			})
 		},
 	}
-	c.Flags().StringArrayVar(&changes, "if", nil, "what would be otherwise; may be repeated")
-	c.Flags().DurationVar(&window, "window", time.Minute, "the calls of this time up to now")
-	c.Flags().Float64Var(&factor, "factor", 2, "name the clusters that would answer more than this many times what they do now")
+	c.Flags().StringArrayVar(&changes, "if", nil, "change to simulate; repeatable")
+	c.Flags().DurationVar(&window, "window", time.Minute, "time window of the measured traffic, ending now")
+	c.Flags().Float64Var(&factor, "factor", 2, "list clusters whose load would grow by more than this factor")
 	must(c.MarkFlagRequired("if"))
 	g.dated(c)
 	must(c.Flags().MarkHidden("at")) // it is there to say why not
@@ -111,32 +114,32 @@ func docOfForecast(r *admin.ForecastResponse, factor float64) forecastDoc {
 }
 
 func printForecast(p *output.Printer, doc forecastDoc, factor float64) {
-	grid := output.NewGrid("CLUSTER", "NOW", "THEN", "FACTOR")
+	grid := output.NewGrid("CLUSTER", "BEFORE", "AFTER", "FACTOR")
 	for _, c := range doc.Clusters {
 		grid.Row(c.Name, perSecond(c.Before), perSecond(c.After), orNone(c.Factor, "%.1f"))
 	}
 	grid.Print(p, "")
-	moved := output.NewGrid("CALLER", "HOST", "CLUSTER", "NOW", "THEN")
+	moved := output.NewGrid("CALLER", "HOST", "CLUSTER", "BEFORE", "AFTER")
 	for _, e := range doc.Edges {
 		if e.Before == e.After {
 			continue
 		}
-		to := output.Cell{Text: "nobody", Color: output.Red}
+		to := output.Cell{Text: "none", Color: output.Red}
 		if e.Cluster != nil {
 			to = output.Cell{Text: *e.Cluster}
 		}
 		moved.Cells(output.Cell{Text: e.Source}, output.Cell{Text: e.Destination}, to, output.Cell{Text: perSecond(e.Before)}, output.Cell{Text: perSecond(e.After)})
 	}
 	p.Printf("\n")
-	moved.Print(p, "no call would go elsewhere")
+	moved.Print(p, "no traffic would move")
 	if len(doc.Heavier) > 0 {
-		p.Printf("\n%s %s\n", p.Paint(output.Red, fmt.Sprintf("more than %g times as much:", factor)), output.Clean(strings.Join(doc.Heavier, ", ")))
+		p.Printf("\n%s %s\n", p.Paint(output.Red, fmt.Sprintf("load grows more than %g times:", factor)), output.Clean(strings.Join(doc.Heavier, ", ")))
 	}
 	if len(doc.Unserved) > 0 {
-		p.Printf("\n%s %s\n", p.Paint(output.Red, "nobody would answer:"), output.Clean(strings.Join(doc.Unserved, ", ")))
+		p.Printf("\n%s %s\n", p.Paint(output.Red, "no endpoints left:"), output.Clean(strings.Join(doc.Unserved, ", ")))
 	}
 	for _, r := range doc.Refused {
-		p.Printf("%s %s to %s: %s\n", p.Paint(output.Red, "refused:"), output.Clean(r.From), output.Clean(r.To), output.Clean(r.Reason))
+		p.Printf("%s %s to %s: %s\n", p.Paint(output.Red, "denied:"), output.Clean(r.From), output.Clean(r.To), output.Clean(r.Reason))
 	}
 }
 

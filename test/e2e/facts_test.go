@@ -94,9 +94,9 @@ spec:
 
 func listensForItself(t, whole *testing.T, d *demo) {
 	s := d.workload(whole, "west", "mirror", "--name", "shy-1", "-n", "shop", "--service", "shy", "--port", "http:8000", "--", program(t), "127.0.0.1:8000", "shy-1")
-	s.says(t, "shy-1 listens on 127.0.0.1 only")
-	s.says(t, "hint: make the program listen on 0.0.0.0")
-	d.warned(t, "west", "127.0.0.1 only", "shop/shy-1")
+	s.says(t, "shy-1 listens only on 127.0.0.1")
+	s.says(t, "hint: configure the application to listen on 0.0.0.0")
+	d.warned(t, "west", "only on 127.0.0.1", "shop/shy-1")
 }
 
 // playBusy serves one request after the other on port 8000, 0.3 s each, and lets one more connection wait.

@@ -213,16 +213,16 @@ func refuses(t *testing.T, d *demo) {
 		code            int
 		args            []string
 	}{
-		{"a name in use", "runs in west already", "choose another", 1, []string{"--name", "taken", "--", "true"}},
-		{"a name of the demo's own", "own names", "", 64, []string{"--name", "gateway", "--", "true"}},
+		{"a name in use", "is already running in west", "choose another", 1, []string{"--name", "taken", "--", "true"}},
+		{"a name of the demo's own", "the demo does not already use", "", 64, []string{"--name", "gateway", "--", "true"}},
 		{"another protocol than the service's", "is tcp, not http", "say tcp", 1,
 			[]string{"--name", "x", "-n", "strangers", "--service", "taken", "--port", "http:7000", "--", "true"}},
 		{"a zone of another cluster", `no zone "west/eu-a"`, "us-a", 1, []string{"--name", "x", "--zone", "eu-a", "--", "true"}},
-		{"no such program", "no such program", "PATH", 127, []string{"--name", "x", "--", "no-such-program"}},
-		{"not a program", "cannot be executed", "", 126, []string{"--name", "x", "--", text}},
-		{"a port that is none", "the number is not", "NAME:PORT", 64, []string{"--name", "x", "--service", "x", "--port", "http:http", "--", "true"}},
-		{"no program", "no program", "two dashes", 64, []string{"--name", "x"}},
-		{"no name", "--name is missing", "--name", 64, []string{"--", "true"}},
+		{"no such program", "command not found", "PATH", 127, []string{"--name", "x", "--", "no-such-program"}},
+		{"not a program", "not executable", "", 126, []string{"--name", "x", "--", text}},
+		{"a port that is none", "the number must be", "NAME:PORT", 64, []string{"--name", "x", "--service", "x", "--port", "http:http", "--", "true"}},
+		{"no program", "no command to run", "two dashes", 64, []string{"--name", "x"}},
+		{"no name", "--name is required", "--name", 64, []string{"--", "true"}},
 	} {
 		r := d.try(t, "west", "", append([]string{"workload", "run"}, test.args...)...)
 		if r.code != test.code || !strings.Contains(r.stderr, test.says) || !strings.Contains(r.stderr, test.hint) {

@@ -42,10 +42,10 @@ func Back(versions []*admin.Object, to int64) (Draft, int64, error) {
 	}
 	if i < 0 || i >= len(versions) {
 		if len(versions) == 0 {
-			return Draft{}, 0, errors.New("no version of it is kept")
+			return Draft{}, 0, errors.New("no version of the resource is stored")
 		}
 		name := versions[0].GetName()
-		return Draft{}, 0, hint.Wrap(hint.Code(fmt.Errorf("no such earlier version of %s is kept", name), "no_such_version"), "isthmus route history "+name+" shows those that are")
+		return Draft{}, 0, hint.Wrap(hint.Code(fmt.Errorf("%s has no such earlier version", name), "no_such_version"), "list the stored versions: isthmus route history "+name)
 	}
 	return Draft{versions[0], versions[i].GetJson()}, versions[i].GetVersion(), nil
 }
@@ -92,13 +92,13 @@ func ParseWeights(said string) (map[string]uint32, error) {
 		subset, number, ok := strings.Cut(part, "=")
 		w, err := strconv.ParseUint(number, 10, 32)
 		if _, twice := weights[subset]; !ok || subset == "" || err != nil || twice {
-			return nil, usage("%q is not SUBSET=W,… with a whole number for each subset", said)
+			return nil, usage("%q is not SUBSET=W,… with an integer weight for each subset", said)
 		}
 		weights[subset] = uint32(w)
 		sum += w
 	}
 	if sum != 100 {
-		return nil, usage("the weights of %q are %d together, they have to be 100", said, sum)
+		return nil, usage("the weights in %q add up to %d, but must add up to 100", said, sum)
 	}
 	return weights, nil
 }
@@ -174,7 +174,7 @@ func AnyCaller(proxies *admin.ProxyStatusResponse, namespace string) (string, er
 		}
 	}
 	if found == "" {
-		return "", hint.Wrap(hint.Code(errors.New("no workload of this cluster could call"), "no_such_workload"), "start one, or ask in a cluster that has callers")
+		return "", hint.Wrap(hint.Code(errors.New("this cluster has no workload that could send the request"), "no_such_workload"), "start a workload, or run the command in a cluster that has clients")
 	}
 	return found, nil
 }

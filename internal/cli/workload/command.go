@@ -27,7 +27,7 @@ import (
 
 // Command is `isthmus workload`. Locate finds the place that the flag --dir names, empty for the default one.
 func Command(g *cli.Globals, locate func(dir string) (Place, error)) *cobra.Command {
-	c := &cobra.Command{Use: "workload", Short: "Run programs as workloads of the mesh"}
+	c := &cobra.Command{Use: "workload", Short: "Run a local process as a mesh workload (demo only)", Example: "  isthmus --cluster east workload run --name shell-1 -- bash"}
 	c.AddCommand(newRun(g, locate))
 	return c
 }
@@ -36,19 +36,23 @@ func newRun(g *cli.Globals, locate func(dir string) (Place, error)) *cobra.Comma
 	var f flags
 	c := &cobra.Command{
 		Use:   "run --name INSTANCE [flags] -- CMD [ARG…]",
-		Short: "Run a program with a sidecar, until it ends",
-		Long: `Runs a program beside a sidecar in a network namespace of its own, with the working directory, environment and files
-of this command. The program reaches every imported SERVICE.NAMESPACE.svc.clusterset.local, and with --service others
-reach it, with nothing of its own changed. One that speaks mTLS itself finds a certificate of its own and the roots to
-trust by the SPIFFE workload API: SPIFFE_ENDPOINT_SOCKET says where.
+		Short: "Run a command with a sidecar in a demo cluster (demo only)",
+		Long: `Runs a command with a sidecar, in its own network namespace in a demo cluster. This works only in
+the demo ('isthmus demo up'); on Kubernetes, use sidecar injection.
 
-Returns the program's exit code (128 + n after signal n). INT, HUP, QUIT and WINCH go to the program. TERM first lets
-others send elsewhere and requests end, then stops the program; a second TERM does so at once.`,
+The command keeps your working directory, environment and files. It can call every imported
+SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can call it. An
+application that handles mTLS itself can get its certificate from the SPIFFE Workload API at
+SPIFFE_ENDPOINT_SOCKET.
+
+The exit code is the command's (128 + n after signal n). SIGINT, SIGHUP, SIGQUIT and SIGWINCH are
+forwarded. SIGTERM drains requests and then stops the command; a second SIGTERM stops it
+immediately.`,
 		Example: `  isthmus --cluster west workload run --name web-1 -n me --service web --port http:8000 --export -- python3 -m http.server 8000
   isthmus --cluster east workload run --name curl-1 -n me -- curl http://web.me.svc.clusterset.local:8000/`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return hint.Wrap(exit.Usagef("no program to run"), "name it after two dashes: isthmus workload run --name web-1 -- CMD")
+				return hint.Wrap(exit.Usagef("no command to run"), "put it after two dashes: isthmus workload run --name web-1 -- CMD")
 			}
 			return nil
 		},
@@ -57,16 +61,16 @@ others send elsewhere and requests end, then stops the program; a second TERM do
 	set := c.Flags()
 	set.SetInterspersed(false) // what follows the program's name is its own
 	set.StringVar(&f.name, "name", "", "name of the instance, unique in the cluster (required)")
-	set.StringVar(&f.service, "service", "", "service that it is an instance of; made if it does not exist")
-	set.StringArrayVar(&f.ports, "port", nil, "port that the program listens on, NAME:PORT[:http|grpc|tcp] (repeatable); without a protocol NAME says it as in Kubernetes: tcp, mysql, grpc-api…, else http")
+	set.StringVar(&f.service, "service", "", "service that the instance belongs to; created if it does not exist")
+	set.StringArrayVar(&f.ports, "port", nil, "port that the command listens on, NAME:PORT[:http|grpc|tcp]; repeatable. The protocol defaults to the one that NAME implies (tcp, mysql, grpc-api), else http")
 	set.BoolVar(&f.export, "export", false, "export the service to the other clusters")
-	set.StringVar(&f.account, "service-account", "default", "service account, the last part of its identity")
-	set.StringArrayVar(&f.labels, "label", nil, "label, NAME=VALUE (repeatable)")
-	set.StringVar(&f.probe, "probe", string(mesh.ProbeTCP), "how each port is asked whether it answers: tcp, http:/PATH (2xx or 3xx) or none")
-	set.Uint16Var(&f.metricsPort, "metrics-port", 0, "port of the program's own metrics, which the sidecar adds to its own at port 15020 for Prometheus")
-	set.StringVar(&f.metricsPath, "metrics-path", "", "path of the program's own metrics (default /metrics)")
-	set.BoolVar(&f.noWorkloadAPI, "no-workload-api", false, "serve no SPIFFE workload API and leave SPIFFE_ENDPOINT_SOCKET as it is")
-	set.StringVar(&f.zone, "zone", "", "zone it runs in (default: the cluster's first)")
+	set.StringVar(&f.account, "service-account", "default", "service account in the workload's SPIFFE ID")
+	set.StringArrayVar(&f.labels, "label", nil, "label, NAME=VALUE; repeatable")
+	set.StringVar(&f.probe, "probe", string(mesh.ProbeTCP), "health check for each port: tcp, http:/PATH (2xx or 3xx) or none")
+	set.Uint16Var(&f.metricsPort, "metrics-port", 0, "port with application metrics, which the sidecar merges into its own on port 15020")
+	set.StringVar(&f.metricsPath, "metrics-path", "", "path of the application's metrics (default /metrics)")
+	set.BoolVar(&f.noWorkloadAPI, "no-workload-api", false, "do not serve the SPIFFE Workload API or set SPIFFE_ENDPOINT_SOCKET")
+	set.StringVar(&f.zone, "zone", "", "zone to run in (default: the cluster's first zone)")
 	return c
 }
 
@@ -112,7 +116,7 @@ func run(ctx context.Context, g *cli.Globals, locate func(dir string) (Place, er
 		return fmt.Errorf("run %s in %s: %w", request.Name, request.Cluster, err)
 	}
 	if !program.Executed() {
-		return exit.With(code, fmt.Errorf("run %s: it cannot be executed", argv[0]))
+		return exit.With(code, fmt.Errorf("run %s: not executable", argv[0]))
 	}
 	return exit.Silently(code)
 }
@@ -149,9 +153,9 @@ func findProgram(name string) error {
 	case err == nil, errors.Is(err, exec.ErrDot): // execvp(3) takes a program of the working directory
 		return nil
 	case errors.Is(err, os.ErrPermission):
-		return exit.With(126, hint.Code(fmt.Errorf("run %s: it cannot be executed", name), "not_executable"))
+		return exit.With(126, hint.Code(fmt.Errorf("run %s: not executable", name), "not_executable"))
 	}
-	return exit.With(127, hint.Wrap(hint.Code(fmt.Errorf("run %s: no such program", name), "not_found"), "name a program in PATH, or give its path"))
+	return exit.With(127, hint.Wrap(hint.Code(fmt.Errorf("run %s: command not found", name), "not_found"), "use a command in PATH, or give its full path"))
 }
 
 // announce tells where a service is reached, once it may be.

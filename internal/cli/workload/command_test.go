@@ -69,16 +69,16 @@ func TestRun(t *testing.T) {
 		{why: "the program's exit code is the command's", stage: stage{code: 7}, args: []string{"--name", "a", "--", "true", "x"}, exit: 7, events: "leave release"},
 		{why: "a service is announced", args: []string{"--name", "a", "-n", "me", "--service", "web", "--export", "--", "true"},
 			says: "a runs in west at 10.1.2.3 as an instance of web.me.svc.clusterset.local", events: "leave release"},
-		{why: "nothing to run", args: []string{"--name", "a"}, exit: exit.Usage, says: "no program to run"},
-		{why: "wrong flags", args: []string{"--", "true"}, exit: exit.Usage, says: "--name is missing"},
-		{why: "no such program", args: []string{"--name", "a", "--", "no-such-program"}, exit: 127, says: "no such program"},
-		{why: "no program", args: []string{"--name", "a", "--", plain}, exit: 126, says: "cannot be executed"},
+		{why: "nothing to run", args: []string{"--name", "a"}, exit: exit.Usage, says: "no command to run"},
+		{why: "wrong flags", args: []string{"--", "true"}, exit: exit.Usage, says: "--name is required"},
+		{why: "no such program", args: []string{"--name", "a", "--", "no-such-program"}, exit: 127, says: "command not found"},
+		{why: "no program", args: []string{"--name", "a", "--", plain}, exit: 126, says: "not executable"},
 		{why: "no place", locateErr: gone, args: []string{"--name", "a", "--", "true"}, exit: exit.Unreachable, says: "hint: start it again"},
 		{why: "the place goes away", stage: stage{newErr: gone}, args: []string{"--name", "a", "--", "true"}, exit: exit.Unreachable, says: "run a in west: the demo ended"},
 		{why: "the program does not start", stage: stage{startErr: errors.New("no memory")}, args: []string{"--name", "a", "--", "true"},
 			exit: exit.Failed, says: "run true: no memory", events: "release"},
 		{why: "what is found is no program", stage: stage{dead: true, code: 126}, args: []string{"--name", "a", "--", "true"},
-			exit: 126, says: "run true: it cannot be executed", events: "leave release"},
+			exit: 126, says: "run true: not executable", events: "leave release"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			s := tc.stage

@@ -29,21 +29,21 @@ func (f flags) request(namespace string) (Request, error) {
 	}
 	switch {
 	case f.name == "":
-		return r, hint.Wrap(exit.Usagef("--name is missing"), "name the instance: --name web-1")
+		return r, hint.Wrap(exit.Usagef("--name is required"), "name the instance: --name web-1")
 	case !mesh.IsLabel(r.Name):
 		return r, exit.Usagef("--name %q is not a DNS-1123 label (a-z, 0-9 and '-', 63 characters at most)", r.Name)
 	case !mesh.IsLabel(r.Namespace):
 		return r, exit.Usagef("-n %q is not a DNS-1123 label (a-z, 0-9 and '-', 63 characters at most)", r.Namespace)
 	case r.Namespace == mesh.SystemNamespace:
-		return r, exit.Usagef("-n %s: this namespace is for gateways", r.Namespace)
+		return r, exit.Usagef("-n %s: this namespace is reserved for gateways", r.Namespace)
 	case !mesh.IsSubdomain(r.Account):
 		return r, exit.Usagef("--service-account %q is not a DNS-1123 name", r.Account)
 	case r.Service != "" && !mesh.IsLabel(r.Service):
 		return r, exit.Usagef("--service %q is not a DNS-1123 label (a-z, 0-9 and '-', 63 characters at most)", r.Service)
 	case r.Service == "" && r.Export:
-		return r, hint.Wrap(exit.Usagef("--export without a service"), "name the service it is an instance of: --service web --port http:8000")
+		return r, hint.Wrap(exit.Usagef("--export requires --service"), "for example: --service web --port http:8000")
 	case r.Service == "" && len(f.ports) > 0:
-		return r, hint.Wrap(exit.Usagef("--port without a service"), "name the service it is an instance of: --service web")
+		return r, hint.Wrap(exit.Usagef("--port requires --service"), "for example: --service web")
 	}
 	probe, err := mesh.ParseProbe(f.probe)
 	if err != nil {
@@ -54,7 +54,7 @@ func (f flags) request(namespace string) (Request, error) {
 	case r.MetricsPath != "" && r.MetricsPort == 0:
 		return r, exit.Usagef("--metrics-path needs --metrics-port")
 	case r.MetricsPath != "" && !strings.HasPrefix(r.MetricsPath, "/"):
-		return r, exit.Usagef("--metrics-path %q does not begin with a slash", r.MetricsPath)
+		return r, exit.Usagef("--metrics-path %q must begin with a slash", r.MetricsPath)
 	}
 	for _, text := range f.ports {
 		port, err := parsePort(text)
@@ -63,7 +63,7 @@ func (f flags) request(namespace string) (Request, error) {
 		}
 		for _, other := range r.Ports {
 			if other.Name == port.Name || other.Number == port.Number {
-				return r, exit.Usagef("--port %s: its name or its number is that of another port", text)
+				return r, exit.Usagef("--port %s: another port has the same name or number", text)
 			}
 		}
 		r.Ports = append(r.Ports, port)
@@ -95,21 +95,21 @@ func parsePort(text string) (Port, error) {
 	}
 	parts := strings.Split(text, ":")
 	if len(parts) < 2 || len(parts) > 3 {
-		return Port{}, wrong("wrong form")
+		return Port{}, wrong("invalid format")
 	}
 	p := Port{Name: parts[0], Protocol: string(mesh.HTTP)}
 	if named, ok := config.ProtocolNamed(p.Name); ok {
 		p.Protocol = string(named)
 	}
 	if !portName.MatchString(p.Name) {
-		return p, wrong("the name is not one of a-z, 0-9 and '-' with 15 characters at most")
+		return p, wrong("the name must be at most 15 characters of a-z, 0-9 and '-'")
 	}
 	number, err := strconv.ParseUint(parts[1], 10, 16)
 	if err != nil || number == 0 {
-		return p, wrong("the number is not 1 to 65535")
+		return p, wrong("the number must be between 1 and 65535")
 	}
 	if p.Number = uint16(number); reserved[p.Number] {
-		return p, wrong("this port is the sidecar's")
+		return p, wrong("the sidecar uses this port")
 	}
 	if len(parts) == 3 {
 		p.Protocol = parts[2]
@@ -118,7 +118,7 @@ func parsePort(text string) (Port, error) {
 	case mesh.HTTP, mesh.GRPC, mesh.TCP:
 		return p, nil
 	}
-	return p, wrong("the protocol is unknown")
+	return p, wrong("unknown protocol")
 }
 
 // Forms of names and labels in Kubernetes: IANA_SVC_NAME, and label keys and values.

@@ -22,7 +22,7 @@ func warnOfLoopback(ctx context.Context, name string, look func(context.Context)
 		if err == nil && ctx.Err() == nil {
 			for _, p := range ports {
 				if p.LoopbackOnly {
-					warn(hint.Wrap(fmt.Errorf("%s listens on 127.0.0.1 only, no other workload reaches its port %d", name, p.Number), "make the program listen on 0.0.0.0"))
+					warn(hint.Wrap(fmt.Errorf("%s listens only on 127.0.0.1, so other workloads cannot reach its port %d", name, p.Number), "configure the application to listen on 0.0.0.0"))
 					return
 				}
 			}
