@@ -103,10 +103,10 @@ func (c *Client) Connect() []Request {
 func (c *Client) Receive(resp Response) error {
 	sub := c.subs[resp.TypeURL]
 	if sub == nil {
-		return fmt.Errorf("response for type %q, which was not asked for", resp.TypeURL)
+		return fmt.Errorf("response for type %q, which was not requested", resp.TypeURL)
 	}
 	if sub.pending != nil {
-		return fmt.Errorf("second response for type %q before the first was answered", resp.TypeURL)
+		return fmt.Errorf("second response for type %q before the first was acknowledged", resp.TypeURL)
 	}
 	sub.pending = &pending{nonce: resp.Nonce, before: c.state}
 	put := make([]Resource, 0, len(resp.Resources))

@@ -155,7 +155,7 @@ func TestResourceVersion(t *testing.T) {
 		before := maps.Clone(c.objects)
 		response, err := apply(tc.name, tc.version, tc.port)
 		if tc.outcome == "" {
-			if status.Code(err) != codes.Aborted || hint.CodeOf(err) != "conflict" || !strings.Contains(err.Error(), "Service shop/s1 has version") || !strings.Contains(hint.Of(err), "get it again") {
+			if status.Code(err) != codes.Aborted || hint.CodeOf(err) != "conflict" || !strings.Contains(err.Error(), "Service shop/s1 is at version") || !strings.Contains(hint.Of(err), "get it again") {
 				t.Errorf("%s: %v, code %q, hint %q; want a conflict that names the object", tc.why, err, hint.CodeOf(err), hint.Of(err))
 			}
 			if !maps.EqualFunc(before, c.objects, func(a, b config.Stored) bool { return a.Version == b.Version }) {

@@ -30,7 +30,7 @@ func (s *trustServer) Audit(_ context.Context, request *admin.AuditRequest) (*ad
 		log = s.config.OwnAudit
 	}
 	if log == nil {
-		return nil, status.Error(codes.Unimplemented, "this control plane keeps no audit log")
+		return nil, status.Error(codes.Unimplemented, "this control plane has no audit log")
 	}
 	entries := log.Since(request.GetSince())
 	if request.GetVerify() {

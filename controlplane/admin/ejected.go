@@ -42,7 +42,7 @@ func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *admin.
 	var page bytes.Buffer
 	err := s.config.Inspect(ctx, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: a.From.Namespace, Instance: a.From.Name}, &workload.Question{Subject: workload.Subject_SUBJECT_HOSTS}, func(part []byte) error {
 		if page.Len()+len(part) > largestHosts {
-			return errors.New("it is too large")
+			return errors.New("the response is too large")
 		}
 		page.Write(part)
 		return nil
@@ -57,7 +57,7 @@ func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *admin.
 	for i, share := range a.Shares {
 		for j, e := range share.Endpoints {
 			if e.Known != "" && left[e.Known] {
-				out.Shares[i].Endpoints[j].Idle = "ejected by its caller: it answered badly"
+				out.Shares[i].Endpoints[j].Idle = "ejected by the client's outlier detection"
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func (s *meshServer) ejected(ctx context.Context, a *explain.Answer, out *admin.
 func readEjected(zipped io.Reader) (map[string]bool, error) {
 	z, err := gzip.NewReader(zipped)
 	if err != nil {
-		return nil, fmt.Errorf("read the endpoints of an Envoy: %w", err)
+		return nil, fmt.Errorf("read Envoy's endpoints: %w", err)
 	}
 	var page struct {
 		Clusters []struct {
@@ -89,7 +89,7 @@ func readEjected(zipped io.Reader) (map[string]bool, error) {
 		} `json:"cluster_statuses"`
 	}
 	if err := json.NewDecoder(io.LimitReader(z, largestHosts)).Decode(&page); err != nil {
-		return nil, fmt.Errorf("read the endpoints of an Envoy: %w", err)
+		return nil, fmt.Errorf("read Envoy's endpoints: %w", err)
 	}
 	out := map[string]bool{}
 	for _, c := range page.Clusters {

@@ -28,7 +28,7 @@ func TestReadEjected(t *testing.T) {
 		t.Errorf("got %v, %v, want %q", got, err, want)
 	}
 	for _, bad := range []*bytes.Buffer{bytes.NewBufferString("<html>"), zip("<html>"), zip(`{"cluster_statuses":[`), {}} {
-		if _, err := readEjected(bad); err == nil || !strings.HasPrefix(err.Error(), "read the endpoints of an Envoy") {
+		if _, err := readEjected(bad); err == nil || !strings.HasPrefix(err.Error(), "read Envoy's endpoints") {
 			t.Errorf("a broken page gives %v", err)
 		}
 	}

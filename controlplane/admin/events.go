@@ -18,11 +18,11 @@ func (s *meshServer) Events(r *admin.EventsRequest, stream grpc.ServerStreamingS
 	ring := s.config.Events
 	switch {
 	case ring == nil:
-		return status.Error(codes.Unimplemented, "this control plane notes no events")
+		return status.Error(codes.Unimplemented, "this control plane does not record events")
 	case r.GetSinceMs() < 0:
-		return hint.Code(status.Errorf(codes.InvalidArgument, "%d ms is no time that events can have happened in", r.GetSinceMs()), "usage")
+		return hint.Code(status.Errorf(codes.InvalidArgument, "invalid time range for events: %d ms", r.GetSinceMs()), "usage")
 	case r.GetType() != "" && r.GetType() != string(event.Normal) && r.GetType() != string(event.Warning):
-		return hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "%q is no type of event", r.GetType()), "usage"), "they are Normal and Warning")
+		return hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "unknown event type %q", r.GetType()), "usage"), "use Normal or Warning")
 	}
 	from := int64(math.MinInt64)
 	if r.GetSinceMs() > 0 {

@@ -30,7 +30,7 @@ func (s *meshServer) Explain(ctx context.Context, request *admin.ExplainRequest)
 	case m.then == nil:
 		_, after, err = s.changed(ctx, request.GetChanges(), request.GetNamespace())
 	case len(request.GetChanges()) > 0:
-		err = hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "changes are tried on the present, not on the past"), explain.CodeGrammar), "leave out the time, or the changes")
+		err = hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "hypothetical changes cannot be applied to a past time"), explain.CodeGrammar), "omit either the time or the changes")
 	default:
 		after = explain.Mesh{Snapshot: m.snapshot, Plan: s.config.Plan().Step(m.snapshot)}
 	}
@@ -124,7 +124,7 @@ func claimsOf(text string) (map[string]any, error) {
 		return nil, nil
 	}
 	if err := json.Unmarshal([]byte(text), &out); err != nil || out == nil {
-		return nil, asStatus(hint.Code(errors.New("the claims are no JSON object"), explain.CodeGrammar))
+		return nil, asStatus(hint.Code(errors.New("the JWT claims are not a JSON object"), explain.CodeGrammar))
 	}
 	return out, nil
 }

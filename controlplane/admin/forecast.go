@@ -25,14 +25,14 @@ func (s *meshServer) Forecast(ctx context.Context, r *admin.ForecastRequest) (*a
 		return nil, err
 	}
 	if len(r.GetChanges()) == 0 {
-		return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "nothing would be otherwise"), explain.CodeGrammar), "say what: "+explain.Grammar)
+		return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "no change was given to simulate"), explain.CodeGrammar), "specify a change: "+explain.Grammar)
 	}
 	before, after, err := s.changed(ctx, r.GetChanges(), r.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
 	if before.Snapshot.Trust == nil {
-		return nil, hint.Code(status.Error(codes.FailedPrecondition, "this cluster is in no federation"), explain.CodeAlone)
+		return nil, hint.Code(status.Error(codes.FailedPrecondition, "this cluster has not joined a federation"), explain.CodeAlone)
 	}
 	apart, now := s.look(ctx, &moment{}), time.Now()
 	seen := stat.Seen{Now: now, Window: s.config.Traffic.Window(now, window), Apart: apart}

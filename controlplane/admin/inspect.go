@@ -33,16 +33,16 @@ const maxLevels = 256
 // InspectProxy asks a proxy about its Envoy, and passes the answer on as it comes.
 func (s *meshServer) InspectProxy(r *admin.InspectProxyRequest, stream grpc.ServerStreamingServer[admin.InspectProxyPart]) error {
 	if s.config.Inspect == nil || s.config.Proxies == nil {
-		return status.Error(codes.Unimplemented, "this control plane asks no proxies")
+		return status.Error(codes.Unimplemented, "this control plane does not support proxy inspection")
 	}
 	subject, ok := subjects[r.GetSubject()]
 	switch {
 	case !ok:
-		return status.Errorf(codes.InvalidArgument, "a proxy is not asked about %q", r.GetSubject())
+		return status.Errorf(codes.InvalidArgument, "unknown proxy inspection subject %q", r.GetSubject())
 	case len(r.GetLevels()) > 0 && subject != workload.Subject_SUBJECT_LOGGERS:
-		return status.Error(codes.InvalidArgument, "levels are of loggers")
+		return status.Error(codes.InvalidArgument, "log levels can be set only in a logging request")
 	case len(r.GetLevels()) > maxLevels:
-		return status.Errorf(codes.InvalidArgument, "%d levels, at most %d are taken", len(r.GetLevels()), maxLevels)
+		return status.Errorf(codes.InvalidArgument, "too many log levels: %d (limit %d)", len(r.GetLevels()), maxLevels)
 	}
 	proxy, err := s.proxy(mesh.WorkloadName{Namespace: r.GetNamespace(), Name: r.GetName()})
 	if err != nil {
@@ -68,10 +68,10 @@ func (s *meshServer) proxy(name mesh.WorkloadName) (mesh.ProxyID, error) {
 		return mesh.ProxyID{Kind: mesh.Sidecar, Namespace: name.Namespace, Instance: name.Name}, nil
 	}
 	asked := name.Name + "." + name.Namespace
-	err := hint.Code(status.Errorf(codes.NotFound, "there is no proxy %s in this cluster", asked), "not_found")
+	err := hint.Code(status.Errorf(codes.NotFound, "proxy %s not found in this cluster", asked), "not_found")
 	slices.Sort(known)
 	if like := nearest.Of(asked, known, 3); len(like) > 0 {
-		return mesh.ProxyID{}, hint.Wrapf(err, "did you mean %s? isthmus proxy status shows all", strings.Join(like, ", "))
+		return mesh.ProxyID{}, hint.Wrapf(err, "did you mean %s? List the proxies with isthmus proxy status", strings.Join(like, ", "))
 	}
-	return mesh.ProxyID{}, hint.Wrap(err, "isthmus proxy status shows the proxies of this cluster; write NAME.NAMESPACE")
+	return mesh.ProxyID{}, hint.Wrap(err, "use the form NAME.NAMESPACE; list the proxies with isthmus proxy status")
 }

@@ -81,7 +81,7 @@ func TestInspectProxy(t *testing.T) {
 		{"one that is registered and was never connected", &admin.InspectProxyRequest{Namespace: "shop", Name: "never-seen", Subject: "all"}, "", "proxy_away", "wait"},
 		{"one that does not exist", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews", Subject: "all"}, "", "not_found", "did you mean reviews-v1-1.shop, reviews-v1-2.shop?"},
 		{"in another namespace", &admin.InspectProxyRequest{Namespace: "default", Name: "gateway", Subject: "all"}, "", "not_found", "did you mean gateway.isthmus-system?"},
-		{"like none", &admin.InspectProxyRequest{Namespace: "web", Name: "frontend", Subject: "all"}, "", "not_found", "write NAME.NAMESPACE"},
+		{"like none", &admin.InspectProxyRequest{Namespace: "web", Name: "frontend", Subject: "all"}, "", "not_found", "use the form NAME.NAMESPACE"},
 		{"a subject that does not exist", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "nothing"}, "", codes.InvalidArgument.String(), ""},
 		{"levels of clusters", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "clusters", Levels: map[string]string{"": "debug"}}, "", codes.InvalidArgument.String(), ""},
 		{"levels without end", &admin.InspectProxyRequest{Namespace: "shop", Name: "reviews-v1-1", Subject: "loggers", Levels: manyLevels(maxLevels + 1)}, "", codes.InvalidArgument.String(), ""},

@@ -38,9 +38,9 @@ func (c *Config) moment(about dated) (*moment, error) {
 	at, now := time.UnixMilli(about.GetAtUnixMs()), time.Now()
 	switch {
 	case c.Past == nil:
-		return nil, status.Error(codes.Unimplemented, "this control plane remembers nothing")
+		return nil, status.Error(codes.Unimplemented, "this control plane keeps no history")
 	case at.After(now.Add(past.Finest)):
-		return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "%s is in the future", at.UTC().Format(time.RFC3339)), "usage"), "by the control plane's clock it is "+now.UTC().Format(time.RFC3339))
+		return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "%s is in the future", at.UTC().Format(time.RFC3339)), "usage"), "the control plane's current time is "+now.UTC().Format(time.RFC3339))
 	}
 	then, err := c.Past.At(at)
 	if err != nil {
@@ -106,7 +106,7 @@ func (c counted) Around(now time.Time, d, slack time.Duration) telemetry.Window 
 // decoded is an answer that was kept.
 func decoded[M proto.Message](encoded []byte, into M) (M, error) {
 	if err := proto.Unmarshal(encoded, into); err != nil {
-		return into, fmt.Errorf("read what was known: %w", err)
+		return into, fmt.Errorf("read the historical state: %w", err)
 	}
 	return into, nil
 }
@@ -156,7 +156,7 @@ func ask[Q, A any](ctx context.Context, err error, question Q, of func(context.C
 // Past says which times can be asked about.
 func (s *meshServer) Past(context.Context, *admin.PastRequest) (*admin.PastResponse, error) {
 	if s.config.Past == nil {
-		return nil, status.Error(codes.Unimplemented, "this control plane remembers nothing")
+		return nil, status.Error(codes.Unimplemented, "this control plane keeps no history")
 	}
 	now := time.Now()
 	size := s.config.Past.Size(now)

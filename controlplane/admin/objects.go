@@ -40,8 +40,8 @@ func kindNamed(name string) (string, error) {
 	for _, kind := range config.Kinds() {
 		names = append(names, kind.Name)
 	}
-	return "", hint.Wrapf(hint.Code(status.Errorf(codes.InvalidArgument, "there is no kind %q", name), "unknown_kind"),
-		"kinds are %s and %s", strings.Join(names[:len(names)-1], ", "), names[len(names)-1])
+	return "", hint.Wrapf(hint.Code(status.Errorf(codes.InvalidArgument, "unknown kind %q", name), "unknown_kind"),
+		"supported kinds are %s and %s", strings.Join(names[:len(names)-1], ", "), names[len(names)-1])
 }
 
 // maxHistory is how many versions of an object are shown.
@@ -145,7 +145,7 @@ func (s *objects) plan(expect map[string]int64, read []config.Object, have map[m
 		response.Outcomes = append(response.Outcomes, outcome)
 	}
 	if met < len(expect) {
-		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "a version is expected of an object that is not in the documents"), "usage")
+		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "an expected version was given for an object that is not in the input"), "usage")
 	}
 	return changes, nil
 }
@@ -153,8 +153,8 @@ func (s *objects) plan(expect map[string]int64, read []config.Object, have map[m
 // outdated refuses a document that was made from another version than the stored one. A document of an object that is not stored
 // is taken whatever version it names: it comes from another registry, or what it was made from is gone.
 func outdated(o config.Object, have int64) error {
-	err := status.Errorf(codes.Aborted, "%s has version %d, the document at %s:%d was made from version %.40q", o.ID(), have, o.File, o.Line, o.ResourceVersion)
-	return hint.Wrap(hint.Code(err, "conflict"), "someone else changed it: get it again, and apply your change to that; without metadata.resourceVersion the document replaces whatever there is")
+	err := status.Errorf(codes.Aborted, "%s is at version %d, but the document at %s:%d is based on version %.40q", o.ID(), have, o.File, o.Line, o.ResourceVersion)
+	return hint.Wrap(hint.Code(err, "conflict"), "the object was modified; get it again and reapply your change, or remove metadata.resourceVersion to overwrite it")
 }
 
 // granted says why the cluster may not export from a namespace. Outside a
@@ -168,7 +168,7 @@ func granted(snapshot *world.Snapshot, namespace string) error {
 		return nil
 	}
 	err := fmt.Errorf("cluster %s is not granted namespace %q", snapshot.Trust.Self, namespace)
-	return hint.Wrapf(hint.Code(err, "not_granted"), "on the authority: isthmus cluster grant %s %s; or use a namespace the cluster has", snapshot.Trust.Self, namespace)
+	return hint.Wrapf(hint.Code(err, "not_granted"), "run on the authority cluster: isthmus cluster grant %s %s; or use a namespace that is already granted", snapshot.Trust.Self, namespace)
 }
 
 // Get lists objects, or one.
@@ -233,8 +233,8 @@ func (s *objects) remembered(request *admin.GetRequest, query config.Query) (*ad
 		}
 	}
 	if request.GetName() != "" && len(response.Objects) == 0 {
-		err := status.Errorf(codes.NotFound, "%s was not in force at %s", mesh.ObjectName{Kind: query.Kind, Namespace: query.Namespace, Name: request.GetName()}, m.at.UTC().Format(time.RFC3339))
-		return nil, hint.Wrap(hint.Code(err, "not_found"), "isthmus analyze --at says whether it had errors then")
+		err := status.Errorf(codes.NotFound, "%s was not in effect at %s", mesh.ObjectName{Kind: query.Kind, Namespace: query.Namespace, Name: request.GetName()}, m.at.UTC().Format(time.RFC3339))
+		return nil, hint.Wrap(hint.Code(err, "not_found"), "check whether it was invalid at that time with isthmus analyze --at")
 	}
 	slices.SortFunc(response.Objects, func(a, b *admin.Object) int {
 		return cmp.Or(cmp.Compare(a.GetNamespace(), b.GetNamespace()), cmp.Compare(a.GetName(), b.GetName()))
@@ -243,8 +243,8 @@ func (s *objects) remembered(request *admin.GetRequest, query config.Query) (*ad
 }
 
 func unremembered(kind string) error {
-	err := status.Errorf(codes.FailedPrecondition, "what a %s said is known of the present only", kind)
-	return hint.Wrap(hint.Code(err, "no_past"), "isthmus service list --at shows the services of then, and isthmus diff which objects have changed since")
+	err := status.Errorf(codes.FailedPrecondition, "past versions of kind %s are not stored", kind)
+	return hint.Wrap(hint.Code(err, "no_past"), "list the services at that time with isthmus service list --at, or the objects that changed since with isthmus diff")
 }
 
 // Watch sends the present objects and SYNCED, then every change.
@@ -281,7 +281,7 @@ func (s *objects) Watch(request *admin.WatchRequest, stream adminrpc.Config_Watc
 		return stream.Send(event)
 	})
 	if errors.Is(err, config.ErrCompacted) {
-		return hint.Wrap(hint.Code(status.Error(codes.OutOfRange, err.Error()), "compacted"), "list again and watch from the revision of that answer")
+		return hint.Wrap(hint.Code(status.Error(codes.OutOfRange, err.Error()), "compacted"), "list the objects again and watch from the returned revision")
 	}
 	return err
 }
@@ -329,7 +329,7 @@ func namespaceOf(namespace string) string {
 
 func missing(name mesh.ObjectName) error {
 	return hint.Wrapf(hint.Code(status.Errorf(codes.NotFound, "%s does not exist", name), "not_found"),
-		"isthmus get %s -A lists those that do", strings.ToLower(name.Kind))
+		"list the existing objects with isthmus get %s -A", strings.ToLower(name.Kind))
 }
 
 // conflict gives a refused compare-and-swap its kind; other errors pass.
@@ -338,7 +338,7 @@ func conflict(err error) error {
 	if !ok {
 		return err
 	}
-	return hint.Wrap(hint.Code(status.Error(codes.Aborted, refused.Error()), "conflict"), "someone else changed it: get it again, and apply your change to that")
+	return hint.Wrap(hint.Code(status.Error(codes.Aborted, refused.Error()), "conflict"), "the object was modified; get it again and reapply your change")
 }
 
 // History gives the versions of one object that are still kept.

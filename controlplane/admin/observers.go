@@ -34,7 +34,7 @@ type observerServer struct {
 func (s *observerServer) IssueCredential(_ context.Context, r *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error) {
 	pub, err := x509.ParsePKIXPublicKey(r.GetPublicKey())
 	if err != nil {
-		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "the public key of credential %.80q: %v", r.GetName(), err), "usage")
+		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "invalid public key for credential %.80q: %v", r.GetName(), err), "usage")
 	}
 	book, err := s.observers.Book()
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *observerServer) RevokeCredential(_ context.Context, r *admin.RevokeCred
 	}
 	n, err := book.Revoke(r.GetName())
 	if err == nil && n == 0 {
-		err = hint.Wrap(hint.Code(fmt.Errorf("there is no credential %.80q", r.GetName()), "not_found"), "isthmus observe credential list shows them all")
+		err = hint.Wrap(hint.Code(fmt.Errorf("credential %.80q not found", r.GetName()), "not_found"), "list the credentials with isthmus observe credential list")
 	}
 	return &admin.RevokeCredentialResponse{Revoked: uint32(n)}, err
 }

@@ -37,7 +37,7 @@ const (
 // Query evaluates an expression. One at a time is: each may hold 80 MB.
 func (s *meshServer) Query(ctx context.Context, r *admin.QueryRequest) (*admin.QueryResponse, error) {
 	if s.config.Queries == nil {
-		return nil, status.Error(codes.Unimplemented, "this control plane keeps no metrics")
+		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")
 	}
 	now := time.Now()
 	end, span, step, err := spanOf(r, now)
@@ -85,18 +85,18 @@ func spanOf(r *admin.QueryRequest, now time.Time) (end time.Time, span, step tim
 	}
 	switch {
 	case len(r.GetExpression()) > longestExpression:
-		err = refused("the expression is longer than 32 KiB", "ask for less at once")
+		err = refused("query is longer than 32 KiB", "split it into shorter queries")
 	case strings.TrimSpace(r.GetExpression()) == "":
-		err = refused("there is no expression", "for example: sum by (destination_service) (rate(istio_requests_total[1m]))")
+		err = refused("query is empty", "for example: sum by (destination_service) (rate(istio_requests_total[1m]))")
 	case r.GetSpanMs() < 0 || r.GetSpanMs() > longest.Milliseconds() || r.GetStepMs() < 0 || r.GetStepMs() > longest.Milliseconds():
-		err = refused("the time that is asked about, or the step in it, is negative or longer than ten years", "an hour is kept")
+		err = refused("query range or step is negative or longer than ten years", "metrics are retained for one hour")
 	case span == 0:
 		return end, 0, 0, nil
 	case step == 0:
 		step = max(time.Second, (span / usualPoints).Round(time.Second))
 	}
 	if err == nil && span/step >= mostPoints {
-		err = refused("there would be more than 11,000 values of each series", "give a longer step")
+		err = refused("query would return more than 11,000 points per series", "increase the step")
 	}
 	if err != nil {
 		return end, 0, 0, err
@@ -110,9 +110,9 @@ func refusal(ctx context.Context, err error) error {
 	var much promql.ErrTooManySamples
 	switch {
 	case ctx.Err() != nil || errors.As(err, &late):
-		return hint.Wrap(status.Error(codes.DeadlineExceeded, "the question takes too long to answer"), "ask for less time, or fewer series")
+		return hint.Wrap(status.Error(codes.DeadlineExceeded, "query timed out"), "shorten the time range, or select fewer series")
 	case errors.As(err, &much):
-		return hint.Wrap(status.Error(codes.ResourceExhausted, err.Error()), "ask for less time, or fewer series")
+		return hint.Wrap(status.Error(codes.ResourceExhausted, err.Error()), "shorten the time range, or select fewer series")
 	}
 	return hint.Code(status.Error(codes.InvalidArgument, err.Error()), "usage")
 }
@@ -136,7 +136,7 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 		}
 	case promql.Matrix:
 		if step == 0 {
-			return nil, hint.Wrap(status.Error(codes.InvalidArgument, "the expression gives all samples of a time, and not a value"), "put it into rate(…), or leave out the time in brackets")
+			return nil, hint.Wrap(status.Error(codes.InvalidArgument, "query returns a range vector, expected an instant vector"), "wrap it in rate(), or remove the range selector")
 		}
 		for _, one := range v {
 			values := slices.Repeat([]float64{math.NaN()}, points)
@@ -148,7 +148,7 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 			add(&admin.QuerySeries{Labels: one.Metric.Map(), Values: values})
 		}
 	default:
-		return nil, status.Error(codes.InvalidArgument, "the expression gives a text, and no number")
+		return nil, status.Error(codes.InvalidArgument, "query returns a string, expected a number")
 	}
 	return out, nil
 }
@@ -156,7 +156,7 @@ func answerOf(value any, start time.Time, points int, step time.Duration) (*admi
 // ListMetrics tells what expressions can be about.
 func (s *meshServer) ListMetrics(context.Context, *admin.ListMetricsRequest) (*admin.ListMetricsResponse, error) {
 	if s.config.Queries == nil {
-		return nil, status.Error(codes.Unimplemented, "this control plane keeps no metrics")
+		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")
 	}
 	out := &admin.ListMetricsResponse{}
 	for name, m := range s.config.Queries.Metrics() {

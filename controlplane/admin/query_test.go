@@ -40,10 +40,10 @@ func TestQuery(t *testing.T) {
 		want    codes.Code
 		says    string
 	}{
-		{&admin.QueryRequest{}, codes.InvalidArgument, "no expression"},
+		{&admin.QueryRequest{}, codes.InvalidArgument, "query is empty"},
 		{&admin.QueryRequest{Expression: "sum(rate(x[1m])"}, codes.InvalidArgument, "1:16: parse error"},
-		{&admin.QueryRequest{Expression: "x[1m]"}, codes.InvalidArgument, "all samples"},
-		{&admin.QueryRequest{Expression: `"text"`}, codes.InvalidArgument, "a text"},
+		{&admin.QueryRequest{Expression: "x[1m]"}, codes.InvalidArgument, "range vector"},
+		{&admin.QueryRequest{Expression: `"text"`}, codes.InvalidArgument, "returns a string"},
 		{&admin.QueryRequest{Expression: strings.Repeat("x", longestExpression+1)}, codes.InvalidArgument, "32 KiB"},
 		{&admin.QueryRequest{Expression: "x", SpanMs: 1 << 62, StepMs: 1}, codes.InvalidArgument, "ten years"},
 		{&admin.QueryRequest{Expression: "x", SpanMs: 3600_000, StepMs: 1}, codes.InvalidArgument, "11,000"},

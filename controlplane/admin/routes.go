@@ -85,7 +85,7 @@ func (a *acceptances) at(s *world.Snapshot, host mesh.Host, name mesh.ObjectName
 func (a *acceptances) by(c mesh.ClusterName, service mesh.ServiceName, object string) verdict {
 	answer, answered := a.answers[c]
 	if !answered {
-		return verdict{string(c), false, "the cluster does not answer now"}
+		return verdict{string(c), false, "the cluster is not responding"}
 	}
 	for _, about := range []string{object, "Service " + service.String()} {
 		for _, r := range answer.Rules {
@@ -95,7 +95,7 @@ func (a *acceptances) by(c mesh.ClusterName, service mesh.ServiceName, object st
 		}
 	}
 	if answer.More {
-		return verdict{string(c), false, "the cluster leaves out more rules than it can tell of: isthmus analyze says it there"}
+		return verdict{string(c), false, "the cluster ignores more rules than it can report; run isthmus analyze in that cluster"}
 	}
 	return verdict{string(c), true, ""}
 }

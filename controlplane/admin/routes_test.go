@@ -68,7 +68,7 @@ spec: {host: reviews.shop.svc.cluster.local}
 		got = append(got, line)
 	}
 	want := `reviews.shop.svc.cluster.local DestinationRule bank/theirs
-reviews.shop.svc.cluster.local VirtualService shop/all west+ north-no south-the cluster does not answer now
+reviews.shop.svc.cluster.local VirtualService shop/all west+ north-no south-the cluster is not responding
 reviews.shop.svc.cluster.local VirtualService shop/own
 www.example.com VirtualService shop/gated`
 	if text := strings.Join(got, "\n"); text != want {

@@ -74,7 +74,7 @@ func (s *secretServer) DeleteSecret(ctx context.Context, r *admin.DeleteSecretRe
 	case err != nil:
 		return nil, err
 	case !known:
-		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "there is no secret %s", name), "not_found"), "isthmus secret list shows them all")
+		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "secret %s not found", name), "not_found"), "list the secrets with isthmus secret list")
 	}
 	return &admin.DeleteSecretResponse{}, nil
 }

@@ -188,8 +188,8 @@ func (s *meshServer) ExportService(ctx context.Context, request *admin.ExportSer
 	}
 	_, err := s.config.Registry.Get(ctx, mesh.ObjectName{Kind: config.KindService, Namespace: name.Namespace, Name: name.Name})
 	if errors.Is(err, config.ErrNotFound) {
-		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "there is no service %s", name), "not_found"),
-			"isthmus service list shows the services; apply a Service, or start an instance with isthmus workload run --service")
+		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s not found", name), "not_found"),
+			"list the services with isthmus service list; to create one, apply a Service or use isthmus workload run --service")
 	} else if err != nil {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func (s *meshServer) putExport(ctx context.Context, name mesh.ServiceName, to []
 // unexport takes an export back from some clusters or, with none, from all.
 func (s *meshServer) unexport(ctx context.Context, name mesh.ServiceName, from []string) (*admin.ExportServiceResponse, error) {
 	missing := func(whom string) error {
-		return hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s is not exported%s", name, whom), "not_exported"), "isthmus service list shows what is exported")
+		return hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s is not exported%s", name, whom), "not_exported"), "list the exported services with isthmus service list")
 	}
 	stored, err := s.config.Registry.Get(ctx, exportName(name))
 	if errors.Is(err, config.ErrNotFound) {
@@ -287,8 +287,8 @@ func exportable(snapshot *world.Snapshot, name mesh.ServiceName) error {
 		return fmt.Errorf("export service %s: %w", name, err)
 	}
 	if s := snapshot.Services.At(name); s != nil && s.Headless {
-		return hint.Wrap(hint.Code(status.Errorf(codes.FailedPrecondition, "service %s is headless (clusterIP: None), and other clusters cannot call its pods one by one yet", name), "headless"),
-			"make another Service of the same selector with an address, and export that one")
+		return hint.Wrap(hint.Code(status.Errorf(codes.FailedPrecondition, "service %s is headless (clusterIP: None), and headless services cannot be exported", name), "headless"),
+			"create a second Service with the same selector and a cluster IP, and export that one")
 	}
 	return nil
 }
@@ -299,7 +299,7 @@ func exportObject(name mesh.ServiceName, to []string) ([]byte, error) {
 	if len(to) > 0 {
 		for _, c := range to {
 			if err := mesh.ClusterName(c).Validate(); err != nil {
-				return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, err.Error()), "invalid_name"), "name clusters as isthmus cluster list does: --to east,west")
+				return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, err.Error()), "invalid_name"), "use the names from isthmus cluster list, for example --to east,west")
 			}
 		}
 		meta["annotations"] = map[string]string{config.AnnotationExportTo: strings.Join(to, ",")}
@@ -312,7 +312,7 @@ func exportObject(name mesh.ServiceName, to []string) ([]byte, error) {
 func encode(kindName string, object map[string]any) ([]byte, error) {
 	kind, ok := config.KindNamed(kindName)
 	if !ok {
-		return nil, fmt.Errorf("make an object: there is no kind %s", kindName)
+		return nil, fmt.Errorf("create object: unknown kind %s", kindName)
 	}
 	object["apiVersion"], object["kind"] = kind.APIVersion(), kind.Name
 	raw, err := json.Marshal(object)
@@ -326,7 +326,7 @@ func encode(kindName string, object map[string]any) ([]byte, error) {
 		}
 	}
 	if len(read) != 1 {
-		return nil, errors.New("an object made here was not read back")
+		return nil, errors.New("internal error: cannot decode a generated object")
 	}
 	return read[0].JSON, nil
 }

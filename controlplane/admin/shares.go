@@ -35,7 +35,7 @@ func (s *meshServer) ListShares(ctx context.Context, r *admin.ListSharesRequest)
 	}
 	name := mesh.ServiceName{Namespace: namespaceOf(r.GetNamespace()), Name: r.GetName()}
 	if m.Snapshot.Services.At(name) == nil && m.Snapshot.Imports.At(name) == nil {
-		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "this cluster knows no service %s", name), "not_found"), "isthmus service list -A shows those that it does")
+		return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "service %s not found in this cluster", name), "not_found"), "list the services with isthmus service list -A")
 	}
 	calls := slices.DeleteFunc(forecast.Busiest(s.config.Traffic.Window(time.Now(), usualWindow), m.Snapshot.Trust.Self), func(c forecast.Calls) bool {
 		of, _ := mesh.ServiceOf(c.Host)

@@ -20,7 +20,7 @@ import (
 // listener leaves the file: removing it could remove a successor's.
 func Listen(ctx context.Context, path string) (net.Listener, error) {
 	if len(path) > 107 {
-		return nil, hint.Wrap(fmt.Errorf("socket %s has a path of %d bytes, 107 at most", path, len(path)), "choose a shorter folder with --run")
+		return nil, hint.Wrap(fmt.Errorf("socket path %s is %d bytes long (limit 107)", path, len(path)), "set --run to a shorter path")
 	}
 	if err := checkStale(ctx, path); err != nil {
 		return nil, err
@@ -28,22 +28,22 @@ func Listen(ctx context.Context, path string) (net.Listener, error) {
 	// The name is short, so that what fits at path fits here.
 	folder, err := os.MkdirTemp(filepath.Dir(path), ".")
 	if err != nil {
-		return nil, hint.Wrapf(fmt.Errorf("make socket %s: %w", path, err), "make %s a folder that this user may write", filepath.Dir(path))
+		return nil, hint.Wrapf(fmt.Errorf("create socket %s: %w", path, err), "make %s a directory that this user can write to", filepath.Dir(path))
 	}
 	defer os.RemoveAll(folder)
 	root, err := os.Open(folder)
 	if err != nil {
-		return nil, fmt.Errorf("make socket %s: %w", path, err)
+		return nil, fmt.Errorf("create socket %s: %w", path, err)
 	}
 	defer root.Close()
 	made := filepath.Join("/proc/self/fd", fmt.Sprint(root.Fd()), "s")
 	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: made, Net: "unix"})
 	if err != nil {
-		return nil, fmt.Errorf("make socket %s: %w", path, err)
+		return nil, fmt.Errorf("create socket %s: %w", path, err)
 	}
 	listener.SetUnlinkOnClose(false)
 	if err := errors.Join(os.Chmod(made, 0o600), os.Rename(made, path)); err != nil {
-		return nil, errors.Join(fmt.Errorf("make socket %s: %w", path, err), listener.Close())
+		return nil, errors.Join(fmt.Errorf("create socket %s: %w", path, err), listener.Close())
 	}
 	return listener, nil
 }
@@ -54,10 +54,10 @@ func checkStale(ctx context.Context, path string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("look at socket %s: %w", path, err)
+		return fmt.Errorf("check socket %s: %w", path, err)
 	}
 	if info.Mode().Type() != fs.ModeSocket {
-		return hint.Wrapf(fmt.Errorf("%s exists and is not a socket", path), "move %s away, or choose another folder with --run", path)
+		return hint.Wrapf(fmt.Errorf("%s exists and is not a socket", path), "remove %s, or set --run to another directory", path)
 	}
 	within, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -69,8 +69,8 @@ func checkStale(ctx context.Context, path string) error {
 	if err == nil {
 		conn.Close()
 	} else if ctx.Err() != nil {
-		return fmt.Errorf("look at socket %s: %w", path, ctx.Err())
+		return fmt.Errorf("check socket %s: %w", path, ctx.Err())
 	}
-	return hint.Wrap(hint.Code(fmt.Errorf("another process serves %s", path), "socket_in_use"),
-		"stop the other control plane, or give this one its own folder with --run")
+	return hint.Wrap(hint.Code(fmt.Errorf("socket %s is in use by another process", path), "socket_in_use"),
+		"stop the other control plane, or set --run to another directory")
 }

@@ -60,9 +60,9 @@ func statusOf(snapshot *world.Snapshot, name mesh.ObjectName, asked *acceptances
 	case config.KindServiceExport:
 		valid := condition{Type: "Valid", Status: "True", Reason: "Valid"}
 		if s := snapshot.Services.At(service); s == nil || s.Export == nil {
-			valid.Status, valid.Reason, valid.Message = "False", "NoService", "there is no Service of that name"
+			valid.Status, valid.Reason, valid.Message = "False", "NoService", "no Service with this name exists"
 			if s != nil && s.Headless {
-				valid.Reason, valid.Message = "Headless", "a headless Service cannot be exported yet"
+				valid.Reason, valid.Message = "Headless", "a headless Service cannot be exported"
 			}
 		} else if err := granted(snapshot, name.Namespace); err != nil {
 			valid.Status, valid.Reason, valid.Message = "False", mesh.CodeNotGranted, err.Error()
@@ -96,7 +96,7 @@ func conflicting(snapshot *world.Snapshot, name mesh.ServiceName) condition {
 	for _, c := range imported.Conflicts {
 		if c.Cluster == snapshot.Trust.Self || imported.Owner == snapshot.Trust.Self {
 			out.Status, out.Reason = "True", "PortConflict"
-			out.Message = fmt.Sprintf("port %d is %s in cluster %s and %s in cluster %s, which decides", c.Port, c.Protocol, c.Cluster, c.OwnerProtocol, imported.Owner)
+			out.Message = fmt.Sprintf("port %d is %s in cluster %s but %s in cluster %s, which takes precedence", c.Port, c.Protocol, c.Cluster, c.OwnerProtocol, imported.Owner)
 			return out
 		}
 	}

@@ -21,8 +21,8 @@ const usualRate = 100
 // Tap shows calls for as long as somebody reads.
 func (s *meshServer) Tap(r *admin.TapRequest, stream grpc.ServerStreamingServer[admin.TapResponse]) error {
 	if s.config.Tap == nil {
-		err := hint.Code(status.Error(codes.FailedPrecondition, "this control plane shows nobody single calls"), "tap_off")
-		return hint.Wrap(err, "start it with --allow-tap; isthmus stat shows how many calls there are without it")
+		err := hint.Code(status.Error(codes.FailedPrecondition, "tap is disabled on this control plane"), "tap_off")
+		return hint.Wrap(err, "start the control plane with --allow-tap, or use isthmus stat for request rates")
 	}
 	filter, most := r.GetFilter(), r.GetMost()
 	if filter == nil {

@@ -23,7 +23,7 @@ type Traces interface {
 	Get(context.Context, traffic.TraceID) trace.Whole
 }
 
-var errNoTraces = status.Error(codes.Unimplemented, "this control plane keeps no traces")
+var errNoTraces = status.Error(codes.Unimplemented, "this control plane does not store traces")
 
 // ListTraces gives the newest traces that this cluster's proxies had a part in.
 func (s *meshServer) ListTraces(_ context.Context, r *admin.ListTracesRequest) (*admin.ListTracesResponse, error) {
@@ -66,8 +66,8 @@ func (s *meshServer) GetTrace(ctx context.Context, r *admin.GetTraceRequest) (*a
 	}
 	whole := s.config.Traces.Get(ctx, id)
 	if len(whole.Spans) == 0 {
-		err := hint.Code(status.Errorf(codes.NotFound, "no span of trace %s is known", id), "not_found")
-		return nil, hint.Wrap(err, "one request in a hundred is traced unless its caller asks for it, spans come some seconds later, and the oldest are forgotten")
+		err := hint.Code(status.Errorf(codes.NotFound, "trace %s not found", id), "not_found")
+		return nil, hint.Wrap(err, "by default 1% of requests are traced, unless the client sends a sampled traceparent; spans take a few seconds to arrive, and the oldest traces are dropped")
 	}
 	out := &admin.GetTraceResponse{Hidden: uint32(whole.Hidden)}
 	for i := range whole.Spans {

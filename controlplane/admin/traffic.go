@@ -54,12 +54,12 @@ func (s *meshServer) window(ms int64) (time.Duration, error) {
 	window := time.Duration(ms) * time.Millisecond
 	switch {
 	case s.config.Traffic == nil:
-		return 0, status.Error(codes.Unimplemented, "this control plane counts no calls")
+		return 0, status.Error(codes.Unimplemented, "this control plane does not collect traffic metrics")
 	case ms == 0:
 		return usualWindow, nil
 	case ms < 0 || ms > longestWindow.Milliseconds():
-		err := hint.Code(status.Errorf(codes.InvalidArgument, "%v is no time that calls are counted in", window), "usage")
-		return 0, hint.Wrapf(err, "what is older than %v is forgotten", longestWindow)
+		err := hint.Code(status.Errorf(codes.InvalidArgument, "invalid time window %v", window), "usage")
+		return 0, hint.Wrapf(err, "metrics are retained for %v", longestWindow)
 	}
 	return window, nil
 }
@@ -221,8 +221,8 @@ func callable(snapshot *world.Snapshot, kind stat.Kind) ([]stat.Subject, error) 
 			}
 		}
 	default:
-		err := hint.Code(status.Errorf(codes.InvalidArgument, "calls are not added up by %q", kind), "usage")
-		return nil, hint.Wrap(err, "they are by service, workload, cluster, route and gateway")
+		err := hint.Code(status.Errorf(codes.InvalidArgument, "cannot group traffic by %q", kind), "usage")
+		return nil, hint.Wrap(err, "use service, workload, cluster, route or gateway")
 	}
 	return out, nil
 }

@@ -36,8 +36,8 @@ func (c *Config) whole(ctx context.Context, method string) error {
 		select {
 		case <-look.C:
 		case <-ctx.Done():
-			err := hint.Code(status.Error(codes.Unavailable, "the control plane has not read its whole state yet"), "starting")
-			return hint.Wrap(err, "try again in a second; isthmus check shows what it waits for")
+			err := hint.Code(status.Error(codes.Unavailable, "the control plane is still loading its state"), "starting")
+			return hint.Wrap(err, "retry in a few seconds; isthmus check shows what it is waiting for")
 		}
 	}
 	return nil

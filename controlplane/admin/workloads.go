@@ -33,8 +33,8 @@ const labelApp = "app"
 func (s *meshServer) RegisterWorkload(ctx context.Context, request *admin.RegisterWorkloadRequest) (*admin.RegisterWorkloadResponse, error) {
 	snapshot := s.config.Snapshot()
 	if snapshot.Trust == nil || s.config.Workloads == nil {
-		return nil, hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this control plane is in no federation, so it issues no identity"), "alone"),
-			"found one with isthmus cluster init, or join one with isthmus cluster join")
+		return nil, hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this cluster has not joined a federation, so it cannot issue certificates"), "alone"),
+			"create a federation with isthmus cluster init, or join one with isthmus cluster join")
 	}
 	w, err := checkedWorkload(request)
 	if err != nil {
@@ -45,7 +45,7 @@ func (s *meshServer) RegisterWorkload(ctx context.Context, request *admin.Regist
 		stored, err := s.config.Registry.Get(ctx, entry)
 		if errors.Is(err, config.ErrNotFound) {
 			return nil, hint.Wrap(hint.Code(status.Errorf(codes.NotFound, "workload %s/%s is not registered", w.GetNamespace(), w.GetName()), "not_found"),
-				"register it: isthmus workload run does")
+				"start it with isthmus workload run, which registers it")
 		} else if err != nil {
 			return nil, err
 		}
@@ -94,17 +94,17 @@ func checkedWorkload(request *admin.RegisterWorkloadRequest) (*admin.RegisterWor
 	case !mesh.IsSubdomain(w.ServiceAccount):
 		return nil, invalid("service account %q is not a DNS-1123 name", w.ServiceAccount)
 	case gateway && w.Service != "":
-		return nil, invalid("a gateway is an instance of no service")
+		return nil, invalid("a gateway cannot be an instance of a service")
 	case w.Service == "" && w.Export:
-		return nil, invalid("to export it takes a service")
+		return nil, invalid("exporting requires a service name")
 	case w.Service != "" && w.Labels[labelApp] != "" && w.Labels[labelApp] != w.Service:
-		return nil, invalid("label %s=%s contradicts service %s", labelApp, w.Labels[labelApp], w.Service)
+		return nil, invalid("label %s=%s conflicts with service %s", labelApp, w.Labels[labelApp], w.Service)
 	}
 	for _, p := range w.Ports {
 		switch mesh.Protocol(p.GetProtocol()) {
 		case "", mesh.HTTP, mesh.GRPC, mesh.TCP:
 		default:
-			return nil, hint.Wrap(invalid("port %d: %q is not a protocol", p.GetNumber(), p.GetProtocol()), "use http, grpc or tcp")
+			return nil, hint.Wrap(invalid("port %d: unknown protocol %q", p.GetNumber(), p.GetProtocol()), "use http, grpc or tcp")
 		}
 	}
 	if w.Service != "" {
@@ -117,8 +117,8 @@ func checkedWorkload(request *admin.RegisterWorkloadRequest) (*admin.RegisterWor
 func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *admin.RegisterWorkloadRequest, entry mesh.ObjectName) error {
 	region := regionOf(snapshot.Trust, snapshot.Trust.Self)
 	if other := snapshot.Workloads.At(mesh.WorkloadName{Namespace: entry.Namespace, Name: entry.Name}); other != nil && other.Ready && other.Address.String() != w.GetAddress() {
-		return hint.Wrap(hint.Code(status.Errorf(codes.AlreadyExists, "workload %s/%s runs already, at %s", entry.Namespace, entry.Name, other.Address), "already_exists"),
-			"choose another name, or end the other one first")
+		return hint.Wrap(hint.Code(status.Errorf(codes.AlreadyExists, "workload %s/%s is already running at %s", entry.Namespace, entry.Name, other.Address), "already_exists"),
+			"choose another name, or stop the other workload first")
 	}
 	name := mesh.ServiceName{Namespace: w.GetNamespace(), Name: w.GetService()}
 	if w.GetExport() {
@@ -141,7 +141,7 @@ func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *
 			return err
 		}
 	}
-	return hint.Wrap(hint.Code(status.Errorf(codes.Aborted, "service %s keeps changing", name), "conflict"), "try again")
+	return hint.Wrap(hint.Code(status.Errorf(codes.Aborted, "service %s is being modified concurrently", name), "conflict"), "try again")
 }
 
 // missingOf gives what has to be written so that the workload's service, and its
@@ -192,24 +192,24 @@ func fits(service *mesh.Service, w *admin.RegisterWorkloadRequest) error {
 		return hint.Wrap(hint.Code(status.Errorf(codes.FailedPrecondition, format, args...), "service_conflict"), fix)
 	}
 	if !mesh.Selected(service.Selector, w.GetLabels()) {
-		return refuse("give the instance these labels: --label NAME=VALUE", "service %s picks workloads by labels %s, this one has %s",
+		return refuse("add the labels with --label NAME=VALUE", "service %s selects labels %s, but this workload has %s",
 			service.Name, labelsText(service.Selector), labelsText(w.GetLabels()))
 	}
 	if len(w.GetPorts()) == 0 {
 		for _, p := range service.Ports {
 			if p.TargetName != "" {
-				return refuse("say where it is: --port "+p.TargetName+":NUMBER", "service %s leads to the port that its instances call %s, and this one names no port", service.Name, p.TargetName)
+				return refuse("declare the port with --port "+p.TargetName+":NUMBER", "service %s targets the named port %s, but this workload declares no port", service.Name, p.TargetName)
 			}
 		}
 	}
 	for _, p := range w.GetPorts() {
 		at := slices.IndexFunc(service.Ports, func(have mesh.Port) bool { return leadsTo(have, p) })
 		if at < 0 {
-			return refuse("use one of its ports, or change the service with isthmus apply", "service %s exists and leads to %s, not to port %d",
+			return refuse("use one of its ports, or change the service with isthmus apply", "service %s already exists and targets %s, not port %d",
 				service.Name, portsText(service.Ports), p.GetNumber())
 		}
 		if have := service.Ports[at].Protocol; p.GetProtocol() != "" && mesh.Protocol(p.GetProtocol()) != have {
-			return refuse("say "+string(have)+", or change the service with isthmus apply", "port %d of service %s exists and is %s, not %s",
+			return refuse("use "+string(have)+", or change the service with isthmus apply", "port %d of the existing service %s is %s, not %s",
 				p.GetNumber(), service.Name, have, p.GetProtocol())
 		}
 	}
@@ -277,7 +277,7 @@ func serviceObject(w *admin.RegisterWorkloadRequest) ([]byte, error) {
 		ports = append(ports, port)
 	}
 	if len(ports) == 0 {
-		return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "service %s/%s does not exist, and no port is given to make it", w.GetNamespace(), w.GetService()), "no_port"),
+		return nil, hint.Wrap(hint.Code(status.Errorf(codes.InvalidArgument, "service %s/%s does not exist, and creating it requires a port", w.GetNamespace(), w.GetService()), "no_port"),
 			"add --port NAME:NUMBER[:http|grpc|tcp]")
 	}
 	return encode(config.KindService, map[string]any{

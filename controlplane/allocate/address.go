@@ -32,7 +32,7 @@ const (
 )
 
 // ErrFull says that every address of the range, or of the exporter's share, is taken.
-var ErrFull = errors.New("no virtual address is left")
+var ErrFull = errors.New("no virtual IP is available")
 
 // size of the range, network and broadcast address included.
 const size = 1 << 20
@@ -111,7 +111,7 @@ func (t *Table) Missing(h mesh.Host) bool {
 func (t *Table) Take(h mesh.Host) (netip.Addr, error) {
 	e := t.hosts[h]
 	if e == nil || !e.wanted {
-		return netip.Addr{}, fmt.Errorf("host %q is not known", h)
+		return netip.Addr{}, fmt.Errorf("unknown host %q", h)
 	}
 	if e.addr.IsValid() {
 		return e.addr, nil

@@ -88,12 +88,12 @@ const longestSocket = "/federation.sock"
 func (c Config) Validate() error {
 	switch {
 	case c.Dir == "":
-		return errors.New("--dir is missing: the folder for the control plane's data")
+		return errors.New("--dir is required: the control plane's data directory")
 	case c.Run == "":
-		return errors.New("--run is missing: a folder with a short path for sockets")
+		return errors.New("--run is required: a directory with a short path, for sockets")
 	case len(c.Run)+len(longestSocket) > 107:
-		return hint.Wrap(fmt.Errorf("--run %s is %d bytes long: a socket below it would exceed 107 bytes", c.Run, len(c.Run)),
-			"choose a folder with a shorter path, for example below /run")
+		return hint.Wrap(fmt.Errorf("--run %s is %d bytes long, so socket paths in it would exceed the limit of 107 bytes", c.Run, len(c.Run)),
+			"choose a directory with a shorter path, for example under /run")
 	case c.AgentReturn < 0:
 		return fmt.Errorf("--agent-return %s is negative", c.AgentReturn)
 	case c.Log == nil:
@@ -256,15 +256,15 @@ func (cp *controlPlane) run(ctx context.Context) error {
 // sockets and keys in the place of this process's.
 func makeFolder(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make the folder %s: %w", dir, err)
+		return fmt.Errorf("create the directory %s: %w", dir, err)
 	}
 	info, err := os.Stat(dir)
 	if err != nil {
-		return fmt.Errorf("look at the folder %s: %w", dir, err)
+		return fmt.Errorf("check directory %s: %w", dir, err)
 	}
 	if mode := info.Mode().Perm(); mode&0o022 != 0 {
-		err := hint.Code(fmt.Errorf("the folder %s has mode %04o: others may write to it", dir, mode), "folder_open")
-		return hint.Wrapf(err, "chmod 0700 %s, after a look at what is in it; or choose a folder of this user alone", dir)
+		err := hint.Code(fmt.Errorf("directory %s has mode %04o, so other users can write to it", dir, mode), "folder_open")
+		return hint.Wrapf(err, "inspect its contents and run chmod 0700 %s, or choose a private directory", dir)
 	}
 	return nil
 }

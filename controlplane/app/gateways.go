@@ -39,7 +39,7 @@ func (o *operator) gateways(ctx context.Context, said []string) ([]string, error
 				return nil, err
 			}
 			return nil, hint.Wrap(hint.Code(errors.New(pending), "no_gateway_address"),
-				"where nothing gives addresses to load balancers, install with --gateway-type nodeport; or name the address with --gateway HOST:PORT")
+				"if the cluster has no load balancer controller, install with --gateway-type nodeport, or set the address with --gateway HOST:PORT")
 		}
 	}
 }
@@ -72,7 +72,7 @@ func (cp *controlPlane) followGateways(ctx context.Context) error {
 			said = ""
 		case err.Error() != said && ctx.Err() == nil:
 			said = err.Error()
-			cp.log.Warn("other clusters may not know yet where this one is reached", "err", err)
+			cp.log.Warn("cannot publish the east-west gateway address to other clusters yet", "err", err)
 		}
 	}
 }

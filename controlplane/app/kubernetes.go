@@ -87,7 +87,7 @@ func runInside(ctx context.Context, config Config) error {
 // inSecrets has an error that sends a person to the folder of the state say where that is kept.
 func inSecrets(dir string, err error) error {
 	if way := hint.Of(err); strings.Contains(way, dir) {
-		return hint.Wrapf(err, "%s; here it is the Secrets of namespace %s with the label isthmus.dev/state", way, mesh.SystemNamespace)
+		return hint.Wrapf(err, "%s; on Kubernetes the state is in the Secrets labelled isthmus.dev/state in namespace %s", way, mesh.SystemNamespace)
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func (h *health) serve(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { server.Close() })
 	defer stop()
 	if err := server.ListenAndServe(); ctx.Err() == nil {
-		return fmt.Errorf("answer the kubelet: %w", err)
+		return fmt.Errorf("serve kubelet probes: %w", err)
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func (h handing) Commit(ctx context.Context, changes ...config.Change) ([]int64,
 	}
 	if handed, err := adminrpc.HandOver(ctx, writes...); err != nil || !handed {
 		if err == nil {
-			err = hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "in Kubernetes the control plane writes no objects"), "read_only"), "change them with kubectl, or give the cluster with --context")
+			err = hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "on Kubernetes the control plane does not write objects"), "read_only"), "use kubectl, or select the cluster with --context")
 		}
 		return nil, err
 	}
@@ -223,7 +223,7 @@ func (cp *controlPlane) serveInside(ctx context.Context, group *errgroup.Group, 
 func listenForwarded(port int) (net.Listener, error) {
 	listener, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 	if err != nil {
-		return nil, fmt.Errorf("listen for who forwards a port: %w", err)
+		return nil, fmt.Errorf("listen for port-forward connections: %w", err)
 	}
 	return listener, nil
 }
@@ -241,7 +241,7 @@ func (cp *controlPlane) announce(ctx context.Context, ready func() bool) {
 		if err == nil {
 			return
 		}
-		cp.log.Warn("proxies do not find this control plane yet", "err", err)
+		cp.log.Warn("cannot add this control plane to its Service yet, so proxies cannot reach it", "err", err)
 		pause(ctx, time.Second)
 	}
 }

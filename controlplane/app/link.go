@@ -54,7 +54,7 @@ func (r roots) MakeLink(ctx context.Context, q *adminpb.MakeLinkRequest) (*admin
 func profileOf(name string) (document.Profile, error) {
 	p, ok := document.Profiles[name]
 	if !ok {
-		return p, hint.Wrap(fmt.Errorf("there is no profile %q", name), "choose https_spiffe or https_web")
+		return p, hint.Wrap(fmt.Errorf("unknown profile %q", name), "choose https_spiffe or https_web")
 	}
 	return p, nil
 }

@@ -106,7 +106,7 @@ func (o *operator) Init(ctx context.Context, r *adminpb.InitRequest) (*adminpb.I
 		return nil, err
 	}
 	if err := o.followed(ctx); err != nil {
-		o.log.Error("SPIRE does not follow", "err", err) // the passphrase below is shown once
+		o.log.Error("cannot update the SPIRE server's CA", "err", err) // the passphrase below is shown once
 	}
 	return &adminpb.InitResponse{RecoveryFile: founded.RecoveryFile, Passphrase: founded.Passphrase, Phases: phases(founded.Phases)}, nil
 }
@@ -203,7 +203,7 @@ func (o *operator) serving(ctx context.Context) error {
 			return nil
 		}
 	}
-	return hint.Code(fmt.Errorf("joined, but the state is not complete yet: %w", ctx.Err()), "timeout")
+	return hint.Code(fmt.Errorf("joined the federation, but the initial sync has not finished: %w", ctx.Err()), "timeout")
 }
 
 // Leave ends this cluster's membership.

@@ -31,10 +31,10 @@ func (o *operator) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRequ
 		// Its copy opens with the old passphrase, and with the next root's key it would be of use.
 		made, _, err := o.peers.RenewRecovery(ctx, "")
 		if err != nil {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the recovery file, and no new one could be made: %v; run isthmus trust authority recovery", r.GetCluster(), err))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the recovery file, and creating a new file failed: %v; run isthmus trust authority recovery", r.GetCluster(), err))
 		} else {
 			out.RecoveryPassphrase = made.Passphrase
-			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the old recovery file: whoever has its passphrase, too, has the root; if that may be so: isthmus trust rotate --force --deadline 5m", r.GetCluster()))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the old recovery file, which gives the root CA key to anyone with its passphrase; if the passphrase may be compromised, run isthmus trust rotate --force --deadline 5m", r.GetCluster()))
 		}
 	}
 	version := document.Version{Term: o.membership.Roster().Current().Version.Term, Seq: seq}
@@ -60,8 +60,8 @@ func (o *operator) BlockCluster(ctx context.Context, r *adminpb.BlockClusterRequ
 	}
 	out := &adminpb.BlockClusterResponse{Blocked: true}
 	if d := o.membership.Roster().Current(); d != nil && d.Authority().Name == name {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is the authority: until it is unblocked, this cluster cannot renew its intermediate, which ends at %s, nor leave the federation; "+
-			"what the authority decides still counts here, and comes by way of the other members", name, o.membership.Issuer().Certificate.NotAfter.UTC().Format(time.RFC3339)))
+		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is the authority cluster: while it is blocked, this cluster cannot leave the federation or renew its intermediate CA, which expires at %s; "+
+			"the authority's changes still apply here and arrive through the other members", name, o.membership.Issuer().Certificate.NotAfter.UTC().Format(time.RFC3339)))
 	}
 	out.TrustedBy = settled(ctx, r.GetWaitMs(), o.outdated)
 	return out, nil

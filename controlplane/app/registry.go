@@ -109,6 +109,6 @@ func checkDisk(well string, err error) *adminpb.Check {
 
 func (r *registry) end(log *slog.Logger) {
 	if err := r.close(); err != nil {
-		log.Warn("the registry was not closed in order", "err", err)
+		log.Warn("the registry did not close cleanly", "err", err)
 	}
 }

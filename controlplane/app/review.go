@@ -29,7 +29,7 @@ func (w *workloads) review(ctx context.Context, token string) (identity.Record, 
 	pod, err := w.registry.kube.Review(ctx, token)
 	if errors.Is(err, kube.ErrToken) {
 		err := hint.Code(status.Error(codes.Unauthenticated, err.Error()), "workload_token_refused")
-		return identity.Record{}, hint.Wrapf(err, "the pod needs a token for the audience %s, as injection gives it", mesh.TokenAudience)
+		return identity.Record{}, hint.Wrapf(err, "the pod needs a projected service account token with audience %s, which sidecar injection adds", mesh.TokenAudience)
 	} else if err != nil {
 		return identity.Record{}, status.Error(codes.Unavailable, err.Error())
 	}
@@ -45,11 +45,11 @@ func (w *workloads) review(ctx context.Context, token string) (identity.Record, 
 			continue
 		}
 		if known.Bare {
-			return identity.Record{}, hint.Wrap(status.Errorf(codes.PermissionDenied, "pod %s has no sidecar", r.Workload()), "label its namespace isthmus.dev/inject=enabled, and make the pod anew")
+			return identity.Record{}, hint.Wrap(status.Errorf(codes.PermissionDenied, "pod %s has no sidecar", r.Workload()), "label its namespace isthmus.dev/inject=enabled and recreate the pod")
 		}
 		return r, nil
 	}
-	return identity.Record{}, hint.Wrap(status.Errorf(codes.PermissionDenied, "pod %s with UID %s does not exist", r.Workload(), r.UID), "end this proxy: its pod was deleted")
+	return identity.Record{}, hint.Wrap(status.Errorf(codes.PermissionDenied, "pod %s with UID %s does not exist", r.Workload(), r.UID), "stop this proxy: its pod was deleted")
 }
 
 // gatewayAccount is that of gateways between clusters, whose pods the chart makes. Nobody else may use it: who makes pods in the mesh's
@@ -63,7 +63,7 @@ func (w *workloads) gatewayPod(ctx context.Context, pod kube.Pod) (identity.Reco
 		return identity.Record{}, status.Error(codes.Unavailable, err.Error())
 	}
 	if now != pod || pod.Account != gatewayAccount {
-		return identity.Record{}, status.Errorf(codes.PermissionDenied, "pod %s/%s with UID %s and account %s is no gateway", pod.Namespace, pod.Name, pod.UID, pod.Account)
+		return identity.Record{}, status.Errorf(codes.PermissionDenied, "pod %s/%s with UID %s and service account %s is not a gateway", pod.Namespace, pod.Name, pod.UID, pod.Account)
 	}
 	return identity.Record{ProxyID: mesh.ProxyID{Kind: mesh.EastWest, Namespace: pod.Namespace, Instance: pod.Name}, Account: pod.Account, UID: pod.UID}, nil
 }

@@ -29,7 +29,7 @@ func (cp *controlPlane) publishRoots(ctx context.Context) {
 			if err := cp.registry.kube.PutRoot(ctx, namespace, s.Trust); err == nil {
 				delete(due, namespace)
 			} else if !failing && ctx.Err() == nil {
-				cp.log.Warn("new sidecars of a namespace cannot know their control plane", "namespace", namespace, "err", err)
+				cp.log.Warn("cannot write the root CA ConfigMap, so new sidecars in the namespace cannot verify the control plane", "namespace", namespace, "err", err)
 			}
 		}
 	}

@@ -39,7 +39,7 @@ func (cp *controlPlane) openSecrets() (*secrets, error) {
 func (c *secrets) load(ctx context.Context) error {
 	all, err := c.store.Load()
 	if err != nil {
-		c.log.Error("certificates of gateways cannot be read: their hosts are not served", "err", err)
+		c.log.Error("cannot read gateway TLS secrets, so their hosts are not served", "err", err)
 	}
 	updates := make([]mesh.Update, 0, len(all))
 	for _, one := range all {
@@ -58,7 +58,7 @@ func (c *secrets) Keep(ctx context.Context, name mesh.CredentialName, files cred
 	defer c.mu.Unlock()
 	replaced := c.world.Snapshot().Credentials.At(name) != nil
 	if err := c.store.Put(one); err != nil {
-		return nil, false, fmt.Errorf("keep secret %s: %w", name, err)
+		return nil, false, fmt.Errorf("store secret %s: %w", name, err)
 	}
 	return one, replaced, c.world.Send(ctx, mesh.SetCredential{Name: name, Credential: one})
 }

@@ -85,7 +85,7 @@ func (o *operator) adoptFor(ctx context.Context, r *adminpb.JoinRequest) error {
 		return err
 	}
 	if t.GetRejoin() {
-		return hint.Wrap(fmt.Errorf("cluster %q joins again, and whoever signs for its workloads goes on doing so", t.GetCluster()), "leave out --ca and --spire-socket")
+		return hint.Wrap(fmt.Errorf("cluster %q is rejoining and cannot change the CA that signs its workload certificates", t.GetCluster()), "omit --ca and --spire-socket")
 	}
 	return o.adopt(ctx, r.GetSpireSocket(), mesh.ClusterName(t.GetCluster()), mesh.FederationName(t.GetFederation()))
 }
@@ -98,7 +98,7 @@ func (o *operator) followed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	if err := o.spire.Follow(ctx); err != nil {
-		return fmt.Errorf("this cluster is a member now, but its proxies get no certificates yet: %w", err)
+		return fmt.Errorf("this cluster has joined, but cannot issue proxy certificates yet: %w", err)
 	}
 	return nil
 }

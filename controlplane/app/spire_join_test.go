@@ -51,7 +51,7 @@ func TestSPIREJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	token = again.GetToken()
-	if err := join(); !strings.Contains(hint.Of(err), "leave out --ca") {
+	if err := join(); !strings.Contains(hint.Of(err), "omit --ca") {
 		t.Errorf("joined again with another SPIRE server: %v, hint %q", err, hint.Of(err))
 	}
 	if answer, err := west.Federation().Join(t.Context(), &adminpb.JoinRequest{Token: token}); err != nil || !answer.GetRejoined() {

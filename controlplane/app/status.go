@@ -35,7 +35,7 @@ func (cp *controlPlane) markObjects(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		cp.log.Warn("cannot see yet whose status is out of date", "err", err)
+		cp.log.Warn("cannot determine which objects need a status update", "err", err)
 		if !pause(ctx, markEvery) {
 			return nil
 		}
@@ -105,7 +105,7 @@ func (m *marker) mark(ctx context.Context) {
 			m.marked[name] = len(findings) > 0
 		} else if ctx.Err() == nil && err.Error() != m.said {
 			m.said = err.Error()
-			m.log.Warn("the status of an object is out of date", "object", name.String(), "err", err)
+			m.log.Warn("cannot update the status of an object", "object", name.String(), "err", err)
 		}
 	}
 }

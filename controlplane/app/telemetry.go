@@ -115,7 +115,7 @@ func (w *workloads) note(ctx context.Context, own prometheus.Gatherer) {
 		}
 		refused := w.telemetry.Note(time.Now(), families)
 		if refused > 0 && before == 0 {
-			w.log.Warn("the control plane's own metrics have more series than it keeps: ask /metrics for the others", "series", refused)
+			w.log.Warn("the control plane's own metrics exceed the series limit; scrape /metrics for the rest", "series", refused)
 		}
 		before = refused
 		select {

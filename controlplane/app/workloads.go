@@ -148,7 +148,7 @@ func (w *workloads) tls() *tls.Config {
 		Allow: func(p anchor.Peer) error {
 			trust := m.Trust()
 			if trust == nil {
-				return errors.New("this cluster is in no federation")
+				return errors.New("this cluster has not joined a federation")
 			}
 			return anchor.WorkloadOf(mesh.TrustDomainOf(trust.Self, trust.Federation))(p)
 		},
@@ -200,7 +200,7 @@ func (w *workloads) watchBasis(ctx context.Context) {
 // registered says why a proxy may not have an identity any more: its entry is gone from the registry, or is of another
 // account now. A gateway's entry is no workload of the state, so the registry is asked.
 func (w *workloads) registered(ctx context.Context, r identity.Record) error {
-	refused := status.Errorf(codes.PermissionDenied, "%s is not registered any more: its identity is not renewed", r)
+	refused := status.Errorf(codes.PermissionDenied, "cannot renew the certificate of %s: it is not registered any more", r)
 	if r.Kind == mesh.EastWest && w.registry.kube != nil {
 		_, err := w.gatewayPod(ctx, kube.Pod{Namespace: r.Namespace, Name: r.Instance, UID: r.UID, Account: r.Account})
 		return err
@@ -217,7 +217,7 @@ func (w *workloads) registered(ctx context.Context, r identity.Record) error {
 	}
 	s := w.world.Snapshot()
 	if !s.Ready {
-		return status.Errorf(codes.Unavailable, "this control plane is loading its state and does not know yet whether %s is registered", r)
+		return status.Errorf(codes.Unavailable, "the control plane is still loading its state and cannot check whether %s is registered", r)
 	}
 	switch workload := s.Workloads.At(r.Workload()); {
 	case workload == nil:
@@ -225,7 +225,7 @@ func (w *workloads) registered(ctx context.Context, r identity.Record) error {
 	case workload.UID != r.UID:
 		return another(r)
 	case workload.ServiceAccount != r.Account:
-		return status.Errorf(codes.PermissionDenied, "%s is registered with service account %q, not with %q: its identity is not renewed", r, workload.ServiceAccount, r.Account)
+		return status.Errorf(codes.PermissionDenied, "cannot renew the certificate of %s: it is registered with service account %q, not %q", r, workload.ServiceAccount, r.Account)
 	}
 	return nil
 }
@@ -249,7 +249,7 @@ func (w *workloads) party(r identity.Record) (p traffic.Party, registered bool) 
 // counter is the proxy at the other end of a stream of counts. Before the state is loaded nobody knows what its workload is called.
 func (w *workloads) counter(ctx context.Context) (identity.Record, error) {
 	if !w.world.Snapshot().Ready {
-		return identity.Record{}, status.Error(codes.Unavailable, "this control plane is loading its state")
+		return identity.Record{}, status.Error(codes.Unavailable, "the control plane is still loading its state")
 	}
 	return w.proxy(ctx)
 }
@@ -292,8 +292,8 @@ func (w *workloads) replaced(r identity.Record) error {
 }
 
 func another(r identity.Record) error {
-	err := status.Errorf(codes.PermissionDenied, "%s is another instance now than the one with UID %q, whose identity is not renewed", r, r.UID)
-	return hint.Wrap(err, "end this proxy: its pod was replaced")
+	err := status.Errorf(codes.PermissionDenied, "cannot renew the certificate of %s: the instance with UID %q was replaced", r, r.UID)
+	return hint.Wrap(err, "stop this proxy: its pod was replaced")
 }
 
 // MintToken implements admin.Workloads.

@@ -84,7 +84,7 @@ func TestCheckLedger(t *testing.T) {
 			t.Fatal("a ledger without a folder is never missed")
 		}
 	}
-	expect(w, "fail", "not issued", "who may write there")
+	expect(w, "fail", "no certificate is issued", "the permissions of")
 }
 
 // TestRegistered: who may have an identity. A workload is one of the state, under the account that the registry has for

@@ -17,10 +17,10 @@ func (s *step) membership() {
 	case a == b:
 		return
 	case a == nil:
-		s.add(Normal, Joined, clusterObject(b.Self), "this cluster is in federation %s now", b.Federation)
+		s.add(Normal, Joined, clusterObject(b.Self), "this cluster joined federation %s", b.Federation)
 		return
 	case b == nil:
-		s.add(Normal, Left, clusterObject(a.Self), "this cluster is in federation %s no longer", a.Federation)
+		s.add(Normal, Left, clusterObject(a.Self), "this cluster left federation %s", a.Federation)
 		return
 	}
 	for i := range b.Members {
@@ -28,12 +28,12 @@ func (s *step) membership() {
 		before, was := a.Member(m.Name)
 		switch {
 		case was && before.Incarnation != m.Incarnation:
-			s.add(Normal, Joined, clusterObject(m.Name), "it has joined anew")
+			s.add(Normal, Joined, clusterObject(m.Name), "rejoined the federation")
 		case was:
 		case slices.Contains(a.Refused, m.Name) && s.a.documented(m.Name):
-			s.add(Normal, Unblocked, clusterObject(m.Name), "it is not blocked here any more")
+			s.add(Normal, Unblocked, clusterObject(m.Name), "unblocked by this cluster")
 		default:
-			s.add(Normal, Joined, clusterObject(m.Name), "it may export from the namespaces %q", m.Namespaces)
+			s.add(Normal, Joined, clusterObject(m.Name), "joined the federation; may export from namespaces %q", m.Namespaces)
 		}
 	}
 	for i := range a.Members {
@@ -43,11 +43,11 @@ func (s *step) membership() {
 		}
 		switch {
 		case s.b.documented(name):
-			s.add(Warning, Blocked, clusterObject(name), "this cluster has nothing to do with it any more")
+			s.add(Warning, Blocked, clusterObject(name), "blocked by this cluster")
 		case slices.Contains(b.Refused, name):
-			s.add(Warning, Evicted, clusterObject(name), "nobody in the federation trusts it any more")
+			s.add(Warning, Evicted, clusterObject(name), "evicted from the federation")
 		default:
-			s.add(Normal, Left, clusterObject(name), "it is no member any more")
+			s.add(Normal, Left, clusterObject(name), "left the federation")
 		}
 	}
 }
@@ -75,11 +75,11 @@ func (s *step) members() {
 		switch {
 		case m.Health == before:
 		case m.Health == Down && before != Stopped:
-			s.add(Warning, Lost, clusterObject(m.Name), "its control plane does not answer; its last known services go on being used")
+			s.add(Warning, Lost, clusterObject(m.Name), "control plane is unreachable; its last known services stay in use")
 		case m.Health == Stopped:
-			s.add(Warning, Lost, clusterObject(m.Name), "its control plane was stopped; its last known services go on being used")
+			s.add(Warning, Lost, clusterObject(m.Name), "control plane was stopped; its last known services stay in use")
 		case m.Health == Up && before != Unsure:
-			s.add(Normal, Back, clusterObject(m.Name), "its control plane answers again")
+			s.add(Normal, Back, clusterObject(m.Name), "control plane is reachable again")
 		}
 	}
 }
@@ -100,12 +100,12 @@ func (s *step) document() {
 	about := mesh.ObjectName{Kind: KindFederation, Name: string(b.Federation)}
 	switch {
 	case is != nil && (was == nil || was.ID != is.ID || was.Phase.String() != is.Phase.String()):
-		s.add(Normal, rotations[is.Phase.String()], about, "root %s replaces %s", is.To, is.From)
+		s.add(Normal, rotations[is.Phase.String()], about, "root CA %s is replacing %s", is.To, is.From)
 	case is != nil || was == nil:
 	case b.Order().Signer() == was.To:
-		s.add(Normal, RotationDone, about, "root %s has replaced %s", was.To, was.From)
+		s.add(Normal, RotationDone, about, "root CA %s replaced %s", was.To, was.From)
 	default:
-		s.add(Warning, RotationAborted, about, "root %s stays; %s has not replaced it", was.From, was.To)
+		s.add(Warning, RotationAborted, about, "root CA %s stays in use; the rotation to %s was aborted", was.From, was.To)
 	}
 }
 
@@ -129,7 +129,7 @@ func (s *step) imports() {
 		for i := range before.Exporters {
 			of := before.Exporters[i].Cluster
 			if _, member := b.Trust.Member(of); member && now.Exporter(of) == nil {
-				s.tell(of, Normal, Unexported, serviceObject(name), "it is exported no longer")
+				s.tell(of, Normal, Unexported, serviceObject(name), "no longer exported")
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (s *step) imports() {
 func (s *step) export(name mesh.ServiceName, before, now *mesh.Exporter) {
 	about, of := serviceObject(name), now.Cluster
 	if before == nil {
-		s.tell(of, Normal, Exported, about, "it is exported now")
+		s.tell(of, Normal, Exported, about, "exported")
 	}
 	if now.Remote == nil {
 		return // who is behind an own one is told by backends
@@ -150,9 +150,9 @@ func (s *step) export(name mesh.ServiceName, before, now *mesh.Exporter) {
 	}
 	switch had, has := healthy(was), healthy(now.Remote); {
 	case had > 0 && has == 0:
-		s.tell(of, Warning, NoEndpoints, about, "no workload answers there")
+		s.tell(of, Warning, NoEndpoints, about, "no ready endpoints in the exporting cluster")
 	case had == 0 && has > 0 && was != nil:
-		s.tell(of, Normal, HasEndpoints, about, "%d workloads answer there", has)
+		s.tell(of, Normal, HasEndpoints, about, "ready endpoints in the exporting cluster: %d", has)
 	}
 	if refused := quarantined(now.Remote); refused != "" && refused != quarantined(was) {
 		s.tell(of, Warning, RulesRefused, about, "%s", refused)
@@ -175,7 +175,7 @@ func quarantined(s *mesh.ExportedService) string {
 	}
 	for _, f := range s.Producer.Findings() {
 		if f.Level != mesh.LevelInfo {
-			return f.Object + " is not used: " + f.Message
+			return f.Object + " is ignored: " + f.Message
 		}
 	}
 	return ""
@@ -239,7 +239,7 @@ func (s *step) certificates() {
 	}
 	for _, c := range s.b.ending() {
 		if !slices.Contains(known, c) {
-			s.add(Warning, CertificateEnds, mesh.ObjectName{Kind: KindCertificate, Name: c.name}, "it ends at %s; %s", c.ends.UTC().Format(time.RFC3339), c.fix)
+			s.add(Warning, CertificateEnds, mesh.ObjectName{Kind: KindCertificate, Name: c.name}, "expires at %s; %s", c.ends.UTC().Format(time.RFC3339), c.fix)
 		}
 	}
 }
@@ -250,14 +250,14 @@ func (f *Facts) ending() []certificate {
 	if f.Document != nil {
 		signer := f.Document.Order().Signer()
 		if root, ok := f.Document.Root(signer[:]); ok {
-			all = append(all, certificate{"root " + root.ID.String(), root.Certificate.NotAfter, 365 * day, "isthmus trust rotate on the authority replaces it"})
+			all = append(all, certificate{"root " + root.ID.String(), root.Certificate.NotAfter, 365 * day, "run isthmus trust rotate on the authority cluster"})
 		}
 	}
 	if !f.IntermediateEnds.IsZero() {
-		all = append(all, certificate{"intermediate", f.IntermediateEnds, 30 * day, "the authority should have renewed it: see isthmus check"})
+		all = append(all, certificate{"intermediate", f.IntermediateEnds, 30 * day, "automatic renewal is overdue, run isthmus check"})
 	}
 	for name, c := range f.Snapshot.Credentials.All() {
-		all = append(all, certificate{"secret " + name.String(), c.NotAfter, 7 * day, "isthmus secret create tls keeps a new one under the same name"})
+		all = append(all, certificate{"secret " + name.String(), c.NotAfter, 7 * day, "replace it under the same name with isthmus secret create tls"})
 	}
 	return slices.DeleteFunc(all, func(c certificate) bool { return c.ends.Sub(f.Now) >= c.soon })
 }

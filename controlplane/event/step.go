@@ -71,7 +71,7 @@ func serviceObject(n mesh.ServiceName) mesh.ObjectName {
 func (s *step) started() {
 	w := s.b.Snapshot
 	s.add(Normal, Started, mesh.ObjectName{Kind: KindControlPlane, Name: cmp.Or(string(s.self), "alone")},
-		"version %s knows %d services and %d workloads of this cluster", s.b.Version, w.Services.Len(), w.Workloads.Len())
+		"version %s started with %d local services and %d workloads", s.b.Version, w.Services.Len(), w.Workloads.Len())
 	s.certificates()
 }
 
@@ -91,14 +91,14 @@ func (s *step) objects() {
 		switch {
 		case now != "":
 			if now != before {
-				s.add(Warning, Invalid, name, "it has no effect: %s", now)
+				s.add(Warning, Invalid, name, "invalid and not applied: %s", now)
 			}
 		case is == nil && (was != nil || before != ""):
-			s.add(Normal, Deleted, name, "it is gone")
+			s.add(Normal, Deleted, name, "deleted")
 		case is != nil && was == nil:
-			s.add(Normal, Applied, name, "it is in force")
+			s.add(Normal, Applied, name, "created and applied")
 		case is != was:
-			s.add(Normal, Applied, name, "it has changed, and is in force")
+			s.add(Normal, Applied, name, "updated and applied")
 		}
 	}
 }
@@ -127,11 +127,11 @@ func (s *step) backends() {
 		now, all := answering(b, name)
 		switch {
 		case before > 0 && now == 0 && all == 0:
-			s.add(Warning, NoEndpoints, serviceObject(name), "its last workload is gone")
+			s.add(Warning, NoEndpoints, serviceObject(name), "the last endpoint was removed")
 		case before > 0 && now == 0:
-			s.add(Warning, NoEndpoints, serviceObject(name), "none of its workloads answers; there are %d", all)
+			s.add(Warning, NoEndpoints, serviceObject(name), "0 of %d endpoints are ready", all)
 		case before == 0 && now > 0:
-			s.add(Normal, HasEndpoints, serviceObject(name), "%d of %d workloads answer", now, all)
+			s.add(Normal, HasEndpoints, serviceObject(name), "%d of %d endpoints are ready", now, all)
 		}
 	}
 }
@@ -163,18 +163,18 @@ func (s *step) proxies() {
 		about := mesh.ObjectName{Kind: KindProxy, Namespace: id.Namespace, Name: id.Instance}
 		switch {
 		case now.Connected && !before.Connected:
-			s.add(Normal, Connected, about, "the %s is connected", id.Kind)
+			s.add(Normal, Connected, about, "%s proxy connected", id.Kind)
 		case before.Connected && !now.Connected && s.expected(id):
-			s.add(Warning, Disconnected, about, "the %s was lost; if it runs, it goes on with what it has", id.Kind)
+			s.add(Warning, Disconnected, about, "%s proxy disconnected; if it is still running, it keeps its last configuration", id.Kind)
 		case before.Connected && !now.Connected:
-			s.add(Normal, Disconnected, about, "the %s has ended with its workload", id.Kind)
+			s.add(Normal, Disconnected, about, "%s proxy stopped with its workload", id.Kind)
 		}
 		switch {
 		case now.Refused == before.Refused || !now.Connected:
 		case now.Refused != "":
-			s.add(Warning, ConfigRefused, about, "it goes on with what it had: %s", now.Refused)
+			s.add(Warning, ConfigRefused, about, "Envoy rejected the update and keeps its previous configuration: %s", now.Refused)
 		default:
-			s.add(Normal, ConfigAccepted, about, "it has accepted all of its configuration again")
+			s.add(Normal, ConfigAccepted, about, "Envoy accepted its configuration again")
 		}
 	}
 }

@@ -119,26 +119,26 @@ func refused(t *mesh.Trust, names ...mesh.ClusterName) *mesh.Trust {
 var happenings = []happening{
 	{"nothing", func(*Facts, world.Folded) {}, "", ""},
 	{"a workload stops answering", updates(mesh.SetHealth{Name: webPod}),
-		"Warning NoEndpoints Service shop/web (east): none of its workloads answers; there are 1", "Normal HasEndpoints Service shop/web (east): 1 of 1 workloads answer"},
+		"Warning NoEndpoints Service shop/web (east): 0 of 1 endpoints are ready", "Normal HasEndpoints Service shop/web (east): 1 of 1 endpoints are ready"},
 	{"a workload is taken away", updates(mesh.DeleteWorkload{Name: webPod}),
-		"Warning NoEndpoints Service shop/web (east): its last workload is gone", "Normal HasEndpoints Service shop/web (east): 1 of 1 workloads answer"},
+		"Warning NoEndpoints Service shop/web (east): the last endpoint was removed", "Normal HasEndpoints Service shop/web (east): 1 of 1 endpoints are ready"},
 	{"a second one comes: the service has endpoints as before", updates(mesh.SetWorkload{Workload: &mesh.Workload{Name: mesh.WorkloadName{Namespace: "shop", Name: "web-2"}, Labels: map[string]string{"app": "web"}, Ready: true}}), "", ""},
 	{"a service is deleted: that it has no endpoints is no news", updates(mesh.SetObject{Name: object("Service")}),
-		"Normal Deleted Service shop/web (east): it is gone", "Normal Applied Service shop/web (east): it is in force\nNormal HasEndpoints Service shop/web (east): 1 of 1 workloads answer"},
+		"Normal Deleted Service shop/web (east): deleted", "Normal Applied Service shop/web (east): created and applied\nNormal HasEndpoints Service shop/web (east): 1 of 1 endpoints are ready"},
 	{"an object is applied", updates(mesh.SetObject{Name: object("VirtualService"), Value: &rule.Object{}}),
-		"Normal Applied VirtualService shop/web (east): it is in force", "Normal Deleted VirtualService shop/web (east): it is gone"},
+		"Normal Applied VirtualService shop/web (east): created and applied", "Normal Deleted VirtualService shop/web (east): deleted"},
 	{"one is refused", updates(mesh.SetObject{Name: object("VirtualService"), Findings: []mesh.Finding{{Level: mesh.LevelWarning, Message: "hm"}, {Level: mesh.LevelError, Message: "no hosts"}}}),
-		"Warning Invalid VirtualService shop/web (east): it has no effect: no hosts", "Normal Deleted VirtualService shop/web (east): it is gone"},
+		"Warning Invalid VirtualService shop/web (east): invalid and not applied: no hosts", "Normal Deleted VirtualService shop/web (east): deleted"},
 	{"one has a warning: analyze says it", updates(mesh.SetObject{Name: object("VirtualService"), Findings: []mesh.Finding{{Level: mesh.LevelWarning, Message: "hm"}}}), "", ""},
 
 	{"another cluster exports a service", updates(exporting(2, nil)),
-		"Normal Exported Service shop/web (west): it is exported now", "Normal Unexported Service shop/web (west): it is exported no longer"},
+		"Normal Exported Service shop/web (west): exported", "Normal Unexported Service shop/web (west): no longer exported"},
 	{"with rules that are refused", updates(exporting(2, &rule.Producer{Found: []mesh.Finding{{Level: mesh.LevelWarning, Object: "VirtualService shop/web", Message: "too much"}}})),
-		"Normal Exported Service shop/web (west): it is exported now\nWarning RulesRefused Service shop/web (west): VirtualService shop/web is not used: too much",
-		"Normal Unexported Service shop/web (west): it is exported no longer"},
+		"Normal Exported Service shop/web (west): exported\nWarning RulesRefused Service shop/web (west): VirtualService shop/web is ignored: too much",
+		"Normal Unexported Service shop/web (west): no longer exported"},
 	{"this one exports a service", updates(mesh.SetObject{Name: object("ServiceExport"), Value: &mesh.Export{}}),
-		"Normal Exported Service shop/web (east): it is exported now\nNormal Applied ServiceExport shop/web (east): it is in force",
-		"Normal Unexported Service shop/web (east): it is exported no longer\nNormal Deleted ServiceExport shop/web (east): it is gone"},
+		"Normal Exported Service shop/web (east): exported\nNormal Applied ServiceExport shop/web (east): created and applied",
+		"Normal Unexported Service shop/web (east): no longer exported\nNormal Deleted ServiceExport shop/web (east): deleted"},
 	{"an export is refused", func(f *Facts, _ world.Folded) {
 		f.LeftOut = map[mesh.ClusterName][]mesh.Finding{"west": {
 			{Code: mesh.CodeImportNotGranted, Object: "Service hr/payroll", Message: "not granted"}, {Code: mesh.CodeImportReduced, Object: "Service shop/web", Message: "too large"},
@@ -148,45 +148,45 @@ var happenings = []happening{
 	{"a cluster joins", func(f *Facts, s world.Folded) {
 		updates(mesh.SetTrust{Trust: east("east", "west", "north")})(f, s)
 		f.Document = papers(rotation.Idle, oldID, "east", "west", "north")
-	}, `Normal Joined Cluster north (east): it may export from the namespaces ["shop"]`, "Normal Left Cluster north (east): it is no member any more"},
+	}, `Normal Joined Cluster north (east): joined the federation; may export from namespaces ["shop"]`, "Normal Left Cluster north (east): left the federation"},
 	{"one is evicted", func(f *Facts, s world.Folded) {
 		updates(mesh.SetTrust{Trust: refused(east("east"), "west")})(f, s)
 		f.Document = papers(rotation.Idle, oldID, "east")
-	}, "Warning Evicted Cluster west (east): nobody in the federation trusts it any more", `Normal Joined Cluster west (east): it may export from the namespaces ["shop"]`},
+	}, "Warning Evicted Cluster west (east): evicted from the federation", `Normal Joined Cluster west (east): joined the federation; may export from namespaces ["shop"]`},
 	{"one is blocked here: the document has it still", updates(mesh.SetTrust{Trust: refused(east("east"), "west")}),
-		"Warning Blocked Cluster west (east): this cluster has nothing to do with it any more", "Normal Unblocked Cluster west (east): it is not blocked here any more"},
+		"Warning Blocked Cluster west (east): blocked by this cluster", "Normal Unblocked Cluster west (east): unblocked by this cluster"},
 	{"this cluster leaves", func(f *Facts, s world.Folded) {
 		updates(mesh.SetTrust{})(f, s)
 		f.Document, f.Members = nil, nil
-	}, "Normal Left Cluster east (): this cluster is in federation mesh.example.com no longer", "Normal Joined Cluster east (east): this cluster is in federation mesh.example.com now"},
+	}, "Normal Left Cluster east (): this cluster left federation mesh.example.com", "Normal Joined Cluster east (east): this cluster joined federation mesh.example.com"},
 
 	{"a cluster is lost", member(Down),
-		"Warning Lost Cluster west (east): its control plane does not answer; its last known services go on being used", "Normal Back Cluster west (east): its control plane answers again"},
+		"Warning Lost Cluster west (east): control plane is unreachable; its last known services stay in use", "Normal Back Cluster west (east): control plane is reachable again"},
 	{"a cluster is stopped", member(Stopped),
-		"Warning Lost Cluster west (east): its control plane was stopped; its last known services go on being used", "Normal Back Cluster west (east): its control plane answers again"},
+		"Warning Lost Cluster west (east): control plane was stopped; its last known services stay in use", "Normal Back Cluster west (east): control plane is reachable again"},
 	{"nobody is sure", member(Unsure), "", ""},
 
 	{"a proxy refuses its configuration", standing(side, mesh.Standing{Connected: true, Refused: "no such filter"}),
-		"Warning ConfigRefused Proxy shop/web-1 (east): it goes on with what it had: no such filter", "Normal ConfigAccepted Proxy shop/web-1 (east): it has accepted all of its configuration again"},
+		"Warning ConfigRefused Proxy shop/web-1 (east): Envoy rejected the update and keeps its previous configuration: no such filter", "Normal ConfigAccepted Proxy shop/web-1 (east): Envoy accepted its configuration again"},
 	{"a proxy is lost", standing(side, mesh.Standing{}),
-		"Warning Disconnected Proxy shop/web-1 (east): the sidecar was lost; if it runs, it goes on with what it has", "Normal Connected Proxy shop/web-1 (east): the sidecar is connected"},
+		"Warning Disconnected Proxy shop/web-1 (east): sidecar proxy disconnected; if it is still running, it keeps its last configuration", "Normal Connected Proxy shop/web-1 (east): sidecar proxy connected"},
 	{"a gateway is lost, which is no workload", standing(gate, mesh.Standing{}),
-		"Warning Disconnected Proxy isthmus-system/gateway (east): the gateway was lost; if it runs, it goes on with what it has", "Normal Connected Proxy isthmus-system/gateway (east): the gateway is connected"},
+		"Warning Disconnected Proxy isthmus-system/gateway (east): gateway proxy disconnected; if it is still running, it keeps its last configuration", "Normal Connected Proxy isthmus-system/gateway (east): gateway proxy connected"},
 	{"a proxy ends with its workload", func(f *Facts, s world.Folded) {
 		updates(mesh.DeleteWorkload{Name: webPod})(f, s)
 		standing(side, mesh.Standing{})(f, s)
-	}, "Normal Disconnected Proxy shop/web-1 (east): the sidecar has ended with its workload\nWarning NoEndpoints Service shop/web (east): its last workload is gone",
-		"Normal Connected Proxy shop/web-1 (east): the sidecar is connected\nNormal HasEndpoints Service shop/web (east): 1 of 1 workloads answer"},
+	}, "Normal Disconnected Proxy shop/web-1 (east): sidecar proxy stopped with its workload\nWarning NoEndpoints Service shop/web (east): the last endpoint was removed",
+		"Normal Connected Proxy shop/web-1 (east): sidecar proxy connected\nNormal HasEndpoints Service shop/web (east): 1 of 1 endpoints are ready"},
 
 	{"a rotation begins, and is aborted", papered(papers(rotation.Distribute, oldID, "east", "west")),
-		"Normal RotationDistribute Federation mesh.example.com (east): root bb00000000000000 replaces aa00000000000000",
-		"Warning RotationAborted Federation mesh.example.com (east): root aa00000000000000 stays; bb00000000000000 has not replaced it"},
+		"Normal RotationDistribute Federation mesh.example.com (east): root CA bb00000000000000 is replacing aa00000000000000",
+		"Warning RotationAborted Federation mesh.example.com (east): root CA aa00000000000000 stays in use; the rotation to bb00000000000000 was aborted"},
 	{"time passes until a root ends within a year", func(f *Facts, _ world.Folded) { f.Now = noon.Add(36 * day) },
-		"Warning CertificateEnds Certificate root aa00000000000000 (east): it ends at 2027-02-05T12:00:00Z; isthmus trust rotate on the authority replaces it", ""},
+		"Warning CertificateEnds Certificate root aa00000000000000 (east): expires at 2027-02-05T12:00:00Z; run isthmus trust rotate on the authority cluster", ""},
 	{"a gateway's certificate is to end soon", updates(mesh.SetCredential{Name: mesh.CredentialName{Namespace: "web", Name: "shop"}, Credential: &mesh.Credential{NotAfter: noon.Add(day)}}),
-		"Warning CertificateEnds Certificate secret web/shop (east): it ends at 2026-01-02T12:00:00Z; isthmus secret create tls keeps a new one under the same name", ""},
+		"Warning CertificateEnds Certificate secret web/shop (east): expires at 2026-01-02T12:00:00Z; replace it under the same name with isthmus secret create tls", ""},
 	{"the authority does not renew this cluster's", func(f *Facts, _ world.Folded) { f.IntermediateEnds = noon.Add(29 * day) },
-		"Warning CertificateEnds Certificate intermediate (east): it ends at 2026-01-30T12:00:00Z; the authority should have renewed it: see isthmus check", ""},
+		"Warning CertificateEnds Certificate intermediate (east): expires at 2026-01-30T12:00:00Z; automatic renewal is overdue, run isthmus check", ""},
 }
 
 func TestStep(t *testing.T) {
@@ -276,8 +276,8 @@ func TestStart(t *testing.T) {
 	}
 	f.IntermediateEnds = noon.Add(day)
 	want := []string{
-		"Normal Started ControlPlane east (east): version v1 knows 1 services and 1 workloads of this cluster",
-		"Warning CertificateEnds Certificate intermediate (east): it ends at 2026-01-02T12:00:00Z; the authority should have renewed it: see isthmus check",
+		"Normal Started ControlPlane east (east): version v1 started with 1 local services and 1 workloads",
+		"Warning CertificateEnds Certificate intermediate (east): expires at 2026-01-02T12:00:00Z; automatic renewal is overdue, run isthmus check",
 	}
 	for why, before := range map[string]*Facts{"the first moment": nil, "after loading": &loading} {
 		if diff := cmp.Diff(want, texts(Step(before, f))); diff != "" {

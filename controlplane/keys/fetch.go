@@ -23,7 +23,7 @@ import (
 const maxHops = 3
 
 // unreachable is the problem of a server that accepts no connection, or closes it.
-const unreachable = "the server cannot be reached"
+const unreachable = "the server is unreachable"
 
 // errRefused is of an address that nothing is fetched from.
 var errRefused = errors.New("refused")
@@ -96,7 +96,7 @@ func (f fetcher) fetch(ctx context.Context, at string, timeout time.Duration) (k
 			at, problem = config.ResolveKeysAddress(at, namespace)
 		}
 		if problem != "" {
-			return "", "it is sent on to an address that is not asked: " + problem
+			return "", "redirected to a URL that is not allowed: " + problem
 		}
 		if namespace = serviceNamespace(at); namespace != "" {
 			client = f.plain
@@ -113,7 +113,7 @@ func (f fetcher) fetch(ctx context.Context, at string, timeout time.Duration) (k
 				KeysAt string `json:"jwks_uri"`
 			}
 			if json.Unmarshal(body, &issuer) != nil || issuer.KeysAt == "" {
-				return "", "the issuer describes itself without a jwks_uri"
+				return "", "the issuer's OpenID discovery document has no jwks_uri"
 			}
 			next = issuer.KeysAt
 		}
@@ -122,14 +122,14 @@ func (f fetcher) fetch(ctx context.Context, at string, timeout time.Duration) (k
 		}
 		at = next
 	}
-	return "", "it is sent on more than 3 times"
+	return "", "more than 3 redirects"
 }
 
 // get sends one request: next is where it is sent on to.
 func get(ctx context.Context, client *http.Client, at string) (body []byte, next, problem string) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {
-		return nil, "", "the address cannot be read"
+		return nil, "", "the URL is invalid"
 	}
 	request.Header.Set("Accept", "application/json")
 	response, err := client.Do(request)
@@ -141,11 +141,11 @@ func get(ctx context.Context, client *http.Client, at string) (body []byte, next
 	case response.StatusCode >= 300 && response.StatusCode < 400:
 		to, err := response.Location()
 		if err != nil {
-			return nil, "", "it is sent on to nowhere"
+			return nil, "", "the redirect has no valid Location header"
 		}
 		return nil, to.String(), ""
 	case response.StatusCode != http.StatusOK:
-		return nil, "", "the server answers " + response.Status[:3]
+		return nil, "", "the server returned HTTP " + response.Status[:3]
 	}
 	body, err = io.ReadAll(io.LimitReader(response.Body, config.MaxKeySet+1))
 	if err != nil {
@@ -165,13 +165,13 @@ func reason(err error) string {
 	}
 	switch {
 	case errors.Is(err, errRefused):
-		return "its name leads to an address that nothing is fetched from: this machine, its neighbours, or a gateway"
+		return "the host resolves to a forbidden address (loopback, link-local, non-unicast or a gateway)"
 	case errors.Is(err, context.DeadlineExceeded):
-		return "the server takes longer than the time-out"
+		return "the request timed out"
 	case errors.As(err, &unknown):
-		return "its name cannot be resolved"
+		return "the host name cannot be resolved"
 	case errors.As(err, &certificate):
-		return "the server's certificate is not one to believe"
+		return "the server's certificate is not trusted"
 	}
 	return unreachable
 }

@@ -45,17 +45,17 @@ func TestFetch(t *testing.T) {
 	for _, c := range []struct{ why, path, problem string }{
 		{"keys", "/keys", ""},
 		{"three redirects", "/3", ""},
-		{"four of them", "/4", "more than 3 times"},
-		{"endless ones", "/endless", "more than 3 times"},
+		{"four of them", "/4", "more than 3 redirects"},
+		{"endless ones", "/endless", "more than 3 redirects"},
 		{"an issuer that says where its keys are", "/issuer/.well-known/openid-configuration", ""},
-		{"and one that does not", "/silent/.well-known/openid-configuration", "without a jwks_uri"},
+		{"and one that does not", "/silent/.well-known/openid-configuration", "has no jwks_uri"},
 		{"another content", "/html", "no JSON Web Key Set"},
 		{"10 MB", "/large", "larger than 64 KiB"},
-		{"an answer that does not end", "/slow", "longer than the time-out"},
-		{"nothing there", "/none", "answers 404"},
+		{"an answer that does not end", "/slow", "timed out"},
+		{"nothing there", "/none", "returned HTTP 404"},
 		{"a redirect to clear text", "/clear", "does not begin with https://"},
 		{"a redirect with a password", "/named", "a name or password"},
-		{"a redirect to a file", "/file", "is sent on to an address that is not asked"},
+		{"a redirect to a file", "/file", "redirected to a URL that is not allowed"},
 	} {
 		timeout := 30 * time.Second
 		if c.path == "/slow" {
@@ -69,7 +69,7 @@ func TestFetch(t *testing.T) {
 	closed := newFetcher(func(a netip.Addr) bool { return Refused(a, nil) }, roots)
 	for _, host := range []string{"127.0.0.1", "localhost", "[::ffff:127.0.0.1]"} {
 		at := strings.Replace(server.URL, "127.0.0.1", host, 1) + "/keys"
-		if _, problem := closed.fetch(t.Context(), at, 30*time.Second); !strings.Contains(problem, "nothing is fetched from") {
+		if _, problem := closed.fetch(t.Context(), at, 30*time.Second); !strings.Contains(problem, "a forbidden address") {
 			t.Errorf("%s is asked: %q", at, problem)
 		}
 	}

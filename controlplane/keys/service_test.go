@@ -57,7 +57,7 @@ func TestFetchOverHTTPFromService(t *testing.T) {
 		}
 	}
 	closed := newFetcher(func(a netip.Addr) bool { return Refused(a, nil) }, roots).with(services{snapshot: state.Snapshot})
-	if _, problem := closed.fetch(t.Context(), dex+"/keys", 30*time.Second); !strings.Contains(problem, "nothing is fetched from") {
+	if _, problem := closed.fetch(t.Context(), dex+"/keys", 30*time.Second); !strings.Contains(problem, "a forbidden address") {
 		t.Errorf("an endpoint on loopback is asked: %q", problem)
 	}
 	// Kubernetes has Services that are not in the mesh, such as those with session affinity.

@@ -28,41 +28,41 @@ const (
 // families are all that are read. Labels have as many values as this cluster has services and its federation members and roots;
 // none is a proxy's or a caller's to choose.
 var families = []family{
-	{"isthmus_build_info", "1, with the version of this control plane.", []string{"version", "commit"}, gauge, func(f *Facts, emit emit) {
+	{"isthmus_build_info", "Always 1. The labels give the version of this control plane.", []string{"version", "commit"}, gauge, func(f *Facts, emit emit) {
 		emit(1, f.Build.Version, f.Build.Commit)
 	}},
-	{"istio_build", "1, with the version of this control plane, as Istio has it.", []string{"component", "tag"}, gauge, func(f *Facts, emit emit) {
+	{"istio_build", "Always 1. The labels give the version of this control plane, in Istio's format.", []string{"component", "tag"}, gauge, func(f *Facts, emit emit) {
 		emit(1, "pilot", f.Build.Version)
 	}},
 
-	{"isthmus_xds_clients", "Proxies that are connected.", []string{"kind"}, gauge, clients},
-	{"pilot_xds", "Proxies that are connected, as Istio has it.", nil, gauge, func(f *Facts, emit emit) { emit(float64(len(f.Proxies))) }},
-	{"isthmus_xds_behind", "Connected proxies that have not acknowledged everything there is for them.", nil, gauge, behind},
+	{"isthmus_xds_clients", "Connected proxies.", []string{"kind"}, gauge, clients},
+	{"pilot_xds", "Connected proxies, under Istio's metric name.", nil, gauge, func(f *Facts, emit emit) { emit(float64(len(f.Proxies))) }},
+	{"isthmus_xds_behind", "Connected proxies that have not acknowledged their latest configuration.", nil, gauge, behind},
 
-	{"isthmus_service_endpoints", "Workloads behind each service of this cluster that answer, and that do not. Hosts outside of the mesh are not in it.",
+	{"isthmus_service_endpoints", "Endpoints of each local service, by readiness. External services are not included.",
 		[]string{"namespace", "service", "state"}, gauge, endpoints},
-	{"isthmus_findings", "What isthmus analyze says of the configuration in force, by level.", []string{"level"}, gauge, findings},
+	{"isthmus_findings", "Findings that isthmus analyze reports for the current configuration, by level.", []string{"level"}, gauge, findings},
 
-	{"isthmus_federation_document_sequence", "Number of the federation document in force.", nil, gauge, func(f *Facts, emit emit) {
+	{"isthmus_federation_document_sequence", "Sequence number of the current federation document.", nil, gauge, func(f *Facts, emit emit) {
 		if f.Document != nil {
 			emit(float64(f.Document.Version.Seq))
 		}
 	}},
-	{"isthmus_federation_member_up", "1 if another member answers, else 0.", member, gauge, each(func(m *Member, emit emit) { emit(one(m.Up), string(m.Name)) })},
-	{"isthmus_federation_member_heard_timestamp_seconds", "When another member was last found alive.", member, gauge, each(func(m *Member, emit emit) {
+	{"isthmus_federation_member_up", "1 if the member is reachable, otherwise 0.", member, gauge, each(func(m *Member, emit emit) { emit(one(m.Up), string(m.Name)) })},
+	{"isthmus_federation_member_heard_timestamp_seconds", "Time when the member was last seen alive.", member, gauge, each(func(m *Member, emit emit) {
 		at(m.Heard, emit, string(m.Name))
 	})},
-	{"isthmus_federation_catalogue_received_timestamp_seconds", "When anything last came over the stream of another member's catalogue, even if it was that nothing has changed.",
+	{"isthmus_federation_catalogue_received_timestamp_seconds", "Time of the last message on the member's catalogue stream, including heartbeats.",
 		member, gauge, each(func(m *Member, emit emit) { at(m.CatalogueHeard, emit, string(m.Name)) })},
-	{"isthmus_federation_round_trip_seconds", "Round trip to another member, smoothed.", member, gauge, each(func(m *Member, emit emit) {
+	{"isthmus_federation_round_trip_seconds", "Smoothed round-trip time to the member.", member, gauge, each(func(m *Member, emit emit) {
 		long(m.RoundTrip, emit, string(m.Name))
 	})},
-	{"isthmus_federation_clock_offset_seconds", "How far another member's clock is ahead of this one's, and what its message took; below 0 it is behind.", member, gauge,
+	{"isthmus_federation_clock_offset_seconds", "Estimated offset of the member's clock from this cluster's, including network delay. Negative if the member is behind.", member, gauge,
 		each(func(m *Member, emit emit) { long(m.Ahead, emit, string(m.Name)) })},
 
-	{"isthmus_cluster_told_timestamp_seconds", "When a cluster last said how it is, by the clock of who was told. The others of isthmus_cluster are what it said, for a minute and a half.",
+	{"isthmus_cluster_told_timestamp_seconds", "Time when the cluster's last health summary arrived, by the receiver's clock. The other isthmus_cluster metrics come from that summary and disappear after 90 s.",
 		[]string{"cluster"}, gauge, pulses(func(p *observe.Pulse, emit emit, c string) { at(p.At, emit, c) })},
-	{"isthmus_cluster_services", "Services of a cluster that are well, of which more than 1 call in 20 fails (failing), and of which no instance answers (unanswered).",
+	{"isthmus_cluster_services", "Services in the cluster by state: healthy (well), over 5% errors (failing), or without a ready endpoint (unanswered).",
 		[]string{"cluster", "state"}, gauge, recent(func(p *observe.Pulse, emit emit, c string) {
 			if s := p.Services; s != nil {
 				emit(float64(s.Well), c, "well")
@@ -70,76 +70,76 @@ var families = []family{
 				emit(float64(s.Unanswered), c, "unanswered")
 			}
 		})},
-	{"isthmus_cluster_proxies", "Connected proxies of a cluster that have taken their configuration (synced), and that have not yet (behind).",
+	{"isthmus_cluster_proxies", "Connected proxies in the cluster that have acknowledged their configuration (synced) or have not yet (behind).",
 		[]string{"cluster", "state"}, gauge, recent(func(p *observe.Pulse, emit emit, c string) {
 			if x := p.Proxies; x != nil {
 				emit(float64(x.Synced), c, "synced")
 				emit(float64(x.Behind), c, "behind")
 			}
 		})},
-	{"isthmus_cluster_calls", "Calls to a cluster in 30 s: requests, and TCP connections that have ended.", []string{"cluster", "result"}, gauge,
+	{"isthmus_cluster_calls", "Requests and closed TCP connections to the cluster in a 30 s window.", []string{"cluster", "result"}, gauge,
 		recent(func(p *observe.Pulse, emit emit, c string) {
 			if calls := p.Calls; calls != nil {
 				emit(float64(calls.Number-calls.Failed), c, "answered")
 				emit(float64(calls.Failed), c, "failed")
 			}
 		})},
-	{"isthmus_cluster_request_p99_seconds", "What the slowest of 100 requests to a cluster took, in 30 s.", []string{"cluster"}, gauge,
+	{"isthmus_cluster_request_p99_seconds", "p99 latency of requests to the cluster in a 30 s window.", []string{"cluster"}, gauge,
 		recent(func(p *observe.Pulse, emit emit, c string) {
 			if calls := p.Calls; calls != nil {
 				long(calls.P99, emit, c)
 			}
 		})},
-	{"isthmus_cluster_findings", "What isthmus analyze says in a cluster, by level.", []string{"cluster", "level"}, gauge,
+	{"isthmus_cluster_findings", "Findings that isthmus analyze reports in the cluster, by level.", []string{"cluster", "level"}, gauge,
 		recent(func(p *observe.Pulse, emit emit, c string) {
 			if f := p.Findings; f != nil {
 				emit(float64(f.Errors), c, string(mesh.LevelError))
 				emit(float64(f.Warnings), c, string(mesh.LevelWarning))
 			}
 		})},
-	{"isthmus_cluster_expiry_timestamp_seconds", "When the first of a cluster's certificates ends: of those of proxies (certificate), of what signs them (intermediate), of the roots.",
+	{"isthmus_cluster_expiry_timestamp_seconds", "Earliest expiry time of the cluster's proxy certificates (certificate), its intermediate CA (intermediate) and the root CAs.",
 		[]string{"cluster", "of"}, gauge, recent(func(p *observe.Pulse, emit emit, c string) {
 			at(p.CertificateEnds, emit, c, "certificate")
 			at(p.IntermediateEnds, emit, c, "intermediate")
 			at(p.RootEnds, emit, c, "root")
 		})},
 
-	{"isthmus_trust_root_expiry_timestamp_seconds", "When each root of the federation ends.", []string{"root_id"}, gauge, roots},
-	{"isthmus_trust_intermediate_expiry_timestamp_seconds", "When the certificate ends by which this cluster signs.", nil, gauge, func(f *Facts, emit emit) {
+	{"isthmus_trust_root_expiry_timestamp_seconds", "Expiry time of each root CA of the federation.", []string{"root_id"}, gauge, roots},
+	{"isthmus_trust_intermediate_expiry_timestamp_seconds", "Expiry time of this cluster's intermediate CA.", nil, gauge, func(f *Facts, emit emit) {
 		at(f.IntermediateEnds, emit)
 	}},
-	{"isthmus_trust_leaf_expiry_timestamp_seconds", "When the next connected proxy loses its certificate, unless it is renewed before.", nil, gauge, leaves},
-	{"isthmus_trust_rotation_phase", "1, with the phase of the root's rotation; idle without one.", []string{"phase"}, gauge, func(f *Facts, emit emit) {
+	{"isthmus_trust_leaf_expiry_timestamp_seconds", "Earliest expiry time of a connected proxy's certificate.", nil, gauge, leaves},
+	{"isthmus_trust_rotation_phase", "Always 1. The label gives the phase of the root CA rotation, or idle.", []string{"phase"}, gauge, func(f *Facts, emit emit) {
 		if f.Document != nil {
 			emit(1, f.Document.Order().Phase().String())
 		}
 	}},
-	{"isthmus_trust_rotation_started_timestamp_seconds", "When the rotation of the root began that is under way.", nil, gauge, func(f *Facts, emit emit) {
+	{"isthmus_trust_rotation_started_timestamp_seconds", "Start time of the root CA rotation in progress.", nil, gauge, func(f *Facts, emit emit) {
 		if f.Document != nil && f.Document.Rotation != nil {
 			at(f.Document.Rotation.Started, emit)
 		}
 	}},
-	{"isthmus_trust_proxies", "Proxies with a certificate, by how far they are with the federation's roots: drained (done), behind (also while handshakes from before may go on), nacked (refused), away (not connected).",
+	{"isthmus_trust_proxies", "Proxies with a certificate, by progress in adopting the current root CAs: done (drained), updating or draining old handshakes (behind), rejected the update (nacked), or disconnected (away).",
 		[]string{"state"}, gauge, followed},
 
-	{"isthmus_telemetry_series", "Series of calls that are kept.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.Series)) }},
-	{"isthmus_telemetry_bytes", "Memory that the counts of calls take, in bytes; 64 MiB at most. What there is no room for is dropped, the oldest first.", nil, gauge, func(f *Facts, emit emit) {
+	{"isthmus_telemetry_series", "Traffic metric series in the store.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.Series)) }},
+	{"isthmus_telemetry_bytes", "Memory used by traffic metrics, in bytes. Above 64 MiB the oldest samples are dropped.", nil, gauge, func(f *Facts, emit emit) {
 		emit(float64(f.Bytes))
 	}},
-	{"isthmus_telemetry_lost_total", "Counts that proxies had no room for while they could not tell them.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Lost)) }},
-	{"isthmus_traces", "Traces that are kept.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.Traces)) }},
-	{"isthmus_trace_bytes", "Memory that traces take, in bytes; 16 MiB at most.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.TraceBytes)) }},
-	{"isthmus_otlp_sent_total", "Spans and log records that the collector of --otlp-endpoint has taken.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Exported)) }},
-	{"isthmus_otlp_lost_total", "Spans and log records that it did not take in time, or did not want.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.NotExported)) }},
-	{"isthmus_telemetry_told_timestamp_seconds", "When another member last told of the calls to it.", member, gauge, each(func(m *Member, emit emit) {
+	{"isthmus_telemetry_lost_total", "Requests and connections that proxies dropped from their metrics buffers while they could not report.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Lost)) }},
+	{"isthmus_traces", "Traces in the store.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.Traces)) }},
+	{"isthmus_trace_bytes", "Memory used by traces, in bytes. The limit is 16 MiB.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.TraceBytes)) }},
+	{"isthmus_otlp_sent_total", "Spans and log records accepted by the collector at --otlp-endpoint.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Exported)) }},
+	{"isthmus_otlp_lost_total", "Spans and log records that the collector rejected or did not accept in time.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.NotExported)) }},
+	{"isthmus_telemetry_told_timestamp_seconds", "Time when the member's last metrics summary arrived.", member, gauge, each(func(m *Member, emit emit) {
 		at(m.Told, emit, string(m.Name))
 	})},
-	{"isthmus_telemetry_omitted_services", "Services that another member had no room for when it last told of calls.", member, gauge, each(func(m *Member, emit emit) {
+	{"isthmus_telemetry_omitted_services", "Services omitted from the member's last metrics summary because of its size limit.", member, gauge, each(func(m *Member, emit emit) {
 		if !m.Told.IsZero() {
 			emit(float64(m.Rest), string(m.Name))
 		}
 	})},
-	{"isthmus_telemetry_dropped_total", "What another member told of calls and could not be right.", member, counter, each(func(m *Member, emit emit) {
+	{"isthmus_telemetry_dropped_total", "Invalid entries dropped from the member's metrics summaries.", member, counter, each(func(m *Member, emit emit) {
 		emit(float64(m.Dropped), string(m.Name))
 	})},
 }

@@ -27,14 +27,14 @@ type XDS struct {
 func NewXDS() *XDS {
 	x := &XDS{}
 	for i, name := range [2]string{"isthmus_xds_pushes_total", "pilot_xds_pushes"} {
-		x.pushes[i] = byType(name, "Responses with configuration that were sent to proxies.")
+		x.pushes[i] = byType(name, "xDS responses sent to proxies.")
 	}
 	for i, name := range [2]string{"isthmus_xds_nacks_total", "pilot_total_xds_rejects"} {
-		x.nacks[i] = byType(name, "Responses that proxies refused.")
+		x.nacks[i] = byType(name, "xDS responses that proxies rejected (NACK).")
 	}
 	for i, name := range [2]string{"isthmus_xds_convergence_seconds", "pilot_proxy_convergence_time"} {
 		x.convergence[i] = prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: name, Help: "Time from a change of what a proxy is to have until it has acknowledged all of it, in seconds. What it is sent when it connects is not in it.",
+			Name: name, Help: "Time from a configuration change until the proxy acknowledges it, in seconds. The initial push after connecting is not included.",
 			Buckets: []float64{.01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
 		})
 	}

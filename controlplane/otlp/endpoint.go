@@ -58,14 +58,14 @@ type endpoint interface {
 // open prepares the endpoint; it connects to nothing.
 func (c Config) open() (endpoint, error) {
 	wrong := func(err error) error {
-		return hint.Wrap(fmt.Errorf("--otlp-endpoint %q: %w", c.Endpoint, err), "give grpc://HOST:4317, http://HOST:4318 or https://HOST:4318")
+		return hint.Wrap(fmt.Errorf("--otlp-endpoint %q: %w", c.Endpoint, err), "use grpc://HOST:4317, http://HOST:4318 or https://HOST:4318")
 	}
 	at, err := url.Parse(c.Endpoint)
 	if err != nil {
 		return nil, wrong(err)
 	}
 	if at.Host == "" {
-		return nil, wrong(errors.New("it names no host"))
+		return nil, wrong(errors.New("the host is missing"))
 	}
 	fields, err := readHeaders(c.Headers)
 	if err != nil {
@@ -75,10 +75,10 @@ func (c Config) open() (endpoint, error) {
 	if c.CA != "" {
 		pem, err := os.ReadFile(c.CA)
 		if err != nil {
-			return nil, fmt.Errorf("read the collector's authorities: %w", err)
+			return nil, fmt.Errorf("read the collector's CA bundle: %w", err)
 		}
 		if security.RootCAs = x509.NewCertPool(); !security.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("read the collector's authorities: there is no certificate in %s", c.CA)
+			return nil, fmt.Errorf("read the collector's CA bundle: no certificate in %s", c.CA)
 		}
 	}
 	switch at.Scheme {
@@ -95,7 +95,7 @@ func (c Config) open() (endpoint, error) {
 		}
 		return &byGRPC{conn, fields}, nil
 	}
-	return nil, wrong(errors.New("its scheme is not known"))
+	return nil, wrong(errors.New("unsupported scheme"))
 }
 
 // readHeaders reads OTEL_EXPORTER_OTLP_HEADERS. Their values may be secrets: no error has them.
@@ -142,9 +142,9 @@ func (e *byHTTP) send(ctx context.Context, k kind, data []byte) error {
 	case response.StatusCode < 300:
 		return readExportResponse(k, body)
 	case slices.Contains([]int{http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}, response.StatusCode):
-		return throttled{fmt.Errorf("it answers %s", response.Status), retryAfter(response.Header)}
+		return throttled{fmt.Errorf("the collector returned %s", response.Status), retryAfter(response.Header)}
 	}
-	return refusal{fmt.Errorf("it answers %s", response.Status)}
+	return refusal{fmt.Errorf("the collector returned %s", response.Status)}
 }
 
 type byGRPC struct {

@@ -150,9 +150,9 @@ func (s *Sender) tried(m piece, err error, over bool) {
 	defer s.mu.Unlock()
 	if (err == nil) != (s.status.Err == nil) {
 		if err != nil {
-			s.log.Warn("the collector does not take traces and logs", "endpoint", s.status.Endpoint, "err", err)
+			s.log.Warn("cannot export traces and logs to the OTLP collector", "endpoint", s.status.Endpoint, "err", err)
 		} else {
-			s.log.Info("the collector takes traces and logs again", "endpoint", s.status.Endpoint)
+			s.log.Info("the OTLP collector accepts traces and logs again", "endpoint", s.status.Endpoint)
 		}
 	}
 	s.status.Err = err

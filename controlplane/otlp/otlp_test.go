@@ -192,7 +192,7 @@ func TestDead(t *testing.T) {
 
 func TestConfig(t *testing.T) {
 	for why, c := range map[string]Config{
-		"no host":          {Endpoint: "localhost:4317"},
+		"host is missing":  {Endpoint: "localhost:4317"},
 		"another scheme":   {Endpoint: "ftp://localhost"},
 		"no authorities":   {Endpoint: "https://localhost", CA: "/nowhere"},
 		"half a header":    {Endpoint: "https://localhost", Headers: "secret"},

@@ -28,7 +28,7 @@ type partialSuccess struct {
 }
 
 func (p partialSuccess) Error() string {
-	return fmt.Sprintf("it rejected %d spans or log records of a message: %.200q", p.rejected, p.message)
+	return fmt.Sprintf("the collector rejected %d spans or log records of a batch: %.200q", p.rejected, p.message)
 }
 
 // throttled is a retryable error for which the collector requested a delay.

@@ -147,11 +147,11 @@ func (h *History) At(at time.Time) (*Moment, error) {
 		i--
 	}
 	if i < 0 {
-		err := hint.Code(fmt.Errorf("nothing is known of %s", at.UTC().Format(time.RFC3339)), CodeForgotten)
+		err := hint.Code(fmt.Errorf("no history is available for %s", at.UTC().Format(time.RFC3339)), CodeForgotten)
 		if len(h.moments) == 0 {
-			return nil, hint.Wrap(err, "the control plane has just started: ask about now")
+			return nil, hint.Wrap(err, "the control plane has just started; omit the time")
 		}
-		return nil, hint.Wrapf(err, "ask about a time from %s on: a control plane remembers an hour, and begins anew when it starts", h.moments[0].At.UTC().Format(time.RFC3339))
+		return nil, hint.Wrapf(err, "use %s or later; history covers one hour and is lost when the control plane restarts", h.moments[0].At.UTC().Format(time.RFC3339))
 	}
 	m := h.moments[i].Moment
 	return &m, nil

@@ -26,17 +26,17 @@ const (
 // checkReport says which bound a report exceeds.
 func checkReport(r *workload.HealthReport) error {
 	if len(r.GetPorts()) > maxPorts || len(r.GetBehind()) > maxBehind {
-		return fmt.Errorf("a report of %d ports and %d types, at most %d and %d are taken", len(r.GetPorts()), len(r.GetBehind()), maxPorts, maxBehind)
+		return fmt.Errorf("proxy report has %d ports and %d resource types (limits %d and %d)", len(r.GetPorts()), len(r.GetBehind()), maxPorts, maxBehind)
 	}
 	if s := r.GetSecrets(); len(s.GetAnchors()) > sha256.Size || len(s.GetSerial()) > maxSerial {
-		return fmt.Errorf("a report with a hash of %d bytes and a serial number of %d, at most %d and %d are taken", len(s.GetAnchors()), len(s.GetSerial()), sha256.Size, maxSerial)
+		return fmt.Errorf("proxy report has a hash of %d bytes and a serial number of %d bytes (limits %d and %d)", len(s.GetAnchors()), len(s.GetSerial()), sha256.Size, maxSerial)
 	}
 	s := r.GetSecrets()
 	if n, m := len(s.GetApplication()), len(s.GetBundles()); n > maxClient || m > maxClient {
-		return fmt.Errorf("a report of %d certificates and %d bundles of applications, at most %d are taken", n, m, maxClient)
+		return fmt.Errorf("proxy report has %d application certificates and %d bundles (limit %d)", n, m, maxClient)
 	}
 	if slices.ContainsFunc(slices.Concat(s.GetApplication(), s.GetBundles()), func(name string) bool { return len(name) > maxSerial }) {
-		return fmt.Errorf("a report names something by more than %d bytes", maxSerial)
+		return fmt.Errorf("proxy report has an identifier longer than %d bytes", maxSerial)
 	}
 	return nil
 }

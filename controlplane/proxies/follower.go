@@ -105,7 +105,7 @@ func (f *Follower) look() rotation.Proxies {
 	out := f.uptake.look(now, f.state.Ready && f.state.Trust != nil, f.handshake(), f.holders(now, leaves))
 	if f.config.Inherited && f.inherited == nil {
 		out.Total++
-		out.Laggards = sorted(append(out.Laggards, rotation.Laggard{Reason: rotation.NotAcked, Message: "the control plane does not know yet which proxies there are"}))
+		out.Laggards = sorted(append(out.Laggards, rotation.Laggard{Reason: rotation.NotAcked, Message: "the control plane has not loaded its list of proxies yet"}))
 	}
 	if now.Before(leaves.unknown) {
 		lose(&out, leaves.unknown)

@@ -110,18 +110,18 @@ func (l *line) read() error {
 		}
 		q := l.open.Load()
 		if q == nil || answer.GetId() != q.id {
-			return status.Errorf(codes.InvalidArgument, "nobody has asked question %d", answer.GetId())
+			return status.Errorf(codes.InvalidArgument, "response to unknown inspection request %d", answer.GetId())
 		}
 		p := part{bytes: answer.GetPart(), last: answer.GetLast()}
 		if q.size += len(p.bytes); q.size > maxAnswer {
-			p = part{last: true, err: hint.Wrap(hint.Code(fmt.Errorf("its answer has more than %d MiB", maxAnswer>>20), codeTooLarge),
-				"ask for one kind of configuration")}
+			p = part{last: true, err: hint.Wrap(hint.Code(fmt.Errorf("the proxy's response exceeds %d MiB", maxAnswer>>20), codeTooLarge),
+				"request one type of configuration at a time")}
 		} else if reason := answer.GetError(); p.last && reason != "" {
 			code := codeRefused
 			if answer.GetSilent() {
 				code = codeAway
 			}
-			p.err = hint.Wrap(hint.Code(errors.New(strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")), code), "the log of the proxy may say more")
+			p.err = hint.Wrap(hint.Code(errors.New(strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")), code), "check the proxy's log")
 		}
 		select {
 		case q.parts <- p:
@@ -131,7 +131,7 @@ func (l *line) read() error {
 		}
 		switch {
 		case q.size > maxAnswer:
-			return status.Errorf(codes.ResourceExhausted, "an answer of more than %d MiB", maxAnswer>>20)
+			return status.Errorf(codes.ResourceExhausted, "the response exceeds %d MiB", maxAnswer>>20)
 		case p.last:
 			l.open.Store(nil)
 			l.turn <- struct{}{}
@@ -145,7 +145,7 @@ func (l *line) ask(q *inquiry, question *workload.Question) error {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	if l.over {
-		return errors.New("its stream has ended")
+		return errors.New("the proxy's stream closed")
 	}
 	l.open.Store(q)
 	return l.stream.Send(question)
@@ -165,8 +165,8 @@ func (s *Inspector) Ask(ctx context.Context, proxy mesh.ProxyID, question *workl
 	l := s.lines[proxy]
 	s.mu.Unlock()
 	away := func() error {
-		return hint.Wrap(hint.Code(fmt.Errorf("%s is away: its agent is not connected to this control plane", proxy), codeAway),
-			"isthmus proxy status shows who is connected; it comes back by itself if it runs")
+		return hint.Wrap(hint.Code(fmt.Errorf("%s is not connected to this control plane", proxy), codeAway),
+			"list the connected proxies with isthmus proxy status; a running proxy reconnects automatically")
 	}
 	if l == nil {
 		return away()
@@ -177,8 +177,8 @@ func (s *Inspector) Ask(ctx context.Context, proxy mesh.ProxyID, question *workl
 		if ctx.Err() != nil {
 			return ctx.Err() // nobody wants to know any more
 		}
-		return hint.Wrap(hint.Code(fmt.Errorf("%s is connected and does not answer within %v", proxy, answerWithin), codeAway),
-			"see whether it stands still (its machine, its processes), and try again")
+		return hint.Wrap(hint.Code(fmt.Errorf("%s is connected but did not respond within %v", proxy, answerWithin), codeAway),
+			"check whether the proxy or its node hangs, then retry")
 	}
 	select {
 	case <-l.turn:

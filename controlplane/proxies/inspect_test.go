@@ -113,8 +113,8 @@ func TestAsk(t *testing.T) {
 			time.Sleep(time.Second)
 			say("two", true)(q, s)
 		}, "one two", "", time.Second},
-		{"it stands still", nil, "", "proxy_away: sidecar shop/ratings-1 is connected and does not answer", answerWithin},
-		{"it stands still in the middle", say("one ", false), "one ", "proxy_away: sidecar shop/ratings-1 is connected and does not answer", answerWithin},
+		{"it stands still", nil, "", "proxy_away: sidecar shop/ratings-1 is connected but did not respond", answerWithin},
+		{"it stands still in the middle", say("one ", false), "one ", "proxy_away: sidecar shop/ratings-1 is connected but did not respond", answerWithin},
 		{"it says why not", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
 			_ = s.Send(&workload.Answer{Id: q.GetId(), Last: true, Error: "envoy answers 400: unknown logger"})
 		}, "", "proxy_refused: sidecar shop/ratings-1: envoy answers 400: unknown logger", 0},
@@ -124,11 +124,11 @@ func TestAsk(t *testing.T) {
 		{"its reason has no end", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
 			_ = s.Send(&workload.Answer{Id: q.GetId(), Last: true, Error: "x" + strings.Repeat("é", 1<<20)})
 		}, "", "proxy_refused: sidecar shop/ratings-1: xéé", 0},
-		{"too much in one part", say(strings.Repeat("x", maxAnswer+1), true), "", "answer_too_large: sidecar shop/ratings-1: its answer has more than 16 MiB", 0},
+		{"too much in one part", say(strings.Repeat("x", maxAnswer+1), true), "", "answer_too_large: sidecar shop/ratings-1: the proxy's response exceeds 16 MiB", 0},
 		{"an answer to another question", func(q *workload.Question, s workloadrpc.Inspection_InspectClient) {
 			_ = s.Send(&workload.Answer{Id: q.GetId() + 1, Part: []byte("x"), Last: true})
-		}, "", "proxy_away: sidecar shop/ratings-1 is away", 0},
-		{"it hangs up", func(_ *workload.Question, s workloadrpc.Inspection_InspectClient) { _ = s.CloseSend() }, "", "proxy_away: sidecar shop/ratings-1 is away", 0},
+		}, "", "proxy_away: sidecar shop/ratings-1 is not connected", 0},
+		{"it hangs up", func(_ *workload.Question, s workloadrpc.Inspection_InspectClient) { _ = s.CloseSend() }, "", "proxy_away: sidecar shop/ratings-1 is not connected", 0},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {

@@ -69,7 +69,7 @@ func OpenLedger(dir string, log *slog.Logger, now func() time.Time) (*Ledger, er
 	}
 	l := &Ledger{path: filepath.Join(dir, ledgerFile), now: now, log: log, requests: make(chan keep), stopped: make(chan struct{})}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the folder of the ledger of issued certificates: %w", err)
+		return nil, fmt.Errorf("create the directory for the ledger of issued certificates: %w", err)
 	}
 	text, err := readBounded(l.path)
 	if err != nil {
@@ -85,13 +85,13 @@ func OpenLedger(dir string, log *slog.Logger, now func() time.Time) (*Ledger, er
 		return l, nil
 	}
 	if read.aside, err = setAside(l.path); err != nil {
-		return nil, fmt.Errorf("set the damaged ledger %s aside: %w", l.path, err)
+		return nil, fmt.Errorf("move the damaged certificate ledger %s aside: %w", l.path, err)
 	}
 	read.unknown = now().Add(ca.WorkloadLeafLife)
-	l.log.Error("the ledger of issued certificates was damaged: what it has lost may be in use for a while yet",
+	l.log.Error("the ledger of issued certificates was damaged; certificates missing from it may stay in use until they expire",
 		"file", read.aside, "bytes", damaged, "kept", read.size, "until", read.unknown.UTC().Format(time.RFC3339))
 	if err := l.rewrite(&read); err != nil {
-		return nil, fmt.Errorf("write the ledger anew that was damaged (it is at %s): %w", read.aside, err)
+		return nil, fmt.Errorf("rewrite the damaged certificate ledger (moved to %s): %w", read.aside, err)
 	}
 	l.present.Store(&read)
 	return l, nil
@@ -186,7 +186,7 @@ func (l *Ledger) take(batch []keep) {
 	err := l.write(&next, lines, len(written))
 	l.failure.Store(&err)
 	if err != nil {
-		l.log.Error("no certificates are issued: the ledger cannot be written", "err", err)
+		l.log.Error("cannot write the certificate ledger, so no certificates are issued", "err", err)
 	} else {
 		l.present.Store(&next)
 		l.kept.Ring()
@@ -265,11 +265,11 @@ func (l *Ledger) rewrite(next *leaves) (err error) {
 // explain says what a failed write means.
 func (l *Ledger) explain(err error) error {
 	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-	err = fmt.Errorf("write the ledger of issued certificates: %w; what cannot be recorded is not issued", err)
+	err = fmt.Errorf("write the ledger of issued certificates: %w; no certificate is issued until it can be recorded", err)
 	if full {
-		return hint.Wrapf(hint.Code(err, "disk_full"), "free some space on the disk of %s; proxies then go on by themselves", filepath.Dir(l.path))
+		return hint.Wrapf(hint.Code(err, "disk_full"), "free some space on the disk of %s; proxies retry automatically", filepath.Dir(l.path))
 	}
-	return hint.Wrapf(hint.Code(err, "ledger_not_writable"), "look at the disk of %s, and at who may write there", filepath.Dir(l.path))
+	return hint.Wrapf(hint.Code(err, "ledger_not_writable"), "check the disk and the permissions of %s", filepath.Dir(l.path))
 }
 
 // Leaves are the certificates that may be in use, the next to expire first: whom a rotation of the root has to wait for.

@@ -247,7 +247,7 @@ func TestLedgerDiskFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := l.Keep(t.Context(), issued("refused", ends))
-	if hint.CodeOf(err) != "disk_full" || hint.Of(err) == "" || status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "not issued") {
+	if hint.CodeOf(err) != "disk_full" || hint.Of(err) == "" || status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "no certificate is issued") {
 		t.Errorf("full disk: %v (code %q, hint %q)", err, hint.CodeOf(err), hint.Of(err))
 	}
 	if _, _, failure := l.Standing(); failure == nil || len(l.Leaves()) != 1 {

@@ -131,7 +131,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 			updates = m.passed(now)
 			for _, u := range updates {
 				if h := u.(mesh.SetHealth); !h.Ready {
-					t.config.Logger.Info("workload does not report any more", "workload", h.Name.String())
+					t.config.Logger.Info("workload stopped reporting its health", "workload", h.Name.String())
 				}
 			}
 		}
@@ -142,7 +142,7 @@ func (t *Tracker) Run(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return nil
 			}
-			return fmt.Errorf("tell the health of workloads: %w", err)
+			return fmt.Errorf("publish workload health: %w", err)
 		}
 	}
 }

@@ -157,7 +157,7 @@ func (u *uptake) look(now time.Time, ready bool, handshake time.Duration, holder
 // judge counts a proxy that is connected, and says why it is behind, if it is.
 func (u *uptake) judge(out *rotation.Proxies, l *rotation.Laggard, h *holder) {
 	if h.secrets == nil {
-		l.Reason, l.Message = rotation.NotAcked, "its agent has not said yet by which roots its Envoy verifies; one of an earlier version never does"
+		l.Reason, l.Message = rotation.NotAcked, "the proxy has not reported which root CAs its Envoy trusts; older proxy versions never do"
 		return
 	}
 	acked := slices.ContainsFunc(u.anchors, func(a made) bool { return a.pem == h.secrets.Anchors && a.roots == u.goal.roots })
@@ -172,11 +172,11 @@ func (u *uptake) judge(out *rotation.Proxies, l *rotation.Laggard, h *holder) {
 	switch {
 	case h.secrets.Refused != "":
 		out.Nacked++
-		l.Reason, l.Message = rotation.Nack, "its Envoy refuses the roots or its certificate: "+h.secrets.Refused
+		l.Reason, l.Message = rotation.Nack, "Envoy rejected the root CAs or its certificate: "+h.secrets.Refused
 	case !acked:
-		l.Reason, l.Message = rotation.NotAcked, "its Envoy has not acknowledged the roots"
+		l.Reason, l.Message = rotation.NotAcked, "Envoy has not acknowledged the root CAs"
 	case !reissued:
-		l.Reason, l.Message = rotation.OldLeaf, "its Envoy shows a certificate from before another root began to sign"
+		l.Reason, l.Message = rotation.OldLeaf, "Envoy still presents a certificate issued under the previous root CA"
 	default:
 		l.Reason, l.Message = u.clients(h)
 	}
@@ -190,12 +190,12 @@ func (u *uptake) clients(h *holder) (rotation.Reason, string) {
 	if !slices.ContainsFunc(u.anchors, func(a made) bool {
 		return a.roots == u.goal.roots && (a.bundle == "" || slices.Contains(h.secrets.Bundles, a.bundle))
 	}) {
-		return rotation.Client, "a client of the Workload API has not been sent the roots, or only a moment ago"
+		return rotation.Client, "a Workload API client has not received the root CAs, or has only just received them"
 	}
 	for _, serial := range h.secrets.Application {
 		i := slices.IndexFunc(h.leaves, func(e Leaf) bool { return e.Serial == serial })
 		if i < 0 || !h.leaves[i].Fits(u.goal.basis) {
-			return rotation.Client, "a client of the Workload API uses a certificate from before another root began to sign"
+			return rotation.Client, "a Workload API client still uses a certificate issued under the previous root CA"
 		}
 	}
 	return "", ""
@@ -207,14 +207,14 @@ func (u *uptake) miss(out *rotation.Proxies, l *rotation.Laggard, s *stay, now t
 		s.lost = now
 	}
 	if back := s.lost.Add(u.reconnect); s.lost.IsZero() || now.Before(back) {
-		l.Reason, l.Message = rotation.NotAcked, "its agent is not connected at the moment"
+		l.Reason, l.Message = rotation.NotAcked, "the proxy is temporarily disconnected"
 		if ready {
 			u.wake(back)
 		}
 		return
 	}
 	out.Away++
-	l.Reason, l.Message = rotation.Absent, "its agent is not connected; its certificate may be in use until it ends"
+	l.Reason, l.Message = rotation.Absent, "the proxy is disconnected; its certificate may stay in use until it expires"
 }
 
 // drain counts a proxy that is at the goal.
@@ -223,7 +223,7 @@ func (u *uptake) drain(out *rotation.Proxies, l *rotation.Laggard, s *stay, now 
 		s.reached = now
 	}
 	if drained := s.reached.Add(handshake); now.Before(drained) {
-		l.Reason, l.Message = rotation.Draining, "handshakes that began before may not have ended"
+		l.Reason, l.Message = rotation.Draining, "TLS handshakes that started before the update may still be in progress"
 		u.wake(drained)
 		return
 	}
@@ -236,7 +236,7 @@ func lose(out *rotation.Proxies, until time.Time) {
 	out.Away++
 	out.LastLeafEnds = latest(out.LastLeafEnds, until)
 	out.Laggards = sorted(append(out.Laggards, rotation.Laggard{
-		Reason: rotation.Absent, Until: until, Message: "the record of issued certificates was damaged: any that it has lost may be in use",
+		Reason: rotation.Absent, Until: until, Message: "the ledger of issued certificates was damaged; certificates missing from it may still be in use",
 	}))
 }
 

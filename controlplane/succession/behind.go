@@ -26,7 +26,7 @@ func (b *behind) run(ctx context.Context, pause time.Duration, log *slog.Logger,
 	try := func(ctx context.Context) {
 		err := write(ctx)
 		if err != nil && b.Failure() == nil {
-			log.Warn("not everything is written that a successor could use", "err", err)
+			log.Warn("cannot persist all state for the next leader", "err", err)
 		}
 		b.failure.Store(&err)
 	}

@@ -136,7 +136,7 @@ func (c *Copies) copyFile(folder, name string) error {
 		return nil
 	}
 	if c.used[folder]-last.size+info.Size() > maxCopies {
-		return fmt.Errorf("%s has %d bytes, with which the copies of %s would have more than %d MiB", name, info.Size(), folder, maxCopies>>20)
+		return fmt.Errorf("%s has %d bytes, so the stored copies of %s would exceed %d MiB", name, info.Size(), folder, maxCopies>>20)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -68,7 +68,7 @@ func TestCopies(t *testing.T) {
 	if err := os.Truncate(west, maxCopies+1); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.copy(t.Context()); err == nil || !strings.Contains(err.Error(), "more than 64 MiB") || string(kept.files[west][8:]) != "at the end" {
+	if err := c.copy(t.Context()); err == nil || !strings.Contains(err.Error(), "would exceed 64 MiB") || string(kept.files[west][8:]) != "at the end" {
 		t.Errorf("more than there is room for: %v, and the copy has %d bytes", err, len(kept.files[west]))
 	}
 	if err := os.Remove(west); err != nil {

@@ -26,7 +26,7 @@ func Succeed(dir *store.Dir) (uint64, error) {
 		last, err = strconv.ParseUint(string(text), 10, 64)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, fmt.Errorf("count the leaders: %w", err)
+		return 0, fmt.Errorf("update the leader counter: %w", err)
 	}
 	return last + 1, Advance(dir, last+1)
 }

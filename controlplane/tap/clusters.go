@@ -76,7 +76,7 @@ func (h *Hub) WatchAll(ctx context.Context, m Mesh, filter *tap.Filter, most uin
 func follow(ctx context.Context, m Mesh, other mesh.ClusterName, wish *tap.Wish, say func(*admin.TapResponse) error) {
 	silent := false
 	for {
-		err := fmt.Errorf("there is no connection to it")
+		err := fmt.Errorf("the cluster is not connected")
 		if conn := m.Connection(other); conn != nil {
 			err = ask(ctx, conn, other, wish, say)
 		}
@@ -114,10 +114,10 @@ func ask(ctx context.Context, conn grpc.ClientConnInterface, other mesh.ClusterN
 			second, messages = now, 0
 		}
 		if messages++; messages > MaxRate {
-			return fmt.Errorf("it tells more than it was asked for")
+			return fmt.Errorf("the cluster sent more tap events than requested")
 		}
 		if err := Read(told); err != nil {
-			return fmt.Errorf("what it tells makes no sense: %w", err)
+			return fmt.Errorf("the cluster sent an invalid tap event: %w", err)
 		}
 		told.Calls = own(other, told.Calls)
 		if err := say(&admin.TapResponse{Cluster: string(other), Told: told}); err != nil {

@@ -94,7 +94,7 @@ func (a *Agents) Tap(stream grpc.BidiStreamingServer[tap.Told, tap.Wishes]) erro
 			return err
 		}
 		if err := Read(told); err != nil {
-			h.log.Warn("a proxy tells of calls what makes no sense", "node", proxy, "err", err)
+			h.log.Warn("a proxy sent an invalid tap event", "node", proxy, "err", err)
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
 		h.hand(told)
@@ -104,7 +104,7 @@ func (a *Agents) Tap(stream grpc.BidiStreamingServer[tap.Told, tap.Wishes]) erro
 // Read checks and cleans what somebody tells of calls, in place.
 func Read(told *tap.Told) error {
 	if n := len(told.GetCalls()); n > maxCalls {
-		return status.Errorf(codes.InvalidArgument, "%d calls in a message, at most %d are taken", n, maxCalls)
+		return status.Errorf(codes.InvalidArgument, "%d tap events in one message (limit %d)", n, maxCalls)
 	}
 	for _, c := range told.GetCalls() {
 		if err := entry.ReadCall(c); err != nil {
@@ -187,8 +187,8 @@ func (h *Hub) enter(v *viewer, filter *tap.Filter, most uint32) (uint64, error) 
 	h.mu.Lock()
 	if len(h.viewers) >= maxViewers {
 		h.mu.Unlock()
-		err := hint.Code(status.Errorf(codes.ResourceExhausted, "%d others are watching calls here", maxViewers), "too_many_viewers")
-		return 0, hint.Wrap(err, "try again when one of them has ended")
+		err := hint.Code(status.Errorf(codes.ResourceExhausted, "the limit of %d concurrent tap sessions is reached", maxViewers), "too_many_viewers")
+		return 0, hint.Wrap(err, "retry when another session has ended")
 	}
 	h.last++
 	id := h.last

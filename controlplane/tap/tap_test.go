@@ -202,7 +202,7 @@ func TestWatchAll(t *testing.T) {
 	if !errors.Is(err, enough) || len(calls) != 1 || calls[0].Destination.Cluster != "west" {
 		t.Errorf("%v: shown %v, want the one call that west's server got", err, calls)
 	}
-	if silent["north"] != "it does not allow? tap" || silent["gone"] != "there is no connection to it" || silent["south"] == "" {
+	if silent["north"] != "it does not allow? tap" || silent["gone"] != "the cluster is not connected" || silent["south"] == "" {
 		t.Errorf("silent: %q", silent)
 	}
 }

@@ -62,15 +62,15 @@ type part struct {
 var (
 	// Metrics are all there are. A histogram is one of them.
 	Metrics = []Metric{
-		{traffic.MetricRequests, "counter", "Requests of HTTP and gRPC."},
-		{traffic.MetricDuration, "histogram", "How long requests of HTTP and gRPC took, in milliseconds."},
-		{traffic.MetricAttempts, "counter", "Attempts to have requests answered, at the caller: one each, and one more for each retry."},
-		{traffic.MetricOpened, "counter", "TCP connections that were opened."},
-		{traffic.MetricClosed, "counter", "TCP connections that were closed."},
-		{traffic.MetricSent, "counter", "Bytes that callers got over TCP connections that have closed."},
-		{traffic.MetricReceived, "counter", "Bytes that callers sent over TCP connections that have closed."},
-		{metricUnnamed, "counter", "Reports that were counted without names of workloads and services, because a cluster has too many."},
-		{metricRefused, "counter", "Reports that were not counted: numbers or names that cannot be, or no room."},
+		{traffic.MetricRequests, "counter", "HTTP and gRPC requests."},
+		{traffic.MetricDuration, "histogram", "Duration of HTTP and gRPC requests, in milliseconds."},
+		{traffic.MetricAttempts, "counter", "Request attempts at the client: one per request, plus one per retry."},
+		{traffic.MetricOpened, "counter", "TCP connections opened."},
+		{traffic.MetricClosed, "counter", "TCP connections closed."},
+		{traffic.MetricSent, "counter", "Bytes sent to clients over TCP connections, counted when the connection closes."},
+		{traffic.MetricReceived, "counter", "Bytes received from clients over TCP connections, counted when the connection closes."},
+		{metricUnnamed, "counter", "Reports counted without workload and service labels because a cluster exceeded its series limit."},
+		{metricRefused, "counter", "Reports dropped because they were invalid or the store was full."},
 	}
 	metrics = []metric{
 		{traffic.MetricRequests, ofRequests, 1, colBuckets, []part{{last: colBeyond}}},

@@ -87,7 +87,7 @@ func missing(err error) annotations.Annotations { return annotations.New().Add(M
 
 // Missing is the warning, as text, of an answer without what is older.
 func Missing(err error) error {
-	return fmt.Errorf("what is older than this control plane knows is missing: %w", err)
+	return fmt.Errorf("data older than the control plane's retention is missing: %w", err)
 }
 
 // joined puts what is older before what is newer.

@@ -94,7 +94,7 @@ func (q *querier) Select(ctx context.Context, sorted bool, hints *storage.Select
 		}
 	}
 	if err == nil && held > maxLabels {
-		err = errors.New("more series match than one question may have: match fewer, or aggregate them with sum by (…)")
+		err = errors.New("the query matches too many series; narrow the selector, or aggregate with sum by (…)")
 	}
 	if err != nil {
 		return storage.ErrSeriesSet(err)

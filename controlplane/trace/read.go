@@ -40,7 +40,7 @@ func Read(self traffic.Party, data []byte) (spans []traffic.Span, refused int, w
 func read(self traffic.Party, s *workload.Spans_Span) (traffic.Span, error) {
 	var out traffic.Span
 	if len(s.Trace) != len(out.Trace) || len(s.Id) != len(out.ID) || len(s.Parent) > len(out.Parent) || s.StartNs > math.MaxInt64 || s.EndNs > math.MaxInt64 {
-		return out, fmt.Errorf("span %.20x of trace %.40x from %d to %d", s.Id, s.Trace, s.StartNs, s.EndNs)
+		return out, fmt.Errorf("invalid span %.20x in trace %.40x, from %d to %d", s.Id, s.Trace, s.StartNs, s.EndNs)
 	}
 	copy(out.Trace[:], s.Trace)
 	copy(out.ID[:], s.Id)

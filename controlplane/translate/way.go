@@ -118,10 +118,10 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	}
 	switch first := where(p.first.Origin, s.Origin); {
 	case p.first.Bind != s.Bind:
-		refuse("port %d is taken by %s, which has another bind", s.Port, first)
+		refuse("port %d is already used by %s with a different bind address", s.Port, first)
 		return
 	case p.first.Form() != s.Form():
-		refuse("port %d takes %s, as %s says, and not %s", s.Port, p.first.Form(), first, s.Form())
+		refuse("port %d already serves %s, as set by %s, and cannot also serve %s", s.Port, p.first.Form(), first, s.Form())
 		return
 	}
 	if !s.Encrypted() {

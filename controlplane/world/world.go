@@ -21,7 +21,7 @@ import (
 )
 
 // ErrStopped is returned by Send once Run has ended.
-var ErrStopped = errors.New("the owner of the state has stopped")
+var ErrStopped = errors.New("the control plane's state loop has stopped")
 
 // Config of an Owner. The zero value works.
 type Config struct {

@@ -43,11 +43,11 @@ func PeerIdentity(own func() (td mesh.TrustDomain, ok bool), now func() time.Tim
 			td, ok := own()
 			switch {
 			case !ok:
-				return errors.New("this cluster is in no federation")
+				return errors.New("this cluster has not joined a federation")
 			case of != td:
-				return fmt.Errorf("%s is a proxy of %s, not of %s", record, of, td)
+				return fmt.Errorf("%s belongs to trust domain %s, not %s", record, of, td)
 			case now().After(leaf.NotAfter):
-				return fmt.Errorf("the certificate of %s has expired at %s", record, leaf.NotAfter.UTC().Format(time.RFC3339))
+				return fmt.Errorf("the certificate of %s expired at %s", record, leaf.NotAfter.UTC().Format(time.RFC3339))
 			}
 			return replaced(record)
 		}

@@ -213,7 +213,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 		},
 		Allowed: func() error {
 			if err := who.Still(); err != nil {
-				return status.Errorf(codes.Unauthenticated, "%s/%s is no longer a proxy of this cluster, start it again for a new identity: %v", id.Namespace, id.Instance, err)
+				return status.Errorf(codes.Unauthenticated, "%s/%s is no longer a proxy of this cluster; restart it to get a new identity: %v", id.Namespace, id.Instance, err)
 			}
 			return nil
 		},
@@ -225,7 +225,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 		Observe: func(types []xds.TypeStatus) {
 			for _, t := range types {
 				if t.Nack != nacks[t.TypeURL] && t.Nack != "" {
-					log.Warn("proxy refused configuration", "type", t.TypeURL, "resources", t.Refused, "err", t.Nack)
+					log.Warn("proxy rejected configuration", "type", t.TypeURL, "resources", t.Refused, "err", t.Nack)
 				}
 				nacks[t.TypeURL] = t.Nack
 			}

@@ -340,7 +340,7 @@ func TestPeerIdentity(t *testing.T) {
 		{"it has expired since", with(leaf), td, mesh.ProxyID{}, time.Hour + time.Minute},
 		{"another cluster's", with(leaf), "west.demo.isthmus.internal", mesh.ProxyID{}, 0},
 		{"this cluster is in no federation", with(leaf), "", mesh.ProxyID{}, 0},
-		{"not a proxy's", with(cert), td, mesh.ProxyID{}, 0},
+		{"not a proxy certificate", with(cert), td, mesh.ProxyID{}, 0},
 		{"no certificate", with(), td, mesh.ProxyID{}, 0},
 		{"no peer", t.Context(), td, mesh.ProxyID{}, 0},
 	}

@@ -72,7 +72,7 @@ func (s *Server) connect(id mesh.ProxyID) (*proxy, uint64, error) {
 		s.proxies[id] = p
 	}
 	if p.streams >= s.cfg.MaxStreams {
-		return nil, 0, status.Errorf(codes.ResourceExhausted, "%s/%s has %d streams already", id.Namespace, id.Instance, p.streams)
+		return nil, 0, status.Errorf(codes.ResourceExhausted, "%s/%s already has %d xDS streams", id.Namespace, id.Instance, p.streams)
 	}
 	p.streams++
 	p.latest++

@@ -50,7 +50,7 @@ func (s *Store) CommitAllocated(ctx context.Context, version int64, part mesh.Al
 	}
 	response, err := s.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(allocatedAt), "=", version)).Then(ops...).Commit()
 	if err != nil {
-		return 0, explain(fmt.Errorf("save virtual addresses and slots: %w", err))
+		return 0, explain(fmt.Errorf("save virtual IPs and slots: %w", err))
 	}
 	if !response.Succeeded {
 		return 0, mesh.ErrAllocatedChanged
@@ -79,7 +79,7 @@ func (s *Store) LoadAllocated(ctx context.Context) (mesh.Allocated, int64, error
 		clientv3.OpGet(vips, clientv3.WithPrefix()), clientv3.OpGet(slotsAt, clientv3.WithPrefix()), clientv3.OpGet(allocatedAt),
 	).Commit()
 	if err != nil {
-		return a, 0, explain(fmt.Errorf("read virtual addresses and slots: %w", err))
+		return a, 0, explain(fmt.Errorf("read virtual IPs and slots: %w", err))
 	}
 	for _, kv := range response.Responses[0].GetResponseRange().Kvs {
 		if addr, err := netip.ParseAddr(string(kv.Value)); err == nil {

@@ -214,15 +214,15 @@ func peerSocket(runDir string) string { return filepath.Join(runDir, "peer.sock"
 
 func makeFolders(config EmbeddedConfig) error {
 	if n := len(peerSocket(config.RunDir)); n > 107 {
-		return hint.Wrap(fmt.Errorf("etcd's socket %s has a path of %d bytes, 107 at most", peerSocket(config.RunDir), n),
-			"choose a shorter folder with --run")
+		return hint.Wrap(fmt.Errorf("etcd socket path %s is %d bytes long (limit 107)", peerSocket(config.RunDir), n),
+			"set --run to a shorter path")
 	}
 	for _, dir := range []string{config.Dir, config.RunDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return hint.Wrapf(fmt.Errorf("make folder for etcd: %w", err), "make %s a folder that this user may write", dir)
+			return hint.Wrapf(fmt.Errorf("create directory for etcd: %w", err), "make %s a directory that this user can write to", dir)
 		}
 		if err := os.Chmod(dir, 0o700); err != nil {
-			return hint.Wrapf(fmt.Errorf("close etcd's folder to others: %w", err), "give %s to the user that runs the control plane", dir)
+			return hint.Wrapf(fmt.Errorf("restrict permissions of the etcd directory: %w", err), "make the control plane's user the owner of %s", dir)
 		}
 	}
 	return nil
@@ -232,7 +232,7 @@ func makeFolders(config EmbeddedConfig) error {
 func lockFolder(ctx context.Context, dir string, wait time.Duration) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return nil, hint.Wrapf(fmt.Errorf("lock etcd folder: %w", err), "make %s a folder that this user may write", dir)
+		return nil, hint.Wrapf(fmt.Errorf("lock etcd directory: %w", err), "make %s a directory that this user can write to", dir)
 	}
 	for end := time.Now().Add(wait); ; {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
@@ -241,8 +241,8 @@ func lockFolder(ctx context.Context, dir string, wait time.Duration) (*os.File, 
 		}
 		if !errors.Is(err, unix.EWOULDBLOCK) || time.Now().After(end) || ctx.Err() != nil {
 			f.Close()
-			err = hint.Code(fmt.Errorf("etcd folder %s is in use by another process: %w", dir, err), "etcd_locked")
-			return nil, hint.Wrapf(err, "stop the other control plane that uses %s (fuser %s shows it), or give this one its own folder with --dir",
+			err = hint.Code(fmt.Errorf("etcd directory %s is in use by another process: %w", dir, err), "etcd_locked")
+			return nil, hint.Wrapf(err, "stop the other control plane that uses %s (find it with fuser %s), or set --dir to another directory",
 				dir, filepath.Join(dir, "lock"))
 		}
 		select {
@@ -259,13 +259,13 @@ func damaged(dir string, err error) error {
 		err = hint.Code(fmt.Errorf("etcd cannot write to %s: %w", dir, err), "disk_full")
 		return hint.Wrapf(err, "free some space on the disk of %s (df %s), then start the control plane again", dir, dir)
 	case errors.Is(err, fs.ErrPermission):
-		return hint.Wrapf(fmt.Errorf("etcd cannot use %s: %w", dir, err), "give %s and all in it to the user that runs the control plane", dir)
+		return hint.Wrapf(fmt.Errorf("etcd cannot use %s: %w", dir, err), "make the control plane's user the owner of %s and its contents", dir)
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("start etcd on %s: %w", dir, err)
 	}
-	err = hint.Code(fmt.Errorf("etcd folder %s is damaged: %w", dir, err), "etcd_damaged")
-	return hint.Wrapf(err, "put a copy of the folder back, or start empty: mv %s %s.damaged, start the control plane, and apply your configuration again; "+
-		"running workloads have to be registered again, the cluster's identity and membership are kept elsewhere", dir, dir)
+	err = hint.Code(fmt.Errorf("etcd directory %s is damaged: %w", dir, err), "etcd_damaged")
+	return hint.Wrapf(err, "restore the directory from a backup, or start empty: mv %s %s.damaged, start the control plane, and apply your configuration again; "+
+		"running workloads must register again, but the cluster's identity and membership are stored elsewhere", dir, dir)
 }
 
 func orDefault(d, otherwise time.Duration) time.Duration {

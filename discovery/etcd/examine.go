@@ -28,7 +28,7 @@ func examine(dir string) error {
 		return err
 	}
 	if len(logs) == 0 {
-		return fmt.Errorf("there is a database but no log in %s", filepath.Join(dir, "member", "wal"))
+		return fmt.Errorf("the database exists, but there is no write-ahead log in %s", filepath.Join(dir, "member", "wal"))
 	}
 	return walk(database)
 }

@@ -28,11 +28,11 @@ type ExternalConfig struct {
 // Validate names the field that is wrong.
 func (c ExternalConfig) Validate() error {
 	if len(c.Endpoints) == 0 {
-		return errors.New("no etcd endpoint is given")
+		return errors.New("no etcd endpoint is configured")
 	}
 	for _, endpoint := range c.Endpoints {
 		if u, err := url.Parse(endpoint); err != nil || u.Scheme != "https" || u.Host == "" {
-			return hint.Wrap(fmt.Errorf("etcd endpoint %q is not https://host:port", endpoint), "etcd is used over mTLS only: start it with --client-cert-auth")
+			return hint.Wrap(fmt.Errorf("etcd endpoint %q is not https://host:port", endpoint), "Isthmus connects to etcd only over mTLS; start etcd with --client-cert-auth")
 		}
 	}
 	for _, f := range []struct{ flag, value string }{{"--etcd-cert", c.Cert}, {"--etcd-key", c.Key}, {"--etcd-ca", c.CA}} {
@@ -51,15 +51,15 @@ func External(ctx context.Context, config ExternalConfig) (*clientv3.Client, err
 	}
 	certificate, err := tls.LoadX509KeyPair(config.Cert, config.Key)
 	if err != nil {
-		return nil, hint.Wrap(fmt.Errorf("read etcd client certificate %s: %w", config.Cert, err), "check --etcd-cert and --etcd-key: PEM files that belong together")
+		return nil, hint.Wrap(fmt.Errorf("read etcd client certificate %s: %w", config.Cert, err), "check that --etcd-cert and --etcd-key are a matching PEM certificate and key")
 	}
 	authority, err := os.ReadFile(config.CA)
 	if err != nil {
-		return nil, hint.Wrap(fmt.Errorf("read etcd authority: %w", err), "check --etcd-ca")
+		return nil, hint.Wrap(fmt.Errorf("read etcd CA: %w", err), "check --etcd-ca")
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(authority) {
-		return nil, hint.Wrap(fmt.Errorf("etcd authority %s holds no PEM certificate", config.CA), "check --etcd-ca")
+		return nil, hint.Wrap(fmt.Errorf("etcd CA file %s contains no PEM certificate", config.CA), "check --etcd-ca")
 	}
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:            config.Endpoints,
@@ -74,8 +74,8 @@ func External(ctx context.Context, config ExternalConfig) (*clientv3.Client, err
 	ctx, cancel := context.WithTimeout(ctx, orDefault(config.DialTimeout, 5*time.Second))
 	defer cancel()
 	if _, err := client.Get(ctx, prefix, clientv3.WithLimit(1), clientv3.WithKeysOnly(), clientv3.WithPrefix()); err != nil {
-		return nil, hint.Wrap(errors.Join(fmt.Errorf("etcd at %v does not answer: %w", config.Endpoints, err), client.Close()),
-			"check that it runs, that --etcd-ca signed its certificate, and that it accepts --etcd-cert")
+		return nil, hint.Wrap(errors.Join(fmt.Errorf("etcd at %v does not respond: %w", config.Endpoints, err), client.Close()),
+			"check that etcd is running, that --etcd-ca signed its certificate, and that it accepts --etcd-cert")
 	}
 	return client, nil
 }

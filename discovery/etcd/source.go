@@ -56,7 +56,7 @@ func (s *Source) Run(ctx context.Context) error {
 	for {
 		err := s.follow(ctx, func() {
 			if lost {
-				s.config.Logger.Info("the registry answers again")
+				s.config.Logger.Info("the registry is reachable again")
 				lost = false
 			}
 		})
@@ -70,7 +70,7 @@ func (s *Source) Run(ctx context.Context) error {
 			continue
 		}
 		if !lost {
-			s.config.Logger.Error("cannot follow the registry; what is known stays in use", "err", err)
+			s.config.Logger.Error("cannot watch the registry, using the last known state", "err", err)
 			lost = true
 		}
 		select {

@@ -17,7 +17,7 @@ const reserveBytes = 32 << 20
 func (s *Server) Space() error {
 	var disk unix.Statfs_t
 	if err := unix.Statfs(s.dir, &disk); err != nil {
-		return fmt.Errorf("look at the disk of %s: %w", s.dir, err)
+		return fmt.Errorf("check disk space of %s: %w", s.dir, err)
 	}
 	return spaceOf(s.dir, disk.Bavail*uint64(disk.Bsize))
 }
@@ -26,8 +26,8 @@ func spaceOf(dir string, free uint64) error {
 	if free >= reserveBytes {
 		return nil
 	}
-	err := hint.Code(fmt.Errorf("the disk of %s has %d MiB left, %d are kept in reserve: nothing more is stored", dir, free>>20, reserveBytes>>20), "disk_full")
-	return hint.Wrapf(err, "free some space there (df %s), then try again; no restart is needed, and what runs goes on", dir)
+	err := hint.Code(fmt.Errorf("the disk of %s has %d MiB free, below the reserve of %d MiB, so writes are rejected", dir, free>>20, reserveBytes>>20), "disk_full")
+	return hint.Wrapf(err, "free some space (df %s), then retry; no restart is needed, and running workloads are not affected", dir)
 }
 
 // Store is a store on the server's client that takes no new objects while the disk is nearly full. Deletions go on.

@@ -250,13 +250,13 @@ func (s *Store) Commit(ctx context.Context, changes ...config.Change) ([]int64, 
 			return nil, &config.ConflictError{Object: c.Name, Want: c.Expect, Have: have[key]}
 		}
 	}
-	return nil, errors.New("a transaction was refused though every object is as expected")
+	return nil, errors.New("etcd rejected a transaction although every object has the expected version")
 }
 
 // plan makes a transaction of changes, within the bounds of the server.
 func plan(changes []config.Change) (compares []clientv3.Cmp, writes, reads []clientv3.Op, keys map[mesh.ObjectName]string, err error) {
 	if len(changes) > MaxTxnOps {
-		err := hint.Code(fmt.Errorf("%d objects in one transaction, %d at most", len(changes), MaxTxnOps), "too_many_objects")
+		err := hint.Code(fmt.Errorf("%d objects in one transaction (limit %d)", len(changes), MaxTxnOps), "too_many_objects")
 		return nil, nil, nil, nil, hint.Wrap(err, "apply them in several files")
 	}
 	keys = map[mesh.ObjectName]string{}
@@ -282,7 +282,7 @@ func plan(changes []config.Change) (compares []clientv3.Cmp, writes, reads []cli
 		}
 	}
 	if bytes > maxTxnBytes {
-		err := hint.Code(fmt.Errorf("%d objects of %d bytes in one transaction, %d bytes at most", len(changes), bytes, maxTxnBytes), "too_large")
+		err := hint.Code(fmt.Errorf("%d objects with %d bytes in one transaction (limit %d bytes)", len(changes), bytes, maxTxnBytes), "too_large")
 		return nil, nil, nil, nil, hint.Wrap(err, "apply them in several files")
 	}
 	return compares, writes, reads, keys, nil
@@ -338,7 +338,7 @@ func decode(q config.Query, raw []*clientv3.Event) []config.Event {
 func keyOf(name mesh.ObjectName) (string, error) {
 	for _, part := range []struct{ what, value string }{{"kind", name.Kind}, {"namespace", name.Namespace}, {"name", name.Name}} {
 		if part.value == "" || len(part.value) > 253 || strings.ContainsAny(part.value, "/\x00") {
-			return "", fmt.Errorf("%s: %q is not a %s an object can be stored under", name, part.value, part.what)
+			return "", fmt.Errorf("%s: %q is not a valid %s", name, part.value, part.what)
 		}
 	}
 	return objects + name.Kind + "/" + name.Namespace + "/" + name.Name, nil
@@ -363,7 +363,7 @@ func explain(err error) error {
 	case errors.Is(err, rpctypes.ErrRequestTooLarge):
 		return hint.Wrap(hint.Code(err, "too_large"), "apply the objects in several files")
 	case errors.Is(err, context.DeadlineExceeded):
-		return hint.Wrap(hint.Code(err, "registry_timeout"), "the registry does not answer; look at the log of the control plane and at the disk of its folder")
+		return hint.Wrap(hint.Code(err, "registry_timeout"), "the registry does not respond; check the control plane's log and the disk of its data directory")
 	}
 	return err
 }

@@ -113,7 +113,7 @@ func (c *Client) awaitServed(ctx context.Context, u *unstructured.Unstructured) 
 	for {
 		now, err := c.of(u).Get(ctx, u.GetName(), metav1.GetOptions{})
 		if err != nil {
-			return explain(err, c.connection.Host, "look at "+u.GetName())
+			return explain(err, c.connection.Host, "get "+u.GetName())
 		}
 		conditions, _, _ := unstructured.NestedSlice(now.Object, "status", "conditions")
 		for _, condition := range conditions {
@@ -137,7 +137,7 @@ func parse(documents []byte) ([]*unstructured.Unstructured, error) {
 		if err := decoder.Decode(&u.Object); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return nil, fmt.Errorf("read what is to be installed: %w", err)
+			return nil, fmt.Errorf("read the manifests to install: %w", err)
 		}
 		if len(u.Object) > 0 {
 			all = append(all, u)
@@ -198,7 +198,7 @@ func (c *Client) AwaitControlPlane(ctx context.Context, say func(string)) error 
 		}
 		select {
 		case <-ctx.Done():
-			err := hint.Code(fmt.Errorf("the control plane does not serve yet: %s", said), "timeout")
+			err := hint.Code(fmt.Errorf("the control plane is not ready yet: %s", said), "timeout")
 			return hint.Wrapf(err, "see kubectl -n %s describe pods and kubectl -n %s logs deploy/isthmus-controlplane, or wait longer with --timeout", mesh.SystemNamespace, mesh.SystemNamespace)
 		case <-time.After(100 * time.Millisecond):
 		}
@@ -210,7 +210,7 @@ func (c *Client) missing(ctx context.Context) (string, error) {
 	deployment := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": map[string]any{"name": "isthmus-controlplane", "namespace": mesh.SystemNamespace}}}
 	d, err := c.of(deployment).Get(ctx, deployment.GetName(), metav1.GetOptions{})
 	if err != nil {
-		return "", explain(err, c.connection.Host, "look at the control plane")
+		return "", explain(err, c.connection.Host, "get the control plane's status")
 	}
 	number := func(path ...string) int64 {
 		n, _, _ := unstructured.NestedInt64(d.Object, path...)
@@ -220,7 +220,7 @@ func (c *Client) missing(ctx context.Context) (string, error) {
 	if number("status", "observedGeneration") >= d.GetGeneration() && number("status", "updatedReplicas") == wanted && number("status", "availableReplicas") == wanted && number("status", "replicas") == wanted {
 		name, _, err := c.leader(ctx)
 		if err == nil && name == "" {
-			return "its replicas agree on who serves", nil
+			return "waiting for leader election", nil
 		}
 		return "", err
 	}
@@ -230,8 +230,8 @@ func (c *Client) missing(ctx context.Context) (string, error) {
 	}
 	for i := range pods {
 		if !ready(&pods[i]) {
-			return "its pod starts" + waiting(&pods[i]), nil
+			return "its pod is starting" + waiting(&pods[i]), nil
 		}
 	}
-	return "its pod is made", nil
+	return "waiting for its pod to be created", nil
 }

@@ -28,7 +28,7 @@ func (c Config) connect() (*rest.Config, error) {
 	if c.Inside {
 		connection, err := rest.InClusterConfig()
 		if err != nil {
-			return nil, hint.Wrap(fmt.Errorf("find the API server: %w", err), "this is for pods of Kubernetes; elsewhere leave out --kubernetes")
+			return nil, hint.Wrap(fmt.Errorf("find the API server: %w", err), "--kubernetes works only inside a Kubernetes pod; omit it elsewhere")
 		}
 		connection.UserAgent, connection.QPS = "isthmus-controlplane", -1
 		return connection, nil
@@ -38,7 +38,7 @@ func (c Config) connect() (*rest.Config, error) {
 	connection, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, &clientcmd.ConfigOverrides{CurrentContext: c.Context}).ClientConfig()
 	if err != nil {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("find the API server: %w", err), "usage"),
-			"kubectl config get-contexts lists what there is; name one with --context, and its file with --kubeconfig")
+			"list the contexts with kubectl config get-contexts; select one with --context, and its file with --kubeconfig")
 	}
 	connection.UserAgent, connection.WarningHandlerWithContext = "isthmus", otherWarnings{}
 	connection.QPS = -1 // the server says itself when it is too much
@@ -51,15 +51,15 @@ func explain(err error, server, doing string) error {
 	var network net.Error
 	switch {
 	case apierrors.IsUnauthorized(err):
-		return hint.Wrap(hint.Code(err, "not_allowed"), "the API server does not know who asks: log in again, as for kubectl")
+		return hint.Wrap(hint.Code(err, "not_allowed"), "the API server rejected your credentials; log in again, as for kubectl")
 	case apierrors.IsForbidden(err):
-		return hint.Wrap(hint.Code(err, "not_allowed"), "whoever asks needs the right to list these objects; with -n NAMESPACE it is asked for in that namespace alone")
+		return hint.Wrap(hint.Code(err, "not_allowed"), "you need RBAC permission to list these objects; -n NAMESPACE limits the request to one namespace")
 	case errors.Is(err, context.DeadlineExceeded), apierrors.IsTimeout(err):
-		return hint.Wrap(hint.Code(err, "timeout"), "--timeout gives it more time")
+		return hint.Wrap(hint.Code(err, "timeout"), "increase --timeout")
 	case apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse) && apierrors.IsNotFound(err):
-		return hint.Wrap(hint.Code(err, "no_definition"), "the cluster does not know objects of this kind: isthmus install puts their definition in")
+		return hint.Wrap(hint.Code(err, "no_definition"), "the CRD for this kind is not installed; install it with isthmus install")
 	case errors.As(err, &network):
-		return hint.Wrap(hint.Code(err, "unreachable"), "see whether kubectl version reaches it")
+		return hint.Wrap(hint.Code(err, "unreachable"), "check that kubectl version can reach the API server")
 	}
 	return err
 }

@@ -68,7 +68,7 @@ func (c *Client) dialLeader(ctx context.Context, port int) (net.Conn, error) {
 	}
 }
 
-var errNotInstalled = errors.New("none is there")
+var errNotInstalled = errors.New("it is not installed")
 
 // controlPlanes are the pods of the control plane.
 func (c *Client) controlPlanes(ctx context.Context) ([]corev1.Pod, error) {
@@ -87,17 +87,17 @@ func (c *Client) leader(ctx context.Context) (name string, why, err error) {
 		return "", nil, err
 	}
 	none := func(format string, args ...any) error {
-		return hint.Code(fmt.Errorf("no control plane serves in namespace %s at %s: "+format, append([]any{mesh.SystemNamespace, c.connection.Host}, args...)...), "unreachable")
+		return hint.Code(fmt.Errorf("no control plane is ready in namespace %s at %s: "+format, append([]any{mesh.SystemNamespace, c.connection.Host}, args...)...), "unreachable")
 	}
 	if len(pods) == 0 {
-		return "", hint.Wrap(none("%w", errNotInstalled), "install one: isthmus install --context NAME"), nil
+		return "", hint.Wrap(none("%w", errNotInstalled), "install it: isthmus install --context NAME"), nil
 	}
 	var slice discoveryv1.EndpointSlice
 	err = c.apis[discoveryv1.SchemeGroupVersion].Get().Namespace(mesh.SystemNamespace).Resource("endpointslices").Name(leaderSlice(leaseName)).Do(ctx).Into(&slice)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return "", nil, explain(err, c.connection.Host, "find the control plane")
 	}
-	said, help := "none has been chosen yet", fmt.Sprintf("kubectl -n %s describe pods says more", mesh.SystemNamespace)
+	said, help := "no leader has been elected yet", fmt.Sprintf("for details, run kubectl -n %s describe pods", mesh.SystemNamespace)
 	var ended error
 	for i := range pods {
 		p := &pods[i]
@@ -107,7 +107,7 @@ func (c *Client) leader(ctx context.Context) (name string, why, err error) {
 			}
 		}
 		if problem, way := lastWords(p); problem != "" {
-			ended = hint.Wrap(none("pod %s has ended: %s", p.Name, problem), cmp.Or(way, help))
+			ended = hint.Wrap(none("pod %s exited: %s", p.Name, problem), cmp.Or(way, help))
 		}
 		if !ready(p) {
 			said = "pod " + p.Name + " is not ready" + waiting(p)

@@ -26,7 +26,7 @@ const gatewayService = "isthmus-gateway"
 const gatewayAddresses = "isthmus.dev/addresses"
 
 // ErrNoPod is of a pod that does not exist.
-var ErrNoPod = errors.New("there is no such pod")
+var ErrNoPod = errors.New("pod not found")
 
 // Pod reads who a pod is that has not ended; ErrNoPod if there is none of that name.
 func (c *Client) Pod(ctx context.Context, namespace, name string) (Pod, error) {
@@ -35,7 +35,7 @@ func (c *Client) Pod(ctx context.Context, namespace, name string) (Pod, error) {
 	if apierrors.IsNotFound(err) || err == nil && workloadOf(&p, "") == nil {
 		return Pod{}, ErrNoPod
 	} else if err != nil {
-		return Pod{}, explain(err, c.connection.Host, "look at pod "+namespace+"/"+name)
+		return Pod{}, explain(err, c.connection.Host, "get pod "+namespace+"/"+name)
 	}
 	return Pod{Namespace: p.Namespace, Name: p.Name, UID: string(p.UID), Account: p.Spec.ServiceAccountName}, nil
 }
@@ -53,7 +53,7 @@ func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err
 		return strings.Split(said, ","), "", nil
 	}
 	if len(s.Spec.Ports) == 0 {
-		return nil, "", fmt.Errorf("the gateways' Service %s/%s has no port", s.Namespace, s.Name)
+		return nil, "", fmt.Errorf("the east-west gateway's Service %s/%s has no port", s.Namespace, s.Name)
 	}
 	switch s.Spec.Type {
 	case corev1.ServiceTypeLoadBalancer:
@@ -63,7 +63,7 @@ func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err
 			}
 		}
 		if len(at) == 0 {
-			return nil, fmt.Sprintf("Service %s/%s has no address yet, at which other clusters would reach this one", s.Namespace, s.Name), nil
+			return nil, fmt.Sprintf("Service %s/%s has no external address yet, so other clusters cannot reach this one", s.Namespace, s.Name), nil
 		}
 	case corev1.ServiceTypeNodePort:
 		at, pending, err = c.nodePorts(ctx, s.Spec.Selector, s.Spec.Ports[0].NodePort)
@@ -111,5 +111,5 @@ func (c *Client) nodePorts(ctx context.Context, selector map[string]string, port
 			return at, "", nil
 		}
 	}
-	return nil, "no gateway runs yet at a node that is ready and has an address", nil
+	return nil, "no east-west gateway is running on a ready node with an address yet", nil
 }

@@ -80,7 +80,7 @@ func (c *Client) TrustWebhook(ctx context.Context, certificate *x509.Certificate
 
 func (c *Client) trustInjection(ctx context.Context, certificate *x509.Certificate) error {
 	api := c.apis[admissionregistrationv1.SchemeGroupVersion]
-	doing := "trust the webhook of " + mesh.SystemNamespace
+	doing := "update the CA bundle of the injection webhook in " + mesh.SystemNamespace
 	var config admissionregistrationv1.MutatingWebhookConfiguration
 	if err := api.Get().Resource("mutatingwebhookconfigurations").Name(webhookName).Do(ctx).Into(&config); err != nil {
 		return explain(err, c.connection.Host, doing)

@@ -34,7 +34,7 @@ const (
 )
 
 // ErrSucceeded is of a leader in whose place another one speaks.
-var ErrSucceeded = errors.New("another control plane speaks for this cluster now")
+var ErrSucceeded = errors.New("another control plane replica is now the leader")
 
 // Lead waits until this process, which calls itself name, speaks for the cluster, then runs lead. It returns when that has ended: by itself, with
 // ctx, or because another process speaks now. While the API server is away nobody else can, so the leader goes on.
@@ -54,7 +54,7 @@ func (c *Client) Lead(ctx context.Context, name string, log *slog.Logger, lead f
 	standby, errStandby := lock.elector(leaseLook, false, won)
 	holder, errHolder := lock.elector(leaseRetry, true, func() {})
 	if err := errors.Join(errStandby, errHolder); err != nil {
-		return fmt.Errorf("take part in the election of the leader: %w", err)
+		return fmt.Errorf("join the leader election: %w", err)
 	}
 	if standby.Run(standing); ctx.Err() != nil {
 		return nil
@@ -75,7 +75,7 @@ func (c *Client) Lead(ctx context.Context, name string, log *slog.Logger, lead f
 	})
 	defer running.Wait()
 	defer stop()
-	log.Info("this control plane speaks for the cluster")
+	log.Info("this control plane is now the leader")
 	leading, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)

@@ -33,7 +33,7 @@ func Objects(ctx context.Context, c Config, namespace string) ([]config.File, er
 	}
 	served, err := resources(ctx, connection)
 	if err != nil {
-		return nil, explain(err, connection.Host, "ask for the APIs")
+		return nil, explain(err, connection.Host, "discover the served APIs")
 	}
 	client, err := dynamic.NewForConfig(connection)
 	if err != nil {
@@ -81,8 +81,8 @@ func passing(findings []mesh.Finding) (out []mesh.Finding) {
 	for _, f := range findings {
 		if field := strings.TrimPrefix(f.Path, "spec."); slices.Contains(ofKubeProxy, field) {
 			f.Level, f.Code = mesh.LevelWarning, mesh.CodeSkipped
-			f.Message = "for its " + field + " calls of the service are left to kube-proxy: in clear text, and without rules"
-			f.Fix = "remove the field; a DestinationRule keeps callers with a pod (consistentHash) or near (localityLbSetting)"
+			f.Message = "this Service sets " + field + ", so kube-proxy handles its traffic: in plaintext and without mesh routing rules"
+			f.Fix = "remove the field, and use a DestinationRule for session affinity (consistentHash) or locality (localityLbSetting)"
 			out = append(out, f)
 		}
 	}

@@ -28,7 +28,7 @@ func (c *Client) Registry() Registry { return Registry{c} }
 func resourceOf(kind string) (schema.GroupVersionResource, error) {
 	k, ok := config.KindNamed(kind)
 	if !ok {
-		return schema.GroupVersionResource{}, fmt.Errorf("%q is no kind that is known here", kind)
+		return schema.GroupVersionResource{}, fmt.Errorf("unknown kind %q", kind)
 	}
 	return schema.GroupVersionResource{Group: k.Group, Version: k.Versions[0], Resource: k.Resource()}, nil
 }

@@ -47,11 +47,11 @@ func (c *Client) awaitGone(ctx context.Context, all ...*unstructured.Unstructure
 			all = all[1:]
 			continue
 		} else if err != nil {
-			return explain(err, c.connection.Host, "wait for the end of "+nameOf(u))
+			return explain(err, c.connection.Host, "wait for the deletion of "+nameOf(u))
 		}
 		select {
 		case <-ctx.Done():
-			return hint.Code(fmt.Errorf("%s is not gone yet", nameOf(u)), "timeout")
+			return hint.Code(fmt.Errorf("%s is not deleted yet", nameOf(u)), "timeout")
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
@@ -84,7 +84,7 @@ func (c *Client) undefine(ctx context.Context, each func(object string)) error {
 	definitions := c.dynamic.Resource(schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"})
 	all, err := definitions.List(ctx, metav1.ListOptions{LabelSelector: definedBy + "=" + installer})
 	if err != nil {
-		return explain(err, c.connection.Host, "list definitions of APIs")
+		return explain(err, c.connection.Host, "list CRDs")
 	}
 	var gone []*unstructured.Unstructured
 	for i := range all.Items {
@@ -95,7 +95,7 @@ func (c *Client) undefine(ctx context.Context, each func(object string)) error {
 		if len(stored) > 0 {
 			used, err := c.dynamic.Resource(schema.GroupVersionResource{Group: group, Version: stored[len(stored)-1], Resource: plural}).List(ctx, metav1.ListOptions{Limit: 1})
 			if err != nil && !apierrors.IsNotFound(err) {
-				return explain(err, c.connection.Host, "see who uses "+u.GetName())
+				return explain(err, c.connection.Host, "list the objects of "+u.GetName())
 			} else if err == nil && len(used.Items) > 0 {
 				continue
 			}

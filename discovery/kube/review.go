@@ -17,7 +17,7 @@ import (
 type Pod struct{ Namespace, Name, UID, Account string }
 
 // ErrToken is of a token that speaks for no pod here.
-var ErrToken = errors.New("the token is not taken")
+var ErrToken = errors.New("the service account token was rejected")
 
 // Keys of what the API server says of a token beside its account
 // (https://kubernetes.io/docs/reference/access-authn-authz/service-accounts-admin/#additional-metadata-in-pod-bound-tokens).
@@ -31,7 +31,7 @@ func (c *Client) Review(ctx context.Context, token string) (Pod, error) {
 	ask := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{mesh.TokenAudience}}}
 	var answer authenticationv1.TokenReview
 	if err := c.apis[authenticationv1.SchemeGroupVersion].Post().Resource("tokenreviews").VersionedParams(&metav1.CreateOptions{}, metav1.ParameterCodec).Body(ask).Do(ctx).Into(&answer); err != nil {
-		return Pod{}, fmt.Errorf("ask the API server whose a token is: %w", err)
+		return Pod{}, fmt.Errorf("send a TokenReview to the API server: %w", err)
 	}
 	if !answer.Status.Authenticated {
 		return Pod{}, fmt.Errorf("%w: %s", ErrToken, answer.Status.Error)
@@ -50,7 +50,7 @@ func (c *Client) Review(ctx context.Context, token string) (Pod, error) {
 	}
 	p := Pod{Namespace: namespace, Name: extra(podName), UID: extra(podUID), Account: account}
 	if !isAccount || !both || p.Name == "" || p.UID == "" {
-		return Pod{}, fmt.Errorf("%w: it is of %s and of no pod", ErrToken, answer.Status.User.Username)
+		return Pod{}, fmt.Errorf("%w: it belongs to %s and is not bound to a pod", ErrToken, answer.Status.User.Username)
 	}
 	return p, nil
 }

@@ -64,14 +64,14 @@ func sumOf(data []byte) string {
 // secretsOf are those of a file, its head first.
 func secretsOf(path string, data []byte) ([]*corev1.Secret, error) {
 	if len(data) > maxKept {
-		return nil, fmt.Errorf("%s has %d bytes, %d at most are kept in Secrets", path, len(data), maxKept)
+		return nil, fmt.Errorf("%s has %d bytes, above the limit of %d for state stored in Secrets", path, len(data), maxKept)
 	}
 	parts := slices.Collect(slices.Chunk(pack(data), maxPart))
 	h := head{path: path, sum: sumOf(data), parts: len(parts) - 1}
 	var out []*corev1.Secret
 	for i, name := range append([]string{secretName(path)}, h.following()...) {
 		if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {
-			return nil, fmt.Errorf("%s cannot be kept in a Secret: %s", path, problems[0])
+			return nil, fmt.Errorf("cannot store %s in a Secret: %s", path, problems[0])
 		}
 		out = append(out, &corev1.Secret{
 			ObjectMeta: metav1.ObjectMeta{Namespace: mesh.SystemNamespace, Name: name, Labels: map[string]string{stateLabel: statePart}},
@@ -87,7 +87,7 @@ func secretsOf(path string, data []byte) ([]*corev1.Secret, error) {
 func fileOf(first *corev1.Secret, all map[string]*corev1.Secret) ([]byte, error) {
 	h := headOf(&first.ObjectMeta)
 	if secretName(h.path) != first.Name {
-		return nil, fmt.Errorf("it is of %q", h.path)
+		return nil, fmt.Errorf("it belongs to %q", h.path)
 	}
 	packed := slices.Clip(first.Data[stateKey])
 	for _, name := range h.following() {
@@ -98,7 +98,7 @@ func fileOf(first *corev1.Secret, all map[string]*corev1.Secret) ([]byte, error)
 	}
 	data, err := unpack(packed)
 	if err == nil && h.sum != "" && h.sum != sumOf(data) { // earlier releases wrote no sum
-		return nil, errors.New("it was edited")
+		return nil, errors.New("it was modified")
 	}
 	return data, err
 }

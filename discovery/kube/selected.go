@@ -23,7 +23,7 @@ const privileged = "privileged"
 func (c *Client) Level(ctx context.Context, namespace string) (string, error) {
 	var n corev1.Namespace
 	if err := c.core().Get().Resource("namespaces").Name(namespace).Do(ctx).Into(&n); err != nil {
-		return "", explain(err, c.connection.Host, "look at namespace "+namespace)
+		return "", explain(err, c.connection.Host, "get namespace "+namespace)
 	}
 	return levelOf(n.Labels), nil
 }
@@ -53,7 +53,7 @@ func (c *Client) Selected(ctx context.Context, among map[string]bool) ([]corev1.
 		}
 		var pods corev1.PodList
 		if err := c.core().Get().Namespace(n.Name).Resource("pods").Do(ctx).Into(&pods); err != nil {
-			return nil, explain(err, c.connection.Host, "list the pods of "+n.Name)
+			return nil, explain(err, c.connection.Host, "list the pods in "+n.Name)
 		}
 		for _, p := range pods.Items {
 			if p.DeletionTimestamp == nil && workloadOf(&p, "") != nil && slices.ContainsFunc(asked, func(s selector) bool { return s.object.Matches(labels.Set(p.Labels)) }) {
@@ -87,7 +87,7 @@ func (c *Client) selectors(ctx context.Context) (selectors, error) {
 	if apierrors.IsNotFound(err) {
 		return nil, nil
 	} else if err != nil {
-		return nil, explain(err, c.connection.Host, "look at the webhook of "+mesh.SystemNamespace)
+		return nil, explain(err, c.connection.Host, "get the injection webhook of "+mesh.SystemNamespace)
 	}
 	return selectorsOf(&config)
 }

@@ -37,7 +37,7 @@ func (c *Client) Serve(ctx context.Context, service, pod string, address netip.A
 		}},
 	}
 	if err := put(ctx, c.apis[discoveryv1.SchemeGroupVersion], "endpointslices", mesh.SystemNamespace, name, object); err != nil {
-		return explain(err, c.connection.Host, "have Service "+service+" lead here")
+		return explain(err, c.connection.Host, "point Service "+service+" at this replica")
 	}
 	return nil
 }

@@ -117,7 +117,7 @@ func (s *Source) follow(ctx context.Context, group *errgroup.Group) error {
 		}
 		if err != nil && err.Error() != said {
 			said = err.Error()
-			s.config.Logger.Warn("cannot ask which APIs there are", "err", err)
+			s.config.Logger.Warn("cannot discover the served Kubernetes APIs", "err", err)
 		}
 		for _, r := range served {
 			if !configured[r.GroupResource()] {
@@ -186,7 +186,7 @@ func (s *Source) ended(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	return fmt.Errorf("tell what Kubernetes has: %w", err)
+	return fmt.Errorf("publish Kubernetes objects: %w", err)
 }
 
 // configuration is the feed of one kind of what people configure.
@@ -291,7 +291,7 @@ func (f *feed) reflector(c *Client) *cache.Reflector {
 }
 
 // errEnded is returned to the reflector when the owner of the state has ended.
-var errEnded = errors.New("nobody listens any more")
+var errEnded = errors.New("the watch was stopped")
 
 func (f *feed) tell(updates []mesh.Update) error {
 	if len(updates) == 0 {

@@ -27,7 +27,7 @@ const (
 )
 
 // ErrOvertaken is of a write by who does not know the newest state.
-var ErrOvertaken = errors.New("another control plane has changed the state")
+var ErrOvertaken = errors.New("another control plane replica changed the state")
 
 // State keeps files in Secrets of the mesh's own namespace, so that a control plane has no volume. It implements trust/store's
 // Keeper. Each write names the version that was read or written before: who works with an older state writes nothing.
@@ -113,7 +113,7 @@ func (s *State) read() error {
 		data, err := fileOf(&secret, parts)
 		if err != nil {
 			err := fmt.Errorf("state in Secret %s/%s is damaged: %w", secret.Namespace, secret.Name, err)
-			return hint.Wrap(hint.Code(err, "state_damaged"), "restore the Secret from a backup of the cluster; if there is none, delete all with the label "+stateLabel+" and join again with a new token")
+			return hint.Wrap(hint.Code(err, "state_damaged"), "restore the Secret from a backup; without a backup, delete all Secrets with the label "+stateLabel+" and join again with a new token")
 		}
 		h := headOf(&secret.ObjectMeta)
 		heads[h.path], files[h.path] = h, data
@@ -245,7 +245,7 @@ func (s *State) present(ctx context.Context, path string) (head, error) {
 	if now := headOf(&secret.ObjectMeta); s.own(now) {
 		return now, nil
 	}
-	err = hint.Wrap(hint.Code(fmt.Errorf("%s: %w", path, ErrOvertaken), "state_changed"), "try again: this control plane starts anew, and reads the state again")
+	err = hint.Wrap(hint.Code(fmt.Errorf("%s: %w", path, ErrOvertaken), "state_changed"), "retry; this control plane restarts and reloads the state")
 	select {
 	case s.overtaken <- err:
 	default:
@@ -267,7 +267,7 @@ func (s *State) Damaged(ctx context.Context) ([]string, error) {
 	s.mu.Unlock()
 	list, err := s.client.metadata.Resource(corev1.SchemeGroupVersion.WithResource("secrets")).Namespace(mesh.SystemNamespace).List(ctx, metav1.ListOptions{LabelSelector: stateLabel})
 	if err != nil {
-		return nil, explain(err, s.client.connection.Host, "look at the state of the control plane")
+		return nil, explain(err, s.client.connection.Host, "check the state of the control plane")
 	}
 	versions := map[string]string{}
 	for _, m := range list.Items {
@@ -297,7 +297,7 @@ func (s *State) intact(ctx context.Context, h head) (bool, error) {
 	for _, name := range append(h.following(), secretName(h.path)) {
 		all[name] = &corev1.Secret{}
 		if err := s.secrets("GET").Name(name).Do(ctx).Into(all[name]); err != nil && !apierrors.IsNotFound(err) {
-			return false, explain(err, s.client.connection.Host, "look at Secret "+name)
+			return false, explain(err, s.client.connection.Host, "get Secret "+name)
 		}
 		if all[name].Labels[stateLabel] == "" {
 			return false, nil

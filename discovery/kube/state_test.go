@@ -190,10 +190,10 @@ func TestLostAnswer(t *testing.T) {
 
 func TestDamagedFile(t *testing.T) {
 	for want, damage := range map[string]func(*corev1.Secret){
-		"was edited":    func(s *corev1.Secret) { s.Data[stateKey] = pack([]byte("other")) },
+		"was modified":  func(s *corev1.Secret) { s.Data[stateKey] = pack([]byte("other")) },
 		"has more than": func(s *corev1.Secret) { s.Data[stateKey] = pack(make([]byte, maxKept+1)) },
 		"is missing":    func(s *corev1.Secret) { s.Annotations[stateParts] = "1" },
-		"it is of":      func(s *corev1.Secret) { s.Annotations[statePath] = "../other" },
+		"it belongs to": func(s *corev1.Secret) { s.Annotations[statePath] = "../other" },
 	} {
 		all, err := secretsOf("trust/key", []byte("key"))
 		if err != nil {

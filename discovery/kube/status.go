@@ -18,7 +18,7 @@ import (
 func (c *Client) Marked(ctx context.Context, typeOf func(kind string) string) ([]mesh.ObjectName, error) {
 	served, err := resources(ctx, c.connection)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "ask for the APIs")
+		return nil, explain(err, c.connection.Host, "discover the served APIs")
 	}
 	var out []mesh.ObjectName
 	for _, r := range served {
@@ -38,7 +38,7 @@ func (c *Client) Marked(ctx context.Context, typeOf func(kind string) string) ([
 }
 
 // errNone ends a list of objects that have no conditions of ours.
-var errNone = errors.New("their status is somebody else's")
+var errNone = errors.New("another controller owns the status of this kind")
 
 // conditions are those of an object, and where one of a type is; at their end if there is none.
 func conditions(u *unstructured.Unstructured, of string) (all []any, at int) {
@@ -85,7 +85,7 @@ func (c *Client) Mark(ctx context.Context, name mesh.ObjectName, is mesh.Conditi
 		all = append(all, next)
 	}
 	if err := unstructured.SetNestedSlice(u.Object, all, "status", "conditions"); err != nil {
-		return fmt.Errorf("%s has a status that takes no conditions: %w", name, err)
+		return fmt.Errorf("the status of %s does not accept conditions: %w", name, err)
 	}
 	if _, err := of.UpdateStatus(ctx, u, metav1.UpdateOptions{FieldManager: manager}); apierrors.IsNotFound(err) {
 		return nil
@@ -115,7 +115,7 @@ func (c *Client) tell(ctx context.Context, about *unstructured.Unstructured, is 
 		event.Message = event.Message[:maxEvent]
 	}
 	if err := c.core().Post().Namespace(event.Namespace).Resource("events").Body(event).Do(ctx).Error(); err != nil {
-		return explain(err, c.connection.Host, "tell of "+about.GetKind()+" "+about.GetNamespace()+"/"+about.GetName())
+		return explain(err, c.connection.Host, "create an Event for "+about.GetKind()+" "+about.GetNamespace()+"/"+about.GetName())
 	}
 	return nil
 }

@@ -37,9 +37,9 @@ func (c *Client) explainWrite(err error, w *admin.Write) error {
 	name := mesh.ObjectName{Kind: w.GetKind(), Namespace: w.GetNamespace(), Name: w.GetName()}
 	switch {
 	case apierrors.IsConflict(err), apierrors.IsAlreadyExists(err):
-		return hint.Wrap(hint.Code(fmt.Errorf("write %s: somebody else has changed it: %w", name, err), "conflict"), "look at it, then try again")
+		return hint.Wrap(hint.Code(fmt.Errorf("write %s: the object was modified concurrently: %w", name, err), "conflict"), "review the current object, then retry")
 	case apierrors.IsForbidden(err):
-		return hint.Wrapf(hint.Code(fmt.Errorf("write %s: %w", name, err), "not_allowed"), "your account at the API server needs the right to change objects of kind %s in namespace %s", name.Kind, name.Namespace)
+		return hint.Wrapf(hint.Code(fmt.Errorf("write %s: %w", name, err), "not_allowed"), "you need RBAC permission to modify %s objects in namespace %s", name.Kind, name.Namespace)
 	}
 	return explain(err, c.connection.Host, "write "+name.String())
 }
@@ -60,7 +60,7 @@ func (c *Client) write(ctx context.Context, w *admin.Write, dry []string) error 
 	}
 	u := &unstructured.Unstructured{}
 	if err := json.Unmarshal(w.GetJson(), &u.Object); err != nil {
-		return fmt.Errorf("read what is to be written: %w", err)
+		return fmt.Errorf("read the objects to write: %w", err)
 	}
 	u.SetAPIVersion(resource.GroupVersion().String()) // people write older ones, which say the same in the same fields
 	if w.GetExpect() != config.Absent {

@@ -121,7 +121,7 @@ type request struct {
 // damage is logged, stays where it is and is what Verify reports; new entries go on after it.
 func Open(c Config) (*Log, error) {
 	if c.Log == nil || c.Sign == nil || c.Check == nil {
-		return nil, errors.New("open the audit log: Log, Sign and Check have to be set")
+		return nil, errors.New("open the audit log: Log, Sign and Check must be set")
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -140,7 +140,7 @@ func Open(c Config) (*Log, error) {
 	}
 	held := parse(file)
 	if held.size != len(file) {
-		c.Log.Warn("the audit log had an end that was not written completely", "file", dir.Path(fileName), "bytes", len(file)-held.size)
+		c.Log.Warn("the audit log ended with an incomplete entry", "file", dir.Path(fileName), "bytes", len(file)-held.size)
 	}
 	if len(file) > 0 {
 		if err := l.mend(int64(len(file)), int64(held.size)); err != nil {
@@ -148,7 +148,7 @@ func Open(c Config) (*Log, error) {
 		}
 	}
 	if n := countDamaged(held.records); n > 0 {
-		c.Log.Error("the audit log is damaged; isthmus trust audit --verify says where", "file", dir.Path(fileName), "lines", n)
+		c.Log.Error("the audit log is damaged; run isthmus trust audit --verify for details", "file", dir.Path(fileName), "lines", n)
 	}
 	l.present.Store(&held)
 	return l, nil
@@ -185,7 +185,7 @@ func (l *Log) readFile() ([]byte, error) {
 		return nil, fmt.Errorf("read the audit log: %w", err)
 	}
 	if len(file) == 3*MaxBytes {
-		return nil, hint.Wrap(fmt.Errorf("the audit log %s is larger than any that was written by this program", path), "move it away; the other clusters hold the same log")
+		return nil, hint.Wrap(fmt.Errorf("the audit log %s exceeds the maximum size", path), "move the file aside; the other clusters hold the same log")
 	}
 	return file, nil
 }
@@ -285,7 +285,7 @@ func (l *Log) write(next chain) error {
 		l.anew = err != nil // the file may have been replaced nevertheless
 	}
 	if err != nil {
-		return fmt.Errorf("the audit log cannot be written, so nothing is done that belongs into it: %w", err)
+		return fmt.Errorf("cannot write the audit log, so audited operations are rejected: %w", err)
 	}
 	l.present.Store(&next)
 	l.changed.Ring()
@@ -349,7 +349,7 @@ func (l *Log) Verify() ([]Gap, error) {
 		return gaps, err
 	}
 	if last, _ := found.end(); last != l.Head() {
-		return gaps, broken(min(last.Seq, l.Head().Seq)+1, "the file does not have what was written to it")
+		return gaps, broken(min(last.Seq, l.Head().Seq)+1, "the file is missing entries that were written to it")
 	}
 	return gaps, nil
 }
@@ -394,8 +394,8 @@ func (l *Log) setAside(old []record) (string, error) {
 	}
 	others := slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, replacedPrefix) || n == name })
 	if len(others) >= maxReplaced {
-		err := hint.Code(fmt.Errorf("entries of the audit log were replaced %d times", len(others)), "audit_replaced")
-		return "", hint.Wrapf(err, "find out why the authority changes its log, then move the files %s* away", l.dir.Path(replacedPrefix))
+		err := hint.Code(fmt.Errorf("audit log entries were replaced %d times", len(others)), "audit_replaced")
+		return "", hint.Wrapf(err, "find out why the authority cluster rewrites its log, then move the files %s* aside", l.dir.Path(replacedPrefix))
 	}
 	return l.dir.Path(name), l.dir.Write(name, text(old))
 }

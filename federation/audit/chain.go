@@ -166,18 +166,18 @@ func seal(w *pb.AuditEntry) (record, error) {
 // read decodes an entry, whoever made it.
 func read(raw []byte) (record, error) {
 	if len(raw) > maxEntry {
-		return record{}, fmt.Errorf("an entry of the audit log has %d bytes, %d at most", len(raw), maxEntry)
+		return record{}, fmt.Errorf("audit log entry has %d bytes (limit %d)", len(raw), maxEntry)
 	}
 	var w pb.AuditEntry
 	if err := proto.Unmarshal(raw, &w); err != nil {
-		return record{}, fmt.Errorf("an entry of the audit log does not decode: %w", err)
+		return record{}, fmt.Errorf("cannot decode an audit log entry: %w", err)
 	}
 	if n := len(w.PrevHash); n != 0 && n != sha256.Size {
-		return record{}, fmt.Errorf("entry %d of the audit log names a previous one by %d bytes", w.Seq, n)
+		return record{}, fmt.Errorf("audit log entry %d has a previous-entry hash of invalid length %d", w.Seq, n)
 	}
 	r := record{Head: Head{Seq: w.Seq, Hash: sha256.Sum256(append([]byte("isthmus audit v1\x00"), raw...))}, raw: raw, signed: w.CutSignature}
 	if w.Seq == 0 || !isTidy(&w) {
-		return record{}, fmt.Errorf("entry %d of the audit log is beyond the bounds of one", w.Seq)
+		return record{}, fmt.Errorf("audit log entry %d exceeds the limits for an entry", w.Seq)
 	}
 	copy(r.prev[:], w.PrevHash)
 	var err error
@@ -185,7 +185,7 @@ func read(raw []byte) (record, error) {
 		r.cut, err = unmark(w.Cut)
 	}
 	if err != nil || r.held != nil && (r.held.Seq >= r.Seq || r.Seq-r.held.Seq > maxJump) || r.cut != nil && r.cut.Seq >= r.Seq {
-		return record{}, fmt.Errorf("entry %d of the audit log names another one that it cannot know", w.Seq)
+		return record{}, fmt.Errorf("audit log entry %d has an invalid reference to another entry", w.Seq)
 	}
 	return r, nil
 }
@@ -294,7 +294,7 @@ func (c chain) verify(check func(digest [32]byte, signature []byte) error) ([]Ga
 	at := Head{}
 	if by := c.beginning(); by != nil {
 		if err := check(digest(*by.cut), by.signed); err != nil {
-			return nil, broken(by.Seq, fmt.Sprintf("the authority has not signed this checkpoint: %v", err))
+			return nil, broken(by.Seq, fmt.Sprintf("the checkpoint is not signed by the authority: %v", err))
 		}
 		at = *by.cut
 	}
@@ -303,9 +303,9 @@ func (c chain) verify(check func(digest [32]byte, signature []byte) error) ([]Ga
 		r := &c.records[i]
 		switch {
 		case r.damaged:
-			return gaps, broken(at.Seq+1, "its line is damaged")
+			return gaps, broken(at.Seq+1, "the line is damaged")
 		case !r.follows(at):
-			return gaps, broken(at.Seq+1, fmt.Sprintf("entry %d comes there and does not belong there", r.Seq))
+			return gaps, broken(at.Seq+1, fmt.Sprintf("found entry %d in its place", r.Seq))
 		case r.Seq > at.Seq+1:
 			gaps = append(gaps, Gap{at.Seq + 1, r.Seq - 1})
 		}
@@ -331,7 +331,7 @@ func (c chain) beginning() (by *record) {
 // broken is the error of a log whose first bad entry is seq.
 func broken(seq uint64, why string) error {
 	err := hint.Code(fmt.Errorf("the audit log is broken at entry %d: %s", seq, why), "audit_broken")
-	return hint.Wrap(err, "other clusters hold the same log: compare `isthmus trust audit` there, and find out who could write to this cluster's disk")
+	return hint.Wrap(err, "compare with `isthmus trust audit` on another member, and find out who could write to this cluster's storage")
 }
 
 // digest is what is signed of a checkpoint.
@@ -432,7 +432,7 @@ func readBatch(w *pb.AuditEntries) ([]record, error) {
 		size += max(len(raw), 1)
 	}
 	if size > maxBatch {
-		return nil, fmt.Errorf("entries of the audit log have %d bytes, %d at most in a message", size, maxBatch)
+		return nil, fmt.Errorf("audit log entries have %d bytes (limit %d per message)", size, maxBatch)
 	}
 	var batch []record
 	for _, raw := range w.GetEntries() {
@@ -468,7 +468,7 @@ func (c chain) take(batch []record, begins bool, most int) (next chain, replaced
 	case begins && (len(c.records) == 0 || first.Seq < c.records[len(c.records)-1].Seq+maxJump):
 		at = 0
 	default:
-		return c, nil, hint.Code(fmt.Errorf("entry %d of the audit log follows none that is held", first.Seq), "audit_behind")
+		return c, nil, hint.Code(fmt.Errorf("audit log entry %d does not follow any stored entry", first.Seq), "audit_behind")
 	}
 	next, replaced = c, c.records[at:]
 	if len(replaced) > 0 {
@@ -481,7 +481,7 @@ func (c chain) take(batch []record, begins bool, most int) (next chain, replaced
 		next = next.follow()
 	}
 	if next.size > 2*most {
-		return c, nil, fmt.Errorf("the audit log that the authority sends has %d bytes without a checkpoint, %d at most", next.size, most)
+		return c, nil, fmt.Errorf("the authority's audit log has %d bytes without a checkpoint (limit %d)", next.size, most)
 	}
 	replaced = slices.DeleteFunc(slices.Clone(replaced), func(r record) bool { return next.has(r.Head) })
 	return next, replaced, nil

@@ -66,7 +66,7 @@ const (
 // CheckResponse bounds an encoded SubscribeResponse before it is decoded.
 func CheckResponse(raw []byte) error {
 	if len(raw) > MaxBytes {
-		return fmt.Errorf("message has %d bytes, %d at most", len(raw), MaxBytes)
+		return fmt.Errorf("message has %d bytes (limit %d)", len(raw), MaxBytes)
 	}
 	return scan(raw, nil, func(field protowire.Number, value []byte) error {
 		switch field {
@@ -90,7 +90,7 @@ func CheckResponse(raw []byte) error {
 
 func sized(what string, value []byte, most int) error {
 	if len(value) > most {
-		return fmt.Errorf("%s has %d bytes in a message, %d at most", what, len(value), most)
+		return fmt.Errorf("%s has %d bytes in a message (limit %d)", what, len(value), most)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func sized(what string, value []byte, most int) error {
 // CheckRequest bounds an encoded SubscribeRequest before it is decoded.
 func CheckRequest(raw []byte) error {
 	if len(raw) > maxManifestSize {
-		return fmt.Errorf("message has %d bytes, %d at most", len(raw), maxManifestSize)
+		return fmt.Errorf("message has %d bytes (limit %d)", len(raw), maxManifestSize)
 	}
 	return scan(raw, nil, signedAt(fieldRequestEvidence, fieldRequestReport))
 }
@@ -106,7 +106,7 @@ func CheckRequest(raw []byte) error {
 // CheckSnapshot bounds an encoded Snapshot before it is decoded.
 func CheckSnapshot(raw []byte) error {
 	if len(raw) > MaxBytes {
-		return fmt.Errorf("catalogue has %d bytes, %d at most", len(raw), MaxBytes)
+		return fmt.Errorf("catalogue has %d bytes (limit %d)", len(raw), MaxBytes)
 	}
 	return scan(raw, limits{fieldSnapshotServices: MaxServices}, signedAt(fieldSnapshotManifest))
 }
@@ -133,7 +133,7 @@ func scan(raw []byte, most limits, inside func(field protowire.Number, value []b
 		tag := r.Uvarint("tag")
 		field, kind := protowire.DecodeTag(tag)
 		if field < protowire.MinValidNumber {
-			r.Fail("a field has number %d", tag>>3)
+			r.Fail("invalid field number %d", tag>>3)
 		}
 		value := fieldValue(r, kind)
 		if err := r.Err(); err != nil {
@@ -141,7 +141,7 @@ func scan(raw []byte, most limits, inside func(field protowire.Number, value []b
 		}
 		if limit, bounded := most[field]; bounded {
 			if seen[field]++; seen[field] > limit {
-				return fmt.Errorf("message has more than %d of field %d", limit, field)
+				return fmt.Errorf("message has more than %d occurrences of field %d", limit, field)
 			}
 		} else if others++; others > maxFields {
 			return fmt.Errorf("message has more than %d fields", maxFields)
@@ -167,7 +167,7 @@ func fieldValue(r *foreign.Reader, kind protowire.Type) []byte {
 	case protowire.BytesType:
 		return r.Bytes("field", int(min(r.Uvarint("length of a field"), math.MaxInt32)), MaxBytes)
 	default:
-		r.Fail("a field has wire type %d", kind)
+		r.Fail("unsupported wire type %d", kind)
 	}
 	return nil
 }
@@ -178,15 +178,15 @@ func checkSigned(m *pb.SignedManifest) error {
 	case m == nil:
 		return errors.New("catalogue has no manifest")
 	case len(m.Payload) > maxManifestSize:
-		return fmt.Errorf("manifest has %d bytes, %d at most", len(m.Payload), maxManifestSize)
+		return fmt.Errorf("manifest has %d bytes (limit %d)", len(m.Payload), maxManifestSize)
 	case len(m.Signature) > maxSignature:
-		return fmt.Errorf("signature has %d bytes, %d at most", len(m.Signature), maxSignature)
+		return fmt.Errorf("signature has %d bytes (limit %d)", len(m.Signature), maxSignature)
 	case len(m.Chain) == 0 || len(m.Chain) > maxChain:
-		return fmt.Errorf("manifest carries %d certificates, want 1 to %d", len(m.Chain), maxChain)
+		return fmt.Errorf("manifest carries %d certificates, expected 1 to %d", len(m.Chain), maxChain)
 	}
 	for _, der := range m.Chain {
 		if len(der) > maxCertificate {
-			return fmt.Errorf("certificate has %d bytes, %d at most", len(der), maxCertificate)
+			return fmt.Errorf("certificate has %d bytes (limit %d)", len(der), maxCertificate)
 		}
 	}
 	return scan(m.Payload, limits{fieldManifestEntries: MaxServices}, nil)
@@ -195,17 +195,17 @@ func checkSigned(m *pb.SignedManifest) error {
 // checkServices bounds encoded services.
 func checkServices(services [][]byte) error {
 	if len(services) > MaxServices {
-		return fmt.Errorf("catalogue has %d services, %d at most", len(services), MaxServices)
+		return fmt.Errorf("catalogue has %d services (limit %d)", len(services), MaxServices)
 	}
 	total := 0
 	for _, s := range services {
 		if len(s) > MaxServiceBytes {
-			return fmt.Errorf("a service has %d bytes, %d at most", len(s), MaxServiceBytes)
+			return fmt.Errorf("a service has %d bytes (limit %d)", len(s), MaxServiceBytes)
 		}
 		total += len(s)
 	}
 	if total > MaxBytes {
-		return fmt.Errorf("services have %d bytes, %d at most", total, MaxBytes)
+		return fmt.Errorf("services have %d bytes (limit %d)", total, MaxBytes)
 	}
 	return nil
 }

@@ -170,7 +170,7 @@ func reduce(s *mesh.ExportedService, of mesh.ClusterName, subsets []mesh.Subset)
 }
 
 // fixBudget is what an operator of the exporter can do.
-const fixBudget = "unexport services nobody calls, or give the largest fewer ports or subsets"
+const fixBudget = "unexport unused services, or reduce the ports or subsets of the largest ones"
 
 // sideCodes are the codes of one side's findings about the budget.
 type sideCodes struct{ reduced, leftOut string }
@@ -184,12 +184,12 @@ var (
 func overBudget(side sideCodes, c Cost, v Verdict, exporter mesh.ClusterName) mesh.Finding {
 	f := mesh.Finding{
 		Code: side.reduced, Level: mesh.LevelWarning, Object: "Service " + c.Service.String(), Fix: fixBudget,
-		Message: fmt.Sprintf("the services that cluster %q exports multiply to more than %d (ports x slots x subsets): of this one (%d) other clusters use one slot a port and subset, so one pod",
+		Message: fmt.Sprintf("the exports of cluster %q exceed the limit of %d (ports x slots x subsets), so other clusters use only one slot (one pod) per port and subset of this service (size %d)",
 			exporter, Products, c.Full),
 	}
 	if v == LeftOut {
 		f.Code, f.Level = side.leftOut, mesh.LevelError
-		f.Message = fmt.Sprintf("the services that cluster %q exports multiply to more than %d (ports x slots x subsets), even with one slot a port and subset: this one (%d) is left out",
+		f.Message = fmt.Sprintf("the exports of cluster %q exceed the limit of %d (ports x slots x subsets) even with one slot per port and subset, so this service (size %d) is omitted",
 			exporter, Products, c.Least)
 	}
 	return f

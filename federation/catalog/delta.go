@@ -32,7 +32,7 @@ func Diff(from, to *Holding) *pb.Delta {
 // [ErrMismatch] means that a service it relies on is not held. Only what came is hashed and decoded.
 func Apply(d *pb.Delta, from Exporter, have *Holding) (*Holding, error) {
 	if have == nil {
-		return nil, fmt.Errorf("apply delta of cluster %q: %w: nothing is held", from.Member.Name, ErrMismatch)
+		return nil, fmt.Errorf("apply delta of cluster %q: %w: no catalogue is stored", from.Member.Name, ErrMismatch)
 	}
 	if err := checkServices(d.GetChanged()); err != nil {
 		return nil, fmt.Errorf("apply delta of cluster %q: %w", from.Member.Name, err)

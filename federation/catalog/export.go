@@ -280,8 +280,8 @@ func (e *Exports) announce() {
 		e.tight = true
 		e.findings = append(e.findings, mesh.Finding{
 			Code: mesh.CodeExportTooMany, Level: mesh.LevelError, Object: "Service " + e.offers[i].name.String(),
-			Message: fmt.Sprintf("a cluster exports at most %d services of %d MiB together", MaxServices, MaxBytes>>20),
-			Fix:     "unexport services nobody calls, or split the cluster",
+			Message: fmt.Sprintf("a cluster can export at most %d services, with a total size of %d MiB", MaxServices, MaxBytes>>20),
+			Fix:     "unexport unused services, or split the cluster",
 		})
 	}
 }

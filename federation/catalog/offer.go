@@ -19,8 +19,8 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 	if !self.Grants(name.Namespace) {
 		return &offer{name: name, refused: mesh.Finding{
 			Code: mesh.CodeExportNotGranted, Level: mesh.LevelError, Object: "Service " + name.String(),
-			Message: fmt.Sprintf("the federation does not grant cluster %q namespace %q, so the service is not exported", self.Name, name.Namespace),
-			Fix:     "export from a granted namespace, or join with a token made with --namespaces " + name.Namespace,
+			Message: fmt.Sprintf("cluster %q is not granted namespace %q, so the service is not exported", self.Name, name.Namespace),
+			Fix:     "export from a granted namespace, or join with a token created with --namespaces " + name.Namespace,
 		}}
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))

@@ -37,7 +37,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 		return nil, fmt.Errorf("encode service %s: %w", s.Name, err)
 	}
 	if len(b) > MaxServiceBytes {
-		return nil, fmt.Errorf("encode service %s: it has %d bytes, %d at most", s.Name, len(b), MaxServiceBytes)
+		return nil, fmt.Errorf("encode service %s: it has %d bytes (limit %d)", s.Name, len(b), MaxServiceBytes)
 	}
 	return b, nil
 }
@@ -92,17 +92,17 @@ func validate(s *mesh.ExportedService) error {
 
 func validatePorts(s *mesh.ExportedService) error {
 	if len(s.Ports) == 0 || len(s.Ports) > maxPorts {
-		return fmt.Errorf("has %d ports, want 1 to %d", len(s.Ports), maxPorts)
+		return fmt.Errorf("has %d ports, expected 1 to %d", len(s.Ports), maxPorts)
 	}
 	numbers, names := map[uint32]bool{}, map[string]bool{}
 	for _, p := range s.Ports {
 		switch {
 		case p.Number == 0 || p.Number > 65535:
-			return fmt.Errorf("port %d is not 1..65535", p.Number)
+			return fmt.Errorf("port %d is not in the range 1-65535", p.Number)
 		case numbers[p.Number]:
 			return fmt.Errorf("port %d occurs twice", p.Number)
 		case p.Name == "" && len(s.Ports) > 1:
-			return fmt.Errorf("port %d has no name beside others", p.Number)
+			return fmt.Errorf("port %d needs a name because the service has several ports", p.Number)
 		case p.Name != "" && !mesh.IsLabel(p.Name):
 			return fmt.Errorf("port name %.70q is not a DNS-1123 label", p.Name)
 		case names[p.Name]:
@@ -119,7 +119,7 @@ func validatePorts(s *mesh.ExportedService) error {
 // lend the names of another.
 func validateIdentities(s *mesh.ExportedService) error {
 	if len(s.Identities) > maxIdentities {
-		return fmt.Errorf("has %d identities, %d at most", len(s.Identities), maxIdentities)
+		return fmt.Errorf("has %d identities (limit %d)", len(s.Identities), maxIdentities)
 	}
 	for i, id := range s.Identities {
 		ns, account, ok := strings.Cut(id, "/")
@@ -135,7 +135,7 @@ func validateIdentities(s *mesh.ExportedService) error {
 
 func validateConsumers(s *mesh.ExportedService) error {
 	if len(s.To) > maxConsumers {
-		return fmt.Errorf("has %d consumers, %d at most", len(s.To), maxConsumers)
+		return fmt.Errorf("has %d consumers (limit %d)", len(s.To), maxConsumers)
 	}
 	for i, c := range s.To {
 		if err := c.Validate(); err != nil {
@@ -150,7 +150,7 @@ func validateConsumers(s *mesh.ExportedService) error {
 
 func validateSlots(s *mesh.ExportedService) error {
 	if len(s.Slots) > MaxSlots {
-		return fmt.Errorf("has %d slots, %d at most", len(s.Slots), MaxSlots)
+		return fmt.Errorf("has %d slots (limit %d)", len(s.Slots), MaxSlots)
 	}
 	for i, k := range s.Slots {
 		switch {
@@ -159,13 +159,13 @@ func validateSlots(s *mesh.ExportedService) error {
 		case i > 0 && s.Slots[i-1].Index >= k.Index:
 			return errors.New("slots are not sorted or occur twice")
 		case k.Healthy > k.Total || k.Total > maxPods:
-			return fmt.Errorf("slot %d counts %d healthy of %d pods", k.Index, k.Healthy, k.Total)
+			return fmt.Errorf("slot %d reports %d healthy of %d pods", k.Index, k.Healthy, k.Total)
 		case !plain(k.Zone, maxZone):
 			return fmt.Errorf("slot %d: zone is longer than %d or not plain text", k.Index, maxZone)
 		case !plain(k.Workload, traffic.MaxPartyName):
 			return fmt.Errorf("slot %d: workload is longer than %d or not plain text", k.Index, traffic.MaxPartyName)
 		case len(k.Labels) > maxLabels:
-			return fmt.Errorf("slot %d has %d labels, %d at most", k.Index, len(k.Labels), maxLabels)
+			return fmt.Errorf("slot %d has %d labels (limit %d)", k.Index, len(k.Labels), maxLabels)
 		}
 		if err := validateDown(s, k); err != nil {
 			return err
@@ -189,7 +189,7 @@ func validateDown(s *mesh.ExportedService, k mesh.Slot) error {
 			return fmt.Errorf("slot %d is down on port %d, which the service does not have", k.Index, down)
 		}
 		if i > 0 && k.Down[i-1] >= down {
-			return fmt.Errorf("slot %d: ports that are down are not sorted or occur twice", k.Index)
+			return fmt.Errorf("slot %d: unhealthy ports are not sorted or occur twice", k.Index)
 		}
 	}
 	return nil
@@ -197,11 +197,11 @@ func validateDown(s *mesh.ExportedService, k mesh.Slot) error {
 
 func validateRoutes(kind string, objects [][]byte) error {
 	if len(objects) > maxRoutes {
-		return fmt.Errorf("has %d objects of kind %s, %d at most", len(objects), kind, maxRoutes)
+		return fmt.Errorf("has %d objects of kind %s (limit %d)", len(objects), kind, maxRoutes)
 	}
 	for _, o := range objects {
 		if len(o) > MaxRouteBytes {
-			return fmt.Errorf("a %s has %d bytes, %d at most", kind, len(o), MaxRouteBytes)
+			return fmt.Errorf("a %s has %d bytes (limit %d)", kind, len(o), MaxRouteBytes)
 		}
 	}
 	return nil

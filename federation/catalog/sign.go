@@ -62,7 +62,7 @@ func sign(d Draft, entries []*entry, by Signer) (*Holding, error) {
 		IssuedUnix: d.IssuedUnix, Work: Work{Signed: 1}, version: d.Version, entries: entries, digest: sha256.Sum256(payload),
 	}
 	if size := proto.Size(h.Wire()); size > MaxBytes-maxFields {
-		return nil, fmt.Errorf("sign catalogue: it has %d bytes, %d at most", size, MaxBytes-maxFields)
+		return nil, fmt.Errorf("sign catalogue: it has %d bytes (limit %d)", size, MaxBytes-maxFields)
 	}
 	return h, nil
 }

@@ -21,12 +21,12 @@ import (
 // Why a catalogue is not taken over, where a caller branches on it.
 var (
 	// ErrOld is a version below the one held. It is normal after a reconnect.
-	ErrOld = errors.New("catalogue is older than the one held")
+	ErrOld = errors.New("catalogue is older than the stored one")
 	// ErrConflict is a second catalogue of the version held with other contents: the exporter contradicts itself.
 	// The first one stays.
-	ErrConflict = errors.New("catalogue contradicts the one held of the same version")
+	ErrConflict = errors.New("catalogue differs from the stored one of the same version")
 	// ErrMismatch is a delta that does not fit what is held; the whole catalogue does.
-	ErrMismatch = errors.New("delta does not fit the catalogue held")
+	ErrMismatch = errors.New("delta does not apply to the stored catalogue")
 )
 
 // maxJump is how far revision or sequence may go beyond what is held: far more than a cluster lives through, far less
@@ -56,7 +56,7 @@ func Verify(s *pb.Snapshot, from Exporter, have *Holding) (*Holding, error) {
 	if err == nil {
 		h, err = verify(s.GetManifest(), from, have, func(i int, want entry, work *Work) ([]byte, error) {
 			if i >= len(services) {
-				return nil, fmt.Errorf("manifest names more services than the %d that came", len(services))
+				return nil, fmt.Errorf("manifest lists more services than the %d received", len(services))
 			}
 			work.Hashed++
 			if sha256.Sum256(services[i]) != want.hash {
@@ -66,7 +66,7 @@ func Verify(s *pb.Snapshot, from Exporter, have *Holding) (*Holding, error) {
 		})
 	}
 	if err == nil && len(h.entries) != len(services) {
-		err = fmt.Errorf("manifest names %d services, %d came", len(h.entries), len(services))
+		err = fmt.Errorf("manifest lists %d services, but %d were received", len(h.entries), len(services))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("verify catalogue of cluster %q: %w", from.Member.Name, err)
@@ -77,7 +77,7 @@ func Verify(s *pb.Snapshot, from Exporter, have *Holding) (*Holding, error) {
 // Again checks what is held by what is known of the exporter now: grants and anchors may be others.
 func Again(h *Holding, from Exporter) (*Holding, error) {
 	again, err := verify(h.Manifest, from, h, func(_ int, want entry, _ *Work) ([]byte, error) {
-		return nil, fmt.Errorf("service %.130q is not held", want.name.String())
+		return nil, fmt.Errorf("service %.130q is not stored", want.name.String())
 	})
 	if err != nil {
 		return nil, fmt.Errorf("verify catalogue of cluster %q again: %w", from.Member.Name, err)
@@ -111,10 +111,10 @@ func verify(signed *pb.SignedManifest, from Exporter, have *Holding, fetch fetch
 	for i, e := range m.Entries {
 		want := entry{name: mesh.ServiceName{Namespace: e.GetNamespace(), Name: e.GetName()}}
 		if copy(want.hash[:], e.GetHash()) != sha256.Size || len(e.GetHash()) != sha256.Size {
-			return nil, fmt.Errorf("a hash has %d bytes, want %d", len(e.GetHash()), sha256.Size)
+			return nil, fmt.Errorf("a hash has %d bytes, expected %d", len(e.GetHash()), sha256.Size)
 		}
 		if i > 0 && !h.entries[i-1].name.Less(want.name) {
-			return nil, errors.New("manifest is not sorted or names a service twice")
+			return nil, errors.New("manifest is not sorted or lists a service twice")
 		}
 		var old, before *entry
 		if at, ok := find(held, want.name); ok {
@@ -141,8 +141,8 @@ func read(e entry, old, before *entry, from Exporter, work *Work) *entry {
 	member := from.Member
 	if !member.Grants(e.name.Namespace) {
 		e.finding = leftOut(e.name, member, notGranted,
-			fmt.Sprintf("the federation does not grant cluster %q namespace %.70q", member.Name, e.name.Namespace),
-			"have the authority grant the namespace, or the cluster unexport the service")
+			fmt.Sprintf("cluster %q is not granted namespace %.70q", member.Name, e.name.Namespace),
+			"grant the namespace with isthmus cluster grant on the authority cluster, or unexport the service")
 		return &e
 	}
 	if old != nil && old.finding.Code != notGranted {
@@ -151,7 +151,7 @@ func read(e entry, old, before *entry, from Exporter, work *Work) *entry {
 	s, err := decode(e.encoded)
 	work.Decoded++
 	if err == nil && s.Name != e.name {
-		err = fmt.Errorf("manifest calls it %.130q, it calls itself %.130q", e.name.String(), s.Name.String())
+		err = fmt.Errorf("the manifest lists the service as %.130q, but its name is %.130q", e.name.String(), s.Name.String())
 	}
 	if err != nil {
 		e.finding = leftOut(e.name, member, mesh.CodeImportInvalid, err.Error(), "run the same version of Isthmus in both clusters")
@@ -227,9 +227,9 @@ func (h *Holding) use(of mesh.ClusterName, have *Holding) {
 func overPatterns(e *entry, of mesh.ClusterName) mesh.Finding {
 	return mesh.Finding{
 		Code: mesh.CodeImportPatterns, Level: mesh.LevelWarning, Object: "Service " + e.name.String(),
-		Message: fmt.Sprintf("the regular expressions of the rules that cluster %q exports come to more than %d instructions: the rules of this service (%d) are not used",
+		Message: fmt.Sprintf("the regular expressions in the routes that cluster %q exports exceed the total program size of %d, so the rules of this service (size %d) are ignored",
 			of, Patterns, e.rules.Patterns),
-		Fix: "match by prefix or by whole values where that says the same",
+		Fix: "use prefix or exact matches instead of regular expressions where possible",
 	}
 }
 
@@ -254,7 +254,7 @@ func (h *Holding) reduced(e *entry) *mesh.ExportedService {
 func leftOut(name mesh.ServiceName, member *mesh.Member, code, why, fix string) mesh.Finding {
 	return mesh.Finding{
 		Code: code, Level: mesh.LevelWarning, Object: fmt.Sprintf("Service %.130s", name.String()),
-		Message: fmt.Sprintf("left out of the catalogue of cluster %q: %s", member.Name, why), Fix: fix,
+		Message: fmt.Sprintf("ignored in the catalogue of cluster %q: %s", member.Name, why), Fix: fix,
 	}
 }
 
@@ -275,7 +275,7 @@ func verifyManifest(signed *pb.SignedManifest, from Exporter) (*pb.Manifest, *ec
 		return nil, nil, fmt.Errorf("decode manifest: %w", err)
 	}
 	if m.Cluster != string(from.Member.Name) || m.Federation != string(from.Federation) {
-		return nil, nil, fmt.Errorf("manifest is of cluster %.70q in federation %.190q", m.Cluster, m.Federation)
+		return nil, nil, fmt.Errorf("manifest belongs to cluster %.70q in federation %.190q", m.Cluster, m.Federation)
 	}
 	return &m, key, nil
 }
@@ -283,7 +283,7 @@ func verifyManifest(signed *pb.SignedManifest, from Exporter) (*pb.Manifest, *ec
 // Signer verifies the chain (DER, leaf first) of whoever signs for this exporter, and gives its key.
 func (from Exporter) Signer(chain [][]byte) (*ecdsa.PublicKey, error) {
 	if from.Verifier == nil {
-		return nil, errors.New("this cluster is in no federation, so it trusts nobody")
+		return nil, errors.New("this cluster has not joined a federation and trusts no peer")
 	}
 	signer, err := from.Verifier.VerifyDER(chain, anchor.Signing)
 	if err != nil {
@@ -291,7 +291,7 @@ func (from Exporter) Signer(chain [][]byte) (*ecdsa.PublicKey, error) {
 	}
 	want := mesh.SPIFFEID{TrustDomain: mesh.TrustDomainOf(from.Member.Name, from.Federation), Path: mesh.PathCatalog}
 	if signer.ID != want {
-		return nil, fmt.Errorf("signer is %s, want %s", signer.ID, want)
+		return nil, fmt.Errorf("signer is %s, expected %s", signer.ID, want)
 	}
 	key, ok := signer.Certificate.PublicKey.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P256() {
@@ -313,7 +313,7 @@ func VerifyEvidence(signed *pb.SignedManifest, from Exporter) (mesh.CatalogueVer
 // checkVersion refuses to go back, to contradict and to leap.
 func checkVersion(got mesh.CatalogueVersion, payload []byte, member *mesh.Member, have *Holding) error {
 	if got.Incarnation != member.Incarnation {
-		return fmt.Errorf("catalogue is of incarnation %d, the federation document has %d", got.Incarnation, member.Incarnation)
+		return fmt.Errorf("catalogue has incarnation %d, but the federation document has %d", got.Incarnation, member.Incarnation)
 	}
 	held := have.Version()
 	if held.Incarnation != got.Incarnation {
@@ -326,13 +326,13 @@ func checkVersion(got mesh.CatalogueVersion, payload []byte, member *mesh.Member
 	order := got.Compare(held)
 	switch {
 	case have != nil && order < 0:
-		return fmt.Errorf("%w: version %d.%d, held %d.%d", ErrOld, got.Revision, got.Sequence, held.Revision, held.Sequence)
+		return fmt.Errorf("%w: version %d.%d, stored %d.%d", ErrOld, got.Revision, got.Sequence, held.Revision, held.Sequence)
 	case have != nil && order == 0 && sha256.Sum256(payload) != have.digest:
 		return fmt.Errorf("%w: %d.%d", ErrConflict, got.Revision, got.Sequence)
 	case got.Revision > held.Revision && got.Revision-held.Revision > maxJump:
-		return fmt.Errorf("revision leaps from %d to %d", held.Revision, got.Revision)
+		return fmt.Errorf("revision jumps from %d to %d", held.Revision, got.Revision)
 	case got.Sequence > base && got.Sequence-base > maxJump:
-		return fmt.Errorf("sequence leaps from %d to %d", base, got.Sequence)
+		return fmt.Errorf("sequence jumps from %d to %d", base, got.Sequence)
 	}
 	return nil
 }

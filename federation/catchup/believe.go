@@ -48,10 +48,10 @@ type Believer struct {
 func (b *Believer) Verify(chain []*x509.Certificate) (mesh.ClusterName, error) {
 	trust, d := b.Trust(), b.Document()
 	if trust == nil || d == nil {
-		return "", errors.New("this cluster is in no federation")
+		return "", errors.New("this cluster has not joined a federation")
 	}
 	if len(chain) < 2 {
-		return "", errors.New("a certificate without its intermediate")
+		return "", errors.New("the certificate chain has no intermediate CA")
 	}
 	chain = chain[:2]
 	v, err := b.verifier(trust, d, chain[1])
@@ -92,7 +92,7 @@ func (b *Believer) verifier(trust *mesh.Trust, d *document.Sealed, intermediate 
 		}
 		return b.by[root.ID], nil
 	}
-	return nil, errors.New("its intermediate is by no root that this cluster remembers and that was never tainted")
+	return nil, errors.New("its intermediate CA is not signed by a known, uncompromised root CA")
 }
 
 // believing makes the verifier of one root for the members of today and the keys they have today.

@@ -28,7 +28,7 @@ const (
 
 // ErrRefused is a server that did not let this cluster in: by what it knows, this is no member, or its certificate can say
 // nothing any more.
-var ErrRefused = errors.New("it refuses this cluster's certificate")
+var ErrRefused = errors.New("the peer rejects this cluster's certificate")
 
 // Have is what the caller has.
 type Have struct {
@@ -78,10 +78,10 @@ func receive(ctx context.Context, client *grpc.ClientConn, request *pb.MissedReq
 			return n, nil
 		}
 		if err != nil {
-			return n, fmt.Errorf("ask for the documents that this cluster missed: %w", wire.Error(err))
+			return n, fmt.Errorf("request missed federation documents: %w", wire.Error(err))
 		}
 		if size += proto.Size(d); size > maxAnswer+maxDocument {
-			return n, fmt.Errorf("the answer has more than %d bytes", maxAnswer+maxDocument)
+			return n, fmt.Errorf("the response exceeds %d bytes", maxAnswer+maxDocument)
 		}
 		if err := take(d); err != nil {
 			return n, err

@@ -79,11 +79,11 @@ func NewServer(c ServerConfig) *Server {
 func (s *Server) caller(ctx context.Context) (mesh.ClusterName, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return "", status.Error(codes.Unauthenticated, "call without a peer")
+		return "", status.Error(codes.Unauthenticated, "request has no peer information")
 	}
 	info, ok := p.AuthInfo.(credentials.TLSInfo)
 	if !ok {
-		return "", status.Errorf(codes.Unauthenticated, "call over %T, not TLS", p.AuthInfo)
+		return "", status.Errorf(codes.Unauthenticated, "request over %T, not TLS", p.AuthInfo)
 	}
 	c, err := s.config.Believer.Verify(info.State.PeerCertificates)
 	if err != nil {
@@ -95,7 +95,7 @@ func (s *Server) caller(ctx context.Context) (mesh.ClusterName, error) {
 		s.limits[c] = rate.NewLimiter(rate.Every(askEvery), askAtOnce)
 	}
 	if !s.limits[c].Allow() {
-		return "", status.Errorf(codes.ResourceExhausted, "cluster %q asks too often; try again in %v", c, askEvery)
+		return "", status.Errorf(codes.ResourceExhausted, "cluster %q sends too many requests; retry in %v", c, askEvery)
 	}
 	return c, nil
 }
@@ -112,7 +112,7 @@ func (s *Server) Missed(r *pb.MissedRequest, out grpc.ServerStreamingServer[docp
 			return err
 		}
 	}
-	s.config.Log.Info("a member catches up with the federation document", "cluster", c, "documents", len(missed))
+	s.config.Log.Info("sending missed federation documents to a member", "cluster", c, "documents", len(missed))
 	return nil
 }
 
@@ -142,10 +142,10 @@ func (s *Server) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewRespon
 	}
 	d := s.config.Believer.Document()
 	if d == nil {
-		return nil, status.Error(codes.FailedPrecondition, "this cluster is in no federation")
+		return nil, status.Error(codes.FailedPrecondition, "this cluster has not joined a federation")
 	}
 	if m, ok := d.Member(c); !ok || d.Certified(m) != hash {
-		return nil, status.Errorf(codes.PermissionDenied, "the request is not by the intermediate of cluster %q", c)
+		return nil, status.Errorf(codes.PermissionDenied, "the request is not signed by the intermediate CA of cluster %q", c)
 	}
 	return s.config.Renew(ctx, c, r)
 }

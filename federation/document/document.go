@@ -256,18 +256,18 @@ func (d *Document) encode() ([]byte, error) {
 // skipped: a newer authority raises min_version when an older member must not do so.
 func decode(payload []byte) (*Document, error) {
 	if len(payload) > MaxBytes {
-		return nil, fmt.Errorf("federation document has %d bytes, %d at most", len(payload), MaxBytes)
+		return nil, fmt.Errorf("federation document has %d bytes (limit %d)", len(payload), MaxBytes)
 	}
 	var in pb.Document
 	if err := proto.Unmarshal(payload, &in); err != nil {
-		return nil, fmt.Errorf("federation document does not decode: %w", err)
+		return nil, fmt.Errorf("cannot decode the federation document: %w", err)
 	}
 	d := &Document{
 		Federation: mesh.FederationName(in.Federation), Version: Version{in.Term, in.Seq}, PrevHash: in.PrevHash,
 		Issued: time.Unix(in.IssuedUnix, 0).UTC(), MinVersion: in.MinVersion, Epoch: in.Epoch, Closed: in.ClosedEpoch,
 	}
 	if in.MinVersion > WireVersion {
-		err := fmt.Errorf("federation document %s needs wire version %d, this program speaks %d", d.Version, in.MinVersion, WireVersion)
+		err := fmt.Errorf("federation document %s requires wire version %d, but this release supports %d", d.Version, in.MinVersion, WireVersion)
 		return nil, hint.Wrap(err, "upgrade this cluster's control plane")
 	}
 	if err := checkCounts(len(in.Roots), len(in.Members), len(in.Burnt)); err != nil {
@@ -290,7 +290,7 @@ func decode(payload []byte) (*Document, error) {
 	for _, b := range in.Burnt {
 		burnt, err := decodeBurnt(b)
 		if err != nil {
-			return nil, fmt.Errorf("federation document %s: burnt name %q: %w", d.Version, b.GetName(), err)
+			return nil, fmt.Errorf("federation document %s: reserved name %q: %w", d.Version, b.GetName(), err)
 		}
 		d.Burnt = append(d.Burnt, burnt)
 	}
@@ -312,7 +312,7 @@ func decode(payload []byte) (*Document, error) {
 
 func checkCounts(roots, members, burnt int) error {
 	if roots > maxRoots || members > MaxMembers || burnt > maxBurnt {
-		return fmt.Errorf("%d roots, %d members and %d burnt names; %d, %d and %d at most", roots, members, burnt, maxRoots, MaxMembers, maxBurnt)
+		return fmt.Errorf("%d roots, %d members and %d reserved names (limits %d, %d and %d)", roots, members, burnt, maxRoots, MaxMembers, maxBurnt)
 	}
 	return nil
 }
@@ -334,7 +334,7 @@ func decodeRoot(r *pb.Root) (Root, error) {
 // NewRoot makes a root of a document.
 func NewRoot(cert *x509.Certificate, state RootState) (Root, error) {
 	if _, ok := cert.PublicKey.(*ecdsa.PublicKey); !ok || !cert.IsCA || !bytes.Equal(cert.RawIssuer, cert.RawSubject) {
-		return Root{}, fmt.Errorf("root %q is not a self-signed authority with an ECDSA key", cert.Subject)
+		return Root{}, fmt.Errorf("root %q is not a self-signed CA with an ECDSA key", cert.Subject)
 	}
 	return Root{Certificate: cert, ID: sha256.Sum256(cert.RawSubjectPublicKeyInfo), State: state}, nil
 }
@@ -345,10 +345,10 @@ func decodeMember(m *pb.Member) (Member, error) {
 		Namespaces: m.GetNamespaces(), Authority: m.GetAuthority(),
 	}, Delegates: m.GetDelegates()}
 	if copy(out.IntermediateKey[:], m.GetIntermediateKey()) != 32 || len(m.GetIntermediateKey()) != 32 {
-		return Member{}, errors.New("the key of its intermediate is not a SHA-256")
+		return Member{}, errors.New("the hash of its intermediate CA key is not a SHA-256 hash")
 	}
 	if copy(out.NextKey[:], m.GetNextIntermediateKey()); len(m.GetNextIntermediateKey()) != 0 && len(m.GetNextIntermediateKey()) != 32 {
-		return Member{}, errors.New("the next key of its intermediate is not a SHA-256")
+		return Member{}, errors.New("the hash of its next intermediate CA key is not a SHA-256 hash")
 	}
 	addresses := make([]string, 0, len(m.GetGateways()))
 	for _, g := range m.GetGateways() {
@@ -362,17 +362,17 @@ func decodeMember(m *pb.Member) (Member, error) {
 // ParseGateways parses gateway addresses, "host:port" each, as other clusters reach them.
 func ParseGateways(addresses []string) ([]mesh.Gateway, error) {
 	if len(addresses) > maxGateways {
-		return nil, fmt.Errorf("%d gateways, %d at most", len(addresses), maxGateways)
+		return nil, fmt.Errorf("%d gateways (limit %d)", len(addresses), maxGateways)
 	}
 	var out []mesh.Gateway
 	for _, s := range addresses {
 		g, ok := parseGateway(s)
 		if !ok || g.Address.Port() == 0 || g.String() != s {
 			err := fmt.Errorf("gateway %q is not a host and port that other clusters can reach", s)
-			return nil, hint.Wrap(err, "write it as HOST:PORT, for example 192.0.2.10:15443 or west.example.com:15443")
+			return nil, hint.Wrap(err, "use HOST:PORT, for example 192.0.2.10:15443 or west.example.com:15443")
 		}
 		if slices.Contains(out, g) {
-			return nil, fmt.Errorf("gateway %s is named twice", s)
+			return nil, fmt.Errorf("gateway %s is listed twice", s)
 		}
 		out = append(out, g)
 	}
@@ -401,7 +401,7 @@ func (d *Document) check() error {
 		return errors.New("term and seq start at 1")
 	}
 	if first := d.Version.Seq == 1; first != (len(d.PrevHash) == 0) || !first && len(d.PrevHash) != sha256.Size {
-		return errors.New("exactly the first document has no previous hash")
+		return errors.New("every document except the first must have a previous hash, and the first must not")
 	}
 	if err := checkCounts(len(d.Roots), len(d.Members), len(d.Burnt)); err != nil {
 		return err
@@ -432,14 +432,14 @@ func (d *Document) checkNames() error {
 		}
 	}
 	if authorities != 1 {
-		return fmt.Errorf("%d members are the authority, one has to be", authorities)
+		return fmt.Errorf("%d members are marked as the authority, expected exactly one", authorities)
 	}
 	for _, b := range d.Burnt {
 		if err := b.Name.Validate(); err != nil {
 			return err
 		}
 		if seen[b.Name] {
-			return fmt.Errorf("name %q is used twice or both used and burnt", b.Name)
+			return fmt.Errorf("name %q is listed twice, or is both in use and reserved", b.Name)
 		}
 		seen[b.Name] = true
 	}
@@ -462,7 +462,7 @@ func checkMember(m *Member) error {
 // CheckRegion says why s cannot name a region: a DNS-1123 subdomain of 63 characters at most, or nothing.
 func CheckRegion(s string) error {
 	if s != "" && (len(s) > 63 || !mesh.IsSubdomain(s)) {
-		return hint.Wrap(fmt.Errorf("region %q is not a lower-case name of 63 characters at most", s),
+		return hint.Wrap(fmt.Errorf("region %q is not a lower-case name of at most 63 characters", s),
 			"use a-z, 0-9, '-' and '.', for example eu-west-1")
 	}
 	return nil
@@ -471,7 +471,7 @@ func CheckRegion(s string) error {
 // CheckNamespaces says why namespaces cannot be granted: DNS-1123 labels, or "*" for all.
 func CheckNamespaces(namespaces []string) error {
 	if len(namespaces) > maxNamespaces {
-		return fmt.Errorf("%d namespaces, %d at most", len(namespaces), maxNamespaces)
+		return fmt.Errorf("%d namespaces (limit %d)", len(namespaces), maxNamespaces)
 	}
 	for i, n := range namespaces {
 		if n != "*" && !mesh.IsLabel(n) {

@@ -120,13 +120,13 @@ func TestNext(t *testing.T) {
 		{"a new root, signed by the old and the new", rotated.Wire(), ""},
 		{"the one after", third.Wire(), "missing"},
 		{"itself", first.Wire(), "not newer"},
-		{"signed by a root nobody trusts", resign(other, nil), "no root"},
+		{"signed by a root nobody trusts", resign(other, nil), "not signed by a signing root CA"},
 		{"a changed byte", flipped(second), ""},
-		{"a new root that has not signed", &pb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[:1]}, "has not signed"},
-		{"only the new root has signed", &pb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[1:]}, "no root"},
+		{"a new root that has not signed", &pb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[:1]}, "not signed by the new root CA"},
+		{"only the new root has signed", &pb.Signed{Payload: rotated.Wire().Payload, Signatures: rotated.Wire().Signatures[1:]}, "not signed by a signing root CA"},
 		{"another federation", resign(key, func(d *pb.Document) { d.Federation = "fed2.test" }), "federation"},
 		{"another previous hash", resign(key, func(d *pb.Document) { d.PrevHash = make([]byte, 32) }), "previous"},
-		{"no previous hash", resign(key, func(d *pb.Document) { d.PrevHash = nil }), "previous"},
+		{"must have a previous hash", resign(key, func(d *pb.Document) { d.PrevHash = nil }), "previous"},
 		{"an older term", resign(key, func(d *pb.Document) { d.Term = 0 }), "start at 1"},
 		{"a jump to the last seq", resign(key, func(d *pb.Document) { d.Seq = 1<<64 - 1 }), "missing"},
 		{"a newer wire version", resign(key, func(d *pb.Document) { d.MinVersion = 99 }), "wire version"},
@@ -151,12 +151,12 @@ func TestNext(t *testing.T) {
 		{"a root twice", resign(key, func(d *pb.Document) {
 			d.Roots = append(d.Roots, &pb.Root{Certificate: d.Roots[0].Certificate, State: pb.Root_PUBLISHED})
 		}), "twice"},
-		{"another root in the place of the old one", resign(key, func(d *pb.Document) { d.Roots[0].Certificate = other.Root.Certificate.Raw }), "has not signed"},
+		{"another root in the place of the old one", resign(key, func(d *pb.Document) { d.Roots[0].Certificate = other.Root.Certificate.Raw }), "not signed by the new root CA"},
 		{"two roots without a rotation", resign(key, func(d *pb.Document) {
 			d.Roots = append(d.Roots, &pb.Root{Certificate: other.Root.Certificate.Raw, State: pb.Root_PUBLISHED})
-		}), "without a rotation"},
+		}), "outside a rotation"},
 		{"an epoch from nowhere", resign(key, func(d *pb.Document) { d.Epoch = 7 }), "epoch 7"},
-		{"no root", resign(key, func(d *pb.Document) { d.Roots = nil }), "sign"},
+		{"not signed by a signing root CA", resign(key, func(d *pb.Document) { d.Roots = nil }), "sign"},
 		{"junk as a root", resign(key, func(d *pb.Document) { d.Roots[0].Certificate = []byte("x") }), "root"},
 		{"1,001 members", resign(key, func(d *pb.Document) {
 			for i := range 1000 {

@@ -78,7 +78,7 @@ func (d *Document) turnKeys(before rotation.Order) {
 func (d *Document) checkKeys() error {
 	for _, m := range d.Members {
 		if m.NextKey != [32]byte{} && !d.Order().Rekeys() {
-			return fmt.Errorf("member %q has a next key, which only a forced rotation gives", m.Name)
+			return fmt.Errorf("member %q has a next intermediate CA key outside a forced rotation", m.Name)
 		}
 	}
 	return nil

@@ -85,7 +85,7 @@ func (l *Link) encode() *pb.Link {
 
 func decodeLinks(in []*pb.Link) ([]Link, error) {
 	if len(in) > maxLinks {
-		return nil, fmt.Errorf("%d links, %d at most", len(in), maxLinks)
+		return nil, fmt.Errorf("%d links (limit %d)", len(in), maxLinks)
 	}
 	var out []Link
 	for _, w := range in {
@@ -94,7 +94,7 @@ func decodeLinks(in []*pb.Link) ([]Link, error) {
 			Bundle: bundle.Bundle{TrustDomain: mesh.TrustDomain(w.GetTrustDomain()), Sequence: w.GetSequence()},
 		}
 		if len(w.GetRoots()) > bundle.MaxRoots {
-			return nil, fmt.Errorf("link %q: %d roots, %d at most", w.GetName(), len(w.GetRoots()), bundle.MaxRoots)
+			return nil, fmt.Errorf("link %q: %d roots (limit %d)", w.GetName(), len(w.GetRoots()), bundle.MaxRoots)
 		}
 		for _, der := range w.GetRoots() {
 			c, err := x509.ParseCertificate(der)
@@ -114,22 +114,22 @@ func decodeLinks(in []*pb.Link) ([]Link, error) {
 // checkLinks says what is wrong with the links. Names are those in use or burnt.
 func (d *Document) checkLinks(names map[mesh.ClusterName]bool) error {
 	if len(d.Links) > maxLinks {
-		return fmt.Errorf("%d links, %d at most", len(d.Links), maxLinks)
+		return fmt.Errorf("%d links (limit %d)", len(d.Links), maxLinks)
 	}
 	ours, known := d.Trusted(), d.Trusted()
 	for i := range d.Links {
 		l := &d.Links[i]
 		err := l.check(d.Federation)
 		if err == nil && names[l.Name] {
-			err = hint.Wrap(hint.Code(errors.New("its name is a cluster's, another link's or burnt"), CodeLinkExists), "choose another name")
+			err = hint.Wrap(hint.Code(errors.New("the name is reserved, or is used by a cluster or another link"), CodeLinkExists), "choose another name")
 		}
 		if err == nil && slices.ContainsFunc(d.Links[:i], func(o Link) bool { return o.Bundle.TrustDomain == l.Bundle.TrustDomain }) {
-			err = hint.Code(fmt.Errorf("there is a link to %q already", l.Bundle.TrustDomain), CodeLinkExists)
-			err = hint.Wrap(err, "isthmus federation link list shows it; to make it anew, end it first: isthmus federation link remove NAME")
+			err = hint.Code(fmt.Errorf("a link to %q already exists", l.Bundle.TrustDomain), CodeLinkExists)
+			err = hint.Wrap(err, "find it with isthmus federation link list; to recreate it, first run isthmus federation link remove NAME")
 		}
 		for _, root := range l.Bundle.Roots {
 			if err == nil && slices.ContainsFunc(ours, root.Equal) {
-				err = hint.Wrap(errors.New("its bundle has a root of this federation"), "give the bundle of the other trust domain")
+				err = hint.Wrap(errors.New("the bundle contains a root CA of this federation"), "use the bundle of the other trust domain")
 			}
 			if err == nil {
 				err = checkMistaken(root, known)
@@ -153,13 +153,13 @@ func (l *Link) check(own mesh.FederationName) error {
 		return err
 	}
 	if err := bundle.CheckRoots(l.Bundle.Roots); err != nil {
-		return hint.Wrap(fmt.Errorf("the bundle: %w", err), "give the SPIFFE bundle of that trust domain, as it publishes it")
+		return hint.Wrap(fmt.Errorf("invalid bundle: %w", err), "use the SPIFFE bundle exactly as that trust domain publishes it")
 	}
 	if err := l.checkEndpoint(); err != nil {
 		return err
 	}
 	if err := CheckNamespaces(l.Namespaces); err != nil {
-		return hint.Wrap(err, "name each namespace of your services once, or * for all")
+		return hint.Wrap(err, "list each local namespace once, or use * for all")
 	}
 	return nil
 }
@@ -167,11 +167,11 @@ func (l *Link) check(own mesh.FederationName) error {
 // CheckDomain refuses what is ours, and what no name constraint can be made for.
 func CheckDomain(td mesh.TrustDomain, own mesh.FederationName) error {
 	if _, err := netip.ParseAddr(string(td)); err == nil || !mesh.IsSubdomain(string(td)) {
-		return hint.Wrap(fmt.Errorf("trust domain %q is not a lower-case DNS name", td), "certificates can only be limited to a host name; domains with other characters cannot be linked")
+		return hint.Wrap(fmt.Errorf("trust domain %q is not a lower-case DNS name", td), "only trust domains that are valid DNS names can be linked, because X.509 name constraints require one")
 	}
 	if td := string(td); td == string(own) || strings.HasSuffix(td, "."+string(own)) {
 		err := hint.Code(fmt.Errorf("trust domain %q belongs to this federation", td), CodeLinkDomain)
-		return hint.Wrap(err, "members trust each other already; another cluster joins with a token: isthmus cluster token create NAME")
+		return hint.Wrap(err, "members already trust each other; to add a cluster, run isthmus cluster token create NAME")
 	}
 	return nil
 }
@@ -179,18 +179,18 @@ func CheckDomain(td mesh.TrustDomain, own mesh.FederationName) error {
 func (l *Link) checkEndpoint() error {
 	u, err := url.Parse(l.Endpoint)
 	if err != nil || len(l.Endpoint) > maxEndpoint || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || u.Fragment != "" {
-		return hint.Wrap(fmt.Errorf("the bundle endpoint %.100q is not the URL of an https server", l.Endpoint), "write it as https://HOST[:PORT][/PATH]")
+		return hint.Wrap(fmt.Errorf("bundle endpoint %.100q is not an https URL", l.Endpoint), "use https://HOST[:PORT][/PATH]")
 	}
 	switch l.Profile {
 	case pb.Link_HTTPS_WEB:
 		if l.EndpointID != "" {
-			return hint.Wrap(errors.New("a web server has no SPIFFE ID"), "leave out the endpoint's ID, or choose profile https_spiffe")
+			return hint.Wrap(errors.New("profile https_web does not use a SPIFFE ID"), "omit --endpoint-id, or use profile https_spiffe")
 		}
 	case pb.Link_HTTPS_SPIFFE:
 		path, in := strings.CutPrefix(l.EndpointID, "spiffe://"+string(l.Bundle.TrustDomain)+"/")
 		if !in || path == "" || len(l.EndpointID) > maxEndpoint {
-			err := fmt.Errorf("the endpoint's ID %.100q is not of trust domain %q", l.EndpointID, l.Bundle.TrustDomain)
-			return hint.Wrapf(err, "only that domain's roots are known; a SPIRE server's is spiffe://%s/spire/server", l.Bundle.TrustDomain)
+			err := fmt.Errorf("endpoint ID %.100q is not in trust domain %q", l.EndpointID, l.Bundle.TrustDomain)
+			return hint.Wrapf(err, "use an ID in the linked trust domain; a SPIRE server's ID is spiffe://%s/spire/server", l.Bundle.TrustDomain)
 		}
 	default:
 		return hint.Wrap(fmt.Errorf("unknown profile %d", l.Profile), "choose https_spiffe or https_web")
@@ -204,7 +204,7 @@ func (l *Link) checkEndpoint() error {
 func checkMistaken(root *x509.Certificate, known []*x509.Certificate) error {
 	name := canonical(root)
 	if strings.Contains(name, "isthmus intermediate") {
-		return hint.Wrap(fmt.Errorf("root %.100q is named like a member's intermediate", root.Subject.String()), "that trust domain needs a root with another name")
+		return hint.Wrap(fmt.Errorf("root CA %.100q has a subject that is reserved for members' intermediate CAs", root.Subject.String()), "that trust domain needs a root CA with a different subject")
 	}
 	for _, o := range known {
 		if root.Equal(o) {
@@ -212,8 +212,8 @@ func checkMistaken(root *x509.Certificate, known []*x509.Certificate) error {
 		}
 		same := len(root.SubjectKeyId) == 0 || len(o.SubjectKeyId) == 0 || bytes.Equal(root.SubjectKeyId, o.SubjectKeyId)
 		if same && name == canonical(o) {
-			err := fmt.Errorf("root %.100q cannot be told from another that is trusted: it has the same name and key ID, or one of them has no key ID", root.Subject.String())
-			return hint.Wrap(err, "that trust domain needs a root with a name, or a subject key identifier, of its own")
+			err := fmt.Errorf("root CA %.100q is indistinguishable from another trusted root CA: the subjects match, and the key IDs match or one is missing", root.Subject.String())
+			return hint.Wrap(err, "that trust domain needs a root CA with a unique subject or subject key identifier")
 		}
 	}
 	return nil
@@ -235,7 +235,7 @@ func canonical(c *x509.Certificate) string {
 func (d *Document) BundleOf(td mesh.TrustDomain) (*bundle.Bundle, error) {
 	if !slices.Contains(d.Hosts(), td) {
 		err := fmt.Errorf("no member of federation %q has trust domain %q", d.Federation, td)
-		return nil, hint.Code(hint.Wrapf(err, "a member's is CLUSTER.%s; isthmus cluster list shows the members", d.Federation), CodeNoMember)
+		return nil, hint.Code(hint.Wrapf(err, "a member's trust domain is CLUSTER.%s; list the members with isthmus cluster list", d.Federation), CodeNoMember)
 	}
 	return &bundle.Bundle{TrustDomain: td, Roots: d.Trusted(), Sequence: d.Version.Seq, Refresh: bundle.RefreshHint}, nil
 }
@@ -244,7 +244,7 @@ func (d *Document) BundleOf(td mesh.TrustDomain) (*bundle.Bundle, error) {
 func Connect(prev *Sealed, key Key, l Link, now time.Time) (*Sealed, error) {
 	d := next(prev, now)
 	if len(d.Links) == maxLinks {
-		return nil, hint.Wrap(fmt.Errorf("link %q: there are %d links, %d at most", l.Name, maxLinks, maxLinks), "remove one that is not needed: isthmus federation link list")
+		return nil, hint.Wrap(fmt.Errorf("link %q: %d links already exist (limit %d)", l.Name, maxLinks, maxLinks), "remove an unused link; list them with isthmus federation link list")
 	}
 	l.Bundle.Refresh, l.Confirmed = 0, whole(l.Confirmed)
 	d.Links = append(slices.Clip(d.Links), l)
@@ -289,7 +289,7 @@ func whole(t time.Time) time.Time {
 
 // NoLink is the error about a link that there is not.
 func NoLink(name mesh.ClusterName) error {
-	return hint.Code(hint.Wrap(fmt.Errorf("there is no link %q", name), "isthmus federation link list shows them"), CodeNoLink)
+	return hint.Code(hint.Wrap(fmt.Errorf("link %q not found", name), "list the links with isthmus federation link list"), CodeNoLink)
 }
 
 // changeOfLinks says in a few words how next differs from prev; nothing if it does not.
@@ -304,9 +304,9 @@ func changeOfLinks(prev, next []Link) string {
 		l, before := &next[i], find(prev, next[i].Name)
 		switch {
 		case before == nil:
-			return fmt.Sprintf("link %s to %s was made", l.Name, l.Bundle.TrustDomain)
+			return fmt.Sprintf("link %s to %s was created", l.Name, l.Bundle.TrustDomain)
 		case before.Bundle.Hash() != l.Bundle.Hash() || before.Confirmed.IsZero() != l.Confirmed.IsZero():
-			return fmt.Sprintf("link %s has the roots that its endpoint answered with", l.Name)
+			return fmt.Sprintf("the root CAs of link %s were updated from its bundle endpoint", l.Name)
 		}
 	}
 	for _, l := range prev {

@@ -65,7 +65,7 @@ func TestLink(t *testing.T) {
 		if err != nil {
 			t.Fatalf("document %s: %v", s.Version, err)
 		}
-		want := []string{"link partner to partner.example.org was made", "link partner has the roots that its endpoint answered with", "link partner to partner.example.org was removed"}[i]
+		want := []string{"link partner to partner.example.org was made", "the root CAs of link partner were updated from its bundle endpoint", "link partner to partner.example.org was removed"}[i]
 		if change := document.Change(prev.Document, got.Document); change != want {
 			t.Errorf("document %s: change %q, want %q", s.Version, change, want)
 		}
@@ -134,22 +134,22 @@ func TestLinkRefused(t *testing.T) {
 		{"a linked domain", func(l *document.Link) {
 			l.Bundle.TrustDomain, l.EndpointID = "partner.example.org", "spiffe://partner.example.org/a"
 		}, "a link to"},
-		{"a member's name", func(l *document.Link) { l.Name = "east" }, "a cluster's"},
-		{"a link's name", func(l *document.Link) { l.Name = "partner" }, "another link's"},
+		{"a member's name", func(l *document.Link) { l.Name = "east" }, "used by a cluster"},
+		{"a link's name", func(l *document.Link) { l.Name = "partner" }, "or another link"},
 		{"a reserved name", func(l *document.Link) { l.Name = "join" }, "reserved"},
-		{"no root", roots(), "no root"},
-		{"our root", roots(ours), "a root of this federation"},
-		{"a root named as ours, with its key ID", roots(foreign(t, ours.Subject, ours.SubjectKeyId)), "cannot be told"},
-		{"as ours to Envoy, which compares names without case and spaces", roots(foreign(t, shout, ours.SubjectKeyId)), "cannot be told"},
-		{"named as a member's intermediate", roots(foreign(t, pkix.Name{CommonName: "ISTHMUS  intermediate 01020304"}, nil)), "member's intermediate"},
+		{"no root", roots(), "no X.509 root CA"},
+		{"our root", roots(ours), "a root CA of this federation"},
+		{"a root named as ours, with its key ID", roots(foreign(t, ours.Subject, ours.SubjectKeyId)), "is indistinguishable"},
+		{"as ours to Envoy, which compares names without case and spaces", roots(foreign(t, shout, ours.SubjectKeyId)), "is indistinguishable"},
+		{"named as a member's intermediate", roots(foreign(t, pkix.Name{CommonName: "ISTHMUS  intermediate 01020304"}, nil)), "members' intermediate CAs"},
 		{"the root of another link, as clusters of one federation have it", roots(first.Links[0].Bundle.Roots[0]), ""},
-		{"no https", func(l *document.Link) { l.Endpoint = "http://partner.example.org" }, "https server"},
-		{"no host", func(l *document.Link) { l.Endpoint = "https:///bundle" }, "https server"},
-		{"a password in the URL, which everybody would read", func(l *document.Link) { l.Endpoint = "https://a:b@partner.example.org" }, "https server"},
-		{"an endless URL", func(l *document.Link) { l.Endpoint += "/" + strings.Repeat("x", 3000) }, "https server"},
-		{"an endpoint of another domain, whose roots nobody knows", func(l *document.Link) { l.EndpointID = "spiffe://third.org/spire/server" }, "not of trust domain"},
-		{"no endpoint ID", func(l *document.Link) { l.EndpointID = "" }, "not of trust domain"},
-		{"a web server with an ID", func(l *document.Link) { l.Profile = pb.Link_HTTPS_WEB }, "no SPIFFE ID"},
+		{"no https", func(l *document.Link) { l.Endpoint = "http://partner.example.org" }, "https URL"},
+		{"no host", func(l *document.Link) { l.Endpoint = "https:///bundle" }, "https URL"},
+		{"a password in the URL, which everybody would read", func(l *document.Link) { l.Endpoint = "https://a:b@partner.example.org" }, "https URL"},
+		{"an endless URL", func(l *document.Link) { l.Endpoint += "/" + strings.Repeat("x", 3000) }, "https URL"},
+		{"an endpoint of another domain, whose roots nobody knows", func(l *document.Link) { l.EndpointID = "spiffe://third.org/spire/server" }, "not in trust domain"},
+		{"no endpoint ID", func(l *document.Link) { l.EndpointID = "" }, "not in trust domain"},
+		{"a web server with an ID", func(l *document.Link) { l.Profile = pb.Link_HTTPS_WEB }, "does not use a SPIFFE ID"},
 		{"no profile", func(l *document.Link) { l.Profile = 0 }, "unknown profile"},
 		{"a bad namespace", func(l *document.Link) { l.Namespaces = []string{"Shop"} }, "DNS-1123"},
 	} {

@@ -60,7 +60,7 @@ func (n Notes) encode(to *pb.Document) {
 func decodeNotes(in *pb.Document) (n Notes, err error) {
 	for _, hash := range [][]byte{in.RecoveryHash, in.AuditHead.GetHash()} {
 		if len(hash) != 0 && len(hash) != sha256.Size {
-			return n, fmt.Errorf("it names something by %d bytes, want a SHA-256", len(hash))
+			return n, fmt.Errorf("a hash has %d bytes, expected a SHA-256 hash", len(hash))
 		}
 	}
 	copy(n.Recovery[:], in.RecoveryHash)
@@ -89,15 +89,15 @@ func Change(prev, next *Document) string {
 	}
 	switch was, is := prev.Order(), next.Order(); {
 	case was.Phase() != is.Phase() && is.Rotation == nil:
-		return fmt.Sprintf("the rotation of the root ended, root %s signs", is.Signer())
+		return fmt.Sprintf("the root CA rotation ended with %s as the signing root", is.Signer())
 	case was.Phase() != is.Phase():
-		return fmt.Sprintf("the rotation of the root to %s reached phase %s", is.Rotation.To, is.Phase())
+		return fmt.Sprintf("the root CA rotation to %s reached phase %s", is.Rotation.To, is.Phase())
 	case was.Phase() != rotation.Idle:
-		return "the rotation of the root has another pause or deadline"
+		return "the pause or deadline of the root CA rotation changed"
 	case prev.Notes.Recovery != next.Notes.Recovery:
-		return "the recovery file is another"
+		return "the recovery file changed"
 	}
-	return "none that matters"
+	return "no significant change"
 }
 
 // Renote makes a document that changes nothing but its notes; see [Sealed.Noting].

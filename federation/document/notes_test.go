@@ -44,8 +44,8 @@ func TestChange(t *testing.T) {
 		{first, joined, "cluster north joined"},
 		{joined, left, "cluster north left or was evicted"},
 		{joined, restored, "cluster north became the authority"},
-		{joined, begun, "the rotation of the root to " + begun.Rotation.To.String() + " reached phase distribute"},
-		{joined, renoted, "the recovery file is another"},
+		{joined, begun, "the root CA rotation to " + begun.Rotation.To.String() + " reached phase distribute"},
+		{joined, renoted, "the recovery file changed"},
 	} {
 		if got := document.Change(test.prev.Document, test.next.Document); got != test.want {
 			t.Errorf("it says %q, want %q", got, test.want)

@@ -30,17 +30,17 @@ func Rejoin(prev *Sealed, key Key, m Member, now time.Time) (*Sealed, error) {
 func Rejoins(d *Document, name mesh.ClusterName, now time.Time) error {
 	if m, ok := d.Member(name); ok {
 		if m.Authority {
-			return hint.Wrap(hint.Code(fmt.Errorf("let cluster %q join again: it is the authority, which renews its certificates itself", name), "is_authority"),
-				"if it lost its data, let another member take over: isthmus --cluster MEMBER trust authority restore")
+			return hint.Wrap(hint.Code(fmt.Errorf("cluster %q cannot rejoin: it is the authority and renews its own certificates", name), "is_authority"),
+				"if it lost its data, restore the authority on another member: isthmus --cluster MEMBER trust authority restore")
 		}
 		return nil
 	}
 	for _, b := range d.Burnt {
 		if b.Name == name && !b.ended(d.Roots, now) {
-			err := fmt.Errorf("let cluster %q join again: it has left the federation or was evicted, and %w until %s", name, ErrBurnt, b.Until.Format(time.RFC3339))
-			return hint.Code(hint.Wrap(err, "let it join as a new cluster, under another name: isthmus cluster token create OTHER-NAME"), "burnt")
+			err := fmt.Errorf("cluster %q cannot rejoin: it left the federation or was evicted, and %w until %s", name, ErrBurnt, b.Until.Format(time.RFC3339))
+			return hint.Code(hint.Wrap(err, "join it as a new cluster under another name: isthmus cluster token create OTHER-NAME"), "burnt")
 		}
 	}
-	err := hint.Code(fmt.Errorf("let cluster %q join again: %w", name, ErrUnknown), "not_a_member")
-	return hint.Wrapf(err, "isthmus cluster list shows the members; for a new cluster, without --rejoin: isthmus cluster token create %s", name)
+	err := hint.Code(fmt.Errorf("cluster %q cannot rejoin: %w", name, ErrUnknown), "not_a_member")
+	return hint.Wrapf(err, "list the members with isthmus cluster list; for a new cluster, omit --rejoin: isthmus cluster token create %s", name)
 }

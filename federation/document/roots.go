@@ -55,7 +55,7 @@ func decodeRotation(w *pb.Rotation) (*rotation.Rotation, error) {
 	}
 	r := &rotation.Rotation{ID: w.Id, Forced: w.Forced, Started: time.Unix(w.StartedUnix, 0).UTC(), Soak: time.Duration(w.SoakMs) * time.Millisecond, ForwardOnly: w.ForwardOnly}
 	if len(w.Id) > maxID || len(w.Canaries) > maxCanaries || w.SoakMs < 0 || w.SoakMs > (365*24*time.Hour).Milliseconds() {
-		return nil, fmt.Errorf("a name of %d bytes, %d canaries, %d ms to soak", len(w.Id), len(w.Canaries), w.SoakMs)
+		return nil, fmt.Errorf("limits exceeded: ID of %d bytes, %d canaries, soak time of %d ms", len(w.Id), len(w.Canaries), w.SoakMs)
 	}
 	if w.DeadlineUnix != 0 {
 		r.Deadline = time.Unix(w.DeadlineUnix, 0).UTC()
@@ -79,7 +79,7 @@ func decodeRotation(w *pb.Rotation) (*rotation.Rotation, error) {
 
 func rootID(b []byte) (id mesh.RootID, err error) {
 	if len(b) != len(id) {
-		return id, fmt.Errorf("a root is named by %d bytes, want a SHA-256", len(b))
+		return id, fmt.Errorf("a root ID has %d bytes, expected a SHA-256 hash", len(b))
 	}
 	return mesh.RootID(b), nil
 }
@@ -87,7 +87,7 @@ func rootID(b []byte) (id mesh.RootID, err error) {
 func decodeBurnt(w *pb.BurntName) (Burnt, error) {
 	b := Burnt{Name: mesh.ClusterName(w.GetName()), Until: time.Unix(w.GetUntilUnix(), 0).UTC(), Evicted: w.GetEvicted()}
 	if len(w.GetRoots()) > maxRoots {
-		return b, fmt.Errorf("%d roots, %d at most", len(w.Roots), maxRoots)
+		return b, fmt.Errorf("%d roots (limit %d)", len(w.Roots), maxRoots)
 	}
 	for _, r := range w.GetRoots() {
 		id, err := rootID(r)
@@ -122,7 +122,7 @@ func (d *Document) checkRoots() error {
 	for _, r := range d.Roots {
 		switch other, ok := d.before(r); {
 		case !ok && r.Bridge != nil:
-			return fmt.Errorf("root %s has a bridge from nowhere", r.ID)
+			return fmt.Errorf("root %s has a bridge certificate but no previous root", r.ID)
 		case ok:
 			if err := checkBridge(r, other.Certificate); err != nil {
 				return fmt.Errorf("root %s: %w", r.ID, err)
@@ -143,13 +143,13 @@ func (d *Document) before(r Root) (*Root, bool) {
 func checkBridge(r Root, from *x509.Certificate) error {
 	b := r.Bridge
 	if b == nil {
-		return errors.New("its bridge is missing")
+		return errors.New("its bridge certificate is missing")
 	}
 	if !bytes.Equal(b.RawSubject, r.Certificate.RawSubject) || !bytes.Equal(b.RawSubjectPublicKeyInfo, r.Certificate.RawSubjectPublicKeyInfo) {
-		return errors.New("its bridge is another root's")
+		return errors.New("its bridge certificate belongs to another root")
 	}
 	if err := b.CheckSignatureFrom(from); err != nil {
-		return fmt.Errorf("its bridge: %w", err)
+		return fmt.Errorf("its bridge certificate: %w", err)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func TestBridge(t *testing.T) {
 		{"the true one", good.Roots[1].Bridge.Raw, ""},
 		{"none", nil, "missing"},
 		{"by somebody else", bridged(t, mallory, added).Root.Bridge.Raw, "bridge"},
-		{"to somebody else", bridged(t, old, mallory).Root.Bridge.Raw, "another root's"},
+		{"to somebody else", bridged(t, old, mallory).Root.Bridge.Raw, "belongs to another root"},
 		{"junk", []byte("x"), "bridge"},
 	}
 	for _, tt := range tests {

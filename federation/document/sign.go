@@ -30,7 +30,7 @@ type Sealed struct {
 func (s *Sealed) Wire() *pb.Signed { return s.wire }
 
 // ErrGap is a document that does not follow the one held: those between are missing.
-var ErrGap = errors.New("documents between are missing")
+var ErrGap = errors.New("intermediate documents are missing")
 
 // Alarm is a second document of a version already held, properly signed and with other content. Someone who has the
 // root signs two truths: the first is kept, and a person has to look.
@@ -40,7 +40,7 @@ type Alarm struct {
 }
 
 func (a *Alarm) Error() string {
-	return fmt.Sprintf("two federation documents %s, both signed: %x is held, %x was offered", a.Version, a.Held[:8], a.Offers[:8])
+	return fmt.Sprintf("two different signed federation documents have version %s: %x is stored, %x was received", a.Version, a.Held[:8], a.Offers[:8])
 }
 
 // Key is the private side of a root.
@@ -59,7 +59,7 @@ func sign(d *Document, keys []Key) (*Sealed, error) {
 		return nil, err
 	}
 	if len(payload) > MaxBytes {
-		return nil, fmt.Errorf("sign federation document %s: it has %d bytes, %d at most", d.Version, len(payload), MaxBytes)
+		return nil, fmt.Errorf("sign federation document %s: it has %d bytes (limit %d)", d.Version, len(payload), MaxBytes)
 	}
 	wire := &pb.Signed{Payload: payload}
 	digest := digest(payload)
@@ -78,11 +78,11 @@ func digest(payload []byte) [32]byte { return sha256.Sum256(append([]byte(domain
 // open decodes a signed document. Nothing is verified yet.
 func open(wire *pb.Signed) (*Sealed, error) {
 	if len(wire.GetSignatures()) > maxSignatures {
-		return nil, fmt.Errorf("federation document has %d signatures, %d at most", len(wire.GetSignatures()), maxSignatures)
+		return nil, fmt.Errorf("federation document has %d signatures (limit %d)", len(wire.GetSignatures()), maxSignatures)
 	}
 	for _, sig := range wire.GetSignatures() {
 		if len(sig.GetRootId()) != sha256.Size || len(sig.GetSignature()) > maxSignature {
-			return nil, fmt.Errorf("a signature of the federation document has %d bytes by a root of %d, %d by one of %d at most",
+			return nil, fmt.Errorf("federation document has a signature of %d bytes with a root ID of %d bytes (limits %d and %d)",
 				len(sig.GetSignature()), len(sig.GetRootId()), maxSignature, sha256.Size)
 		}
 	}
@@ -133,7 +133,7 @@ func Next(prev *Sealed, wire *pb.Signed) (*Sealed, error) {
 
 func follows(prev, s *Sealed) error {
 	if s.Federation != prev.Federation {
-		return fmt.Errorf("it is of federation %q, not of %q", s.Federation, prev.Federation)
+		return fmt.Errorf("it belongs to federation %q, not %q", s.Federation, prev.Federation)
 	}
 	if s.Version.Seq > prev.Version.Seq+1 {
 		return ErrGap
@@ -142,18 +142,18 @@ func follows(prev, s *Sealed) error {
 		return errors.New("it is not newer")
 	}
 	if string(s.PrevHash) != string(prev.Hash[:]) {
-		return errors.New("it names another document as the previous one")
+		return errors.New("its previous-document hash does not match")
 	}
 	if s.Authority().Name != prev.Authority().Name && s.Version.Term == prev.Version.Term {
-		return errors.New("it names another authority without a new term")
+		return errors.New("it changes the authority without starting a new term")
 	}
 	if !s.signedIn(prev.Document) {
-		return errors.New("no root that signs according to the previous document has signed it")
+		return errors.New("it is not signed by a signing root CA of the previous document")
 	}
 	for i := range s.Roots {
 		r := &s.Roots[i]
 		if _, known := prev.Root(r.ID[:]); !known && !s.signedBy(r) {
-			return fmt.Errorf("the new root %s has not signed it", r.ID)
+			return fmt.Errorf("it is not signed by the new root CA %s", r.ID)
 		}
 	}
 	return rotation.Follows(prev.Order(), s.Order())
@@ -173,9 +173,9 @@ func Conflict(held, prev *Sealed, wire *pb.Signed) error {
 	if s.Version == held.Version && (s.signedIn(held.Document) || prev != nil && s.signedIn(prev.Document)) {
 		err := &Alarm{Version: s.Version, Held: held.Hash, Offers: s.Hash}
 		return hint.Wrap(err,
-			"the root's key is in two hands, or the authority was restored from a copy while it ran; compare `isthmus cluster list` of both sides")
+			"the root CA key is in use in two places: it is compromised, or the authority was restored while still running; compare `isthmus cluster list` on both sides")
 	}
-	return fmt.Errorf("federation document %s: it is not the one held, and not signed by a root trusted then", s.Version)
+	return fmt.Errorf("federation document %s differs from the stored one and is not signed by a root CA trusted at that version", s.Version)
 }
 
 // Claimed decodes a signed document. Nothing of it is verified: it only says what it wants to be.
@@ -201,7 +201,7 @@ func Chain(wires []*pb.Signed, pins [][]byte, floor Version) ([]*Sealed, error) 
 		chain = append(chain, next)
 	}
 	if last := chain[len(chain)-1]; last.Version.Compare(floor) < 0 {
-		return nil, fmt.Errorf("federation document %s is older than %s, which the token was made with", last.Version, floor)
+		return nil, fmt.Errorf("federation document %s is older than version %s in the join token", last.Version, floor)
 	}
 	for _, s := range chain {
 		if s.Version.Compare(floor) < 0 {
@@ -213,7 +213,7 @@ func Chain(wires []*pb.Signed, pins [][]byte, floor Version) ([]*Sealed, error) 
 			}
 		}
 	}
-	return nil, errors.New("no federation document is signed by a root the token pins")
+	return nil, errors.New("no federation document is signed by a root CA that the join token pins")
 }
 
 // Stored verifies documents this cluster verified before it stored them: it finds damage, not fraud, for the first one
@@ -228,17 +228,17 @@ func Stored(wire *pb.Signed) (*Sealed, error) {
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("federation document %s: no root of its own has signed it", s.Version)
+	return nil, fmt.Errorf("federation document %s is not signed by any root CA that it lists", s.Version)
 }
 
 // Unmarshal decodes the signed form from a file or a message, bounded.
 func Unmarshal(data []byte) (*pb.Signed, error) {
 	if len(data) > MaxBytes+64<<10 {
-		return nil, fmt.Errorf("signed federation document has %d bytes, %d at most", len(data), MaxBytes+64<<10)
+		return nil, fmt.Errorf("signed federation document has %d bytes (limit %d)", len(data), MaxBytes+64<<10)
 	}
 	var wire pb.Signed
 	if err := proto.Unmarshal(data, &wire); err != nil {
-		return nil, fmt.Errorf("signed federation document does not decode: %w", err)
+		return nil, fmt.Errorf("cannot decode the signed federation document: %w", err)
 	}
 	return &wire, nil
 }

@@ -13,9 +13,9 @@ import (
 
 // Why the next document cannot be made, where a caller branches on it.
 var (
-	ErrMember  = errors.New("a cluster of this name is already a member")
-	ErrBurnt   = errors.New("this name is burnt")
-	ErrUnknown = errors.New("no cluster of this name is a member")
+	ErrMember  = errors.New("a cluster with this name is already a member")
+	ErrBurnt   = errors.New("this name is reserved")
+	ErrUnknown = errors.New("no member has this name")
 )
 
 // Codes of errors about whom something is done to.
@@ -71,19 +71,19 @@ func Admits(d *Document, name mesh.ClusterName, now time.Time) error {
 	}
 	if _, ok := d.Member(name); ok {
 		return hint.Wrapf(fmt.Errorf("admit cluster %q: %w", name, ErrMember),
-			"choose another name, or let the old cluster leave first: isthmus --cluster %s cluster leave", name)
+			"choose another name, or remove the old cluster first: isthmus --cluster %s cluster leave", name)
 	}
 	if _, ok := d.Link(name); ok {
-		return hint.Wrapf(fmt.Errorf("admit cluster %q: a link has that name", name), "choose another name, or end the link first: isthmus federation link remove %s", name)
+		return hint.Wrapf(fmt.Errorf("admit cluster %q: a trust-domain link has that name", name), "choose another name, or remove the link first: isthmus federation link remove %s", name)
 	}
 	for _, b := range d.Burnt {
 		if b.Name == name && !b.ended(d.Roots, now) {
 			return hint.Wrap(hint.Code(fmt.Errorf("admit cluster %q: %w until %s", name, ErrBurnt, b.Until.Format(time.RFC3339)), CodeBurnt),
-				"choose another name: certificates of the cluster that had it may still be valid")
+				"choose another name; certificates of the previous cluster with this name may still be valid")
 		}
 	}
 	if len(d.Members) >= MaxMembers {
-		return fmt.Errorf("admit cluster %q: the federation has %d members, %d at most", name, len(d.Members), MaxMembers)
+		return fmt.Errorf("admit cluster %q: the federation has %d members (limit %d)", name, len(d.Members), MaxMembers)
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func remove(prev *Sealed, key Key, burnt Burnt, now time.Time) (*Sealed, error) 
 	}
 	if m.Authority {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("remove cluster %q: it is the authority", burnt.Name), CodeAuthority),
-			"a federation cannot be without its authority; end the others' membership first")
+			"a federation needs its authority cluster; remove the other members first")
 	}
 	d := next(prev, now)
 	d.Members = slices.DeleteFunc(d.Members, func(m Member) bool { return m.Name == burnt.Name })
@@ -138,7 +138,7 @@ func Turn(prev *Sealed, key Key, order rotation.Order, added *Key, now time.Time
 	for _, want := range order.Roots {
 		i := slices.IndexFunc(known, func(r Root) bool { return r.ID == want.ID })
 		if i < 0 {
-			return nil, fmt.Errorf("federation document after %s: nobody has root %s", prev.Version, want.ID)
+			return nil, fmt.Errorf("federation document after %s: no certificate for root %s", prev.Version, want.ID)
 		}
 		root := known[i]
 		for state, s := range states {

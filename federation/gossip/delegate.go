@@ -29,20 +29,20 @@ func (delegate) MergeRemoteState([]byte, bool)   {}
 type alive struct{ list *List }
 
 func (a alive) NotifyAlive(n *memberlist.Node) (err error) {
-	defer foreign.Guard(a.list.config.Log, "gossip of a life", n.Name, &err)
+	defer foreign.Guard(a.list.config.Log, "gossip alive message", n.Name, &err)
 	c := mesh.ClusterName(n.Name)
 	t := a.list.config.Trust()
 	if t == nil {
-		return fmt.Errorf("this cluster is in no federation")
+		return fmt.Errorf("this cluster has not joined a federation")
 	}
 	if _, ok := t.Member(c); !ok {
 		return fmt.Errorf("cluster %.70q is not a member", n.Name)
 	}
 	if string(n.Addr.To16()) != string(addressOf(c).AsSlice()) || n.Port != port {
-		return fmt.Errorf("cluster %q has another address", c)
+		return fmt.Errorf("cluster %q announced an unexpected gossip address", c)
 	}
 	if len(n.Meta) > maxMeta {
-		return fmt.Errorf("cluster %q has %d bytes of metadata, %d at most", c, len(n.Meta), maxMeta)
+		return fmt.Errorf("cluster %q has %d bytes of metadata (limit %d)", c, len(n.Meta), maxMeta)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func (e events) NotifyLeave(n *memberlist.Node) {
 }
 
 func (e events) note(n *memberlist.Node, v verdict) {
-	defer foreign.Guard(e.list.config.Log, "gossip of a member", n.Name, nil)
+	defer foreign.Guard(e.list.config.Log, "gossip member event", n.Name, nil)
 	c := mesh.ClusterName(n.Name)
 	said, ok := e.list.heard(c, n.Meta)
 	e.list.note(c, func(s *sight) {
@@ -86,7 +86,7 @@ type ping struct{ list *List }
 func (ping) AckPayload() []byte { return nil }
 
 func (p ping) NotifyPingComplete(n *memberlist.Node, trip time.Duration, _ []byte) {
-	defer foreign.Guard(p.list.config.Log, "gossip of a round trip", n.Name, nil)
+	defer foreign.Guard(p.list.config.Log, "gossip ping result", n.Name, nil)
 	c := mesh.ClusterName(n.Name)
 	p.list.mu.Lock()
 	defer p.list.mu.Unlock()

@@ -87,7 +87,7 @@ func TestPanicsCostOnePeer(t *testing.T) {
 				l.refresh()
 				tt.run(t, l)
 				synctest.Wait()
-				if got := logged.String(); strings.Count(got, "panic while reading") != 1 || !strings.Contains(got, "peer=west") {
+				if got := logged.String(); strings.Count(got, "panic while parsing") != 1 || !strings.Contains(got, "peer=west") {
 					t.Errorf("the log is %q, want one panic of west", got)
 				}
 			})

@@ -77,7 +77,7 @@ func (m Meta) encode(c mesh.ClusterName, sign func([]byte) ([]byte, error)) ([]b
 	}
 	raw := append(append([]byte{format, byte(len(signature))}, signature...), payload...)
 	if len(signature) > maxSignature || len(raw) > maxMeta {
-		return nil, fmt.Errorf("node metadata has %d bytes with a signature of %d, %d and %d at most", len(raw), len(signature), maxMeta, maxSignature)
+		return nil, fmt.Errorf("node metadata has %d bytes with a signature of %d (limits %d and %d)", len(raw), len(signature), maxMeta, maxSignature)
 	}
 	return raw, nil
 }
@@ -86,10 +86,10 @@ func (m Meta) encode(c mesh.ClusterName, sign func([]byte) ([]byte, error)) ([]b
 func open(c mesh.ClusterName, raw []byte, verify func(c mesh.ClusterName, message, signature []byte) error) (Meta, error) {
 	r := foreign.New("node metadata", raw)
 	if len(raw) > maxMeta {
-		r.Fail("it has %d bytes, %d at most", len(raw), maxMeta)
+		r.Fail("it has %d bytes (limit %d)", len(raw), maxMeta)
 	}
 	if got := r.Byte("format"); got != format {
-		r.Fail("it has format %d, want %d", got, format)
+		r.Fail("it has format %d, expected %d", got, format)
 	}
 	signature := r.Bytes("signature", int(r.Byte("length of the signature")), maxSignature)
 	payload := r.Rest("payload")
@@ -109,7 +109,7 @@ func parse(payload []byte) (Meta, error) {
 	m.Incarnation, m.Term, m.Seq = r.Uvarint("incarnation"), r.Uvarint("term"), r.Uvarint("sequence")
 	count := r.Byte("number of gateways")
 	if count > maxGateways {
-		r.Fail("it has %d gateways, %d at most", count, maxGateways)
+		r.Fail("it has %d gateways (limit %d)", count, maxGateways)
 	}
 	for range count {
 		raw := r.Bytes("gateway", int(r.Byte("length of a gateway")), maxGateway)
@@ -118,7 +118,7 @@ func parse(payload []byte) (Meta, error) {
 		}
 		var g netip.AddrPort
 		if err := g.UnmarshalBinary(raw); err != nil || !g.IsValid() || g.Addr().Zone() != "" {
-			r.Fail("a gateway is no address")
+			r.Fail("invalid gateway address")
 		}
 		m.Gateways = append(m.Gateways, g)
 	}

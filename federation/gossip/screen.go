@@ -86,9 +86,9 @@ func screenPacket(b []byte) (messages int, err error) {
 // take fails r if a message of that kind and size is not to be taken.
 func take(r *foreign.Reader, kind messageKind, allowed kinds, body []byte) {
 	if most, ok := allowed[kind]; !ok {
-		r.Fail("messages of kind %d are not taken", kind)
+		r.Fail("unsupported message type %d", kind)
 	} else if len(body) > most {
-		r.Fail("a message of kind %d has %d bytes, %d at most", kind, len(body), most)
+		r.Fail("a message of kind %d has %d bytes (limit %d)", kind, len(body), most)
 	}
 }
 
@@ -98,7 +98,7 @@ func screenStream(from io.Reader, allowed kinds, nodes int) ([]byte, error) {
 	r := foreign.From("gossip stream", io.TeeReader(bufio.NewReader(from), &message), 1+maxMessage+nodes*maxNode)
 	kind := messageKind(r.Byte("kind"))
 	if _, ok := allowed[kind]; !ok {
-		r.Fail("messages of kind %d are not taken", kind)
+		r.Fail("unsupported message type %d", kind)
 	}
 	if kind != msgPushPull {
 		flat(r, allowed[kind])
@@ -107,7 +107,7 @@ func screenStream(from io.Reader, allowed kinds, nodes int) ([]byte, error) {
 	header := flat(r, maxMessage)
 	// Anything after the nodes would be state of the user, and there is none.
 	if n := header["nodes"]; n > uint64(nodes) || header["userstatelen"] != 0 {
-		r.Fail("it announces %d nodes and %d bytes of state, %d and none at most", n, header["userstatelen"], nodes)
+		r.Fail("it announces %d nodes and %d bytes of state (limits %d and 0)", n, header["userstatelen"], nodes)
 	}
 	for range header["nodes"] {
 		if flat(r, maxNode); r.Err() != nil {
@@ -131,7 +131,7 @@ func flat(r *foreign.Reader, most int) map[string]uint64 {
 		r.Fail("a map begins with %#x", count)
 	}
 	if count > maxFields {
-		r.Fail("a map has %d fields, %d at most", count, maxFields)
+		r.Fail("a map has %d fields (limit %d)", count, maxFields)
 	}
 	numbers := map[string]uint64{}
 	for i := 0; i < count && r.Err() == nil; i++ {

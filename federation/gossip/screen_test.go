@@ -91,7 +91,7 @@ func TestScreenPacket(t *testing.T) {
 		{"a compound in a compound", compound(ping, compound(ping)), 0, "kind 7 "},
 		{"a user's message", append([]byte{msgUser}, "hello"...), 0, "kind 8 "},
 		{"a full exchange", []byte{byte(msgPushPull), 0x80}, 0, "kind 6 "},
-		{"too long a message", packet(byte(msgSuspect), "From", make([]byte, maxMessage)), 0, "bytes, 512 at most"},
+		{"too long a message", packet(byte(msgSuspect), "From", make([]byte, maxMessage)), 0, "bytes (limit 512)"},
 		{"an empty part", compound(nil), 0, "a part is empty"},
 		{"fewer lengths than parts", []byte{byte(msgCompound), 200, 0, 1}, 0, "lengths of parts is short"},
 		{"a part beyond the end", []byte{byte(msgCompound), 1, 0, 9, 0}, 0, "part is short"},
@@ -144,12 +144,12 @@ func TestScreenStream(t *testing.T) {
 		{"two numbers of nodes", packet(byte(msgPushPull), "Nodes", uint32(1), "nodes", uint32(1<<20)), requests, "occurs twice"},
 		{"state of a user", exchange(0, 20<<20), requests, "20971520 bytes of state"},
 		{"fewer nodes than announced", exchange(2, 0, node), requests, "EOF"},
-		{"a node with too much", exchange(1, 0, packet(0, "Meta", make([]byte, maxMeta+1))[1:]), requests, "513 bytes, 512 at most"},
+		{"a node with too much", exchange(1, 0, packet(0, "Meta", make([]byte, maxMeta+1))[1:]), requests, "513 bytes (limit 512)"},
 		{"a node with too much of everything", exchange(1, 0, packet(0, "Meta", make([]byte, maxMeta), "Name", make([]byte, maxMeta), "Addr", make([]byte, 9))[1:]), requests, "a map has more than"},
 		{"lists in lists", append(exchange(1, 0), list...), requests, "a value begins with 0x91"},
 		{"a list in place of a map", []byte{byte(msgPushPull), 0x93, 1, 0, 0}, requests, "a map begins with 0x93"},
 		{"seventeen fields", []byte{byte(msgPing), 0xde, 0, 17}, requests, "17 fields"},
-		{"bytes that never come", []byte{byte(msgPing), 0x81, 0xa1, 'x', 0xc6, 0xff, 0xff, 0xff, 0xff}, requests, "bytes, 512 at most"},
+		{"bytes that never come", []byte{byte(msgPing), 0x81, 0xa1, 'x', 0xc6, 0xff, 0xff, 0xff, 0xff}, requests, "bytes (limit 512)"},
 		{"nothing", nil, requests, "EOF"},
 	}
 	for _, tt := range tests {

@@ -94,7 +94,7 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return net.IP(addressOf(t.self).AsSlice()), port, nil
 }
 
-var errNoName = errors.New("gossip routes by node name, and there is none")
+var errNoName = errors.New("gossip address has no node name")
 
 // WriteTo and DialTimeout have no name to route by.
 func (t *transport) WriteTo([]byte, string) (time.Time, error) { return time.Time{}, errNoName }
@@ -109,7 +109,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 	case name == "":
 		return time.Time{}, errNoName
 	case len(b) > maxPacket:
-		return time.Time{}, fmt.Errorf("packet has %d bytes, %d at most", len(b), maxPacket)
+		return time.Time{}, fmt.Errorf("packet has %d bytes (limit %d)", len(b), maxPacket)
 	case !t.member(name): // a ping may ask for its answer to go to any name
 		return time.Time{}, fmt.Errorf("cluster %.70q is not a member", name)
 	}
@@ -177,7 +177,7 @@ func (t *transport) refuse(peer mesh.ClusterName, err error) {
 	t.mu.Lock()
 	t.refused++
 	t.mu.Unlock()
-	t.told.Do(func() { t.config.Log.Warn("gossip of a member is dropped", "peer", peer, "err", err) })
+	t.told.Do(func() { t.config.Log.Warn("dropped gossip from a member", "peer", peer, "err", err) })
 }
 
 func (t *transport) connect(ctx context.Context, name mesh.ClusterName, kind byte) (net.Conn, error) {

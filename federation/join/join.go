@@ -132,7 +132,7 @@ func Join(ctx context.Context, c Config) (*Result, error) {
 		}
 	}
 	return nil, hint.Wrap(failed,
-		"check that this machine reaches the gateway, that the authority runs, and that no load balancer in between ends TLS")
+		"check that the authority cluster is running, that this control plane can reach its east-west gateway, and that no load balancer in between terminates TLS")
 }
 
 // again tells whether err may be gone at another gateway or a moment later.
@@ -200,7 +200,7 @@ func (j *joining) try(ctx context.Context, gateway string) (*Result, error) {
 		return nil, j.explain(err)
 	}
 	if !hmac.Equal(response.Mac, responseMAC(key, exp, request, response)) {
-		return nil, errors.New("the answer does not prove that the authority holds the token's secret")
+		return nil, errors.New("the response does not prove that the authority knows the join token's secret")
 	}
 	j.phase("admit")
 
@@ -217,14 +217,14 @@ func (j *joining) try(ctx context.Context, gateway string) (*Result, error) {
 // root, whose key the token pins; the leaf has to be the authority's control plane.
 func VerifyAuthority(t *pb.Token, chain []*x509.Certificate, now time.Time) error {
 	if len(chain) < 2 {
-		return errors.New("the server sent no root")
+		return errors.New("the server sent no root CA certificate")
 	}
 	root := chain[len(chain)-1]
 	pin := sha256.Sum256(root.RawSubjectPublicKeyInfo)
 	if !slices.ContainsFunc(t.RootPins, func(p []byte) bool { return string(p) == string(pin[:]) }) {
-		return fault(CodePin, "the gateway's address may belong to another federation, or a load balancer in between ends TLS: it has to pass TCP through. "+
-			"If the federation changed its root, make a new token",
-			"the server's root is not the one the token names, so this is not federation %q's authority", t.Federation)
+		return fault(CodePin, "the gateway address may belong to another federation, or a load balancer terminates TLS instead of passing TCP through. "+
+			"If the root CA was rotated, create a new join token",
+			"the server's root CA does not match the join token, so it is not the authority of federation %q", t.Federation)
 	}
 	td := mesh.TrustDomainOf(mesh.ClusterName(t.Authority), mesh.FederationName(t.Federation))
 	pem, err := anchor.Make([]*x509.Certificate{root}, []mesh.TrustDomain{td}, now)
@@ -243,7 +243,7 @@ func VerifyAuthority(t *pb.Token, chain []*x509.Certificate, now time.Time) erro
 		return err
 	}
 	if err != nil {
-		return fault(CodePin, "the token is for another gateway, or this machine's clock is wrong: compare `date` on both sides", "the server is not the authority %q: %w", t.Authority, err)
+		return fault(CodePin, "the join token is for another gateway, or a clock is wrong; compare `date` in both clusters", "the server is not the authority %q: %w", t.Authority, err)
 	}
 	return nil
 }
@@ -262,7 +262,7 @@ func admit(ctx context.Context, conn net.Conn, request *pb.AdmitRequest) (*pb.Ad
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer)))
 	if err != nil {
-		return nil, fmt.Errorf("make client: %w", err)
+		return nil, fmt.Errorf("create client: %w", err)
 	}
 	defer client.Close()
 	return joinrpc.NewJoinClient(client).Admit(ctx, request)
@@ -277,8 +277,8 @@ func (j *joining) explain(err error) error {
 		if reason := wire.Error(err); hint.CodeOf(reason) != "" {
 			return reason
 		}
-		return fault(CodeRefused, "it may have been revoked, or be of an authority that was founded anew; make a new one there: "+createCommand(j.token.Cluster, j.token.Rejoin),
-			"the authority does not accept the token for cluster %q", j.token.Cluster)
+		return fault(CodeRefused, "the token may be revoked, or the federation was recreated; create a new token on the authority cluster: "+createCommand(j.token.Cluster, j.token.Rejoin),
+			"the authority rejected the join token for cluster %q", j.token.Cluster)
 	}
 	return wire.Error(err)
 }
@@ -296,26 +296,26 @@ func (j *joining) verify(r *pb.AdmitResponse) (*Result, error) {
 	last := docs[len(docs)-1]
 	self := mesh.ClusterName(j.token.Cluster)
 	if string(last.Federation) != j.token.Federation {
-		return nil, fmt.Errorf("the document is of federation %q, the token of %q", last.Federation, j.token.Federation)
+		return nil, fmt.Errorf("the federation document is for federation %q, but the join token is for %q", last.Federation, j.token.Federation)
 	}
 	hash, err := ca.KeyHash(j.key)
 	if err != nil {
 		return nil, err
 	}
 	if m, ok := last.Member(self); !ok || m.IntermediateKey != hash {
-		return nil, fmt.Errorf("federation document %s does not have cluster %q with its key", last.Version, self)
+		return nil, fmt.Errorf("federation document %s does not list cluster %q with its key", last.Version, self)
 	}
 	id := sha256.Sum256(chain[1].RawSubjectPublicKeyInfo)
 	if _, ok := last.Root(id[:]); !ok {
-		return nil, fmt.Errorf("federation document %s does not list the root that signed the intermediate", last.Version)
+		return nil, fmt.Errorf("federation document %s does not list the root CA that signed the intermediate CA", last.Version)
 	}
 	td := mesh.TrustDomainOf(self, last.Federation)
 	if err := ca.CheckIntermediate(chain[0], chain[1], td, j.key, j.Now()); err != nil {
 		return nil, err
 	}
 	if j.Delegates && !ca.Delegates(chain[0]) {
-		return nil, hint.Wrap(errors.New("the authority gave an intermediate that SPIRE cannot sign below"),
-			"upgrade the authority's control plane, let this cluster be evicted there, and join with a new token; or join without SPIRE")
+		return nil, hint.Wrap(errors.New("the authority issued an intermediate CA that cannot sign a subordinate CA, which SPIRE requires"),
+			"upgrade the authority's control plane, evict this cluster there, and join with a new token; or join without SPIRE")
 	}
 	return &Result{Federation: last.Federation, Cluster: self, Chain: chain, Documents: docs}, nil
 }
@@ -323,13 +323,13 @@ func (j *joining) verify(r *pb.AdmitResponse) (*Result, error) {
 // parse reads the chain of an answer: intermediate and root.
 func parse(ders [][]byte) ([]*x509.Certificate, error) {
 	if len(ders) != 2 {
-		return nil, fmt.Errorf("the answer has %d certificates, want intermediate and root", len(ders))
+		return nil, fmt.Errorf("the response has %d certificates, expected the intermediate and root CAs", len(ders))
 	}
 	var out []*x509.Certificate
 	for _, der := range ders {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return nil, fmt.Errorf("certificate of the answer: %w", err)
+			return nil, fmt.Errorf("invalid certificate in the response: %w", err)
 		}
 		out = append(out, c)
 	}

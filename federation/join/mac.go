@@ -18,7 +18,7 @@ const exporterLabel = "EXPORTER-isthmus-join"
 // proxies; whoever terminates TLS in between has two sessions and two exporters.
 func exporter(state *tls.ConnectionState) ([]byte, error) {
 	if state.Version != tls.VersionTLS13 {
-		return nil, fmt.Errorf("TLS version %x, want 1.3", state.Version)
+		return nil, fmt.Errorf("TLS version %x, expected 1.3", state.Version)
 	}
 	return state.ExportKeyingMaterial(exporterLabel, nil, 32)
 }

@@ -134,7 +134,7 @@ func (m *MemberService) RenewFor(ctx context.Context, cluster mesh.ClusterName, 
 
 func (m *MemberService) renew(ctx context.Context, cluster mesh.ClusterName, registrar Registrar, r *pb.RenewRequest) (*pb.RenewResponse, error) {
 	if !m.mayRenew(cluster, registrar.Epoch(cluster)) {
-		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q renews its intermediate too often; try again in %v", cluster, renewEvery)
+		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q renews its intermediate CA too often; retry in %v", cluster, renewEvery)
 	}
 	key, err := ca.CheckRequest(r.GetCsr())
 	if err != nil {
@@ -148,7 +148,7 @@ func (m *MemberService) renew(ctx context.Context, cluster mesh.ClusterName, reg
 	for _, c := range chain {
 		out.Chain = append(out.Chain, c.Raw)
 	}
-	m.config.Log.Info("intermediate renewed", "cluster", cluster)
+	m.config.Log.Info("intermediate CA renewed", "cluster", cluster)
 	return out, nil
 }
 
@@ -170,13 +170,13 @@ func (m *MemberService) Move(ctx context.Context, r *pb.MoveRequest) (*pb.MoveRe
 	}
 	gateways, err := document.ParseGateways(r.GetGateways())
 	if err == nil && len(gateways) == 0 {
-		err = errors.New("a cluster without gateways is reached by nobody")
+		err = errors.New("a cluster needs at least one gateway address")
 	}
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	if !m.mayMove(cluster) {
-		return nil, status.Errorf(codes.ResourceExhausted, "the gateways of cluster %q move too often; try again in %v", cluster, moveEvery)
+		return nil, status.Errorf(codes.ResourceExhausted, "the gateways of cluster %q change too often; retry in %v", cluster, moveEvery)
 	}
 	if err := registrar.Move(ctx, cluster, gateways); err != nil {
 		return nil, wire.Status(err)

@@ -126,16 +126,16 @@ func (s *Server) Admit(ctx context.Context, r *pb.AdmitRequest) (*pb.AdmitRespon
 	}
 	p, err := s.config.Tokens.prove(exp, r)
 	if err != nil {
-		s.told.Do(func() { s.config.Log.Warn("join refused", "err", err) })
+		s.told.Do(func() { s.config.Log.Warn("join rejected", "err", err) })
 		return nil, refused()
 	}
 	if now := s.config.Now(); !s.config.Tokens.allow(p, now) || !s.limit.AllowN(now, 1) {
-		return nil, status.Error(codes.ResourceExhausted, "too many attempts to join; try again in a second")
+		return nil, status.Error(codes.ResourceExhausted, "too many join attempts; retry in a second")
 	}
 	// From here on the client holds the secret: it may be told what is wrong.
 	out, err := s.admit(ctx, admitter, p, r)
 	if err != nil {
-		s.config.Log.Warn("join refused", "cluster", p.rec.Cluster, "err", err)
+		s.config.Log.Warn("join rejected", "cluster", p.rec.Cluster, "err", err)
 		return nil, wire.Status(err)
 	}
 	response := &pb.AdmitResponse{Documents: out.Documents}
@@ -162,8 +162,8 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.
 		return nil, invalid(err)
 	}
 	if pinned := p.rec.Region; pinned != "" && r.Region != "" && r.Region != pinned {
-		err := fmt.Errorf("the token for cluster %q is for region %q, not %q", p.rec.Cluster, pinned, r.Region)
-		return nil, invalid(hint.Wrap(err, "omit --region, or create another token on the authority"))
+		err := fmt.Errorf("the join token for cluster %q is for region %q, not %q", p.rec.Cluster, pinned, r.Region)
+		return nil, invalid(hint.Wrap(err, "omit --region, or create another token on the authority cluster"))
 	}
 	// The name and the grants are the token's, whatever the request says.
 	a := Admission{
@@ -182,8 +182,8 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.
 	}
 	if err := s.config.Tokens.use(p, hash); err != nil {
 		if errors.Is(err, errUsed) {
-			return nil, fault(CodeUsed, "make a new one on the authority: "+createCommand(p.rec.Cluster, p.rec.Rejoin),
-				"the token for cluster %q was used already", p.rec.Cluster)
+			return nil, fault(CodeUsed, "create a new token on the authority cluster: "+createCommand(p.rec.Cluster, p.rec.Rejoin),
+				"the join token for cluster %q was already used", p.rec.Cluster)
 		}
 		if errors.Is(err, errRefused) {
 			return nil, refused()
@@ -194,7 +194,7 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.
 }
 
 func invalid(err error) error {
-	refusal := status.Error(codes.InvalidArgument, "request refused: "+err.Error())
+	refusal := status.Error(codes.InvalidArgument, "request rejected: "+err.Error())
 	return hint.Code(hint.Wrap(refusal, hint.Of(err)), CodeRefused)
 }
 
@@ -210,11 +210,11 @@ func exporterOf(ctx context.Context) ([]byte, error) {
 func tlsOf(ctx context.Context) (credentials.TLSInfo, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return credentials.TLSInfo{}, errors.New("call without a peer")
+		return credentials.TLSInfo{}, errors.New("request has no peer information")
 	}
 	info, ok := p.AuthInfo.(credentials.TLSInfo)
 	if !ok {
-		return credentials.TLSInfo{}, fmt.Errorf("call over %T, not TLS", p.AuthInfo)
+		return credentials.TLSInfo{}, fmt.Errorf("request over %T, not TLS", p.AuthInfo)
 	}
 	return info, nil
 }

@@ -73,28 +73,28 @@ func Decode(s string) (*pb.Token, error) {
 	again := "copy the whole token that `isthmus cluster token create` printed, from " + Prefix + " to the end"
 	rest, ok := strings.CutPrefix(s, Prefix)
 	if !ok {
-		return nil, fault(CodeMalformed, again, "this is not a token: it does not start with %s", Prefix)
+		return nil, fault(CodeMalformed, again, "invalid join token: it does not start with %s", Prefix)
 	}
 	if len(s) > maxToken {
-		return nil, fault(CodeMalformed, again, "this is not a token: it has %d characters, %d at most", len(s), maxToken)
+		return nil, fault(CodeMalformed, again, "invalid join token: it has %d characters (limit %d)", len(s), maxToken)
 	}
 	body, sum, ok := strings.Cut(rest, ".")
 	if !ok || len(sum) < 6 {
-		return nil, fault(CodeTruncated, again, "the token was cut short: its last part is missing")
+		return nil, fault(CodeTruncated, again, "the join token is truncated: its last part is missing")
 	}
 	data, err := base64.RawURLEncoding.Strict().DecodeString(body)
 	if err != nil {
-		return nil, fault(CodeMalformed, again, "the token is damaged: a character does not belong in it")
+		return nil, fault(CodeMalformed, again, "the join token is damaged: it contains an invalid character")
 	}
 	if checksum(data) != sum {
-		return nil, fault(CodeTruncated, again, "the token was cut short or changed: its checksum does not match")
+		return nil, fault(CodeTruncated, again, "the join token is truncated or modified: its checksum does not match")
 	}
 	var t pb.Token
 	if err := proto.Unmarshal(data, &t); err != nil {
-		return nil, fault(CodeMalformed, again, "the token is damaged: it does not decode")
+		return nil, fault(CodeMalformed, again, "the join token is damaged: it cannot be decoded")
 	}
 	if err := validate(&t); err != nil {
-		return nil, hint.Code(hint.Wrap(fmt.Errorf("the token is damaged: %w", err), again), CodeMalformed)
+		return nil, hint.Code(hint.Wrap(fmt.Errorf("the join token is damaged: %w", err), again), CodeMalformed)
 	}
 	return &t, nil
 }
@@ -117,11 +117,11 @@ func validate(t *pb.Token) error {
 		return err
 	}
 	if len(t.Id) != idLen || len(t.Secret) != keyLen || len(t.RootPins) == 0 || len(t.RootPins) > maxPins {
-		return errors.New("its id, secret or pins are incomplete")
+		return errors.New("its ID, secret or root CA pins are incomplete")
 	}
 	for _, p := range t.RootPins {
 		if len(p) != sha256.Size {
-			return errors.New("a pin is not a SHA-256")
+			return errors.New("a root CA pin is not a SHA-256 hash")
 		}
 	}
 	return document.CheckNamespaces(t.Namespaces)
@@ -131,17 +131,17 @@ func validate(t *pb.Token) error {
 // empty if the token decides.
 func check(t *pb.Token, self mesh.ClusterName, now time.Time) error {
 	if self != "" && self != mesh.ClusterName(t.Cluster) {
-		return fault(CodeOther, fmt.Sprintf("make one for this cluster, on the authority: isthmus cluster token create %s; "+
-			"or, where that name is burnt, let it join as %s by naming its control plane's socket: isthmus --admin SOCKET cluster join --token T", self, t.Cluster),
-			"the token is for cluster %q, this one is %q", t.Cluster, self)
+		return fault(CodeOther, fmt.Sprintf("create a token for this cluster on the authority cluster: isthmus cluster token create %s; "+
+			"or, if that name is reserved, join as %s through the control plane's admin socket: isthmus --admin SOCKET cluster join --token T", self, t.Cluster),
+			"the join token is for cluster %q, but this cluster is %q", t.Cluster, self)
 	}
 	if end := time.Unix(t.ExpiresUnix, 0); !now.Before(end) {
-		return fault(CodeExpired, "make a new one on the authority: "+createCommand(t.Cluster, t.Rejoin)+" (if it was made just now, this machine's clock is wrong)",
-			"the token for cluster %q expired %s ago, at %s", t.Cluster, now.Sub(end).Round(time.Second), end.UTC().Format(time.RFC3339))
+		return fault(CodeExpired, "create a new token on the authority cluster: "+createCommand(t.Cluster, t.Rejoin)+" (if the token is new, check this machine's clock)",
+			"the join token for cluster %q expired %s ago, at %s", t.Cluster, now.Sub(end).Round(time.Second), end.UTC().Format(time.RFC3339))
 	}
 	if len(t.Gateways) == 0 {
-		return fault(CodeMalformed, "give the authority a gateway address with `cluster init --gateway HOST:PORT`, then make a new token",
-			"the token for cluster %q names no gateway of the authority", t.Cluster)
+		return fault(CodeMalformed, "give the authority cluster a gateway address with `cluster init --gateway HOST:PORT`, then create a new token",
+			"the join token for cluster %q contains no gateway address of the authority", t.Cluster)
 	}
 	return nil
 }

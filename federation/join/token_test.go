@@ -118,7 +118,7 @@ func TestCheck(t *testing.T) {
 // TestBadTokenAsksNobody: a token that cannot be good makes no key and no connection.
 func TestBadTokenAsksNobody(t *testing.T) {
 	for _, test := range []struct{ why, token, code string }{
-		{"cut short", "isth1.", join.CodeTruncated},
+		{"truncated", "isth1.", join.CodeTruncated},
 		{"for another cluster", encode(t, nil), join.CodeOther},
 		{"expired", encode(t, func(t *pb.Token) { t.Cluster, t.ExpiresUnix = "north", 1 }), join.CodeExpired},
 	} {

@@ -93,7 +93,7 @@ func OpenTokens(dir *store.Dir, now func() time.Time) (*Tokens, error) {
 		var r record
 		if err := json.Unmarshal(data, &r); err != nil || r.ID != id || len(r.Key) != keyLen {
 			return nil, hint.Wrap(fmt.Errorf("token file %s is damaged", dir.Path(name)),
-				"delete it: that token can then no longer be used; make a new one")
+				"delete the file, which invalidates that token, and create a new token")
 		}
 		t.records[id] = &r
 	}
@@ -124,20 +124,20 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		return nil, err
 	}
 	if g.Rejoin && len(g.Namespaces) > 0 {
-		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q to join again: it keeps the namespaces it was granted", g.Cluster), "leave out --namespaces")
+		return nil, hint.Wrap(fmt.Errorf("create rejoin token for cluster %q: a rejoining cluster keeps its granted namespaces", g.Cluster), "omit --namespaces")
 	}
 	if err := document.CheckNamespaces(g.Namespaces); err != nil {
-		return nil, fmt.Errorf("make token for cluster %q: %w", g.Cluster, err)
+		return nil, fmt.Errorf("create token for cluster %q: %w", g.Cluster, err)
 	}
 	if err := document.CheckRegion(g.Region); err != nil {
-		return nil, fmt.Errorf("make token for cluster %q: %w", g.Cluster, err)
+		return nil, fmt.Errorf("create token for cluster %q: %w", g.Cluster, err)
 	}
 	if g.Life == 0 {
 		g.Life = DefaultLife
 	}
 	if g.Life < 0 || g.Life > MaxLife {
-		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q: a life of %v, %v at most", g.Cluster, g.Life, MaxLife),
-			"tokens are for use at once; --ttl 15m is enough")
+		return nil, hint.Wrap(fmt.Errorf("create token for cluster %q: lifetime %v exceeds the limit of %v", g.Cluster, g.Life, MaxLife),
+			"use a shorter --ttl, such as 15m")
 	}
 	authority := d.Authority()
 	out := &pb.Token{
@@ -154,8 +154,8 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		}
 	}
 	if len(out.Gateways) == 0 {
-		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q: the authority %q has no gateway address", g.Cluster, authority.Name),
-			"found the federation with --gateway HOST:PORT")
+		return nil, hint.Wrap(fmt.Errorf("create token for cluster %q: the authority %q has no gateway address", g.Cluster, authority.Name),
+			"create the federation with --gateway HOST:PORT")
 	}
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,
@@ -167,8 +167,8 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 		return nil, err
 	}
 	if len(t.records) >= maxTokens {
-		return nil, hint.Wrap(fmt.Errorf("make token for cluster %q: %d are remembered already", g.Cluster, maxTokens),
-			"revoke those that are not needed: isthmus cluster token list")
+		return nil, hint.Wrap(fmt.Errorf("create token for cluster %q: the limit of %d stored tokens is reached", g.Cluster, maxTokens),
+			"revoke unused tokens; list them with isthmus cluster token list")
 	}
 	if err := t.write(audit.TokenCreated, r, g.By); err != nil {
 		return nil, err
@@ -272,7 +272,7 @@ func (t *Tokens) RevokeAs(user audit.User, idOrCluster string) (int, error) {
 		}
 	}
 	if !known {
-		return 0, hint.Wrap(hint.Code(fmt.Errorf("no token has the id %q or is for a cluster of that name", idOrCluster), "not_found"), "isthmus cluster token list shows them")
+		return 0, hint.Wrap(hint.Code(fmt.Errorf("no join token has the ID or cluster name %q", idOrCluster), "not_found"), "list the tokens with isthmus cluster token list")
 	}
 	return n, nil
 }
@@ -294,8 +294,8 @@ func (t *Tokens) End() error {
 
 // Why a request is not admitted. Only errUsed is told apart on the wire, and only to who proved to hold the secret.
 var (
-	errRefused = errors.New("token unknown, expired, revoked or not proven")
-	errUsed    = errors.New("token was used already")
+	errRefused = errors.New("join token is unknown, expired or revoked, or its proof is invalid")
+	errUsed    = errors.New("join token was already used")
 )
 
 // proven is a request whose MAC was right.

@@ -41,13 +41,13 @@ type Serving struct {
 func (s *Serving) pair() (*tls.Certificate, error) {
 	if s.Profile == pb.Link_HTTPS_SPIFFE {
 		if s.Certificate != "" || s.Key != "" {
-			return nil, hint.Wrap(errors.New("serve the bundle: with profile https_spiffe the cluster shows a certificate of its own"), "leave out the certificate, or choose https_web")
+			return nil, hint.Wrap(errors.New("serve the bundle: profile https_spiffe uses the cluster's own certificate"), "omit the certificate, or use profile https_web")
 		}
 		return nil, nil
 	}
 	c, err := tls.X509KeyPair([]byte(s.Certificate), []byte(s.Key))
 	if err != nil {
-		return nil, hint.Wrap(fmt.Errorf("serve the bundle: certificate and key for https_web: %w", err), "give both as PEM, the certificate with its intermediates, as for any web server")
+		return nil, hint.Wrap(fmt.Errorf("serve the bundle: certificate and key for https_web: %w", err), "provide both in PEM format, and include the intermediate CAs in the certificate file")
 	}
 	return &c, nil
 }
@@ -107,7 +107,7 @@ func (e *Endpoint) Fault() error {
 
 func (e *Endpoint) failed(err error) {
 	if before := e.Fault(); before == nil || before.Error() != err.Error() { // it is tried again and again
-		e.config.Log.Error("the bundle is not served", "err", err, "hint", hint.Of(err))
+		e.config.Log.Error("cannot serve the SPIFFE bundle", "err", err, "hint", hint.Of(err))
 	}
 	e.fault.Store(&err)
 }
@@ -181,7 +181,7 @@ func (e *Endpoint) load() (s Serving, err error) {
 		err = json.Unmarshal(data, &s)
 	}
 	if err != nil {
-		return s, hint.Wrap(fmt.Errorf("%s: %w", e.config.Dir.Path(servingFile), err), "delete it, then say again where the bundle is to be served: isthmus federation serve-bundle")
+		return s, hint.Wrap(fmt.Errorf("%s: %w", e.config.Dir.Path(servingFile), err), "delete the file, then configure the bundle endpoint again with isthmus federation serve-bundle")
 	}
 	return s, nil
 }
@@ -253,12 +253,12 @@ func (e *Endpoint) start(l net.Listener) *server {
 func (e *Endpoint) answer(w http.ResponseWriter, r *http.Request) {
 	d := e.config.Document()
 	if d == nil {
-		http.Error(w, "this cluster is in no federation", http.StatusNotFound)
+		http.Error(w, "this cluster has not joined a federation", http.StatusNotFound)
 		return
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header().Set("Allow", "GET, HEAD")
-		http.Error(w, "GET the bundle", http.StatusMethodNotAllowed)
+		http.Error(w, "only GET and HEAD are allowed", http.StatusMethodNotAllowed)
 		return
 	}
 	td := mesh.TrustDomain(strings.TrimPrefix(r.URL.Path, "/"))

@@ -29,7 +29,7 @@ const fetchWithin = 10 * time.Second
 
 // ErrUnreached is in the chain of an error of Fetch if nobody answered: the other side may not be ready yet. After any other
 // error somebody answered with what cannot be taken.
-var ErrUnreached = errors.New("nobody answers")
+var ErrUnreached = errors.New("no response")
 
 // codeEndpoint is the code of an error about an endpoint that answers, but not with a bundle.
 const codeEndpoint = "endpoint_refused"
@@ -58,11 +58,11 @@ func Fetch(ctx context.Context, l *document.Link) (*bundle.Bundle, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		err := hint.Code(fmt.Errorf("link %q: the bundle endpoint answers %.100s", l.Name, response.Status), codeEndpoint)
+		err := hint.Code(fmt.Errorf("link %q: the bundle endpoint returned %.100s", l.Name, response.Status), codeEndpoint)
 		if to := response.Header.Get("Location"); to != "" {
-			return nil, hint.Wrapf(err, "it is not followed to another address; if %.300q is right, make the link with that", to)
+			return nil, hint.Wrapf(err, "redirects are not followed; if %.300q is correct, create the link with that URL", to)
 		}
-		return nil, hint.Wrap(err, "ask who runs that trust domain for the URL of its bundle endpoint")
+		return nil, hint.Wrap(err, "ask the operator of that trust domain for the URL of its bundle endpoint")
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, bundle.MaxBytes+1))
 	if err != nil {
@@ -70,7 +70,7 @@ func Fetch(ctx context.Context, l *document.Link) (*bundle.Bundle, error) {
 	}
 	b, err := Read(l.Bundle.TrustDomain, data)
 	if err != nil {
-		return nil, fmt.Errorf("link %q: the bundle endpoint answers with what cannot be taken: %w", l.Name, err)
+		return nil, fmt.Errorf("link %q: the bundle endpoint returned an invalid bundle: %w", l.Name, err)
 	}
 	return b, nil
 }
@@ -102,16 +102,16 @@ func failed(l *document.Link, err error) error {
 	var lookup *net.DNSError
 	var timeout net.Error
 	if errors.As(err, &network) && network.Op == "remote error" { // as crypto/tls calls an alert
-		err := hint.Code(fmt.Errorf("link %q: the bundle endpoint ends the handshake: %w", l.Name, err), codeEndpoint)
-		return hint.Wrap(err, "it has to answer whoever asks, without a certificate of the client")
+		err := hint.Code(fmt.Errorf("link %q: the bundle endpoint aborted the TLS handshake: %w", l.Name, err), codeEndpoint)
+		return hint.Wrap(err, "the bundle endpoint must not require a client certificate")
 	}
 	if network != nil || errors.As(err, &lookup) || errors.As(err, &timeout) && timeout.Timeout() || errors.Is(err, context.Canceled) || errors.Is(err, io.EOF) {
-		err := hint.Code(fmt.Errorf("link %q: %w at its bundle endpoint: %w", l.Name, ErrUnreached, err), "endpoint_unreached")
-		return hint.Wrap(err, "see whether the other side publishes its bundle there, and whether the authority's control plane may connect to it")
+		err := hint.Code(fmt.Errorf("link %q: %w from its bundle endpoint: %w", l.Name, ErrUnreached, err), "endpoint_unreached")
+		return hint.Wrap(err, "check that the other trust domain serves its bundle at that URL, and that the authority's control plane can connect to it")
 	}
-	err = hint.Code(fmt.Errorf("link %q: the bundle endpoint is not who it should be: %w", l.Name, err), codeEndpoint)
+	err = hint.Code(fmt.Errorf("link %q: cannot verify the bundle endpoint's certificate: %w", l.Name, err), codeEndpoint)
 	if l.Profile == pb.Link_HTTPS_WEB {
-		return hint.Wrap(err, "its certificate has to be one that web browsers take; a SPIRE server needs profile https_spiffe, unless it has such a certificate")
+		return hint.Wrap(err, "profile https_web requires a publicly trusted certificate; for a SPIRE server without one, use profile https_spiffe")
 	}
-	return hint.Wrapf(err, "ask who runs that trust domain whether the endpoint's ID is %s, and whether all of its roots are new; if so: isthmus federation link remove %s, and link it again with their newest bundle", l.EndpointID, l.Name)
+	return hint.Wrapf(err, "ask the operator of that trust domain whether the endpoint ID is %s and whether all root CAs were replaced; if so, run isthmus federation link remove %s and link again with the current bundle", l.EndpointID, l.Name)
 }

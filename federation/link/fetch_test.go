@@ -108,15 +108,15 @@ func TestFetch(t *testing.T) {
 	}{
 		{"https_spiffe", spire, handler, false, ""},
 		{"https_web", certificate(web, "https://localhost", "localhost"), handler, true, ""},
-		{"a web server that no browser takes", certificate(d, spireID, "localhost"), handler, true, "not who it should be"},
-		{"another identity of the domain", certificate(d, "spiffe://partner.test/ns/shop/sa/web"), handler, false, "not who it should be"},
-		{"somebody else who says to be that domain", certificate(other, spireID), handler, false, "not who it should be"},
-		{"a web server with https_spiffe", certificate(web, "https://localhost", "localhost"), handler, false, "not who it should be"},
+		{"a web server that no browser takes", certificate(d, spireID, "localhost"), handler, true, "cannot verify the bundle endpoint's certificate"},
+		{"another identity of the domain", certificate(d, "spiffe://partner.test/ns/shop/sa/web"), handler, false, "cannot verify the bundle endpoint's certificate"},
+		{"somebody else who says to be that domain", certificate(other, spireID), handler, false, "cannot verify the bundle endpoint's certificate"},
+		{"a web server with https_spiffe", certificate(web, "https://localhost", "localhost"), handler, false, "cannot verify the bundle endpoint's certificate"},
 		{"a redirect", spire, http.RedirectHandler("https://elsewhere.test/bundle", http.StatusFound), false, "302"},
 		{"no such page", spire, http.NotFoundHandler(), false, "404"},
-		{"no keys", spire, says([]byte(`{"keys":[]}`)), false, "no root"},
-		{"no JSON", spire, says([]byte(`<html>`)), false, "cannot be taken"},
-		{"no authority", spire, says(leafPEM), false, "not a certificate authority"},
+		{"no keys", spire, says([]byte(`{"keys":[]}`)), false, "no X.509 root CA"},
+		{"no JSON", spire, says([]byte(`<html>`)), false, "an invalid bundle"},
+		{"no authority", spire, says(leafPEM), false, "not a CA certificate"},
 		{"10 MB of keys", spire, says(bytes.Repeat(leafPEM, 10<<20/len(leafPEM))), false, "more than"},
 	} {
 		t.Run(test.why, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestNotForStrangers(t *testing.T) {
 	c, err := d.Certificate([]string{spireID})
 	must(t, err)
 	_, err = link.Fetch(t.Context(), linkTo(d, serve(t, c, http.NotFoundHandler(), tls.RequireAnyClientCert)))
-	if err == nil || errors.Is(err, link.ErrUnreached) || !strings.Contains(hint.Of(err), "without a certificate") {
+	if err == nil || errors.Is(err, link.ErrUnreached) || !strings.Contains(hint.Of(err), "must not require a client certificate") {
 		t.Errorf("got %v with hint %q", err, hint.Of(err))
 	}
 }

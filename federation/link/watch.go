@@ -90,7 +90,7 @@ func (w *Watched) Take(l *document.Link, b *bundle.Bundle, err error, now time.T
 			return &n, false
 		}
 		if take = l.Confirmed.IsZero() || b.Hash() != l.Bundle.Hash(); take && !n.changes.AllowN(now, 1) {
-			n.Err = hint.Wrapf(fmt.Errorf("link %q: its roots change too often", l.Name), "the newest ones are taken within %s; ask who runs that trust domain", changesEvery)
+			n.Err = hint.Wrapf(fmt.Errorf("link %q: its root CAs change too often", l.Name), "the latest root CAs are applied within %s; ask the operator of that trust domain why they change", changesEvery)
 			return &n, false
 		}
 		n.Answered = now
@@ -124,9 +124,9 @@ func Follows(l *document.Link, b *bundle.Bundle) error {
 	for _, c := range b.Roots {
 		offered = append(offered, mesh.RootID(sha256.Sum256(c.RawSubjectPublicKeyInfo)).String())
 	}
-	err := fmt.Errorf("link %q: the bundle endpoint answers with roots of which none is known: %s", l.Name, strings.Join(offered, ", "))
+	err := fmt.Errorf("link %q: the bundle endpoint returned only unknown root CAs: %s", l.Name, strings.Join(offered, ", "))
 	err = hint.Code(err, "roots_unknown")
-	return hint.Wrapf(err, "compare them with who runs that trust domain: so begins the SHA-256 of each root's public key; if they are right: isthmus federation link accept %s", l.Name)
+	return hint.Wrapf(err, "confirm these IDs (prefixes of the SHA-256 hash of each public key) with the operator of that trust domain, then run isthmus federation link accept %s", l.Name)
 }
 
 // State says how the link is.
@@ -158,8 +158,8 @@ func (w *Watched) Accepted(l *document.Link) (*bundle.Bundle, error) {
 	case l.Confirmed.IsZero():
 		return &l.Bundle, nil
 	}
-	err := hint.Code(fmt.Errorf("link %q: there are no other roots to accept", l.Name), CodeNothingOffered)
-	return nil, hint.Wrap(err, "its roots are trusted; isthmus federation link list shows how it is")
+	err := hint.Code(fmt.Errorf("link %q: there are no new root CAs to accept", l.Name), CodeNothingOffered)
+	return nil, hint.Wrap(err, "its root CAs are already trusted; see isthmus federation link list")
 }
 
 // Settled is w after its roots were accepted: the endpoint is asked again at once.

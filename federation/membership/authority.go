@@ -60,9 +60,9 @@ func (m *Membership) CreateToken(g join.Grant) (string, time.Time, error) {
 		return "", time.Time{}, Alone()
 	}
 	if !m.IsAuthority() {
-		err := fmt.Errorf("make token for cluster %q: this cluster is not the authority of federation %q", g.Cluster, d.Federation)
+		err := fmt.Errorf("create token for cluster %q: this cluster is not the authority of federation %q", g.Cluster, d.Federation)
 		return "", time.Time{}, hint.Code(hint.Wrapf(err,
-			"run it on the authority: isthmus --cluster %s cluster token create %s", d.Authority().Name, g.Cluster), "not_the_authority")
+			"run it on the authority cluster: isthmus --cluster %s cluster token create %s", d.Authority().Name, g.Cluster), "not_the_authority")
 	}
 	t, err := m.tokens.Create(d.Document, g)
 	if err != nil {
@@ -78,7 +78,7 @@ func (a *Authority) key(d *document.Document) (document.Key, error) {
 	root, _ := d.Root(id[:])
 	issuer := a.m.standing.Load().roots[id]
 	if issuer == nil {
-		return document.Key{}, fmt.Errorf("this cluster has no key of root %s, which signs according to the present federation document", id)
+		return document.Key{}, fmt.Errorf("this cluster does not have the key of the signing root CA %s", id)
 	}
 	return document.Key{Root: *root, Signer: issuer.Signer}, nil
 }
@@ -129,8 +129,8 @@ func (a *Authority) change(next func(*document.Sealed, document.Key) (*document.
 		return err
 	}
 	if now := a.m.roster.Current(); now.Hash != s.Hash {
-		err := fmt.Errorf("federation document %s does not count: cluster %q was made the authority meanwhile", s.Version, now.Authority().Name)
-		return hint.Code(hint.Wrapf(err, "try again there: isthmus --cluster %s", now.Authority().Name), "not_the_authority")
+		err := fmt.Errorf("federation document %s was discarded because cluster %q became the authority", s.Version, now.Authority().Name)
+		return hint.Code(hint.Wrapf(err, "retry on that cluster: isthmus --cluster %s", now.Authority().Name), "not_the_authority")
 	}
 	return nil
 }
@@ -186,7 +186,7 @@ func (a *Authority) certify(c mesh.ClusterName, key crypto.PublicKey) ([]*x509.C
 	id, _ := d.Order().Issuer(c)
 	root := a.m.standing.Load().roots[id]
 	if root == nil {
-		return nil, fmt.Errorf("certify cluster %q: this cluster has no key of root %s", c, id)
+		return nil, fmt.Errorf("issue intermediate CA for cluster %q: this cluster does not have the key of root CA %s", c, id)
 	}
 	member, ok := d.Member(c)
 	cert, err := newIntermediate(root, ok && member.Delegates, mesh.TrustDomainOf(c, d.Federation), key, a.m.now())
@@ -218,15 +218,15 @@ func (a *Authority) Renew(_ context.Context, c mesh.ClusterName, key crypto.Publ
 	}
 	member, ok := d.Member(c)
 	if !ok {
-		return nil, fmt.Errorf("renew intermediate of cluster %q: %w", c, document.ErrUnknown)
+		return nil, fmt.Errorf("renew intermediate CA of cluster %q: %w", c, document.ErrUnknown)
 	}
 	hash, err := ca.KeyHash(key)
 	if err != nil {
 		return nil, err
 	}
 	if d.Certified(member) != hash {
-		err := fmt.Errorf("renew intermediate of cluster %q: federation document %s has another key for it", c, d.Version)
-		return nil, hint.Code(hint.Wrapf(err, "renewal keeps the key; a cluster that was away when a forced rotation replaced it joins again: isthmus cluster token create %s --rejoin", c), "other_key")
+		err := fmt.Errorf("renew intermediate CA of cluster %q: federation document %s lists a different key for it", c, d.Version)
+		return nil, hint.Code(hint.Wrapf(err, "a cluster that was offline during a forced rotation must rejoin: isthmus cluster token create %s --rejoin", c), "other_key")
 	}
 	return a.certify(c, key)
 }

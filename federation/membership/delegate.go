@@ -32,7 +32,7 @@ func (m *Membership) foundingKey(delegates bool) (crypto.Signer, error) {
 // entered removes the key of the attempt: the intermediate's has its own file now. Callers hold m.mu.
 func (m *Membership) entered() {
 	if err := m.secrets.Remove(joiningKeyFile); err != nil {
-		m.log.Warn("leftover of the join", "err", err)
+		m.log.Warn("cannot remove a temporary file of the join", "err", err)
 	}
 }
 

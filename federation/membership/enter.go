@@ -103,7 +103,7 @@ func (m *Membership) Found(r FoundRequest) (*Founded, error) {
 	m.entered()
 	watch.lap("store")
 	out.Phases = watch.phases
-	m.log.Info("federation founded", "federation", r.Federation, "cluster", r.Cluster)
+	m.log.Info("federation created", "federation", r.Federation, "cluster", r.Cluster)
 	return out, nil
 }
 
@@ -122,7 +122,7 @@ func checkFound(r FoundRequest) (*document.Member, error) {
 		return nil, hint.Wrap(err, "choose a lower-case DNS label, for example east")
 	}
 	if err := r.Federation.Validate(); err != nil {
-		return nil, hint.Wrap(err, "choose a DNS name of yours, for example mesh.example.com")
+		return nil, hint.Wrap(err, "choose a DNS name that you own, for example mesh.example.com")
 	}
 	if err := document.CheckRegion(r.Region); err != nil {
 		return nil, err
@@ -282,15 +282,15 @@ func (m *Membership) Leave(ctx context.Context, goodbye func(context.Context) (t
 	}
 	if m.IsAuthority() {
 		err := fmt.Errorf("cluster %q is the authority of the federation and cannot leave it", s.self)
-		return time.Time{}, hint.Wrap(err, "let the other clusters leave, then delete this cluster's data")
+		return time.Time{}, hint.Wrap(err, "remove the other members first, then delete this cluster's data")
 	}
 	until, err = goodbye(ctx)
 	switch {
 	case err != nil && local:
-		m.log.Warn("the authority was not told that this cluster leaves", "err", err)
+		m.log.Warn("leaving the federation without notifying the authority", "err", err)
 	case err != nil:
-		err := fmt.Errorf("tell the authority that cluster %q leaves: %w", s.self, err)
-		return time.Time{}, hint.Wrapf(err, "try again when it answers, or leave without it: isthmus --cluster %s cluster leave --local", s.self)
+		err := fmt.Errorf("notify the authority that cluster %q is leaving: %w", s.self, err)
+		return time.Time{}, hint.Wrapf(err, "retry when the authority is reachable, or leave without it: isthmus --cluster %s cluster leave --local", s.self)
 	case until.IsZero():
 		until = burntUntil(m.now())
 	}

@@ -29,12 +29,12 @@ func (m *Membership) EvictAs(user audit.User, name mesh.ClusterName, reason stri
 	a := m.AuthorityAs(user)
 	if a == nil {
 		err := fmt.Errorf("evict cluster %q: this cluster is not the authority of federation %q", name, d.Federation)
-		return 0, burnt, hint.Code(hint.Wrapf(err, "run it on the authority: isthmus --cluster %s cluster evict %s; until then, to refuse it here alone: isthmus cluster block %s",
+		return 0, burnt, hint.Code(hint.Wrapf(err, "run it on the authority cluster: isthmus --cluster %s cluster evict %s; to block it in this cluster only: isthmus cluster block %s",
 			d.Authority().Name, name, name), "not_the_authority")
 	}
 	if name == d.Authority().Name {
 		err := hint.Code(fmt.Errorf("evict cluster %q: it is the authority", name), document.CodeAuthority)
-		return 0, burnt, hint.Wrap(err, "if its keys are in other hands, let another member take over first: isthmus --cluster MEMBER trust authority restore; then evict it there")
+		return 0, burnt, hint.Wrap(err, "if it is compromised, first restore the authority on another member: isthmus --cluster MEMBER trust authority restore; then evict it from there")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -90,7 +90,7 @@ func (m *Membership) Unblock(name mesh.ClusterName) error {
 }
 
 func noMember(err error) error {
-	return hint.Wrap(hint.Code(err, document.CodeNoMember), "isthmus cluster list shows the members")
+	return hint.Wrap(hint.Code(err, document.CodeNoMember), "list the members with isthmus cluster list")
 }
 
 // other makes sure that this cluster is a member and name another cluster.
@@ -101,7 +101,7 @@ func (m *Membership) other(name mesh.ClusterName, what string) (*document.Sealed
 	case d == nil || !member:
 		return nil, "", Alone()
 	case name == self:
-		err := hint.Code(fmt.Errorf("%s cluster %q: it is this cluster", what, name), codeSelf)
+		err := hint.Code(fmt.Errorf("%s cluster %q: a cluster cannot do this to itself", what, name), codeSelf)
 		return nil, "", hint.Wrap(err, "run it on another cluster with --cluster, or leave the federation: isthmus cluster leave")
 	}
 	return d, self, nil

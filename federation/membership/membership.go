@@ -192,11 +192,11 @@ func load(secrets *store.Dir, d *document.Sealed) (*standing, error) {
 	}
 	hosts := issuer.Certificate.PermittedURIDomains
 	if len(hosts) != 1 {
-		return nil, fmt.Errorf("%s is not an intermediate of one cluster", secrets.Path(intermediateFile))
+		return nil, fmt.Errorf("%s is not an intermediate CA for exactly one cluster", secrets.Path(intermediateFile))
 	}
 	self, ok := strings.CutSuffix(hosts[0], "."+string(d.Federation))
 	if !ok {
-		return nil, fmt.Errorf("%s is of %s, the documents are of federation %s", secrets.Path(intermediateFile), hosts[0], d.Federation)
+		return nil, fmt.Errorf("%s belongs to %s, but the federation documents belong to %s", secrets.Path(intermediateFile), hosts[0], d.Federation)
 	}
 	s := &standing{self: mesh.ClusterName(self), issuer: issuer, spare: spare}
 	if len(issuer.Chain) > 0 {
@@ -206,18 +206,18 @@ func load(secrets *store.Dir, d *document.Sealed) (*standing, error) {
 		return nil, err
 	}
 	if me, ok := d.Member(s.self); ok && me.Authority && s.roots[d.Order().Signer()] == nil {
-		return nil, fmt.Errorf("this cluster is the authority of %s: %s has no key of root %s, which signs", d.Federation, secrets.Path(""), d.Order().Signer())
+		return nil, fmt.Errorf("this cluster is the authority of %s, but %s does not contain the key of the signing root CA %s", d.Federation, secrets.Path(""), d.Order().Signer())
 	}
 	return s, nil
 }
 
 // ErrAlone is a question only a member can answer.
-var ErrAlone = errors.New("this cluster is in no federation")
+var ErrAlone = errors.New("this cluster has not joined a federation")
 
 // Alone is ErrAlone with what to do.
 func Alone() error {
 	return hint.Code(hint.Wrap(ErrAlone,
-		"found one: isthmus cluster init NAME --federation F; or join one: isthmus cluster join --token T"), "not_a_member")
+		"create a federation: isthmus cluster init NAME --federation F; or join one: isthmus cluster join --token T"), "not_a_member")
 }
 
 // Self is this cluster's name; false while it is alone.
@@ -275,7 +275,7 @@ func (m *Membership) present() (*derived, error) {
 	}
 	v, err := anchor.NewVerifier(trust.AnchorPEM, m.now)
 	if err != nil {
-		return nil, fmt.Errorf("verify with the anchors of document %d.%d: %w", trust.Term, trust.Seq, err)
+		return nil, fmt.Errorf("verify with the trust anchors of document %d.%d: %w", trust.Term, trust.Seq, err)
 	}
 	d := &derived{document: doc, standing: s, blocked: blocked, trust: trust, verifier: v.Believing(doc.Keys())}
 	d.issuing = issuingOf(doc.Document, s.issuer.Certificate)
@@ -285,7 +285,7 @@ func (m *Membership) present() (*derived, error) {
 	}
 	d.issuer = &ca.Issuer{Certificate: s.issuer.Certificate, Chain: above, Signer: s.issuer.Signer}
 	if err := m.addOwn(d); err != nil {
-		return nil, fmt.Errorf("make anchors of this cluster's own intermediate: %w", err)
+		return nil, fmt.Errorf("create trust anchors for this cluster's intermediate CA: %w", err)
 	}
 	if trust.Term == doc.Version.Term && trust.Seq == doc.Version.Seq { // else a newer one came in between
 		m.derived.Store(d)
@@ -314,7 +314,7 @@ func issuingOf(d *document.Document, intermediate *x509.Certificate) Issuing {
 func (m *Membership) look() *derived {
 	d, err := m.present()
 	if err != nil {
-		m.log.Error("local anchors cannot be made", "err", err)
+		m.log.Error("cannot create the local trust anchors", "err", err)
 	}
 	return d
 }
@@ -392,7 +392,7 @@ func (m *Membership) JoinCertificate() (*tls.Certificate, error) {
 	}
 	root, ok := d.document.Root(d.issuing.Root[:])
 	if !ok {
-		return nil, errors.New("this cluster's intermediate is by a root that is not trusted any more")
+		return nil, errors.New("this cluster's intermediate CA is signed by a root CA that is no longer trusted")
 	}
 	if r := d.document.Rotation; r != nil && len(d.issuer.Chain) > 1 && !r.Forced {
 		root, _ = d.document.Root(r.From[:])
@@ -409,9 +409,9 @@ func (m *Membership) refuseMember() error {
 		return nil
 	}
 	err := fmt.Errorf("this cluster is %q of federation %q: %w", s.self, d.Federation, roster.ErrMember)
-	fix := "leave it first: isthmus cluster leave"
+	fix := "leave that federation first: isthmus cluster leave"
 	if authority := d.Authority().Name; authority != s.self {
-		fix += fmt.Sprintf("; if it is to stay and has only lost its certificate, make another token: isthmus --cluster %s cluster token create %s --rejoin", authority, s.self)
+		fix += fmt.Sprintf("; if the cluster only needs a new certificate, create a rejoin token: isthmus --cluster %s cluster token create %s --rejoin", authority, s.self)
 	}
 	return hint.Code(hint.Wrap(err, fix), join.CodeMember)
 }

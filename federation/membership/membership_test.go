@@ -305,7 +305,7 @@ func TestRenewalsAreBounded(t *testing.T) {
 		_, err = f.client(m).Renew(t.Context(), &pb.RenewRequest{Csr: csr})
 		return err
 	}
-	if err := renew(west, key); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "another key") {
+	if err := renew(west, key); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "a different key") {
 		t.Errorf("renewal with a new key: %v, want refused", err)
 	}
 	limited := 0
@@ -365,7 +365,7 @@ func TestOnlyThePresentIntermediate(t *testing.T) {
 		must(t, err)
 		// With both in the chain, the one that signed decides.
 		_, err = m.Verifier().Verify([]*x509.Certificate{leaf, tt.intermediate, admitted.Chain[0]}, anchor.Client)
-		if (err == nil) != tt.ok || err != nil && !strings.Contains(err.Error(), "not the present one") {
+		if (err == nil) != tt.ok || err != nil && !strings.Contains(err.Error(), "not issued by the current intermediate CA") {
 			t.Errorf("%s: %v, want accepted %v", tt.reason, err, tt.ok)
 		}
 	}
@@ -442,7 +442,7 @@ func TestOpen(t *testing.T) {
 	}{
 		{"an aborted attempt leaves it alone", "", "", func(t *testing.T, dir string) { must(t, os.RemoveAll(dir+"/federation")) }},
 		{"the key is readable by others", "intermediate.key has mode 0644", "chmod 0600", func(t *testing.T, dir string) { must(t, os.Chmod(dir+"/trust/intermediate.key", 0o644)) }},
-		{"the root's key is a link", "root.key is a symbolic link", "put the file itself", func(t *testing.T, dir string) {
+		{"the root's key is a link", "root.key is a symbolic link", "replace the link with the file itself", func(t *testing.T, dir string) {
 			must(t, os.Rename(dir+"/trust/root.key", dir+"/root.key"))
 			must(t, os.Symlink(dir+"/root.key", dir+"/trust/root.key"))
 		}},

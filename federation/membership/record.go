@@ -72,5 +72,5 @@ func (m *Membership) Vouched(digest [32]byte, signature []byte) error {
 			return nil
 		}
 	}
-	return errors.New("no root that is or was trusted has signed it")
+	return errors.New("it is not signed by any current or former root CA")
 }

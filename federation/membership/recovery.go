@@ -75,7 +75,7 @@ func (m *Membership) loadRecovery() error {
 		backupFile: func(data []byte) error {
 			var b backupRecord
 			if err := json.Unmarshal(data, &b); err != nil {
-				return hint.Wrap(fmt.Errorf("%s is damaged: %w", m.secrets.Path(backupFile), err), "delete it, then make a new backup: isthmus trust authority backup --out FILE")
+				return hint.Wrap(fmt.Errorf("%s is damaged: %w", m.secrets.Path(backupFile), err), "delete the file, then create a new backup: isthmus trust authority backup --out FILE")
 			}
 			m.backup.Store(&b)
 			return nil
@@ -122,12 +122,12 @@ func (m *Membership) settle() {
 		m.sealed.Store(next)
 		m.guarded.Ring()
 		if err := m.secrets.Write(RecoveryFile, next.file); err != nil {
-			m.log.Error("the recovery file is not in its place yet; the next start tries again", "file", m.secrets.Path(nextRecoveryFile), "err", err)
+			m.log.Error("cannot move the new recovery file into place; will retry at the next start", "file", m.secrets.Path(nextRecoveryFile), "err", err)
 			return
 		}
 	}
 	if err := m.secrets.Remove(nextRecoveryFile); err != nil {
-		m.log.Warn("leftover of a recovery file", "err", err)
+		m.log.Warn("cannot remove a temporary recovery file", "err", err)
 	}
 }
 
@@ -175,7 +175,7 @@ func (m *Membership) TakeRecovery(file []byte) error {
 		return nil
 	}
 	if len(file) > store.MaxRecovery {
-		return fmt.Errorf("recovery file has %d bytes, %d at most", len(file), store.MaxRecovery)
+		return fmt.Errorf("recovery file has %d bytes (limit %d)", len(file), store.MaxRecovery)
 	}
 	if err := m.secrets.Write(RecoveryFile, file); err != nil {
 		return err
@@ -202,14 +202,14 @@ func (a *Authority) CheckKept(forced bool) error {
 	if next, err := a.prepared(forced); d == nil || next != nil || err != nil {
 		return err
 	}
-	why, fix := "", "make a backup first, and keep it away from this machine: isthmus trust authority backup --out FILE"
+	why, fix := "", "first create a backup and store it outside this cluster: isthmus trust authority backup --out FILE"
 	switch {
 	case s == nil || s.secret == nil:
-		why, fix = "there is no recovery file that could follow it", "make a new recovery secret: isthmus trust authority recovery"
+		why, fix = "there is no recovery file that can be updated with the new root CA", "create a new recovery secret: isthmus trust authority recovery"
 	case !s.secret.Made:
-		why = "a person chose the passphrase of the recovery file, so that no other cluster is given it"
+		why = "the recovery file has a user-chosen passphrase, so it is not copied to other clusters"
 	case len(d.Members) == 1:
-		why = "there is no other cluster to hold a recovery file"
+		why = "there is no other member to hold the recovery file"
 	default:
 		return nil
 	}
@@ -217,12 +217,12 @@ func (a *Authority) CheckKept(forced bool) error {
 }
 
 func notHeld(why, fix string) error {
-	return hint.Code(hint.Wrap(fmt.Errorf("rotate the root: nobody could replace the authority if it were lost then: %s", why), fix), CodeNotHeld)
+	return hint.Code(hint.Wrap(fmt.Errorf("cannot rotate the root CA, because the authority could not be restored afterwards: %s", why), fix), CodeNotHeld)
 }
 
 // NotHeld is the error of a rotation that was undone because no member has taken the recovery file in time.
 func NotHeld() error {
-	return notHeld("no other cluster has taken the recovery file with the new root", "see isthmus trust status for who is away; or make a backup, and rotate again: isthmus trust authority backup --out FILE")
+	return notHeld("no other member has received the recovery file with the new root CA", "find unreachable members with isthmus trust status; or create a backup and rotate again: isthmus trust authority backup --out FILE")
 }
 
 // prepared is the key of the root that the newest backup has for the next rotation; nil: none, or too old a one. Callers hold
@@ -266,8 +266,8 @@ func (a *Authority) Backup() (*Backup, error) {
 		return nil, Alone()
 	}
 	if s == nil || s.secret == nil {
-		return nil, hint.Wrap(hint.Code(errors.New("make a backup of the authority: there is no recovery file that could be made anew"), CodeNotHeld),
-			"make a new recovery secret: isthmus trust authority recovery")
+		return nil, hint.Wrap(hint.Code(errors.New("back up the authority: there is no recovery file that can be updated"), CodeNotHeld),
+			"create a new recovery secret: isthmus trust authority recovery")
 	}
 	if err := a.m.record(audit.Entry{Action: audit.Recovery, Object: "backup"}.By(a.user)); err != nil {
 		return nil, err
@@ -315,7 +315,7 @@ func (a *Authority) PutAway(hash [32]byte) error {
 	defer a.m.mu.Unlock()
 	b := a.m.offered
 	if b == nil || b.Hash != hash {
-		return hint.Wrap(errors.New("this backup is not the newest one that was made"), "make another one: isthmus trust authority backup --out FILE")
+		return hint.Wrap(errors.New("this backup is not the latest one"), "create another backup: isthmus trust authority backup --out FILE")
 	}
 	record := &backupRecord{Time: a.m.now().UTC()}
 	ids := b.Roots
@@ -327,7 +327,7 @@ func (a *Authority) PutAway(hash [32]byte) error {
 	}
 	data, err := json.Marshal(record)
 	if err != nil {
-		return fmt.Errorf("note a backup: %w", err)
+		return fmt.Errorf("record the backup: %w", err)
 	}
 	if b.next != nil {
 		if err := a.m.secrets.WriteKey(nextRootFile, b.next); err != nil {

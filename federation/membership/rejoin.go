@@ -41,8 +41,8 @@ func (m *Membership) mayJoin(token string) (again bool, err error) {
 	if member && t.GetCluster() == string(s.self) && t.GetFederation() == string(d.Federation) {
 		return true, nil
 	}
-	err = fmt.Errorf("the token lets member %q of federation %q join again, and this cluster is not that one", t.GetCluster(), t.GetFederation())
-	return false, hint.Code(hint.Wrapf(err, "use it on that cluster: isthmus --cluster %s cluster join --token -; for a new cluster make one without --rejoin", t.GetCluster()), join.CodeOther)
+	err = fmt.Errorf("the rejoin token is for member %q of federation %q, which is not this cluster", t.GetCluster(), t.GetFederation())
+	return false, hint.Code(hint.Wrapf(err, "use it on that cluster: isthmus --cluster %s cluster join --token -; for a new cluster, create a token without --rejoin", t.GetCluster()), join.CodeOther)
 }
 
 // reenter takes over another intermediate and another chain of documents. A crash leaves the old standing, and then the same
@@ -128,7 +128,7 @@ func (m *Membership) Former() *x509.Certificate {
 		if me, ok := d.Member(s.self); ok {
 			replaced, err := s.beside(d, me.IntermediateKey, m.now())
 			if err != nil {
-				m.log.Error("proxies that come back with a certificate from before the rotation are refused", "err", err)
+				m.log.Error("proxies that reconnect with a certificate from before the rotation will be rejected", "err", err)
 			}
 			if replaced != nil {
 				return replaced
@@ -143,7 +143,7 @@ func (m *Membership) former() *x509.Certificate {
 	certs, err := m.secrets.ReadCertificates(formerFile)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			m.log.Error("the former intermediate cannot be read: proxies that come back with a certificate by it are refused", "err", err)
+			m.log.Error("cannot read the previous intermediate CA; proxies that reconnect with a certificate from it will be rejected", "err", err)
 		}
 		return nil
 	}

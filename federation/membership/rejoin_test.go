@@ -99,9 +99,9 @@ func TestRejoinRefused(t *testing.T) {
 		code, hint string
 	}{
 		{"a token for who has left", create(join.Grant{Cluster: "gone", Rejoin: true}), "burnt", "under another name"},
-		{"a token for who never was there", create(join.Grant{Cluster: "south", Rejoin: true}), "not_a_member", "without --rejoin"},
+		{"a token for who never was there", create(join.Grant{Cluster: "south", Rejoin: true}), "not_a_member", "omit --rejoin"},
 		{"a token for the authority", create(join.Grant{Cluster: "east", Rejoin: true}), "is_authority", "trust authority restore"},
-		{"other grants", create(join.Grant{Cluster: "west", Rejoin: true, Namespaces: []string{"shop"}}), "", "leave out --namespaces"},
+		{"other grants", create(join.Grant{Cluster: "west", Rejoin: true, Namespaces: []string{"shop"}}), "", "omit --namespaces"},
 		{"a token for a new cluster on a member", use(west, token(join.Grant{Cluster: "south"})), join.CodeMember, "--rejoin"},
 		{"the token of another member", use(north, again), join.CodeOther, "--cluster west"},
 		{"on a cluster in no federation", use(f.open(t.TempDir()), again), join.CodeOther, "--cluster west"},

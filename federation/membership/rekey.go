@@ -167,7 +167,7 @@ func (m *Membership) endKeys() error {
 	next := *s
 	next.spare = nil
 	m.standing.Store(&next)
-	m.log.Info("other keys of the intermediate destroyed", "cluster", s.self)
+	m.log.Info("deleted unused intermediate CA keys", "cluster", s.self)
 	return nil
 }
 

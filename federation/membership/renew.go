@@ -33,7 +33,7 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 		var again <-chan time.Time
 		err := m.renewIfDue(ctx, ask)
 		if err := m.endKeys(); err != nil {
-			m.log.Error("a former key of the intermediate is left on this cluster's disk", "err", err)
+			m.log.Error("cannot delete a previous intermediate CA key", "err", err)
 		}
 		switch {
 		case err == nil:
@@ -42,12 +42,12 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 			return nil
 		case m.behind():
 			if pause == followAgain {
-				m.log.Warn("another root signs for this cluster now, and its intermediate is not renewed yet; trying again", "err", err)
+				m.log.Warn("cannot renew the intermediate CA under the new signing root CA, retrying", "err", err)
 			}
 			again = time.After(pause)
 			pause = min(2*pause, followMost)
 		default:
-			m.log.Warn("intermediate not renewed, next try in an hour", "err", err)
+			m.log.Warn("cannot renew the intermediate CA, retrying in an hour", "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -101,7 +101,7 @@ func (m *Membership) renewIfDue(ctx context.Context, ask func(context.Context, [
 		return err
 	}
 	if _, ok := d.Root(hash[:]); !ok {
-		return fmt.Errorf("renew intermediate of cluster %q: it is signed by a root the federation document does not list", s.self)
+		return fmt.Errorf("renew intermediate CA of cluster %q: it is signed by a root CA that the federation document does not list", s.self)
 	}
 	td := mesh.TrustDomainOf(s.self, d.Federation)
 	if err := ca.CheckIntermediate(chain[0], root, td, key.Public(), m.now()); err != nil {
@@ -131,7 +131,7 @@ func (m *Membership) takeIntermediate(s *standing, issuer *ca.Issuer, root mesh.
 	}
 	m.standing.Store(next)
 	m.renewed.Ring()
-	m.log.Info("intermediate renewed", "cluster", s.self, "root", root.String(), "expires", issuer.Certificate.NotAfter)
+	m.log.Info("intermediate CA renewed", "cluster", s.self, "root", root.String(), "expires", issuer.Certificate.NotAfter)
 	return nil
 }
 
@@ -143,16 +143,16 @@ func askAuthority(ctx context.Context, self mesh.ClusterName, key crypto.Signer,
 	}
 	ders, err := ask(ctx, csr)
 	if err != nil {
-		return nil, fmt.Errorf("ask the authority to renew the intermediate of cluster %q: %w", self, err)
+		return nil, fmt.Errorf("request a new intermediate CA for cluster %q from the authority: %w", self, err)
 	}
 	if len(ders) != 2 {
-		return nil, fmt.Errorf("the authority answered with %d certificates, want intermediate and root", len(ders))
+		return nil, fmt.Errorf("the authority returned %d certificates, expected the intermediate and root CAs", len(ders))
 	}
 	var chain []*x509.Certificate
 	for _, der := range ders {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
-			return nil, fmt.Errorf("certificate of the authority's answer: %w", err)
+			return nil, fmt.Errorf("invalid certificate from the authority: %w", err)
 		}
 		chain = append(chain, c)
 	}

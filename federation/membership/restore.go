@@ -15,7 +15,7 @@ import (
 )
 
 // ErrMoved is a federation document that was the present one when something was decided by it, and is not any more.
-var ErrMoved = errors.New("there is another federation document meanwhile")
+var ErrMoved = errors.New("the federation document changed during the operation")
 
 // OpenedRecovery is a recovery file that a passphrase has opened.
 type OpenedRecovery struct {
@@ -36,7 +36,7 @@ func (m *Membership) OpenRecovery(file []byte, passphrase string) (*OpenedRecove
 		s := m.sealed.Load()
 		if s == nil {
 			err := hint.Code(errors.New("restore the authority: this cluster holds no recovery file"), CodeNotHeld)
-			return nil, hint.Wrap(err, "give one: isthmus trust authority restore --from FILE; members hold one only if its passphrase was not chosen by a person")
+			return nil, hint.Wrap(err, "pass a backup: isthmus trust authority restore --from FILE; members hold a copy only if its passphrase was generated")
 		}
 		file = s.file
 	}
@@ -74,11 +74,11 @@ func (o *OpenedRecovery) usable(d *document.Sealed) ([]*ca.Issuer, error) {
 	case signs:
 		return out, nil
 	case !related:
-		err := hint.Code(fmt.Errorf("the recovery file is of another federation than %q", d.Federation), "recovery_foreign")
-		return nil, hint.Wrapf(err, "take the file that was made on the authority of %s", d.Federation)
+		err := hint.Code(fmt.Errorf("the recovery file does not belong to federation %q", d.Federation), "recovery_foreign")
+		return nil, hint.Wrapf(err, "use a recovery file from the authority of %s", d.Federation)
 	}
-	err := hint.Code(fmt.Errorf("the recovery file is too old: root %s signs now, which it does not hold", d.Order().Signer()), "recovery_too_old")
-	return nil, hint.Wrap(err, "take a newer one; other members may hold one: isthmus --cluster MEMBER trust authority restore")
+	err := hint.Code(fmt.Errorf("the recovery file is too old: it does not contain the signing root CA %s", d.Order().Signer()), "recovery_too_old")
+	return nil, hint.Wrap(err, "use a newer file; other members may hold one: isthmus --cluster MEMBER trust authority restore")
 }
 
 // Restore makes this cluster the authority, above the document at, which has to be the present one. Nothing is changed by a
@@ -100,8 +100,8 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 		return nil, err
 	}
 	if r := at.Rotation; forwardOnly && r != nil && !holds(roots, r.To) {
-		err := hint.Code(fmt.Errorf("the recovery file does not hold root %s, to which a rotation leads: it cannot go forward", r.To), "recovery_too_old")
-		return nil, hint.Wrap(err, "take a newer one; or restore without --forward-only, and undo the rotation: isthmus trust abort")
+		err := hint.Code(fmt.Errorf("the recovery file does not contain the new root CA %s, so the rotation cannot continue", r.To), "recovery_too_old")
+		return nil, hint.Wrap(err, "use a newer file; or restore without --forward-only and roll back the rotation: isthmus trust abort")
 	}
 	defer func() {
 		if err != nil {
@@ -143,7 +143,7 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 	if m.roster.Current().Hash != next.Hash {
 		return nil, ErrMoved
 	}
-	m.log.Info("this cluster is the authority now", "cluster", s.self, "before", at.Authority().Name, "version", next.Version.String(), "phase", next.Order().Phase().String())
+	m.log.Info("this cluster is now the authority", "cluster", s.self, "before", at.Authority().Name, "version", next.Version.String(), "phase", next.Order().Phase().String())
 	return next, nil
 }
 
@@ -177,8 +177,8 @@ func (m *Membership) standDown() {
 	if s == nil || len(s.roots) == 0 || m.IsAuthority() {
 		return
 	}
-	m.log.Warn("another cluster is the authority now", "cluster", s.self, "authority", m.roster.Current().Authority().Name)
+	m.log.Warn("another cluster is now the authority", "cluster", s.self, "authority", m.roster.Current().Authority().Name)
 	if err := errors.Join(m.destroyRoots(), m.dropBackup(), m.tokens.End()); err != nil {
-		m.log.Error("something of the authority is left on this cluster's disk", "err", err)
+		m.log.Error("cannot delete the former authority's files from this cluster", "err", err)
 	}
 }

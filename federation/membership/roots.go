@@ -85,7 +85,7 @@ func (m *Membership) destroyRoots() error {
 		if listed(id) {
 			return nil
 		}
-		m.log.Info("key of a root destroyed", "root", mesh.RootID(id).String())
+		m.log.Info("deleted a root CA key", "root", mesh.RootID(id).String())
 		return m.secrets.Remove(name)
 	})
 	if slices.ContainsFunc(slices.Collect(maps.Keys(s.roots)), func(id mesh.RootID) bool { return !listed(id) }) {

@@ -27,7 +27,7 @@ func (a *Authority) Rotate(r rotation.Rotation) (begun *rotation.Rotation, err e
 	r.Started = now.UTC().Truncate(time.Second)
 	for _, c := range r.Canaries {
 		if _, ok := d.Member(c); !ok {
-			return nil, fmt.Errorf("rotate the root with canary %q: %w", c, document.ErrUnknown)
+			return nil, fmt.Errorf("rotate the root CA with canary %q: %w", c, document.ErrUnknown)
 		}
 	}
 	if _, err := d.Order().Begin(r, mesh.RootID{}); err != nil {
@@ -64,7 +64,7 @@ func (a *Authority) Rotate(r rotation.Rotation) (begun *rotation.Rotation, err e
 	}
 	sealed := a.m.sealed.Load()
 	if sealed == nil || sealed.secret == nil {
-		return nil, notHeld("there is no recovery file that could follow it", "make a new recovery secret: isthmus trust authority recovery")
+		return nil, notHeld("there is no recovery file that can be updated with the new root CA", "create a new recovery secret: isthmus trust authority recovery")
 	}
 	if err := a.m.seal(sealed.secret, d, old, issuer); err != nil {
 		return nil, err
@@ -78,9 +78,9 @@ func (a *Authority) Rotate(r rotation.Rotation) (begun *rotation.Rotation, err e
 		return nil, err
 	}
 	if err := a.m.secrets.Remove(nextRootFile); err != nil {
-		a.m.log.Warn("the key of the new root is there twice", "err", err)
+		a.m.log.Warn("cannot remove a duplicate of the new root CA key", "err", err)
 	}
-	a.m.log.Info("rotation of the root begun", "rotation", r.ID, "from", key.Root.ID.String(), "to", added.Root.ID.String())
+	a.m.log.Info("root CA rotation started", "rotation", r.ID, "from", key.Root.ID.String(), "to", added.Root.ID.String())
 	return order.Rotation, nil
 }
 
@@ -128,8 +128,8 @@ func (a *Authority) turn(keys map[mesh.ClusterName][32]byte, step func(rotation.
 	}
 	next := a.m.standing.Load().roots[order.Signer()]
 	if next == nil {
-		err := fmt.Errorf("phase %s of the rotation: this cluster has no key of root %s, which would sign then", order.Phase(), order.Signer())
-		return hint.Wrap(err, "the authority was restored from a file without it; isthmus trust status shows where the rotation can go")
+		err := fmt.Errorf("cannot enter rotation phase %s: this cluster does not have the key of root CA %s", order.Phase(), order.Signer())
+		return hint.Wrap(err, "the authority was restored from a recovery file without that key; see isthmus trust status for the remaining options")
 	}
 	if s := a.m.sealed.Load(); order.Rotation == nil && s != nil && s.secret != nil {
 		if err := a.m.seal(s.secret, d, next); err != nil {
@@ -152,7 +152,7 @@ func (a *Authority) turn(keys map[mesh.ClusterName][32]byte, step func(rotation.
 	if err != nil {
 		return err
 	}
-	a.m.log.Info("rotation of the root", "phase", order.Phase().String(), "epoch", order.Epoch)
+	a.m.log.Info("root CA rotation entered a new phase", "phase", order.Phase().String(), "epoch", order.Epoch)
 	if order.Rotation == nil {
 		return a.m.destroyRoots()
 	}
@@ -177,7 +177,7 @@ func (a *Authority) allKeys(d *document.Sealed, keys map[mesh.ClusterName][32]by
 		}
 	}
 	if len(without) > 0 {
-		a.m.log.Warn("clusters that were away when intermediates were given other keys have to join again", "clusters", without)
+		a.m.log.Warn("clusters that were offline while intermediate CA keys were replaced must rejoin", "clusters", without)
 	}
 	return all, nil
 }

@@ -79,7 +79,7 @@ const (
 func ReadPulse(now time.Time, p *pb.Pulse) (*Pulse, error) {
 	ago := time.Duration(p.GetAgo()) * time.Second
 	if ago > 2*PulsePeriod {
-		return nil, fmt.Errorf("read pulse: it is %s old, and there are newer ones", ago)
+		return nil, fmt.Errorf("read cluster health summary: it is out of date, with an age of %s", ago)
 	}
 	out := &Pulse{At: now.Add(-ago)}
 	for _, end := range []struct {
@@ -88,7 +88,7 @@ func ReadPulse(now time.Time, p *pb.Pulse) (*Pulse, error) {
 	}{{p.GetCertificateEnds(), &out.CertificateEnds}, {p.GetIntermediateEnds(), &out.IntermediateEnds}, {p.GetRootEnds(), &out.RootEnds}} {
 		switch {
 		case end.minutes > lastMinutes:
-			return nil, fmt.Errorf("read pulse: something ends %d minutes after 1970", end.minutes)
+			return nil, fmt.Errorf("read cluster health summary: invalid expiry time, %d minutes after 1970", end.minutes)
 		case end.minutes > 0:
 			*end.to = time.Unix(int64(end.minutes)*60, 0)
 		}
@@ -107,13 +107,13 @@ func ReadPulse(now time.Time, p *pb.Pulse) (*Pulse, error) {
 		p.GetFindings().GetErrors(), p.GetFindings().GetWarnings(),
 	} {
 		if n > mostThings {
-			return nil, fmt.Errorf("read pulse: %d of something are more than there can be", n)
+			return nil, fmt.Errorf("read cluster health summary: implausible count %d", n)
 		}
 	}
 	if c := p.GetCalls(); c != nil {
 		out.Calls = &PulseCalls{c.GetNumber(), c.GetFailed(), time.Duration(c.GetP99Ms()) * time.Millisecond}
 		if c.GetNumber() > mostCalls || c.GetFailed() > c.GetNumber() || out.Calls.P99 > longestP99 {
-			return nil, fmt.Errorf("read pulse: %d of %d calls failed, and they took %s", c.GetFailed(), c.GetNumber(), out.Calls.P99)
+			return nil, fmt.Errorf("read cluster health summary: implausible values: %d of %d requests failed, p99 latency %s", c.GetFailed(), c.GetNumber(), out.Calls.P99)
 		}
 	}
 	return out, nil

@@ -20,7 +20,7 @@ const maxServices = 10_000
 const mostCalls = 1 << 44
 
 // ErrNumbering is the error of a digest about another list of services than the one held. The next one may be right.
-var ErrNumbering = errors.New("the digest is about another catalogue than the one held")
+var ErrNumbering = errors.New("the metrics summary refers to a different catalogue version")
 
 // Row is what has newly been counted of one series.
 type Row struct {
@@ -71,7 +71,7 @@ func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (
 	d := &pb.Digest{}
 	for _, part := range [][]byte{response.GetDigest(), response.GetOwn()} {
 		if err := (proto.UnmarshalOptions{Merge: true}).Unmarshal(part, d); err != nil {
-			return Reading{}, fmt.Errorf("read digest of cluster %q: %w", from.Name, err)
+			return Reading{}, fmt.Errorf("read metrics summary of cluster %q: %w", from.Name, err)
 		}
 	}
 	out := Reading{At: now.Add(-time.Duration(d.AgoMs) * time.Millisecond), Period: time.Duration(response.GetPeriodMs()) * time.Millisecond, Rest: int(d.Rest)}
@@ -80,7 +80,7 @@ func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (
 		catalogue = &from.Before
 	}
 	if d.Numbering != catalogue.numbering {
-		return out, fmt.Errorf("read digest of cluster %q: %w", from.Name, ErrNumbering)
+		return out, fmt.Errorf("read metrics summary of cluster %q: %w", from.Name, ErrNumbering)
 	}
 	if d.AgoMs > 0 && !r.past {
 		if r.begun && now.Sub(r.at) < time.Duration(kept)*slice {

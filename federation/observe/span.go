@@ -47,7 +47,7 @@ func ReadSpan(trace traffic.TraceID, s *pb.Span) (traffic.Span, error) {
 		out.Tags = append(out.Tags, traffic.Label{Name: t.GetName(), Value: t.GetValue()})
 	}
 	if copy(out.ID[:], s.GetId()) != len(s.GetId()) || copy(out.Parent[:], s.GetParent()) != len(s.GetParent()) || s.GetCode() > math.MaxUint16 {
-		return traffic.Span{}, fmt.Errorf("span %.20x below %.20x with code %d", s.GetId(), s.GetParent(), s.GetCode())
+		return traffic.Span{}, fmt.Errorf("invalid span %.20x with parent %.20x and status %d", s.GetId(), s.GetParent(), s.GetCode())
 	}
 	return out, out.Validate()
 }

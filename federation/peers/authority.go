@@ -33,7 +33,7 @@ func (c *Core) Leave(ctx context.Context, local bool) (burntUntil time.Time, err
 func (c *Core) authority(protocol string) (*grpc.ClientConn, error) {
 	trust := c.membership.Trust()
 	if trust == nil {
-		return nil, errors.New("this cluster is in no federation")
+		return nil, errors.New("this cluster has not joined a federation")
 	}
 	for _, member := range trust.Members {
 		if !member.Authority {
@@ -45,8 +45,8 @@ func (c *Core) authority(protocol string) (*grpc.ClientConn, error) {
 			}))
 		return grpc.NewClient("passthrough:///"+string(member.Name), options...)
 	}
-	err := errors.New("this cluster has blocked the authority, so it asks it for nothing")
-	return nil, hint.Wrap(err, "isthmus cluster list shows which one it is; isthmus cluster unblock NAME")
+	err := errors.New("this cluster has blocked the authority and cannot send it requests")
+	return nil, hint.Wrap(err, "find the authority with isthmus cluster list, then run isthmus cluster unblock NAME")
 }
 
 // renew asks the authority for a new intermediate. By the old one it is no member to anything but catching up, if the root
@@ -67,7 +67,7 @@ func (c *Core) renew(ctx context.Context, csr []byte) ([][]byte, error) {
 	}
 	answer, err := ask(ctx, &joinpb.RenewRequest{Csr: csr})
 	if err != nil {
-		return nil, fmt.Errorf("renew this cluster's intermediate at the authority: %w", err)
+		return nil, fmt.Errorf("renew this cluster's intermediate CA at the authority: %w", err)
 	}
 	return answer.GetChain(), nil
 }
@@ -76,7 +76,7 @@ func (c *Core) renew(ctx context.Context, csr []byte) ([][]byte, error) {
 func (c *Core) Move(ctx context.Context, gateways []string) error {
 	trust := c.membership.Trust()
 	if trust == nil {
-		return errors.New("this cluster is in no federation")
+		return errors.New("this cluster has not joined a federation")
 	}
 	to, err := document.ParseGateways(gateways)
 	if err != nil {
@@ -94,7 +94,7 @@ func (c *Core) Move(ctx context.Context, gateways []string) error {
 	}
 	defer func() { _ = conn.Close() }()
 	if _, err := joinrpc.NewMembershipClient(conn).Move(ctx, &joinpb.MoveRequest{Gateways: gateways}); err != nil {
-		return fmt.Errorf("tell the authority where this cluster's gateways are: %w", err)
+		return fmt.Errorf("report this cluster's gateway addresses to the authority: %w", err)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func (c *Core) followDocument(ctx context.Context) error {
 		}
 		if _, member := c.membership.Self(); !member {
 			if err := c.publisher.Forget(); err != nil {
-				c.log.Error("the own catalogue stays on disk after leaving", "err", err)
+				c.log.Error("cannot delete this cluster's catalogue after leaving the federation", "err", err)
 			}
 		}
 		c.tunnel.TrustChanged()
@@ -64,9 +64,9 @@ func (c *Core) takeDocuments(from mesh.ClusterName, chain []*docpb.Signed) error
 		}
 		alarm := errors.As(err, new(*document.Alarm))
 		if c.refused.note(from, err) {
-			message := "federation document of a member refused"
+			message := "rejected a federation document from a member"
 			if alarm {
-				message = "two federation documents of one version, both signed: keeping the first"
+				message = "two different signed federation documents have the same version, keeping the first"
 				c.recordAlarm("document", from, err)
 			}
 			c.log.Error(message, "peer", from, "err", err, "hint", hint.Of(err))

@@ -26,7 +26,7 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("what anybody could have sent: %v, want a warning that names west", got)
 	}
 	r.note("north", fork)
-	if got := r.check(held); got.Status != Fail || !strings.Contains(got.Message, "both signed") || got.Hint != "compare" {
+	if got := r.check(held); got.Status != Fail || !strings.Contains(got.Message, "two different signed") || got.Hint != "compare" {
 		t.Errorf("two truths: %v, want a failure with its hint", got)
 	}
 	r.settled(held, []streams.PeerStatus{{Cluster: "west", Document: held}, {Cluster: "north", Document: other}})

@@ -80,10 +80,10 @@ func (x *exporter) step(known pmap.Map[mesh.ServiceName, catalog.Known]) pmap.Ma
 	}
 	if n := len(next.exports.Findings()); n > 0 && n != len(last.exports.Findings()) {
 		worst := gravest(next.exports.Findings())
-		x.log.Warn("some services are not exported, or not as they are", "findings", n, "service", worst.Object, "err", worst.Message)
+		x.log.Warn("some services are not exported, or only in part", "findings", n, "service", worst.Object, "err", worst.Message)
 	}
 	if err := x.publish(next.exports); err != nil {
-		x.log.Error("cannot publish the catalogue; the others keep the last one", "err", err)
+		x.log.Error("cannot publish the catalogue; other clusters keep the previous one", "err", err)
 	}
 	return next.exports.Known(known)
 }

@@ -64,7 +64,7 @@ func (c *Core) Record(ctx context.Context, e audit.Entry) error {
 func (c *Core) recordAlarm(code string, about mesh.ClusterName, why error) {
 	e := audit.Entry{Action: audit.Alarm, Object: code, Detail: map[string]string{"cluster": string(about), "message": why.Error()}}
 	if err := c.Record(context.Background(), e); err != nil {
-		c.log.Error("an alarm is not in the audit log", "err", err)
+		c.log.Error("cannot write an alarm to the audit log", "err", err)
 	}
 }
 
@@ -102,7 +102,7 @@ func (c *Core) takeRecovery(from mesh.ClusterName, file []byte) {
 		return
 	}
 	if err := c.membership.TakeRecovery(file); err != nil {
-		c.log.Error("the recovery file is not kept here", "peer", from, "err", err, "hint", hint.Of(err))
+		c.log.Error("cannot store the recovery file", "peer", from, "err", err, "hint", hint.Of(err))
 	}
 }
 
@@ -113,13 +113,13 @@ func (c *Core) takeEntries(from mesh.ClusterName, entries *auditpb.AuditEntries)
 	}
 	replaced, err := c.logs.federation.Take(entries)
 	if replaced != "" {
-		c.log.Warn("entries of the audit log do not count any more: their authority was replaced, and nobody else had them", "file", replaced)
+		c.log.Warn("discarded audit log entries of a replaced authority that no other member had received", "file", replaced)
 	}
 	if hint.CodeOf(err) == "audit_behind" {
 		return false
 	}
 	if err != nil {
-		c.log.Error("the audit log is not kept here", "peer", from, "err", err, "hint", hint.Of(err))
+		c.log.Error("cannot store the audit log", "peer", from, "err", err, "hint", hint.Of(err))
 	}
 	return true
 }
@@ -147,7 +147,7 @@ func (c *Core) unkept(d *document.Sealed, reports map[mesh.ClusterName]streams.R
 		return ""
 	}
 	if !authority.Keeps(d.Rotation.To) {
-		return "it was restored without the key of the new root: undo the rotation with isthmus trust abort"
+		return "the authority was restored without the new root CA key; roll back the rotation with isthmus trust abort"
 	}
 	if authority.BackedUp(d.Rotation.To) {
 		return ""
@@ -157,7 +157,7 @@ func (c *Core) unkept(d *document.Sealed, reports map[mesh.ClusterName]streams.R
 			return ""
 		}
 	}
-	return "no other cluster holds the recovery file with the new root yet, and no backup has it"
+	return "no other member and no backup holds the recovery file with the new root CA yet"
 }
 
 // AwaitHolder returns when the new root of a rotation that has just begun could be brought back without this cluster. If that
@@ -183,7 +183,7 @@ func (c *Core) AwaitHolder(ctx context.Context, r *rotation.Rotation) error {
 				return c.notTheAuthority("trust rotate")
 			}
 			if err := authority.Withdraw(r); err != nil {
-				return fmt.Errorf("%w; and it is not undone yet: %w", membership.NotHeld(), err)
+				return fmt.Errorf("%w; the rotation is not rolled back yet: %w", membership.NotHeld(), err)
 			}
 			if now := c.membership.Roster().Current(); now.Rotation != nil && now.Rotation.ID == r.ID {
 				return nil // somebody took the file at the last moment

@@ -99,11 +99,11 @@ func (c *Core) askLink(ctx context.Context, l *document.Link) {
 	after, take := before.Take(l, b, err, time.Now())
 	if authority := c.membership.Authority(); take && authority != nil {
 		if after.Err = authority.RefreshLink(l, *b, l.Endpoint); after.Err == nil {
-			c.log.Info("a link has the roots that its endpoint answers with", "link", l.Name, "roots", len(b.Roots))
+			c.log.Info("updated the root CAs of a link from its bundle endpoint", "link", l.Name, "roots", len(b.Roots))
 		}
 	}
 	if after.Err != nil && (before.Err == nil || hint.CodeOf(before.Err) != hint.CodeOf(after.Err)) { // texts have ports and times in them
-		c.log.Warn("the roots of a link are as they were", "link", l.Name, "err", after.Err, "hint", hint.Of(after.Err))
+		c.log.Warn("cannot update the root CAs of a link, keeping the previous ones", "link", l.Name, "err", after.Err, "hint", hint.Of(after.Err))
 	}
 	c.links.put(l.Name, after)
 }

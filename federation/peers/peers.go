@@ -93,13 +93,13 @@ func (c *Config) Validate() error {
 	case c.Dir == "":
 		return errors.New("peers: Config.Dir is not set")
 	case c.Listen == nil || c.Send == nil || c.Admit == nil || c.Accepted == nil:
-		return errors.New("peers: Config.Listen, Send, Admit and Accepted have to be set")
+		return errors.New("peers: Config.Listen, Send, Admit and Accepted must be set")
 	case c.View == nil || c.Watch == nil:
-		return errors.New("peers: Config.View and Watch have to be set")
+		return errors.New("peers: Config.View and Watch must be set")
 	case c.Progress == nil || c.Progressed == nil:
-		return errors.New("peers: Config.Progress and Progressed have to be set")
+		return errors.New("peers: Config.Progress and Progressed must be set")
 	case c.Calls.Served == nil || c.Calls.Observers == nil || c.Calls.Pulse == nil || c.Calls.Told == nil:
-		return errors.New("peers: Config.Calls has to be set")
+		return errors.New("peers: Config.Calls must be set")
 	}
 	return nil
 }

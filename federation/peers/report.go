@@ -64,7 +64,7 @@ func (c *Core) report() {
 	p := c.config.Progress()
 	nextKey, err := c.membership.NextIntermediateKey()
 	if err != nil {
-		c.log.Error("the next key of this cluster's intermediate cannot be made, and the rotation of the root waits for it", "err", err)
+		c.log.Error("cannot create the next intermediate CA key; the root CA rotation is waiting for it", "err", err)
 	}
 	next := &ownReport{report: &report.Report{Cluster: self, Document: p.Document, Recovery: c.membership.RecoveryHeld(), Report: rotation.Report{
 		Signer: p.Root, Epoch: p.Epoch, Proxies: p.Proxies, CatalogueMissing: c.publisher.Missing(), WireVersion: document.WireVersion,
@@ -81,7 +81,7 @@ func (c *Core) report() {
 			next.signed, err = report.Sign(next.report, signer)
 		}
 		if err != nil {
-			c.log.Error("the authority is not told how far this cluster is", "err", err)
+			c.log.Error("cannot report this cluster's trust status to the authority", "err", err)
 			return
 		}
 	}

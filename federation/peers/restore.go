@@ -98,8 +98,8 @@ func (c *Core) collect(ctx context.Context, alone bool) (*Restored, *document.Se
 		now := c.ask(d, began)
 		switch {
 		case now.alive:
-			err := hint.Code(fmt.Errorf("restore the authority: cluster %q is the authority and lives", d.Authority().Name), "authority_alive")
-			return nil, nil, hint.Wrapf(err, "there is nothing to restore; what only the authority can do goes there: isthmus --cluster %s", d.Authority().Name)
+			err := hint.Code(fmt.Errorf("restore the authority: cluster %q is the authority and is still running", d.Authority().Name), "authority_alive")
+			return nil, nil, hint.Wrapf(err, "no restore is needed; run authority commands on that cluster: isthmus --cluster %s", d.Authority().Name)
 		case len(now.pending) == 0 && (alone || now.others == 0 || len(now.Heard) > 0):
 			return &now.Restored, d, nil
 		}
@@ -168,11 +168,11 @@ func lacks(held, theirs streams.DocumentVersion) bool {
 
 // late says why nothing was done in time.
 func (a *asked) late() error {
-	err := errors.New("restore the authority: no other member could be asked for its newest document")
-	fix := "bring another member back, or, if they are all lost, go on alone with --forward-only: what this cluster does not know of is dropped"
+	err := errors.New("restore the authority: no other member could be reached to get the latest federation document")
+	fix := "bring another member back online; if all are lost, use --forward-only, which discards changes that this cluster has not received"
 	if len(a.pending) > 0 {
-		err = fmt.Errorf("restore the authority: not everything is known yet of %s", names(a.pending))
-		fix = "try again, with a longer --timeout"
+		err = fmt.Errorf("restore the authority: still waiting for the state of %s", names(a.pending))
+		fix = "retry with a longer --timeout"
 	}
 	return hint.Code(hint.Wrap(err, fix), "timeout")
 }
@@ -194,7 +194,7 @@ func (c *Core) Dropped() ([]Dropped, error) {
 		if i > 0 && string(dropped[i-1].Hash[:]) == string(s.PrevHash) {
 			prev = dropped[i-1]
 		}
-		change := "not known: the document before it is not kept any more"
+		change := "unknown: the previous document is no longer stored"
 		if prev != nil {
 			change = document.Change(prev.Document, s.Document)
 		}
@@ -266,6 +266,6 @@ func (c *Core) undoable(now time.Time) error {
 	if len(behind) == 0 {
 		return nil
 	}
-	err := fmt.Errorf("undo rotation %s: it was begun before this cluster became the authority, and may have gone further at %s, not heard or not ready since", d.Rotation.ID, names(behind))
-	return hint.Code(hint.Wrapf(err, "bring them back, or evict them: isthmus cluster evict %s; forward it goes without them", behind[0]), "members_unheard")
+	err := fmt.Errorf("cannot abort rotation %s: it started under the previous authority and may have advanced further in %s, from which there is no current report", d.Rotation.ID, names(behind))
+	return hint.Code(hint.Wrapf(err, "bring these clusters back online, or evict them: isthmus cluster evict %s; the rotation can be completed without them", behind[0]), "members_unheard")
 }

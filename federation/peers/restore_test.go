@@ -277,10 +277,10 @@ func TestRestoredTwice(t *testing.T) {
 			return !slices.ContainsFunc(c.core.Membership().Tokens().List(), func(token join.Info) bool { return token.State == "open" })
 		})
 	}
-	if dropped, err := east.core.Dropped(); err != nil || len(dropped) == 0 || !contains(dropped[0].Change, "rotation of the root ended") {
+	if dropped, err := east.core.Dropped(); err != nil || len(dropped) == 0 || !contains(dropped[0].Change, "root CA rotation ended") {
 		t.Errorf("east keeps %+v aside (%v), want the end of the rotation", dropped, err)
 	}
-	if alarms := east.core.Alarms(); len(alarms) != 1 || !contains(alarms[0].Message, "rotation of the root ended") {
+	if alarms := east.core.Alarms(); len(alarms) != 1 || !contains(alarms[0].Message, "root CA rotation ended") {
 		t.Errorf("east's alarms: %+v, want that about what was dropped", alarms)
 	}
 	if err := all[0].core.Abort(); hint.CodeOf(err) != "members_unheard" && hint.CodeOf(err) != rotation.CodeTooLate {

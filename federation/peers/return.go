@@ -180,7 +180,7 @@ func (c *Core) catchUp(ctx context.Context, member mesh.ClusterName) (useless er
 			c.log.Info("caught up with the federation document", "peer", member, "from", first.Seq, "version", now.Seq)
 		}
 		if err != nil {
-			c.log.Debug("a member did not help to catch up", "peer", member, "err", err)
+			c.log.Debug("cannot get missed federation documents from a member", "peer", member, "err", err)
 		}
 		return useless
 	}

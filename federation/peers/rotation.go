@@ -72,7 +72,7 @@ func (c *Core) lead(l *leader, now time.Time) time.Duration {
 	}
 	if gate.Open && !d.Order().Paused(gate) {
 		if err := authority.Advance(d, nextKeys(members)); err != nil {
-			c.log.Error("the rotation of the root cannot go on, trying again", "phase", d.Order().Phase().String(), "err", err)
+			c.log.Error("cannot advance the root CA rotation, retrying", "phase", d.Order().Phase().String(), "err", err)
 			return leadAgain
 		}
 		return 0
@@ -115,8 +115,8 @@ func tooOld(members map[mesh.ClusterName]streams.Reported) error {
 		return nil
 	}
 	slices.Sort(old)
-	err := fmt.Errorf("rotate the root: the control planes of %s are too old to take part", strings.Join(old, ", "))
-	return hint.Code(hint.Wrap(err, "upgrade isthmus-controlplane there first; clusters that are not connected are not looked at"), "members_too_old")
+	err := fmt.Errorf("rotate the root CA: the control planes of %s are too old to support rotation", strings.Join(old, ", "))
+	return hint.Code(hint.Wrap(err, "upgrade isthmus-controlplane in those clusters first; disconnected clusters were not checked"), "members_too_old")
 }
 
 // Resume ends a pause of the rotation, Abort undoes it.
@@ -155,7 +155,7 @@ func (c *Core) notTheAuthority(command string) error {
 		return membership.Alone()
 	}
 	err := fmt.Errorf("this cluster is not the authority of federation %q", d.Federation)
-	return hint.Code(hint.Wrapf(err, "run it on the authority: isthmus --cluster %s %s", d.Authority().Name, command), "not_the_authority")
+	return hint.Code(hint.Wrapf(err, "run it on the authority cluster: isthmus --cluster %s %s", d.Authority().Name, command), "not_the_authority")
 }
 
 // Gate says whom the present phase waits for; zero without a rotation. On a member it knows of this cluster alone.

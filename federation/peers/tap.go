@@ -52,18 +52,18 @@ func (t *taps) enter(viewer mesh.ClusterName) (leave func(), ok bool) {
 func (s syncServer) Tap(wish *tap.Wish, stream grpc.ServerStreamingServer[tap.Told]) error {
 	viewer, ok := tunnel.PeerCluster(stream.Context())
 	if !ok {
-		return status.Error(codes.Unauthenticated, "no member's certificate")
+		return status.Error(codes.Unauthenticated, "a member certificate is required")
 	}
 	if !s.core.isOther(viewer) {
 		return status.Errorf(codes.PermissionDenied, "cluster %q is not another member", viewer)
 	}
 	show := s.core.config.Calls.Tap
 	if show == nil {
-		return hint.Code(status.Error(codes.FailedPrecondition, "it does not allow tap"), "tap_off")
+		return hint.Code(status.Error(codes.FailedPrecondition, "tap is disabled in that cluster"), "tap_off")
 	}
 	leave, ok := s.core.observers.taps.enter(viewer)
 	if !ok {
-		return status.Errorf(codes.ResourceExhausted, "%d others of cluster %s are watching calls there", maxTaps, viewer)
+		return status.Errorf(codes.ResourceExhausted, "the limit of %d concurrent tap sessions from cluster %s is reached", maxTaps, viewer)
 	}
 	defer leave()
 	filter := wish.GetFilter()
@@ -81,7 +81,7 @@ func (s syncServer) Tap(wish *tap.Wish, stream grpc.ServerStreamingServer[tap.To
 	return show(stream.Context(), filter, min(wish.GetMost(), maxTapRate), func(told *tap.Told) error {
 		exporter := s.core.observed() // grants may have been taken back
 		if exporter == nil {
-			return status.Error(codes.Unavailable, "it is in no federation")
+			return status.Error(codes.Unavailable, "that cluster has not joined a federation")
 		}
 		return stream.Send(visible(exporter, viewer, told))
 	})

@@ -50,16 +50,16 @@ func (t *tracers) answer(ctx context.Context, r *pb.TracesRequest) (*pb.TracesRe
 	peer, ok := tunnel.PeerCluster(ctx)
 	switch {
 	case !ok:
-		return nil, status.Error(codes.Unauthenticated, "no member's certificate")
+		return nil, status.Error(codes.Unauthenticated, "a member certificate is required")
 	case !t.core.isOther(peer):
 		return nil, status.Errorf(codes.PermissionDenied, "cluster %q is not another member", peer)
 	case !t.allow(peer):
-		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q asks for more than %d traces a second", peer, tracesPerSecond)
+		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q requests more than %d traces per second", peer, tracesPerSecond)
 	}
 	var id traffic.TraceID
 	exporter := t.core.observed()
 	if copy(id[:], r.GetId()) != len(r.GetId()) || exporter == nil {
-		return nil, status.Error(codes.FailedPrecondition, "no trace can have that id, or this cluster is in no federation")
+		return nil, status.Error(codes.FailedPrecondition, "the trace ID is invalid, or this cluster has not joined a federation")
 	}
 	return exporter.Trace(peer, t.core.config.Calls.Spans(id)), nil
 }
@@ -126,7 +126,7 @@ func (c *Core) traceOf(ctx context.Context, id traffic.TraceID, member mesh.Clus
 	}
 	spans, hidden, dropped := observe.ReadTrace(member, id, r)
 	if dropped > 0 {
-		c.log.Warn("a cluster says of a trace what it cannot", "cluster", member, "dropped", dropped)
+		c.log.Warn("dropped invalid spans from a cluster", "cluster", member, "dropped", dropped)
 	}
 	return TracePart{spans, hidden}, nil
 }

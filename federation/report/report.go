@@ -59,7 +59,7 @@ func Sign(r *Report, by catalog.Signer) (*pb.SignedReport, error) {
 // Verify reads what Sign made for the cluster from is about.
 func Verify(signed *pb.SignedReport, from catalog.Exporter) (*Report, error) {
 	if len(signed.GetPayload()) > maxBytes {
-		return nil, fmt.Errorf("report of cluster %q has %d bytes, %d at most", from.Member.Name, len(signed.Payload), maxBytes)
+		return nil, fmt.Errorf("report of cluster %q has %d bytes (limit %d)", from.Member.Name, len(signed.Payload), maxBytes)
 	}
 	key, err := from.Signer(signed.GetChain())
 	if err != nil {
@@ -71,11 +71,11 @@ func Verify(signed *pb.SignedReport, from catalog.Exporter) (*Report, error) {
 	}
 	var w pb.Report
 	if err := proto.Unmarshal(signed.Payload, &w); err != nil {
-		return nil, fmt.Errorf("report of cluster %q does not decode: %w", from.Member.Name, err)
+		return nil, fmt.Errorf("cannot decode the report of cluster %q: %w", from.Member.Name, err)
 	}
 	r, err := decode(&w)
 	if err == nil && r.Cluster != from.Member.Name {
-		err = fmt.Errorf("it is of cluster %.70q", w.Cluster)
+		err = fmt.Errorf("it belongs to cluster %.70q", w.Cluster)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("report of cluster %q: %w", from.Member.Name, err)
@@ -107,13 +107,13 @@ func encode(r *Report) *pb.Report {
 
 func decode(w *pb.Report) (*Report, error) {
 	if slices.ContainsFunc([]uint32{w.Total, w.Acked, w.Reissued, w.Drained, w.Nacked, w.Away}, func(n uint32) bool { return n > maxProxies }) {
-		return nil, fmt.Errorf("it counts more than %d proxies", maxProxies)
+		return nil, fmt.Errorf("it reports more than %d proxies", maxProxies)
 	}
 	if slices.ContainsFunc(w.Outdated, func(proxy string) bool { return len(proxy) > maxText }) || len(w.Outdated) > rotation.MaxLaggards {
-		return nil, fmt.Errorf("it names %d proxies that are outdated, or one in more than %d bytes", len(w.Outdated), maxText)
+		return nil, fmt.Errorf("limits exceeded: %d outdated proxies, or a name longer than %d bytes", len(w.Outdated), maxText)
 	}
 	if len(w.Laggards) > rotation.MaxLaggards || len(w.CatalogueMissing) > document.MaxMembers || len(w.Signer) != len(mesh.RootID{}) {
-		return nil, fmt.Errorf("it names %d proxies, %d members and a root of %d bytes", len(w.Laggards), len(w.CatalogueMissing), len(w.Signer))
+		return nil, fmt.Errorf("limits exceeded: %d proxies, %d members, root ID of %d bytes", len(w.Laggards), len(w.CatalogueMissing), len(w.Signer))
 	}
 	r := &Report{
 		Cluster: mesh.ClusterName(w.Cluster), Document: document.Version{Term: w.Document.GetTerm(), Seq: w.Document.GetSeq()},
@@ -123,16 +123,16 @@ func decode(w *pb.Report) (*Report, error) {
 		}},
 	}
 	if len(w.Recovery) != 0 && len(w.Recovery) != len(r.Recovery) {
-		return nil, fmt.Errorf("it names a recovery file by %d bytes", len(w.Recovery))
+		return nil, fmt.Errorf("its recovery file hash has invalid length %d", len(w.Recovery))
 	}
 	copy(r.Recovery[:], w.Recovery)
 	if len(w.NextIntermediateKey) != 0 && len(w.NextIntermediateKey) != len(r.NextKey) {
-		return nil, fmt.Errorf("it names the next key of its intermediate by %d bytes", len(w.NextIntermediateKey))
+		return nil, fmt.Errorf("its next intermediate CA key hash has invalid length %d", len(w.NextIntermediateKey))
 	}
 	copy(r.NextKey[:], w.NextIntermediateKey)
 	for _, l := range w.Laggards {
 		if len(l.Proxy) > maxText || len(l.Message) > maxText || !known(rotation.Reason(l.Reason)) {
-			return nil, fmt.Errorf("it says %.20q of a proxy, in %d bytes", l.Reason, len(l.Proxy)+len(l.Message))
+			return nil, fmt.Errorf("invalid proxy entry: reason %.20q, %d bytes", l.Reason, len(l.Proxy)+len(l.Message))
 		}
 		r.Proxies.Laggards = append(r.Proxies.Laggards, rotation.Laggard{Proxy: l.Proxy, Reason: rotation.Reason(l.Reason), Message: l.Message, Until: moment(l.UntilUnix)})
 	}

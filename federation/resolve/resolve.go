@@ -75,7 +75,7 @@ func Open(c Config) *Book {
 		err = json.Unmarshal(text, &before)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.Log.Warn("addresses of gateways that were found before are ignored", "err", err)
+		c.Log.Warn("ignoring the cached gateway addresses", "err", err)
 	}
 	for name, addresses := range before {
 		b.found[name] = usable(addresses, true)
@@ -147,7 +147,7 @@ func (b *Book) round(ctx context.Context, t *mesh.Trust, allowLoopback bool) {
 	}
 	_ = asking.Wait() // failures are noted by name
 	if err := b.keep(wanted); err != nil {
-		b.config.Log.Warn("addresses of gateways are not kept for a restart", "err", err)
+		b.config.Log.Warn("cannot cache gateway addresses for the next start", "err", err)
 	}
 }
 
@@ -158,7 +158,7 @@ func (b *Book) ask(ctx context.Context, names []string, own, allowLoopback bool)
 		addresses, err := b.config.Lookup(within, name)
 		cancel()
 		if addresses = usable(addresses, own || allowLoopback); err == nil && len(addresses) == 0 {
-			err = fmt.Errorf("it has no address that a gateway could have: %w", errLocal)
+			err = fmt.Errorf("the name has no usable gateway address: %w", errLocal)
 		}
 		if err == nil || !own {
 			b.note(name, addresses, err)

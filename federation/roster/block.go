@@ -26,7 +26,7 @@ func (r *Roster) readBlocked() ([]mesh.ClusterName, error) {
 		return nil, nil
 	}
 	if err == nil && len(data) > maxBlocked {
-		err = fmt.Errorf("%d bytes, %d at most", len(data), maxBlocked)
+		err = fmt.Errorf("%d bytes (limit %d)", len(data), maxBlocked)
 	}
 	var names []mesh.ClusterName
 	for line := range strings.Lines(string(data)) {
@@ -38,7 +38,7 @@ func (r *Roster) readBlocked() ([]mesh.ClusterName, error) {
 	}
 	if err != nil {
 		return nil, hint.Wrap(fmt.Errorf("read blocked clusters from %s: %w", r.dir.Path(blockedFile), err),
-			"put the names of the clusters to block into the file, one a line, or remove it to block none")
+			"list the clusters to block in the file, one per line, or remove the file to block none")
 	}
 	return names, nil
 }

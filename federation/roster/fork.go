@@ -84,7 +84,7 @@ func (r *Roster) weigh(chain []*document.Sealed, b branch) error {
 	}
 	begins := slices.IndexFunc(b.documents, func(d *document.Sealed) bool { return d.Version.Term == s.Version.Term })
 	if begins < 0 || !document.Vouches(last, b.documents[begins]) {
-		return fmt.Errorf("federation document %s, of another authority than %s: no root that is trusted now has signed the first of its term", s.Version, last.Version)
+		return fmt.Errorf("federation document %s has a different authority from %s, and the first document of its term is not signed by a trusted root CA", s.Version, last.Version)
 	}
 	return r.replace(chain, b)
 }

@@ -107,12 +107,12 @@ func (r *Roster) load() ([]*document.Sealed, error) {
 		}
 		s, err := check(chain, data)
 		if err == nil && fileName(s.Version) != name {
-			err = fmt.Errorf("it holds document %s", s.Version)
+			err = fmt.Errorf("it contains document %s", s.Version)
 		}
 		if err != nil {
 			err = fmt.Errorf("federation document in %s is damaged: %w", r.docs.Path(name), err)
 			return nil, hint.Wrap(err,
-				"restore the file from a backup of this cluster's data; or, with the whole data folder moved away, join again with a new token")
+				"restore the file from a backup of this cluster's data; or move the whole data directory aside and join again with a new token")
 		}
 		chain = append(chain, s)
 	}
@@ -158,7 +158,7 @@ func (r *Roster) Began() *document.Sealed {
 }
 
 // ErrMember is a second membership.
-var ErrMember = errors.New("this cluster is in a federation already")
+var ErrMember = errors.New("this cluster is already in a federation")
 
 // Start takes over a chain the caller has verified (document.Found or document.Chain); the roster has to be empty.
 func (r *Roster) Start(chain []*document.Sealed) error {
@@ -187,7 +187,7 @@ func (r *Roster) Append(wire *pb.Signed) error {
 	defer r.mu.Unlock()
 	held := r.chain.Load()
 	if held == nil {
-		return errors.New("append federation document: this cluster is in no federation")
+		return errors.New("append federation document: this cluster has not joined a federation")
 	}
 	chain := *held
 	last := chain[len(chain)-1]

@@ -79,7 +79,7 @@ func (s *stream) sendDocumentsAndKept() error {
 // askedFor notes where the subscriber's audit log ends, which has refused what was sent.
 func (s *stream) askedFor(w *auditpb.AuditMark) error {
 	if !s.whole.Allow() {
-		return status.Error(codes.ResourceExhausted, "the audit log was asked for too often")
+		return status.Error(codes.ResourceExhausted, "too many requests for the audit log")
 	}
 	s.audit = headFromWire(w)
 	return nil

@@ -21,15 +21,15 @@ type disk struct{ path string }
 // open makes the folder where it is missing and removes what a crash left half written.
 func (d disk) open() error {
 	if err := os.MkdirAll(d.path, 0o700); err != nil {
-		return fmt.Errorf("open folder of catalogues: %w", err)
+		return fmt.Errorf("open directory of catalogues: %w", err)
 	}
 	left, err := filepath.Glob(filepath.Join(d.path, ".writing-*"))
 	if err != nil {
-		return fmt.Errorf("open folder of catalogues: %w", err)
+		return fmt.Errorf("open directory of catalogues: %w", err)
 	}
 	for _, f := range left {
 		if err := os.Remove(f); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("open folder of catalogues: %w", err)
+			return fmt.Errorf("open directory of catalogues: %w", err)
 		}
 	}
 	return nil

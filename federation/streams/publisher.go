@@ -62,9 +62,9 @@ func (c *PublisherConfig) Validate() error {
 	case c.Dir == "":
 		return errors.New("streams: PublisherConfig.Dir is not set")
 	case c.Trust == nil || c.Verifier == nil || c.Signer == nil:
-		return errors.New("streams: PublisherConfig.Trust, Verifier and Signer have to be set")
+		return errors.New("streams: PublisherConfig.Trust, Verifier and Signer must be set")
 	case c.Document == nil || c.ChainAfter == nil:
-		return errors.New("streams: PublisherConfig.Document and ChainAfter have to be set")
+		return errors.New("streams: PublisherConfig.Document and ChainAfter must be set")
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (p *Publisher) Load() error {
 		}
 		return nil
 	}
-	p.config.Log.Warn("own catalogue is damaged, numbering anew", "err", err)
+	p.config.Log.Warn("this cluster's stored catalogue is damaged, restarting its version numbers", "err", err)
 	return nil
 }
 
@@ -312,7 +312,7 @@ func (p *Publisher) believe(signed *pb.SignedManifest) error {
 	defer p.publishing.Unlock()
 	self, ok := p.self()
 	if !ok {
-		return errors.New("this cluster is in no federation")
+		return errors.New("this cluster has not joined a federation")
 	}
 	v, err := catalog.VerifyEvidence(signed, self)
 	if err != nil {
@@ -342,7 +342,7 @@ func (p *Publisher) believe(signed *pb.SignedManifest) error {
 	if err := p.disk.write(ownFile, h, true); err != nil {
 		return err
 	}
-	p.config.Log.Warn("a peer holds a newer catalogue of this cluster, numbering on above it", "version", fmt.Sprintf("%d.%d", v.Revision, v.Sequence))
+	p.config.Log.Warn("a peer holds a newer catalogue of this cluster, continuing from its version", "version", fmt.Sprintf("%d.%d", v.Revision, v.Sequence))
 	p.take(h)
 	return nil
 }

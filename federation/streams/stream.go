@@ -66,7 +66,7 @@ type Reported struct {
 func (p *Publisher) Subscribe(g server) error {
 	peer, ok := p.config.Peer(g.Context())
 	if !ok {
-		return status.Error(codes.Unauthenticated, "no member's certificate")
+		return status.Error(codes.Unauthenticated, "a member certificate is required")
 	}
 	if err := p.member(peer); err != nil {
 		return err
@@ -87,7 +87,7 @@ func (p *Publisher) Subscribe(g server) error {
 func (p *Publisher) member(peer mesh.ClusterName) error {
 	t := p.config.Trust()
 	if t == nil {
-		return status.Error(codes.FailedPrecondition, "this cluster is in no federation")
+		return status.Error(codes.FailedPrecondition, "this cluster has not joined a federation")
 	}
 	if _, ok := t.Member(peer); !ok || peer == t.Self {
 		return status.Errorf(codes.PermissionDenied, "cluster %q is not another member of %s", peer, t.Federation)
@@ -207,7 +207,7 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 	case r := <-requests:
 		hello := r.GetHello()
 		if hello == nil {
-			return status.Error(codes.InvalidArgument, "a stream starts with a hello")
+			return status.Error(codes.InvalidArgument, "the first message of a stream must be a hello")
 		}
 		s.publisher.mu.Lock()
 		s.report.WireVersion = max(hello.WireVersion, 1) // the first release does not say it
@@ -218,7 +218,7 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 			s.ack(s.sent)
 		}
 	case <-time.After(helloWithin):
-		return status.Error(codes.DeadlineExceeded, "no hello came")
+		return status.Error(codes.DeadlineExceeded, "no hello message received")
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -301,7 +301,7 @@ func (s *stream) sendCatalogue(present *catalog.Holding) error {
 
 func (s *stream) sendWhole(present *catalog.Holding) error {
 	if !s.whole.Allow() {
-		return status.Error(codes.ResourceExhausted, "the whole catalogue was asked for too often")
+		return status.Error(codes.ResourceExhausted, "too many requests for the full catalogue")
 	}
 	s.held, s.sent = present, present.Version()
 	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Snapshot{Snapshot: present.Wire()}})
@@ -312,16 +312,16 @@ func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error 
 	case *pb.SubscribeRequest_Ack:
 		s.ack(catalog.VersionFromWire(k.Ack))
 	case *pb.SubscribeRequest_Mismatch:
-		s.publisher.config.Log.Info("subscriber could not use a delta", "peer", s.peer, "err", trim(k.Mismatch.GetReason()))
+		s.publisher.config.Log.Info("subscriber could not apply a catalogue delta", "peer", s.peer, "err", trim(k.Mismatch.GetReason()))
 		if present != nil {
 			return s.sendWhole(present)
 		}
 	case *pb.SubscribeRequest_Evidence:
 		if !s.whole.Allow() {
-			return status.Error(codes.ResourceExhausted, "too much evidence")
+			return status.Error(codes.ResourceExhausted, "too many reports of a newer catalogue")
 		}
 		if err := s.publisher.believe(k.Evidence); err != nil {
-			return status.Errorf(codes.InvalidArgument, "evidence: %v", err)
+			return status.Errorf(codes.InvalidArgument, "invalid report of a newer catalogue: %v", err)
 		}
 		s.held = nil
 	case *pb.SubscribeRequest_Report:

@@ -125,7 +125,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) (err error) {
 	switch m := v.(type) {
 	case *pb.SubscribeResponse:
 		if data.Len() > catalog.MaxBytes {
-			return fmt.Errorf("message has %d bytes, %d at most", data.Len(), catalog.MaxBytes)
+			return fmt.Errorf("message has %d bytes (limit %d)", data.Len(), catalog.MaxBytes)
 		}
 		raw := data.Materialize()
 		if err := catalog.CheckResponse(raw); err != nil {

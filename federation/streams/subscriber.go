@@ -69,9 +69,9 @@ func (c *SubscriberConfig) Validate() error {
 	case c.Dir == "":
 		return errors.New("streams: SubscriberConfig.Dir is not set")
 	case c.Trust == nil || c.Verifier == nil || c.Document == nil:
-		return errors.New("streams: SubscriberConfig.Trust, Verifier and Document have to be set")
+		return errors.New("streams: SubscriberConfig.Trust, Verifier and Document must be set")
 	case c.Dial == nil || c.Send == nil || c.Documents == nil:
-		return errors.New("streams: SubscriberConfig.Dial, Send and Documents have to be set")
+		return errors.New("streams: SubscriberConfig.Dial, Send and Documents must be set")
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (s *Subscriber) load(ctx context.Context, name mesh.ClusterName) error {
 	}
 	held, err := s.stored(name, from)
 	if err != nil {
-		s.config.Log.Warn("catalogue on disk is of no use", "peer", name, "err", err)
+		s.config.Log.Warn("ignoring an invalid stored catalogue", "peer", name, "err", err)
 		return s.disk.remove(string(name))
 	}
 	p := s.subscription(name)
@@ -263,7 +263,7 @@ func (s *Subscriber) forget(ctx context.Context, wanted map[mesh.ClusterName]boo
 	s.mu.Unlock()
 	for _, name := range gone {
 		if err := s.disk.remove(string(name)); err != nil {
-			s.config.Log.Error("catalogue stays on disk", "peer", name, "err", err)
+			s.config.Log.Error("cannot delete a stored catalogue", "peer", name, "err", err)
 		}
 		if err := s.config.Send(ctx, mesh.SetRemote{Cluster: name}); err != nil {
 			return fmt.Errorf("withdraw catalogue of cluster %q: %w", name, err)

@@ -82,7 +82,7 @@ func (p *subscription) run(ctx context.Context) {
 		}
 		p.change(func(s *PeerStatus) { s.Connected, s.LastError, s.Failed = false, trim(fmt.Sprint(err)), time.Now() })
 		if p.reachable {
-			c.Log.Info("lost the stream of a member", "peer", p.name, "err", err)
+			c.Log.Info("lost the catalogue stream of a member", "peer", p.name, "err", err)
 			p.reachable = false
 			c.Reachable(p.name, false)
 		}
@@ -158,7 +158,7 @@ func (p *subscription) session(ctx context.Context) (err error) {
 	}
 	err = stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Hello{Hello: hello}})
 	if err != nil {
-		return fmt.Errorf("greet cluster %q: %w", p.name, err)
+		return fmt.Errorf("send hello to cluster %q: %w", p.name, err)
 	}
 	if beside := p.subscriber.config.Beside; beside != nil {
 		var others sync.WaitGroup
@@ -196,10 +196,10 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 		again, err = catalog.Again(p.held, from)
 	}
 	if err != nil {
-		p.subscriber.config.Log.Warn("catalogue of a member does not hold any more, withdrawing it", "peer", p.name, "err", err)
+		p.subscriber.config.Log.Warn("a member's catalogue no longer verifies, withdrawing it", "peer", p.name, "err", err)
 		p.hold(nil)
 		if err := p.subscriber.disk.remove(string(p.name)); err != nil {
-			p.subscriber.config.Log.Error("catalogue stays on disk", "peer", p.name, "err", err)
+			p.subscriber.config.Log.Error("cannot delete a stored catalogue", "peer", p.name, "err", err)
 		}
 		p.hand(ctx)
 		return nil
@@ -242,7 +242,7 @@ func (p *subscription) publish(ctx context.Context) error {
 		p.stale = update.Catalogue.Stale
 	}
 	if err := p.subscriber.config.Send(ctx, update); err != nil {
-		return fmt.Errorf("hand out catalogue of cluster %q: %w", p.name, err)
+		return fmt.Errorf("import catalogue of cluster %q: %w", p.name, err)
 	}
 	return nil
 }
@@ -250,7 +250,7 @@ func (p *subscription) publish(ctx context.Context) error {
 // hand is publish where nobody is left to tell: the owner of the state refuses only when the process ends.
 func (p *subscription) hand(ctx context.Context) {
 	if err := p.publish(ctx); err != nil && ctx.Err() == nil {
-		p.subscriber.config.Log.Error("a catalogue could not be handed out", "peer", p.name, "err", err)
+		p.subscriber.config.Log.Error("cannot import a catalogue", "peer", p.name, "err", err)
 	}
 }
 
@@ -317,12 +317,12 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 			silence.Reset(Lost)
 		case <-s.recheck:
 			if had := s.held != nil; s.verifyAgain(ctx) == nil && had {
-				return fmt.Errorf("stream of cluster %q: its catalogue was withdrawn, asking anew", s.name)
+				return fmt.Errorf("stream of cluster %q: its catalogue was withdrawn, requesting it again", s.name)
 			}
 		case err := <-ended:
 			return fmt.Errorf("stream of cluster %q: %w", s.name, err)
 		case <-silence.C:
-			return fmt.Errorf("stream of cluster %q: silent for %v", s.name, Lost)
+			return fmt.Errorf("stream of cluster %q: no message for %v", s.name, Lost)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -371,7 +371,7 @@ func (s *session) up() bool {
 	s.reachable, s.lost = true, false
 	s.subscriber.config.Reachable(s.name, true)
 	s.change(func(st *PeerStatus) { st.Connected, st.LastError, st.Failed = true, "", time.Time{} })
-	s.subscriber.config.Log.Info("stream of a member is up", "peer", s.name)
+	s.subscriber.config.Log.Info("catalogue stream of a member is up", "peer", s.name)
 	return true
 }
 
@@ -381,7 +381,7 @@ func (s *session) alive() {
 	if s.held != nil && s.heard.Sub(s.touched) > touchEvery {
 		s.touched = s.heard
 		if err := s.subscriber.disk.touch(string(s.name), s.heard); err != nil {
-			s.subscriber.config.Log.Warn("the age of a catalogue is not kept", "peer", s.name, "err", err)
+			s.subscriber.config.Log.Warn("cannot update the timestamp of a stored catalogue", "peer", s.name, "err", err)
 		}
 	}
 	first := !s.answered
@@ -426,10 +426,10 @@ func (s *session) catalogue(ctx context.Context, read func(catalog.Exporter) (*c
 	case errors.Is(err, catalog.ErrOld):
 		return nil // heartbeats tell whether the exporter forgot
 	case errors.Is(err, catalog.ErrConflict):
-		s.subscriber.config.Log.Error("a member signed two catalogues of one version, keeping the first", "peer", s.name, "err", err)
+		s.subscriber.config.Log.Error("a member signed two different catalogues with the same version, keeping the first", "peer", s.name, "err", err)
 		return err
 	case err != nil:
-		s.subscriber.config.Log.Warn("catalogue of a member refused", "peer", s.name, "err", err)
+		s.subscriber.config.Log.Warn("rejected the catalogue of a member", "peer", s.name, "err", err)
 		return err
 	}
 	if h.Version() != s.held.Version() {

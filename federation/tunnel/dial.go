@@ -46,15 +46,15 @@ func (d *Dialer) Dial(ctx context.Context, member mesh.ClusterName, protocol str
 func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure func(mesh.FederationName) *tls.Config) (net.Conn, error) {
 	t := d.Trust()
 	if t == nil {
-		return nil, fmt.Errorf("dial cluster %q: this cluster is in no federation", member)
+		return nil, fmt.Errorf("dial cluster %q: this cluster has not joined a federation", member)
 	}
 	m, ok := t.Member(member)
 	if !ok {
 		return nil, fmt.Errorf("dial cluster %q: it is not a member of %s", member, t.Federation)
 	}
 	if len(m.Gateways) == 0 {
-		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document names no gateway of it whose address is known", member),
-			"let the cluster join with --gateway HOST:PORT")
+		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document lists no gateway with a known address for it", member),
+			"join that cluster with --gateway HOST:PORT")
 	}
 	config := configure(t.Federation)
 	var failed []error
@@ -94,7 +94,7 @@ func (d *Dialer) gateway(ctx context.Context, g netip.AddrPort, config *tls.Conf
 	}
 	if got := conn.ConnectionState().NegotiatedProtocol; got != config.NextProtos[0] {
 		conn.Close()
-		return nil, fmt.Errorf("peer speaks protocol %q, want %q", got, config.NextProtos[0])
+		return nil, fmt.Errorf("peer negotiated ALPN protocol %q, expected %q", got, config.NextProtos[0])
 	}
 	return conn, nil
 }

@@ -21,7 +21,7 @@ func (s *Server) end(why func(tls.ConnectionState) error) {
 	for _, of := range shares {
 		for _, p := range of.all() {
 			if err := why(p.tls.ConnectionState()); err != nil {
-				s.config.Log.Info("connection of a control plane closed", "err", err)
+				s.config.Log.Info("closed a connection to another control plane", "err", err)
 				p.replies.close(p.conn, s.replyGrace)
 			}
 		}
@@ -33,10 +33,10 @@ func (s *Server) unwelcome(state tls.ConnectionState) error {
 	peer, ok := PeerOf(state)
 	t := s.config.Trust()
 	if !ok || t == nil {
-		return errors.New("this cluster is in no federation")
+		return errors.New("this cluster has not joined a federation")
 	}
 	if _, member := t.Member(peer); !member {
-		return fmt.Errorf("cluster %q is not a member of %s, or is blocked here", peer, t.Federation)
+		return fmt.Errorf("cluster %q is not a member of %s, or is blocked by this cluster", peer, t.Federation)
 	}
 	return nil
 }

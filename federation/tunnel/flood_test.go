@@ -274,7 +274,7 @@ func TestPanicCostsOneConnection(t *testing.T) {
 	} else {
 		conn.Close()
 	}
-	if got := logged.String(); !strings.Contains(got, "panic while reading") {
+	if got := logged.String(); !strings.Contains(got, "panic while parsing") {
 		t.Errorf("the log is %q", got)
 	}
 }

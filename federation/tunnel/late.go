@@ -74,7 +74,7 @@ func (d *Dialer) DialAnyone(ctx context.Context, member mesh.ClusterName) (net.C
 }
 
 // ErrDistrusted is a member that was reached, and whose certificate this cluster does not take.
-var ErrDistrusted = errors.New("its certificate is refused")
+var ErrDistrusted = errors.New("its certificate was rejected")
 
 func distrusting(verify func(tls.ConnectionState) error) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
@@ -147,7 +147,7 @@ func Client(conn net.Conn, options ...grpc.DialOption) (*grpc.ClientConn, error)
 			case c := <-once:
 				return c, nil
 			default:
-				return nil, errors.New("the connection has ended")
+				return nil, errors.New("the connection is closed")
 			}
 		}),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window), grpc.WithReadBufferSize(transport.ReadBuffer), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0))...)

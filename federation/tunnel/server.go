@@ -95,7 +95,7 @@ type Server struct {
 }
 
 // errUnknown refuses a server name. Whether it is unknown, not this cluster's or not in use is not told apart.
-var errUnknown = errors.New("no such server name here")
+var errUnknown = errors.New("unknown SNI name")
 
 // NewServer makes a server; Serve runs it.
 func NewServer(c Config) (*Server, error) {
@@ -186,11 +186,11 @@ func (s *Server) handshake(ctx context.Context, p *place) {
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) { return s.choose(p, hello) }
 	conn := tls.Server(p.conn, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
-		s.config.Log.Debug("federation handshake refused", "err", err)
+		s.config.Log.Debug("federation handshake rejected", "err", err)
 		if hint.CodeOf(err) == ca.CodeClock {
 			// The peer is told nothing but that its certificate is bad. Strangers can come with such a certificate too.
 			s.clocks.Do(func() {
-				s.config.Log.Warn("a peer's certificate is not valid now: is a clock wrong?", "err", err, "hint", hint.Of(err))
+				s.config.Log.Warn("a peer's certificate is expired or not yet valid; check the clocks", "err", err, "hint", hint.Of(err))
 			})
 		}
 		return
@@ -218,7 +218,7 @@ func (s *Server) hand(ctx context.Context, p *place, conn *tls.Conn) bool {
 	p.enter(s.shareOf(peer))
 	// It may have ceased to be a member since it was verified. From here on TrustChanged finds it.
 	if err := s.unwelcome(state); err != nil {
-		s.config.Log.Debug("federation connection refused", "err", err)
+		s.config.Log.Debug("federation connection rejected", "err", err)
 		return false
 	}
 	switch state.NegotiatedProtocol {

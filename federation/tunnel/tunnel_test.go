@@ -283,8 +283,8 @@ func TestDialRefuses(t *testing.T) {
 		want   string
 	}{
 		{"not a member", func(*Dialer) {}, "north", "not a member"},
-		{"a member without gateways", func(*Dialer) {}, west, "names no gateway"},
-		{"in no federation", func(d *Dialer) { d.Trust = func() *mesh.Trust { return nil } }, east, "in no federation"},
+		{"a member without gateways", func(*Dialer) {}, west, "lists no gateway"},
+		{"in no federation", func(d *Dialer) { d.Trust = func() *mesh.Trust { return nil } }, east, "has not joined a federation"},
 		{"the peer is another member", func(d *Dialer) {
 			d.Connect = func(ctx context.Context, _ netip.AddrPort) (net.Conn, error) {
 				return (&net.Dialer{}).DialContext(ctx, "unix", impostor.path)

@@ -34,7 +34,7 @@ func Parse(text string, now time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return time.Time{}, hint.Wrap(fmt.Errorf("%q is no time", text), "say how long ago it was, as 10m, or when, as "+now.UTC().Format(time.RFC3339))
+		return time.Time{}, hint.Wrap(fmt.Errorf("invalid time %q", text), "use a duration such as 10m, or a timestamp such as "+now.UTC().Format(time.RFC3339))
 	}
 	return at, nil
 }
@@ -56,7 +56,7 @@ type then struct {
 func (t then) Invoke(ctx context.Context, method string, request, answer any, options ...grpc.CallOption) error {
 	dated, ok := t.date(request)
 	if !ok {
-		return hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this is known of the present only"), "no_past"), "ask it without a time")
+		return hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this data has no history"), "no_past"), "omit the time")
 	}
 	return t.ClientConnInterface.Invoke(ctx, method, dated, answer, options...)
 }

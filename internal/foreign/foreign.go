@@ -57,7 +57,7 @@ func (r *Reader) Fail(format string, args ...any) {
 // End is Err, and an error if anything of a slice is left.
 func (r *Reader) End() error {
 	if r.from == nil && r.Left() > 0 {
-		r.Fail("%d bytes follow its end", r.left)
+		r.Fail("%d trailing bytes", r.left)
 	}
 	return r.err
 }
@@ -68,10 +68,10 @@ func (r *Reader) Bytes(field string, n, most int) []byte {
 	case r.err != nil:
 		return nil
 	case n < 0 || n > most:
-		r.Fail("%s has %d bytes, %d at most", field, n, most)
+		r.Fail("%s has %d bytes (limit %d)", field, n, most)
 		return nil
 	case n > r.left:
-		r.Fail("%s is short: it has %d bytes, %d are left", field, n, r.left)
+		r.Fail("%s is truncated: it needs %d bytes, %d are left", field, n, r.left)
 		return nil
 	}
 	r.left -= n
@@ -91,7 +91,7 @@ func (r *Reader) Bytes(field string, n, most int) []byte {
 // Rest takes everything that is left of a slice.
 func (r *Reader) Rest(field string) []byte {
 	if r.from != nil {
-		r.Fail("%s has no end", field)
+		r.Fail("%s is not terminated", field)
 		return nil
 	}
 	return r.Bytes(field, r.Left(), r.left)
@@ -121,7 +121,7 @@ func (r *Reader) Uvarint(field string) uint64 {
 	for shift := 0; r.err == nil; shift += 7 {
 		b := uint64(r.Byte(field))
 		if shift > 63 || bits.Len64(b&0x7f)+shift > 64 {
-			r.Fail("%s is above 64 bits", field)
+			r.Fail("%s overflows 64 bits", field)
 			break
 		}
 		v |= b & 0x7f << shift

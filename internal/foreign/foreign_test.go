@@ -19,16 +19,16 @@ func TestReaderNamesWhatIsShort(t *testing.T) {
 		want   string // in the error; empty: none
 	}{
 		{"all there", "\x01ab\x00\x03", func(r *Reader) { r.Byte("a"); r.Bytes("b", 2, 2); r.Uint16("c") }, ""},
-		{"nothing there", "", func(r *Reader) { r.Byte("flags") }, "flags is short: it has 1 bytes, 0 are left"},
-		{"a length above what is left", "\xffab", func(r *Reader) { r.Bytes("gateway", int(r.Byte("length")), 255) }, "gateway is short: it has 255 bytes, 2 are left"},
-		{"a length above its bound", "\xffab", func(r *Reader) { r.Bytes("gateway", int(r.Byte("length")), 18) }, "gateway has 255 bytes, 18 at most"},
+		{"nothing there", "", func(r *Reader) { r.Byte("flags") }, "flags is truncated: it needs 1 bytes, 0 are left"},
+		{"a length above what is left", "\xffab", func(r *Reader) { r.Bytes("gateway", int(r.Byte("length")), 255) }, "gateway is truncated: it needs 255 bytes, 2 are left"},
+		{"a length above its bound", "\xffab", func(r *Reader) { r.Bytes("gateway", int(r.Byte("length")), 18) }, "gateway has 255 bytes (limit 18)"},
 		{"a negative length", "ab", func(r *Reader) { r.Bytes("gateway", -1, 18) }, "gateway has -1 bytes"},
 		{"half a number", "\x01", func(r *Reader) { r.Uint32("crc") }, "crc is short"},
 		{"a number without an end", "\x80\x80", func(r *Reader) { r.Uvarint("seq") }, "seq is short"},
-		{"a number of ten full bytes", strings.Repeat("\xff", 10), func(r *Reader) { r.Uvarint("seq") }, "seq is above 64 bits"},
-		{"a number of eleven bytes", strings.Repeat("\x80", 10) + "\x00", func(r *Reader) { r.Uvarint("seq") }, "seq is above 64 bits"},
+		{"a number of ten full bytes", strings.Repeat("\xff", 10), func(r *Reader) { r.Uvarint("seq") }, "seq overflows 64 bits"},
+		{"a number of eleven bytes", strings.Repeat("\x80", 10) + "\x00", func(r *Reader) { r.Uvarint("seq") }, "seq overflows 64 bits"},
 		{"an empty frame", "\x00\x00a", func(r *Reader) { r.Frame("packet", 9) }, "packet is empty"},
-		{"bytes after the end", "abc", func(r *Reader) { r.Byte("a") }, "2 bytes follow its end"},
+		{"bytes after the end", "abc", func(r *Reader) { r.Byte("a") }, "2 trailing bytes"},
 		{"the first error stays", "", func(r *Reader) { r.Byte("first"); r.Fail("second") }, "first is short"},
 	}
 	for _, tt := range tests {

@@ -17,7 +17,7 @@ func Guard(log *slog.Logger, what, peer string, to *error) {
 		return
 	}
 	if log != nil {
-		log.Error("panic while reading what another sent", "what", what, "peer", peer, "err", fmt.Sprint(p), "stack", string(debug.Stack()))
+		log.Error("panic while parsing a peer's message", "what", what, "peer", peer, "err", fmt.Sprint(p), "stack", string(debug.Stack()))
 	}
 	if to != nil {
 		*to = fmt.Errorf("%s: panic: %v", what, p)

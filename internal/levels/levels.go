@@ -29,7 +29,7 @@ func Parse(name string) (slog.Level, error) {
 			return n.level, nil
 		}
 	}
-	return 0, fmt.Errorf("%.40q is no level: there are debug, info, warning, error and off", name)
+	return 0, fmt.Errorf("unknown log level %.40q; use debug, info, warning, error or off", name)
 }
 
 // Name is what a level is called.
@@ -89,7 +89,7 @@ func (l *Levels) Set(wanted map[string]string) error {
 			return err
 		}
 		if name != "" && l.of[name] == nil {
-			return fmt.Errorf("there is no subsystem %.40q: there are %s", name, strings.Join(slices.Sorted(maps.Keys(l.of)), ", "))
+			return fmt.Errorf("unknown subsystem %.40q; use one of %s", name, strings.Join(slices.Sorted(maps.Keys(l.of)), ", "))
 		}
 		levels[name] = level
 	}

@@ -15,7 +15,7 @@ import (
 const EnvoyEnv = "ISTHMUS_ENVOY"
 
 // EnvoyHint says how to provide Envoy, whichever way Isthmus was installed.
-const EnvoyHint = "put Envoy " + version.Envoy + " beside the Isthmus binaries or on PATH, or name it with --envoy or " + EnvoyEnv
+const EnvoyHint = "install Envoy " + version.Envoy + " next to the Isthmus binaries or on PATH, or set its path with --envoy or " + EnvoyEnv
 
 // Envoy returns the absolute path of Envoy: flag, else EnvoyEnv, else the first that exists near this binary, else the one
 // on PATH. If there is none it returns the path beside this binary, for the caller's error message.

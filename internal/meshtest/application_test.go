@@ -89,7 +89,7 @@ func TestApplication(t *testing.T) {
 			}
 			return err
 		}, codes.Unauthenticated},
-		{"a proxy's certificate", func() error {
+		{"the sidecar's certificate", func() error {
 			_, err := workloadrpc.NewIdentityClient(as).Issue(ctx, &workload.IssueRequest{Csr: csr})
 			return err
 		}, codes.PermissionDenied},

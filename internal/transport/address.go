@@ -47,15 +47,15 @@ func Unix(path string) Address { return Address{network: "unix", at: path} }
 
 // Parse reads an address as String writes it.
 func Parse(text string) (Address, error) {
-	const fix = "write unix:///path/of/the.sock, or HOST:PORT"
+	const fix = "use unix:///path/to/socket or HOST:PORT"
 	if path, ok := strings.CutPrefix(text, unixScheme); ok {
 		if !filepath.IsAbs(path) || len(path) > maxSocketPath {
-			return Address{}, hint.Wrap(fmt.Errorf("address %q: the socket's path has to be absolute, with %d bytes at most", text, maxSocketPath), fix)
+			return Address{}, hint.Wrap(fmt.Errorf("address %q: the socket path must be absolute and at most %d bytes long", text, maxSocketPath), fix)
 		}
 		return Unix(path), nil
 	}
 	if host, ok := splitHostPort(text); !ok || host == "" {
-		return Address{}, hint.Wrap(fmt.Errorf("address %q is neither that of a Unix socket nor host and port", text), fix)
+		return Address{}, hint.Wrap(fmt.Errorf("address %q is neither a Unix socket nor HOST:PORT", text), fix)
 	}
 	return Address{network: "tcp", at: text}, nil
 }
@@ -69,7 +69,7 @@ func splitHostPort(text string) (host string, ok bool) {
 // CheckListen says why ListenTCP could never listen there. Without a host it is every address of the machine.
 func CheckListen(at string) error {
 	if _, ok := splitHostPort(at); !ok {
-		return hint.Wrap(fmt.Errorf("address %q is not host and port", at), "write HOST:PORT, or :PORT for every address of this machine")
+		return hint.Wrap(fmt.Errorf("address %q is not HOST:PORT", at), "use HOST:PORT, or :PORT to listen on all interfaces")
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func ListenTCP(ctx context.Context, at string) (net.Listener, error) {
 	}
 	l, err := config.Listen(ctx, "tcp", at)
 	if err != nil {
-		return nil, hint.Wrapf(fmt.Errorf("listen on %s: %w", at, err), "choose an address of this machine and a port that nobody has (ss -ltn shows them)")
+		return nil, hint.Wrapf(fmt.Errorf("listen on %s: %w", at, err), "choose a local address and a free port (ss -ltn lists the ports in use)")
 	}
 	return l, nil
 }

@@ -119,7 +119,7 @@ func (g *Guard) admit(conn net.Conn) net.Conn {
 		}
 		g.mu.Unlock()
 		if say {
-			g.log.Warn("no more connections are taken", "address", conn.LocalAddr().String(), "open", g.bounds.Connections)
+			g.log.Warn("connection limit reached, rejecting new connections", "address", conn.LocalAddr().String(), "open", g.bounds.Connections)
 		}
 		conn.Close()
 		return nil
@@ -146,7 +146,7 @@ func (c *guarded) Read(p []byte) (int, error) {
 	}
 	if c.read += n; c.read > maxStranger {
 		c.Close()
-		return 0, errors.New("more than a request for a certificate can need, from somebody without one")
+		return 0, errors.New("a client without a certificate sent more data than a certificate request needs")
 	}
 	return n, err
 }
@@ -197,7 +197,7 @@ type guardedTLS struct {
 func (t guardedTLS) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c, ok := conn.(*guarded)
 	if !ok {
-		return nil, nil, errors.New("the connection is not of a listener of this guard")
+		return nil, nil, errors.New("the connection was not accepted by this server's listener")
 	}
 	out, info, err := t.TransportCredentials.ServerHandshake(conn)
 	if err != nil {

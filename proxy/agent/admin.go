@@ -33,7 +33,7 @@ func (a *Agent) serveAdmin(ctx context.Context, l net.Listener) error {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
 		report := a.health.report.Load()
 		if report == nil {
-			http.Error(w, "not looked yet", http.StatusServiceUnavailable)
+			http.Error(w, "no health check has run yet", http.StatusServiceUnavailable)
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")

@@ -120,9 +120,9 @@ func (c *Config) Validate() error {
 	}
 	switch {
 	case c.RunDir == "" || c.StateDir == "" || c.Envoy == "":
-		return errors.New("the folder of sockets, the folder of state and the path of Envoy are required")
+		return errors.New("the socket directory, the state directory and the path of Envoy are required")
 	case c.Log == nil:
-		return errors.New("a log is required")
+		return errors.New("a logger is required")
 	}
 	return c.Application.validate(c.Metrics)
 }
@@ -194,7 +194,7 @@ func New(cfg Config) (*Agent, error) {
 	for _, dir := range []*string{&cfg.RunDir, &cfg.StateDir} {
 		abs, err := filepath.Abs(*dir)
 		if err != nil {
-			return nil, fmt.Errorf("find folder %s: %w", *dir, err)
+			return nil, fmt.Errorf("find directory %s: %w", *dir, err)
 		}
 		*dir = abs
 	}
@@ -210,12 +210,12 @@ func New(cfg Config) (*Agent, error) {
 	a := &Agent{cfg: cfg, started: time.Now(), sockets: newSockets(cfg.RunDir, cfg.Instance, cfg.ControlPlane), draining: make(chan struct{}), stop: make(chan struct{})}
 	for _, dir := range []string{a.sockets.dir, filepath.Dir(cfg.StateDir)} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return nil, fmt.Errorf("make the proxy's folders: %w", err)
+			return nil, fmt.Errorf("create the proxy's directories: %w", err)
 		}
 	}
 	var err error
 	if a.state, err = store.Open(cfg.StateDir); err != nil {
-		return nil, fmt.Errorf("open the folder of state: %w", err)
+		return nil, fmt.Errorf("open the state directory: %w", err)
 	}
 	a.identity = &identities{cfg: &a.cfg, sockets: a.sockets, state: a.state, wall: time.Now}
 	a.hub, a.application = newHub(a), newApplication(a)
@@ -350,12 +350,12 @@ func (a *Agent) drain(ctx context.Context) {
 	a.drainOnce.Do(func() {
 		close(a.draining)
 		if err := a.envoy.post(ctx, "/drain_listeners?graceful"); err != nil {
-			a.cfg.Log.Warn("envoy does not drain", "err", err)
+			a.cfg.Log.Warn("cannot drain envoy", "err", err)
 		}
 	})
 }
 
 // portHint adds what to do to an error of a listener.
 func portHint(err error) error {
-	return hint.Wrap(hint.Code(err, "in_use"), "another proxy of this name runs; stop it first, or choose another instance name")
+	return hint.Wrap(hint.Code(err, "in_use"), "another proxy with this name is running; stop it first, or choose another instance name")
 }

@@ -214,7 +214,7 @@ func TestLife(t *testing.T) {
 	agentSock := r.agent.sockets.agent
 
 	eventually(t, "the agent's socket", func() error { _, err := ask(agentSock, "/ready"); return err })
-	if got, _ := ask(agentSock, "/ready"); !strings.HasPrefix(got, "503 no configuration yet") {
+	if got, _ := ask(agentSock, "/ready"); !strings.HasPrefix(got, "503 no configuration received") {
 		t.Errorf("ready before there was a configuration: %s", got)
 	}
 	cp.set(s.state(t))
@@ -297,7 +297,7 @@ func TestLife(t *testing.T) {
 		port.Close()
 		eventually(t, "unhealthy", truth(func() bool {
 			h := cp.health.Load()
-			return h != nil && !h.Ready && strings.Contains(h.Message, "does not answer") && short(h.Ports) == fmt.Sprint(s.appPort, " down")
+			return h != nil && !h.Ready && strings.Contains(h.Message, "is not responding") && short(h.Ports) == fmt.Sprint(s.appPort, " down")
 		}))
 	})
 	t.Run("an Envoy that reconnects and is current gets nothing", func(t *testing.T) {
@@ -382,7 +382,7 @@ func TestBadFromTheStart(t *testing.T) {
 		return slices.Equal(st.Refused, []string{"bad"}) && st.Nack != ""
 	}))
 	eventually(t, "the rest serves", answers(s.plain, "/", "200 v1"))
-	if got, _ := ask(r.agent.sockets.agent, "/ready"); !strings.HasPrefix(got, "503 envoy refused listeners [bad]") {
+	if got, _ := ask(r.agent.sockets.agent, "/ready"); !strings.HasPrefix(got, "503 envoy rejected listeners [bad]") {
 		t.Errorf("ready: %s", got)
 	}
 	s.bad, s.taken = false, uint32(taken.Addr().(*net.TCPAddr).Port)
@@ -460,11 +460,11 @@ func TestErrors(t *testing.T) {
 		{"Envoy is missing", func(c *Config) { c.Envoy = filepath.Join(dir, "nope") }, "no such file", "envoy_missing"},
 		{"another version", func(c *Config) { c.Envoy = script("old", "echo 'envoy  version: abc/1.39.1/Clean/RELEASE/BoringSSL'") }, "is version 1.39.1", "envoy_version"},
 		{"no Envoy at all", func(c *Config) { c.Envoy = script("other", "echo hello") }, "is not an envoy", "envoy_missing"},
-		{"no token and no identity", func(c *Config) { c.Token = nil }, "no identity on disk and no token", "no_identity"},
-		{"a token cut short", func(c *Config) { c.Token = c.Token[:10] }, "cut short", "token_damaged"},
+		{"no token and no identity", func(c *Config) { c.Token = nil }, "no stored identity and no bootstrap token", "no_identity"},
+		{"a token cut short", func(c *Config) { c.Token = c.Token[:10] }, "truncated", "token_damaged"},
 		{"a token too old", func(c *Config) { c.Token = cp.token(-time.Minute) }, "has expired", "token_expired"},
 		{"an instance's name", func(c *Config) { c.Instance = "A B" }, "not a DNS-1123", ""},
-		{"a folder of sockets too long", func(c *Config) { c.RunDir = filepath.Join(dir, strings.Repeat("x", 100)) }, "at most 107", ""},
+		{"a folder of sockets too long", func(c *Config) { c.RunDir = filepath.Join(dir, strings.Repeat("x", 100)) }, "limit 107", ""},
 	}
 	for i, test := range tests {
 		cfg := base()

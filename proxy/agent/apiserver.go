@@ -35,7 +35,7 @@ func askAPIServer(ctx context.Context) (*workload.Token, error) {
 	for i, name := range []string{"ca.crt", "token", "namespace"} {
 		var err error
 		if files[i], err = read(name); err != nil {
-			return nil, fmt.Errorf("ask the API server who the control plane is: %w", err)
+			return nil, fmt.Errorf("get the control plane's root CA from the API server: %w", err)
 		}
 	}
 	authorities := x509.NewCertPool()
@@ -49,15 +49,15 @@ func askAPIServer(ctx context.Context) (*workload.Token, error) {
 	client := http.Client{Timeout: issueTimeout, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: authorities, MinVersion: tls.VersionTLS12}}}
 	response, err := client.Do(request)
 	if err != nil {
-		return nil, fmt.Errorf("ask the API server who the control plane is: %w", err)
+		return nil, fmt.Errorf("get the control plane's root CA from the API server: %w", err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusNotFound {
-		return nil, fmt.Errorf("the control plane is in no federation yet")
+		return nil, fmt.Errorf("the control plane has not joined a federation yet")
 	}
 	var answer struct{ Data map[string]string }
 	if err := json.NewDecoder(io.LimitReader(response.Body, maxRoot)).Decode(&answer); err != nil || response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("ask the API server who the control plane is: %s", response.Status)
+		return nil, fmt.Errorf("get the control plane's root CA from the API server: %s", response.Status)
 	}
 	return &workload.Token{AnchorPem: []byte(answer.Data[mesh.AnchorsKey]), ControlPlane: answer.Data[mesh.ControlPlaneKey]}, nil
 }

@@ -62,7 +62,7 @@ func (p *application) listen() (net.Listener, error) {
 	}
 	if err := os.Chmod(p.agent.cfg.WorkloadSocket, 0o666); err != nil {
 		l.Close()
-		return nil, fmt.Errorf("let every container of the pod connect: %w", err)
+		return nil, fmt.Errorf("make the Workload API socket accessible to all containers: %w", err)
 	}
 	return l, nil
 }
@@ -100,7 +100,7 @@ func (p *application) load() {
 		err = p.serve(chain, pair.PrivateKey)
 	}
 	if err != nil {
-		p.agent.cfg.Log.Warn("the application gets a new certificate, the one on disk is of no use", "err", err)
+		p.agent.cfg.Log.Warn("the application's stored certificate is unusable, requesting a new one", "err", err)
 		return
 	}
 	p.api.Resumed()
@@ -147,7 +147,7 @@ func (p *application) renew(ctx context.Context) error {
 				continue // there may be a newer one by now
 			case err.Error() != said:
 				said = err.Error()
-				p.agent.cfg.Log.Warn("the application has no new certificate", "err", err, "hint", hint.Of(err))
+				p.agent.cfg.Log.Warn("cannot get a new certificate for the application", "err", err, "hint", hint.Of(err))
 			}
 			again = time.After(wait.next())
 		}
@@ -172,7 +172,7 @@ func (p *application) replace(ctx context.Context, own *identity) error {
 	}
 	text := append(store.CertificatesPEM(id.chain), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
 	if err := p.agent.state.Write(applicationFile, text); err != nil {
-		return fmt.Errorf("keep the application's certificate: %w", err)
+		return fmt.Errorf("store the application's certificate: %w", err)
 	}
 	return p.serve(id.chain, id.key)
 }
@@ -186,14 +186,14 @@ func checkApplication(own *identity, by *anchor.Verifier, chain []*x509.Certific
 	}
 	id, err := anchor.Identity(own.chain[0])
 	if err != nil {
-		return fmt.Errorf("own certificate: %w", err)
+		return fmt.Errorf("proxy certificate: %w", err)
 	}
 	if peer.ID != id {
 		return fmt.Errorf("the application's certificate is for %s, not for %s", peer.ID, id)
 	}
 	// What else the subject says is the issuer's: SPIRE has the country and the organization of its makers there.
 	if names := peer.Certificate.Subject; names.CommonName != "" || len(names.OrganizationalUnit) > 0 {
-		return fmt.Errorf("the application's certificate names a proxy (%s)", names)
+		return fmt.Errorf("the application's certificate contains a proxy identity (%s)", names)
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ func (p *application) trust(state xds.State) {
 	for r := range state.All(xds.BundleType) {
 		var b workload.Bundle
 		if err := r.Body.UnmarshalTo(&b); err != nil {
-			p.agent.cfg.Log.Warn("roots for the application ignored", "err", err)
+			p.agent.cfg.Log.Warn("ignoring invalid trust bundles for the application", "err", err)
 			return
 		}
 		roots := slices.Concat(b.Roots...)

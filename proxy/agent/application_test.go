@@ -136,10 +136,10 @@ func TestCheckApplication(t *testing.T) {
 	}{
 		{"as it should be", chain("reviews", "", ""), ""},
 		{"with the subject that SPIRE gives to all", bySPIRE(), ""},
-		{"a proxy's, of a control plane that knows no applications", chain("reviews", "reviews-v1-1", "sidecar"), "names a proxy"},
-		{"an instance alone", chain("reviews", "reviews-v1-1", ""), "names a proxy"},
+		{"a proxy's, of a control plane that knows no applications", chain("reviews", "reviews-v1-1", "sidecar"), "contains a proxy identity"},
+		{"an instance alone", chain("reviews", "reviews-v1-1", ""), "contains a proxy identity"},
 		{"another account's", chain("ratings", "", ""), "not for"},
-		{"nobody's", nil, "a chain of 0"},
+		{"nobody's", nil, "the chain has 0"},
 	} {
 		if err := checkApplication(own, verifier, test.chain); (err == nil) != (test.says == "") || err != nil && !strings.Contains(err.Error(), test.says) {
 			t.Errorf("%s: %v, want %q", test.why, err, test.says)

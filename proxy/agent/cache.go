@@ -85,7 +85,7 @@ func readCache(dir string) (state xds.State, ok bool, err error) {
 		return state, false, nil
 	}
 	if err == nil && info.Size() > maxCache {
-		err = fmt.Errorf("%d bytes, at most %d are expected", info.Size(), maxCache)
+		err = fmt.Errorf("%d bytes (limit %d)", info.Size(), maxCache)
 	}
 	var data []byte
 	if err == nil {

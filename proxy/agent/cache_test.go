@@ -82,7 +82,7 @@ func TestDamagedCacheIsIgnored(t *testing.T) {
 		a := &Agent{cfg: Config{StateDir: dir, Log: slog.New(slog.NewTextHandler(&log, nil))}, identity: &identities{}}
 		a.hub = newHub(a)
 		a.hub.load()
-		if a.hub.published.Load() != nil || !strings.Contains(log.String(), "last good configuration ignored") {
+		if a.hub.published.Load() != nil || !strings.Contains(log.String(), "ignoring the cached last good configuration") {
 			t.Errorf("%s: published %v, log %s", why, a.hub.published.Load(), &log)
 		}
 	}

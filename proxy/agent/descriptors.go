@@ -11,7 +11,7 @@ import (
 func raiseDescriptors(wanted uint64) (uint64, error) {
 	var now syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &now); err != nil {
-		return 0, fmt.Errorf("read the limit of descriptors: %w", err)
+		return 0, fmt.Errorf("read the file descriptor limit: %w", err)
 	}
 	var err error
 	for _, limit := range raises(now, wanted) {
@@ -19,7 +19,7 @@ func raiseDescriptors(wanted uint64) (uint64, error) {
 			return limit.Cur, nil
 		}
 	}
-	return 0, fmt.Errorf("raise the limit of descriptors: %w", err)
+	return 0, fmt.Errorf("raise the file descriptor limit: %w", err)
 }
 
 // raises are the limits to try, the best first.

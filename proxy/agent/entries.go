@@ -101,7 +101,7 @@ func (e *entries) take(name string, message *accesslogv3.StreamAccessLogsMessage
 
 func (e *entries) hand(one *entry.Entry, err error) {
 	if err != nil {
-		e.refusals.Do(func() { e.log.Warn("what envoy says of a call makes no sense", "err", err) })
+		e.refusals.Do(func() { e.log.Warn("envoy sent an invalid access log entry", "err", err) })
 		return
 	}
 	e.mu.Lock()

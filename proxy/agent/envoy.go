@@ -68,7 +68,7 @@ func checkEnvoy(path string) error {
 	}
 	found := versionPattern.FindSubmatch(out)
 	if found == nil {
-		return hint.Wrap(hint.Code(fmt.Errorf("%s is not an envoy: it says %.80q", path, out), "envoy_missing"), fixEnvoy)
+		return hint.Wrap(hint.Code(fmt.Errorf("%s is not an envoy binary: it printed %.80q", path, out), "envoy_missing"), fixEnvoy)
 	}
 	return fits(path, string(found[1]))
 }
@@ -103,15 +103,15 @@ func newEnvoy(a *Agent) (*envoy, error) {
 		return nil, err
 	}
 	if descriptors < bootstrap.LeastDescriptors {
-		return nil, hint.Wrapf(fmt.Errorf("envoy may have %d descriptors open, it needs %d at least", descriptors, bootstrap.LeastDescriptors),
-			"raise the limit (RLIMIT_NOFILE: ulimit -Hn, or LimitNOFILE of its unit) to %d", bootstrap.WantedDescriptors(a.cfg.Kind))
+		return nil, hint.Wrapf(fmt.Errorf("the file descriptor limit is %d, but envoy needs at least %d", descriptors, bootstrap.LeastDescriptors),
+			"raise RLIMIT_NOFILE (ulimit -Hn, or LimitNOFILE in the systemd unit) to %d", bootstrap.WantedDescriptors(a.cfg.Kind))
 	}
 	b, err := bootstrap.New(bootstrap.Config{
 		Kind: a.cfg.Kind, Instance: a.cfg.Instance, Namespace: a.cfg.Namespace, Zone: a.cfg.Zone,
 		AdminSocket: a.sockets.envoy, ADSSocket: a.sockets.ads, Descriptors: descriptors, Unmarked: a.cfg.Unmarked,
 	})
 	if err != nil {
-		return nil, hint.Wrap(err, "choose a shorter folder of sockets (--run) or instance name")
+		return nil, hint.Wrap(err, "choose a shorter socket directory (--run) or instance name")
 	}
 	limits := bootstrap.LimitsOf(a.cfg.Kind, descriptors)
 	a.cfg.Log.Info("envoy's limits", "descriptors", descriptors, "connections", limits.Connections, "inbound", limits.Inbound)
@@ -151,7 +151,7 @@ func (e *envoy) run(ctx context.Context) error {
 			wait.reset()
 		}
 		pause := wait.next()
-		e.agent.cfg.Log.Error("envoy ended, starting it again", "err", err, "after", time.Since(started).Round(time.Millisecond), "pause", pause)
+		e.agent.cfg.Log.Error("envoy exited, restarting it", "err", err, "after", time.Since(started).Round(time.Millisecond), "pause", pause)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -185,7 +185,7 @@ func (e *envoy) vet(ctx context.Context) error {
 		if !errors.Is(err, context.DeadlineExceeded) {
 			return err
 		}
-		e.agent.cfg.Log.Warn("envoy has not said yet which version it is", "err", err) // on a machine without time a good one is as slow
+		e.agent.cfg.Log.Warn("envoy has not reported its version yet", "err", err) // on a machine without time a good one is as slow
 	}
 }
 
@@ -216,11 +216,11 @@ func (e *envoy) once(ctx context.Context) error {
 func (e *envoy) get(ctx context.Context, method, pathAndQuery string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://envoy"+pathAndQuery, nil)
 	if err != nil {
-		return nil, fmt.Errorf("ask envoy: %w", err)
+		return nil, fmt.Errorf("query envoy's admin API: %w", err)
 	}
 	resp, err := e.client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("ask envoy: %w", err)
+		return nil, fmt.Errorf("query envoy's admin API: %w", err)
 	}
 	return resp, nil
 }
@@ -233,7 +233,7 @@ func (e *envoy) text(ctx context.Context, method, pathAndQuery string) (string, 
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("envoy answers %d: %s", resp.StatusCode, bytes.TrimSpace(body))
+		err = fmt.Errorf("envoy returned HTTP %d: %s", resp.StatusCode, bytes.TrimSpace(body))
 	}
 	return string(body), err
 }

@@ -165,9 +165,9 @@ func (h *health) compose(why error) *workload.HealthReport {
 	}
 	switch {
 	case stuck:
-		report.Message = "envoy does not answer"
+		report.Message = "envoy is not responding"
 	case len(down) > 0:
-		report.Message = "the application does not answer on port " + strings.Join(down, ", ")
+		report.Message = "the application is not responding on port " + strings.Join(down, ", ")
 	case len(busy) > 0:
 		report.Message = "the application is busy on port " + strings.Join(busy, ", ")
 	}

@@ -64,7 +64,7 @@ func newHub(a *Agent) *hub {
 	if roots, err := systemRoots(); err == nil {
 		h.system = []xds.Resource{roots}
 	} else {
-		a.cfg.Log.Error("the authorities that the system trusts cannot be served", "err", err)
+		a.cfg.Log.Error("cannot send the system CA bundle to envoy", "err", err)
 	}
 	h.tellDoubt()
 	h.tellUptake()
@@ -84,7 +84,7 @@ func newClient(state xds.State) *xds.Client {
 func (h *hub) load() {
 	state, ok, err := readCache(h.agent.cfg.StateDir)
 	if err != nil {
-		h.agent.cfg.Log.Warn("last good configuration ignored", "err", err)
+		h.agent.cfg.Log.Warn("ignoring the cached last good configuration", "err", err)
 	}
 	if !ok {
 		return
@@ -115,7 +115,7 @@ func (h *hub) believe(state xds.State) {
 		v, err = anchor.NewVerifier(pem, h.agent.identity.wall)
 	}
 	if err != nil {
-		h.agent.cfg.Log.Warn("the control plane goes on being verified by earlier anchors", "err", err)
+		h.agent.cfg.Log.Warn("cannot update the trust anchors for the control plane, keeping the previous ones", "err", err)
 		return
 	}
 	h.agent.identity.believed.Store(v)
@@ -179,7 +179,7 @@ func (h *hub) take(e linkEvent) {
 // receive applies one response. A response that is not well formed is refused at once.
 func (h *hub) receive(resp xds.Response) {
 	if err := h.client.Receive(resp); err != nil {
-		h.agent.cfg.Log.Warn("response of the control plane refused", "type", resp.TypeURL, "err", err)
+		h.agent.cfg.Log.Warn("rejected an xDS response from the control plane", "type", resp.TypeURL, "err", err)
 		if req, ok := h.client.Nack(resp.TypeURL, err.Error()); ok {
 			h.link.send(req)
 		}
@@ -229,7 +229,7 @@ func (h *hub) observe(r envoyReport) error {
 	// An ingress gateway's ports are those that people write in Gateways: the others go on.
 	if s, _ := r.status(xds.ListenerType); strings.Contains(s.Nack, addressInUse) && h.agent.cfg.Kind != mesh.Ingress {
 		err := fmt.Errorf("envoy cannot listen: %s", strings.TrimSpace(s.Nack))
-		return hint.Wrap(hint.Code(err, "port_in_use"), "stop the process that has the port (ss -ltnp shows it), then start the proxy again")
+		return hint.Wrap(hint.Code(err, "port_in_use"), "stop the process that uses the port (find it with ss -ltnp), then restart the proxy")
 	}
 	return nil
 }
@@ -311,7 +311,7 @@ func (h *hub) report(r envoyReport) {
 // listeners tells why Envoy does not have its listeners, nil when it has.
 func (h *hub) listeners() error {
 	if h.published.Load() == nil {
-		return errors.New("no configuration yet, neither from the control plane nor from disk")
+		return errors.New("no configuration received from the control plane yet, and none is cached")
 	}
 	report := h.envoyLive.Load()
 	if report == nil {
@@ -319,11 +319,11 @@ func (h *hub) listeners() error {
 	}
 	switch s, ok := report.status(xds.ListenerType); {
 	case !ok:
-		return errors.New("envoy has not asked for listeners yet")
+		return errors.New("envoy has not requested listeners yet")
 	case len(s.Refused) > 0:
-		return fmt.Errorf("envoy refused listeners %v: %s", s.Refused, s.Nack)
+		return fmt.Errorf("envoy rejected listeners %v: %s", s.Refused, s.Nack)
 	case s.Acked == "" && s.Version != "":
-		return errors.New("envoy has not taken its listeners yet")
+		return errors.New("envoy has not accepted its listeners yet")
 	}
 	return nil
 }

@@ -124,7 +124,7 @@ func (s *identities) obtain(ctx context.Context) error {
 	if s.cfg.Projected != "" {
 		known, err := s.projected(ctx)
 		if err != nil {
-			s.cfg.Log.Warn("going on with the identity on disk, if there is one", "err", err)
+			s.cfg.Log.Warn("cannot get a new identity, falling back to the stored one if present", "err", err)
 		}
 		if kept, bad := s.load(); bad == nil && (known == nil || s.serves(kept, known)) {
 			s.current.Store(kept)
@@ -142,11 +142,11 @@ func (s *identities) obtain(ctx context.Context) error {
 		s.current.Store(kept)
 		return nil
 	case token == nil && errors.Is(err, fs.ErrNotExist):
-		return hint.Wrap(hint.Code(errors.New("no identity on disk and no token"), "no_identity"),
-			"start the proxy with isthmus workload run, which hands it a token")
+		return hint.Wrap(hint.Code(errors.New("the proxy has no stored identity and no bootstrap token"), "no_identity"),
+			"start the proxy with isthmus workload run, which provides a token")
 	case token == nil:
-		return hint.Wrap(hint.Code(fmt.Errorf("the identity on disk cannot be used: %w", err), "no_identity"),
-			"start the proxy with isthmus workload run, which hands it a new token")
+		return hint.Wrap(hint.Code(fmt.Errorf("the stored identity is unusable: %w", err), "no_identity"),
+			"start the proxy with isthmus workload run, which provides a new token")
 	}
 	return s.first(ctx, token)
 }
@@ -157,8 +157,8 @@ func readToken(data []byte) (*workload.Token, error) {
 	}
 	token := &workload.Token{}
 	if err := proto.Unmarshal(data, token); err != nil || len(token.Id) == 0 || len(token.AnchorPem) == 0 {
-		return nil, hint.Wrap(hint.Code(errors.New("the token is cut short or damaged"), "token_damaged"),
-			"start the proxy with isthmus workload run, which hands it a token")
+		return nil, hint.Wrap(hint.Code(errors.New("the bootstrap token is truncated or damaged"), "token_damaged"),
+			"start the proxy with isthmus workload run, which provides a token")
 	}
 	return token, nil
 }
@@ -182,11 +182,11 @@ func (s *identities) serves(id *identity, token *workload.Token) bool {
 // first exchanges the token for a certificate, again and again until the token expires.
 func (s *identities) first(ctx context.Context, token *workload.Token) error {
 	expired := func(cause error) error {
-		err := errors.New("the token has expired")
+		err := errors.New("the bootstrap token has expired")
 		if cause != nil {
-			err = fmt.Errorf("the token has expired, and until then: %w", cause)
+			err = fmt.Errorf("the bootstrap token has expired; last error: %w", cause)
 		}
-		return hint.Wrap(hint.Code(err, "token_expired"), "tokens live 60 s; start the proxy again for a new one, with the control plane running")
+		return hint.Wrap(hint.Code(err, "token_expired"), "bootstrap tokens are valid for 60 s; check that the control plane is running, then restart the proxy")
 	}
 	deadline := time.Unix(token.ExpiresUnix, 0)
 	ask := &identity{anchorPEM: token.AnchorPem}
@@ -242,9 +242,9 @@ func explain(err error) error {
 		return err
 	}
 	if kindOf(err) == codes.FailedPrecondition {
-		return hint.Wrap(hint.Code(err, "no_federation"), "found a federation with isthmus cluster init, or join one with isthmus cluster join")
+		return hint.Wrap(hint.Code(err, "no_federation"), "create a federation with isthmus cluster init, or join one with isthmus cluster join")
 	}
-	return hint.Wrap(hint.Code(err, "token_refused"), "a token is good for one certificate and 60 s; start the proxy again for a new one")
+	return hint.Wrap(hint.Code(err, "token_refused"), "a bootstrap token works once, within 60 s; restart the proxy to get a new one")
 }
 
 // renewOnce gets a certificate by the one there is. After its end no connection can show that one any more, so it goes
@@ -267,7 +267,7 @@ func (s *identities) renewOnce(ctx context.Context) error {
 		return err
 	}
 	if late > 0 {
-		s.cfg.Log.Info("certificate renewed after its end", "late", late.Round(time.Second))
+		s.cfg.Log.Info("renewed an expired certificate", "late", late.Round(time.Second))
 	}
 	return nil
 }
@@ -300,7 +300,7 @@ func (s *identities) issue(ctx context.Context, as *identity, req *workload.Issu
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ask the control plane at %s for a certificate: %w", s.sockets.workload, err)
+		return nil, fmt.Errorf("request a certificate from the control plane at %s: %w", s.sockets.workload, err)
 	}
 	id := &identity{key: key, anchorPEM: resp.AnchorPem, renew: time.Unix(resp.RenewUnix, 0), basis: basisOf(resp.RootId, resp.Epoch), party: resp.Party}
 	for _, der := range resp.Chain {
@@ -335,18 +335,18 @@ func (s *identities) check(id *identity, late time.Duration) (err error) {
 		return err
 	}
 	if _, _, err := id.verifier.VerifyExpired(id.chain, anchor.Client, late); err != nil {
-		return fmt.Errorf("own certificate: %w", err)
+		return fmt.Errorf("proxy certificate: %w", err)
 	}
 	leaf := id.chain[0]
 	if public, ok := id.key.Public().(*ecdsa.PublicKey); !ok || !public.Equal(leaf.PublicKey) {
-		return errors.New("own certificate is for another key")
+		return errors.New("the proxy certificate does not match its key")
 	}
 	_, record, err := proxyid.RecordOf(leaf)
 	if err != nil {
-		return fmt.Errorf("own certificate: %w", err)
+		return fmt.Errorf("proxy certificate: %w", err)
 	}
 	if record.ProxyID != s.cfg.proxy() {
-		return hint.Wrap(fmt.Errorf("own certificate is for %s, not for %s", record, s.cfg.proxy()), "a proxy is who its token says: start it with its own")
+		return hint.Wrap(fmt.Errorf("the proxy certificate is for %s, not for %s", record, s.cfg.proxy()), "the token determines the proxy's identity; start the proxy with its own token")
 	}
 	return nil
 }
@@ -354,7 +354,7 @@ func (s *identities) check(id *identity, late time.Duration) (err error) {
 // adopt writes an identity to disk and uses it from now on.
 func (s *identities) adopt(id *identity) error {
 	if err := s.state.WriteKey(keyNext, id.key); err != nil {
-		return fmt.Errorf("keep the new key: %w", err)
+		return fmt.Errorf("store the new key: %w", err)
 	}
 	text, err := json.Marshal(identityJSON{
 		ChainPEM: string(store.CertificatesPEM(id.chain)), AnchorPEM: string(id.anchorPEM), ControlPlane: id.controlPlane.String(), Renew: id.renew.UTC(), Epoch: id.basis.Epoch, Root: hex.EncodeToString(id.basis.Root[:]), Party: id.party,
@@ -369,7 +369,7 @@ func (s *identities) adopt(id *identity) error {
 		err = s.state.Remove(keyNext)
 	}
 	if err != nil {
-		return fmt.Errorf("keep the new identity: %w", err)
+		return fmt.Errorf("store the new identity: %w", err)
 	}
 	s.current.Store(id)
 	s.adopted.Ring()
@@ -422,7 +422,7 @@ func (s *identities) load() (*identity, error) {
 func (id *identity) secret() (xds.Resource, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(id.key)
 	if err != nil {
-		return xds.Resource{}, fmt.Errorf("encode own key: %w", err)
+		return xds.Resource{}, fmt.Errorf("encode the proxy's key: %w", err)
 	}
 	inline := func(b []byte) *corev3.DataSource {
 		return &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: b}}

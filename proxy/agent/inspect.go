@@ -111,14 +111,14 @@ type silence struct{ cause error }
 
 func (s silence) Error() string {
 	if errors.Is(s.cause, context.DeadlineExceeded) {
-		return fmt.Sprintf("envoy does not answer within %v", answerLate)
+		return fmt.Sprintf("envoy did not respond within %v", answerLate)
 	}
 	cause := s.cause
 	var asking *url.Error
 	if errors.As(cause, &asking) {
 		cause = asking.Err // without the page
 	}
-	return "envoy does not answer: " + cause.Error()
+	return "envoy is not responding: " + cause.Error()
 }
 
 func (s silence) Unwrap() error { return s.cause }
@@ -158,7 +158,7 @@ func (e *envoy) page(ctx context.Context, question *workload.Question, to io.Wri
 		method, page = http.MethodPost, "/logging"
 	}
 	if page == "" {
-		return fmt.Errorf("this agent is of an earlier release and knows nothing of subject %d", question.GetSubject())
+		return fmt.Errorf("this proxy is from an older release and does not support inspection subject %d", question.GetSubject())
 	}
 	resp, err := e.get(ctx, method, page)
 	if err != nil {
@@ -172,7 +172,7 @@ func (e *envoy) page(ctx context.Context, question *workload.Question, to io.Wri
 	case err != nil:
 		return err
 	case n > maxPage:
-		return fmt.Errorf("envoy's answer has more than %d MiB: ask for one kind of configuration", maxPage>>20)
+		return fmt.Errorf("envoy's response exceeds %d MiB; request one type of configuration at a time", maxPage>>20)
 	}
 	if question.GetSubject() == workload.Subject_SUBJECT_LOGGERS {
 		return e.listOwn(to)
@@ -196,7 +196,7 @@ func notWell(resp *http.Response, to io.Writer) error {
 // refusal is the error of an answer of Envoy's that is none; the first line says why, the others how its pages are used.
 func refusal(status int, body string) error {
 	why, _, _ := strings.Cut(strings.TrimSpace(body), "\n")
-	return fmt.Errorf("envoy answers %d: %s", status, why)
+	return fmt.Errorf("envoy returned HTTP %d: %s", status, why)
 }
 
 // loggerWord is what names of loggers and levels are made of.
@@ -207,7 +207,7 @@ func (e *envoy) setLevels(ctx context.Context, levels map[string]string) error {
 	var named []string
 	for _, logger := range slices.Sorted(maps.Keys(levels)) {
 		if level := levels[logger]; logger != "" && !loggerWord.MatchString(logger) || !loggerWord.MatchString(level) {
-			return fmt.Errorf("%.80q is no logger with a level", logger+":"+level)
+			return fmt.Errorf("invalid logger or log level %.80q", logger+":"+level)
 		}
 		if logger != "" {
 			named = append(named, logger+":"+levels[logger])

@@ -98,8 +98,8 @@ func TestAnswer(t *testing.T) {
 		{"a page of several parts", workload.Subject_SUBJECT_ALL, text(200, large), large, "", 6},
 		{"no thing of that kind", workload.Subject_SUBJECT_ROUTES, text(400, "FieldMask x could not be successfully applied to any configs."), `{"configs":[]}`, "", 2},
 		{"Envoy refuses, with its usage", workload.Subject_SUBJECT_LOGGERS, text(400, "error: unknown logger name\n\nusage: /logging"), "", "envoy answers 400: error: unknown logger name", 1},
-		{"Envoy is not well", workload.Subject_SUBJECT_ALL, text(503, ""), "", "envoy answers 503", 1},
-		{"a subject of a later release", 99, text(200, "x"), "", "earlier release", 1},
+		{"Envoy is not well", workload.Subject_SUBJECT_ALL, text(503, ""), "", "envoy returned HTTP 503", 1},
+		{"a subject of a later release", 99, text(200, "x"), "", "older release", 1},
 		{"a page without end", workload.Subject_SUBJECT_ALL, func(w http.ResponseWriter, _ *http.Request) {
 			for chunk := make([]byte, 1<<20); ; {
 				if _, err := w.Write(chunk); err != nil {
@@ -111,7 +111,7 @@ func TestAnswer(t *testing.T) {
 			_, _ = io.WriteString(w, "{")
 			w.(http.Flusher).Flush()
 			panic(http.ErrAbortHandler)
-		}, "", "envoy does not answer", 1},
+		}, "", "envoy is not responding", 1},
 		{"a private key", workload.Subject_SUBJECT_SECRETS, text(200, string(pemKey())), "", "private key", 1},
 		{"a private key in base64", workload.Subject_SUBJECT_SECRETS, text(200, `{"inline_bytes":"`+base64.StdEncoding.EncodeToString(pemKey())+`"}`), "", "private key", 1},
 	}
@@ -127,7 +127,7 @@ func TestAnswer(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		e := fakeAdmin(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-		if _, reason, _ := answerTo(t, e, ctx, &workload.Question{Subject: workload.Subject_SUBJECT_ALL}); reason != "envoy does not answer within 8s" {
+		if _, reason, _ := answerTo(t, e, ctx, &workload.Question{Subject: workload.Subject_SUBJECT_ALL}); reason != "envoy did not respond within 8s" {
 			t.Errorf("reason %q", reason)
 		}
 	})
@@ -135,7 +135,7 @@ func TestAnswer(t *testing.T) {
 		e := &envoy{client: &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 			return nil, errors.New("connection refused")
 		}}}}
-		if _, reason, _ := answerTo(t, e, t.Context(), &workload.Question{Subject: workload.Subject_SUBJECT_LOGGERS}); reason != "envoy does not answer: connection refused" {
+		if _, reason, _ := answerTo(t, e, t.Context(), &workload.Question{Subject: workload.Subject_SUBJECT_LOGGERS}); reason != "envoy is not responding: connection refused" {
 			t.Errorf("reason %q", reason)
 		}
 	})
@@ -159,9 +159,9 @@ func TestLevels(t *testing.T) {
 		{"every logger", map[string]string{"": "debug"}, "POST /logging?level=debug POST /logging", ""},
 		{"some", map[string]string{"router": "info", "http": "debug"}, "POST /logging?paths=http:debug,router:info POST /logging", ""},
 		{"some otherwise than all", map[string]string{"http": "debug", "": "warning"}, "POST /logging?paths=http:debug POST /logging?level=warning POST /logging?paths=http:debug POST /logging", ""},
-		{"a level that is a query", map[string]string{"http": "debug&x=1"}, "", "is no logger with a level"},
-		{"a logger that is a query", map[string]string{"http:x,y": "debug"}, "", "is no logger with a level"},
-		{"no level", map[string]string{"": ""}, "", "is no logger with a level"},
+		{"a level that is a query", map[string]string{"http": "debug&x=1"}, "", "invalid logger or log level"},
+		{"a logger that is a query", map[string]string{"http:x,y": "debug"}, "", "invalid logger or log level"},
+		{"no level", map[string]string{"": ""}, "", "invalid logger or log level"},
 	}
 	for _, test := range tests {
 		var requests []string
@@ -187,7 +187,7 @@ func TestOwnLevels(t *testing.T) {
 		{"the agent's", map[string]string{"agent": "debug"}, "POST /logging", "debug", ""},
 		{"all", map[string]string{"": "warning"}, "POST /logging?level=warning POST /logging", "warning", ""},
 		{"Envoy's", map[string]string{"http": "debug"}, "POST /logging?paths=http:debug POST /logging", "info", ""},
-		{"one that there is not", map[string]string{"agent_x": "debug"}, "", "info", `there is no subsystem "agent_x": there are agent`},
+		{"one that there is not", map[string]string{"agent_x": "debug"}, "", "info", `unknown subsystem "agent_x"; use one of agent`},
 	} {
 		var requests []string
 		e := fakeAdmin(t, func(w http.ResponseWriter, r *http.Request) {

@@ -29,7 +29,7 @@ func marksOf(word string) [][]byte {
 
 // errKey is what becomes of an answer that has a private key. Envoy leaves them out itself; should it ever not do so, for a
 // field that is new, the key goes nowhere all the same.
-var errKey = errors.New("envoy's answer has a private key in it, which stays here; please report it")
+var errKey = errors.New("envoy's response contains a private key and was withheld; please report this bug")
 
 // keyless hands on what is written to it, until there is a private key in it.
 type keyless struct {

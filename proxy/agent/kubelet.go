@@ -86,7 +86,7 @@ func (a *Agent) listenKubelet() (net.Listener, error) {
 	}
 	l, err := net.Listen("tcp", a.cfg.Kubelet)
 	if err != nil {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for the kubelet: %w", err), "port_in_use"), "no container of the pod may use this port")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for kubelet probes: %w", err), "port_in_use"), "the sidecar needs this port; change the container that uses it")
 	}
 	return connlimit.Listen(l, maxKubelets), nil
 }
@@ -118,7 +118,7 @@ func (a *Agent) serveKubelet(ctx context.Context, l net.Listener) error {
 	stop := context.AfterFunc(ctx, func() { server.Close() })
 	defer stop()
 	if err := server.Serve(l); ctx.Err() == nil {
-		return fmt.Errorf("answer the kubelet at %s: %w", a.cfg.Kubelet, err)
+		return fmt.Errorf("serve kubelet probes at %s: %w", a.cfg.Kubelet, err)
 	}
 	return ctx.Err()
 }
@@ -151,7 +151,7 @@ func (p Probe) make(ctx context.Context, pod string) error {
 	case p.GRPC != nil:
 		return p.GRPC.check(ctx, at("", p.GRPC.Port))
 	}
-	return errors.New("the probe asks nothing")
+	return errors.New("the probe has no handler")
 }
 
 func (p *HTTPProbe) get(ctx context.Context, at string) error {
@@ -181,7 +181,7 @@ func (p *HTTPProbe) get(ctx context.Context, at string) error {
 	}
 	response.Body.Close()
 	if response.StatusCode < 200 || response.StatusCode >= 400 {
-		return fmt.Errorf("the application answers with status %d", response.StatusCode)
+		return fmt.Errorf("the application returned HTTP %d", response.StatusCode)
 	}
 	return nil
 }
@@ -200,7 +200,7 @@ func (p *GRPCProbe) check(ctx context.Context, at string) error {
 		return err
 	}
 	if answer.Status != healthpb.HealthCheckResponse_SERVING {
-		return fmt.Errorf("the application answers %s", answer.Status)
+		return fmt.Errorf("the application returned %s", answer.Status)
 	}
 	return nil
 }

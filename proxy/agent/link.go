@@ -75,7 +75,7 @@ func (l *link) heard() {
 	if !l.live.Swap(true) {
 		l.wait.reset()
 		l.failed = false
-		l.agent.cfg.Log.Info("configuration stream up")
+		l.agent.cfg.Log.Info("connected to the control plane")
 	}
 }
 
@@ -83,7 +83,7 @@ func (l *link) heard() {
 func (l *link) lost(err error) {
 	l.up = nil
 	if was := l.live.Swap(false); (was || !l.failed) && !l.renewed {
-		l.agent.cfg.Log.Warn("control plane away, going on with what is known", "err", err)
+		l.agent.cfg.Log.Warn("control plane unreachable, using the last known configuration", "err", err)
 	}
 	l.failed, l.renewed = true, false
 	l.retry = time.After(l.wait.next())

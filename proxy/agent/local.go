@@ -33,7 +33,7 @@ func listen(path string) (net.Listener, error) {
 	}
 	l, err := unixsocket.Listen(path)
 	if err != nil {
-		return nil, fmt.Errorf("make socket: %w", err)
+		return nil, fmt.Errorf("create socket: %w", err)
 	}
 	return l, nil
 }
@@ -115,7 +115,7 @@ func (s *local) DeltaAggregatedResources(client stream.ServerStream) error {
 		Observe: func(types []xds.TypeStatus) {
 			for _, t := range types {
 				if t.Nack != "" && t.Nack != refused[t.TypeURL] {
-					h.agent.cfg.Log.Warn("envoy refused configuration", "type", t.TypeURL, "resources", t.Refused, "err", t.Nack)
+					h.agent.cfg.Log.Warn("envoy rejected configuration", "type", t.TypeURL, "resources", t.Refused, "err", t.Nack)
 				}
 				refused[t.TypeURL] = t.Nack
 			}

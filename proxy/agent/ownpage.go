@@ -35,11 +35,11 @@ func (p ApplicationPage) validate(address string) error {
 	_, own, _ := net.SplitHostPort(address)
 	switch {
 	case p.Port == 0 && p.Path != "":
-		return fmt.Errorf("the application's metrics at %q need a port", p.Path)
+		return fmt.Errorf("the application metrics path %q requires a port", p.Path)
 	case p.Port != 0 && own == strconv.Itoa(int(p.Port)):
-		return fmt.Errorf("port %d has the proxy's metrics, not the application's", p.Port)
+		return fmt.Errorf("port %d serves the proxy's metrics, not the application's", p.Port)
 	case p.Path != "" && !strings.HasPrefix(p.Path, "/"):
-		return fmt.Errorf("the path %q of the application's metrics does not begin with a slash", p.Path)
+		return fmt.Errorf("the application metrics path %q does not start with a slash", p.Path)
 	}
 	return nil
 }
@@ -83,11 +83,11 @@ func (p ApplicationPage) get(ctx context.Context) (text []byte, openMetrics bool
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, false, fmt.Errorf("it answers %s", resp.Status)
+		return nil, false, fmt.Errorf("the application returned %s", resp.Status)
 	}
 	text, err = io.ReadAll(io.LimitReader(resp.Body, maxApplication+1))
 	if len(text) > maxApplication {
-		return nil, false, fmt.Errorf("its page has more than %d bytes", maxApplication)
+		return nil, false, fmt.Errorf("the response exceeds %d bytes", maxApplication)
 	}
 	return text, strings.HasPrefix(resp.Header.Get("Content-Type"), "application/openmetrics-text"), err
 }
@@ -111,8 +111,8 @@ func (a *Agent) addApplication(w io.Writer, answer <-chan page, taken map[string
 		_, _ = text.WriteTo(w) // it fails if nobody reads any more
 	} else {
 		a.pages.Do(func() {
-			a.cfg.Log.Warn("the application's metrics are left out", "port", a.cfg.Application.Port, "err", err)
+			a.cfg.Log.Warn("cannot scrape the application's metrics", "port", a.cfg.Application.Port, "err", err)
 		})
 	}
-	_ = metrics.Write(w, []*dto.MetricFamily{metrics.Gauge("isthmus_agent_application_up", "1 if the application's own metrics are on this page, 0 if they could not be read.", up)})
+	_ = metrics.Write(w, []*dto.MetricFamily{metrics.Gauge("isthmus_agent_application_up", "1 if the application's metrics were scraped and merged into this response, otherwise 0.", up)})
 }

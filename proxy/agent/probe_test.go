@@ -159,13 +159,13 @@ func TestCompose(t *testing.T) {
 	}{
 		{"a proxy that does not serve says nothing of ports", map[uint16]outcome{8000: lookHit}, false, 0, errDraining, false, "draining", ""},
 		{"no application", nil, false, 0, nil, true, "", ""},
-		{"no application, and Envoy stands still", nil, false, missesDown, nil, false, "envoy does not answer", ""},
+		{"no application, and Envoy stands still", nil, false, missesDown, nil, false, "envoy is not responding", ""},
 		{"Envoy is late", nil, false, missesDown - 1, nil, true, "", ""},
 		{"all answer", map[uint16]outcome{8000: lookHit, 9000: lookHit}, false, 0, nil, true, "", "8000 up, 9000 up"},
-		{"a port of somebody's mistake takes no other out", map[uint16]outcome{8000: lookHit, 9999: lookRefused}, false, 0, nil, true, "the application does not answer on port 9999", "8000 up, 9999 down"},
-		{"none answers", map[uint16]outcome{8000: lookRefused}, false, 0, nil, false, "the application does not answer on port 8000", "8000 down"},
-		{"it listens where nobody comes", map[uint16]outcome{8000: lookRefused}, true, 0, nil, false, "the application does not answer on port 8000 (it listens on 127.0.0.1 only)", "8000 down loopback"},
-		{"Envoy stands still: others decide", map[uint16]outcome{8000: lookHit}, false, missesDown, nil, true, "envoy does not answer", "8000 busy"},
+		{"a port of somebody's mistake takes no other out", map[uint16]outcome{8000: lookHit, 9999: lookRefused}, false, 0, nil, true, "the application is not responding on port 9999", "8000 up, 9999 down"},
+		{"none answers", map[uint16]outcome{8000: lookRefused}, false, 0, nil, false, "the application is not responding on port 8000", "8000 down"},
+		{"it listens where nobody comes", map[uint16]outcome{8000: lookRefused}, true, 0, nil, false, "the application is not responding on port 8000 (it listens on 127.0.0.1 only)", "8000 down loopback"},
+		{"Envoy stands still: others decide", map[uint16]outcome{8000: lookHit}, false, missesDown, nil, true, "envoy is not responding", "8000 busy"},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {

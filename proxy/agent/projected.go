@@ -27,11 +27,11 @@ func (s *identities) projected(ctx context.Context) (*workload.Token, error) {
 		return askAPIServer(ctx)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find out who the control plane is: %w", err)
+		return nil, fmt.Errorf("load the control plane's root CA: %w", err)
 	}
 	id, err := os.ReadFile(filepath.Join(s.cfg.Projected, mesh.ControlPlaneKey))
 	if err != nil {
-		return nil, fmt.Errorf("find out who the control plane is: %w", err)
+		return nil, fmt.Errorf("load the control plane's root CA: %w", err)
 	}
 	return &workload.Token{AnchorPem: anchors, ControlPlane: strings.TrimSpace(string(id))}, nil
 }
@@ -51,7 +51,7 @@ func (s *identities) introduce(ctx context.Context) error {
 		}
 		if err.Error() != said {
 			said = err.Error()
-			s.cfg.Log.Warn("no identity yet", "err", err, "hint", hint.Of(err))
+			s.cfg.Log.Warn("cannot get a certificate yet", "err", err, "hint", hint.Of(err))
 		}
 		select {
 		case <-ctx.Done():
@@ -68,7 +68,7 @@ func (s *identities) introduced(ctx context.Context) (*identity, error) {
 	}
 	token, err := os.ReadFile(filepath.Join(s.cfg.Projected, projectedToken))
 	if err != nil {
-		return nil, fmt.Errorf("read the pod's token: %w", err)
+		return nil, fmt.Errorf("read the pod's service account token: %w", err)
 	}
 	ask := &identity{anchorPEM: known.AnchorPem}
 	if ask.verifier, err = anchor.NewVerifier(known.AnchorPem, s.wall); err != nil {

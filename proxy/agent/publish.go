@@ -57,7 +57,7 @@ func (p *publisher) publish(state xds.State) {
 	if p.own.of != own {
 		secret, err := own.secret()
 		if err != nil {
-			p.agent.cfg.Log.Error("own certificate cannot be served", "err", err)
+			p.agent.cfg.Log.Error("cannot send the proxy certificate to envoy", "err", err)
 			return
 		}
 		p.own.of, p.own.secret = own, secret
@@ -77,7 +77,7 @@ func (p *publisher) hashAnchors(state xds.State) string {
 	if r, _ := state.Get(xds.SecretType, anchorSecret); r.Version != p.anchors.version {
 		pem, err := anchorsOf(state)
 		if err != nil {
-			p.agent.cfg.Log.Warn("anchors cannot be read", "err", err)
+			p.agent.cfg.Log.Warn("cannot read the trust anchors", "err", err)
 		}
 		p.anchors.version, p.anchors.hash = r.Version, hashOf(pem)
 	}
@@ -94,13 +94,13 @@ func (p *publisher) publishNames(state xds.State) {
 	for r := range state.All(xds.NameTableType) {
 		var names workload.NameTable
 		if err := r.Body.UnmarshalTo(&names); err != nil {
-			p.agent.cfg.Log.Warn("name table ignored", "err", err)
+			p.agent.cfg.Log.Warn("ignoring an invalid DNS name table", "err", err)
 			return
 		}
 		for host, text := range names.Addresses {
 			addr, err := netip.ParseAddr(text)
 			if err != nil {
-				p.agent.cfg.Log.Warn("name ignored", "host", host, "err", err)
+				p.agent.cfg.Log.Warn("ignoring an invalid DNS name table entry", "host", host, "err", err)
 				continue
 			}
 			table[host] = addr
@@ -131,7 +131,7 @@ func (p *publisher) persistSoon(passed time.Duration, state xds.State, judged bo
 func (p *publisher) persist(ctx context.Context) error {
 	write := func(state xds.State) {
 		if err := writeCache(p.agent.cfg.StateDir, state); err != nil {
-			p.agent.cfg.Log.Warn("configuration not kept: a restart without control plane would go back to an older one", "err", err)
+			p.agent.cfg.Log.Warn("cannot cache the configuration; a restart without the control plane would load an older one", "err", err)
 		}
 	}
 	for ctx.Err() == nil {

@@ -152,7 +152,7 @@ func (s *identities) renew(ctx context.Context, attempt func(context.Context) er
 			text += " (expired)"
 		}
 		if text != said {
-			s.cfg.Log.Warn("certificate not renewed", "err", err, "expires", next.end, "expired", expired, "hint", hint.Of(err))
+			s.cfg.Log.Warn("cannot renew the certificate", "err", err, "expires", next.end, "expired", expired, "hint", hint.Of(err))
 			said = text
 		}
 	}

@@ -84,7 +84,7 @@ func (r *reports) takeAll(message *accesslogv3.StreamAccessLogsMessage) {
 func (r *reports) take(report *dataaccesslogv3.AccessLogCommon) {
 	c, err := read(report)
 	if err != nil {
-		r.failures.Do(func() { r.log.Warn("envoy's report about a connection makes no sense", "err", err) })
+		r.failures.Do(func() { r.log.Warn("envoy sent an invalid connection report", "err", err) })
 		return
 	}
 	if why := r.unwelcome(c); why != nil {
@@ -100,7 +100,7 @@ func (r *reports) unwelcome(c connection) error {
 		return err
 	}
 	if m := r.known(); m.anchors != nil && !m.anchors.Admits(td) {
-		return fmt.Errorf("%s is of no member and no link, or of a member that is blocked", c.peer)
+		return fmt.Errorf("%s does not belong to a member or a linked trust domain, or its cluster is blocked", c.peer)
 	}
 	return nil
 }
@@ -109,10 +109,12 @@ func (r *reports) unwelcome(c connection) error {
 func (r *reports) end(c connection, why error) {
 	switch err := r.close(c.local, c.remote); {
 	case err == nil:
-		r.endings.Do(func() { r.log.Info("connection closed", "peer", c.peer, "address", c.remote, "err", why) })
+		r.endings.Do(func() {
+			r.log.Info("closed a connection of an untrusted peer", "peer", c.peer, "address", c.remote, "err", why)
+		})
 	case !errors.Is(err, sockdiag.ErrGone):
 		r.failures.Do(func() {
-			r.log.Error("a connection that has to end goes on", "peer", c.peer, "err", err, "hint", hint.Of(err))
+			r.log.Error("cannot close a connection of an untrusted peer", "peer", c.peer, "err", err, "hint", hint.Of(err))
 		})
 	}
 }
@@ -137,7 +139,7 @@ func (r *reports) known() *members {
 		m.anchors, err = anchor.NewVerifier(message.GetValidationContext().GetTrustedCa().GetInlineBytes(), nil)
 	}
 	if err != nil {
-		r.log.Error("anchors cannot be read: connections of clusters that are no members go on", "err", err)
+		r.log.Error("cannot read the trust anchors; connections of removed clusters stay open", "err", err)
 	}
 	r.members.Store(m)
 	return m

@@ -40,7 +40,7 @@ func (a *Agent) listenScrapes() (net.Listener, error) {
 	}
 	l, err := net.Listen("tcp", a.cfg.Metrics)
 	if err != nil {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for Prometheus: %w", err), "port_in_use"), "stop the process that has the port (ss -ltnp shows it), or choose another address with --metrics")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for Prometheus: %w", err), "port_in_use"), "stop the process that uses the port (find it with ss -ltnp), or set --metrics to another address")
 	}
 	return connlimit.Listen(l, maxScrapers), nil
 }
@@ -56,7 +56,7 @@ func (a *Agent) serveScrapes(ctx context.Context, l net.Listener) error {
 		defer cancel()
 		release, err := slots.Acquire(ctx, r.RemoteAddr)
 		if err != nil {
-			http.Error(w, "others are being served", http.StatusServiceUnavailable)
+			http.Error(w, "too many concurrent scrapes", http.StatusServiceUnavailable)
 			return
 		}
 		defer release()
@@ -100,12 +100,12 @@ func (a *Agent) families() []*dto.MetricFamily {
 	}
 	seconds := func(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }
 	out := append(slices.Concat(a.collector.Families(), a.signals.Families(), a.telling.families()),
-		metrics.Gauge("isthmus_agent_start_time_seconds", "When the agent was started, in seconds since 1970: totals begin there.", seconds(a.started)),
-		metrics.Gauge("isthmus_agent_connected", "1 while the control plane sends configuration.", connected),
-		metrics.Gauge("isthmus_agent_certificate_expiry_time_seconds", "When the proxy's certificate ends, in seconds since 1970.", seconds(a.identity.current.Load().chain[0].NotAfter)),
+		metrics.Gauge("isthmus_agent_start_time_seconds", "Start time of the agent, in Unix seconds. Counters start from this time.", seconds(a.started)),
+		metrics.Gauge("isthmus_agent_connected", "1 if the agent is connected to the control plane, otherwise 0.", connected),
+		metrics.Gauge("isthmus_agent_certificate_expiry_time_seconds", "Expiry time of the proxy's certificate, in Unix seconds.", seconds(a.identity.current.Load().chain[0].NotAfter)),
 	)
 	if p := a.hub.published.Load(); p != nil {
-		out = append(out, metrics.Gauge("isthmus_agent_config_time_seconds", "When Envoy was given its present configuration, in seconds since 1970.", seconds(p.at)))
+		out = append(out, metrics.Gauge("isthmus_agent_config_time_seconds", "Time when Envoy received its current configuration, in Unix seconds.", seconds(p.at)))
 	}
 	return out
 }

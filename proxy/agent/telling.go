@@ -52,7 +52,7 @@ func (t *telling) take(state xds.State) {
 	said := &workload.Telemetry{}
 	for r := range state.All(xds.TelemetryType) {
 		if err := r.Body.UnmarshalTo(said); err != nil {
-			t.agent.cfg.Log.Warn("how calls are to be told about cannot be read, it stays as it was", "err", err)
+			t.agent.cfg.Log.Warn("cannot read the telemetry configuration, keeping the previous one", "err", err)
 			return
 		}
 	}
@@ -95,7 +95,7 @@ func (t *telling) logsOf(sides [2]*workload.TelemetrySide) (logs []*sideLog, key
 				}
 			}
 			if err != nil {
-				t.agent.cfg.Log.Warn("an access log is left out", "file", said.GetFile(), "err", err)
+				t.agent.cfg.Log.Warn("ignoring an invalid access log configuration", "file", said.GetFile(), "err", err)
 				continue
 			}
 			logs[at].sides[i] = true
@@ -147,7 +147,7 @@ func (t *telling) run(ctx context.Context) error {
 // families is what there is to say of the logs.
 func (t *telling) families() []*dto.MetricFamily {
 	return []*dto.MetricFamily{
-		metrics.Counter("isthmus_agent_access_log_lines_total", "Calls that were written into access logs.", float64(t.written.Load())),
-		metrics.Counter("isthmus_agent_access_log_lost_total", "Calls that should have been: there was no room, or whoever takes the lines was too slow.", float64(t.lost.Load())),
+		metrics.Counter("isthmus_agent_access_log_lines_total", "Access log lines written.", float64(t.written.Load())),
+		metrics.Counter("isthmus_agent_access_log_lost_total", "Access log lines dropped because the disk was full or the reader was too slow.", float64(t.lost.Load())),
 	}
 }

@@ -93,7 +93,7 @@ func (w *logWriter) write(ctx context.Context) {
 }
 
 // errSlow is why calls are missing that nobody has tried to write.
-var errSlow = errors.New("whoever takes the lines is too slow")
+var errSlow = errors.New("the log reader is too slow")
 
 // missed counts calls that the log does not have, and tells the control plane.
 func (w *logWriter) missed(n uint64, why error) {
@@ -136,7 +136,7 @@ func (w *logWriter) batch(ctx context.Context, e *entry.Entry) {
 	}
 	if err != nil {
 		w.missed(n, err)
-		w.problems.Do(func() { w.agent.cfg.Log.Warn("access log not written", "file", w.File, "lines", n, "err", err) })
+		w.problems.Do(func() { w.agent.cfg.Log.Warn("cannot write the access log", "file", w.File, "lines", n, "err", err) })
 		return
 	}
 	w.written.Add(n)
@@ -212,14 +212,14 @@ func openLog(path string) (*os.File, error) {
 		if info, err := own.Stat(); err == nil && info.Mode()&fs.ModeNamedPipe == 0 {
 			fd, err := syscall.Dup(int(own.Fd()))
 			if err != nil {
-				return nil, fmt.Errorf("open the log: %w", err)
+				return nil, fmt.Errorf("open the access log: %w", err)
 			}
 			return os.NewFile(uintptr(fd), path), nil
 		}
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0o640)
 	if err != nil {
-		return nil, fmt.Errorf("open the log: %w", err)
+		return nil, fmt.Errorf("open the access log: %w", err)
 	}
 	return file, nil
 }

@@ -61,11 +61,11 @@ func (c *Config) Validate() error {
 			return fmt.Errorf("bootstrap: socket %q is not an absolute path", path)
 		}
 		if len(path) > maxSocketPath {
-			return fmt.Errorf("bootstrap: socket %q has %d characters, at most %d are possible", path, len(path), maxSocketPath)
+			return fmt.Errorf("bootstrap: socket path %q has %d characters (limit %d)", path, len(path), maxSocketPath)
 		}
 	}
 	if c.Descriptors != 0 && c.Descriptors < LeastDescriptors {
-		return fmt.Errorf("bootstrap: %d descriptors (RLIMIT_NOFILE), at least %d are needed", c.Descriptors, LeastDescriptors)
+		return fmt.Errorf("bootstrap: the file descriptor limit (RLIMIT_NOFILE) is %d, but at least %d are required", c.Descriptors, LeastDescriptors)
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (c *Config) zones() []string {
 func SystemServers(file string) ([]string, error) {
 	config, err := wire.ClientConfigFromFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("find the name servers of this system: %w", err)
+		return nil, fmt.Errorf("find the system's DNS servers: %w", err)
 	}
 	return config.Servers, nil
 }
@@ -105,7 +105,7 @@ func New(config Config) (*Server, error) {
 		return nil, fmt.Errorf("dns server: address %q: want IP:port: %w", config.Address, err)
 	}
 	if config.MaxForwards < 0 || config.UpstreamTimeout < 0 {
-		return nil, fmt.Errorf("dns server: %d forwards of %s: want neither to be negative", config.MaxForwards, config.UpstreamTimeout)
+		return nil, fmt.Errorf("dns server: forward limit %d and timeout %s must not be negative", config.MaxForwards, config.UpstreamTimeout)
 	}
 	for _, upstream := range config.Upstreams {
 		if !upstream.IsValid() || upstream.Port() == 0 {
@@ -120,7 +120,7 @@ func New(config Config) (*Server, error) {
 func (s *Server) SetTable(addresses map[string]netip.Addr) {
 	t, unusable := newTable(s.config.Namespace, s.config.zones(), addresses)
 	if len(unusable) > 0 {
-		s.config.Log.Warn("names cannot be answered", "names", unusable)
+		s.config.Log.Warn("ignoring unusable DNS names", "names", unusable)
 	}
 	s.table.Store(t)
 }
@@ -151,7 +151,7 @@ func (s *Server) Listen() error {
 	}
 	err = fmt.Errorf("dns server: %w", err)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		err = hint.Wrapf(err, "another proxy or DNS server uses %s in this network namespace: end it first", s.config.Address)
+		err = hint.Wrapf(err, "another proxy or DNS server uses %s in this network namespace; stop it first", s.config.Address)
 	}
 	return err
 }
@@ -360,7 +360,7 @@ func (s *Server) forward(ctx context.Context, query, fallback *wire.Msg, udp boo
 			reply.Compress = true
 			return reply
 		}
-		s.config.Log.Debug("upstream does not answer", "upstream", upstream, "err", err)
+		s.config.Log.Debug("upstream DNS server is not responding", "upstream", upstream, "err", err)
 	}
 	return withCode(fallback, wire.RcodeServerFailure)
 }
@@ -380,7 +380,7 @@ func ask(ctx context.Context, client *wire.Client, question *wire.Msg, upstream 
 	}()
 	reply, _, err := client.ExchangeWithConnContext(ctx, question, conn)
 	if err == nil && !sameQuestion(reply, question) {
-		err = errors.New("the answer is to another question")
+		err = errors.New("the response does not match the query")
 	}
 	return reply, err
 }

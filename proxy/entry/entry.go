@@ -64,7 +64,7 @@ func HTTP(self traffic.Party, name string, e *accesslogv3.HTTPAccessLogEntry) (*
 		return nil, err
 	}
 	if out.Protocol == mesh.TCP {
-		return nil, errors.New("a request to a service of TCP")
+		return nil, errors.New("HTTP request logged for a TCP service")
 	}
 	out.Version = versions[e.GetProtocolVersion()]
 	out.Code = uint16(min(response.GetResponseCode().GetValue(), 999))
@@ -106,7 +106,7 @@ func common(self traffic.Party, statistic string, p *accesslogv3.AccessLogCommon
 	said := p.GetCustomTags()[traffic.EntryTag]
 	values := strings.SplitN(said, "\n", len(traffic.EntryTags))
 	if len(values) < len(traffic.EntryTags) {
-		return nil, fmt.Errorf("the tag %s is %.80q, want %d lines", traffic.EntryTag, said, len(traffic.EntryTags))
+		return nil, fmt.Errorf("the tag %s is %.80q, expected %d lines", traffic.EntryTag, said, len(traffic.EntryTags))
 	}
 	tags := make(map[string]string, len(values))
 	for i, name := range traffic.EntryTags {

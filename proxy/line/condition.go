@@ -51,11 +51,11 @@ func newCondition(said *workload.CallCondition) (*condition, error) {
 	}
 	var checked exprpb.CheckedExpr
 	if err := proto.Unmarshal(said.GetProgram(), &checked); err != nil {
-		return nil, fmt.Errorf("a condition cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot parse an access log filter: %w", err)
 	}
 	tree, err := ast.ToAST(&checked)
 	if err != nil {
-		return nil, fmt.Errorf("a condition cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot parse an access log filter: %w", err)
 	}
 	by, err := evaluator()
 	if err != nil {
@@ -63,7 +63,7 @@ func newCondition(said *workload.CallCondition) (*condition, error) {
 	}
 	program, err := by.NewInterpretable(tree, interpreter.Optimize(), interpreter.CompileRegexConstants(interpreter.MatchesRegexOptimization))
 	if err != nil {
-		return nil, fmt.Errorf("a condition cannot be evaluated: %w", err)
+		return nil, fmt.Errorf("cannot evaluate an access log filter: %w", err)
 	}
 	return &condition{program}, nil
 }

@@ -72,7 +72,7 @@ func TestRead(t *testing.T) {
 		{"a measure of a later release", counter("traffic.source.headers", 4), traffic.Counts{}},
 		{"fewer than before", counter("traffic.source.attempts", -4), traffic.Counts{}},
 		{"a total, which would be added again each time", histogram(func(h *metricspb.Histogram, _ *metricspb.HistogramDataPoint) { h.AggregationTemporality++ }), traffic.Counts{}},
-		{"other bounds", histogram(func(_ *metricspb.Histogram, p *metricspb.HistogramDataPoint) { p.ExplicitBounds = []float64{1, 2} }), traffic.Counts{}},
+		{"bucket bounds", histogram(func(_ *metricspb.Histogram, p *metricspb.HistogramDataPoint) { p.ExplicitBounds = []float64{1, 2} }), traffic.Counts{}},
 		{"half of the buckets", histogram(func(_ *metricspb.Histogram, p *metricspb.HistogramDataPoint) { p.BucketCounts = p.BucketCounts[:10] }), traffic.Counts{}},
 		{"another sum than its buckets", histogram(func(_ *metricspb.Histogram, p *metricspb.HistogramDataPoint) { p.Count++ }), traffic.Counts{}},
 		{"no time at all", histogram(func(_ *metricspb.Histogram, p *metricspb.HistogramDataPoint) { *p.Sum = math.NaN() }), traffic.Counts{}},

@@ -18,13 +18,13 @@ var families = []struct {
 	name, help string
 	count      func(*traffic.Counts) uint64 // nil: the histogram
 }{
-	{traffic.MetricRequests, "Requests of HTTP and gRPC.", func(c *traffic.Counts) uint64 { return c.Requests }},
-	{traffic.MetricDuration, "How long requests took, in milliseconds.", nil},
-	{traffic.MetricAttempts, "Attempts that requests took, each retry one more.", func(c *traffic.Counts) uint64 { return c.Attempts }},
-	{traffic.MetricOpened, "Connections of TCP that were opened.", func(c *traffic.Counts) uint64 { return c.Opened }},
-	{traffic.MetricClosed, "Connections of TCP that were closed.", func(c *traffic.Counts) uint64 { return c.Closed }},
-	{traffic.MetricSent, "Bytes that callers got over connections of TCP that have closed.", func(c *traffic.Counts) uint64 { return c.Sent }},
-	{traffic.MetricReceived, "Bytes that callers sent over connections of TCP that have closed.", func(c *traffic.Counts) uint64 { return c.Received }},
+	{traffic.MetricRequests, "HTTP and gRPC requests.", func(c *traffic.Counts) uint64 { return c.Requests }},
+	{traffic.MetricDuration, "Duration of HTTP and gRPC requests, in milliseconds.", nil},
+	{traffic.MetricAttempts, "Request attempts at the client: one per request, plus one per retry.", func(c *traffic.Counts) uint64 { return c.Attempts }},
+	{traffic.MetricOpened, "TCP connections opened.", func(c *traffic.Counts) uint64 { return c.Opened }},
+	{traffic.MetricClosed, "TCP connections closed.", func(c *traffic.Counts) uint64 { return c.Closed }},
+	{traffic.MetricSent, "Bytes sent to clients over TCP connections, counted when the connection closes.", func(c *traffic.Counts) uint64 { return c.Sent }},
+	{traffic.MetricReceived, "Bytes received from clients over TCP connections, counted when the connection closes.", func(c *traffic.Counts) uint64 { return c.Received }},
 }
 
 // Families are the totals under Istio's names.

@@ -63,30 +63,30 @@ func tagsOf(attributes []*commonpb.KeyValue) map[string]string {
 }
 
 // errCumulative is about what would be counted again each time.
-var errCumulative = errors.New("it is a total, not what has been counted since the last time")
+var errCumulative = errors.New("the value is cumulative, expected a delta")
 
 const delta = metricspb.AggregationTemporality_AGGREGATION_TEMPORALITY_DELTA
 
 func durations(measure traffic.Measure, kind metricspb.AggregationTemporality, p *metricspb.HistogramDataPoint) (c traffic.Counts, err error) {
 	switch {
 	case measure != traffic.Requests:
-		return c, fmt.Errorf("%.80q is no histogram", measure)
+		return c, fmt.Errorf("%.80q is not a known histogram", measure)
 	case kind != delta:
 		return c, errCumulative
 	case !slices.Equal(p.GetExplicitBounds(), traffic.Bounds[:]) || len(p.GetBucketCounts()) != len(c.Buckets):
-		return c, errors.New("its buckets have other bounds")
+		return c, errors.New("unexpected histogram bucket bounds")
 	case !(p.GetSum() >= 0 && p.GetSum() < math.MaxInt64):
-		return c, fmt.Errorf("its sum is %g", p.GetSum())
+		return c, fmt.Errorf("invalid histogram sum %g", p.GetSum())
 	}
 	for i, n := range p.GetBucketCounts() {
 		if n > maxCount {
-			return c, fmt.Errorf("%d requests in a few seconds", n)
+			return c, fmt.Errorf("implausible request count %d for one interval", n)
 		}
 		c.Buckets[i] = n
 		c.Requests += n
 	}
 	if c.Requests != p.GetCount() {
-		return c, fmt.Errorf("it has %d requests, and %d in its buckets", p.GetCount(), c.Requests)
+		return c, fmt.Errorf("the histogram count is %d, but its buckets add up to %d", p.GetCount(), c.Requests)
 	}
 	c.Milliseconds = p.GetSum()
 	return c, nil
@@ -98,7 +98,7 @@ func sum(measure traffic.Measure, kind metricspb.AggregationTemporality, p *metr
 	case kind != delta:
 		return c, errCumulative
 	case n < 0 || n > maxCount:
-		return c, fmt.Errorf("%d in a few seconds", n)
+		return c, fmt.Errorf("implausible count %d for one interval", n)
 	}
 	switch measure {
 	case traffic.Attempts:
@@ -112,7 +112,7 @@ func sum(measure traffic.Measure, kind metricspb.AggregationTemporality, p *metr
 	case traffic.Received:
 		c.Received = uint64(n)
 	default:
-		return c, fmt.Errorf("%.80q is no counter", measure)
+		return c, fmt.Errorf("%.80q is not a known counter", measure)
 	}
 	return c, nil
 }

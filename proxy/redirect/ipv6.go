@@ -59,7 +59,7 @@ func closeIPv6(except []string, verdict expr.Any) error {
 		)})
 	}
 	if err := conn.Flush(); err != nil {
-		return hint.Wrap(fmt.Errorf("refuse connections over IPv6, nftables table ip6 %s: %w", table, err), "the kernel needs the module nft_reject_ipv6; as root: modprobe nft_reject_ipv6")
+		return hint.Wrap(fmt.Errorf("block IPv6 connections with nftables table ip6 %s: %w", table, err), "the kernel needs the module nft_reject_ipv6; as root: modprobe nft_reject_ipv6")
 	}
 	return nil
 }

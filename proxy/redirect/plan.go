@@ -135,7 +135,7 @@ var loopback = netip.MustParsePrefix("127.0.0.0/8")
 func New(config Config) (Plan, error) {
 	config = config.withDefaults()
 	if err := config.validate(); err != nil {
-		return Plan{}, fmt.Errorf("plan the redirect: %w", err)
+		return Plan{}, fmt.Errorf("plan traffic redirection: %w", err)
 	}
 	excluded := slices.Compact(slices.Sorted(slices.Values(config.ExcludeInbound)))
 	var inbound, bypassed []Rule
@@ -200,23 +200,23 @@ func (c Config) validate() error {
 			errs = append(errs, fmt.Errorf("interface %q: want a name of at most %d bytes without spaces and slashes", name, maxInterface))
 		}
 		if name == "lo" {
-			errs = append(errs, errors.New(`interface "lo": processes of one pod talk to each other directly`))
+			errs = append(errs, errors.New(`interface "lo" cannot be redirected: traffic within a pod bypasses the sidecar`))
 		}
 	}
 	if slices.Contains(c.ExcludeInterfaces, "") {
 		errs = append(errs, errors.New("an excluded interface has no name"))
 	}
 	if slices.Contains(c.ExcludeInbound, 0) {
-		errs = append(errs, errors.New("excluded inbound port 0 does not exist"))
+		errs = append(errs, errors.New("excluded inbound port 0 is invalid"))
 	}
 	if slices.Contains(c.ExcludeOutbound, 0) {
-		errs = append(errs, errors.New("excluded outbound port 0 does not exist"))
+		errs = append(errs, errors.New("excluded outbound port 0 is invalid"))
 	}
 	if c.OutboundPort == c.InboundPort || c.OutboundPort == c.DNSPort || c.InboundPort == c.DNSPort {
 		errs = append(errs, fmt.Errorf("outbound, inbound and DNS ports %d, %d and %d must differ", c.OutboundPort, c.InboundPort, c.DNSPort))
 	}
 	if c.Mark != 0 && c.User != 0 {
-		errs = append(errs, fmt.Errorf("mark %#x and user %d: the sidecar's connections are known by one of them", c.Mark, c.User))
+		errs = append(errs, fmt.Errorf("mark %#x and user %d: set only one of them to identify the sidecar's connections", c.Mark, c.User))
 	}
 	return errors.Join(errs...)
 }

@@ -95,7 +95,7 @@ func TestNewRefuses(t *testing.T) {
 		{"no interface has such a name", Config{Interface: "eth 0"}, "without spaces"},
 		{"loopback is never redirected", Config{Interface: "lo"}, "directly"},
 		{"no port", Config{ExcludeInbound: []uint16{0}}, "port 0"},
-		{"two ways to know the sidecar", Config{Mark: 7, User: 7}, "by one of them"},
+		{"two ways to know the sidecar", Config{Mark: 7, User: 7}, "only one of them"},
 		{"one listener for two purposes", Config{OutboundPort: 15006}, "must differ"},
 	} {
 		if _, err := New(tc.config); err == nil || !strings.Contains(err.Error(), tc.says) {

@@ -115,7 +115,7 @@ func (s *Signals) Families() []*dto.MetricFamily {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return []*dto.MetricFamily{
-		metrics.Counter("isthmus_agent_signals_lost_total", "Spans and log records that there was no room for while the control plane did not take them.", float64(s.lost)),
+		metrics.Counter("isthmus_agent_signals_lost_total", "Spans and log records dropped because the buffer was full while the control plane did not accept them.", float64(s.lost)),
 	}
 }
 

@@ -51,7 +51,7 @@ func Close(local, remote netip.AddrPort) error {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
 		return hint.Wrap(fmt.Errorf("%s: %w", what, err), "the proxy needs CAP_NET_ADMIN in the network namespace of its workload")
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return hint.Wrap(fmt.Errorf("%s: %w", what, err), "the kernel lacks CONFIG_INET_DIAG_DESTROY; start the workload again to end its connections")
+		return hint.Wrap(fmt.Errorf("%s: %w", what, err), "the kernel lacks CONFIG_INET_DIAG_DESTROY; restart the workload to close its connections")
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }
@@ -64,7 +64,7 @@ func end(conn *netlink.Conn, request []byte) error {
 		return err
 	}
 	if len(found) != 1 || len(found[0].Data) < cookieFound+cookieSize {
-		return fmt.Errorf("the kernel gives %d answers, not one", len(found))
+		return fmt.Errorf("the kernel returned %d sockets, expected one", len(found))
 	}
 	socket := found[0].Data
 	if binary.BigEndian.Uint16(socket[portFound:]) == 0 { // it listens
@@ -79,7 +79,7 @@ func end(conn *netlink.Conn, request []byte) error {
 func encode(local, remote netip.AddrPort) ([]byte, error) {
 	from, to := local.Addr().Unmap(), remote.Addr().Unmap()
 	if !from.Is4() || !to.Is4() {
-		return nil, fmt.Errorf("close connection of %s to %s: it is not one of IPv4", remote, local)
+		return nil, fmt.Errorf("close connection of %s to %s: not an IPv4 connection", remote, local)
 	}
 	b := make([]byte, 0, cookieOffset+cookieSize)
 	b = append(b, unix.AF_INET, unix.IPPROTO_TCP, 0, 0)

@@ -38,7 +38,7 @@ func admit(ctx context.Context, uid int) error {
 	}
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return status.Error(codes.PermissionDenied, "a call without a peer")
+		return status.Error(codes.PermissionDenied, "request has no peer information")
 	}
 	if who, ok := p.AuthInfo.(user); !ok || int(who) != uid && uid != Anybody {
 		return status.Errorf(codes.PermissionDenied, "no identity is issued to user %v: this workload runs as user %d", p.AuthInfo, uid)
@@ -53,11 +53,11 @@ type endpoint struct{ open atomic.Int64 }
 func (e *endpoint) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	who, err := userOf(conn)
 	if err != nil {
-		return nil, nil, fmt.Errorf("tell who connects: %w", err)
+		return nil, nil, fmt.Errorf("identify the connecting process: %w", err)
 	}
 	if e.open.Add(1) > maxConnections {
 		e.open.Add(-1)
-		return nil, nil, fmt.Errorf("%d connections are open already", maxConnections)
+		return nil, nil, fmt.Errorf("the limit of %d open connections is reached", maxConnections)
 	}
 	return &counted{Conn: conn, close: sync.OnceValue(func() error {
 		e.open.Add(-1)

@@ -200,7 +200,7 @@ func (s *Server) follow(stream grpc.ServerStream, pick func(*answers) (holding, 
 	id, ok := s.usage.open()
 	s.mu.Unlock()
 	if !ok {
-		return status.Errorf(codes.ResourceExhausted, "%d streams are open already; a program needs one or two", maxStreams)
+		return status.Errorf(codes.ResourceExhausted, "the limit of %d open streams is reached; an application normally needs one or two", maxStreams)
 	}
 	defer func() {
 		s.mu.Lock()

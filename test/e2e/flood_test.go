@@ -209,7 +209,7 @@ func (d *demo) survives(t *testing.T, a attack) {
 		if co.Name != a.proxy && co.Name != a.proxy+"/sidecar" {
 			continue
 		}
-		if log, err := os.ReadFile(co.Log); err != nil || strings.Contains(string(log), "envoy ended") {
+		if log, err := os.ReadFile(co.Log); err != nil || strings.Contains(string(log), "envoy exited") {
 			t.Errorf("Envoy of %s ended: %v\n%s", a.proxy, err, tail(string(log), 5))
 		}
 	}

@@ -35,17 +35,17 @@ const (
 // matter.
 func Make(roots []*x509.Certificate, hosts []mesh.TrustDomain, now time.Time) ([]byte, error) {
 	if len(roots) == 0 || len(roots) > maxAnchors {
-		return nil, fmt.Errorf("make anchor: %d roots, 1 to %d are possible", len(roots), maxAnchors)
+		return nil, fmt.Errorf("create trust anchor: %d roots, expected 1 to %d", len(roots), maxAnchors)
 	}
 	if len(hosts) == 0 {
-		return nil, fmt.Errorf("make anchor: no member hosts; an anchor without constraints would trust everybody")
+		return nil, fmt.Errorf("create trust anchor: no member trust domains; an anchor without name constraints would trust any certificate")
 	}
 	hosts = slices.Sorted(slices.Values(hosts))
 	var out []byte
 	for _, root := range roots {
 		der, err := makeOne(root, hosts, root.NotAfter, -1, now) // the bridge certificate of a rotation needs the room
 		if err != nil {
-			return nil, fmt.Errorf("make anchor of root %q: %w", root.Subject, err)
+			return nil, fmt.Errorf("create trust anchor for root %q: %w", root.Subject, err)
 		}
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
@@ -76,7 +76,7 @@ func makeOne(root *x509.Certificate, hosts []mesh.TrustDomain, end time.Time, pa
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
 	if !template.NotAfter.After(now) {
-		return nil, fmt.Errorf("it ended at %s", end.Format(time.RFC3339))
+		return nil, fmt.Errorf("it expired at %s", end.Format(time.RFC3339))
 	}
 	ca.Constrain(template, hosts)
 	if len(root.SubjectKeyId) == 0 {
@@ -119,7 +119,7 @@ const SANPattern = `^spiffe://[a-z0-9-]+(\.[a-z0-9-]+)+/ns/[a-z0-9-]+/sa/[a-z0-9
 // parse reads anchors and refuses whatever is not constrained to hosts, so that a raw root can never be one.
 func parse(anchorPEM []byte) ([]*x509.Certificate, error) {
 	if len(anchorPEM) > maxPEM {
-		return nil, fmt.Errorf("anchor has %d bytes, %d at most", len(anchorPEM), maxPEM)
+		return nil, fmt.Errorf("anchor has %d bytes (limit %d)", len(anchorPEM), maxPEM)
 	}
 	var certs []*x509.Certificate
 	for rest := anchorPEM; len(bytes.TrimSpace(rest)) > 0; {
@@ -132,7 +132,7 @@ func parse(anchorPEM []byte) ([]*x509.Certificate, error) {
 			return nil, fmt.Errorf("anchor: %w", err)
 		}
 		if !c.IsCA || !c.PermittedDNSDomainsCritical || len(c.PermittedURIDomains) == 0 {
-			return nil, fmt.Errorf("anchor %q is not constrained to hosts", c.Subject)
+			return nil, fmt.Errorf("trust anchor %q has no name constraints", c.Subject)
 		}
 		certs = append(certs, c)
 	}

@@ -117,17 +117,17 @@ func TestTLS(t *testing.T) {
 		{"the server is another member than the one dialled", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members},
 			anchor.TLS{Verifier: verifier, Certificate: west, Allow: anchor.Only(mesh.SPIFFEID{TrustDomain: "west.fed.test", Path: mesh.PathFederation})}, "want spiffe://west"},
 		{"a workload may not speak as a control plane", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members},
-			anchor.TLS{Verifier: verifier, Certificate: workload, Allow: members}, "want a member's"},
+			anchor.TLS{Verifier: verifier, Certificate: workload, Allow: members}, "expected a member's"},
 		{"an evicted client", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members}, anchor.TLS{Verifier: verifier, Certificate: north, Allow: members}, "not a member"},
 		{"an evicted server", anchor.TLS{Verifier: verifier, Certificate: north, Allow: members}, anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, "not a member"},
 		{"no certificate where one is needed", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members}, anchor.TLS{Verifier: verifier, Allow: members}, "certificate"},
 		{"no certificate where none is needed", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members, Anonymous: true}, anchor.TLS{Verifier: verifier, Allow: members}, ""},
 		{"anonymous is allowed, a bad certificate is not", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members, Anonymous: true},
 			anchor.TLS{Verifier: verifier, Certificate: north, Allow: members}, "not a member"},
-		{"no verifier yet", anchor.TLS{Verifier: func() *anchor.Verifier { return nil }, Certificate: east, Allow: members}, anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, "in no federation"},
+		{"no verifier yet", anchor.TLS{Verifier: func() *anchor.Verifier { return nil }, Certificate: east, Allow: members}, anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, "has not joined a federation"},
 		{"a fault in our code", anchor.TLS{Verifier: verifier, Certificate: east, Allow: func(anchor.Peer) error { panic("a fault") }},
 			anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, "panic: a fault"},
-		{"a rule was forgotten", anchor.TLS{Verifier: verifier, Certificate: east}, anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, "no rule"},
+		{"a rule was forgotten", anchor.TLS{Verifier: verifier, Certificate: east}, anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, "no peer authorization rule"},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {

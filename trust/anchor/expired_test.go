@@ -41,8 +41,8 @@ func TestVerifyExpired(t *testing.T) {
 		{"under anchors of today", 20 * time.Hour, 19 * time.Hour, anchor.Client, 19 * time.Hour, ""},
 		{"at the bound", time.Hour + most, 0, anchor.Client, most, ""},
 		{"beyond it", time.Hour + most + time.Second, 0, anchor.Client, 0, "24h0m0s at most"},
-		{"for another use", 20 * time.Hour, 0, anchor.Signing, 0, "not meant for this use"},
-		{"not valid yet", -time.Hour, -2 * time.Hour, anchor.Client, 0, "the clock here says"},
+		{"for another use", 20 * time.Hour, 0, anchor.Signing, 0, "does not permit this use"},
+		{"not valid yet", -time.Hour, -2 * time.Hour, anchor.Client, 0, "the local time is"},
 	}
 	for _, test := range tests {
 		pem, err := anchor.Make([]*x509.Certificate{root.Certificate}, []mesh.TrustDomain{td}, start.Add(test.made))

@@ -19,14 +19,14 @@ func MakeOwn(intermediates []*x509.Certificate, now time.Time) ([]byte, error) {
 	var out []byte
 	for _, c := range intermediates {
 		if len(c.PermittedURIDomains) != 1 {
-			return nil, fmt.Errorf("make anchor of %q: it is not an intermediate of one cluster", c.Subject)
+			return nil, fmt.Errorf("create trust anchor for %q: it is not an intermediate CA for exactly one cluster", c.Subject)
 		}
 		hosts := []mesh.TrustDomain{mesh.TrustDomain(c.PermittedURIDomains[0])}
 		of := *c
 		of.SubjectKeyId = nil
 		der, err := makeOne(&of, hosts, now.Add(ca.RootLife), c.MaxPathLen, now)
 		if err != nil {
-			return nil, fmt.Errorf("make anchor of %q: %w", c.Subject, err)
+			return nil, fmt.Errorf("create trust anchor for %q: %w", c.Subject, err)
 		}
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}

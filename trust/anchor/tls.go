@@ -74,14 +74,14 @@ func (t TLS) verify(usage Usage, anonymous bool) func(tls.ConnectionState) error
 		}
 		v := t.Verifier()
 		if v == nil {
-			return errors.New("this cluster is in no federation, so it trusts nobody")
+			return errors.New("this cluster has not joined a federation and trusts no peer")
 		}
 		peer, err := v.Verify(state.PeerCertificates, usage)
 		if err != nil {
 			return err
 		}
 		if t.Allow == nil {
-			return errors.New("no rule says which peers are allowed")
+			return errors.New("no peer authorization rule is configured")
 		}
 		return t.Allow(peer)
 	}
@@ -91,7 +91,7 @@ func (t TLS) verify(usage Usage, anonymous bool) func(tls.ConnectionState) error
 func Only(id mesh.SPIFFEID) func(Peer) error {
 	return func(p Peer) error {
 		if p.ID != id {
-			return fmt.Errorf("peer is %s, want %s", p.ID, id)
+			return fmt.Errorf("peer is %s, expected %s", p.ID, id)
 		}
 		return nil
 	}
@@ -101,7 +101,7 @@ func Only(id mesh.SPIFFEID) func(Peer) error {
 func Path(path string) func(Peer) error {
 	return func(p Peer) error {
 		if p.ID.Path != path {
-			return fmt.Errorf("peer is %s, want a member's %s", p.ID, path)
+			return fmt.Errorf("peer is %s, expected a member's %s", p.ID, path)
 		}
 		return nil
 	}
@@ -111,7 +111,7 @@ func Path(path string) func(Peer) error {
 func WorkloadOf(td mesh.TrustDomain) func(Peer) error {
 	return func(p Peer) error {
 		if _, _, ok := p.ID.Workload(); !ok || p.ID.TrustDomain != td {
-			return fmt.Errorf("peer is %s, want a workload of %s", p.ID, td)
+			return fmt.Errorf("peer is %s, expected a workload of %s", p.ID, td)
 		}
 		return nil
 	}

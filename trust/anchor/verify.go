@@ -98,7 +98,7 @@ func (v *Verifier) VerifyExpired(chain []*x509.Certificate, usage Usage, most ti
 	}
 	late := now.Sub(chain[0].NotAfter)
 	if late > most {
-		return Peer{}, late, fmt.Errorf("verify expired certificate: it ended %s ago, %s at most", late.Round(time.Second), most)
+		return Peer{}, late, fmt.Errorf("verify expired certificate: it expired %s ago (limit %s)", late.Round(time.Second), most)
 	}
 	p, err := v.verify(chain, usage, v.begun, chain[0].NotAfter)
 	return p, late, err
@@ -107,7 +107,7 @@ func (v *Verifier) VerifyExpired(chain []*x509.Certificate, usage Usage, most ti
 // verify verifies as of a moment, against anchors of pool that are valid now.
 func (v *Verifier) verify(chain []*x509.Certificate, usage Usage, pool *x509.CertPool, at time.Time) (Peer, error) {
 	if len(chain) == 0 || len(chain) > maxChain {
-		return Peer{}, fmt.Errorf("verify certificate: a chain of %d, 1 to %d are possible", len(chain), maxChain)
+		return Peer{}, fmt.Errorf("verify certificate: the chain has %d certificates, expected 1 to %d", len(chain), maxChain)
 	}
 	leaf := chain[0]
 	id, err := Identity(leaf)
@@ -118,14 +118,14 @@ func (v *Verifier) verify(chain []*x509.Certificate, usage Usage, pool *x509.Cer
 		return Peer{}, fmt.Errorf("verify certificate of %s: %q is not a member of the federation", id, id.TrustDomain)
 	}
 	if leaf.IsCA || leaf.KeyUsage&x509.KeyUsageCertSign != 0 {
-		return Peer{}, fmt.Errorf("verify certificate of %s: it is a certificate authority's", id)
+		return Peer{}, fmt.Errorf("verify certificate of %s: it is a CA certificate", id)
 	}
 	if err := ca.CheckKey(leaf.PublicKey); err != nil {
 		return Peer{}, fmt.Errorf("verify certificate of %s: %w", id, err)
 	}
 	// Asked of the leaf itself: x509.Verify takes a leaf without any usage for one with all.
 	if !hasUsage(leaf, usage) {
-		return Peer{}, fmt.Errorf("verify certificate of %s: it is not meant for this use", id)
+		return Peer{}, fmt.Errorf("verify certificate of %s: its key usage does not permit this use", id)
 	}
 	between := x509.NewCertPool()
 	for _, c := range chain[1:] {
@@ -142,10 +142,10 @@ func (v *Verifier) verify(chain []*x509.Certificate, usage Usage, pool *x509.Cer
 	}
 	now := v.now()
 	if chains = slices.DeleteFunc(chains, func(c []*x509.Certificate) bool { return now.After(c[len(c)-1].NotAfter) }); len(chains) == 0 {
-		return Peer{}, fmt.Errorf("verify certificate of %s: its anchor has expired", id)
+		return Peer{}, fmt.Errorf("verify certificate of %s: its trust anchor has expired", id)
 	}
 	if v.keys != nil && !slices.ContainsFunc(chains, func(path []*x509.Certificate) bool { return passes(path, id, v.keys[id.TrustDomain]) }) {
-		return Peer{}, fmt.Errorf("verify certificate of %s: its intermediate is not the present one of %q", id, id.TrustDomain)
+		return Peer{}, fmt.Errorf("verify certificate of %s: it was not issued by the current intermediate CA of %q", id, id.TrustDomain)
 	}
 	return Peer{ID: id, Certificate: leaf}, nil
 }
@@ -178,12 +178,12 @@ func (v *Verifier) VerifyDER(chain [][]byte, usage Usage) (Peer, error) {
 // ParseChain parses a chain as it travels in messages, within the bounds of Verify.
 func ParseChain(chain [][]byte) ([]*x509.Certificate, error) {
 	if len(chain) > maxChain {
-		return nil, fmt.Errorf("a chain of %d certificates, %d at most", len(chain), maxChain)
+		return nil, fmt.Errorf("a chain of %d certificates (limit %d)", len(chain), maxChain)
 	}
 	var certs []*x509.Certificate
 	for _, der := range chain {
 		if len(der) > maxCertificate {
-			return nil, fmt.Errorf("a certificate of %d bytes, %d at most", len(der), maxCertificate)
+			return nil, fmt.Errorf("a certificate of %d bytes (limit %d)", len(der), maxCertificate)
 		}
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
@@ -218,10 +218,10 @@ func Identity(c *x509.Certificate) (mesh.SPIFFEID, error) {
 		}
 		var names []asn1.RawValue
 		if rest, err := asn1.Unmarshal(ext.Value, &names); err != nil || len(rest) > 0 {
-			return id, fmt.Errorf("subject alternative name does not decode")
+			return id, fmt.Errorf("cannot decode the subject alternative name")
 		}
 		if found || len(names) != 1 || names[0].Class != asn1.ClassContextSpecific || names[0].Tag != uriTag {
-			return id, fmt.Errorf("it has other subject alternative names than exactly one URI")
+			return id, fmt.Errorf("it must have exactly one subject alternative name, a URI")
 		}
 		found = true
 		var err error

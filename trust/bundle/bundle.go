@@ -92,7 +92,7 @@ func Hash(roots []*x509.Certificate) [32]byte {
 }
 
 // fix is what to do about a bundle that is refused.
-const fix = "ask who runs that trust domain for its SPIFFE bundle, for example with spire-server bundle show -format spiffe"
+const fix = "ask the operator of that trust domain for its SPIFFE bundle, for example from spire-server bundle show -format spiffe"
 
 // Parse reads what somebody else says to be the bundle of td: JWKS, or certificates as PEM. Keys for other uses than
 // X.509 are left out. The roots are authorities, each stands once, and they have keys that proxies verify by.
@@ -137,7 +137,7 @@ func parsePEM(data []byte) ([]*x509.Certificate, error) {
 	for rest := data; len(bytes.TrimSpace(rest)) > 0; {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil || block.Type != "CERTIFICATE" {
-			return nil, errors.New("it has something else than PEM blocks of type CERTIFICATE")
+			return nil, errors.New("it contains data other than PEM blocks of type CERTIFICATE")
 		}
 		if len(roots) == MaxRoots {
 			return nil, fmt.Errorf("it has more than %d roots", MaxRoots)
@@ -154,17 +154,17 @@ func parsePEM(data []byte) ([]*x509.Certificate, error) {
 // CheckRoots says why certificates cannot be the roots of somebody else's trust domain.
 func CheckRoots(roots []*x509.Certificate) error {
 	if len(roots) == 0 {
-		return errors.New("it has no root for X.509 identities")
+		return errors.New("it has no X.509 root CA")
 	}
 	if len(roots) > MaxRoots {
-		return fmt.Errorf("it has %d roots, %d at most", len(roots), MaxRoots)
+		return fmt.Errorf("it has %d roots (limit %d)", len(roots), MaxRoots)
 	}
 	for i, c := range roots {
 		if !c.IsCA || c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0 {
-			return fmt.Errorf("%.100q is not a certificate authority", c.Subject.String())
+			return fmt.Errorf("%.100q is not a CA certificate", c.Subject.String())
 		}
 		if len(c.Raw) > maxRoot {
-			return fmt.Errorf("root %.100q has %d bytes, %d at most", c.Subject.String(), len(c.Raw), maxRoot)
+			return fmt.Errorf("root %.100q has %d bytes (limit %d)", c.Subject.String(), len(c.Raw), maxRoot)
 		}
 		if err := ca.CheckKey(c.PublicKey); err != nil {
 			return fmt.Errorf("root %.100q: %w", c.Subject.String(), err)
@@ -175,7 +175,7 @@ func CheckRoots(roots []*x509.Certificate) error {
 		if slices.ContainsFunc(roots[:i], func(o *x509.Certificate) bool {
 			return bytes.Equal(o.RawSubjectPublicKeyInfo, c.RawSubjectPublicKeyInfo)
 		}) {
-			return fmt.Errorf("the key of root %.100q stands twice", c.Subject.String())
+			return fmt.Errorf("the key of root %.100q appears twice", c.Subject.String())
 		}
 	}
 	return nil
@@ -185,12 +185,12 @@ func CheckRoots(roots []*x509.Certificate) error {
 // BoringSSL refuses, such as U+FFFF, which is none to Unicode (measured).
 func checkName(c *x509.Certificate) error {
 	if n := len(c.RawSubject) + len(c.SubjectKeyId); n > maxName {
-		return fmt.Errorf("its name and key ID have %d bytes, %d at most", n, maxName)
+		return fmt.Errorf("its subject and key ID have %d bytes (limit %d)", n, maxName)
 	}
 	for _, part := range c.Subject.Names {
 		text, ok := part.Value.(string)
 		if !ok || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsGraphic(r) }) {
-			return errors.New("its name has characters that cannot be printed")
+			return errors.New("its subject contains unprintable characters")
 		}
 	}
 	return nil

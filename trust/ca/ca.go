@@ -49,7 +49,7 @@ type Issuer struct {
 func NewKey() (*ecdsa.PrivateKey, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("make P-256 key: %w", err)
+		return nil, fmt.Errorf("create P-256 key: %w", err)
 	}
 	return key, nil
 }
@@ -66,11 +66,11 @@ func KeyHash(pub crypto.PublicKey) ([32]byte, error) {
 // NewRoot makes the self-signed root of federation f.
 func NewRoot(f mesh.FederationName, signer crypto.Signer, now time.Time) (*Issuer, error) {
 	if err := f.Validate(); err != nil {
-		return nil, fmt.Errorf("make root: %w", err)
+		return nil, fmt.Errorf("create root CA: %w", err)
 	}
 	hash, err := KeyHash(signer.Public())
 	if err != nil {
-		return nil, fmt.Errorf("make root of %s: %w", f, err)
+		return nil, fmt.Errorf("create root CA of %s: %w", f, err)
 	}
 	template := &x509.Certificate{
 		// The name carries the key, so that two roots of one federation never share a name.
@@ -84,7 +84,7 @@ func NewRoot(f mesh.FederationName, signer crypto.Signer, now time.Time) (*Issue
 	}
 	cert, err := sign(template, template, signer.Public(), signer)
 	if err != nil {
-		return nil, fmt.Errorf("make root of %s: %w", f, err)
+		return nil, fmt.Errorf("create root CA of %s: %w", f, err)
 	}
 	return &Issuer{Certificate: cert, Signer: signer}, nil
 }
@@ -99,7 +99,7 @@ func (i *Issuer) NewBridge(root *x509.Certificate, now time.Time) (*x509.Certifi
 	i.clamp(template, root.NotAfter.Sub(now), now)
 	cert, err := sign(template, i.Certificate, root.PublicKey, i.Signer)
 	if err != nil {
-		return nil, fmt.Errorf("make a bridge from %q to %q: %w", i.Certificate.Subject, root.Subject, err)
+		return nil, fmt.Errorf("create bridge certificate from %q to %q: %w", i.Certificate.Subject, root.Subject, err)
 	}
 	return cert, nil
 }
@@ -122,11 +122,11 @@ func Delegates(intermediate *x509.Certificate) bool { return intermediate.MaxPat
 // intermediate completes the template of one.
 func (i *Issuer) intermediate(td mesh.TrustDomain, pub crypto.PublicKey, now time.Time, template *x509.Certificate) (*x509.Certificate, error) {
 	if err := CheckKey(pub); err != nil {
-		return nil, fmt.Errorf("make intermediate of %s: %w", td, err)
+		return nil, fmt.Errorf("create intermediate CA of %s: %w", td, err)
 	}
 	hash, err := KeyHash(pub)
 	if err != nil {
-		return nil, fmt.Errorf("make intermediate of %s: %w", td, err)
+		return nil, fmt.Errorf("create intermediate CA of %s: %w", td, err)
 	}
 	// A trust domain may be longer than the 64 bytes of a common name (RFC 5280 appendix A.1); the constraint says which it
 	// is.
@@ -136,7 +136,7 @@ func (i *Issuer) intermediate(td mesh.TrustDomain, pub crypto.PublicKey, now tim
 	i.clamp(template, IntermediateLife, now)
 	cert, err := sign(template, i.Certificate, pub, i.Signer)
 	if err != nil {
-		return nil, fmt.Errorf("make intermediate of %s: %w", td, err)
+		return nil, fmt.Errorf("create intermediate CA of %s: %w", td, err)
 	}
 	return cert, nil
 }
@@ -199,7 +199,7 @@ func SystemLeaf(td mesh.TrustDomain, path string, key crypto.PublicKey) (Leaf, e
 	case mesh.PathCatalog:
 		l.Usage = UsageSigning
 	default:
-		return Leaf{}, fmt.Errorf("%q is not a path of the control plane", path)
+		return Leaf{}, fmt.Errorf("%q is not a SPIFFE ID path of the control plane", path)
 	}
 	return l, nil
 }
@@ -214,7 +214,7 @@ func (i *Issuer) NewLeaf(l Leaf, now time.Time) (*x509.Certificate, error) {
 		return nil, fmt.Errorf("issue leaf for %s: %w", l.ID, err)
 	}
 	if p := i.Certificate.PermittedURIDomains; len(p) != 1 || p[0] != string(l.ID.TrustDomain) {
-		return nil, fmt.Errorf("issue leaf for %s: the issuer may only speak for %q", l.ID, p)
+		return nil, fmt.Errorf("issue leaf for %s: the issuer may only issue certificates for %q", l.ID, p)
 	}
 	template := &x509.Certificate{
 		Subject:               l.subject(),
@@ -245,7 +245,7 @@ func (i *Issuer) clamp(template *x509.Certificate, life time.Duration, now time.
 // sign makes the certificate with a random serial of 127 bits (RFC 5280 §4.1.2.2: positive, 20 octets at most).
 func sign(template, parent *x509.Certificate, pub crypto.PublicKey, signer crypto.Signer) (*x509.Certificate, error) {
 	if !template.NotAfter.After(template.NotBefore) {
-		return nil, fmt.Errorf("the issuer %q ended at %s", parent.Subject, parent.NotAfter.Format(time.RFC3339))
+		return nil, fmt.Errorf("the issuer %q expired at %s", parent.Subject, parent.NotAfter.Format(time.RFC3339))
 	}
 	raw := make([]byte, 16)
 	rand.Read(raw) // never fails (crypto/rand)
@@ -267,22 +267,22 @@ func CheckIntermediate(cert, root *x509.Certificate, td mesh.TrustDomain, key cr
 		return err
 	}
 	if sha256.Sum256(cert.RawSubjectPublicKeyInfo) != want {
-		return fmt.Errorf("intermediate of %s: it is for another key", td)
+		return fmt.Errorf("intermediate CA of %s: it does not match the key", td)
 	}
 	if short := cert.MaxPathLenZero || Delegates(cert); !cert.IsCA || !short || cert.KeyUsage&x509.KeyUsageCertSign == 0 {
-		return fmt.Errorf("intermediate of %s: it is not a certificate authority of path length 0 or 1", td)
+		return fmt.Errorf("intermediate CA of %s: it is not a CA certificate with path length 0 or 1", td)
 	}
 	if p := cert.PermittedURIDomains; len(p) != 1 || p[0] != string(td) || !cert.PermittedDNSDomainsCritical {
-		return fmt.Errorf("intermediate of %s: it is constrained to %q", td, p)
+		return fmt.Errorf("intermediate CA of %s: it is constrained to %q", td, p)
 	}
 	if len(cert.ExcludedDNSDomains) != 1 || cert.ExcludedDNSDomains[0] != "" || len(cert.ExcludedIPRanges) != 2 {
-		return fmt.Errorf("intermediate of %s: it does not exclude DNS names and IP addresses", td)
+		return fmt.Errorf("intermediate CA of %s: it does not exclude DNS names and IP addresses", td)
 	}
 	if err := cert.CheckSignatureFrom(root); err != nil {
-		return fmt.Errorf("intermediate of %s: %w", td, err)
+		return fmt.Errorf("intermediate CA of %s: %w", td, err)
 	}
 	if now.Before(cert.NotBefore) || now.After(cert.NotAfter) {
-		return fmt.Errorf("intermediate of %s: %w", td, ExplainClock(x509.CertificateInvalidError{Cert: cert, Reason: x509.Expired}, now))
+		return fmt.Errorf("intermediate CA of %s: %w", td, ExplainClock(x509.CertificateInvalidError{Cert: cert, Reason: x509.Expired}, now))
 	}
 	return nil
 }

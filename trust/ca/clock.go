@@ -20,9 +20,9 @@ func ExplainClock(err error, now time.Time) error {
 		return err
 	}
 	from, until := invalid.Cert.NotBefore, invalid.Cert.NotAfter
-	err = fmt.Errorf("a certificate is valid from %s to %s, and the clock here says %s", stamp(from), stamp(until), stamp(now))
+	err = fmt.Errorf("a certificate is valid from %s to %s, but the local time is %s", stamp(from), stamp(until), stamp(now))
 	return hint.Wrap(hint.Code(err, CodeClock),
-		"compare `date -u` on both machines: they have to agree within 5 minutes; if they do, the certificate was not renewed in time, see the log of the cluster it is of")
+		"compare `date -u` on both machines: they must agree within 5 minutes; if they do, the certificate was not renewed in time, so check the log of the cluster that issued it")
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

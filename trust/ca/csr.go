@@ -22,7 +22,7 @@ const MaxCSR = 3 << 10
 func RequestFor(key crypto.Signer) ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate request: %w", err)
+		return nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return der, nil
 }
@@ -34,7 +34,7 @@ func RequestDelegating(key crypto.Signer) ([]byte, error) {
 		ExtraExtensions: []pkix.Extension{{Id: oidBasicConstraints, Critical: true, Value: oneBelow}},
 	}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate request: %w", err)
+		return nil, fmt.Errorf("create certificate request: %w", err)
 	}
 	return der, nil
 }
@@ -57,7 +57,7 @@ func AsksToDelegate(der []byte) bool {
 func RequestNamed(key crypto.Signer, l Leaf) ([]byte, error) {
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: l.subject(), URIs: []*url.URL{l.uri()}}, key)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate request of %s: %w", l.ID, err)
+		return nil, fmt.Errorf("create certificate request of %s: %w", l.ID, err)
 	}
 	return der, nil
 }
@@ -84,7 +84,7 @@ func (l Leaf) Named(c *x509.Certificate) bool {
 // is ignored: it never reaches a certificate.
 func CheckRequest(der []byte) (crypto.PublicKey, error) {
 	if len(der) > MaxCSR {
-		return nil, fmt.Errorf("certificate request has %d bytes, %d at most", len(der), MaxCSR)
+		return nil, fmt.Errorf("certificate request has %d bytes (limit %d)", len(der), MaxCSR)
 	}
 	req, err := x509.ParseCertificateRequest(der)
 	if err != nil {
@@ -108,12 +108,12 @@ func CheckKey(pub crypto.PublicKey) error {
 		if k.Curve == elliptic.P256() || k.Curve == elliptic.P384() {
 			return nil
 		}
-		return fmt.Errorf("key on curve %s: only P-256, P-384 and RSA of 2048 bits or more are taken", k.Curve.Params().Name)
+		return fmt.Errorf("unsupported key curve %s: use P-256, P-384 or RSA with at least 2048 bits", k.Curve.Params().Name)
 	case *rsa.PublicKey:
 		if n := k.N.BitLen(); n < 2048 || n > 8192 {
-			return fmt.Errorf("RSA key of %d bits: 2048 to 8192 are taken", n)
+			return fmt.Errorf("unsupported RSA key of %d bits: use 2048 to 8192 bits", n)
 		}
 		return nil
 	}
-	return fmt.Errorf("key of type %T: only P-256, P-384 and RSA of 2048 bits or more are taken", pub)
+	return fmt.Errorf("unsupported key type %T: use P-256, P-384 or RSA with at least 2048 bits", pub)
 }

@@ -45,51 +45,51 @@ func Check(name mesh.CredentialName, files Files, now time.Time) (*mesh.Credenti
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("secret %s: "+format, append([]any{name}, args...)...), "invalid"), fix)
 	}
 	if !mesh.IsLabel(name.Namespace) || !mesh.IsSubdomain(name.Name) || len(name.Name) > maxName {
-		return refuse("use a-z, 0-9, '-' and '.', 180 characters at most", "that is not a name")
+		return refuse("use at most 180 characters from a-z, 0-9, '-' and '.'", "invalid name")
 	}
 	if len(files.Chain) > maxPEM || len(files.Key) > maxPEM || len(files.CA) > maxPEM {
-		return refuse("give the certificate, its chain and its key, and nothing else", "a file is larger than %d bytes", maxPEM)
+		return refuse("include only the certificate, its chain and its key", "a file is larger than %d bytes", maxPEM)
 	}
 	chain, err := certificates(files.Chain)
 	if err != nil {
 		if bytes.Contains(files.Chain, []byte("PRIVATE KEY")) {
-			return refuse("--cert is the certificate and --key its key: they may be swapped", "the file of the certificate has a key in it and no certificate")
+			return refuse("check whether --cert and --key are swapped", "the certificate file contains a key but no certificate")
 		}
-		return refuse("--cert is a file in PEM: it begins with -----BEGIN CERTIFICATE-----", "the certificate cannot be read: %w", err)
+		return refuse("--cert must be a PEM file that starts with -----BEGIN CERTIFICATE-----", "the certificate cannot be read: %w", err)
 	}
 	key, err := privateKey(files.Key)
 	if err != nil {
-		return refuse("--key is a file in PEM without a passphrase: openssl pkey -in OLD -out NEW takes one off", "the key cannot be read: %w", err)
+		return refuse("--key must be a PEM file without a passphrase; remove one with openssl pkey -in OLD -out NEW", "the key cannot be read: %w", err)
 	}
 	own := chain[0]
 	if err := strong(own, key); err != nil {
-		return refuse("make a new key: RSA with 2048 bits or more, or ECDSA on P-256", "%w", err)
+		return refuse("create a new key: RSA with at least 2048 bits, or ECDSA P-256", "%w", err)
 	}
 	hosts := hostsOf(own)
 	switch {
 	case !now.Before(own.NotAfter):
 		return refuse("renew the certificate", "the certificate expired on %s", own.NotAfter.UTC().Format(time.RFC3339))
 	case now.Before(own.NotBefore):
-		return refuse("see whether the clock is right, or wait", "the certificate is not valid before %s", own.NotBefore.UTC().Format(time.RFC3339))
+		return refuse("check the clock, or wait until then", "the certificate is not valid before %s", own.NotBefore.UTC().Format(time.RFC3339))
 	case len(hosts) == 0 && name.Namespace == mesh.SystemNamespace: // of gateways; who shows it to servers is a client
-		return refuse("make one with the host in subjectAltName", "the certificate is for no host")
+		return refuse("issue a certificate with the host in subjectAltName", "the certificate names no host")
 	}
 	var authorities []byte
 	if len(files.CA) > 0 {
 		list, err := certificates(files.CA)
 		if err != nil {
-			return refuse("--ca is a file in PEM: it begins with -----BEGIN CERTIFICATE-----", "the authorities of clients cannot be read: %w", err)
+			return refuse("--ca must be a PEM file that starts with -----BEGIN CERTIFICATE-----", "the client CA bundle cannot be read: %w", err)
 		}
 		for _, c := range list {
 			if !c.IsCA {
-				return refuse("--ca has the certificates of who signs those of clients", "%q is no authority: clients could not be verified by it", c.Subject)
+				return refuse("--ca must contain the CAs that sign client certificates", "%q is not a CA certificate, so it cannot verify clients", c.Subject)
 			}
 		}
 		authorities = store.CertificatesPEM(list)
 	}
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
-		return refuse("make a new key", "the key cannot be written: %w", err)
+		return refuse("create a new key", "the key cannot be encoded: %w", err)
 	}
 	return &mesh.Credential{
 		Name: name, Chain: store.CertificatesPEM(chain), Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), CA: authorities,
@@ -104,7 +104,7 @@ func certificates(text []byte) ([]*x509.Certificate, error) {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
 			if len(out) == 0 {
-				return nil, errors.New("there is none in it")
+				return nil, errors.New("the file contains no PEM certificate")
 			}
 			return out, nil
 		}
@@ -117,7 +117,7 @@ func certificates(text []byte) ([]*x509.Certificate, error) {
 		}
 		out = append(out, c)
 	}
-	return nil, fmt.Errorf("there are more than %d", maxChain)
+	return nil, fmt.Errorf("the file contains more than %d certificates", maxChain)
 }
 
 // privateKey reads the first key of a file, in any of the forms that openssl writes.
@@ -125,7 +125,7 @@ func privateKey(text []byte) (crypto.Signer, error) {
 	for {
 		var block *pem.Block
 		if block, text = pem.Decode(text); block == nil {
-			return nil, errors.New("there is none in it")
+			return nil, errors.New("the file contains no PEM private key")
 		}
 		if !strings.HasSuffix(block.Type, "PRIVATE KEY") {
 			continue
@@ -144,7 +144,7 @@ func privateKey(text []byte) (crypto.Signer, error) {
 		if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
 			return key, nil
 		}
-		return nil, errors.New("it is no key that can sign") // what the parser says may quote the key
+		return nil, errors.New("it is not a supported signing key") // what the parser says may quote the key
 	}
 }
 
@@ -152,19 +152,19 @@ func privateKey(text []byte) (crypto.Signer, error) {
 func strong(c *x509.Certificate, key crypto.Signer) error {
 	public, comparable := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	if !comparable || !public.Equal(key.Public()) {
-		return errors.New("the key is not that of the certificate")
+		return errors.New("the key does not match the certificate")
 	}
 	switch k := key.Public().(type) {
 	case *rsa.PublicKey:
 		if n := k.N.BitLen(); n < leastRSA {
-			return fmt.Errorf("the RSA key has %d bits, %d at least are taken", n, leastRSA)
+			return fmt.Errorf("the RSA key has %d bits, but at least %d are required", n, leastRSA)
 		}
 	case *ecdsa.PublicKey:
 		if name := k.Curve.Params().Name; !slices.Contains([]string{"P-256", "P-384", "P-521"}, name) {
-			return fmt.Errorf("the key is on the curve %s, which clients do not take", name)
+			return fmt.Errorf("the key uses curve %s, which clients do not support", name)
 		}
 	default:
-		return fmt.Errorf("a key of type %T is taken by few clients", k)
+		return fmt.Errorf("key type %T is not widely supported by clients", k)
 	}
 	return nil
 }

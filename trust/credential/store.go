@@ -78,7 +78,7 @@ func (s *Store) Put(c *mesh.Credential) error {
 	}
 	name := fileOf(c.Name)
 	if len(names) >= maxKept && !slices.Contains(names, name) {
-		return hint.Wrap(hint.Code(fmt.Errorf("there are %d secrets, and no more are kept", len(names)), "too_many"), "delete some: isthmus secret list, isthmus secret delete NAME")
+		return hint.Wrap(hint.Code(fmt.Errorf("the limit of %d secrets is reached", len(names)), "too_many"), "delete unused secrets: isthmus secret list, isthmus secret delete NAME")
 	}
 	raw, err := json.Marshal(file{c.Name.Namespace, c.Name.Name, c.Chain, c.Key, c.CA})
 	if err != nil {

@@ -27,8 +27,8 @@ const RetryLate = 30 * time.Second
 // for any other of our proxies.
 func (i *Issuer) returning(a *authority, expired [][]byte, key crypto.PublicKey) (Record, time.Duration, error) {
 	refuse := func(kind codes.Code, err error) (Record, time.Duration, error) {
-		err = hint.Code(status.Errorf(kind, "an expired certificate is not renewed: %v", err), "identity_expired")
-		return Record{}, 0, hint.Wrap(err, "start the proxy again for a new identity: isthmus workload run does")
+		err = hint.Code(status.Errorf(kind, "cannot renew the expired certificate: %v", err), "identity_expired")
+		return Record{}, 0, hint.Wrap(err, "restart the proxy with isthmus workload run to get a new identity")
 	}
 	chain, err := anchor.ParseChain(expired)
 	if err != nil {
@@ -36,7 +36,7 @@ func (i *Issuer) returning(a *authority, expired [][]byte, key crypto.PublicKey)
 	}
 	v := i.config.Verifier()
 	if v == nil {
-		return refuse(codes.Unauthenticated, fmt.Errorf("this cluster trusts nobody yet"))
+		return refuse(codes.Unauthenticated, fmt.Errorf("this cluster has no trust anchors yet"))
 	}
 	verified, late, err := v.VerifyExpired(chain, anchor.Client, MaxLate)
 	if err != nil {
@@ -44,12 +44,12 @@ func (i *Issuer) returning(a *authority, expired [][]byte, key crypto.PublicKey)
 	}
 	leaf := verified.Certificate
 	if verified.ID.TrustDomain != a.td {
-		return refuse(codes.PermissionDenied, fmt.Errorf("%s is of another cluster", verified.ID))
+		return refuse(codes.PermissionDenied, fmt.Errorf("%s belongs to another cluster", verified.ID))
 	}
 	// The intermediate keeps its key when it is renewed, by whatever root, so this is about one of a former membership.
 	former := i.config.Former()
 	if !below(chain, a.ca.Certificate) && (former == nil || !below(chain, former)) {
-		return refuse(codes.PermissionDenied, fmt.Errorf("certificate of %s is by an issuer that is not this cluster's any more", verified.ID))
+		return refuse(codes.PermissionDenied, fmt.Errorf("the certificate of %s was issued by a CA that this cluster no longer uses", verified.ID))
 	}
 	have, err := ca.KeyHash(leaf.PublicKey)
 	if err != nil {

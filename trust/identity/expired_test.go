@@ -103,19 +103,19 @@ func TestExpiredRefused(t *testing.T) {
 		{"this cluster was evicted, or is blocked", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.believe("east.fed.test") },
 			codes.Unauthenticated, "not a member"},
 		{"this cluster is in no federation", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.trust = nil },
-			codes.FailedPrecondition, "no federation"},
+			codes.FailedPrecondition, "not joined a federation"},
 		{"this cluster has joined anew since", func(t *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) {
 			key, _ := newKey(t)
 			cert, err := c.root.NewIntermediate(td, key.Public(), c.now())
 			must(t, err)
 			c.ca = &ca.Issuer{Certificate: cert, Chain: []*x509.Certificate{cert}, Signer: key}
-		}, codes.PermissionDenied, "not this cluster's any more"},
+		}, codes.PermissionDenied, "this cluster no longer uses"},
 		{"another cluster's proxy", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			c.present(t, r, c.east, mesh.WorkloadID("east.fed.test", "shop", "reviews"), "sidecar")
 		}, codes.PermissionDenied, "another cluster"},
 		{"the control plane's own certificate", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			c.present(t, r, c.ca, mesh.SPIFFEID{TrustDomain: td, Path: mesh.PathFederation}, "sidecar")
-		}, codes.PermissionDenied, "not a proxy's"},
+		}, codes.PermissionDenied, "not a proxy certificate"},
 		{"a role it cannot have", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			c.present(t, r, c.ca, mesh.WorkloadID(td, "shop", "reviews"), "gateway")
 		}, codes.PermissionDenied, "for gateways"},
@@ -135,10 +135,10 @@ func TestExpiredRefused(t *testing.T) {
 		{"a certificate of 1 MB", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			r.Expired[1] = make([]byte, 1<<20)
 		},
-			codes.InvalidArgument, "at most"},
+			codes.InvalidArgument, "(limit"},
 		{"a chain of 1,000", func(_ *testing.T, _ *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			r.Expired = slices.Repeat(r.Expired, 500)
-		}, codes.InvalidArgument, "at most"},
+		}, codes.InvalidArgument, "(limit"},
 		{"it cannot be written down", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.full.Store(true) },
 			codes.Unavailable, "disk is full"},
 	}

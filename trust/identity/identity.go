@@ -152,9 +152,9 @@ func (i *Issuer) authority() (*authority, error) {
 		a.basis = now // it changed meanwhile: a certificate must not pass for one of another root
 	}
 	if a.ca == nil || a.trust == nil {
-		err := status.Error(codes.FailedPrecondition, "this cluster is in no federation and gives no identities")
+		err := status.Error(codes.FailedPrecondition, "this cluster has not joined a federation, so it cannot issue certificates")
 		return nil, hint.Code(hint.Wrap(err,
-			"found one: isthmus cluster init NAME --federation F; or join one: isthmus cluster join --token T"), "not_a_member")
+			"create a federation: isthmus cluster init NAME --federation F; or join one: isthmus cluster join --token T"), "not_a_member")
 	}
 	a.td = mesh.TrustDomainOf(a.trust.Self, a.trust.Federation)
 	return a, nil
@@ -187,7 +187,7 @@ func (i *Issuer) Mint(r Record) (*pb.Token, error) {
 		}
 	}
 	if len(i.tokens) >= maxTokens {
-		return nil, status.Errorf(codes.ResourceExhausted, "make token for %s: %d tokens wait for their proxies already", r, maxTokens)
+		return nil, status.Errorf(codes.ResourceExhausted, "create token for %s: the limit of %d unused bootstrap tokens is reached", r, maxTokens)
 	}
 	i.tokens[string(t.Id)] = waiting{record: r, secret: sha256.Sum256(t.Secret), expires: now.Add(TokenLife)}
 	return t, nil
@@ -211,9 +211,9 @@ func (i *Issuer) redeem(id, secret []byte) (r Record, putBack func(), err error)
 	}
 	i.mu.Unlock()
 	if !ok || !right || !i.config.Now().Before(w.expires) {
-		err := status.Error(codes.Unauthenticated, "the proxy's token is unknown, used or older than a minute")
+		err := status.Error(codes.Unauthenticated, "the proxy's bootstrap token is unknown, already used or older than a minute")
 		return Record{}, nil, hint.Code(hint.Wrap(err,
-			"start the proxy again: each start gets a token of its own"), "workload_token_refused")
+			"restart the proxy to get a new token"), "workload_token_refused")
 	}
 	return w.record, func() {
 		i.mu.Lock()
@@ -226,11 +226,11 @@ func (i *Issuer) redeem(id, secret []byte) (r Record, putBack func(), err error)
 func (i *Issuer) Caller(ctx context.Context) (Record, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
-		return Record{}, status.Error(codes.Unauthenticated, "call without a peer")
+		return Record{}, status.Error(codes.Unauthenticated, "request has no peer information")
 	}
 	info, ok := p.AuthInfo.(credentials.TLSInfo)
 	if !ok || len(info.State.PeerCertificates) == 0 {
-		return Record{}, status.Error(codes.Unauthenticated, "a proxy's certificate is needed")
+		return Record{}, status.Error(codes.Unauthenticated, "a proxy certificate is required")
 	}
 	a, err := i.authority()
 	if err != nil {
@@ -238,14 +238,14 @@ func (i *Issuer) Caller(ctx context.Context) (Record, error) {
 	}
 	v := i.config.Verifier()
 	if v == nil {
-		return Record{}, status.Error(codes.Unauthenticated, "this cluster trusts nobody yet")
+		return Record{}, status.Error(codes.Unauthenticated, "this cluster has no trust anchors yet")
 	}
 	verified, err := v.Verify(info.State.PeerCertificates, anchor.Client)
 	if err != nil {
 		return Record{}, status.Error(codes.Unauthenticated, err.Error())
 	}
 	if verified.ID.TrustDomain != a.td {
-		return Record{}, status.Errorf(codes.PermissionDenied, "%s is of another cluster", verified.ID)
+		return Record{}, status.Errorf(codes.PermissionDenied, "%s belongs to another cluster", verified.ID)
 	}
 	_, r, err := RecordOf(verified.Certificate)
 	if err != nil {
@@ -269,7 +269,7 @@ func (i *Issuer) Issue(ctx context.Context, r *pb.IssueRequest) (*pb.IssueRespon
 	}
 	by, err := i.authenticate(ctx, a, r, key)
 	if err == nil && r.GetPurpose() == pb.IssueRequest_APPLICATION && by.record.Kind != mesh.Sidecar {
-		err = status.Errorf(codes.PermissionDenied, "%s has no application beside it", by.record)
+		err = status.Errorf(codes.PermissionDenied, "%s is not a sidecar and has no application", by.record)
 	}
 	if err != nil {
 		return nil, err
@@ -293,7 +293,7 @@ func (i *Issuer) Issue(ctx context.Context, r *pb.IssueRequest) (*pb.IssueRespon
 		return nil, fmt.Errorf("identity of %s: %w", by.record, err)
 	}
 	if by.late > 0 {
-		i.config.Log.Info("proxy back with an expired certificate, renewed", "proxy", by.record.String(), "late", by.late.Round(time.Second))
+		i.config.Log.Info("renewed the expired certificate of a reconnecting proxy", "proxy", by.record.String(), "late", by.late.Round(time.Second))
 	}
 	out := &pb.IssueResponse{
 		AnchorPem: a.trust.AnchorPEM, ControlPlane: a.controlPlane(),
@@ -316,11 +316,11 @@ func checkPurpose(r *pb.IssueRequest) error {
 		return nil
 	case pb.IssueRequest_APPLICATION:
 		if len(r.GetTokenId()) > 0 || len(r.GetTokenSecret()) > 0 || len(r.GetExpired()) > 0 || r.GetServiceAccountToken() != "" {
-			return status.Error(codes.InvalidArgument, "a certificate for an application is issued to its proxy, on a connection with the proxy's certificate")
+			return status.Error(codes.InvalidArgument, "an application certificate must be requested by its sidecar, using the sidecar's certificate")
 		}
 		return nil
 	}
-	return status.Errorf(codes.InvalidArgument, "certificates for purpose %d are not issued here", r.GetPurpose())
+	return status.Errorf(codes.InvalidArgument, "unsupported certificate purpose %d", r.GetPurpose())
 }
 
 // proof is what speaks for a proxy that asks for a certificate.
@@ -356,11 +356,11 @@ const maxToken = 16 << 10
 // review tells whose a token of Kubernetes is.
 func (i *Issuer) review(ctx context.Context, token string) (Record, error) {
 	if i.config.Review == nil {
-		err := status.Error(codes.InvalidArgument, "this control plane does not run in Kubernetes and takes none of its tokens")
+		err := status.Error(codes.InvalidArgument, "this control plane does not run on Kubernetes and does not accept service account tokens")
 		return Record{}, hint.Wrap(err, "start the proxy with isthmus workload run")
 	}
 	if len(token) > maxToken {
-		return Record{}, status.Errorf(codes.InvalidArgument, "the token has %d bytes, %d at most", len(token), maxToken)
+		return Record{}, status.Errorf(codes.InvalidArgument, "the token has %d bytes (limit %d)", len(token), maxToken)
 	}
 	r, err := i.config.Review(ctx, token)
 	if err != nil {

@@ -285,7 +285,7 @@ func TestTokenOnce(t *testing.T) {
 	forged.Secret[0] ^= 1
 	half.Secret = nil
 	for why, tok := range map[string]*pb.Token{"late": late, "forged": forged, "without secret": half, "unknown": {Id: []byte("x"), Secret: []byte("y")}} {
-		if err := use(tok); status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), "unknown, used or older") {
+		if err := use(tok); status.Code(err) != codes.Unauthenticated || !strings.Contains(err.Error(), "unknown, already used or older") {
 			t.Errorf("%s token: %v", why, err)
 		}
 	}

@@ -23,13 +23,13 @@ const maxUID = 64
 // Validate says why r cannot be a proxy.
 func (r Record) Validate() error {
 	if err := r.ProxyID.Validate(); err != nil {
-		return hint.Wrapf(err, "a workload is a %s in a namespace of its own, a gateway is in %s", mesh.Sidecar, mesh.SystemNamespace)
+		return hint.Wrapf(err, "a workload's proxy is a %s in the workload's namespace; gateways run in %s", mesh.Sidecar, mesh.SystemNamespace)
 	}
 	if !mesh.IsSubdomain(r.Account) {
 		return fmt.Errorf("%s: service account %q is not a DNS-1123 name", r, r.Account)
 	}
 	if len(r.UID) > maxUID {
-		return fmt.Errorf("%s: its UID has %d bytes, %d at most", r, len(r.UID), maxUID)
+		return fmt.Errorf("%s: its UID has %d bytes (limit %d)", r, len(r.UID), maxUID)
 	}
 	return nil
 }
@@ -40,11 +40,11 @@ func (r Record) Validate() error {
 func RecordOf(leaf *x509.Certificate) (mesh.TrustDomain, Record, error) {
 	id, err := anchor.Identity(leaf)
 	if err != nil {
-		return "", Record{}, fmt.Errorf("certificate of a proxy: %w", err)
+		return "", Record{}, fmt.Errorf("proxy certificate: %w", err)
 	}
 	namespace, account, ok := id.Workload()
 	if !ok || len(leaf.Subject.OrganizationalUnit) != 1 {
-		return "", Record{}, fmt.Errorf("certificate of %s is not a proxy's", id)
+		return "", Record{}, fmt.Errorf("the certificate of %s is not a proxy certificate", id)
 	}
 	r := Record{
 		ProxyID: mesh.ProxyID{Kind: mesh.ProxyKind(leaf.Subject.OrganizationalUnit[0]), Namespace: namespace, Instance: leaf.Subject.CommonName},

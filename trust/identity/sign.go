@@ -22,7 +22,7 @@ type Signer interface {
 }
 
 // errNames is that a signer needs names in the request that are not there.
-var errNames = errors.New("the request does not have the names of the certificate")
+var errNames = errors.New("the certificate request does not contain the expected names")
 
 // sign makes a certificate with its chain.
 func (i *Issuer) sign(ctx context.Context, a *authority, l ca.Leaf, request []byte, now time.Time) ([]*x509.Certificate, Basis, error) {
@@ -47,7 +47,7 @@ func namesOf(l ca.Leaf) *pb.Names {
 func RequestNamed(key crypto.Signer, n *pb.Names) ([]byte, error) {
 	id, err := mesh.ParseSPIFFEID(n.GetSpiffeId())
 	if err != nil {
-		return nil, fmt.Errorf("names that the control plane asks for: %w", err)
+		return nil, fmt.Errorf("names requested by the control plane: %w", err)
 	}
 	return ca.RequestNamed(key, ca.Leaf{ID: id, CommonName: n.GetCommonName(), Unit: n.GetOrganizationalUnit(), Serial: n.GetSerialNumber()})
 }

@@ -69,7 +69,7 @@ type Book struct {
 func Open(dir *store.Dir, now func() time.Time) (*Book, error) {
 	b := &Book{dir: dir, now: now, revoked: func(string) {}}
 	if err := b.open(); err != nil {
-		return nil, fmt.Errorf("open the book of credentials for observers: %w", err)
+		return nil, fmt.Errorf("open the observer credential store: %w", err)
 	}
 	return b, nil
 }
@@ -86,7 +86,7 @@ func (b *Book) open() error {
 		return err
 	}
 	if len(certificates) != 1 {
-		return fmt.Errorf("%s has %d certificates, want one", b.dir.Path(certificateFile), len(certificates))
+		return fmt.Errorf("%s has %d certificates, expected one", b.dir.Path(certificateFile), len(certificates))
 	}
 	b.authority = &ca.Issuer{Certificate: certificates[0], Signer: key}
 	text, err := b.dir.Read(bookFile)
@@ -96,7 +96,7 @@ func (b *Book) open() error {
 		return err
 	}
 	if err := json.Unmarshal(text, &b.credentials); err != nil {
-		return hint.Wrapf(fmt.Errorf("read %s: %w", b.dir.Path(bookFile), err), "remove it: all credentials are void then, and are to be made anew")
+		return hint.Wrapf(fmt.Errorf("read %s: %w", b.dir.Path(bookFile), err), "remove the file, which invalidates all observer credentials, then create them again")
 	}
 	return nil
 }
@@ -146,20 +146,20 @@ var reserved = []string{"list", "revoke", "help"}
 func (b *Book) Issue(name string, pub crypto.PublicKey, life time.Duration) (*x509.Certificate, error) {
 	switch {
 	case !mesh.IsLabel(name) || slices.Contains(reserved, name):
-		err := hint.Code(fmt.Errorf("%.80q cannot name a credential", name), "usage")
-		return nil, hint.Wrap(err, "a name has a-z, 0-9 and '-', 63 characters at most, and is no command")
+		err := hint.Code(fmt.Errorf("invalid credential name %.80q", name), "usage")
+		return nil, hint.Wrap(err, "use at most 63 characters from a-z, 0-9 and '-', and not the name of a subcommand")
 	case life < MinLife || life > MaxLife:
-		return nil, hint.Code(fmt.Errorf("a credential lasts from %v to %v, not %v", MinLife, MaxLife, life), "usage")
+		return nil, hint.Code(fmt.Errorf("a credential's lifetime must be between %v and %v, not %v", MinLife, MaxLife, life), "usage")
 	}
 	if err := ca.CheckKey(pub); err != nil {
-		return nil, fmt.Errorf("make credential %s: %w", name, err)
+		return nil, fmt.Errorf("create credential %s: %w", name, err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
 	kept := slices.DeleteFunc(slices.Clone(b.credentials), func(c Credential) bool { return !c.Ends.After(now) })
 	if len(kept) >= maxCredentials {
-		return nil, hint.Wrap(fmt.Errorf("make credential %s: there are %d already", name, len(kept)), "isthmus observe credential revoke takes back those that nobody uses")
+		return nil, hint.Wrap(fmt.Errorf("create credential %s: the limit of %d credentials is reached", name, len(kept)), "revoke unused credentials with isthmus observe credential revoke")
 	}
 	certificate, err := certify(&x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-ca.Backdate), NotAfter: now.Add(life),
@@ -229,16 +229,16 @@ func (b *Book) OnRevoked(call func(serial string)) {
 
 // Admit says whose certificate somebody has shown, who has proven to have its key; or why it does not count.
 func (b *Book) Admit(shown []*x509.Certificate) (Credential, error) {
-	const fix = "isthmus observe credential NAME --out DIR, on a machine that reaches the control plane's admin socket, makes one"
+	const fix = "create a credential with isthmus observe credential NAME --out DIR, which needs admin access to the control plane"
 	if len(shown) == 0 {
-		return Credential{}, hint.Wrap(errors.New("no client certificate was shown"), fix)
+		return Credential{}, hint.Wrap(errors.New("no client certificate was presented"), fix)
 	}
 	leaf, now := shown[0], b.now()
 	if err := leaf.CheckSignatureFrom(b.authority.Certificate); err != nil || !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
-		return Credential{}, hint.Wrap(errors.New("the certificate is none of an observer of this cluster; those of the mesh do not count here"), fix)
+		return Credential{}, hint.Wrap(errors.New("the certificate is not an observer credential of this cluster; mesh certificates are not accepted"), fix)
 	}
 	if now.After(leaf.NotAfter) {
-		return Credential{}, hint.Wrap(fmt.Errorf("the certificate ended at %s", leaf.NotAfter.UTC().Format(time.RFC3339)), fix)
+		return Credential{}, hint.Wrap(fmt.Errorf("the certificate expired at %s", leaf.NotAfter.UTC().Format(time.RFC3339)), fix)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -68,12 +68,12 @@ func TestAdmit(t *testing.T) {
 		}{
 			{"who has one", []*x509.Certificate{long}, ""},
 			{"nobody", nil, "no client certificate"},
-			{"whose time is over", []*x509.Certificate{short}, "ended at"},
+			{"whose time is over", []*x509.Certificate{short}, "expired at"},
 			{"who is revoked", []*x509.Certificate{revoked}, "revoked"},
-			{"a workload of the mesh", []*x509.Certificate{workload(t)}, "none of an observer"},
-			{"an observer of another cluster", []*x509.Certificate{issue(t, other, "grafana", DefaultLife)}, "none of an observer"},
-			{"the server itself", []*x509.Certificate{server.Leaf}, "none of an observer"},
-			{"who sends a good one along with his own", []*x509.Certificate{workload(t), long}, "none of an observer"},
+			{"a workload of the mesh", []*x509.Certificate{workload(t)}, "not an observer credential"},
+			{"an observer of another cluster", []*x509.Certificate{issue(t, other, "grafana", DefaultLife)}, "not an observer credential"},
+			{"the server itself", []*x509.Certificate{server.Leaf}, "not an observer credential"},
+			{"who sends a good one along with his own", []*x509.Certificate{workload(t), long}, "not an observer credential"},
 		} {
 			who, err := book.Admit(test.shown)
 			if test.want == "" && (err != nil || who.Name != "grafana") {
@@ -179,7 +179,7 @@ func TestDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(dir, c.now); err == nil || !strings.Contains(hint.Of(err), "remove it") {
+	if _, err := Open(dir, c.now); err == nil || !strings.Contains(hint.Of(err), "remove the file") {
 		t.Errorf("a damaged book: %v", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 func (o Order) Check() error {
 	if o.Rotation == nil {
 		if len(o.Roots) != 1 || o.Roots[0].State != Signs {
-			return fmt.Errorf("without a rotation there is one root, and it signs; there are %d", len(o.Roots))
+			return fmt.Errorf("expected exactly one root, the signing one, outside a rotation; found %d", len(o.Roots))
 		}
 		return nil
 	}
@@ -28,16 +28,16 @@ func (o Order) Check() error {
 	case Retire:
 		want = []Root{{r.To, Signs}}
 	default:
-		return fmt.Errorf("a rotation has no phase %d", r.Phase)
+		return fmt.Errorf("unknown rotation phase %d", r.Phase)
 	}
 	if r.From == r.To || !sameRoots(o.Roots, want) {
-		return fmt.Errorf("the roots are not those of a rotation from %s to %s in phase %s", r.From, r.To, r.Phase)
+		return fmt.Errorf("the roots do not match a rotation from %s to %s in phase %s", r.From, r.To, r.Phase)
 	}
 	if r.Phase == Keys && !r.Forced {
-		return errors.New("a rotation that is not forced has the phase in which keys of intermediates are replaced")
+		return errors.New("only a forced rotation can replace intermediate CA keys")
 	}
 	if r.Phase == Canary && len(r.Canaries) == 0 {
-		return errors.New("a rotation without canaries is in their phase")
+		return errors.New("the rotation is in the canary phase but has no canaries")
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 		if !m.Follows.IsZero() {
 			// The bridge helps those who have not seen the new root, as long as the old one is there.
 			if r.Phase == Soak && now.Before(m.Follows) {
-				g.wait(m.Name, Laggard{Reason: Client, Until: m.Follows, Message: "a link, which looks for new roots now and then"})
+				g.wait(m.Name, Laggard{Reason: Client, Until: m.Follows, Message: "a linked trust domain, which polls for new root CAs periodically"})
 				if m.Follows.After(g.Look) {
 					g.Look = m.Follows
 				}
@@ -172,7 +172,7 @@ func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 		}
 		if o.ends() && !m.Connected && !m.released(now) {
 			until := m.until()
-			g.wait(m.Name, Laggard{Reason: Absent, Until: until, Message: "not heard; its certificates may be in use until they end, it is evicted, or a deadline passes"})
+			g.wait(m.Name, Laggard{Reason: Absent, Until: until, Message: "unreachable; the rotation waits until its certificates expire, it is evicted, or the deadline passes"})
 			if until.After(g.Look) {
 				g.Look = until.Add(1)
 			}
@@ -215,7 +215,7 @@ func (g *Gate) waitForKeys(members []Member, now time.Time) {
 	for _, m := range members {
 		if back := m.Heard.Add(backWithin); !m.Connected && now.Before(back) {
 			g.Open, g.Late, g.Look = false, false, back
-			g.wait(m.Name, Laggard{Reason: Absent, Message: "not heard for a moment; without the next key of its intermediate it would have to join again", Until: back})
+			g.wait(m.Name, Laggard{Reason: Absent, Message: "briefly unreachable; it must rejoin unless it reports its next intermediate CA key in time", Until: back})
 		}
 	}
 }
@@ -227,20 +227,20 @@ func (o Order) ends() bool { return o.Phase() == Switch || o.Phase() == Soak || 
 func (o Order) judge(g *Gate, m Member, released func(mesh.ClusterName) bool) {
 	root, epoch := o.Issuer(m.Name)
 	if m.Keyless {
-		g.wait(m.Name, Laggard{Reason: Behind, Message: fmt.Sprintf("was away when intermediates were given other keys, and has to join again: isthmus cluster token create %s --rejoin", m.Name)})
+		g.wait(m.Name, Laggard{Reason: Behind, Message: fmt.Sprintf("was offline while intermediate CA keys were replaced, and must rejoin: isthmus cluster token create %s --rejoin", m.Name)})
 		return
 	}
 	if m.Report == nil {
-		g.wait(m.Name, Laggard{Reason: Behind, Message: "has not reported on the present document yet"})
+		g.wait(m.Name, Laggard{Reason: Behind, Message: "has not acknowledged the current federation document yet"})
 		return
 	}
 	if m.Report.Signer != root || m.Report.Epoch != epoch {
-		g.wait(m.Name, Laggard{Reason: Behind, Message: fmt.Sprintf("issues certificates under root %s, not yet under %s", m.Report.Signer, root)})
+		g.wait(m.Name, Laggard{Reason: Behind, Message: fmt.Sprintf("still issues certificates under root CA %s instead of %s", m.Report.Signer, root)})
 		return
 	}
 	if o.AsksKeys() { // what Envoys have is for the phase of the keys to wait for
 		if m.Report.NextKey == [32]byte{} {
-			g.wait(m.Name, Laggard{Reason: Behind, Message: "has not made the next key of its intermediate yet"})
+			g.wait(m.Name, Laggard{Reason: Behind, Message: "has not created its next intermediate CA key yet"})
 		}
 		return
 	}
@@ -271,7 +271,7 @@ func (o Order) judge(g *Gate, m Member, released func(mesh.ClusterName) bool) {
 	}
 	for _, c := range m.Report.CatalogueMissing {
 		if !released(c) {
-			g.wait(m.Name, Laggard{Reason: OldCatalogue, Message: fmt.Sprintf("cluster %q has not taken its newest catalogue", c)})
+			g.wait(m.Name, Laggard{Reason: OldCatalogue, Message: fmt.Sprintf("cluster %q has not accepted this cluster's latest catalogue", c)})
 		}
 	}
 }

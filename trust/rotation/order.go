@@ -76,7 +76,7 @@ func ParsePhase(s string) (Phase, error) {
 			return p, nil
 		}
 	}
-	return Idle, hint.Wrap(fmt.Errorf("a rotation does not pause after %q", s), "choose distribute, switch or soak")
+	return Idle, hint.Wrap(fmt.Errorf("a rotation cannot pause after %q", s), "choose distribute, switch or soak")
 }
 
 // Rotation is one that is under way. It is immutable.
@@ -168,15 +168,15 @@ const (
 // Soak are given.
 func (o Order) Begin(r Rotation, to mesh.RootID) (Order, error) {
 	if o.Rotation != nil {
-		err := fmt.Errorf("rotate the root: rotation %s is under way, in phase %s", o.Rotation.ID, o.Phase())
-		return Order{}, hint.Code(hint.Wrap(err, "watch it with isthmus trust status -w; go on after a pause with isthmus trust resume, or undo it with isthmus trust abort"), CodeRunning)
+		err := fmt.Errorf("rotate the root CA: rotation %s is already in progress, in phase %s", o.Rotation.ID, o.Phase())
+		return Order{}, hint.Code(hint.Wrap(err, "watch it with isthmus trust status -w, continue a paused one with isthmus trust resume, or roll it back with isthmus trust abort"), CodeRunning)
 	}
-	if err := checkDeadline("rotate the root", r.Deadline, r.Started); err != nil {
+	if err := checkDeadline("rotate the root CA", r.Deadline, r.Started); err != nil {
 		return Order{}, err
 	}
 	if r.Forced && len(r.Canaries) > 0 {
-		err := errors.New("rotate the root: a forced rotation has no canaries, for the old root would go on signing for the others")
-		return Order{}, hint.Wrap(err, "leave out either --force or --canary")
+		err := errors.New("rotate the root CA: a forced rotation cannot have canaries, because the old root CA would keep signing for the other clusters")
+		return Order{}, hint.Wrap(err, "omit either --force or --canary")
 	}
 	r.Phase, r.From, r.To = Distribute, o.Signer(), to
 	return o.with(&r, Root{r.From, Signs}, Root{to, Trusted}), nil
@@ -191,12 +191,12 @@ func (o Order) Abort() (Order, error) {
 		return o, nil
 	case !o.Abortable():
 		err := fmt.Errorf("abort rotation %s: it is in phase %s", o.Rotation.ID, o.Phase())
-		why := "the old root is not trusted any more; to leave the new one, rotate again when this has ended"
+		why := "the old root CA is no longer trusted; to replace the new one, rotate again after this rotation ends"
 		if o.Rotation.Forced && o.Phase() != Retire {
-			why = "the old root may be in other hands and signs nothing any more; to leave the new one, rotate again when this has ended"
+			why = "the old root CA may be compromised and no longer signs; to replace the new one, rotate again after this rotation ends"
 		}
 		if o.Rotation.ForwardOnly {
-			why = "the authority was restored to go forward only; to leave the new root, rotate again when this has ended"
+			why = "the authority was restored with --forward-only; to replace the new root CA, rotate again after this rotation ends"
 		}
 		return Order{}, hint.Code(hint.Wrap(err, why), CodeTooLate)
 	case o.Unsigned():
@@ -233,11 +233,11 @@ func checkDeadline(what string, deadline, now time.Time) error {
 		return nil
 	}
 	err := fmt.Errorf("%s: the deadline %s has passed", what, deadline.Format(time.RFC3339))
-	return hint.Wrap(err, "give a time to come, or how long from now, for example --deadline 10m")
+	return hint.Wrap(err, "use a future time or a duration, for example --deadline 10m")
 }
 
 func none(what string) error {
-	return hint.Code(hint.Wrap(errors.New(what+" a rotation: none is under way"), "start one with isthmus trust rotate"), CodeNone)
+	return hint.Code(hint.Wrap(errors.New(what+" a rotation: none is in progress"), "start one with isthmus trust rotate"), CodeNone)
 }
 
 // Next is the phase after the present one, for when its gate is open.

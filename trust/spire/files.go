@@ -39,7 +39,7 @@ func readSocket(files *store.Dir) (string, error) {
 // CheckSocket says why a path cannot be that of a socket.
 func CheckSocket(path string) error {
 	if !filepath.IsAbs(path) || len(path) > longestSocket {
-		return hint.Wrapf(fmt.Errorf("%q is not the path of a socket", path), "name it from / on, with %d bytes at most", longestSocket)
+		return hint.Wrapf(fmt.Errorf("invalid socket path %q", path), "use an absolute path of at most %d bytes", longestSocket)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func (a *Authority) forget() {
 	a.written = nil
 	for _, name := range []string{keyFile, certificateFile, rootsFile, socketFile} {
 		if err := a.files.Remove(name); err != nil {
-			a.config.Log.Warn("leftover of a former membership", "err", err)
+			a.config.Log.Warn("cannot remove SPIRE files of a previous membership", "err", err)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func (s *server) look(ctx context.Context) (standing, string, error) {
 		return standing{}, "", fmt.Errorf("get its bundle: %w", said(err))
 	}
 	if n := len(bundle.X509Authorities); n > maxRoots {
-		return standing{}, "", fmt.Errorf("its bundle has %d roots, %d at most", n, maxRoots)
+		return standing{}, "", fmt.Errorf("its bundle has %d roots (limit %d)", n, maxRoots)
 	}
 	out := standing{published: map[root]bool{}}
 	for _, a := range bundle.X509Authorities {
@@ -64,7 +64,7 @@ func (s *server) look(ctx context.Context) (standing, string, error) {
 	}
 	state, err := s.authority.GetX509AuthorityState(ctx, &authorityv1.GetX509AuthorityStateRequest{})
 	if err != nil {
-		return standing{}, "", fmt.Errorf("get the state of its authorities: %w", said(err))
+		return standing{}, "", fmt.Errorf("get the state of its CAs: %w", said(err))
 	}
 	out.active, out.prepared, out.old = slotOf(state.Active), slotOf(state.Prepared), slotOf(state.Old)
 	return out, bundle.TrustDomain, nil
@@ -101,7 +101,7 @@ func (s *server) do(ctx context.Context, step step) error {
 		_, err = s.authority.RevokeX509UpstreamAuthority(ctx, &authorityv1.RevokeX509UpstreamAuthorityRequest{SubjectKeyId: step.of})
 	}
 	if err != nil {
-		return fmt.Errorf("%s authority %s: %w", step.act, step.of, said(err))
+		return fmt.Errorf("%s CA %s: %w", step.act, step.of, said(err))
 	}
 	return nil
 }

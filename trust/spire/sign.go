@@ -23,7 +23,7 @@ var _ identity.Signer = (*Authority)(nil)
 func (a *Authority) Sign(ctx context.Context, l ca.Leaf, request []byte) ([]*x509.Certificate, identity.Basis, error) {
 	s, place := a.server.Load(), a.config.Place()
 	if s == nil || place == nil {
-		return nil, identity.Basis{}, status.Error(codes.Unavailable, "this cluster's SPIRE server is not known yet")
+		return nil, identity.Basis{}, status.Error(codes.Unavailable, "this cluster's SPIRE server is not configured yet")
 	}
 	chain, err := s.sign(ctx, place, l, request, a.config.Now())
 	if err != nil {
@@ -38,20 +38,20 @@ func (a *Authority) Sign(ctx context.Context, l ca.Leaf, request []byte) ([]*x50
 func (s *server) sign(ctx context.Context, p *Place, l ca.Leaf, request []byte, now time.Time) ([]*x509.Certificate, error) {
 	ders, err := s.mint(ctx, request, l.Life)
 	if err != nil {
-		return nil, fmt.Errorf("the SPIRE server at %s does not sign for %s: %w", s.path, l.ID, err)
+		return nil, fmt.Errorf("the SPIRE server at %s did not sign a certificate for %s: %w", s.path, l.ID, err)
 	}
 	chain, err := anchor.ParseChain(ders)
 	if err == nil {
 		err = p.check(chain, l, now)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the SPIRE server at %s has signed something else than a certificate for %s: %w", s.path, l.ID, err)
+		return nil, fmt.Errorf("the SPIRE server at %s returned an invalid certificate for %s: %w", s.path, l.ID, err)
 	}
 	return chain, nil
 }
 
 // errElsewhere is that SPIRE signs below something else than this cluster's present intermediate.
-var errElsewhere = errors.New("its chain does not end with this cluster's intermediate")
+var errElsewhere = errors.New("its chain does not end with this cluster's intermediate CA")
 
 // check verifies a chain by the same means as the members do.
 func (p *Place) check(chain []*x509.Certificate, l ca.Leaf, now time.Time) error {
@@ -68,7 +68,7 @@ func (p *Place) check(chain []*x509.Certificate, l ca.Leaf, now time.Time) error
 		return err
 	}
 	if len(chain) == 0 {
-		return errors.New("it has sent none")
+		return errors.New("the response has no certificate")
 	}
 	if last, err := ca.KeyHash(chain[len(chain)-1].PublicKey); err != nil || last != own {
 		return errElsewhere
@@ -85,7 +85,7 @@ func (p *Place) check(chain []*x509.Certificate, l ca.Leaf, now time.Time) error
 	}
 	leaf := chain[0]
 	if want, err := x509.MarshalPKIXPublicKey(l.Key); err != nil || !bytes.Equal(leaf.RawSubjectPublicKeyInfo, want) {
-		return errors.New("it is for another key")
+		return errors.New("it does not match the requested key")
 	}
 	if !l.Named(leaf) {
 		return fmt.Errorf("its subject is %q", leaf.Subject)

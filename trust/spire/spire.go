@@ -188,9 +188,9 @@ func (a *Authority) follow(ctx context.Context, socket string, place *Place) err
 	case err != nil && before != nil && before.Err != nil:
 		now.Since = before.Since
 	case err != nil:
-		a.config.Log.Warn("SPIRE does not sign for this cluster as it should, trying again", "socket", now.Socket, "err", err)
+		a.config.Log.Warn("SPIRE cannot sign certificates for this cluster, retrying", "socket", now.Socket, "err", err)
 	case before != nil && before.Err != nil:
-		a.config.Log.Info("SPIRE signs for this cluster", "socket", now.Socket)
+		a.config.Log.Info("SPIRE is signing certificates for this cluster", "socket", now.Socket)
 	}
 	a.health.Store(now)
 	return err
@@ -200,7 +200,7 @@ func (a *Authority) follow(ctx context.Context, socket string, place *Place) err
 func (a *Authority) lead(ctx context.Context, place *Place) ([]string, error) {
 	s := a.server.Load()
 	if s == nil {
-		return nil, fmt.Errorf("nobody knows where this cluster's SPIRE server is: %s is missing", a.files.Path(socketFile))
+		return nil, fmt.Errorf("the socket of this cluster's SPIRE server is unknown: %s is missing", a.files.Path(socketFile))
 	}
 	goal := aim{signer: rootOf(place.Issuer.Certificate), trusted: rootsOf(place.Roots), tainted: rootsOf(place.Tainted)}
 	var last step
@@ -212,8 +212,8 @@ func (a *Authority) lead(ctx context.Context, place *Place) ([]string, error) {
 			return nil, errors.Join(a.absent(s, place, err), a.use(s.path))
 		}
 		if td != string(place.TrustDomain) {
-			err := fmt.Errorf("the SPIRE server at %s is of trust domain %q and not authorized to sign for %q, which is this cluster", s.path, td, place.TrustDomain)
-			return nil, hint.Code(hint.Wrapf(err, "name the socket of another one, or set trust_domain = %q in its configuration and start it with an empty data_dir", place.TrustDomain), "spire_foreign")
+			err := fmt.Errorf("the SPIRE server at %s has trust domain %q and is not authorized to sign for this cluster's trust domain %q", s.path, td, place.TrustDomain)
+			return nil, hint.Code(hint.Wrapf(err, "use the socket of another SPIRE server, or set trust_domain = %q in its configuration and start it with an empty data_dir", place.TrustDomain), "spire_foreign")
 		}
 		if have.active.id == former {
 			have.active.above = ""
@@ -236,10 +236,10 @@ func (a *Authority) lead(ctx context.Context, place *Place) ([]string, error) {
 		if err := s.do(ctx, step); err != nil {
 			return nil, fmt.Errorf("the SPIRE server at %s: %w", s.path, err)
 		}
-		a.config.Log.Info("SPIRE follows the root", "step", step.act.String(), "authority", step.of)
+		a.config.Log.Info("rotating SPIRE's CA to match the root CA", "step", step.act.String(), "authority", step.of)
 		last, made = step, made || step.act == prepare
 	}
-	return nil, fmt.Errorf("the SPIRE server at %s does not come to rest: something else changes its authorities", s.path)
+	return nil, fmt.Errorf("the CAs of the SPIRE server at %s keep changing: something else is rotating them", s.path)
 }
 
 // paced is next, but it waits for Grace before a root is revoked, unless there is something else to be done.
@@ -271,13 +271,13 @@ func (a *Authority) left(have standing, goal aim) []string {
 
 // astray says that SPIRE does not sign below this cluster's intermediate, and does not learn to.
 func (a *Authority) astray(s *server) error {
-	err := fmt.Errorf("the SPIRE server at %s has an authority of its own, not one below this cluster's intermediate", s.path)
-	return hint.Code(hint.Wrap(err, "configure it with "+a.plugin()+", and start it again"), "spire_upstream")
+	err := fmt.Errorf("the SPIRE server at %s uses its own CA instead of one signed by this cluster's intermediate CA", s.path)
+	return hint.Code(hint.Wrap(err, "configure it with "+a.plugin()+", and restart it"), "spire_upstream")
 }
 
 // absent says that nobody answers.
 func (a *Authority) absent(s *server, place *Place, err error) error {
-	err = fmt.Errorf("no SPIRE server answers at %s: %w", s.path, err)
+	err = fmt.Errorf("the SPIRE server at %s does not respond: %w", s.path, err)
 	return hint.Code(hint.Wrapf(err, "start it with trust_domain = %q and %s", place.TrustDomain, a.plugin()), "spire_unreachable")
 }
 

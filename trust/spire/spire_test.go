@@ -238,7 +238,7 @@ func TestRefused(t *testing.T) {
 	}{
 		{"nobody is at the socket", func(*cluster) *spiretest.Server { return &spiretest.Server{} }, "spire_unreachable", "start it with trust_domain"},
 		{"another trust domain", func(c *cluster) *spiretest.Server { return &spiretest.Server{TrustDomain: "bank.test"} }, "spire_foreign", "trust_domain ="},
-		{"an authority of its own", func(c *cluster) *spiretest.Server { return &spiretest.Server{TrustDomain: string(td)} }, "spire_upstream", `UpstreamAuthority "disk"`},
+		{"uses its own CA", func(c *cluster) *spiretest.Server { return &spiretest.Server{TrustDomain: string(td)} }, "spire_upstream", `UpstreamAuthority "disk"`},
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {

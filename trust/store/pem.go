@@ -30,7 +30,7 @@ func (d *Dir) ReadKey(name string) (crypto.Signer, error) {
 	}
 	block, rest := pem.Decode(data)
 	if block == nil || len(bytes.TrimSpace(rest)) > 0 {
-		return nil, fmt.Errorf("read key %s: not one PEM block", d.Path(name))
+		return nil, fmt.Errorf("read key %s: expected exactly one PEM block", d.Path(name))
 	}
 	key, err := parseKey(block)
 	if err != nil {
@@ -63,7 +63,7 @@ func (d *Dir) ReadCertificates(name string) ([]*x509.Certificate, error) {
 	for len(bytes.TrimSpace(data)) > 0 {
 		block, rest := pem.Decode(data)
 		if block == nil || block.Type != "CERTIFICATE" || len(certs) == MaxCertificates {
-			return nil, fmt.Errorf("read certificates %s: not 1 to %d PEM blocks of type CERTIFICATE", d.Path(name), MaxCertificates)
+			return nil, fmt.Errorf("read certificates %s: expected 1 to %d PEM blocks of type CERTIFICATE", d.Path(name), MaxCertificates)
 		}
 		c, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {

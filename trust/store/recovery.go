@@ -83,7 +83,7 @@ const recoveryHead = `# Recovery file of an Isthmus federation: isthmus trust au
 func NewRecoverySecret(p Passphrase) (*RecoverySecret, error) {
 	to, err := age.NewScryptRecipient(p.Text)
 	if err != nil {
-		return nil, fmt.Errorf("make a recovery secret: %w", err)
+		return nil, fmt.Errorf("create a recovery secret: %w", err)
 	}
 	to.SetWorkFactor(workChosen)
 	if p.Made {
@@ -91,7 +91,7 @@ func NewRecoverySecret(p Passphrase) (*RecoverySecret, error) {
 	}
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
-		return nil, fmt.Errorf("make a recovery secret: %w", err)
+		return nil, fmt.Errorf("create a recovery secret: %w", err)
 	}
 	s := &RecoverySecret{recipient: identity.Recipient(), Made: p.Made}
 	s.identity, err = encrypt([]byte(identity.String()+"\n"), to)
@@ -109,7 +109,7 @@ func NewRecoverySecret(p Passphrase) (*RecoverySecret, error) {
 func (s *RecoverySecret) Seal(r *Recovery) ([]byte, error) {
 	plain, err := r.encode()
 	if err != nil {
-		return nil, fmt.Errorf("make a recovery file: %w", err)
+		return nil, fmt.Errorf("create a recovery file: %w", err)
 	}
 	sealed, err := encrypt(plain, s.recipient)
 	if err != nil {
@@ -120,7 +120,7 @@ func (s *RecoverySecret) Seal(r *Recovery) ([]byte, error) {
 		file = append(file, pem.EncodeToMemory(&pem.Block{Type: ageBlock, Bytes: part})...)
 	}
 	if len(file) > MaxRecovery {
-		return nil, fmt.Errorf("make a recovery file: it has %d bytes, %d at most", len(file), MaxRecovery)
+		return nil, fmt.Errorf("create a recovery file: it has %d bytes (limit %d)", len(file), MaxRecovery)
 	}
 	return file, nil
 }
@@ -135,8 +135,8 @@ func ReadRecoverySecret(file []byte) (*RecoverySecret, error) {
 		return nil, err
 	}
 	if s.recipient == nil {
-		err := hint.Code(errors.New("the recovery file is of the first release and cannot be made anew without its passphrase"), "recovery_old")
-		return nil, hint.Wrap(err, "make a new recovery secret: isthmus trust authority recovery")
+		err := hint.Code(errors.New("the recovery file has the first release's format and cannot be updated without its passphrase"), "recovery_old")
+		return nil, hint.Wrap(err, "create a new recovery secret: isthmus trust authority recovery")
 	}
 	return s, nil
 }
@@ -164,10 +164,10 @@ func OpenRecovery(file []byte, passphrase string, f mesh.FederationName) (*Recov
 	}
 	identity, err := age.ParseX25519Identity(strings.TrimSpace(string(plain)))
 	if err != nil {
-		return nil, damagedRecovery(errors.New("its first part holds no identity"))
+		return nil, damagedRecovery(errors.New("its first part contains no age identity"))
 	}
 	if identity.Recipient().String() != s.recipient.String() {
-		return nil, damagedRecovery(errors.New("its parts are of different files"))
+		return nil, damagedRecovery(errors.New("its parts come from different files"))
 	}
 	if plain, err = decrypt(sealed, identity); err != nil {
 		return nil, damagedRecovery(err)
@@ -177,8 +177,8 @@ func OpenRecovery(file []byte, passphrase string, f mesh.FederationName) (*Recov
 		return nil, damagedRecovery(err)
 	}
 	if r.Federation != f {
-		err := hint.Code(fmt.Errorf("the recovery file is of federation %q, not of %q", r.Federation, f), "recovery_foreign")
-		return nil, hint.Wrapf(err, "take the file that was made on the authority of %s", f)
+		err := hint.Code(fmt.Errorf("the recovery file belongs to federation %q, not %q", r.Federation, f), "recovery_foreign")
+		return nil, hint.Wrapf(err, "use a recovery file from the authority of %s", f)
 	}
 	return r, nil
 }
@@ -193,19 +193,19 @@ func openFirst(plain []byte) (*Recovery, error) {
 }
 
 func wrongPassphrase() error {
-	return hint.Wrap(hint.Code(errors.New("the recovery file does not open with this passphrase"), "wrong_passphrase"),
-		"use the passphrase that was shown or chosen when the federation was founded, or at the last `isthmus trust authority recovery`")
+	return hint.Wrap(hint.Code(errors.New("wrong passphrase for the recovery file"), "wrong_passphrase"),
+		"use the passphrase from `isthmus cluster init`, or from the last `isthmus trust authority recovery`")
 }
 
 func damagedRecovery(err error) error {
 	return hint.Wrap(hint.Code(fmt.Errorf("the recovery file is damaged: %w", err), "recovery_damaged"),
-		"take another copy; members may hold one, which `isthmus trust authority restore` uses without --from")
+		"use another copy; without --from, `isthmus trust authority restore` uses the member's own copy if it has one")
 }
 
 // splitRecovery takes a file apart; nothing is decrypted. A file of the first release has no recipient and no second part.
 func splitRecovery(file []byte) (s *RecoverySecret, sealed []byte, err error) {
 	if len(file) > MaxRecovery {
-		return nil, nil, damagedRecovery(fmt.Errorf("it has %d bytes, %d at most", len(file), MaxRecovery))
+		return nil, nil, damagedRecovery(fmt.Errorf("it has %d bytes (limit %d)", len(file), MaxRecovery))
 	}
 	s = &RecoverySecret{}
 	rest, want := file, 1
@@ -221,7 +221,7 @@ func splitRecovery(file []byte) (s *RecoverySecret, sealed []byte, err error) {
 	for len(bytes.TrimSpace(rest)) > 0 {
 		var block *pem.Block
 		if block, rest = pem.Decode(rest); block == nil || block.Type != ageBlock || len(parts) == want {
-			return nil, nil, damagedRecovery(errors.New("what follows its parts is none"))
+			return nil, nil, damagedRecovery(errors.New("it has unexpected data after its last part"))
 		}
 		parts = append(parts, block.Bytes)
 	}
@@ -230,7 +230,7 @@ func splitRecovery(file []byte) (s *RecoverySecret, sealed []byte, err error) {
 	}
 	var by guessCost
 	if _, err := decrypt(parts[0], &by); by.work == 0 {
-		return nil, nil, damagedRecovery(fmt.Errorf("its first part is under no passphrase: %w", err))
+		return nil, nil, damagedRecovery(fmt.Errorf("its first part is not encrypted with a passphrase: %w", err))
 	}
 	s.identity, s.Made = parts[0], by.work == workMade
 	return s, parts[want-1], nil
@@ -312,7 +312,7 @@ func decodeRoots(plain []byte) (roots []*ca.Issuer, err error) {
 		}
 		key, rest := pem.Decode(rest)
 		if cert == nil || key == nil || cert.Type != "CERTIFICATE" || len(roots) == maxRecoveryRoots {
-			return nil, fmt.Errorf("it does not hold 1 to %d roots, a certificate and a key each", maxRecoveryRoots)
+			return nil, fmt.Errorf("it must contain 1 to %d roots, each with a certificate and a key", maxRecoveryRoots)
 		}
 		root := &ca.Issuer{}
 		if root.Certificate, err = x509.ParseCertificate(cert.Bytes); err != nil {
@@ -323,7 +323,7 @@ func decodeRoots(plain []byte) (roots []*ca.Issuer, err error) {
 			return nil, fmt.Errorf("root %q: key %w", root.Certificate.Subject, err)
 		}
 		if !root.Certificate.IsCA || !signer.PublicKey.Equal(root.Certificate.PublicKey) {
-			return nil, fmt.Errorf("root %q is no authority, or its key is another's", root.Certificate.Subject)
+			return nil, fmt.Errorf("root %q is not a CA certificate, or does not match its key", root.Certificate.Subject)
 		}
 		root.Signer = signer
 		roots, plain = append(roots, root), rest

@@ -41,18 +41,18 @@ func Open(path string) (*Dir, error) {
 			return nil, err
 		}
 	} else if !errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("make folder of secrets: %w", err)
+		return nil, fmt.Errorf("create the secrets directory: %w", err)
 	}
 	info, err := os.Lstat(path)
 	if err != nil {
-		return nil, fmt.Errorf("open folder of secrets: %w", err)
+		return nil, fmt.Errorf("open the secrets directory: %w", err)
 	}
 	if err := check(path, info, fs.ModeDir, 0o700); err != nil {
 		return nil, err
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return nil, fmt.Errorf("open folder of secrets: %w", err)
+		return nil, fmt.Errorf("open the secrets directory: %w", err)
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), tempPrefix) {
@@ -180,7 +180,7 @@ func (d *Dir) remove(name string) error {
 func (d *Dir) List() ([]string, error) {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
-		return nil, fmt.Errorf("list folder of secrets: %w", err)
+		return nil, fmt.Errorf("list the secrets directory: %w", err)
 	}
 	var names []string
 	for _, e := range entries {
@@ -206,21 +206,21 @@ func check(path string, info fs.FileInfo, kind, most fs.FileMode) error {
 		return symlinkError(path)
 	}
 	if info.Mode().Type() != kind {
-		return fmt.Errorf("secret %s is not a regular file or folder but %s", path, info.Mode().Type())
+		return fmt.Errorf("secret %s is not a regular file or directory (type %s)", path, info.Mode().Type())
 	}
 	if info.Mode().Perm()&^most != 0 {
-		err := fmt.Errorf("secret %s has mode %04o, %04o at most is allowed", path, info.Mode().Perm(), most)
-		return hint.Wrapf(err, "if nobody else has read it: chmod %04o %s", most, path)
+		err := fmt.Errorf("secret %s has mode %04o, but at most %04o is allowed", path, info.Mode().Perm(), most)
+		return hint.Wrapf(err, "if no other user has read it, run chmod %04o %s", most, path)
 	}
 	if sys, ok := info.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Geteuid() {
-		err := fmt.Errorf("secret %s belongs to user %d, not to this one (%d)", path, sys.Uid, os.Geteuid())
+		err := fmt.Errorf("secret %s belongs to user %d, not to the current user (%d)", path, sys.Uid, os.Geteuid())
 		return hint.Wrapf(err, "run as its owner, or: chown %d %s", os.Geteuid(), path)
 	}
 	return nil
 }
 
 func symlinkError(path string) error {
-	return hint.Wrapf(fmt.Errorf("secret %s is a symbolic link", path), "put the file itself there, with chmod 0600: %s", path)
+	return hint.Wrapf(fmt.Errorf("secret %s is a symbolic link", path), "replace the link with the file itself, with mode 0600: %s", path)
 }
 
 // syncDir makes a rename or a new entry of the folder durable.

@@ -25,7 +25,7 @@ func Request(m *discoveryv3.DeltaDiscoveryRequest) xds.Request {
 	}
 	if e := m.GetErrorDetail(); e != nil {
 		if req.Nack = foreign.Clip(e.GetMessage(), maxNack); req.Nack == "" {
-			req.Nack = "refused without a reason"
+			req.Nack = "rejected without a reason"
 		}
 	}
 	return req

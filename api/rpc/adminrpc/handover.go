@@ -46,7 +46,7 @@ func TakingOver(write func(context.Context, []*admin.Write) error) grpc.DialOpti
 		for _, text := range trailer.Get(writeKey) {
 			w := &admin.Write{}
 			if err := proto.Unmarshal([]byte(text), w); err != nil {
-				return fmt.Errorf("read what is to be written: %w", err)
+				return fmt.Errorf("read the objects to write: %w", err)
 			}
 			writes = append(writes, w)
 		}

@@ -172,7 +172,7 @@ func (c *Committer) recover(ctx context.Context, err error) error {
 	if !errors.Is(err, mesh.ErrAllocatedChanged) {
 		if !c.failed {
 			c.failed = true
-			c.config.Logger.Error("cannot write down virtual addresses and slots; new names and new pods wait for theirs", "err", err)
+			c.config.Logger.Error("cannot persist virtual IPs and slots; new services and pods get none until this succeeds", "err", err)
 		}
 		select {
 		case <-time.After(c.config.Retry):
@@ -186,7 +186,7 @@ func (c *Committer) recover(ctx context.Context, err error) error {
 func (c *Committer) recovered() {
 	if c.failed {
 		c.failed = false
-		c.config.Logger.Info("virtual addresses and slots are written down again")
+		c.config.Logger.Info("persisting virtual IPs and slots works again")
 	}
 }
 
@@ -209,7 +209,7 @@ func (c *Committer) restore(ctx context.Context) error {
 		}
 		if !c.failed {
 			c.failed = true
-			c.config.Logger.Error("cannot read the virtual addresses and slots given out before", "err", err)
+			c.config.Logger.Error("cannot read the stored virtual IPs and slots", "err", err)
 		}
 		select {
 		case <-time.After(c.config.Retry):
@@ -231,7 +231,7 @@ func (c *Committer) tell(ctx context.Context, p mesh.Allocated, more ...mesh.Upd
 		updates = append(updates, mesh.SetSlots{Service: service, Slots: placement})
 	}
 	if err := c.config.Send(ctx, append(updates, more...)...); err != nil {
-		return fmt.Errorf("tell what is allocated: %w", err)
+		return fmt.Errorf("publish virtual IPs and slots: %w", err)
 	}
 	return nil
 }
@@ -355,7 +355,7 @@ func (c *Committer) count(short bool) {
 	without := c.table.Without()
 	c.without.Store(&without)
 	if len(without) > 0 && len(before) == 0 {
-		c.config.Logger.Warn("names have no virtual address, the range or an exporter's share of it is used up", "names", without)
+		c.config.Logger.Warn("some hosts have no virtual IP: the address range or an exporting cluster's quota is exhausted", "names", without)
 	}
 }
 

@@ -96,23 +96,23 @@ type connection struct{}
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	conn, ok := r.Context().Value(connection{}).(*tls.Conn)
 	if !ok || r.TLS == nil {
-		http.Error(w, "TLS is needed", http.StatusForbidden)
+		http.Error(w, "TLS is required", http.StatusForbidden)
 		return
 	}
 	who, err := s.letIn(conn, r.TLS)
 	if err != nil {
-		s.Log.Info("an observer was refused", "address", r.RemoteAddr, "err", err)
+		s.Log.Info("denied a client of the observability API", "address", r.RemoteAddr, "err", err)
 		w.Header().Set("Connection", "close")
 		http.Error(w, err.Error()+"\n"+hint.Of(err), http.StatusForbidden)
 		return
 	}
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodPost { // a long question is POSTed
-		http.Error(w, "this is only to be read", http.StatusMethodNotAllowed)
+		http.Error(w, "this API is read-only", http.StatusMethodNotAllowed)
 		return
 	}
 	turns, ok := s.enter(who.Name)
 	if !ok {
-		http.Error(w, "too many questions at once: "+who.Name+" has others that wait", http.StatusTooManyRequests)
+		http.Error(w, "too many concurrent queries: "+who.Name+" has reached its queue limit", http.StatusTooManyRequests)
 		return
 	}
 	defer s.leave(who.Name)
@@ -123,7 +123,7 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer func() { <-turns }()
 		s.Handler.ServeHTTP(w, r)
 	case <-ctx.Done():
-		http.Error(w, "other questions of "+who.Name+" took too long", http.StatusServiceUnavailable)
+		http.Error(w, "timed out waiting for other queries of "+who.Name+" to finish", http.StatusServiceUnavailable)
 	}
 }
 

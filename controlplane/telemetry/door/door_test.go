@@ -139,8 +139,8 @@ func TestWho(t *testing.T) {
 		code int
 		want string
 	}{
-		{"who has a credential", good, 200, "read"}, {"nobody", nil, 403, "no client certificate was shown"}, {"who is revoked", revoked, 403, "the certificate was revoked"},
-		{"a certificate of the mesh", stranger, 403, "none of an observer"},
+		{"who has a credential", good, 200, "read"}, {"nobody", nil, 403, "no client certificate was presented"}, {"who is revoked", revoked, 403, "the certificate was revoked"},
+		{"a certificate of the mesh", stranger, 403, "not an observer credential"},
 	} {
 		if code, body, err := l.get(l.client(test.with, ""), "/metrics"); err != nil || code != test.code || !strings.Contains(body, test.want) {
 			t.Errorf("%s: %d %q %v, want %d %q", test.why, code, body, err, test.code, test.want)
@@ -165,7 +165,7 @@ func TestWho(t *testing.T) {
 	}
 	// A connection that is open ends with what it was opened with.
 	l.ahead.Store(int64(2 * time.Hour))
-	if code, body, err := l.get(client, "/"); err != nil || code != 403 || !strings.Contains(body, "ended at") {
+	if code, body, err := l.get(client, "/"); err != nil || code != 403 || !strings.Contains(body, "expired at") {
 		t.Errorf("after its end: %d %q %v", code, body, err)
 	}
 }

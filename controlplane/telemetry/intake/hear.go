@@ -34,19 +34,19 @@ type hearer struct {
 // hear reads the next report. Its error says what no agent of ours says; the stream is over then.
 func (h *hearer) hear(r *workload.TrafficReport) ([]moved, error) {
 	if len(r.GetCounting()) > maxCounting {
-		return nil, fmt.Errorf("a counting is named by %d bytes, at most %d are taken", len(r.Counting), maxCounting)
+		return nil, fmt.Errorf("metrics session ID has %d bytes (limit %d)", len(r.Counting), maxCounting)
 	}
 	if len(r.GetCounting()) > 0 {
 		h.counting = string(r.Counting)
 	}
 	if h.counting == "" || r.GetNumber() == 0 {
-		return nil, fmt.Errorf("report %d of no counting", r.GetNumber())
+		return nil, fmt.Errorf("metrics report %d has no session ID or sequence number", r.GetNumber())
 	}
 	if r.GetForget() {
 		h.series = nil
 	}
 	if n := len(h.series) + len(r.GetSeries()); n > maxSeries || len(r.GetCounts()) > maxSeries {
-		return nil, fmt.Errorf("%d series, and %d of them moved: at most %d are taken", n, len(r.GetCounts()), maxSeries)
+		return nil, fmt.Errorf("metrics report has %d series and %d updates (limit %d)", n, len(r.GetCounts()), maxSeries)
 	}
 	for _, s := range r.GetSeries() {
 		series, err := seriesOf(s)
@@ -58,7 +58,7 @@ func (h *hearer) hear(r *workload.TrafficReport) ([]moved, error) {
 	out := make([]moved, len(r.GetCounts()))
 	for i, c := range r.GetCounts() {
 		if int64(c.GetSeries()) >= int64(len(h.series)) {
-			return nil, fmt.Errorf("counts of series %d, of %d", c.GetSeries(), len(h.series))
+			return nil, fmt.Errorf("metrics report refers to series %d, but only %d are defined", c.GetSeries(), len(h.series))
 		}
 		counts, err := countsOf(c)
 		if err != nil {
@@ -84,7 +84,7 @@ func seriesOf(s *workload.TrafficSeries) (traffic.Series, error) {
 		out.Destination = peer
 	}
 	if s.GetCode() > math.MaxUint16 {
-		return out, fmt.Errorf("%d is no code of HTTP", s.GetCode())
+		return out, fmt.Errorf("invalid HTTP status code %d", s.GetCode())
 	}
 	return out, out.Validate()
 }
@@ -94,7 +94,7 @@ func countsOf(c *workload.TrafficCounts) (traffic.Counts, error) {
 		Milliseconds: c.GetMilliseconds(), Attempts: c.GetAttempts(), Opened: c.GetOpened(), Closed: c.GetClosed(), Sent: c.GetSent(), Received: c.GetReceived(),
 	}
 	if int64(c.GetFirst())+int64(len(c.GetBuckets())) > int64(len(out.Buckets)) {
-		return out, fmt.Errorf("%d buckets from the %d. on, of %d", len(c.GetBuckets()), c.GetFirst(), len(out.Buckets))
+		return out, fmt.Errorf("%d histogram buckets starting at index %d exceed the %d defined", len(c.GetBuckets()), c.GetFirst(), len(out.Buckets))
 	}
 	most := max(out.Attempts, out.Opened, out.Closed, out.Sent, out.Received)
 	for i, n := range c.GetBuckets() {
@@ -103,7 +103,7 @@ func countsOf(c *workload.TrafficCounts) (traffic.Counts, error) {
 		out.Requests += n
 	}
 	if most > maxCount || !(out.Milliseconds >= 0 && out.Milliseconds <= math.MaxInt64) {
-		return out, fmt.Errorf("%d calls or bytes and %g ms in one report", most, out.Milliseconds)
+		return out, fmt.Errorf("implausible metrics report: %d requests or bytes, %g ms", most, out.Milliseconds)
 	}
 	return out, nil
 }

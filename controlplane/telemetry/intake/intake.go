@@ -157,7 +157,7 @@ func (s *Server) add(self traffic.Party, report *workload.TrafficReport, moved [
 	if n := report.GetLost(); n > 0 {
 		s.lost.Add(n)
 		s.losses.Do(func() {
-			s.config.Log.Warn("a proxy had no room for all that it counted", "workload", self.String(), "lost", n)
+			s.config.Log.Warn("a proxy dropped metrics because its buffer was full", "workload", self.String(), "lost", n)
 		})
 	}
 }

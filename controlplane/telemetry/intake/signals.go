@@ -84,7 +84,7 @@ func (s *Signals) Tell(ctx context.Context, r *workload.SignalsRequest) (*worklo
 	}
 	if why != nil || r.GetLost() > 0 {
 		s.losses.Do(func() {
-			s.config.Log.Warn("spans or log records of a proxy are missing", "workload", self.String(), "refused", refused, "lost", r.GetLost(), "err", why)
+			s.config.Log.Warn("spans or log records from a proxy were dropped", "workload", self.String(), "refused", refused, "lost", r.GetLost(), "err", why)
 		})
 	}
 	return &workload.SignalsResponse{}, nil

@@ -59,13 +59,13 @@ type failure struct {
 func New(c Config) (*Prometheus, error) {
 	if c.URL == "" {
 		if c.HTTP != "" {
-			return nil, errors.New("--prometheus-http-config is for --prometheus-url, which is missing")
+			return nil, errors.New("--prometheus-http-config requires --prometheus-url")
 		}
 		return nil, nil
 	}
 	if u, err := url.Parse(c.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.User != nil {
-		err := fmt.Errorf("--prometheus-url %q is not the address of a Prometheus", c.URL)
-		return nil, hint.Wrap(err, "give it as http://prometheus.monitoring:9090; a user and a password go into --prometheus-http-config")
+		err := fmt.Errorf("--prometheus-url %q is not a valid Prometheus URL", c.URL)
+		return nil, hint.Wrap(err, "use a URL such as http://prometheus.monitoring:9090; put credentials in --prometheus-http-config")
 	}
 	settings := &config.DefaultHTTPClientConfig
 	if c.HTTP != "" {
@@ -75,7 +75,7 @@ func New(c Config) (*Prometheus, error) {
 		}
 		if err != nil {
 			err = fmt.Errorf("--prometheus-http-config %s: %w", c.HTTP, err)
-			return nil, hint.Wrap(err, "it has the form of Prometheus' own http_config: basic_auth, authorization, tls_config")
+			return nil, hint.Wrap(err, "use the format of Prometheus' http_config: basic_auth, authorization, tls_config")
 		}
 		settings.SetDirectory(filepath.Dir(c.HTTP))
 	}
@@ -113,7 +113,7 @@ func ask[T any](ctx context.Context, p *Prometheus, question func(context.Contex
 	if err == nil {
 		return answer, nil
 	}
-	err = fmt.Errorf("ask the Prometheus at %s: %w", p.address, err)
+	err = fmt.Errorf("query Prometheus at %s: %w", p.address, err)
 	if refused := new(v1.Error); ctx.Err() == nil && (!errors.As(err, &refused) || refused.Type == v1.ErrServer) {
 		p.failed.Store(&failure{err, p.now().Add(rest)})
 	}
@@ -140,7 +140,7 @@ func (p *Prometheus) Range(ctx context.Context, expression string, start, end ti
 		}
 		matrix, ok := value.(model.Matrix)
 		if !ok {
-			return nil, fmt.Errorf("it answers with a %s", value.Type())
+			return nil, fmt.Errorf("unexpected result type %s", value.Type())
 		}
 		return matrixOf(matrix), nil
 	})
@@ -199,7 +199,7 @@ func valueOf(value model.Value) (parser.Value, error) {
 	case *model.Scalar:
 		return promql.Scalar{T: int64(v.Timestamp), V: float64(v.Value)}, nil
 	}
-	return nil, fmt.Errorf("it answers with a %s", value.Type())
+	return nil, fmt.Errorf("unexpected result type %s", value.Type())
 }
 
 func matrixOf(matrix model.Matrix) promql.Matrix {

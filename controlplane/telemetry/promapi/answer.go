@@ -43,11 +43,11 @@ func (s *server) queryRange(ctx context.Context, f *form) (any, error) {
 	case err != nil:
 		return nil, err
 	case start.IsZero() || end.IsZero():
-		return nil, badData(errors.New("parameters start and end are needed"))
+		return nil, badData(errors.New("parameters start and end are required"))
 	case end.Before(start):
 		return nil, badData(errors.New("parameter end is before start"))
 	case step < time.Millisecond || end.Sub(start)/step > maxPoints:
-		return nil, badData(fmt.Errorf("more than %d points for each series: give a longer step", maxPoints))
+		return nil, badData(fmt.Errorf("query would return more than %d points per series; increase the step", maxPoints))
 	}
 	r, err := s.queries.Range(ctx, f.now, f.Get("query"), start, end, step)
 	return result(r, err, f.Get("query"))
@@ -87,7 +87,7 @@ func (s *server) selectors(f *form, needed bool) ([][]*labels.Matcher, error) {
 	case len(selectors) > 0:
 		return selectors, nil
 	case needed:
-		return nil, badData(errors.New("parameter match[] is needed"))
+		return nil, badData(errors.New("parameter match[] is required"))
 	}
 	return [][]*labels.Matcher{nil}, nil
 }

@@ -32,7 +32,7 @@ func (s *server) federate(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler) // half an answer must not look like a whole one
 	}
 	if err != nil {
-		s.log.Debug("an answer was not taken", "err", err)
+		s.log.Debug("cannot write the HTTP response", "err", err)
 	}
 }
 

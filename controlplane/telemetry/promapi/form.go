@@ -23,7 +23,7 @@ type form struct {
 
 func read(w http.ResponseWriter, r *http.Request, now time.Time) (*form, error) {
 	if len(r.URL.RawQuery) > maxForm {
-		return nil, badData(fmt.Errorf("the question has more than %d bytes", maxForm))
+		return nil, badData(fmt.Errorf("the request exceeds %d bytes", maxForm))
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	if err := r.ParseForm(); err != nil {
@@ -53,7 +53,7 @@ func (f *form) time(name string, missing time.Time) (time.Time, error) {
 	}
 	at, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil {
-		return at, badData(fmt.Errorf("parameter %s: %.80q is no time: give seconds since 1970, or RFC 3339", name, text))
+		return at, badData(fmt.Errorf("parameter %s: invalid time %.80q; use a Unix timestamp or RFC 3339", name, text))
 	}
 	return at, nil
 }
@@ -67,7 +67,7 @@ func (f *form) duration(name string) (time.Duration, error) {
 	if d, err := model.ParseDuration(text); err == nil && d > 0 {
 		return time.Duration(d), nil
 	}
-	return 0, badData(fmt.Errorf("parameter %s: %.80q is no duration above zero: give seconds, or for example 5m", name, text))
+	return 0, badData(fmt.Errorf("parameter %s: %.80q is not a positive duration; use seconds, or a value such as 5m", name, text))
 }
 
 // limit is how many items are wanted at most; 0: all.
@@ -78,7 +78,7 @@ func (f *form) limit() (int, error) {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 {
-		return 0, badData(fmt.Errorf("parameter limit: %.80q is no number", text))
+		return 0, badData(fmt.Errorf("parameter limit: %.80q is not a number", text))
 	}
 	return n, nil
 }

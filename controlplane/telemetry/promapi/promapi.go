@@ -97,9 +97,9 @@ func HandlerAt(queries *telemetry.Queries, own prometheus.Gatherer, log *slog.Lo
 }
 
 // index is for people who look here with a browser.
-const index = `<!doctype html><meta charset="utf-8"><title>Isthmus: metrics</title><h1>Metrics of the mesh</h1>
-<form action="api/v1/query"><input name="query" size="80" value="sum by (source_cluster, destination_service) (rate(istio_requests_total[1m]))"> <button>Ask</button></form>
-<p>This is Prometheus' API: give this address to Grafana or Kiali. <a href="api/v1/label/__name__/values">Metrics</a>, <a href="metrics">the control plane's own page</a>.</p>
+const index = `<!doctype html><meta charset="utf-8"><title>Isthmus: metrics</title><h1>Mesh metrics</h1>
+<form action="api/v1/query"><input name="query" size="80" value="sum by (source_cluster, destination_service) (rate(istio_requests_total[1m]))"> <button>Query</button></form>
+<p>This address serves the Prometheus query API. Use it as a data source in Grafana or Kiali. <a href="api/v1/label/__name__/values">Metric names</a>, <a href="metrics">control plane metrics</a>.</p>
 `
 
 // prometheusVersion is the release whose API this is: askers look at it to know what they may ask.
@@ -141,7 +141,7 @@ func (s *server) answer(answer func(context.Context, *form) (any, error)) http.H
 			w.WriteHeader(p.code)
 		}
 		if err := json.NewEncoder(w).Encode(out); err != nil {
-			s.log.Debug("an answer was not taken", "err", err)
+			s.log.Debug("cannot write the HTTP response", "err", err)
 		}
 	})
 }

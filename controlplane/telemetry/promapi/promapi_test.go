@@ -73,11 +73,11 @@ func TestAPI(t *testing.T) {
 		{"the version", "/api/v1/status/buildinfo", 200, `"version":"3`},
 		{"no expression", "/api/v1/query?query=sum(", 400, `"errorType":"bad_data"`},
 		{"no time", "/api/v1/query?query=1&time=yesterday", 400, `parameter time`},
-		{"points without end", "/api/v1/query_range?query=1&start=0&end=1e9&step=1", 400, `give a longer step`},
+		{"points without end", "/api/v1/query_range?query=1&start=0&end=1e9&step=1", 400, `increase the step`},
 		{"no selector", "/api/v1/series", 400, `match[]`},
 		{"ten million samples", "/api/v1/query?query=" + url.QueryEscape(`sum_over_time(vector(1)[10000000s:1s])`), 422, `too many samples`},
 		{"repetitions of repetitions", "/api/v1/query?query=" + url.QueryEscape(`{a=~"((((a{100}){100}){100}){100}){100}"}`), 400, `invalid repeat count`},
-		{"half a megabyte", "/api/v1/query?query=" + strings.Repeat("x", 1<<19), 400, `more than`},
+		{"half a megabyte", "/api/v1/query?query=" + strings.Repeat("x", 1<<19), 400, `exceeds`},
 		{"the control plane's own", "/metrics", 200, "# TYPE isthmus_xds_behind gauge\nisthmus_xds_behind 3"},
 		{"another path", "/api/v1/admin/tsdb/delete_series", 404, ``},
 	} {

@@ -77,7 +77,7 @@ func (s *server) answer(w http.ResponseWriter, r *http.Request, answer func(*htt
 		out.Total = len(list)
 	}
 	if err := json.NewEncoder(w).Encode(out); err != nil {
-		s.log.Debug("an answer was not taken", "err", err)
+		s.log.Debug("cannot write the HTTP response", "err", err)
 	}
 }
 
@@ -176,7 +176,7 @@ func queryOf(form url.Values) (trace.Query, error) {
 		if text := form.Get(name); text != "" {
 			us, err := strconv.ParseInt(text, 10, 64)
 			if err != nil {
-				return q, fmt.Errorf("parameter %s: %.80q is no number of microseconds", name, text)
+				return q, fmt.Errorf("parameter %s: %.80q is not a number of microseconds", name, text)
 			}
 			*at = time.UnixMicro(us)
 		}
@@ -185,20 +185,20 @@ func queryOf(form url.Values) (trace.Query, error) {
 		if text := form.Get(name); text != "" {
 			var err error
 			if *d, err = time.ParseDuration(text); err != nil {
-				return q, fmt.Errorf("parameter %s: %.80q is no duration, as 1.5ms", name, text)
+				return q, fmt.Errorf("parameter %s: %.80q is not a duration such as 1.5ms", name, text)
 			}
 		}
 	}
 	if text := form.Get("limit"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n <= 0 {
-			return q, fmt.Errorf("parameter limit: %.80q is no number above 0", text)
+			return q, fmt.Errorf("parameter limit: %.80q is not a positive number", text)
 		}
 		q.Limit = min(n, mostTraces)
 	}
 	if text := form.Get("tags"); text != "" {
 		if err := json.Unmarshal([]byte(text), &q.Tags); err != nil || len(q.Tags) > mostTags {
-			return q, fmt.Errorf("parameter tags: %.80q is no object of up to %d texts", text, mostTags)
+			return q, fmt.Errorf("parameter tags: %.80q is not a JSON object of at most %d strings", text, mostTags)
 		}
 	}
 	if q.Tags["error"] == "true" {
@@ -227,10 +227,10 @@ func (s *server) get(r *http.Request) (any, error) {
 	}
 	var warnings []string
 	for _, c := range whole.Missing {
-		warnings = append(warnings, fmt.Sprintf("cluster %s did not say what it has seen", c))
+		warnings = append(warnings, fmt.Sprintf("cluster %s did not return its spans", c))
 	}
 	if whole.Hidden > 0 {
-		warnings = append(warnings, fmt.Sprintf("%d spans are of other clusters' own calls, which they do not show", whole.Hidden))
+		warnings = append(warnings, fmt.Sprintf("%d spans are hidden because they belong to other clusters' internal requests", whole.Hidden))
 	}
 	return []traceDoc{docOf(whole.Spans, warnings)}, nil
 }
@@ -248,7 +248,7 @@ func (s *server) dependencies(r *http.Request) (any, error) {
 		if text := r.URL.Query().Get(name); text != "" {
 			ms, err := strconv.ParseInt(text, 10, 64)
 			if err != nil {
-				return nil, fmt.Errorf("parameter %s: %.80q is no number of milliseconds", name, text)
+				return nil, fmt.Errorf("parameter %s: %.80q is not a number of milliseconds", name, text)
 			}
 			times[name] = ms
 		}

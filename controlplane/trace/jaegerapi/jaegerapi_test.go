@@ -49,12 +49,12 @@ func TestAnswers(t *testing.T) {
 		{"/api/traces?service=web.shop&tags=%7B%22http.response.status_code%22%3A%22200%22%7D", 200, `[]`},
 		{"/api/traces?service=web.shop&minDuration=1s", 200, `[]`},
 		{"/api/traces/1", 200, `"references":[{"refType":"CHILD_OF","traceID":"` + id + `","spanID":"0000000000000001"}]`},
-		{"/api/traces/1", 200, `"warnings":["cluster north did not say what it has seen"]`},
+		{"/api/traces/1", 200, `"warnings":["cluster north did not return its spans"]`},
 		{"/api/dependencies?endTs=2000&lookback=2000", 200, `[{"parent":"web.shop","child":"reviews.shop","callCount":1}]`},
 		{"/api/traces/2", 404, `trace not found`},
 		{"/api/traces/x", 400, `32 hexadecimal digits`},
-		{"/api/traces?limit=-1", 400, `no number above 0`},
-		{"/api/traces?start=x", 400, `no number of microseconds`},
+		{"/api/traces?limit=-1", 400, `not a positive number`},
+		{"/api/traces?start=x", 400, `not a number of microseconds`},
 	} {
 		w := httptest.NewRecorder()
 		handler.ServeHTTP(w, httptest.NewRequest("GET", test.path, nil))

@@ -84,7 +84,7 @@ func NewExporter(c ExporterConfig) *Exporter {
 func (e *Exporter) Observe(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.ObserveResponse]) error {
 	peer, ok := e.config.Peer(g.Context())
 	if !ok {
-		return status.Error(codes.Unauthenticated, "no member's certificate")
+		return status.Error(codes.Unauthenticated, "a member certificate is required")
 	}
 	if !e.config.Member(peer) {
 		return status.Errorf(codes.PermissionDenied, "cluster %q is not another member", peer)
@@ -114,7 +114,7 @@ func (e *Exporter) Observe(g grpc.BidiStreamingServer[pb.ObserveRequest, pb.Obse
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-e.stopped:
-			return status.Error(codes.Unavailable, "this control plane ends")
+			return status.Error(codes.Unavailable, "the control plane is stopping")
 		}
 	}
 }

@@ -171,7 +171,7 @@ func (v *Viewer) Follow(ctx context.Context, name mesh.ClusterName, conn grpc.Cl
 			return // it is of a version that tells nothing
 		}
 		if ctx.Err() == nil {
-			v.config.Log.Info("a member tells nothing of its calls", "peer", name, "err", err)
+			v.config.Log.Info("not receiving metrics from a member", "peer", name, "err", err)
 		}
 		v.change(m, func(s *Status) { s.Connected = false })
 		select {
@@ -264,7 +264,7 @@ func (v *Viewer) read(ctx context.Context, name mesh.ClusterName, m *member, str
 		}
 		t := v.config.Trust()
 		if t == nil {
-			return fmt.Errorf("observe cluster %q: this cluster is in no federation", name)
+			return fmt.Errorf("observe cluster %q: this cluster has not joined a federation", name)
 		}
 		if _, ok := t.Member(name); !ok {
 			return fmt.Errorf("observe cluster %q: it is not a member any more", name)
@@ -287,7 +287,7 @@ func (v *Viewer) read(ctx context.Context, name mesh.ClusterName, m *member, str
 			return err // the counts of the last minute come first on a stream, and never again
 		}
 		if err != nil {
-			v.config.Log.Debug("a digest is of no use", "peer", name, "err", err)
+			v.config.Log.Debug("ignored an invalid metrics summary", "peer", name, "err", err)
 			v.change(m, func(s *Status) { s.Dropped++ })
 			continue
 		}
@@ -306,7 +306,7 @@ func (v *Viewer) read(ctx context.Context, name mesh.ClusterName, m *member, str
 func (v *Viewer) pulse(now time.Time, name mesh.ClusterName, m *member, told *pb.Pulse) {
 	p, err := observe.ReadPulse(now, told)
 	if err != nil || !m.pulses.AllowN(now, 1) {
-		v.config.Log.Debug("a pulse is of no use", "peer", name, "err", err)
+		v.config.Log.Debug("ignored an invalid cluster health summary", "peer", name, "err", err)
 		v.change(m, func(s *Status) { s.Dropped++ })
 		return
 	}

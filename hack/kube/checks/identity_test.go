@@ -43,22 +43,22 @@ spec: {terminationGracePeriodSeconds: 0, containers: [{name: tools, image: "isth
 		t.Fatal(err)
 	}
 	for _, test := range []struct{ why, kind, name, token, want string }{
-		{"its own", "sidecar", "tools", c.token(t, "isthmus.dev", tools), "configuration stream up"},
+		{"its own", "sidecar", "tools", c.token(t, "isthmus.dev", tools), "connected to the control plane"},
 		{"for another audience", "sidecar", "tools", c.token(t, "", tools), "invalid for the target audiences"},
 		{"that has expired", "sidecar", "tools", c.expired(t, tools), "token has expired"},
-		{"of no pod", "sidecar", "tools", c.token(t, "isthmus.dev", nil), "of no pod"},
-		{"of another pod", "sidecar", "db-0", c.token(t, "isthmus.dev", tools), "own certificate is for sidecar shop/tools"},
-		{"of a pod of another account", "sidecar", "tools", c.token(t, "isthmus.dev", &gateways.Items[0]), "own certificate is for gateway"},
+		{"of no pod", "sidecar", "tools", c.token(t, "isthmus.dev", nil), "not bound to a pod"},
+		{"of another pod", "sidecar", "db-0", c.token(t, "isthmus.dev", tools), "the proxy certificate is for sidecar shop/tools"},
+		{"of a pod of another account", "sidecar", "tools", c.token(t, "isthmus.dev", &gateways.Items[0]), "the proxy certificate is for gateway"},
 		{"of a pod without a sidecar", "sidecar", "bare", c.token(t, "isthmus.dev", c.ready(t, "shop", "bare")), "pod shop/bare has no sidecar"},
 		{"as a gateway", "gateway", "isthmus-gateway-1", c.token(t, "isthmus.dev", tools), "not for gateway"},
-		{"no token at all", "sidecar", "tools", "none", "the token is not taken"},
+		{"no token at all", "sidecar", "tools", "none", "the service account token was rejected"},
 	} {
 		if out := proxy.ask(t, test.kind, test.name, test.token, test.want); !strings.Contains(out, test.want) {
 			t.Errorf("with the token %s the proxy says %s\nwant %q", test.why, out, test.want)
 		}
 	}
 	kept := proxy.folder(t)
-	if out := proxy.askFrom(t, kept, "sidecar", "gone", former, "configuration stream up"); !strings.Contains(out, "configuration stream up") {
+	if out := proxy.askFrom(t, kept, "sidecar", "gone", former, "connected to the control plane"); !strings.Contains(out, "connected to the control plane") {
 		t.Errorf("with the token of a pod that lives the proxy says %s", out)
 	}
 	now := int64(0)
@@ -76,10 +76,10 @@ spec: {terminationGracePeriodSeconds: 0, containers: [{name: tools, image: "isth
 	if second := c.ready(t, "shop", "gone"); second.UID == first.UID {
 		t.Fatal("the pod was not made anew")
 	}
-	if out := proxy.ask(t, "sidecar", "gone", former, "no identity yet"); strings.Contains(out, "configuration stream up") || !strings.Contains(out, "no identity yet") {
+	if out := proxy.ask(t, "sidecar", "gone", former, "cannot get a certificate yet"); strings.Contains(out, "connected to the control plane") || !strings.Contains(out, "cannot get a certificate yet") {
 		t.Errorf("with the token of the pod that had its name before the proxy says %s", out)
 	}
-	if out := proxy.askFrom(t, kept, "sidecar", "gone", "none", "is another instance now"); !strings.Contains(out, "is another instance now") {
+	if out := proxy.askFrom(t, kept, "sidecar", "gone", "none", "the instance with UID"); !strings.Contains(out, "the instance with UID") {
 		t.Errorf("with the certificate of the pod that had its name before the proxy says %s", out)
 	}
 }

@@ -294,7 +294,7 @@ func stateDamaged(t *testing.T, c *cluster) {
 	for _, damage := range []struct {
 		want string
 		data map[string][]byte
-	}{{"is missing", nil}, {"unexpected EOF", cut}, {"was edited", packed([]byte("other"))}, {"has more than", packed(make([]byte, 100<<20))}} {
+	}{{"is missing", nil}, {"unexpected EOF", cut}, {"was modified", packed([]byte("other"))}, {"has more than", packed(make([]byte, 100<<20))}} {
 		put(damage.data)
 		c.restart(t)
 		eventually(t, "a person is told", func() error {

@@ -68,7 +68,7 @@ func TestPanicEndsOneCall(t *testing.T) {
 	}
 	for method, call := range calls {
 		for range 2 {
-			if err := call(); status.Code(err) != codes.Internal || status.Convert(err).Message() != "a fault in the server ended this call" {
+			if err := call(); status.Code(err) != codes.Internal || status.Convert(err).Message() != "internal server error" {
 				t.Errorf("%s: %v, want an internal error that does not tell why", method, err)
 			}
 		}

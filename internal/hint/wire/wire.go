@@ -132,7 +132,7 @@ func guarded(ctx context.Context, log *slog.Logger, method string, run func() (a
 	finished := false
 	defer func() {
 		if !finished {
-			response, err = nil, status.Error(codes.Internal, "a fault in the server ended this call")
+			response, err = nil, status.Error(codes.Internal, "internal server error")
 		}
 	}()
 	defer foreign.Guard(log, method, peerName(ctx), nil)

@@ -65,7 +65,7 @@ func (c *Collector) Export(_ context.Context, r *collectorpb.ExportMetricsServic
 	if refused == 0 {
 		return &collectorpb.ExportMetricsServiceResponse{}, nil
 	}
-	c.refusals.Do(func() { c.log.Warn("envoy counts what makes no sense", "refused", refused, "err", why) })
+	c.refusals.Do(func() { c.log.Warn("envoy sent invalid metrics", "refused", refused, "err", why) })
 	return &collectorpb.ExportMetricsServiceResponse{PartialSuccess: &collectorpb.ExportMetricsPartialSuccess{
 		RejectedDataPoints: int64(refused), ErrorMessage: why.Error(),
 	}}, nil
@@ -155,9 +155,9 @@ func (c *Collector) Families() []*dto.MetricFamily {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return append(c.overrides.Page(c.totals.Families()),
-		metrics.Gauge("isthmus_agent_series", "By how many combinations of labels calls are counted.", float64(c.totals.Len())),
-		metrics.Counter("isthmus_agent_series_evicted_total", "Series that had to give way to others: one that comes back begins at 0.", float64(c.totals.Evicted)),
-		metrics.Counter("isthmus_agent_refused_total", "Numbers of Envoy's that made no sense.", float64(c.refused)),
-		metrics.Counter("isthmus_agent_lost_total", "Requests and connections that the control plane will never be told of.", float64(c.queue.Lost)),
+		metrics.Gauge("isthmus_agent_series", "Traffic metric series (label combinations) that the agent holds.", float64(c.totals.Len())),
+		metrics.Counter("isthmus_agent_series_evicted_total", "Series evicted at the series limit. An evicted series restarts at 0 if it returns.", float64(c.totals.Evicted)),
+		metrics.Counter("isthmus_agent_refused_total", "Invalid metric values from Envoy that were dropped.", float64(c.refused)),
+		metrics.Counter("isthmus_agent_lost_total", "Requests and connections not reported to the control plane because the buffer was full.", float64(c.queue.Lost)),
 	)
 }
