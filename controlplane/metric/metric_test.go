@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -132,10 +133,7 @@ func TestReference(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	out.WriteString("# What a control plane tells Prometheus of itself\n\nThe page `/metrics` of `isthmus observe serve`, and of the socket `metrics.sock`; [telemetry](telemetry.md) has the rest of both, and PromQL finds an hour of it there. " +
-		"Made of what is served by `go test ./controlplane/metric -run TestReference -update`; do not edit.\n\n" +
-		"Each series has the label `cluster` as well: the one that says it, which of `isthmus_cluster_…` are all; several control planes that are scraped each tell of the same clusters. `member` is another cluster, as this one sees it. What is not known has no sample: it is never 0. " +
-		"`go_…` and `process_…` are those of every program in Go.\n\n| metric | type | labels | what it is |\n|---|---|---|---|\n")
+	out.WriteString("| Metric | Type | Labels | Description |\n|---|---|---|---|\n")
 	for _, m := range all {
 		var labels []string
 		for _, l := range m.Metric[0].Label {
@@ -145,5 +143,19 @@ func TestReference(t *testing.T) {
 		}
 		fmt.Fprintf(&out, "| `%s` | %s | %s | %s |\n", m.GetName(), strings.ToLower(m.GetType().String()), strings.Join(labels, ", "), m.GetHelp())
 	}
-	golden.Compare(t, "../../docs/reference/controlplane-metrics.md", []byte(out.String()))
+	const (
+		path  = "../../docs/reference/metrics.md"
+		begin = "<!-- Generated from the metrics' help texts: go test ./controlplane/metric -update -->\n"
+		end   = "<!-- End of generated table -->\n"
+	)
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, _ := strings.Cut(string(page), begin)
+	_, after, found := strings.Cut(rest, end)
+	if !found {
+		t.Fatalf("%s lacks the markers %q and %q", path, begin, end)
+	}
+	golden.Compare(t, path, []byte(before+begin+out.String()+end+after))
 }

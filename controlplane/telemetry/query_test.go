@@ -116,13 +116,13 @@ func TestSums(t *testing.T) {
 
 // The page about metrics has all of them.
 func TestReference(t *testing.T) {
-	page, err := os.ReadFile("../../docs/reference/telemetry.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range Metrics {
 		if line := fmt.Sprintf("| `%s` | %s | %s |\n", m.Name, m.Type, m.Help); !strings.Contains(string(page), line) {
-			t.Errorf("docs/reference/telemetry.md lacks:\n%s", line)
+			t.Errorf("docs/reference/metrics.md lacks:\n%s", line)
 		}
 	}
 }
