@@ -1,6 +1,6 @@
 apiVersion: v2
 name: isthmus
-description: One cluster's part of an Isthmus service mesh federation
+description: The Isthmus control plane and east-west gateway for one cluster of a multi-cluster service mesh
 type: application
 version: 0.1.0
 appVersion: dev

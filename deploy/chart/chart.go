@@ -60,13 +60,13 @@ func Render(o Options) ([]byte, error) {
 	if o.Kubernetes != "" {
 		version, err := common.ParseKubeVersion(o.Kubernetes)
 		if err != nil {
-			return nil, fmt.Errorf("version of Kubernetes: %w", err)
+			return nil, fmt.Errorf("parse the Kubernetes version: %w", err)
 		}
 		capabilities.KubeVersion = *version
 	}
 	values, err := util.ToRenderValues(chart, o.Values, common.ReleaseOptions{Name: "isthmus", Namespace: Namespace, IsInstall: true, Revision: 1}, capabilities)
 	if err != nil {
-		return nil, fmt.Errorf("values of the chart: %w", err)
+		return nil, fmt.Errorf("read the Helm values: %w", err)
 	}
 	rendered, err := engine.Render(chart, values)
 	if err != nil {

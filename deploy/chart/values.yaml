@@ -1,42 +1,63 @@
-# Where the images controlplane and proxy are, and their tag.
+# The images REGISTRY/controlplane:TAG and REGISTRY/proxy:TAG. Sidecars and gateways use the proxy image.
 image:
+  # The registry and repository prefix that you pushed the images to.
   registry: isthmus.dev
-  tag: "" # default: the chart's appVersion
-  pullPolicy: "" # default: as Kubernetes does it
+  # The image tag. Empty means the chart's appVersion, which `isthmus install` sets to its own version.
+  tag: ""
+  # The imagePullPolicy of all containers, including sidecars. Empty means the Kubernetes default.
+  pullPolicy: ""
 
+# The Deployment isthmus-controlplane.
 controlPlane:
+  # The number of replicas. One is elected leader; the others are on standby for high availability.
   replicas: 2
+  # The initial log level: debug, info, warn or error. `isthmus log` changes it at run time.
   logLevel: info
-  # Allow commands that change membership, trust or credentials only to users who have Role isthmus-admin.
-  # Otherwise the permission to forward a port suffices. Earlier releases of the CLI cannot run them when this is set.
+  # Require the Role isthmus-admin for commands that change membership, trust or credentials.
+  # If false, permission to port-forward to the control plane is enough. If true, earlier releases of the CLI cannot run these commands.
   requireAdminPermission: false
-  # More arguments of isthmus-controlplane, as --otlp-endpoint=…
+  # Extra arguments for isthmus-controlplane, such as `--otlp-endpoint=HOST:PORT`.
   args: []
+  # Extra environment variables, as in a container's `env`.
   env: []
+  # The container's resource requests and limits.
   resources:
     requests: {cpu: 250m, memory: 128Mi}
+  # The pods' node selector.
   nodeSelector: {}
+  # The pods' tolerations.
   tolerations: []
+  # The pods' affinity.
   affinity: {}
 
+# Sidecar injection. The label `isthmus.dev/inject=enabled` always enables it.
 injection:
-  # Istio's labels give pods sidecars, too: istio-injection, istio.io/rev, sidecar.istio.io/inject. Set it to false where Istio runs beside.
+  # Also inject for Istio's labels: `istio-injection`, `istio.io/rev` and `sidecar.istio.io/inject`.
+  # Set it to false if Istio runs in the same cluster. Invalid Istio objects are then rejected only in isthmus-system and in namespaces
+  # labelled `isthmus.dev/inject=enabled`.
   istioLabel: true
 
+# The validating webhook for mesh configuration.
 validation:
-  # reject: the API server rejects configuration objects that have errors. warn: it stores them, and kubectl prints the errors as warnings.
+  # With `reject`, the API server rejects objects that have errors. With `warn`, it stores them and kubectl prints the errors as warnings.
   mode: reject
 
-# The gateways by which other clusters reach this one.
+# The east-west gateway, through which other clusters reach this one. The chart installs no ingress or egress gateway.
 gateway:
+  # The number of gateway pods.
   replicas: 2
-  type: LoadBalancer # or NodePort; ClusterIP where another Service leads to them
-  # Where other clusters reach them, HOST:PORT each; default: as their Service has it.
+  # The type of the Service isthmus-gateway: LoadBalancer, NodePort or ClusterIP. With ClusterIP, expose the pods yourself and set `addresses`.
+  type: LoadBalancer
+  # The HOST:PORT addresses that other clusters connect to. Empty means the load balancer's address, or node addresses with NodePort.
   addresses: []
-  # Turns off the connection limit per source address. Set it if the load balancer hides the clients' addresses.
+  # Turn off the connection limit per source address. Set it if the load balancer hides client addresses.
   noSourceLimit: false
+  # Annotations for the Service, for example to configure a cloud load balancer.
   annotations: {}
+  # The container's resource requests and limits.
   resources:
     requests: {cpu: 100m, memory: 64Mi}
+  # The pods' node selector.
   nodeSelector: {}
+  # The pods' tolerations.
   tolerations: []

@@ -1,5 +1,5 @@
-# The admin permission: whoever may request a token of this account may change membership, trust and credentials.
-# The account itself has no permissions. See controlPlane.requireAdminPermission.
+# The admin permission: a user who may request a token for this ServiceAccount may change membership, trust and credentials.
+# The ServiceAccount itself has no permissions. See controlPlane.requireAdminPermission.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

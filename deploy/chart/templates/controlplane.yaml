@@ -1,5 +1,5 @@
 {{- if ne .Release.Namespace "isthmus-system" }}
-{{- fail "Isthmus is installed into the namespace isthmus-system, which certificates name: add --namespace isthmus-system --create-namespace" }}
+{{- fail "Isthmus must be installed in the namespace isthmus-system, because its certificates contain that name: add --namespace isthmus-system --create-namespace" }}
 {{- end }}
 apiVersion: v1
 kind: Service
@@ -8,7 +8,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 spec:
-  # It leads to the replica that speaks for the cluster, which says so itself.
+  # No selector: the leader publishes its own EndpointSlice.
   ports:
   - {name: grpc-proxies, port: 15012, targetPort: 15012}
 ---
@@ -31,7 +31,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 spec:
-  # One of them speaks for the cluster, the others stand by.
+  # One replica is the leader; the others are on standby.
   replicas: {{ .Values.controlPlane.replicas }}
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
@@ -49,7 +49,7 @@ spec:
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
-        matchLabelKeys: [pod-template-hash] # those that are about to go do not count
+        matchLabelKeys: [pod-template-hash] # ignore pods of the previous rollout
         whenUnsatisfiable: ScheduleAnyway
         labelSelector:
           matchLabels: {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: controlplane}
@@ -94,7 +94,7 @@ spec:
         readinessProbe:
           httpGet: {path: /ready, port: health}
           periodSeconds: 1
-        terminationMessagePolicy: FallbackToLogsOnError # isthmus check says why it ended
+        terminationMessagePolicy: FallbackToLogsOnError # isthmus check reports why it exited
         resources: {{- toYaml .Values.controlPlane.resources | nindent 10 }}
         securityContext:
           allowPrivilegeEscalation: false
@@ -103,7 +103,7 @@ spec:
         volumeMounts:
         - {name: run, mountPath: /run/isthmus}
       volumes:
-      # Nothing that has to last: that is in Secrets.
+      # Scratch space. Persistent state is in Secrets.
       - name: run
         emptyDir: {medium: Memory}
       {{- with .Values.controlPlane.nodeSelector }}

@@ -1,4 +1,4 @@
-# The one way by which other clusters reach this one.
+# The east-west gateway: the only entry point for other clusters.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -6,7 +6,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "isthmus.labels" (dict "root" . "name" "gateway") | nindent 4 }}
 ---
-# A gateway runs before the cluster is in a federation, and asks here by whom it will know its control plane.
+# A gateway starts before the cluster joins a federation, so it polls this ConfigMap for the CA that verifies its control plane.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -43,7 +43,7 @@ metadata:
 spec:
   type: {{ .Values.gateway.type }}
   {{- if ne .Values.gateway.type "ClusterIP" }}
-  externalTrafficPolicy: Local # connections that are at a node need no other one
+  externalTrafficPolicy: Local # avoids a second hop between nodes
   {{- end }}
   selector: {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: gateway}
   ports:
@@ -76,7 +76,7 @@ spec:
       topologySpreadConstraints:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
-        matchLabelKeys: [pod-template-hash] # those that are about to go do not count
+        matchLabelKeys: [pod-template-hash] # ignore pods of the previous rollout
         whenUnsatisfiable: ScheduleAnyway
         labelSelector:
           matchLabels: {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: gateway}

@@ -26,7 +26,7 @@
 {{- end }}
 {{- $ours := "{key: isthmus.dev/inject, operator: In, values: [enabled]}" }}
 {{- $silent := "{key: isthmus.dev/inject, operator: DoesNotExist}" }}
-# The control plane adds by which certificate it is known.
+# The control plane adds the CA bundle.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:

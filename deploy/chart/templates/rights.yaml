@@ -1,4 +1,4 @@
-# What the control plane may do; docs/security.md has the same as a table.
+# RBAC permissions of the control plane; docs/security.md lists them.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -12,33 +12,33 @@ metadata:
   name: isthmus-controlplane
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 rules:
-# What there is to call, and where it is.
+# Service discovery and endpoint localities.
 - apiGroups: [""]
   resources: [services, pods, nodes]
   verbs: [get, list, watch]
-# Which pods are to have sidecars, and may.
+# Injection labels and Pod Security levels.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [get, list, watch]
-# What is configured.
+# Mesh configuration.
 - apiGroups: [isthmus.dev, multicluster.x-k8s.io, networking.istio.io, security.istio.io, telemetry.istio.io, extensions.istio.io, gateway.networking.k8s.io]
   resources: ["*"]
   verbs: [get, list, watch]
-# What is made of them here: their own status, and an event when that turns.
+# Write findings to the status of these objects, and an Event when it changes.
 - apiGroups: [isthmus.dev, multicluster.x-k8s.io, networking.istio.io, security.istio.io, telemetry.istio.io, extensions.istio.io]
   resources: ["*/status"]
   verbs: [update]
 - apiGroups: [""]
   resources: [events]
   verbs: [create]
-# Whose a pod's token is.
+# Verify service account tokens.
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]
   verbs: [create]
-# By whom new sidecars know the control plane. Who may create has no names.
+# Publish the CA that sidecars use to verify the control plane. RBAC cannot limit create by name.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [create]
@@ -46,7 +46,7 @@ rules:
   resources: [configmaps]
   resourceNames: [isthmus-root]
   verbs: [get, patch, delete]
-# The certificate of the webhook.
+# Set the webhooks' CA bundle.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
   resourceNames: [isthmus-inject]
@@ -65,7 +65,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-
 subjects:
 - {kind: ServiceAccount, name: isthmus-controlplane, namespace: {{ .Release.Namespace }}}
 ---
-# Keys and documents, which are in Secrets of this namespace alone.
+# Keys and federation state are stored in Secrets, only in this namespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -76,7 +76,7 @@ rules:
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, list, create, update, delete]
-# Who speaks for the cluster, and where it is found.
+# Leader election, and the leader's EndpointSlice.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
