@@ -1,0 +1,78 @@
+package docs
+
+const portsIntro = `<!-- Generated from test/docs/porttables_test.go by "go test ./test/docs -run TestPortsReference -update". Do not edit. -->
+# Ports, labels and annotations
+
+Ports are TCP unless noted. Between clusters, only the east-west gateway's port 15443 must be reachable.
+`
+
+// portTables are the content of docs/reference/ports.md. The first cell of a row has names, separated by spaces.
+var portTables = []struct {
+	heading, columns string
+	rows             [][3]string
+}{
+	{"## Control plane ports\n\nThese are the ports on Kubernetes. Elsewhere the control plane listens on Unix sockets by default.", "Port | Clients | Purpose", [][3]string{
+		{"15004", "the CLI, through a port-forward", "Admin API. Loopback only."},
+		{"15005", "the CLI, through a port-forward", "Prometheus and Jaeger query APIs. Loopback only."},
+		{"15012", "sidecars and gateways", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader."},
+		{"15013", "east-west gateways", "Control plane traffic from other clusters."},
+		{"15014", "kubelet", "Readiness probe, `/ready`."},
+		{"15017", "API server", "Sidecar injection and validation webhooks. The Service `isthmus-webhook` exposes it as port 443."},
+	}},
+	{"## East-west gateway ports", "Port | Clients | Purpose", [][3]string{
+		{"15021", "kubelet", "Readiness probe, `/healthz/ready`. Only on Kubernetes."},
+		{"15443", "other clusters", "All cross-cluster traffic, routed by SNI. The Service `isthmus-gateway` exposes it."},
+	}},
+	{"## Sidecar ports\n\nAn application must not listen on these ports; see [ISM0215](findings.md#ism0215).", "Port | Clients | Purpose", [][3]string{
+		{"15001", "the application", "Redirected outbound traffic."},
+		{"15006", "other workloads", "Redirected inbound traffic."},
+		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. Not redirected."},
+		{"15021", "kubelet", "Rewritten application probes and the sidecar's readiness. Not redirected. Only on Kubernetes."},
+		{"15053", "the application", "Redirected DNS queries, UDP and TCP. Loopback only."},
+		{"15054", "the sidecar's Envoy", "DNS resolution of external services. Loopback only."},
+		{"15000 15090", "none", "Reserved, because Istio uses them. The sidecar does not listen on them."},
+	}},
+	{"## Sidecar injection labels\n\nIstio's labels enable injection only while `injection.istioLabel` is true; see [Helm values](helm-values.md).\n" +
+		"Pods in `kube-system` and `isthmus-system`, and pods with `hostNetwork`, never get a sidecar.", "Label | On | Effect", [][3]string{
+		{"isthmus.dev/inject", "Namespace, Pod", "`enabled` turns injection on. On a namespace, any other value turns it off for all of its pods. On a pod, `disabled` or `false` turns it off, also as an annotation."},
+		{"istio-injection", "Namespace", "`enabled` turns injection on, unless the namespace has `isthmus.dev/inject`."},
+		{"istio.io/rev", "Namespace, Pod", "Any value turns injection on, unless the namespace has one of the two labels above."},
+		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has one of the first two labels. `false` always turns it off, also as an annotation."},
+		{"pod-security.kubernetes.io/enforce", "Namespace", "Must be unset or `privileged`, because the init container needs `NET_ADMIN`."},
+	}},
+	{"## Pod annotations\n\nThe injector reads these when a pod is created.", "Annotation | Default | Effect", [][3]string{
+		{"sidecar.istio.io/proxyCPU", "`20m`", "The sidecar's CPU request."},
+		{"sidecar.istio.io/proxyMemory", "`64Mi`", "The sidecar's memory request."},
+		{"sidecar.istio.io/proxyCPULimit sidecar.istio.io/proxyMemoryLimit", "no limit", "The sidecar's CPU and memory limits."},
+		{"traffic.sidecar.istio.io/excludeInboundPorts traffic.sidecar.istio.io/excludeOutboundPorts", "none", "Comma-separated ports that bypass the sidecar."},
+		{"traffic.sidecar.istio.io/excludeInterfaces", "none", "Comma-separated network interfaces that bypass the sidecar."},
+		{"proxy.istio.io/config", "none", "Only `terminationDrainDuration` is read: how long the sidecar waits for open connections at shutdown."},
+		{"isthmus.dev/workload-api", "enabled", "`disabled` omits the [SPIFFE Workload API](workload-api.md) socket from the pod."},
+	}},
+	{"## Annotations on other objects", "Annotation | On | Effect", [][3]string{
+		{"isthmus.dev/export-to", "[ServiceExport](serviceexport.md)", "Comma-separated clusters that may call the service. The default is every member."},
+		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
+		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
+		{"isthmus.dev/addresses", "the Service `isthmus-gateway`", "Comma-separated `HOST:PORT` addresses that other clusters connect to. The chart sets it from `gateway.addresses`."},
+		{"isthmus.dev/proxy", "[WorkloadEntry](workloadentry.md)", "Required. The workload's proxy: `sidecar`, `ingress` or `gateway` (east-west)."},
+	}},
+	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
+		{"service.istio.io/workload-name", "Pod, WorkloadEntry", "The workload name in metrics. On Kubernetes, the default is the name of the pod's controller."},
+		{"service.istio.io/canonical-name app.kubernetes.io/name app", "Pod, WorkloadEntry", "The application name in metrics. The first that is set applies."},
+		{"service.istio.io/canonical-revision app.kubernetes.io/version version", "Pod, WorkloadEntry", "The version in metrics. The first that is set applies."},
+		{"istio", "ingress and egress gateways", "The gateway's role, such as `ingressgateway` or `egressgateway`. These gateways do not run on Kubernetes yet."},
+		{"topology.kubernetes.io/zone", "Node", "The zone of the node's pods. Subsets and `failoverPriority` can select by it."},
+		{"topology.kubernetes.io/region", "implicit", "For subsets and `failoverPriority`: the `--region` of the endpoint's cluster."},
+		{"topology.istio.io/cluster topology.istio.io/network", "implicit", "For subsets and `failoverPriority`: the name of the endpoint's cluster."},
+	}},
+	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
+		{"isthmus.dev/state isthmus.dev/path isthmus.dev/sha256 isthmus.dev/parts", "Secrets in `isthmus-system`", "Mark and describe the control plane's stored state."},
+		{"app.kubernetes.io/component", "the chart's objects", "Selects control plane and gateway pods."},
+		{"app.kubernetes.io/managed-by", "CRDs, ConfigMaps", "Marks objects that Isthmus created."},
+		{"gateway.networking.k8s.io/bundle-version multicluster.x-k8s.io/release-version", "CRDs", "`isthmus install` does not replace a CRD of a newer release."},
+		{"kubernetes.io/service-name endpointslice.kubernetes.io/managed-by", "EndpointSlice", "Identify the slice's Service and its manager."},
+		{"kubernetes.io/metadata.name", "Namespace", "Used in the webhooks' namespace selectors."},
+		{"pod-template-hash", "Pod", "Used to derive the Deployment's name."},
+		{"kubectl.kubernetes.io/last-applied-configuration", "any object", "Ignored when objects are compared."},
+	}},
+}
