@@ -32,7 +32,7 @@ func (m *maker) attach(names []string, at ...any) attached {
 			namespace, short = m.item.Namespace, name
 		}
 		if !mesh.IsLabel(namespace) || !mesh.IsSubdomain(short) {
-			m.invalid(append(slices.Clone(at), i), "%q is not the name of a Gateway", name)("write its name, NAMESPACE/NAME, or %s for callers in the mesh", meshGateway)
+			m.invalid(append(slices.Clone(at), i), "%q is not a valid Gateway name", name)("use NAME, NAMESPACE/NAME, or %s for sidecars", meshGateway)
 			continue
 		}
 		if g := (mesh.ObjectName{Kind: KindGateway, Namespace: namespace, Name: short}); !slices.Contains(out.gateways, g) {
@@ -86,7 +86,7 @@ func (m *maker) outside(name string, at ...any) bool {
 		}
 	}
 	if !mesh.IsSubdomain(rest) || len(name) > 253 {
-		m.invalid(at, "%q is not the name of a host", name)("write a name in lower case, such as www.example.com, *.example.com for all below, or *")
+		m.invalid(at, "%q is not a valid host name", name)("use a lower-case name such as www.example.com, a wildcard such as *.example.com, or *")
 		return false
 	}
 	return true
@@ -101,7 +101,7 @@ func (m *maker) meant(names []string, a attached, steps ...any) attached {
 	at.mesh = at.mesh && a.mesh
 	at.gateways = slices.DeleteFunc(at.gateways, func(g mesh.ObjectName) bool { return !slices.Contains(a.gateways, g) })
 	if !at.mesh && len(at.gateways) == 0 {
-		m.info(mesh.CodeNoEffect, steps, "the match is for gateways that the VirtualService is not bound to, so that nothing matches")("name them in spec.gateways too")
+		m.info(mesh.CodeNoEffect, steps, "the match lists only gateways that the VirtualService is not bound to, so it never matches")("add those gateways to spec.gateways")
 	}
 	return at
 }
@@ -154,7 +154,7 @@ func (m *maker) splitConnections(matches []written, rules []rule.TCP, a attached
 			r.From = &rule.Source{Gateways: at.gateways}
 		}
 		if len(r.To) > 0 { // as Istio does
-			m.info(mesh.CodeNoEffect, append(slices.Clone(matches[i].at), "destinationSubnets"), "a gateway is called by its own address alone")("leave it out, or write a match for the mesh")
+			m.info(mesh.CodeNoEffect, append(slices.Clone(matches[i].at), "destinationSubnets"), "destinationSubnets is ignored at a gateway, because clients connect to the gateway's own address")(`remove destinationSubnets, or apply the match to the gateway "mesh"`)
 			r.To = nil
 		}
 		gated = append(gated, r)

@@ -62,24 +62,24 @@ func (p *policy) when(c *security.Condition, at []any) []piece {
 	}
 	switch {
 	case ok && len(c.GetValues())+len(c.GetNotValues()) == 0:
-		p.invalid(at, "a condition has values or notValues")("say what %s has to be, or must not be", c.GetKey())
+		p.invalid(at, "the condition has neither values nor notValues")("set values or notValues for %s", c.GetKey())
 	case ok:
 		return p.values(known, c.GetValues(), c.GetNotValues(), below("values"), below("notValues"))
 	case strings.HasPrefix(c.GetKey(), "experimental.envoy.filters."):
-		p.unsupported(below("key"), "%s asks for the data of an Envoy filter, which is not supported", c.GetKey())("ask for a header field instead")
+		p.unsupported(below("key"), "%s matches Envoy filter metadata, which is not supported", c.GetKey())("match a request header instead")
 	default:
-		p.invalid(below("key"), "there is no attribute %q", c.GetKey())("attributes are request.headers[NAME], request.auth.principal, request.auth.audiences, request.auth.presenter, request.auth.claims[NAME], %s", strings.Join(slices.Sorted(maps.Keys(p.attributes())), ", "))
+		p.invalid(below("key"), "unknown condition key %q", c.GetKey())("supported keys: request.headers[NAME], request.auth.principal, request.auth.audiences, request.auth.presenter, request.auth.claims[NAME], %s", strings.Join(slices.Sorted(maps.Keys(p.attributes())), ", "))
 	}
 	return nil
 }
 
 func (p *policy) source(s *security.Source, at []any) []piece {
 	if s == nil {
-		p.invalid(at, "it says nothing of the source")("leave from out if any is meant")
+		p.invalid(at, "the entry has no source")(`set source, or remove the "from" list to match any source`)
 		return nil
 	}
 	if len(s.ServiceAccounts)+len(s.NotServiceAccounts) > 0 && len(s.Principals)+len(s.NotPrincipals)+len(s.Namespaces)+len(s.NotNamespaces) > 0 {
-		p.invalid(at, "service accounts cannot be there together with principals or namespaces")("write them as principals, or in a source of their own")
+		p.invalid(at, "one source cannot combine serviceAccounts with principals or namespaces")("list the service accounts as principals, or in a separate source")
 	}
 	known := p.attributes()
 	var out []piece
@@ -101,7 +101,7 @@ func (p *policy) source(s *security.Source, at []any) []piece {
 
 func (p *policy) operation(o *security.Operation, at []any) []piece {
 	if o == nil {
-		p.invalid(at, "it says nothing of the operation")("leave to out if any is meant")
+		p.invalid(at, "the entry has no operation")(`set operation, or remove the "to" list to match any operation`)
 		return nil
 	}
 	method := func(v string, _ bool) (*rbacv3.Permission, string) {

@@ -12,40 +12,40 @@ import (
 
 // Notes of the table.
 const (
-	callerNote = "what names no trust domain (cluster.local, a namespace, a service account, an asterisk) is this cluster's workload where it lets in, and any cluster's where it keeps out"
-	onlyHTTP   = "HTTP only: on other ports a rule with it lets nobody in, and one that refuses does so whatever it says"
+	callerNote = "A value without a trust domain (`cluster.local/…`, a namespace, a service account, `*`) matches only this cluster's workloads where it allows, and any cluster's where it denies."
+	onlyHTTP   = "HTTP only: on a TCP port, an ALLOW rule with this field matches nothing, and a DENY rule ignores the field."
 )
 
 // authorizationPolicyFields says what is done with each field of security.istio.io AuthorizationPolicy.
 var authorizationPolicyFields = fieldTable(targetFields, []field{
-	{path: "spec.selector.matchLabels", note: "none: all workloads of the namespace; in the root namespace those of every one", test: "rule TestGuardOf"},
-	{path: "spec.action", standard: "ALLOW", note: "with the annotation `istio.io/dry-run: \"true\"`, ALLOW and DENY only log what they would deny; AUDIT writes calls to the sidecar's log, and decides nothing; CUSTOM asks a server about requests, and on TCP ports refuses what its rules mean", test: "translate TestWhoMayCall"},
-	{path: "spec.provider.name", note: "one of MeshSettings' extensionProviders; with action CUSTOM alone; what the rules mean is refused while there is none of that name", test: "translate TestAsk"},
-	{path: "spec.rules.from.source.principals", note: "`<cluster>.<federation>/…` is that cluster, `<federation>/…` any of them; " + callerNote, test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.notPrincipals", note: "as principals", test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.requestPrincipals", note: "`<issuer>/<subject>` of a token that a RequestAuthentication has verified, divided by the last slash; to keep out, by any; " + onlyHTTP, test: "explain TestConditions"},
-	{path: "spec.rules.from.source.notRequestPrincipals", note: "as requestPrincipals", test: "explain TestConditions"},
+	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces.", test: "rule TestGuardOf"},
+	{path: "spec.action", standard: "ALLOW", note: "ALLOW and DENY policies with the annotation `istio.io/dry-run: \"true\"` only log what they would deny. AUDIT writes matching requests to the sidecar's log and does not affect the decision. CUSTOM uses external authorization for HTTP requests, and denies matching connections on TCP ports.", test: "translate TestWhoMayCall"},
+	{path: "spec.provider.name", note: "A provider in `extensionProviders` of MeshSettings. Only with action CUSTOM. If the provider does not exist, matching traffic is denied.", test: "translate TestAsk"},
+	{path: "spec.rules.from.source.principals", note: "`<cluster>.<federation>/…` matches one cluster, and `<federation>/…` matches any member. " + callerNote, test: "translate TestWhoIsMeant"},
+	{path: "spec.rules.from.source.notPrincipals", note: "See `principals`.", test: "translate TestWhoIsMeant"},
+	{path: "spec.rules.from.source.requestPrincipals", note: "`<issuer>/<subject>` of a JWT that a RequestAuthentication has verified. The value is split at its last slash where it allows, and at any slash where it denies. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.from.source.notRequestPrincipals", note: "See `requestPrincipals`.", test: "explain TestConditions"},
 	{path: "spec.rules.from.source.namespaces", note: callerNote, test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.notNamespaces", note: "as namespaces", test: "translate TestWhoIsMeant"},
+	{path: "spec.rules.from.source.notNamespaces", note: "See `namespaces`.", test: "translate TestWhoIsMeant"},
 	{path: "spec.rules.from.source.serviceAccounts", note: callerNote, test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.notServiceAccounts", note: "as serviceAccounts", test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.trustDomains", note: "`<federation>` is any cluster; " + callerNote, test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.notTrustDomains", note: "as trustDomains", test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.ipBlocks", note: "the other end of the connection: for callers of other clusters this cluster's gateway", test: "explain TestConditions"},
-	{path: "spec.rules.from.source.notIpBlocks", note: "as ipBlocks", test: "explain TestConditions"},
-	{path: "spec.rules.from.source.remoteIpBlocks", note: "the last address of x-forwarded-for, which whoever calls may write; ipBlocks where there is none", test: "explain TestConditions"},
-	{path: "spec.rules.from.source.notRemoteIpBlocks", note: "as remoteIpBlocks", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.hosts", note: "in any case; to keep out, with any port; " + onlyHTTP, test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.notHosts", note: "as hosts", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.ports", note: "of the workload", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.notPorts", note: "as ports", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.methods", note: "CONNECT is denied unless an ALLOW rule names it; " + onlyHTTP, test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.notMethods", note: "as methods", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.paths", note: "without the query, dots resolved; {*} and {**} as in Istio; to keep out, with any number of slashes in any spelling; " + onlyHTTP, test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.notPaths", note: "as paths", test: "explain TestConditions"},
-	{path: "spec.rules.when.key", note: "request.headers[NAME], source.ip, remote.ip, source.namespace, source.principal, source.serviceAccount, source.trustDomain, destination.ip, destination.port, connection.sni; of a verified token request.auth.principal, request.auth.audiences, request.auth.presenter, request.auth.claims[NAME], [NAME][INNER]",
+	{path: "spec.rules.from.source.notServiceAccounts", note: "See `serviceAccounts`.", test: "translate TestWhoIsMeant"},
+	{path: "spec.rules.from.source.trustDomains", note: "`<federation>` matches any member. " + callerNote, test: "translate TestWhoIsMeant"},
+	{path: "spec.rules.from.source.notTrustDomains", note: "See `trustDomains`.", test: "translate TestWhoIsMeant"},
+	{path: "spec.rules.from.source.ipBlocks", note: "The peer address of the connection. For callers in other clusters, this is the local east-west gateway.", test: "explain TestConditions"},
+	{path: "spec.rules.from.source.notIpBlocks", note: "See `ipBlocks`.", test: "explain TestConditions"},
+	{path: "spec.rules.from.source.remoteIpBlocks", note: "The last address in `x-forwarded-for`, which the client can forge. Without that header, the same as `ipBlocks`.", test: "explain TestConditions"},
+	{path: "spec.rules.from.source.notRemoteIpBlocks", note: "See `remoteIpBlocks`.", test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.hosts", note: "Case-insensitive. Where it denies, it also matches the host with any port. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.notHosts", note: "See `hosts`.", test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.ports", note: "The workload's port, not the Service port.", test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.notPorts", note: "See `ports`.", test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.methods", note: "CONNECT is denied unless an ALLOW rule lists it. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.notMethods", note: "See `methods`.", test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.paths", note: "Matched without the query string, after dot segments are resolved. `{*}` and `{**}` work as in Istio. Where it denies, a slash also matches repeated slashes, backslashes and their percent-encoded forms. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.notPaths", note: "See `paths`.", test: "explain TestConditions"},
+	{path: "spec.rules.when.key", note: "`request.headers[NAME]`, `source.ip`, `remote.ip`, `source.namespace`, `source.principal`, `source.serviceAccount`, `source.trustDomain`, `destination.ip`, `destination.port`, `connection.sni`. From a verified JWT: `request.auth.principal`, `request.auth.audiences`, `request.auth.presenter`, `request.auth.claims[NAME]`, `request.auth.claims[NAME][INNER]`.",
 		test: "explain TestConditions"},
-	{path: "spec.rules.when.values", note: "as the fields of that name; of a header field that is there several times, to keep out, one", test: "explain TestConditions"},
+	{path: "spec.rules.when.values", note: "Matched like the corresponding `source` or `operation` field. Where it denies, any one value of a repeated header matches.", test: "explain TestConditions"},
 	{path: "spec.rules.when.notValues", test: "explain TestConditions"},
 })
 
@@ -78,9 +78,9 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 	a.Provider = spec.GetProvider().GetName()
 	switch {
 	case a.Effect == rule.Ask && a.Provider == "":
-		m.invalid([]any{"spec"}, "action CUSTOM asks a server, and none is named")("write provider.name, as MeshSettings has it in extensionProviders")
+		m.invalid([]any{"spec"}, "action CUSTOM requires a provider")("set provider.name to a provider in extensionProviders of MeshSettings")
 	case a.Effect != rule.Ask && spec.ActionDetail != nil:
-		m.invalid([]any{"spec", "provider"}, "a server is asked by action CUSTOM alone")("write action: CUSTOM, or leave provider out")
+		m.invalid([]any{"spec", "provider"}, "provider is allowed only with action CUSTOM")("set action: CUSTOM, or remove provider")
 	}
 	p := &policy{maker: m, effect: a.Effect}
 	for i, r := range spec.Rules {
@@ -88,7 +88,7 @@ func lowerAuthorizationPolicy(m *maker, spec *security.AuthorizationPolicy) *rul
 	}
 	a.SNI = p.sni
 	if len(spec.Rules) == 0 && a.Effect != rule.Admit {
-		m.info(mesh.CodeNoRule, []any{"spec"}, "a policy that refuses or reports what its rules mean has no effect without any")("give it rules; one that is empty, {}, means every call")
+		m.info(mesh.CodeNoRule, []any{"spec"}, "the policy has no rules, so it matches no traffic and has no effect")("add rules; an empty rule, {}, matches all traffic")
 	}
 	a.Effect = m.dryRun(a.Effect)
 	return &rule.Object{Name: m.item.ID(), Access: a, Source: m.whole}
@@ -160,12 +160,12 @@ func (p *policy) filled(at []any) {
 			below := append(slices.Clone(at), n.Content[i].Value)
 			v := n.Content[i+1]
 			if len(v.Content) == 0 && (v.Kind == mappingNode || v.Kind == sequenceNode || v.Tag == "!!null") {
-				p.invalid(below, "it is empty, which the API takes for any")("leave it out if any is meant, or say which")
+				p.invalid(below, "the field is empty, and an empty field matches everything")("add values, or remove the field to match everything")
 			}
 			for j := range v.Content {
 				if v.Kind == sequenceNode && v.Content[j].Kind == mappingNode {
 					if len(v.Content[j].Content) == 0 {
-						p.invalid(append(slices.Clone(below), j), "it is empty, which the API takes for any")("leave it out if any is meant, or say which")
+						p.invalid(append(slices.Clone(below), j), "the field is empty, and an empty field matches everything")("add values, or remove the field to match everything")
 					}
 					look(append(slices.Clone(below), j))
 				}
@@ -269,7 +269,7 @@ func (p *policy) one(c condition, values []string, not bool, at []any) piece {
 		problem := ""
 		switch {
 		case v == "":
-			problem = "it is empty"
+			problem = "the value is empty"
 		case c.caller != nil:
 			var caller rule.Identity
 			caller, problem = c.caller(v)

@@ -26,34 +26,34 @@ const (
 // balanceFields say how requests are shared among endpoints. What callers of other clusters do is not a producer's to say.
 var balanceFields = []field{
 	{path: "loadBalancer.simple", values: []string{"UNSPECIFIED", "ROUND_ROBIN", "LEAST_REQUEST", "LEAST_CONN", "RANDOM"}, standard: "LEAST_REQUEST", ours: "ROUND_ROBIN", producer: leave,
-		note: "PASSTHROUGH is refused: a service's address is virtual", test: "config TestBalance"},
+		note: "PASSTHROUGH is rejected, because services have virtual IPs.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpHeaderName", producer: leave, note: hashes, test: "translate TestOneUserOnePod"},
 	{path: "loadBalancer.consistentHash.httpCookie.name", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpCookie.path", producer: leave, test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.httpCookie.ttl", producer: leave, note: "who has no such cookie is given one that lasts so long; 0s: for the session", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.httpCookie.ttl", producer: leave, note: "The proxy sets a missing cookie with this lifetime. `0s` creates a session cookie.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpCookie.attributes.name", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpCookie.attributes.value", producer: leave, test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.useSourceIp", producer: leave, note: "of TCP ports the caller's pod, of HTTP the last address in x-forwarded-for where there is one", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.useSourceIp", producer: leave, note: "On TCP ports, the client pod's IP. On HTTP ports, the last address in `x-forwarded-for`, if present.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpQueryParameterName", producer: leave, test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.ringHash.minimumRingSize", standard: "1024", producer: leave, note: "1,048,576 at most; with a ring a fifth of all users move when endpoints come or go", test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.maglev.tableSize", standard: "65537", producer: leave, note: "a prime, 5,000,011 at most; maglev is what counts where neither is said", test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.minimumRingSize", standard: "1024", producer: leave, note: "ringHash wins", test: "config TestBalance"},
-	{path: "loadBalancer.warmup.duration", producer: leave, note: "with ROUND_ROBIN and LEAST_REQUEST; a pod of another cluster is new when its slot is", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.ringHash.minimumRingSize", standard: "1024", producer: leave, note: "At most 1,048,576. When endpoints change, ring hash remaps more keys than Maglev.", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.maglev.tableSize", standard: "65537", producer: leave, note: "A prime, at most 5,000,011. Maglev is used when neither `ringHash` nor `maglev` is set.", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.minimumRingSize", standard: "1024", producer: leave, note: "`ringHash` takes precedence.", test: "config TestBalance"},
+	{path: "loadBalancer.warmup.duration", producer: leave, note: "Only with ROUND_ROBIN and LEAST_REQUEST. A remote endpoint warms up when its slot is new.", test: "config TestBalance"},
 	{path: "loadBalancer.warmup.minimumPercent", standard: "10", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.warmup.aggression", standard: "1", producer: leave, test: "config TestBalance"},
-	{path: "loadBalancer.warmupDurationSecs", producer: leave, note: "warmup wins", test: "config TestBalance"},
+	{path: "loadBalancer.warmupDurationSecs", producer: leave, note: "`warmup` takes precedence.", test: "config TestBalance"},
 	{path: "loadBalancer.localityLbSetting.enabled", standard: "true", producer: leave, test: "translate testdata/priorities.txtar"},
 	{path: "loadBalancer.localityLbSetting.failover.from", producer: leave, test: "translate testdata/priorities.txtar"},
 	{path: "loadBalancer.localityLbSetting.failover.to", producer: leave, test: "translate testdata/priorities.txtar"},
-	{path: "loadBalancer.localityLbSetting.distribute.from", producer: leave, note: "region, region/zone or `*`, as in to", test: "translate testdata/distribute.txtar"},
-	{path: "loadBalancer.localityLbSetting.distribute.to", producer: leave, note: "shares of 100, in place of the order of zones and clusters: who is not named gets nothing", test: "translate testdata/distribute.txtar"},
+	{path: "loadBalancer.localityLbSetting.distribute.from", producer: leave, note: "`REGION`, `REGION/ZONE` or `*`. The keys of `to` have the same form.", test: "translate testdata/distribute.txtar"},
+	{path: "loadBalancer.localityLbSetting.distribute.to", producer: leave, note: "Percentages that add up to 100. They replace the default locality order. Unlisted localities receive no traffic.", test: "translate testdata/distribute.txtar"},
 	{path: "loadBalancer.localityLbSetting.failoverPriority", producer: leave, test: "translate testdata/distribute.txtar",
-		note: "labels that say where an endpoint is (topology.kubernetes.io/region and /zone, topology.istio.io/cluster and /network), with =VALUE in place of the caller's; in place of the order of zones and clusters"},
-	{path: "loadBalancer.zoneAwareLbSetting", refused: "requests stay in the caller's zone while one of its endpoints answers, whatever their number, and then in its cluster and region",
-		instead: "leave it out; to share requests among zones write localityLbSetting.distribute, and for the order of regions localityLbSetting.failover"},
+		note: "Replaces the default locality order. Accepts `topology.kubernetes.io/region`, `topology.kubernetes.io/zone`, `topology.istio.io/cluster` and `topology.istio.io/network`. `LABEL=VALUE` compares with that value instead of the client's."},
+	{path: "loadBalancer.zoneAwareLbSetting", refused: "requests already stay in the client's zone while it has a healthy endpoint, then in its cluster and region",
+		instead: "remove it; use localityLbSetting.distribute to spread requests over zones, or localityLbSetting.failover to order regions"},
 }
 
-const hashes = "one user's requests go to one endpoint of all zones and clusters, whichever cluster they come from; with a localityLbSetting to one of the nearest"
+const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. With `localityLbSetting`, only the nearest endpoints are hashed."
 
 // balance is how requests are shared; nil where only localities are spoken of.
 func (m *maker) balance(lb *istio.LoadBalancerSettings, at []any) *rule.Part {
@@ -62,7 +62,7 @@ func (m *maker) balance(lb *istio.LoadBalancerSettings, at []any) *rule.Part {
 	start := m.warmup(lb, steps)
 	if hash := lb.GetConsistentHash(); hash != nil {
 		if start != nil {
-			m.invalid(steps("warmup"), "endpoints warm up with ROUND_ROBIN and LEAST_REQUEST alone")("leave warmup out")
+			m.invalid(steps("warmup"), "warmup is supported only with ROUND_ROBIN and LEAST_REQUEST")("remove warmup")
 		}
 		m.hash(hash, out, steps("consistentHash"))
 		return out
@@ -71,7 +71,7 @@ func (m *maker) balance(lb *istio.LoadBalancerSettings, at []any) *rule.Part {
 	switch lb.GetSimple() {
 	case istio.LoadBalancerSettings_RANDOM:
 		if start != nil {
-			m.invalid(steps("warmup"), "endpoints warm up with ROUND_ROBIN and LEAST_REQUEST alone")("leave warmup out")
+			m.invalid(steps("warmup"), "warmup is supported only with ROUND_ROBIN and LEAST_REQUEST")("remove warmup")
 		}
 		c.LbPolicy = clusterv3.Cluster_RANDOM
 	//lint:ignore SA1019 it is what people wrote before LEAST_REQUEST
@@ -99,7 +99,7 @@ func (m *maker) warmup(lb *istio.LoadBalancerSettings, steps func(...any) []any)
 	w, window := lb.Warmup, m.duration(lb.WarmupDurationSecs, steps("warmupDurationSecs")...)
 	if w != nil {
 		if window = m.duration(w.Duration, steps("warmup", "duration")...); window == 0 {
-			m.invalid(steps("warmup"), "a warm-up needs a duration")("for example duration: 30s")
+			m.invalid(steps("warmup"), "warmup requires a duration")("for example duration: 30s")
 		}
 	}
 	if window == 0 {
@@ -113,7 +113,7 @@ func (m *maker) warmup(lb *istio.LoadBalancerSettings, steps func(...any) []any)
 		least = w.MinimumPercent.Value
 	}
 	if !(aggression > 0 && aggression <= 100) {
-		m.invalid(steps("warmup", "aggression"), "%v is not above 0 and at most 100", aggression)
+		m.invalid(steps("warmup", "aggression"), "%v must be greater than 0 and at most 100", aggression)
 	}
 	if !(least >= 0 && least <= 100) {
 		m.invalid(steps("warmup", "minimumPercent"), "%v is not a percentage", least)
@@ -136,14 +136,14 @@ func (m *maker) hash(h *istio.LoadBalancerSettings_ConsistentHashLB, out *rule.P
 	}
 	if table := h.GetMaglev().GetTableSize(); table > 0 {
 		if table > maxMaglev || !new(big.Int).SetUint64(table).ProbablyPrime(0) {
-			m.invalid(steps("maglev", "tableSize"), "%d is not a prime up to %d", table, maxMaglev)("leave it out: 65537")
+			m.invalid(steps("maglev", "tableSize"), "%d must be a prime, at most %d", table, maxMaglev)("remove tableSize to use the default, 65537")
 		}
 		c.LbConfig = &clusterv3.Cluster_MaglevLbConfig_{MaglevLbConfig: &clusterv3.Cluster_MaglevLbConfig{TableSize: wrapperspb.UInt64(table)}}
 	}
 	if h.GetMaglev() == nil && (h.GetRingHash() != nil || size > 0) {
 		c.LbPolicy = clusterv3.Cluster_RING_HASH
 		if size > maxRing {
-			m.invalid(field, "%d is more than %d: every thread of every caller has such a ring", size, maxRing)
+			m.invalid(field, "ring size %d exceeds the limit of %d: every worker thread of every client proxy holds a copy", size, maxRing)
 		} else if size > 0 {
 			c.LbConfig = &clusterv3.Cluster_RingHashLbConfig_{RingHashLbConfig: &clusterv3.Cluster_RingHashLbConfig{MinimumRingSize: wrapperspb.UInt64(size)}}
 		}
@@ -165,12 +165,12 @@ func (m *maker) hashKey(h *istio.LoadBalancerSettings_ConsistentHashLB, steps fu
 	case *istio.LoadBalancerSettings_ConsistentHashLB_HttpHeaderName:
 		name := strings.ToLower(key.HttpHeaderName)
 		if !headerName(name) {
-			m.invalid(steps("httpHeaderName"), "%q is not the name of a header", name)
+			m.invalid(steps("httpHeaderName"), "%q is not a valid header name", name)
 		}
 		return &routev3.RouteAction_HashPolicy{PolicySpecifier: &routev3.RouteAction_HashPolicy_Header_{Header: &routev3.RouteAction_HashPolicy_Header{HeaderName: name}}}
 	case *istio.LoadBalancerSettings_ConsistentHashLB_HttpQueryParameterName:
 		if name := key.HttpQueryParameterName; name == "" || len(name) > 256 || !printable(name) {
-			m.invalid(steps("httpQueryParameterName"), "the name of a query parameter has 1 to 256 characters and no control characters")
+			m.invalid(steps("httpQueryParameterName"), "a query parameter name must have 1 to 256 characters and no control characters")
 		}
 		return &routev3.RouteAction_HashPolicy{PolicySpecifier: &routev3.RouteAction_HashPolicy_QueryParameter_{
 			QueryParameter: &routev3.RouteAction_HashPolicy_QueryParameter{Name: key.HttpQueryParameterName}}}
@@ -182,14 +182,14 @@ func (m *maker) hashKey(h *istio.LoadBalancerSettings_ConsistentHashLB, steps fu
 				ConnectionProperties: &routev3.RouteAction_HashPolicy_ConnectionProperties{SourceIp: true}}}
 		}
 	}
-	m.invalid(steps(), "a consistentHash has to say by what users are told apart")("write httpHeaderName, httpCookie, httpQueryParameterName or useSourceIp: true")
+	m.invalid(steps(), "consistentHash has no hash key")("set httpHeaderName, httpCookie, httpQueryParameterName or useSourceIp: true")
 	return nil
 }
 
 func (m *maker) cookie(c *istio.LoadBalancerSettings_ConsistentHashLB_HTTPCookie, steps func(...any) []any) *routev3.RouteAction_HashPolicy {
 	plain := func(s string) bool { return len(s) <= 256 && printable(s) && !strings.ContainsAny(s, ";,") }
 	if !headerName(strings.ToLower(c.GetName())) { // a token, as names of header fields are (RFC 6265 §4.1.1)
-		m.invalid(steps("name"), "%q is not the name of a cookie", c.GetName())
+		m.invalid(steps("name"), "%q is not a valid cookie name", c.GetName())
 	}
 	if !plain(c.GetPath()) {
 		m.invalid(steps("path"), "%q is not a path", c.GetPath())
@@ -200,7 +200,7 @@ func (m *maker) cookie(c *istio.LoadBalancerSettings_ConsistentHashLB_HTTPCookie
 	}
 	for i, a := range c.GetAttributes() {
 		if a.GetName() == "" || !plain(a.GetName()) || !plain(a.GetValue()) || i >= 16 {
-			m.invalid(steps("attributes", i), "an attribute has a name, and neither it nor its value a ';'; 16 at most")
+			m.invalid(steps("attributes", i), "a cookie can have at most 16 attributes; each needs a name, and names and values must not contain ';' or ','")
 			break
 		}
 		out.Attributes = append(out.Attributes, &routev3.RouteAction_HashPolicy_CookieAttribute{Name: a.Name, Value: a.Value})

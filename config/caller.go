@@ -28,7 +28,7 @@ func principalCaller(value string) (rule.Identity, string) {
 	case open && !whole:
 		return domainLike(value), ""
 	case !whole:
-		return rule.Identity{}, "it names no workload: a principal is <trust domain>/ns/<namespace>/sa/<service account>"
+		return rule.Identity{}, "a principal must have the form <trust domain>/ns/<namespace>/sa/<service account>"
 	}
 	c := rule.Identity{Domain: saidDomain(domain), Path: "/" + path}
 	if open {
@@ -67,7 +67,7 @@ func saidDomain(domain string) string {
 // namespaceCaller reads the name of a namespace, in which asterisks stand for any characters.
 func namespaceCaller(value string) (rule.Identity, string) {
 	if !identityOnly(value, "*") || value == "" {
-		return rule.Identity{}, "it is not the name of a namespace"
+		return rule.Identity{}, "not a valid namespace name"
 	}
 	return rule.Identity{Path: "/ns/" + value + "/sa/*"}, ""
 }
@@ -79,7 +79,7 @@ func accountCaller(value, own string) (rule.Identity, string) {
 		ns, account = own, value
 	}
 	if !mesh.IsLabel(ns) || !mesh.IsSubdomain(account) {
-		return rule.Identity{}, "it is not <namespace>/<service account>, where nothing may stand for anything"
+		return rule.Identity{}, "expected <namespace>/<service account>, without wildcards"
 	}
 	return rule.Identity{Path: "/ns/" + ns + "/sa/" + account}, ""
 }
@@ -92,13 +92,13 @@ func nameProblem(value, also string) string {
 	}
 	switch {
 	case value == "":
-		return "it is empty"
+		return "the value is empty"
 	case strings.HasPrefix(value, "spiffe://"):
-		return "leave out spiffe://"
+		return "remove the spiffe:// prefix"
 	case strings.Contains(middle, "*"):
-		return "an asterisk stands for anything at one end only: elsewhere it would match nobody"
+		return "the wildcard * is allowed only at the start or the end"
 	case !identityOnly(middle, also):
-		return "no identity has such characters"
+		return "it contains characters that are not allowed in a SPIFFE ID"
 	}
 	return ""
 }

@@ -68,7 +68,7 @@ func claimMatch(path []string, text *matcherv3.StringMatcher) *matcherv3.Metadat
 // since an issuer may be an URL; to keep out, any of them may: a subject can have slashes, too.
 func requestPrincipal(value string, wide bool) (*rbacv3.Principal, string) {
 	if strings.Contains(strings.TrimSuffix(strings.TrimPrefix(value, "*"), "*"), "*") || len(value) > 1 && value[0] == '*' && strings.HasSuffix(value, "*") && !strings.Contains(value, "/") {
-		return nil, "an asterisk stands for anything at one end only"
+		return nil, "the wildcard * is allowed only at the start or the end"
 	}
 	and := func(issuer, subject string) *rbacv3.Principal {
 		return &rbacv3.Principal{Identifier: &rbacv3.Principal_AndIds{AndIds: &rbacv3.Principal_Set{Ids: []*rbacv3.Principal{
@@ -82,7 +82,7 @@ func requestPrincipal(value string, wide bool) (*rbacv3.Principal, string) {
 	case last < 0 && strings.HasSuffix(value, "*"):
 		return and(value, "*"), ""
 	case last < 0:
-		return nil, "it names no caller: a principal of a request is <issuer>/<subject>"
+		return nil, "a request principal must have the form <issuer>/<subject>"
 	}
 	var any []*rbacv3.Principal
 	for at := last; at >= 0; at = strings.LastIndex(value[:at], "/") {

@@ -33,7 +33,7 @@ func claimAsked(name string) (path []string, is bool) {
 // claim adds a match of a claim; without a value it has to be there.
 func (m *maker) claim(r *routev3.RouteMatch, path []string, s *istio.StringMatch, invert bool, at []any) {
 	if path == nil {
-		m.invalid(at, "it names no claim")("write %s.NAME, with dots into a claim, or %s[NAME][INNER] where names have dots", claimField, claimField)
+		m.invalid(at, "the claim name is missing or malformed")("use %s.NAME.INNER, or %s[NAME][INNER] if a name contains dots", claimField, claimField)
 		return
 	}
 	var text *matcherv3.StringMatcher
@@ -66,8 +66,8 @@ func (m *maker) claimsAtGateways(spec *istio.VirtualService, where attached) {
 		for j, match := range r.GetMatch() {
 			claim := firstClaim(match, []any{"spec", "http", i, "match", j})
 			if claim != nil && where.mesh && (len(match.Gateways) == 0 || slices.Contains(match.Gateways, meshGateway)) {
-				m.invalid(claim, "sidecars route by no claim of a token, in Istio neither: gateways do")(
-					"name a Gateway, and not %s, in gateways of the match or of the object; in the mesh ask for the claim in an AuthorizationPolicy", meshGateway)
+				m.invalid(claim, "routing by JWT claim is supported only at gateways, as in Istio")(
+					"list a Gateway, and not %s, in gateways of the match or the VirtualService; for sidecars, check the claim in an AuthorizationPolicy", meshGateway)
 			}
 		}
 	}

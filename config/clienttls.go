@@ -14,22 +14,23 @@ import (
 // clientTLSFields say how connections are made to servers outside of the mesh. To sidecars they are mTLS whatever a rule says.
 var clientTLSFields = []field{
 	{path: "tls.mode", values: []string{"DISABLE", "SIMPLE", "MUTUAL", "ISTIO_MUTUAL"}, standard: "ISTIO_MUTUAL between sidecars", producer: allow,
-		note: "DISABLE, SIMPLE and MUTUAL are for hosts outside of the mesh", test: "config TestClientTLS"},
-	{path: "tls.credentialName", producer: leave, note: "a secret of the rule's namespace (`isthmus secret create tls NAME -n NAMESPACE`): the certificate that MUTUAL shows, and with --ca the authorities of servers; " +
-		"with a workloadSelector alone, whose workloads are given the key; without the secret they reach nobody there", test: "translate/build TestSelected"},
+		note: "DISABLE, SIMPLE and MUTUAL (TLS origination) are only for external services.", test: "config TestClientTLS"},
+	{path: "tls.credentialName", producer: leave, note: "A secret in the DestinationRule's namespace, created with `isthmus secret create tls NAME -n NAMESPACE`. It holds " +
+		"the client certificate for MUTUAL and, with `--ca`, the CAs that verify the server. Requires `workloadSelector`: " +
+		"only the selected workloads receive the key. While the secret is missing, they cannot reach the host.", test: "translate/build TestSelected"},
 	{path: "tls.sni", standard: "the host", producer: leave, test: "config TestClientTLS"},
-	{path: "tls.subjectAltNames", standard: "those of the ServiceEntry, else the server name", producer: leave, note: "names, addresses and URIs; the certificate has to have one of them", test: "config TestClientTLS"},
-	{path: "tls.insecureSkipVerify", standard: "false", producer: leave, note: "a certificate is verified by the authorities of the credential, else by those that the caller's system trusts", test: "config TestClientTLS"},
+	{path: "tls.subjectAltNames", standard: "`subjectAltNames` of the ServiceEntry, else the SNI", producer: leave, note: "DNS names, IP addresses or URIs. The server certificate must contain one of them.", test: "config TestClientTLS"},
+	{path: "tls.insecureSkipVerify", standard: "false", producer: leave, note: "The server certificate is verified with the credential's CAs, or else with the system CAs of the client's proxy.", test: "config TestClientTLS"},
 	{path: "tls.clientCertificate", refused: noFiles, instead: keptSecret},
 	{path: "tls.privateKey", refused: noFiles, instead: keptSecret},
-	{path: "tls.caCertificates", refused: noFiles, instead: keptSecret + "; without it the authorities count that the system trusts"},
-	{path: "tls.caCrl", refused: noFiles, instead: "have the server's authority issue certificates that end soon"},
+	{path: "tls.caCertificates", refused: noFiles, instead: keptSecret + "; without it, the system CAs are used"},
+	{path: "tls.caCrl", refused: noFiles, instead: "have the server's CA issue short-lived certificates"},
 }
 
 // Why sidecars read no files of a rule's choice, and what does the same.
 const (
-	noFiles    = "whoever may write a rule would have sidecars read files of his choice"
-	keptSecret = "keep the files with `isthmus secret create tls NAME --cert FILE --key FILE --ca FILE -n NAMESPACE`, and write credentialName: NAME with a workloadSelector"
+	noFiles    = "it would let anyone who can create a DestinationRule make sidecars read arbitrary files"
+	keptSecret = "store the files with `isthmus secret create tls NAME --cert FILE --key FILE --ca FILE -n NAMESPACE`, then set credentialName: NAME and a workloadSelector"
 )
 
 // maxServerNames that a certificate may have.
@@ -48,19 +49,19 @@ func (m *maker) clientTLS(t *istio.ClientTLSSettings, at []any) *rule.ClientTLS 
 	case istio.ClientTLSSettings_MUTUAL:
 		out.Mode = rule.MutualTLS
 		if t.CredentialName == "" {
-			m.invalid(steps("mode"), "mode MUTUAL shows a certificate, and none is named")("%s", keptSecret)
+			m.invalid(steps("mode"), "mode MUTUAL requires a client certificate in credentialName")("%s", keptSecret)
 		}
 	case istio.ClientTLSSettings_ISTIO_MUTUAL:
 		out.Mode = rule.SidecarTLS
 	}
 	if !out.Encrypts() && (t.Sni != "" || len(t.SubjectAltNames) > 0 || out.Unverified || t.CredentialName != "") {
-		m.invalid(steps("mode"), "what else is said of TLS is for modes SIMPLE and MUTUAL")("write mode: SIMPLE, or leave the rest out")
+		m.invalid(steps("mode"), "sni, subjectAltNames, insecureSkipVerify and credentialName require mode SIMPLE or MUTUAL")("set mode: SIMPLE, or remove those fields")
 	}
 	if t.Sni != "" && !isHostName(t.Sni) {
-		m.invalid(steps("sni"), "%q is not the name of a server", t.Sni)
+		m.invalid(steps("sni"), "%q is not a valid SNI name", t.Sni)
 	}
 	if t.CredentialName != "" && !mesh.IsSubdomain(t.CredentialName) {
-		m.invalid(steps("credentialName"), "%q is not the name of a secret of this namespace", t.CredentialName)("isthmus secret list shows them")
+		m.invalid(steps("credentialName"), "%q is not a valid secret name; the secret must be in this namespace", t.CredentialName)("list secrets with: isthmus secret list")
 	}
 	m.serverNames(t.SubjectAltNames, steps("subjectAltNames")...)
 	return out
@@ -69,12 +70,12 @@ func (m *maker) clientTLS(t *istio.ClientTLSSettings, at []any) *rule.ClientTLS 
 // serverNames checks what certificates of servers may have to say.
 func (m *maker) serverNames(names []string, at ...any) {
 	if len(names) > maxServerNames {
-		m.invalid(at, "%d names, %d at most", len(names), maxServerNames)
+		m.invalid(at, "%d names exceed the limit of %d", len(names), maxServerNames)
 	}
 	for i, name := range names {
 		_, err := netip.ParseAddr(name)
 		if scheme, rest, uri := strings.Cut(name, "://"); err != nil && !isHostName(name) && !(uri && mesh.IsLabel(scheme) && rest != "" && printable(name) && len(name) <= 2048) {
-			m.invalid(append(slices.Clone(at), i), "%q is neither the name of a server, nor an address, nor a URI", name)
+			m.invalid(append(slices.Clone(at), i), "%q is not a DNS name, IP address or URI", name)
 		}
 	}
 }
@@ -86,14 +87,14 @@ func (m *maker) forOutside(spec *istio.DestinationRule, host mesh.Host) {
 	connections := func(t *istio.ClientTLSSettings, pool *istio.ConnectionPoolSettings, at ...any) {
 		steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 		if t != nil && t.CredentialName != "" && len(spec.GetWorkloadSelector().GetMatchLabels()) == 0 {
-			m.invalid(steps("tls", "credentialName"), "a private key is given to workloads that are chosen, and not to all")("add a workloadSelector with their labels")
+			m.invalid(steps("tls", "credentialName"), "credentialName requires a workloadSelector, so that only selected workloads receive the private key")("add a workloadSelector with the labels of those workloads")
 		}
 		if ours && t != nil && t.Mode != istio.ClientTLSSettings_ISTIO_MUTUAL {
-			m.invalid(steps("tls", "mode"), "%s is a service of the mesh: its callers speak mTLS to it", host)("leave tls out, or write mode: ISTIO_MUTUAL")
+			m.invalid(steps("tls", "mode"), "%s is a mesh service, so clients always use mTLS", host)("remove tls, or set mode: ISTIO_MUTUAL")
 		}
 		if ours && pool.GetHttp().GetUseClientProtocol() {
-			m.invalid(steps("connectionPool", "http", "useClientProtocol"), "%s is a service of the mesh: its port says what its servers speak", host)(
-				"leave it out, and give the port appProtocol: grpc, or the name grpc-…, where they speak HTTP/2")
+			m.invalid(steps("connectionPool", "http", "useClientProtocol"), "%s is a mesh service, so its Service port determines the protocol", host)(
+				"remove useClientProtocol; for HTTP/2, set appProtocol: grpc or name the port grpc-…")
 		}
 	}
 	policy := func(p *istio.TrafficPolicy, at ...any) {
@@ -102,7 +103,7 @@ func (m *maker) forOutside(spec *istio.DestinationRule, host mesh.Host) {
 			connections(port.GetTls(), port.GetConnectionPool(), append(slices.Clone(at), "portLevelSettings", i)...)
 		}
 		if ours && p.GetProxyProtocol() != nil {
-			m.invalid(append(slices.Clone(at), "proxyProtocol"), "%s is a service of the mesh: its sidecars take mTLS, and no header before it", host)("leave it out: the caller's identity is in x-forwarded-client-cert")
+			m.invalid(append(slices.Clone(at), "proxyProtocol"), "%s is a mesh service, and its sidecars do not accept the PROXY protocol", host)("remove proxyProtocol; the client's identity is in x-forwarded-client-cert")
 		}
 	}
 	policy(spec.TrafficPolicy, "spec", "trafficPolicy")

@@ -68,9 +68,9 @@ func pathMatch(value string, wide bool) (*matcherv3.StringMatcher, string) {
 
 // templateOf reads a path in which {*} is one segment and {**}, the last of them, all that follows.
 func templateOf(value string, text func(string) string) (re, problem string) {
-	const about = "{*} stands for one whole segment, {**} for any number of them and is the last; no other '*', '{' or '}' may be there"
+	const about = "{*} and {**} must each be a whole path segment, {**} must be the last wildcard, and no other '*', '{' or '}' is allowed"
 	if !strings.HasPrefix(value, "/") {
-		return "", "a path with {*} or {**} begins with a slash"
+		return "", "a path with {*} or {**} must start with a slash"
 	}
 	last := false
 	for i, part := range strings.Split(value, "/") {
@@ -121,7 +121,7 @@ func fieldMatch(name, value string, wide bool) *routev3.HeaderMatcher {
 func networkOf(value string) (*corev3.CidrRange, string) {
 	network, ok := subnetOf(value)
 	if !ok {
-		return nil, "it is neither an address nor a network such as 10.0.0.0/8"
+		return nil, "expected an IP address or a CIDR range such as 10.0.0.0/8"
 	}
 	return &corev3.CidrRange{AddressPrefix: network.Addr().String(), PrefixLen: wrapperspb.UInt32(uint32(network.Bits()))}, ""
 }
@@ -129,7 +129,7 @@ func networkOf(value string) (*corev3.CidrRange, string) {
 func portOf(value string) (uint32, string) {
 	n, err := strconv.ParseUint(value, 10, 16)
 	if err != nil || n == 0 {
-		return 0, "it is not a port, 1 to 65535"
+		return 0, "expected a port in 1..65535"
 	}
 	return uint32(n), ""
 }
@@ -149,7 +149,7 @@ func permission(h *routev3.HeaderMatcher) *rbacv3.Permission {
 func (m *maker) selected(labels map[string]string, at ...any) map[string]string {
 	for k, v := range labels {
 		if k == "" || strings.ContainsAny(k+v, "*") {
-			m.invalid(at, "label %q: %q: a selector has whole names and values", k, v)("an asterisk stands for nothing here; leave the selector out for all workloads of the namespace")
+			m.invalid(at, "label %q: %q: a selector cannot have empty keys or wildcards", k, v)("use exact labels, or remove the selector to select all workloads in the namespace")
 		}
 	}
 	return labels

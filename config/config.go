@@ -84,7 +84,7 @@ func Decode(files []File, defaultNamespace string) ([]Object, []mesh.Finding) {
 			}
 			if first, twice := seen[item.ID()]; twice {
 				r.at(doc.root, "").add(mesh.CodeDuplicate, item.ID().String(), "metadata.name",
-					"this is the second document for one object; the first is at %s:%d", first.File, first.Line)(
+					"the object is defined twice; the first definition is at %s:%d", first.File, first.Line)(
 					"remove one of the two documents")
 				continue
 			}

@@ -14,23 +14,23 @@ import (
 // tlsFields and tcpFields are those of a VirtualService's rules for whole connections.
 var (
 	tlsFields = append([]field{
-		{path: "spec.tls.match.sniHosts", producer: allow, note: "whole names, `*.` and the end of one, or `*`; of ports named tls-… or https-…, or whose number a match names: a client that says nothing there is heard for 2 s before it reaches the server",
+		{path: "spec.tls.match.sniHosts", producer: allow, note: "Exact names, `*.SUFFIX` or `*`. Applies to ports named `tls-…` or `https-…`, and to ports that a match lists by number. On these ports the proxy waits up to 2 s for the client's first bytes before it connects to the server.",
 			test: "translate testdata/connections.txtar"},
 	}, connectionFields("spec.tls")...)
-	tcpFields = append(connectionFields("spec.tcp"), field{path: "spec.tcp.match.sourceSubnet", refused: "Istio does not act on it",
-		instead: "write sourceLabels or sourceNamespace; who may call is an AuthorizationPolicy's to say, with ipBlocks"})
+	tcpFields = append(connectionFields("spec.tcp"), field{path: "spec.tcp.match.sourceSubnet", refused: "Istio ignores it too",
+		instead: "use sourceLabels or sourceNamespace; to restrict client addresses, use ipBlocks in an AuthorizationPolicy"})
 )
 
 func connectionFields(of string) []field {
 	return beneath([]string{of}, []field{
 		{path: "match.port", standard: "any", producer: allow, test: "translate testdata/targets.txtar"},
-		{path: "match.destinationSubnets", standard: "any", note: "of the virtual address that the mesh gives the host; not for gateways", test: "translate testdata/connections.txtar"},
-		{path: "match.gateways", standard: "those of the object", producer: allow, test: "translate testdata/egress.txtar"},
-		{path: "match.sourceNamespace", standard: "any", note: "callers for whom no match is left have no rule", test: "translate testdata/connections.txtar"},
-		{path: "match.sourceLabels", standard: "any", note: "those of the caller's WorkloadEntry or pod", test: "translate/build TestSources"},
+		{path: "match.destinationSubnets", standard: "any", note: "Matched against the host's virtual IP. Ignored at gateways.", test: "translate testdata/connections.txtar"},
+		{path: "match.gateways", standard: "`spec.gateways`", producer: allow, test: "translate testdata/egress.txtar"},
+		{path: "match.sourceNamespace", standard: "any", note: "A client for which no match remains uses the default route.", test: "translate testdata/connections.txtar"},
+		{path: "match.sourceLabels", standard: "any", note: "Labels of the client's pod or WorkloadEntry.", test: "translate/build TestSources"},
 		{path: "route.destination.host", producer: allow, test: "translate testdata/rules.txtar"},
 		{path: "route.destination.subset", standard: "all endpoints", producer: allow, test: "translate testdata/rules.txtar"},
-		{path: "route.destination.port.number", standard: "the port that was called, or the only one", producer: allow, test: "translate testdata/targets.txtar"},
+		{path: "route.destination.port.number", standard: "the requested port, or the only port", producer: allow, test: "translate testdata/targets.txtar"},
 		{path: "route.weight", standard: "1 for a single destination", producer: allow, test: "translate testdata/rules.txtar"},
 	})
 }
@@ -72,19 +72,19 @@ func (m *maker) tlsRoutes(r *istio.TLSRoute, i int) []rule.TCP {
 		return nil
 	}
 	if n := len(r.Match); n == 0 || n > maxMatches {
-		m.invalid(at("match"), "a route of tls needs 1 to %d matches, not %d", maxMatches, n)("name the server names that it is for, in match.sniHosts")
+		m.invalid(at("match"), "a tls route needs 1 to %d matches, not %d", maxMatches, n)("add a match with sniHosts")
 		return nil
 	}
 	var out []rule.TCP
 	for j, match := range r.Match {
 		one := m.connection(match, targets, at("match", j))
 		if n := len(match.GetSniHosts()); n == 0 || n > maxHosts {
-			m.invalid(at("match", j, "sniHosts"), "1 to %d server names have to be named, not %d", maxHosts, n)("\"*\" is any")
+			m.invalid(at("match", j, "sniHosts"), "sniHosts needs 1 to %d names, not %d", maxHosts, n)(`use "*" to match any SNI`)
 		}
 		for k, name := range match.GetSniHosts() {
 			lower := strings.ToLower(name)
 			if lower != "*" && !serverName(strings.TrimPrefix(lower, "*.")) {
-				m.invalid(at("match", j, "sniHosts", k), "%q is not a server name", name)("write a whole name, or *. and the end of one")
+				m.invalid(at("match", j, "sniHosts", k), "%q is not a valid SNI name", name)("use an exact name, or a wildcard such as *.example.com")
 			}
 			one.Names = append(one.Names, lower)
 		}
@@ -124,7 +124,7 @@ func (m *maker) connection(match connectionMatch, targets []rule.Target, at []an
 	for k, subnet := range match.GetDestinationSubnets() {
 		prefix, ok := subnetOf(subnet)
 		if !ok {
-			m.invalid(steps("destinationSubnets", k), "%q is neither an address nor a subnet", subnet)("for example 10.0.0.0/8")
+			m.invalid(steps("destinationSubnets", k), "%q is not an IP address or CIDR range", subnet)("for example 10.0.0.0/8")
 		}
 		out.To = append(out.To, prefix)
 	}

@@ -31,12 +31,12 @@ const (
 // corsFields are those of a VirtualService's corsPolicy. A producer has none of them: which pages may read what a cluster's
 // callers are answered is that cluster's to say.
 var corsFields = []field{
-	{path: "spec.http.corsPolicy.allowOrigins", matches: true, note: "exact `*` is any", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.allowOrigin", note: "whole values; allowOrigins wins", test: "config TestHTTPMistakes"},
+	{path: "spec.http.corsPolicy.allowOrigins", matches: true, note: "`exact: \"*\"` allows any origin.", test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.allowOrigin", note: "Exact values. `allowOrigins` takes precedence.", test: "config TestHTTPMistakes"},
 	{path: "spec.http.corsPolicy.allowMethods", test: "translate TestHTTPFields"},
 	{path: "spec.http.corsPolicy.allowHeaders", test: "translate TestHTTPFields"},
 	{path: "spec.http.corsPolicy.exposeHeaders", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.maxAge", note: "whole seconds", test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.maxAge", note: "Whole seconds.", test: "translate TestHTTPFields"},
 	{path: "spec.http.corsPolicy.allowCredentials", standard: "false", test: "translate TestHTTPFields"},
 	{path: "spec.http.corsPolicy.unmatchedPreflights", standard: "FORWARD", test: "translate TestHTTPFields"},
 }
@@ -65,20 +65,20 @@ func (m *maker) cors(c *istio.CorsPolicy, at []any) *rule.Filter {
 		}
 	}
 	if len(origins) > maxOrigins {
-		m.invalid(steps(field), "%d origins, %d at most", len(origins), maxOrigins)
+		m.invalid(steps(field), "%d origins exceed the limit of %d", len(origins), maxOrigins)
 		return nil
 	}
 	for i, origin := range origins {
 		s := m.stringMatch(origin, steps(field, i))
 		if exact, ok := s.GetMatchPattern().(*matcherv3.StringMatcher_Exact); s == nil || ok && exact.Exact == "" {
-			m.invalid(steps(field, i), "an origin has to be named")("for example exact: https://shop.example")
+			m.invalid(steps(field, i), "the origin is empty")("for example exact: https://shop.example")
 			continue
 		}
 		out.AllowOriginStringMatch = append(out.AllowOriginStringMatch, s)
 	}
 	if age := c.MaxAge; age != nil {
 		if d := age.AsDuration(); age.CheckValid() != nil || d < 0 || d > maxCORSAge || d%time.Second != 0 {
-			m.invalid(steps("maxAge"), "%v is not in whole seconds, or not in 0s..%v", d, maxCORSAge)
+			m.invalid(steps("maxAge"), "%v must be whole seconds in 0s..%v", d, maxCORSAge)
 		}
 		out.MaxAge = strconv.FormatInt(age.GetSeconds(), 10)
 	}
@@ -97,7 +97,7 @@ var corsMethods = []string{"*", "CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "
 func (m *maker) methods(methods []string, at []any) string {
 	for i, method := range methods {
 		if !slices.Contains(corsMethods, method) {
-			m.invalid(append(slices.Clone(at), i), "%q is not a method", method)("methods are %s", strings.Join(corsMethods, ", "))
+			m.invalid(append(slices.Clone(at), i), "%q is not an HTTP method", method)("supported methods: %s", strings.Join(corsMethods, ", "))
 			return ""
 		}
 	}
@@ -108,13 +108,13 @@ func (m *maker) methods(methods []string, at []any) string {
 func (m *maker) names(names []string, at []any) string {
 	for i, name := range names {
 		if !headerName(strings.ToLower(name)) {
-			m.invalid(append(slices.Clone(at), i), "%q is not the name of a header", name)
+			m.invalid(append(slices.Clone(at), i), "%q is not a valid header name", name)
 			return ""
 		}
 	}
 	joined := strings.Join(names, ",")
 	if len(joined) > maxHeaderValue {
-		m.invalid(at, "the names have %d bytes together, %d at most", len(joined), maxHeaderValue)
+		m.invalid(at, "the header names total %d bytes, the limit is %d", len(joined), maxHeaderValue)
 	}
 	return joined
 }

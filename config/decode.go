@@ -168,7 +168,7 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 		return r.at(n, o.ID().String()).add(code, "", path, format, args...)
 	}
 	if o.APIVersion == "" || o.Kind == "" {
-		report(mesh.CodeUnknownKind, "kind", "the document has no apiVersion or no kind")("every document starts with both, for example apiVersion: v1, kind: Service")
+		report(mesh.CodeUnknownKind, "kind", "the document has no apiVersion or no kind")("set both, for example apiVersion: v1 and kind: Service")
 		return kind{}, false
 	}
 	group, version, grouped := strings.Cut(o.APIVersion, "/")
@@ -183,14 +183,14 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	case ok && k.Group == group:
 		report(mesh.CodeUnknownKind, "apiVersion", "kind %s has no version %q", o.Kind, version)("use one of %s", strings.Join(k.Versions, ", "))
 	case !ok && othersKind(group, o.Kind):
-		r.at(doc.root, o.ID().String()).level(mesh.LevelWarning, mesh.CodeSkipped, "", "kind", "kind %s of %s is not configuration of a mesh: it was left out", o.Kind, o.APIVersion)(
-			"nothing has to be changed; Kubernetes takes it by kubectl apply")
+		r.at(doc.root, o.ID().String()).level(mesh.LevelWarning, mesh.CodeSkipped, "", "kind", "kind %s of %s is not mesh configuration and was skipped", o.Kind, o.APIVersion)(
+			"no change is needed; apply it with kubectl")
 	case slices.Contains(laterKinds[group], o.Kind):
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", instead(o.Kind, doc.root))
 	case ok:
-		report(mesh.CodeUnknownKind, "apiVersion", "kind %s is not of group %q", o.Kind, group)("write apiVersion: %s", k.APIVersion())
+		report(mesh.CodeUnknownKind, "apiVersion", "kind %s is not in API group %q", o.Kind, group)("set apiVersion: %s", k.APIVersion())
 	default:
-		fix := report(mesh.CodeUnknownKind, "kind", "there is no kind %s in %q", o.Kind, o.APIVersion)
+		fix := report(mesh.CodeUnknownKind, "kind", "unknown kind %s in %q", o.Kind, o.APIVersion)
 		var names []string
 		for n := range all {
 			names = append(names, n)
@@ -199,7 +199,7 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 		if like := nearest.Of(o.Kind, names, 1); len(like) > 0 {
 			fix("did you mean %s?", like[0])
 		} else {
-			fix("kinds: %s", strings.Join(names, ", "))
+			fix("supported kinds: %s", strings.Join(names, ", "))
 		}
 	}
 	return kind{}, false
@@ -209,11 +209,11 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 func instead(kind string, root *yaml.Node) string {
 	switch {
 	case kind == "WorkloadGroup":
-		return "leave the object out: it is a template for machines that register themselves, and here isthmus workload run says what is in it"
+		return "remove the object: Isthmus does not auto-register VMs; in the demo, isthmus workload run registers a process"
 	case kind == "EnvoyFilter" && limitsRequests(root):
-		return "write a RateLimit (apiVersion: isthmus.dev/v1alpha1): its limits say how many requests pass, and shared names the server that counts for all"
+		return "use a RateLimit (apiVersion: isthmus.dev/v1alpha1): limits sets local rate limits, and shared adds a global rate limit server"
 	}
-	return "leave the object out: it would have no effect"
+	return "remove the object: it would have no effect"
 }
 
 // limitsRequests tells whether an EnvoyFilter is about rate limits: it adds one of Envoy's two filters for them, or what they count.
@@ -241,7 +241,7 @@ func (m *maker) encode() bool {
 	}
 	whole, err := json.Marshal(object)
 	if err != nil || len(whole) > MaxObject {
-		m.problem(m.root, "", "the object has %d bytes as JSON, %d at most", len(whole), MaxObject)
+		m.problem(m.root, "", "the object is %d bytes as JSON, the limit is %d", len(whole), MaxObject)
 		return false
 	}
 	m.whole = whole
@@ -313,7 +313,7 @@ func secondsFor(s schema, n *yaml.Node) *yaml.Node {
 func (m *maker) checkName() bool {
 	meta := child(m.root, "metadata")
 	if meta == nil || meta.Kind != yaml.MappingNode {
-		m.problem(m.root, "metadata", "the object has no metadata with a name")
+		m.problem(m.root, "metadata", "the object has no metadata.name")
 	} else if !mesh.IsSubdomain(m.item.Name) {
 		m.problem(meta, "metadata.name", "name %q is not a DNS-1123 name (a-z, 0-9, '-' and '.')", m.item.Name)
 	} else if !mesh.IsLabel(m.item.Namespace) {

@@ -16,8 +16,8 @@ import (
 
 // delegateFields name another VirtualService, whose http rules stand in the place of one.
 var delegateFields = []field{
-	{path: "spec.http.delegate.name", note: "a VirtualService without hosts, which cannot delegate in turn; its matches have to be within this rule's", test: "config TestDelegated"},
-	{path: "spec.http.delegate.namespace", standard: "the object's own", test: "config TestDelegated"},
+	{path: "spec.http.delegate.name", note: "A VirtualService without hosts. It cannot delegate further, and its matches must be a subset of this route's.", test: "config TestDelegated"},
+	{path: "spec.http.delegate.namespace", standard: "the VirtualService's namespace", test: "config TestDelegated"},
 }
 
 // delegate notes to whom a rule is left. Its other fields are for the rules that say nothing of them, so they are checked here.
@@ -29,11 +29,11 @@ func (m *maker) delegate(t *rule.Traffic, r *istio.HTTPRoute, i int) {
 	}
 	switch {
 	case len(t.Hosts) == 0:
-		m.invalid(at("delegate"), "a VirtualService without hosts is there to be delegated to, and cannot delegate in turn: that would have no end")("write the rules here, or name hosts")
+		m.invalid(at("delegate"), "a VirtualService without hosts is a delegate, and cannot delegate further")("define the routes here, or set hosts")
 	case len(r.Route) > 0 || r.Redirect != nil || r.DirectResponse != nil:
-		m.invalid(at("delegate"), "a rule that is left to another has neither route nor redirect nor directResponse")("keep one of the two")
+		m.invalid(at("delegate"), "delegate cannot be combined with route, redirect or directResponse")("remove one of the two")
 	case to.Name == "" || !mesh.IsLabel(to.Namespace):
-		m.invalid(at("delegate"), "%q in namespace %q is no VirtualService", to.Name, to.Namespace)
+		m.invalid(at("delegate"), "delegate %q in namespace %q is not a valid VirtualService reference", to.Name, to.Namespace)
 	default:
 		alone := proto.CloneOf(r)
 		alone.Delegate, alone.Route = nil, []*istio.HTTPRouteDestination{{Destination: &istio.Destination{Host: string(t.Hosts[0])}}}
@@ -81,15 +81,15 @@ func Delegated(t *rule.Traffic, find func(mesh.ObjectName) *rule.Traffic) (*rule
 		left = left[1:]
 		lost := func(format string, args ...any) {
 			place{r: r, object: t.Object.String()}.level(mesh.LevelWarning, mesh.CodeNoDelegate, "", fmt.Sprintf("spec.http[%d].delegate", i), format, args...)(
-				"requests go on to the next rule")
+				"correct the delegate; until then, requests fall through to the next route")
 		}
 		to := find(name)
 		switch {
 		case to == nil:
-			lost("there is no %s", name)
+			lost("%s does not exist", name)
 			continue
 		case len(to.Hosts) > 0:
-			lost("%s has hosts of its own: only one without can be delegated to", name)
+			lost("%s has hosts, but a delegate must have none", name)
 			continue
 		}
 		theirs := sourceOf(to, r)
@@ -97,13 +97,13 @@ func Delegated(t *rule.Traffic, find func(mesh.ObjectName) *rule.Traffic) (*rule
 			if one := within(route, own, t.Object.Namespace); one != nil {
 				put(theirs, one, j)
 			} else {
-				lost("spec.http[%d] of %s matches requests that this rule does not: it is left out", j, name)
+				lost("spec.http[%d] of %s is ignored: it matches requests that the delegating route does not", j, name)
 			}
 		}
 	}
 	m.item, m.root = root.item, root.root
 	if len(out.HTTP) > maxHTTPRoutes {
-		m.invalid([]any{"spec", "http"}, "with those that it delegates to there are %d rules, %d at most", len(out.HTTP), maxHTTPRoutes)
+		m.invalid([]any{"spec", "http"}, "%d routes, including delegated ones, exceed the limit of %d", len(out.HTTP), maxHTTPRoutes)
 	}
 	if m.repeated(&out); m.bad {
 		out.HTTP = nil // what is wrong is said; Envoy would refuse more than this

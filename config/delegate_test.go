@@ -47,11 +47,11 @@ func TestDelegated(t *testing.T) {
 		}
 	}
 	for spec, want := range map[string]string{
-		`{hosts: [a], http: [{delegate: {name: d}, route: [{destination: {host: a}}]}]}`: "neither route nor redirect",
-		`{http: [{delegate: {name: d}}]}`:                                                "would have no end",
+		`{hosts: [a], http: [{delegate: {name: d}, route: [{destination: {host: a}}]}]}`: "cannot be combined with route, redirect",
+		`{http: [{delegate: {name: d}}]}`:                                                "cannot delegate further",
 		`{hosts: [a], http: [{delegate: {name: d}, timeout: 1us}]}`:                      "duration",
-		`{hosts: [a], http: [{delegate: {namespace: d}}]}`:                               "is no VirtualService",
-		`{tcp: [{route: [{destination: {host: a}}]}]}`:                                   "hosts have to be named",
+		`{hosts: [a], http: [{delegate: {namespace: d}}]}`:                               "not a valid VirtualService reference",
+		`{tcp: [{route: [{destination: {host: a}}]}]}`:                                   "needs 1 to 32 hosts",
 	} {
 		_, findings := Decode([]File{{Name: "r.yaml", Data: []byte("apiVersion: networking.istio.io/v1\nkind: VirtualService\nmetadata: {name: r}\nspec: " + spec + "\n")}}, "")
 		if !HasError(findings) || !strings.Contains(findings[0].Message, want) {

@@ -24,35 +24,35 @@ const maxSubsets = 128
 // destinationRuleFields says what is done with each field of networking.istio.io DestinationRule. Sidecars speak HTTP/2 and
 // mTLS to each other whatever a rule says, and errors of the connection are always counted apart from answers.
 var destinationRuleFields = fieldTable([]field{
-	{path: "spec.host", producer: allow, note: "a service of the mesh, by either name", test: "rule TestWhoseRuleWins"},
-	{path: "spec.exportTo", standard: "defaultDestinationRuleExportTo of MeshSettings", producer: allow, note: audienceNote, test: "rule TestAudience"},
-	{path: "spec.workloadSelector.matchLabels", note: "workloads of the rule's namespace, for whose calls it stands in place of all others; gateways follow rules without one", test: "translate/build TestSelected"},
+	{path: "spec.host", producer: allow, note: "A service, by its `cluster.local` or `clusterset.local` name, or a ServiceEntry host.", test: "rule TestWhoseRuleWins"},
+	{path: "spec.exportTo", standard: "`defaultDestinationRuleExportTo` of MeshSettings", producer: allow, note: audienceNote, test: "rule TestAudience"},
+	{path: "spec.workloadSelector.matchLabels", note: "Selects client workloads in the DestinationRule's namespace. For them it replaces all other DestinationRules for the host. Gateways use only DestinationRules without a selector.", test: "translate/build TestSelected"},
 	{path: "spec.subsets.name", producer: allow, test: "translate testdata/canary.txtar"},
-	{path: "spec.subsets.labels", producer: allow, note: "and where an endpoint is: topology.kubernetes.io/region and /zone, topology.istio.io/cluster and /network (not for a producer)",
+	{path: "spec.subsets.labels", producer: allow, note: "Also accepts `topology.kubernetes.io/region`, `topology.kubernetes.io/zone`, `topology.istio.io/cluster` and `topology.istio.io/network`. Importing clusters ignore a subset that uses one of these.",
 		test: "translate TestTopologySubsets"},
 }, beneath([]string{"spec.trafficPolicy", "spec.subsets.trafficPolicy"}, slices.Concat(policyFields, []field{
-	{path: "retryBudget.percent", standard: "20", producer: leave, note: "of the requests under way, in place of maxRetries: those of failed connections count too", test: "config TestPolicyValues"},
+	{path: "retryBudget.percent", standard: "20", producer: leave, note: "Percentage of active requests that may be retries. Replaces `maxRetries`, and also limits retries of failed connections.", test: "config TestPolicyValues"},
 	{path: "retryBudget.minRetryConcurrency", standard: "3", producer: leave, test: "config TestPolicyValues"},
 	{path: "retryBudget.budgetInterval", standard: "0", producer: leave, test: "config TestPolicyValues"},
-	{path: "proxyProtocol.version", values: []string{"V1", "V2"}, standard: "V1", producer: leave, note: "for hosts outside of the mesh", test: "translate testdata/outside-tls.txtar"},
-	{path: "tunnel.targetHost", producer: leave, note: "connections to TCP ports go through the host, a proxy, to this one", test: "translate testdata/outside-tls.txtar"},
+	{path: "proxyProtocol.version", values: []string{"V1", "V2"}, standard: "V1", producer: leave, note: "Only for external services.", test: "translate testdata/outside-tls.txtar"},
+	{path: "tunnel.targetHost", producer: leave, note: "Connections to TCP ports are tunnelled to this host. The DestinationRule's host acts as the proxy.", test: "translate testdata/outside-tls.txtar"},
 	{path: "tunnel.targetPort", producer: leave, test: "translate testdata/outside-tls.txtar"},
-	{path: "tunnel.protocol", standard: "CONNECT", producer: leave, note: "CONNECT or POST, in HTTP/1.1", test: "translate testdata/outside-tls.txtar"},
-	{path: "portLevelSettings.port.number", producer: allow, note: "what is said for a port stands in place of all that is said for the host, or for the subset", test: "translate testdata/policies.txtar"},
+	{path: "tunnel.protocol", standard: "CONNECT", producer: leave, note: "CONNECT or POST, over HTTP/1.1.", test: "translate testdata/outside-tls.txtar"},
+	{path: "portLevelSettings.port.number", producer: allow, note: "Port settings replace all settings of the host or subset; they are not merged.", test: "translate testdata/policies.txtar"},
 }, beneath([]string{"portLevelSettings"}, policyFields))))
 
 // policyFields are what a rule says of connections, for a host, a subset or a port.
 var policyFields = slices.Concat(poolFields, []field{
-	{path: "outlierDetection.consecutive5xxErrors", standard: "5", producer: allow, note: "counts answers alone", test: "config TestPolicyValues"},
-	{path: "outlierDetection.consecutiveGatewayErrors", standard: "0 (off)", producer: allow, note: "counts answers alone", test: "config TestPolicyValues"},
-	{path: "outlierDetection.outlierDetectionHttpErrorCodes", standard: "500 to 599", producer: allow, note: "what counts as an error", test: "config TestPolicyValues"},
+	{path: "outlierDetection.consecutive5xxErrors", standard: "5", producer: allow, note: "Counts only responses, not connection failures.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.consecutiveGatewayErrors", standard: "0 (off)", producer: allow, note: "Counts only responses, not connection failures.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.outlierDetectionHttpErrorCodes", standard: "500 to 599", producer: allow, note: "The status codes that count as errors.", test: "config TestPolicyValues"},
 	{path: "outlierDetection.consecutiveLocalOriginFailures", standard: "5", ours: "4 for HTTP, 1 for TCP", producer: allow, test: "config TestPolicyValues"},
 	{path: "outlierDetection.splitExternalLocalOriginErrors", values: []string{"true"}, standard: "false", ours: "true", producer: allow, test: "config TestSupportedFieldsExist"},
-	{path: "outlierDetection.interval", standard: "10s", ours: "1s without a rule", producer: allow, note: "a producer: 100 ms to 1 min", test: "config TestPolicyValues"},
-	{path: "outlierDetection.baseEjectionTime", standard: "30s", ours: "1s without a rule", producer: allow, note: "a producer: at most 5 min", test: "config TestPolicyValues"},
-	{path: "outlierDetection.maxEjectionPercent", standard: "10", ours: "100 without a rule", producer: allow, test: "config TestPolicyValues"},
-	{path: "outlierDetection.consecutiveErrors", refused: "Istio does not act on it any more", instead: "write consecutive5xxErrors, or consecutiveGatewayErrors for 502, 503 and 504 alone"},
-	{path: "outlierDetection.minHealthPercent", standard: "0", ours: "1 without a rule", producer: allow, test: "config TestPolicyValues"},
+	{path: "outlierDetection.interval", standard: "10s", ours: "1s without `outlierDetection`", producer: allow, note: "Importing clusters clamp it to 100 ms–1 min.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.baseEjectionTime", standard: "30s", ours: "1s without `outlierDetection`", producer: allow, note: "Importing clusters clamp it to 100 ms–5 min.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.maxEjectionPercent", standard: "10", ours: "100 without `outlierDetection`", producer: allow, test: "config TestPolicyValues"},
+	{path: "outlierDetection.consecutiveErrors", refused: "it is deprecated, and Istio ignores it too", instead: "use consecutive5xxErrors, or consecutiveGatewayErrors for only 502, 503 and 504"},
+	{path: "outlierDetection.minHealthPercent", standard: "0", ours: "1 without `outlierDetection`", producer: allow, test: "config TestPolicyValues"},
 }, balanceFields, clientTLSFields)
 
 // lowerDestinationRule makes the policy of one DestinationRule.
@@ -71,7 +71,7 @@ func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
 	for i, s := range spec.Subsets {
 		at := []any{"spec", "subsets", i}
 		if s.GetName() == "" || !subsetName(s.GetName()) || names[s.GetName()] {
-			m.invalid(append(slices.Clone(at), "name"), "subset name %q is empty, not a name, or there twice", s.GetName())
+			m.invalid(append(slices.Clone(at), "name"), "subset name %q is empty, invalid or duplicated", s.GetName())
 		}
 		names[s.GetName()] = true
 		p.Subsets = append(p.Subsets, rule.Subset{
@@ -121,7 +121,7 @@ func (m *maker) policy(p, below *istio.TrafficPolicy, at []any) rule.Settings {
 	for i, port := range p.PortLevelSettings {
 		number := port.GetPort().GetNumber()
 		if own[number] || number < 1 || number > 65535 {
-			m.invalid(steps("portLevelSettings", i, "port", "number"), "port %d is not in 1..65535, or there twice", number)
+			m.invalid(steps("portLevelSettings", i, "port", "number"), "port %d is duplicated or not in 1..65535", number)
 		}
 		own[number], ports[number] = true, m.policy(ofPort(port), nil, steps("portLevelSettings", i))
 	}
@@ -135,7 +135,7 @@ func (m *maker) policy(p, below *istio.TrafficPolicy, at []any) rule.Settings {
 func (m *maker) callers(spec *istio.DestinationRule) map[string]string {
 	labels := spec.GetWorkloadSelector().GetMatchLabels()
 	if spec.WorkloadSelector != nil && len(labels) == 0 {
-		m.invalid([]any{"spec", "workloadSelector"}, "it has no labels")("write matchLabels, or leave it out for all workloads")
+		m.invalid([]any{"spec", "workloadSelector"}, "workloadSelector has no labels")("set matchLabels, or remove workloadSelector to select all workloads")
 	}
 	return m.selected(labels, "spec", "workloadSelector", "matchLabels")
 }
@@ -147,7 +147,7 @@ func (m *maker) tunnel(t *istio.TrafficPolicy_TunnelSettings, at []any) *rule.Pa
 	}
 	steps := func(s string) []any { return append(slices.Clone(at), s) }
 	if _, err := netip.ParseAddr(t.TargetHost); err != nil && !isHostName(t.TargetHost) {
-		m.invalid(steps("targetHost"), "%q is neither the full name of a host nor an address", t.TargetHost)
+		m.invalid(steps("targetHost"), "%q is not a fully qualified host name or an IP address", t.TargetHost)
 	}
 	if t.TargetPort == 0 || t.TargetPort > 65535 {
 		m.invalid(steps("targetPort"), "port %d is not in 1..65535", t.TargetPort)
@@ -213,9 +213,9 @@ func (m *maker) ejection(o *istio.OutlierDetection, at []any) *rule.Part {
 			part.TCP = encoded
 		}
 	}
-	m.info(mesh.CodeSharedKnob, at, "endpoints that cannot be reached are left out as slowly, and as few, as those ejected for their answers: "+
-		"at most %d %% of them, looked at every %v, for %v (Envoy has one setting for both)", most.Value, interval, base)(
-		"requests leave such an endpoint by retries meanwhile; set interval, baseEjectionTime and maxEjectionPercent to have it left out sooner")
+	m.info(mesh.CodeSharedKnob, at, "Envoy has one outlier detection setting for error responses and connection failures, so these values also apply to "+
+		"unreachable endpoints: at most %d %% are ejected, checked every %v, for %v", most.Value, interval, base)(
+		"retries avoid unreachable endpoints in the meantime; to eject them sooner, tune interval, baseEjectionTime and maxEjectionPercent")
 	return part
 }
 

@@ -61,7 +61,7 @@ func documents(f File, r *report) []document {
 
 func (d *reader) unreadable(line int, format string, args ...any) {
 	d.r.begin(d.file)
-	d.r.at(&yaml.Node{Line: line}, "").add(mesh.CodeUnreadable, "", "", format, args...)("correct the file near this line; isthmus analyze FILE checks it without applying anything")
+	d.r.at(&yaml.Node{Line: line}, "").add(mesh.CodeUnreadable, "", "", format, args...)("correct the file near this line; to check it without applying it, run: isthmus analyze FILE")
 }
 
 // split cuts a file at the lines that begin and end documents, and gives the parts with the number of lines before each. Nothing
@@ -123,7 +123,7 @@ func (d *reader) read(text []byte, before int) bool {
 			return true
 		}
 		if d.parsed++; d.parsed > MaxDocuments {
-			d.unreadable(before+max(1, n.Line), "more than %d documents", MaxDocuments)
+			d.unreadable(before+max(1, n.Line), "more than %d documents; split the input into several files", MaxDocuments)
 			return false
 		}
 		if err != nil {
@@ -136,7 +136,7 @@ func (d *reader) read(text []byte, before int) bool {
 		}
 		root, err := d.document(n.Content[0], before, 0)
 		if err == nil && root.Kind != yaml.MappingNode {
-			err = fmt.Errorf("a document has to be a mapping (apiVersion, kind, metadata, spec)")
+			err = fmt.Errorf("a document must be a mapping (apiVersion, kind, metadata, spec)")
 		}
 		if err != nil {
 			d.unreadable(before+n.Content[0].Line, "%v", err)
@@ -241,7 +241,7 @@ type copier struct {
 func (c copier) resolve(n *yaml.Node, depth int, repeated bool) (*yaml.Node, error) {
 	if repeated {
 		if *c.copies--; *c.copies < 0 {
-			return nil, fmt.Errorf("aliases (*name) repeat more than %d values", maxCopies)
+			return nil, fmt.Errorf("YAML aliases (*name) expand to more than %d values", maxCopies)
 		}
 	} else if *c.nodes--; *c.nodes < 0 {
 		return nil, fmt.Errorf("the documents have more than %d values", maxNodes)
@@ -269,7 +269,7 @@ func (c copier) resolve(n *yaml.Node, depth int, repeated bool) (*yaml.Node, err
 			case r.Tag == "!!merge":
 				return nil, fmt.Errorf("line %d: merge keys (<<) are not supported", r.Line)
 			case r.Kind != yaml.ScalarNode:
-				return nil, fmt.Errorf("line %d: a key has to be a string", r.Line)
+				return nil, fmt.Errorf("line %d: a key must be a string", r.Line)
 			case keys[r.Value]:
 				return nil, fmt.Errorf("line %d: key %q appears twice", r.Line, r.Value)
 			}
@@ -313,7 +313,7 @@ func toJSON(n *yaml.Node) (any, error) {
 			return nil, fmt.Errorf("line %d: %w", n.Line, err)
 		}
 		if f, ok := v.(float64); ok && (math.IsInf(f, 0) || math.IsNaN(f)) {
-			return nil, fmt.Errorf("line %d: %q is not a number JSON has", n.Line, n.Value)
+			return nil, fmt.Errorf("line %d: %q is not a valid JSON number", n.Line, n.Value)
 		}
 		if _, ok := v.(int); ok && n.Tag == "!!int" && json.Valid([]byte(n.Value)) {
 			return json.Number(n.Value), nil

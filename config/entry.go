@@ -38,7 +38,7 @@ func (e *entry) workload(name mesh.WorkloadName) (w *mesh.Workload, faults []fau
 	}
 	addr, err := netip.ParseAddr(e.address)
 	if err != nil || !addr.Is4() || addr.IsUnspecified() || addr.IsLoopback() || addr.IsMulticast() {
-		wrong(fmt.Sprintf("address %q is not a workload's IPv4 address", e.address), "spec", "address")
+		wrong(fmt.Sprintf("address %q is not a valid IPv4 address for a workload", e.address), "spec", "address")
 	}
 	w.Address = addr
 	for port, n := range e.ports {

@@ -24,12 +24,12 @@ const faultFilter = "envoy.filters.http.fault"
 var faultFields = []field{
 	{path: "spec.http.fault.delay.fixedDelay", test: "translate TestFault"},
 	{path: "spec.http.fault.delay.percentage.value", standard: "0", test: "config TestFaults"},
-	{path: "spec.http.fault.delay.percent", standard: "0", note: "percentage wins", test: "config TestFaults"},
+	{path: "spec.http.fault.delay.percent", standard: "0", note: "`percentage` takes precedence.", test: "config TestFaults"},
 	{path: "spec.http.fault.abort.httpStatus", test: "translate TestFault"},
-	{path: "spec.http.fault.abort.grpcStatus", note: "a name of google.rpc.Code", test: "config TestFaults"},
+	{path: "spec.http.fault.abort.grpcStatus", note: "A `google.rpc.Code` name, such as UNAVAILABLE.", test: "config TestFaults"},
 	{path: "spec.http.fault.abort.percentage.value", standard: "0", test: "config TestFaults"},
-	{path: "spec.http.fault.delay.exponentialDelay", refused: "Istio does not act on it", instead: "write fixedDelay"},
-	{path: "spec.http.fault.abort.http2Error", refused: "Istio does not act on it", instead: "write httpStatus or grpcStatus"},
+	{path: "spec.http.fault.delay.exponentialDelay", refused: "Istio ignores it too", instead: "use fixedDelay"},
+	{path: "spec.http.fault.abort.http2Error", refused: "Istio ignores it too", instead: "use httpStatus or grpcStatus"},
 }
 
 // fault is the injection of a rule; nil where it asks for none.
@@ -64,7 +64,7 @@ func (m *maker) fault(f *istio.HTTPFaultInjection, at []any) *rule.Filter {
 		case *istio.HTTPFaultInjection_Abort_GrpcStatus:
 			code, ok := grpcCodes[e.GrpcStatus]
 			if !ok {
-				m.invalid(steps("abort", "grpcStatus"), "%q is no status of gRPC", e.GrpcStatus)("names are those of google.rpc.Code, for example UNAVAILABLE")
+				m.invalid(steps("abort", "grpcStatus"), "%q is not a gRPC status", e.GrpcStatus)("use a google.rpc.Code name, for example UNAVAILABLE")
 			}
 			out.Abort.ErrorType = &faultv3.FaultAbort_GrpcStatus{GrpcStatus: code}
 		default:

@@ -25,7 +25,7 @@ func (r *report) full() bool {
 		return false
 	}
 	last := &r.findings[len(r.findings)-1]
-	last.Message, last.Fix = "too much is wrong here: what else there is was not looked at, or is not shown", "correct what is shown first"
+	last.Message, last.Fix = "too many errors in this object: the rest are not shown", "correct the errors shown, then try again"
 	return true
 }
 

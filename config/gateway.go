@@ -25,44 +25,44 @@ const (
 
 // gatewayFields says what is done with each field of networking.istio.io Gateway.
 var gatewayFields = fieldTable([]field{
-	{path: "spec.selector", standard: "all", note: "labels of ingress gateways, whatever namespace the Gateway is in; istio: ingressgateway and istio: ingress select the same gateways, likewise for egress", test: "translate testdata/ingress.txtar"},
-	{path: "spec.servers.name", note: "for people", test: "config TestGateway"},
-	{path: "spec.servers.port.number", note: "where the gateway listens; one port is for clear text or for TLS", test: "translate testdata/ingress.txtar"},
-	{path: "spec.servers.port.name", note: "for people", test: "config TestGateway"},
-	{path: "spec.servers.port.protocol", note: "requests: HTTP, HTTP2 and GRPC in clear text, HTTPS, by HTTP/3 too where a Service leads UDP to the port; connections: TCP, MONGO, and TLS; GRPC-WEB is refused for now", test: "config TestGateway"},
-	{path: "spec.servers.port.targetPort", refused: "Istio does not act on it: a gateway listens on number", instead: "write number alone"},
-	{path: "spec.servers.bind", standard: "all addresses", note: "an IPv4 address of the gateway's machine", test: "translate TestWays"},
-	{path: "spec.servers.defaultEndpoint", refused: "Istio does not act on it", instead: "write a VirtualService for the hosts that names the destination"},
-	{path: "spec.servers.hosts", note: "NAMESPACE/HOST limits the VirtualServices to those of a namespace, ./HOST to the Gateway's own; of several Gateways the oldest has a port or host, see [namespaces](namespaces.md)", test: "translate testdata/ingress.txtar"},
+	{path: "spec.selector", standard: "all", note: "Labels of the gateways, in whichever namespace the Gateway is. `istio: ingressgateway` and `istio: ingress` select the same gateways, as do `istio: egressgateway` and `istio: egress`.", test: "translate testdata/ingress.txtar"},
+	{path: "spec.servers.name", note: "Informational.", test: "config TestGateway"},
+	{path: "spec.servers.port.number", note: "The port that the gateway listens on. A port serves either plaintext or TLS.", test: "translate testdata/ingress.txtar"},
+	{path: "spec.servers.port.name", note: "Informational.", test: "config TestGateway"},
+	{path: "spec.servers.port.protocol", note: "Routed per request: HTTP, HTTP2, GRPC (all plaintext) and HTTPS. HTTPS also serves HTTP/3 if a Service exposes the port over UDP. Routed per connection: TCP, MONGO and TLS. GRPC-WEB is not supported.", test: "config TestGateway"},
+	{path: "spec.servers.port.targetPort", refused: "Istio ignores it too; the gateway listens on port.number", instead: "set only port.number"},
+	{path: "spec.servers.bind", standard: "all addresses", note: "An IPv4 address of the gateway's host.", test: "translate TestWays"},
+	{path: "spec.servers.defaultEndpoint", refused: "Istio ignores it too", instead: "set the destination in a VirtualService for these hosts"},
+	{path: "spec.servers.hosts", note: "`NAMESPACE/HOST` accepts only VirtualServices from that namespace, and `./HOST` only those from the Gateway's. If Gateways claim the same port or host, the oldest wins; see [namespaces](namespaces.md).", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.httpsRedirect", standard: "false", test: "translate testdata/ingress.txtar"},
-	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH", ours: "has to be said",
-		note: "SIMPLE, MUTUAL, OPTIONAL_MUTUAL; PASSTHROUGH is for the tls routes of VirtualServices, by server name, ISTIO_MUTUAL for callers of the mesh alone; AUTO_PASSTHROUGH is refused: gateways between clusters do it by themselves",
+	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH", ours: "required",
+		note: "SIMPLE, MUTUAL and OPTIONAL_MUTUAL terminate TLS. PASSTHROUGH routes by SNI with the `tls` routes of VirtualServices. ISTIO_MUTUAL accepts only mesh workloads. AUTO_PASSTHROUGH is rejected, because east-west gateways are configured automatically.",
 		test: "translate testdata/egress.txtar"},
-	{path: "spec.servers.tls.credentialName", note: "made by `isthmus secret create tls`, in the gateway's namespace", test: "translate testdata/ingress.txtar"},
-	{path: "spec.servers.tls.credentialNames", note: "two at most: one RSA, one ECDSA", test: "config TestGateway"},
-	{path: "spec.servers.tls.caCertCredentialName", standard: "credentialName", note: "whose authorities verify clients", test: "config TestGateway"},
+	{path: "spec.servers.tls.credentialName", note: "A secret in the gateway's namespace, created with `isthmus secret create tls`.", test: "translate testdata/ingress.txtar"},
+	{path: "spec.servers.tls.credentialNames", note: "At most two: one RSA and one ECDSA certificate.", test: "config TestGateway"},
+	{path: "spec.servers.tls.caCertCredentialName", standard: "credentialName", note: "The secret whose CAs verify client certificates.", test: "config TestGateway"},
 	{path: "spec.servers.tls.subjectAltNames", standard: "any", test: "config TestGateway"},
 	{path: "spec.servers.tls.verifyCertificateSpki", standard: "any", test: "config TestGateway"},
 	{path: "spec.servers.tls.verifyCertificateHash", standard: "any", test: "config TestGateway"},
 	{path: "spec.servers.tls.minProtocolVersion", standard: "TLSV1_2", test: "config TestGateway"},
 	{path: "spec.servers.tls.maxProtocolVersion", standard: "TLSV1_3", test: "config TestGateway"},
-	{path: "spec.servers.tls.cipherSuites", standard: "Envoy's", note: "of TLS 1.2 and before", test: "config TestGateway"},
-	{path: "spec.servers.tls.serverCertificate", refused: gatewayFiles, instead: "isthmus secret create tls NAME --cert FILE --key FILE, and credentialName: NAME"},
-	{path: "spec.servers.tls.privateKey", refused: gatewayFiles, instead: "isthmus secret create tls NAME --cert FILE --key FILE, and credentialName: NAME"},
-	{path: "spec.servers.tls.tlsCertificates", refused: gatewayFiles, instead: "keep each by isthmus secret create tls, and name them in credentialNames"},
-	{path: "spec.servers.tls.caCertificates", refused: gatewayFiles, instead: "isthmus secret create tls NAME --cert FILE --key FILE --ca FILE"},
-	{path: "spec.servers.tls.insecureSkipVerify", refused: "services are not told of certificates of clients, so that none could look at one that the gateway has not verified",
-		instead: "write mode: OPTIONAL_MUTUAL to let in clients without a certificate, or SIMPLE to ask nobody for one"},
+	{path: "spec.servers.tls.cipherSuites", standard: "Envoy's", note: "Applies to TLS 1.2 and earlier.", test: "config TestGateway"},
+	{path: "spec.servers.tls.serverCertificate", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE`, then set credentialName: NAME"},
+	{path: "spec.servers.tls.privateKey", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE`, then set credentialName: NAME"},
+	{path: "spec.servers.tls.tlsCertificates", refused: gatewayFiles, instead: "store each certificate with `isthmus secret create tls`, and list them in credentialNames"},
+	{path: "spec.servers.tls.caCertificates", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE --ca FILE`, then set credentialName: NAME"},
+	{path: "spec.servers.tls.insecureSkipVerify", refused: "the gateway does not forward client certificates, so no service could verify one later",
+		instead: "set mode: OPTIONAL_MUTUAL to allow clients without a certificate, or SIMPLE to request none"},
 })
 
 // gatewayFiles is why certificates are not named by their files.
-const gatewayFiles = "gateways read no files: the control plane keeps what they show, and replaces it without a lost connection"
+const gatewayFiles = "gateways do not read certificate files; the control plane delivers certificates and rotates them without dropping connections"
 
 // lowerGateway makes the servers of one Gateway.
 func lowerGateway(m *maker, spec *istio.Gateway) *rule.Object {
 	l := &rule.Listen{Origin: m.origin(), Since: m.item.Created, Labels: m.selected(spec.Selector, "spec", "selector")}
 	if n := len(spec.Servers); n == 0 || n > maxServers {
-		m.invalid([]any{"spec", "servers"}, "a Gateway has 1 to %d servers, not %d", maxServers, n)
+		m.invalid([]any{"spec", "servers"}, "a Gateway needs 1 to %d servers, not %d", maxServers, n)
 		return nil
 	}
 	for i, s := range spec.Servers {
@@ -78,7 +78,7 @@ func (m *maker) entrance(s *istio.Server, i int) rule.Server {
 		m.invalid(at("port", "number"), "port %d is not in 1..65535", out.Port)
 	}
 	if n := len(s.GetHosts()); n == 0 || n > maxServerHosts {
-		m.invalid(at("hosts"), "a server has 1 to %d hosts, not %d", maxServerHosts, n)("* is every host")
+		m.invalid(at("hosts"), "a server needs 1 to %d hosts, not %d", maxServerHosts, n)("use * to match every host")
 	}
 	for j, host := range s.GetHosts() {
 		namespace, name, scoped := strings.Cut(host, "/")
@@ -90,7 +90,7 @@ func (m *maker) entrance(s *istio.Server, i int) rule.Server {
 		case namespace == ".":
 			namespace = m.item.Namespace
 		case !mesh.IsLabel(namespace):
-			m.invalid(at("hosts", j), "%q is not the name of a namespace", namespace)
+			m.invalid(at("hosts", j), "%q is not a valid namespace name", namespace)
 		}
 		if m.outside(name, at("hosts", j)...) {
 			out.Hosts = append(out.Hosts, rule.Pattern{Namespace: namespace, Host: mesh.Host(name)})
@@ -100,7 +100,7 @@ func (m *maker) entrance(s *istio.Server, i int) rule.Server {
 	switch protocol := strings.ToUpper(s.GetPort().GetProtocol()); protocol {
 	case "HTTP", "HTTP2", "GRPC":
 		if mode := s.GetTls().GetMode(); mode != istio.ServerTLSSettings_PASSTHROUGH {
-			m.invalid(at("tls", "mode"), "port %d is %s, which is clear text, and mode is %s", out.Port, protocol, mode)("write protocol: HTTPS")
+			m.invalid(at("tls", "mode"), "port %d uses the plaintext protocol %s, but tls.mode is %s", out.Port, protocol, mode)("set protocol: HTTPS")
 		}
 	case "TCP", "MONGO":
 		if out.Whole = true; s.Tls != nil {
@@ -110,9 +110,9 @@ func (m *maker) entrance(s *istio.Server, i int) rule.Server {
 		out.Whole = protocol == "TLS"
 		m.encrypted(s, &out, at)
 	case "":
-		m.invalid(at("port", "protocol"), "the protocol of port %d is missing", out.Port)("write HTTP, HTTPS, TLS or TCP")
+		m.invalid(at("port", "protocol"), "the protocol of port %d is missing", out.Port)("use HTTP, HTTPS, TLS or TCP")
 	default:
-		m.unsupported(at("port", "protocol"), "a gateway does not take %s from outside yet", protocol)("write HTTP, HTTPS, TLS or TCP")
+		m.unsupported(at("port", "protocol"), "gateways do not support protocol %s yet", protocol)("use HTTP, HTTPS, TLS or TCP")
 	}
 	return out
 }
@@ -124,7 +124,7 @@ func (m *maker) bound(bind string, at []any) string {
 	}
 	address, err := netip.ParseAddr(bind)
 	if err != nil || !address.Is4() {
-		m.invalid(at, "%q is not an IPv4 address", bind)("name one of the gateway's machine: nobody is there who could use a socket in its file system")
+		m.invalid(at, "%q is not an IPv4 address", bind)("use an IPv4 address of the gateway's host; Unix sockets are not supported")
 		return ""
 	}
 	if address.IsUnspecified() {
@@ -137,15 +137,15 @@ func (m *maker) bound(bind string, at []any) string {
 func (m *maker) encrypted(s *istio.Server, out *rule.Server, at func(...any) []any) {
 	tls := s.GetTls()
 	if out.Redirect {
-		m.invalid(at("tls", "httpsRedirect"), "port %d is %s already", out.Port, strings.ToUpper(s.GetPort().GetProtocol()))("redirect from a server whose protocol is HTTP")
+		m.invalid(at("tls", "httpsRedirect"), "httpsRedirect is set on port %d, whose protocol is %s", out.Port, strings.ToUpper(s.GetPort().GetProtocol()))("set httpsRedirect on a server whose protocol is HTTP")
 	}
 	switch tls.GetMode() {
 	case istio.ServerTLSSettings_AUTO_PASSTHROUGH:
-		m.invalid(at("tls", "mode"), "connections between clusters go by gateways of their own, which know what is exported")(
-			"leave the server out, and export the services: isthmus service export")
+		m.invalid(at("tls", "mode"), "AUTO_PASSTHROUGH is not needed: Isthmus configures its east-west gateways from the exported services")(
+			"remove the server, and export the services with: isthmus service export NAME")
 	case istio.ServerTLSSettings_ISTIO_MUTUAL:
 		if out.Mesh = true; tls.CredentialName+tls.CaCertCredentialName != "" || len(tls.CredentialNames) > 0 {
-			m.invalid(at("tls", "credentialName"), "callers of the mesh know the gateway by the certificate that it has from the mesh")("leave credentialName out, or write mode: MUTUAL")
+			m.invalid(at("tls", "credentialName"), "with ISTIO_MUTUAL the gateway presents its mesh certificate, so a credential cannot be set")("remove credentialName, or set mode: MUTUAL")
 		}
 	default:
 		if out.Passes = m.passes(tls, at); out.Passes {
@@ -162,9 +162,9 @@ func (m *maker) passes(tls *istio.ServerTLSSettings, at func(...any) []any) bool
 		return false
 	}
 	if n, _ := m.locate(at("tls")); tls == nil || childOf(n, "mode") == nil {
-		m.invalid(at("tls", "mode"), "the server does not say what becomes of TLS")("write mode: SIMPLE and credentialName, or mode: PASSTHROUGH")
+		m.invalid(at("tls", "mode"), "tls.mode is required for this server")("set mode: SIMPLE with credentialName, or mode: PASSTHROUGH")
 	} else if tls.CredentialName != "" || len(tls.CredentialNames) > 0 {
-		m.invalid(at("tls", "credentialName"), "a server that lets TLS through shows no certificate")("leave credentialName out, or write mode: SIMPLE")
+		m.invalid(at("tls", "credentialName"), "a PASSTHROUGH server does not terminate TLS, so it cannot have a certificate")("remove credentialName, or set mode: SIMPLE")
 	}
 	return true
 }
@@ -190,13 +190,13 @@ func (m *maker) terminate(tls *istio.ServerTLSSettings, whole bool, at func(...a
 	}
 	switch {
 	case len(out.Credentials) == 0:
-		m.invalid(at("tls", "credentialName"), "the server has no certificate")("name one; isthmus secret create tls NAME --cert FILE --key FILE makes it")
+		m.invalid(at("tls", "credentialName"), "the server has no certificate")("set credentialName; create the secret with: isthmus secret create tls NAME --cert FILE --key FILE")
 	case len(out.Credentials) > 2 || tls.CredentialName != "" && len(tls.CredentialNames) > 0:
-		m.invalid(at("tls", "credentialNames"), "there are %d certificates", len(out.Credentials))("write credentialName for one, or credentialNames for one with an RSA key and one with an ECDSA key")
+		m.invalid(at("tls", "credentialNames"), "the server lists %d certificates", len(out.Credentials))("use credentialName for one certificate, or credentialNames for one RSA and one ECDSA certificate")
 	}
 	for _, name := range append(slices.Clone(out.Credentials), tls.CaCertCredentialName) {
 		if name != "" && !mesh.IsSubdomain(name) {
-			m.invalid(at("tls", "credentialName"), "%q is not the name of a secret (a-z, 0-9, '-' and '.')", name)("a secret of another namespace cannot be named: it is read from the gateway's own")
+			m.invalid(at("tls", "credentialName"), "%q is not a valid secret name (a-z, 0-9, '-' and '.')", name)("secrets are read from the gateway's namespace, so the name cannot include a namespace")
 		}
 	}
 	params := &tlsv3.TlsParameters{
@@ -209,11 +209,11 @@ func (m *maker) terminate(tls *istio.ServerTLSSettings, whole bool, at func(...a
 		params.TlsMaximumProtocolVersion = v
 	}
 	if params.TlsMinimumProtocolVersion > params.TlsMaximumProtocolVersion {
-		m.invalid(at("tls", "minProtocolVersion"), "the least version of TLS is above the greatest")
+		m.invalid(at("tls", "minProtocolVersion"), "minProtocolVersion is higher than maxProtocolVersion")
 	}
 	for i, suite := range tls.CipherSuites {
 		if !slices.Contains(suites, suite) {
-			m.invalid(at("tls", "cipherSuites", i), "there is no cipher suite %q", suite)("they are %s", strings.Join(suites, ", "))
+			m.invalid(at("tls", "cipherSuites", i), "unknown cipher suite %q", suite)("supported cipher suites: %s", strings.Join(suites, ", "))
 		}
 	}
 	context := &tlsv3.DownstreamTlsContext{CommonTlsContext: &tlsv3.CommonTlsContext{TlsParams: params}}
@@ -230,7 +230,7 @@ func (m *maker) clients(tls *istio.ServerTLSSettings, out *rule.Terminate, conte
 	named := len(tls.SubjectAltNames) + len(tls.VerifyCertificateSpki) + len(tls.VerifyCertificateHash)
 	if tls.Mode == istio.ServerTLSSettings_SIMPLE {
 		if named > 0 || tls.CaCertCredentialName != "" {
-			m.invalid(at("tls", "mode"), "the server says which certificates of clients it takes, and asks nobody for one")("write mode: MUTUAL, or OPTIONAL_MUTUAL")
+			m.invalid(at("tls", "mode"), "the server sets client certificate checks, but mode SIMPLE requests no client certificate")("set mode: MUTUAL or OPTIONAL_MUTUAL")
 		}
 		return
 	}
@@ -238,22 +238,22 @@ func (m *maker) clients(tls *istio.ServerTLSSettings, out *rule.Terminate, conte
 		out.CA = out.Credentials[0]
 	}
 	if named > maxNamesOfPeer {
-		m.invalid(at("tls"), "%d names and hashes of clients, %d at most", named, maxNamesOfPeer)
+		m.invalid(at("tls"), "%d client names and hashes exceed the limit of %d", named, maxNamesOfPeer)
 	}
 	verify := &tlsv3.CertificateValidationContext{VerifyCertificateSpki: tls.VerifyCertificateSpki, VerifyCertificateHash: tls.VerifyCertificateHash}
 	for i, hash := range tls.VerifyCertificateSpki {
 		if sum, err := base64.StdEncoding.DecodeString(hash); err != nil || len(sum) != 32 {
-			m.invalid(at("tls", "verifyCertificateSpki", i), "%q is not a SHA-256 in base64", hash)
+			m.invalid(at("tls", "verifyCertificateSpki", i), "%q is not a base64 SHA-256 hash", hash)
 		}
 	}
 	for i, hash := range tls.VerifyCertificateHash {
 		if sum, err := hex.DecodeString(strings.ReplaceAll(hash, ":", "")); err != nil || len(sum) != 32 {
-			m.invalid(at("tls", "verifyCertificateHash", i), "%q is not a SHA-256 in hexadecimal digits", hash)
+			m.invalid(at("tls", "verifyCertificateHash", i), "%q is not a hexadecimal SHA-256 hash", hash)
 		}
 	}
 	for i, name := range tls.SubjectAltNames {
 		if name == "" || !printable(name) || len(name) > maxPattern {
-			m.invalid(at("tls", "subjectAltNames", i), "%q is not a name", name)
+			m.invalid(at("tls", "subjectAltNames", i), "%q is not a valid subject alternative name", name)
 		}
 		// The API does not say of which type.
 		for _, of := range []tlsv3.SubjectAltNameMatcher_SanType{tlsv3.SubjectAltNameMatcher_DNS, tlsv3.SubjectAltNameMatcher_URI, tlsv3.SubjectAltNameMatcher_EMAIL} {

@@ -23,7 +23,7 @@ const (
 // producer has none of them: what is in a request of another cluster is not its to say, and values may have operators that
 // tell what only the caller's sidecar knows.
 var headerFields = beneath([]string{"spec.http.headers", "spec.http.route.headers"}, []field{
-	{path: "request.set", note: "host and :authority are the host; values may have %REQ(name)% and other operators", test: "translate TestHTTPFields"},
+	{path: "request.set", note: "`host` and `:authority` rewrite the host. Values can use `%REQ(name)%` and other Envoy command operators.", test: "translate TestHTTPFields"},
 	{path: "request.add", test: "translate TestHTTPFields"},
 	{path: "request.remove", test: "translate TestHTTPFields"},
 	{path: "response.set", test: "translate TestHTTPFields"},
@@ -71,7 +71,7 @@ func (m *maker) alter(h *istio.Headers, at []any) (out *routev3.Route, host stri
 		{&out.ResponseHeadersToAdd, response.GetAdd(), steps("response", "add"), corev3.HeaderValueOption_APPEND_IF_EXISTS_OR_ADD},
 	} {
 		if len(c.values) > maxHeaderChanges {
-			m.invalid(c.at, "%d header fields, %d at most", len(c.values), maxHeaderChanges)
+			m.invalid(c.at, "%d headers exceed the limit of %d", len(c.values), maxHeaderChanges)
 			continue
 		}
 		toRequest := c.into == &out.RequestHeadersToAdd
@@ -103,10 +103,10 @@ func (m *maker) settable(name string, toRequest bool, at []any) bool {
 	case !m.changeable(lower, at):
 		return false
 	case slices.Contains(ofConnections, lower):
-		m.invalid(at, "%s is about one connection, or how a body is sent on it: sidecars have their own between them", lower)("remove it")
+		m.invalid(at, "%s is a hop-by-hop or framing header, which the proxies manage", lower)("remove it")
 		return false
 	case toRequest && strings.HasPrefix(lower, "x-envoy-"):
-		m.invalid(at, "%s steers sidecars, which take it from no request", lower)("write timeout, retries, fault or statPrefix in the rule")
+		m.invalid(at, "%s controls Envoy, and sidecars do not accept it in requests", lower)("set timeout, retries, fault or statPrefix in the route instead")
 		return false
 	}
 	return true
@@ -116,11 +116,11 @@ func (m *maker) settable(name string, toRequest bool, at []any) bool {
 func (m *maker) changeable(lower string, at []any) bool {
 	switch {
 	case lower == "host" || !headerName(lower):
-		m.invalid(at, "%q is no header field that a rule can change here", lower)(
-			"names are letters, digits and '-'; the host is set by request.set or rewrite.authority, the path by rewrite.uri")
+		m.invalid(at, "header %q is invalid or cannot be changed here", lower)(
+			"header names use letters, digits and '-'; set the host with request.set or rewrite.authority, and the path with rewrite.uri")
 		return false
 	case strings.HasPrefix(lower, "x-isthmus-"):
-		m.invalid(at, "%s is what sidecars say to each other", lower)("use another name")
+		m.invalid(at, "header %s is reserved for use between sidecars", lower)("use another name")
 		return false
 	}
 	return true
@@ -128,7 +128,7 @@ func (m *maker) changeable(lower string, at []any) bool {
 
 func (m *maker) removed(names []string, at []any) []string {
 	if len(names) > maxHeaderChanges {
-		m.invalid(at, "%d header fields, %d at most", len(names), maxHeaderChanges)
+		m.invalid(at, "%d headers exceed the limit of %d", len(names), maxHeaderChanges)
 		return nil
 	}
 	var out []string
@@ -143,12 +143,12 @@ func (m *maker) removed(names []string, at []any) []string {
 // headerValue checks a value, in which Envoy replaces what is between percent signs.
 func (m *maker) headerValue(value string, at []any) bool {
 	if len(value) > maxHeaderValue || !printable(strings.ReplaceAll(value, "\t", " ")) {
-		m.invalid(at, "a value has at most %d bytes and no control characters", maxHeaderValue)
+		m.invalid(at, "a header value must have at most %d bytes and no control characters", maxHeaderValue)
 		return false
 	}
 	if rest := operators.ReplaceAllString(value, ""); strings.Contains(rest, "%") {
-		m.invalid(at, "%q has a percent sign that begins nothing a sidecar can fill in", value)(
-			"write %%%% for the sign itself; %%REQ(name)%%, %%RESP(name)%%, %%START_TIME%% and %s are filled in", "%"+strings.Join(plainOperators[:3], "%, %")+"%")
+		m.invalid(at, "%q has a percent sign that does not start a supported command operator", value)(
+			"use %%%% for a literal percent sign; supported operators include %%REQ(name)%%, %%RESP(name)%%, %%START_TIME%%, %s", "%"+strings.Join(plainOperators[:3], "%, %")+"%")
 		return false
 	}
 	return true
@@ -157,7 +157,7 @@ func (m *maker) headerValue(value string, at []any) bool {
 // authority checks what requests are to be for, or redirected to: a host, with or without a port.
 func (m *maker) authority(value string, at []any) string {
 	if value == "" || len(value) > 261 || strings.Trim(value, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:[]") != "" {
-		m.invalid(at, "%q is not a host, with or without a port", value)("for example reviews.example or reviews.example:8080")
+		m.invalid(at, "%q is not a valid HOST or HOST:PORT", value)("for example reviews.example or reviews.example:8080")
 		return ""
 	}
 	return value

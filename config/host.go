@@ -16,20 +16,20 @@ func (m *maker) resolve(host string, steps ...any) (mesh.Host, bool) {
 		return mesh.Host(host), true
 	}
 	if host == "" {
-		m.invalid(steps, "a host has to be named")
+		m.invalid(steps, "the host is missing")
 		return "", false
 	}
 	if rest, pattern := strings.CutPrefix(host, "*."); pattern && isHostName(rest) && !ofMesh(rest) {
 		return mesh.Host(host), true // of a ServiceEntry, which has the same
 	}
 	if strings.Contains(host, "*") {
-		m.unsupported(steps, "a pattern of the mesh's own hosts (%q) is not supported yet", host)("name the hosts; *.example.com is for the ServiceEntry that has it")
+		m.unsupported(steps, "a wildcard over mesh services (%q) is not supported yet", host)("list each host; a wildcard such as *.example.com can refer only to a ServiceEntry with that host")
 		return "", false
 	}
 	if isHostName(host) && !ofMesh(host) {
 		return mesh.Host(host), true // of a ServiceEntry
 	}
-	m.invalid(steps, "host %q is not the name of a service", host)(
-		"a service is named <service>, <service>.<namespace>.%s or <service>.<namespace>.%s", mesh.ClusterLocalDomain, mesh.ClusterSetDomain)
+	m.invalid(steps, "host %q is not a valid service name", host)(
+		"use <service>, <service>.<namespace>.%s or <service>.<namespace>.%s", mesh.ClusterLocalDomain, mesh.ClusterSetDomain)
 	return "", false
 }

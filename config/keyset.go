@@ -28,11 +28,11 @@ func KeysAddress(address string) (problem string) {
 	u, err := url.Parse(address)
 	switch {
 	case err != nil || len(address) > 2048 || !printable(address) || u.Hostname() == "" || u.Opaque != "":
-		return "it is no URL with a host"
+		return "it is not a URL with a host"
 	case u.Scheme != "https":
-		return "it does not begin with https://, so anybody on the way could give other keys"
+		return "it does not start with https://, so an attacker on the network could replace the keys"
 	case u.User != nil:
-		return "it has a name or password in it"
+		return "it contains a user name or password"
 	}
 	return ""
 }
@@ -59,7 +59,7 @@ func KeySet(text []byte) (keys, problem string) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if json.Unmarshal(text, &set) != nil || set.Keys == nil {
-		return "", `it is no JSON Web Key Set, {"keys": [...]}`
+		return "", `it is not a JSON Web Key Set, {"keys": [...]}`
 	}
 	var good []key
 	for _, raw := range set.Keys {
@@ -73,13 +73,13 @@ func KeySet(text []byte) (keys, problem string) {
 	}
 	switch {
 	case len(good) == 0:
-		return "", "it has no public key that verifies signatures: RSA of 2048 bits or more, P-256, P-384, P-521 or Ed25519"
+		return "", "it has no supported signing key: RSA of 2048 bits or more, P-256, P-384, P-521 or Ed25519"
 	case len(good) > maxKeys:
 		return "", "it has more than 32 keys"
 	}
 	out, err := json.Marshal(map[string][]key{"keys": good})
 	if err != nil {
-		return "", "it cannot be written again"
+		return "", "it cannot be re-encoded"
 	}
 	return string(out), ""
 }

@@ -19,19 +19,19 @@ func (m *maker) locality(lb *istio.LocalityLoadBalancerSetting, at []any) *rule.
 	kinds := 0
 	for _, n := range []int{len(lb.Failover), len(lb.Distribute), len(lb.FailoverPriority)} {
 		if n > maxAreas {
-			m.invalid(at, "more than %d places", maxAreas)
+			m.invalid(at, "more than %d localities", maxAreas)
 			return out
 		}
 		kinds += min(n, 1)
 	}
 	if kinds > 1 {
-		m.invalid(at, "distribute, failover and failoverPriority are there together")("keep one of them")
+		m.invalid(at, "only one of distribute, failover and failoverPriority can be set")("keep one of them")
 	}
 	for i, d := range lb.Distribute {
 		from := m.place(d.GetFrom(), steps("distribute", i, "from"))
 		for _, before := range out.Distribute {
 			if before.From.Overlaps(from) {
-				m.invalid(steps("distribute", i, "from"), "%q overlaps with a place before it", d.GetFrom())
+				m.invalid(steps("distribute", i, "from"), "%q overlaps an earlier locality", d.GetFrom())
 			}
 		}
 		out.Distribute = append(out.Distribute, rule.Distribution{From: from, To: m.shares(d.GetTo(), steps("distribute", i, "to"))})
@@ -39,8 +39,8 @@ func (m *maker) locality(lb *istio.LocalityLoadBalancerSetting, at []any) *rule.
 	for i, s := range lb.FailoverPriority {
 		label, value, _ := strings.Cut(s, "=")
 		if !slices.Contains([]string{mesh.LabelRegion, mesh.LabelZone, mesh.LabelCluster, mesh.LabelNetwork}, label) || strings.HasSuffix(s, "=") {
-			m.invalid(steps("failoverPriority", i), "%q does not say where an endpoint is", s)(
-				"labels are %s, %s, %s and %s, or one of them with =VALUE; subsets choose by other labels", mesh.LabelRegion, mesh.LabelZone, mesh.LabelCluster, mesh.LabelNetwork)
+			m.invalid(steps("failoverPriority", i), "%q is not a supported topology label", s)(
+				"use %s, %s, %s or %s, optionally with =VALUE; for other labels, use subsets", mesh.LabelRegion, mesh.LabelZone, mesh.LabelCluster, mesh.LabelNetwork)
 		}
 		out.Priority = append(out.Priority, rule.Near{Label: label, Value: value})
 	}
@@ -52,23 +52,23 @@ func (m *maker) shares(to map[string]uint32, at []any) []rule.Share {
 	var out []rule.Share
 	sum := uint64(0)
 	if len(to) > maxAreas {
-		m.invalid(at, "more than %d places", maxAreas)
+		m.invalid(at, "more than %d localities", maxAreas)
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(to)) {
 		place := m.place(name, append(slices.Clone(at), name))
 		for _, before := range out {
 			if before.Overlaps(place) {
-				m.invalid(append(slices.Clone(at), name), "%q overlaps with another place", name)
+				m.invalid(append(slices.Clone(at), name), "%q overlaps another locality", name)
 			}
 		}
 		if to[name] == 0 {
-			m.invalid(append(slices.Clone(at), name), "a share of 0")("leave the place out: who is not named gets nothing")
+			m.invalid(append(slices.Clone(at), name), "the weight is 0")("remove the locality: unlisted localities receive no traffic")
 		}
 		out, sum = append(out, rule.Share{Area: place, Percent: to[name]}), sum+uint64(to[name])
 	}
 	if sum != 100 {
-		m.invalid(at, "the shares are %d together, not 100", sum)
+		m.invalid(at, "the weights add up to %d, not 100", sum)
 	}
 	return out
 }
@@ -84,7 +84,7 @@ func (m *maker) place(s string, at []any) rule.Area {
 		}
 	}
 	if !valid {
-		m.invalid(at, "%q is not a place", s)("write a region, region/zone, or * for any; there are no subzones")
+		m.invalid(at, "%q is not a valid locality", s)("use REGION, REGION/ZONE or *; subzones are not supported")
 	}
 	return rule.Area{Region: parts[0], Zone: append(parts, "")[1]}
 }
@@ -93,15 +93,15 @@ func (m *maker) failover(all []*istio.LocalityLoadBalancerSetting_Failover, step
 	out := map[string]string{}
 	for i, f := range all {
 		if f.GetFrom() == "" || f.GetTo() == "" || f.GetFrom() == f.GetTo() {
-			m.invalid(steps("failover", i), "fail-over needs two different regions, from and to")
+			m.invalid(steps("failover", i), "failover needs two different regions, from and to")
 			continue
 		}
 		if to, twice := out[f.From]; twice {
-			m.invalid(steps("failover", i, "from"), "fail-over from region %q is there twice: to %q and to %q", f.From, to, f.To)("keep one of the two; a region fails over to one other")
+			m.invalid(steps("failover", i, "from"), "region %q has two failover entries: to %q and to %q", f.From, to, f.To)("keep one of the two: a region can fail over to only one region")
 		}
 		for _, side := range []struct{ field, region string }{{"from", f.From}, {"to", f.To}} {
 			if !regionName(side.region) {
-				m.invalid(steps("failover", i, side.field), "%q is not a region: fail-over is between regions, not zones", side.region)("name the region alone, as isthmus cluster list has it")
+				m.invalid(steps("failover", i, side.field), "%q is not a region: failover is between regions, not zones", side.region)("use only the region name, as shown by isthmus cluster list")
 			}
 		}
 		out[f.From] = f.To

@@ -19,20 +19,20 @@ const maxSources = 64
 
 // matchFields are the conditions of a VirtualService's HTTP rules.
 var matchFields = []field{
-	{path: "spec.http.match.name", producer: allow, note: "for people", test: "config testdata/matches.txtar"},
+	{path: "spec.http.match.name", producer: allow, note: "Informational.", test: "config testdata/matches.txtar"},
 	{path: "spec.http.match.uri", matches: true, producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.ignoreUriCase", standard: "false", producer: allow, test: "translate testdata/rules.txtar"},
-	{path: "spec.http.match.scheme", matches: true, producer: allow, note: "http, or what the application says in x-forwarded-proto", test: "translate TestHTTPFields"},
-	{path: "spec.http.match.method", matches: true, producer: allow, note: "`exact: CONNECT` enables CONNECT to hosts without a sidecar", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.match.scheme", matches: true, producer: allow, note: "`http`, or the value that the application sets in `x-forwarded-proto`.", test: "translate TestHTTPFields"},
+	{path: "spec.http.match.method", matches: true, producer: allow, note: "`exact: CONNECT` enables CONNECT to hosts without a sidecar.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.authority", matches: true, producer: allow, test: "translate testdata/rules.txtar"},
-	{path: "spec.http.match.headers", matches: true, producer: allow, note: "behind gateways also `@request.auth.claims.NAME`, `@request.auth.claims[NAME][INNER]`: claims of a token that a RequestAuthentication for the gateway has verified", test: "translate TestDoor"},
-	{path: "spec.http.match.withoutHeaders", matches: true, producer: allow, note: "as headers", test: "translate TestDoor"},
-	{path: "spec.http.match.queryParams", matches: true, producer: allow, note: "the first of a name; escapes are not undone", test: "translate TestHTTPFields"},
+	{path: "spec.http.match.headers", matches: true, producer: allow, note: "At gateways, `@request.auth.claims.NAME` and `@request.auth.claims[NAME][INNER]` match claims of a JWT that the gateway's RequestAuthentication has verified.", test: "translate TestDoor"},
+	{path: "spec.http.match.withoutHeaders", matches: true, producer: allow, note: "See `headers`.", test: "translate TestDoor"},
+	{path: "spec.http.match.queryParams", matches: true, producer: allow, note: "Matches the first parameter of that name, without percent-decoding.", test: "translate TestHTTPFields"},
 	{path: "spec.http.match.port", standard: "any", producer: allow, test: "translate testdata/rules.txtar"},
-	{path: "spec.http.match.gateways", standard: "those of the object", producer: allow, test: "config TestMatchOfGateway"},
-	{path: "spec.http.match.sourceNamespace", standard: "any", note: "callers for whom no match is left have no rule", test: "translate/build TestSources"},
-	{path: "spec.http.match.sourceLabels", standard: "any", note: "those of the caller's WorkloadEntry or pod", test: "translate/build TestSources"},
-	{path: "spec.http.match.statPrefix", producer: leave, note: "letters, digits, `-` and `_`; Envoy counts vhost.….route.PREFIX.upstream_rq_…", test: "test/e2e TestHTTPFields"},
+	{path: "spec.http.match.gateways", standard: "`spec.gateways`", producer: allow, test: "config TestMatchOfGateway"},
+	{path: "spec.http.match.sourceNamespace", standard: "any", note: "A client for which no match remains uses the default route.", test: "translate/build TestSources"},
+	{path: "spec.http.match.sourceLabels", standard: "any", note: "Labels of the client's pod or WorkloadEntry.", test: "translate/build TestSources"},
+	{path: "spec.http.match.statPrefix", producer: leave, note: "Letters, digits, `-` and `_`. Envoy emits `vhost.….route.PREFIX.upstream_rq_…`.", test: "test/e2e TestHTTPFields"},
 }
 
 // anyPath matches every request.
@@ -55,7 +55,7 @@ func (m *maker) httpMatch(in *istio.HTTPMatchRequest, at []any) rule.Match {
 		}
 		matcher := m.stringMatch(s, steps(field))
 		if matcher == nil || matcher.GetExact() == "" && matcher.GetPrefix() == "" && matcher.GetSafeRegex() == nil {
-			m.invalid(steps(field), "a match of %s has to name a value", field)("write exact, prefix or regex")
+			m.invalid(steps(field), "the %s match has no value", field)("set exact, prefix or regex")
 			return
 		}
 		r.Headers = append(r.Headers, headerMatcher(":"+field, matcher, false))
@@ -67,7 +67,7 @@ func (m *maker) httpMatch(in *istio.HTTPMatchRequest, at []any) rule.Match {
 	m.headers(r, in.WithoutHeaders, true, steps("withoutHeaders"))
 	m.parameters(r, in.QueryParams, steps("queryParams"))
 	if in.StatPrefix != "" && !statPrefix(in.StatPrefix) {
-		m.invalid(steps("statPrefix"), "%q is not letters, digits, '-' and '_', 63 at most", in.StatPrefix)("Envoy makes it a part of names of statistics")
+		m.invalid(steps("statPrefix"), "%q must have at most 63 letters, digits, '-' and '_'", in.StatPrefix)("choose a prefix that is valid in Envoy statistic names")
 	}
 	encoded := rule.Encode(r)
 	var claim rule.Origin
@@ -90,10 +90,10 @@ func (m *maker) source(namespace string, labels map[string]string, gateways []st
 		if namespace == "" {
 			at = "sourceLabels"
 		}
-		m.info(mesh.CodeNoEffect, steps(at), "a match that names gateways is for all callers behind them")("leave gateways out of the match")
+		m.info(mesh.CodeNoEffect, steps(at), "sourceNamespace and sourceLabels are ignored in a match that lists gateways")("remove gateways from the match")
 		return nil
 	case namespace != "" && !mesh.IsLabel(namespace):
-		m.invalid(steps("sourceNamespace"), "%q is not the name of a namespace", namespace)
+		m.invalid(steps("sourceNamespace"), "%q is not a valid namespace name", namespace)
 	}
 	return &rule.Source{Namespace: namespace, Labels: labels}
 }
@@ -111,11 +111,11 @@ func (m *maker) uri(r *routev3.RouteMatch, in *istio.HTTPMatchRequest, at []any)
 	case s.GetSafeRegex() != nil:
 		if in.IgnoreUriCase { // by the API it is for exact and prefix alone
 			r.CaseSensitive = nil
-			m.info(mesh.CodeNoEffect, at, "ignoreUriCase is not for regular expressions")("begin the pattern with (?i)")
+			m.info(mesh.CodeNoEffect, at, "ignoreUriCase does not apply to a regular expression")("start the regular expression with (?i)")
 		}
 		r.PathSpecifier = &routev3.RouteMatch_SafeRegex{SafeRegex: s.GetSafeRegex()}
 	default:
-		m.invalid(at, "a match of uri has to name a value")("write exact, prefix or regex")
+		m.invalid(at, "the uri match has no value")("set exact, prefix or regex")
 	}
 }
 
@@ -130,7 +130,7 @@ func (m *maker) headers(r *routev3.RouteMatch, in map[string]*istio.StringMatch,
 			continue
 		}
 		if seen[lower] || !headerName(lower) {
-			m.invalid(here, "%q is not the name of a header, or there twice", name)("names are letters, digits and '-'; use uri, method and authority for the rest of a request")
+			m.invalid(here, "header name %q is invalid or duplicated", name)("header names use letters, digits and '-'; to match pseudo-headers, use uri, method and authority")
 			continue
 		}
 		seen[lower] = true
@@ -148,7 +148,7 @@ func (m *maker) parameters(r *routev3.RouteMatch, in map[string]*istio.StringMat
 	for _, name := range slices.Sorted(maps.Keys(in)) {
 		here := append(slices.Clone(at), name)
 		if name == "" || len(name) > 256 || !printable(name) {
-			m.invalid(here, "the name of a query parameter has 1 to 256 characters and no control characters")
+			m.invalid(here, "a query parameter name must have 1 to 256 characters and no control characters")
 			continue
 		}
 		p := &routev3.QueryParameterMatcher{Name: name, QueryParameterMatchSpecifier: &routev3.QueryParameterMatcher_PresentMatch{PresentMatch: true}}
@@ -191,9 +191,9 @@ func (m *maker) stringMatch(s *istio.StringMatch, at []any) *matcherv3.StringMat
 	_, regex := out.MatchPattern.(*matcherv3.StringMatcher_SafeRegex)
 	switch {
 	case value == "" && !exact:
-		m.invalid(at, "the pattern is empty")
+		m.invalid(at, "the prefix or regex is empty")
 	case len(value) > maxPattern || !printable(value):
-		m.invalid(at, "a match has at most %d characters and no control characters", maxPattern)
+		m.invalid(at, "a match must have at most %d characters and no control characters", maxPattern)
 	case regex:
 		m.pattern(value, at)
 	}

@@ -25,32 +25,32 @@ import (
 const MeshSettingsName = "default"
 
 // patterns notes a list of header fields.
-const patterns = "names; x* and *x are patterns"
+const patterns = "Header names. `x*` matches a prefix and `*x` a suffix."
 
 // meshSettingsFields says what is done with each field of isthmus.dev MeshSettings, which are those of Istio's MeshConfig.
 var meshSettingsFields = fieldTable(sinkFields, []field{
-	{path: "spec.rootNamespace", standard: "istio-system", ours: "both isthmus-system and istio-system, in this order", note: "policies, DestinationRules, Sidecars, Telemetries and ObserverGrants there apply to the whole mesh; a value replaces both defaults", test: "explain TestIstioSystemIsARootNamespace"},
-	{path: "spec.trustDomainAliases", note: "authorization policies treat these trust domains and the cluster's own as one; an alias adds no trusted CA", test: "explain TestTrustDomainAliases"},
-	{path: "spec.defaultServiceExportTo", standard: "*", note: "for ServiceEntries without exportTo, Services without the annotation " + annotationNamespaces + ", and imported services: " + exportNote, test: "explain TestDefaultExportTo"},
-	{path: "spec.defaultVirtualServiceExportTo", standard: "*", note: "for VirtualServices without exportTo: " + exportNote, test: "explain TestDefaultExportTo"},
-	{path: "spec.defaultDestinationRuleExportTo", standard: "*", note: "for DestinationRules without exportTo: " + exportNote, test: "explain TestDefaultExportTo"},
-	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to what no service names, addresses of pods among them", test: "translate/build TestMeshSettings"},
-	{path: "spec.pathNormalization.normalization", values: []string{"DEFAULT", "BASE", "MERGE_SLASHES", "DECODE_AND_MERGE_SLASHES"}, standard: "BASE", note: "applied by this cluster's proxies before routes and policies; with DECODE_AND_MERGE_SLASHES a DENY on /admin* also matches /x/..%2fadmin", test: "translate TestPathNormalization"},
-	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "so many proxies before ingress gateways are believed: who calls is that last but so many of x-forwarded-for, for remoteIpBlocks; 0 believes nobody", test: "translate TestDoor"},
-	{path: "spec.extensionProviders.name", note: "by which an AuthorizationPolicy or a Telemetry names it", test: "config testdata/settings.txtar"},
+	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. Setting it replaces both defaults.", test: "explain TestIstioSystemIsARootNamespace"},
+	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. An alias adds no trusted CA.", test: "explain TestTrustDomainAliases"},
+	{path: "spec.defaultServiceExportTo", standard: "*", note: "Applies to imported services, ServiceEntries without `exportTo`, and Services without the annotation " + annotationNamespaces + ". Accepts " + exportNote, test: "explain TestDefaultExportTo"},
+	{path: "spec.defaultVirtualServiceExportTo", standard: "*", note: "Applies to VirtualServices without `exportTo`. Accepts " + exportNote, test: "explain TestDefaultExportTo"},
+	{path: "spec.defaultDestinationRuleExportTo", standard: "*", note: "Applies to DestinationRules without `exportTo`. Accepts " + exportNote, test: "explain TestDefaultExportTo"},
+	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to destinations that are not a known service, including pod IPs.", test: "translate/build TestMeshSettings"},
+	{path: "spec.pathNormalization.normalization", values: []string{"DEFAULT", "BASE", "MERGE_SLASHES", "DECODE_AND_MERGE_SLASHES"}, standard: "BASE", note: "This cluster's proxies normalize paths before routing and authorization. With DECODE_AND_MERGE_SLASHES, a DENY on `/admin*` also matches `/x/..%2fadmin`.", test: "translate TestPathNormalization"},
+	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "The number of trusted proxies in front of the ingress gateways. `remoteIpBlocks` then uses the client address that those proxies recorded in `x-forwarded-for`. With 0, the header is not trusted.", test: "translate TestDoor"},
+	{path: "spec.extensionProviders.name", note: "The name that an AuthorizationPolicy or Telemetry refers to.", test: "config testdata/settings.txtar"},
 }, beneath([]string{"spec.extensionProviders.envoyExtAuthzHttp", "spec.extensionProviders.envoyExtAuthzGrpc"}, []field{
-	{path: "service", note: "HOST or NAMESPACE/HOST, a service of the mesh: no address; of several ServiceEntries for the host only that namespace's apply, to all callers", test: "config testdata/settings.txtar"},
+	{path: "service", note: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With `NAMESPACE/`, only that namespace's ServiceEntries define the host, for all clients.", test: "config testdata/settings.txtar"},
 	{path: "port", test: "config testdata/settings.txtar"},
 	{path: "timeout", standard: "600s", test: "config testdata/settings.txtar"},
 	{path: "failOpen", standard: "false", test: "config testdata/settings.txtar"},
 	{path: "clearRouteCache", standard: "false", test: "config testdata/settings.txtar"},
 	{path: "statusOnError", standard: "403", test: "config testdata/settings.txtar"},
-	{path: "includeRequestBodyInCheck.maxRequestBytes", note: "at most 1 MiB", test: "config testdata/settings.txtar"},
+	{path: "includeRequestBodyInCheck.maxRequestBytes", note: "At most 1 MiB.", test: "config testdata/settings.txtar"},
 	{path: "includeRequestBodyInCheck.allowPartialMessage", standard: "false", test: "config testdata/settings.txtar"},
-	{path: "includeRequestBodyInCheck.packAsBytes", standard: "false", note: "no effect where the server is asked by HTTP", test: "config testdata/settings.txtar"},
+	{path: "includeRequestBodyInCheck.packAsBytes", standard: "false", note: "No effect with `envoyExtAuthzHttp`.", test: "config testdata/settings.txtar"},
 }), beneath([]string{"spec.extensionProviders.envoyExtAuthzHttp"}, []field{
 	{path: "pathPrefix", test: "config testdata/settings.txtar"},
-	{path: "includeHeadersInCheck", note: "as includeRequestHeadersInCheck, which counts if both are there", test: "config testdata/settings.txtar"},
+	{path: "includeHeadersInCheck", note: "Deprecated form of `includeRequestHeadersInCheck`, which takes precedence.", test: "config testdata/settings.txtar"},
 	{path: "includeRequestHeadersInCheck", note: patterns, test: "config testdata/settings.txtar"},
 	{path: "includeAdditionalHeadersInCheck", test: "config testdata/settings.txtar"},
 	{path: "headersToUpstreamOnAllow", note: patterns, test: "config testdata/settings.txtar"},
@@ -69,8 +69,8 @@ const (
 // lowerMeshSettings makes what counts for the whole mesh.
 func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	if m.item.Name != MeshSettingsName || m.item.Namespace != mesh.SystemNamespace {
-		m.invalid([]any{"metadata", "name"}, "there is one MeshSettings, %s in namespace %s", MeshSettingsName, mesh.SystemNamespace)(
-			"write name: %s and namespace: %s", MeshSettingsName, mesh.SystemNamespace)
+		m.invalid([]any{"metadata", "name"}, "MeshSettings must be named %s and be in namespace %s", MeshSettingsName, mesh.SystemNamespace)(
+			"set name: %s and namespace: %s", MeshSettingsName, mesh.SystemNamespace)
 	}
 	out := &rule.Mesh{Origin: m.origin(), Root: spec.RootNamespace, Authorizers: map[string]*rule.Authorizer{}, Sinks: map[string]*rule.Sink{}}
 	if spec.RootNamespace != "" && !mesh.IsLabel(spec.RootNamespace) {
@@ -80,7 +80,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not
-			m.invalid(at, "it has no mode")("write mode: ALLOW_ANY or mode: REGISTRY_ONLY")
+			m.invalid(at, "outboundTrafficPolicy has no mode")("set mode: ALLOW_ANY or mode: REGISTRY_ONLY")
 		}
 		out.Closed = spec.OutboundTrafficPolicy.Mode == meshconfig.MeshConfig_OutboundTrafficPolicy_REGISTRY_ONLY
 	}
@@ -91,11 +91,11 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		out.Paths = rule.Paths{MergeSlashes: true, DecodeSlashes: true}
 	}
 	if out.Proxies = spec.GetDefaultConfig().GetGatewayTopology().GetNumTrustedProxies(); out.Proxies > maxProxies {
-		m.invalid([]any{"spec", "defaultConfig", "gatewayTopology", "numTrustedProxies"}, "%d proxies, %d at most", out.Proxies, maxProxies)(
-			"count those alone that every request from outside passes: who calls could write the other addresses")
+		m.invalid([]any{"spec", "defaultConfig", "gatewayTopology", "numTrustedProxies"}, "%d trusted proxies exceed the limit of %d", out.Proxies, maxProxies)(
+			"count only proxies that all ingress traffic passes through: clients can forge the other addresses")
 	}
 	if len(spec.ExtensionProviders) > maxAuthorizers {
-		m.invalid([]any{"spec", "extensionProviders"}, "%d providers, %d at most", len(spec.ExtensionProviders), maxAuthorizers)
+		m.invalid([]any{"spec", "extensionProviders"}, "%d providers exceed the limit of %d", len(spec.ExtensionProviders), maxAuthorizers)
 		return nil
 	}
 	names := map[string]bool{}
@@ -105,13 +105,13 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		case p.GetName() == "":
 			m.invalid(at, "a provider needs a name")
 		case names[p.Name]:
-			m.invalid(append(at, "name"), "there are two providers called %q", p.Name)("give each a name of its own")
+			m.invalid(append(at, "name"), "two providers are named %q", p.Name)("give each provider a unique name")
 		case p.GetEnvoyExtAuthzHttp() != nil:
 			out.Authorizers[p.Name] = m.authorizer(p.Name, p.GetEnvoyExtAuthzHttp(), append(at, "envoyExtAuthzHttp"))
 		case p.GetEnvoyExtAuthzGrpc() != nil:
 			out.Authorizers[p.Name] = m.authorizer(p.Name, p.GetEnvoyExtAuthzGrpc(), append(at, "envoyExtAuthzGrpc"))
 		case !m.sink(p, out, at):
-			m.invalid(at, "provider %q does not say what it is", p.Name)("write envoyExtAuthzHttp or envoyExtAuthzGrpc for a server that is asked about calls, envoyFileAccessLog for logs")
+			m.invalid(at, "provider %q has no type", p.Name)("set envoyExtAuthzHttp or envoyExtAuthzGrpc for external authorization, or envoyFileAccessLog for access logs")
 		}
 		names[p.GetName()] = true
 	}
@@ -161,7 +161,7 @@ func (m *maker) authorizer(name string, p provider, at []any) *rule.Authorizer {
 	if s := p.GetStatusOnError(); s != "" {
 		code, err := strconv.ParseInt(s, 10, 32)
 		if filter.StatusOnError.Code = typev3.StatusCode(code); err != nil || typev3.StatusCode_name[int32(code)] == "" || code < 200 {
-			m.invalid(below("statusOnError"), "%q is not the status of an answer", s)("write a number such as 503")
+			m.invalid(below("statusOnError"), "%q is not an HTTP status code", s)("use a number such as 503")
 		}
 	}
 	if b := p.GetIncludeRequestBodyInCheck(); b != nil {
@@ -191,7 +191,7 @@ func (m *maker) server(p provider, at []any) rule.Target {
 	service, _, ours := mesh.ParseHost(mesh.Host(host))
 	switch {
 	case !isHostName(host) || qualified && !mesh.IsLabel(namespace):
-		m.invalid(steps, "%q is not the full name of a service", p.GetService())("for example authz.shop.%s, or shop/authz.example.com", mesh.ClusterLocalDomain)
+		m.invalid(steps, "%q is not a fully qualified service name", p.GetService())("for example authz.shop.%s, or shop/authz.example.com", mesh.ClusterLocalDomain)
 	case ours && qualified && namespace != service.Namespace:
 		m.invalid(steps, "service %s is in namespace %s, not in %s", host, service.Namespace, namespace)
 	}
@@ -215,7 +215,7 @@ func (m *maker) asksByHTTP(filter *extauthzv3.ExtAuthz, a *rule.Authorizer, h *h
 		ServerUri: &corev3.HttpUri{Uri: "http://" + string(a.Server.Host), Timeout: timeout},
 	}
 	if h.PathPrefix != "" && (h.PathPrefix[0] != '/' || !printable(h.PathPrefix) || strings.ContainsAny(h.PathPrefix, "?# ")) {
-		m.invalid(below("pathPrefix"), "%q is not the beginning of a path", h.PathPrefix)("it starts with a slash")
+		m.invalid(below("pathPrefix"), "%q is not a valid path prefix", h.PathPrefix)("start it with a slash, and omit spaces, '?' and '#'")
 	}
 	included, field := h.IncludeRequestHeadersInCheck, "includeRequestHeadersInCheck"
 	if len(included) == 0 {
@@ -243,14 +243,14 @@ func (m *maker) asksByHTTP(filter *extauthzv3.ExtAuthz, a *rule.Authorizer, h *h
 // fieldNames matches names of header fields, of which any may begin or end with an asterisk; nil for none.
 func (m *maker) fieldNames(names []string, at []any) *matcherv3.ListStringMatcher {
 	if len(names) > maxHeaderChanges {
-		m.invalid(at, "%d names, %d at most", len(names), maxHeaderChanges)
+		m.invalid(at, "%d names exceed the limit of %d", len(names), maxHeaderChanges)
 		return nil
 	}
 	var out *matcherv3.ListStringMatcher
 	for i, name := range names {
 		text := strings.ToLower(strings.Replace(name, "*", "", 1))
 		if text != "" && !headerName(text) || name == "" || strings.Count(name, "*") > 1 || strings.Contains(strings.Trim(name, "*"), "*") {
-			m.invalid(append(slices.Clone(at), i), "%q is not the name of a header field", name)("write name, name* or *name")
+			m.invalid(append(slices.Clone(at), i), "%q is not a valid header name", name)("use name, name* or *name")
 			continue
 		}
 		one := wildText(name)

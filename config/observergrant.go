@@ -10,9 +10,9 @@ import (
 
 // observerGrantFields says what is done with each field of isthmus.dev ObserverGrant.
 var observerGrantFields = fieldTable([]field{
-	{path: "spec.clusters", note: "members of the federation, by name", test: "federation/observe TestSight"},
-	{path: "spec.namespaces", note: `"*" is all`, test: "federation/observe TestSight"},
-	{path: "spec.include", values: []string{"services", "callers", "traces"}, standard: "services", note: "services: of each service, exported or not, how many requests, how they ended and how long they took; callers: and which clusters call it; traces: single requests, span by span", test: "federation/observe TestSight"},
+	{path: "spec.clusters", note: "Names of the member clusters that receive access.", test: "federation/observe TestSight"},
+	{path: "spec.namespaces", note: "The namespaces whose telemetry they can see. `\"*\"` means all.", test: "federation/observe TestSight"},
+	{path: "spec.include", values: []string{"services", "callers", "traces"}, standard: "services", note: "`services`: request count, status and latency of each service, exported or not. `callers`: also which clusters call it. `traces`: also the spans of individual requests.", test: "federation/observe TestSight"},
 })
 
 // maxObservers bounds the lists of an ObserverGrant.
@@ -28,7 +28,7 @@ func lowerObserverGrant(m *maker, spec *grant.ObserverGrant) *rule.Object {
 		names []string
 	}{{"clusters", spec.Clusters}, {"namespaces", spec.Namespaces}} {
 		if len(list.names) == 0 || len(list.names) > maxObservers {
-			m.invalid([]any{"spec", list.field}, "%d %s: there are 1 to %d", len(list.names), list.field, maxObservers)
+			m.invalid([]any{"spec", list.field}, "%d %s are listed, expected 1 to %d", len(list.names), list.field, maxObservers)
 		}
 	}
 	for i, name := range spec.Clusters {

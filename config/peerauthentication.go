@@ -11,9 +11,9 @@ import (
 
 // peerAuthenticationFields says what is done with each field of security.istio.io PeerAuthentication.
 var peerAuthenticationFields = fieldTable([]field{
-	{path: "spec.selector.matchLabels", note: "none: all workloads of the namespace; in the root namespace those of every one, and a selector there has no effect", test: "rule TestGuardOf"},
-	{path: "spec.mtls.mode", standard: "PERMISSIVE", ours: "STRICT", note: "DISABLE is as PERMISSIVE: sidecars call each other by mTLS whatever a server says", test: "translate TestClearText"},
-	{path: "spec.portLevelMtls.mode", note: "ports of the workload; with a selector only", test: "translate TestClearText"},
+	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces, and one with a selector has no effect.", test: "rule TestGuardOf"},
+	{path: "spec.mtls.mode", standard: "PERMISSIVE", ours: "PERMISSIVE on Kubernetes, STRICT elsewhere (as in the demo)", note: "DISABLE behaves like PERMISSIVE: sidecars always use mTLS with each other.", test: "translate TestClearText"},
+	{path: "spec.portLevelMtls.mode", note: "Keyed by the workload's port. Requires a selector.", test: "translate TestClearText"},
 })
 
 // modes of the API. DISABLE takes mTLS as well: callers have no identity without it, and other clusters cannot be reached.
@@ -28,12 +28,12 @@ func lowerPeerAuthentication(m *maker, spec *security.PeerAuthentication) *rule.
 	tls := &rule.TLS{Mode: modes[spec.GetMtls().GetMode()], Ports: map[uint32]rule.Mode{}}
 	disabled := func(mode security.PeerAuthentication_MutualTLS_Mode, at ...any) {
 		if mode == security.PeerAuthentication_MutualTLS_DISABLE {
-			m.info(mesh.CodeSidecarsMutual, at, "clear text is taken, and sidecars go on calling by mTLS: without it their callers have no identity, and no other cluster gets here")("nothing has to be done")
+			m.info(mesh.CodeSidecarsMutual, at, "DISABLE behaves like PERMISSIVE: plaintext is accepted, but sidecars keep using mTLS, which client identity and cross-cluster traffic require")("no change is needed")
 		}
 	}
 	disabled(spec.GetMtls().GetMode(), "spec", "mtls", "mode")
 	if len(spec.PortLevelMtls) > 0 && len(labels) == 0 {
-		m.invalid([]any{"spec", "portLevelMtls"}, "ports are those of chosen workloads: a selector is missing")("add spec.selector.matchLabels")
+		m.invalid([]any{"spec", "portLevelMtls"}, "portLevelMtls requires a selector")("add spec.selector.matchLabels")
 	}
 	for number, port := range spec.PortLevelMtls {
 		at := []any{"spec", "portLevelMtls", strconv.Itoa(int(number))}

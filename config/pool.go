@@ -35,25 +35,25 @@ const manyRetries = 1300
 
 // poolFields bound connections and what is under way on them.
 var poolFields = []field{
-	{path: "connectionPool.tcp.maxConnections", standard: "2^32-1", producer: allow, note: "bounds requests under way, too, unless h2UpgradePolicy is UPGRADE or maxConcurrentStreams is said; a producer: 8 or more", test: "config TestPoolOfOne"},
-	{path: "connectionPool.tcp.connectTimeout", standard: "10s", ours: "0.7s", producer: allow, note: "a producer: 50 ms to 5 s", test: "config TestSlowConnectTimeout"},
-	{path: "connectionPool.tcp.maxConnectionDuration", standard: "none", ours: "45 min for HTTP", producer: allow, note: "a connection to another cluster lives an hour at most; a producer: 1 s or more", test: "config TestPolicyValues"},
-	{path: "connectionPool.tcp.idleTimeout", standard: "1h", producer: allow, note: "0s is none; of TCP ports; a producer: 1 s or more", test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.maxConnections", standard: "2^32-1", producer: allow, note: "Circuit breaking. Also limits concurrent requests, unless `h2UpgradePolicy` is UPGRADE or `maxConcurrentStreams` is set. Importing clusters raise it to at least 8.", test: "config TestPoolOfOne"},
+	{path: "connectionPool.tcp.connectTimeout", standard: "10s", ours: "0.7s", producer: allow, note: "Importing clusters clamp it to 50 ms–5 s.", test: "config TestSlowConnectTimeout"},
+	{path: "connectionPool.tcp.maxConnectionDuration", standard: "none", ours: "45 min for HTTP", producer: allow, note: "A connection to another cluster lasts at most 1 h. Importing clusters raise it to at least 1 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.idleTimeout", standard: "1h", producer: allow, note: "Applies to TCP ports. `0s` disables it. Importing clusters raise it to at least 1 s.", test: "config TestPolicyValues"},
 	{path: "connectionPool.tcp.tcpKeepalive.probes", standard: "9", producer: leave, test: "config TestPolicyValues"},
-	{path: "connectionPool.tcp.tcpKeepalive.time", standard: "2h", producer: leave, note: "whole seconds; within the cluster: connections to others end at a gateway", test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.tcpKeepalive.time", standard: "2h", producer: leave, note: "Whole seconds. Effective only within the cluster, because connections to other clusters end at a gateway.", test: "config TestPolicyValues"},
 	{path: "connectionPool.tcp.tcpKeepalive.interval", standard: "75s", producer: leave, test: "config TestPolicyValues"},
-	{path: "connectionPool.http.http1MaxPendingRequests", standard: "2^32-1", producer: allow, note: "a producer: 8 or more", test: "config TestPoolOfOne"},
-	{path: "connectionPool.http.http2MaxRequests", standard: "2^32-1", producer: allow, note: "a producer: 8 or more", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.maxRequestsPerConnection", standard: "2^29", producer: allow, note: "a producer: 8 or more", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.maxConcurrentStreams", standard: "2^31-1", producer: allow, note: "on one connection; a producer: 8 or more", test: "config TestPoolOfOne"},
+	{path: "connectionPool.http.http1MaxPendingRequests", standard: "2^32-1", producer: allow, note: "Importing clusters raise it to at least 8.", test: "config TestPoolOfOne"},
+	{path: "connectionPool.http.http2MaxRequests", standard: "2^32-1", producer: allow, note: "Importing clusters raise it to at least 8.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.maxRequestsPerConnection", standard: "2^29", producer: allow, note: "Importing clusters raise it to at least 8.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.maxConcurrentStreams", standard: "2^31-1", producer: allow, note: "Per connection. Importing clusters raise it to at least 8.", test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.maxRetries", standard: "2^32-1", producer: allow,
-		note: "under way at once, those of failed connections included; the budget for retries of answers holds besides; a producer: 8 or more", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.idleTimeout", standard: "1h", producer: allow, note: "a connection lives 45 min at most; a producer: 1 s or more", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.http2KeepAlive.interval", standard: "none", ours: "0.9s", producer: leave, note: "from the connect time-out and 0.2 s to 45 s: nothing but the connect time-out ends a connection that is not up, and gateways end silent ones", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.http2KeepAlive.timeout", standard: "none", ours: "0.8s", producer: leave, note: "0.8 s or more", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.h2UpgradePolicy", values: []string{"DEFAULT", "DO_NOT_UPGRADE", "UPGRADE"}, standard: "DEFAULT", producer: allow, note: "sidecars speak HTTP/2 to each other, and HTTP/1.1 to an application's HTTP port, whatever it says; to servers outside of the mesh UPGRADE is HTTP/2",
+		note: "Concurrent retries, including those of failed connections. The built-in retry budget also applies. Importing clusters raise it to at least 8.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.idleTimeout", standard: "1h", producer: allow, note: "A connection lasts at most 45 min. Importing clusters raise it to at least 1 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.http2KeepAlive.interval", standard: "none", ours: "0.9s", producer: leave, note: "Clamped between the connect timeout plus 0.2 s and 45 s, because gateways close silent connections.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.http2KeepAlive.timeout", standard: "none", ours: "0.8s", producer: leave, note: "Raised to at least 0.8 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.h2UpgradePolicy", values: []string{"DEFAULT", "DO_NOT_UPGRADE", "UPGRADE"}, standard: "DEFAULT", producer: allow, note: "Affects only external services, where UPGRADE selects HTTP/2. Sidecars always use HTTP/2 with each other, and HTTP/1.1 to an application's HTTP port.",
 		test: "config TestPoolOfOne"},
-	{path: "connectionPool.http.useClientProtocol", standard: "false", producer: leave, note: "for hosts outside of the mesh; h2UpgradePolicy has no effect beside it", test: "translate testdata/outside-tls.txtar"},
+	{path: "connectionPool.http.useClientProtocol", standard: "false", producer: leave, note: "Only for external services. Takes precedence over `h2UpgradePolicy`.", test: "translate testdata/outside-tls.txtar"},
 }
 
 // limits are the parts of a policy that Envoy has in one: it cannot have those of a subset without those of the host.
@@ -149,7 +149,7 @@ func (m *maker) pool(p limits, at []any) *rule.Part {
 // count is a limit; none is no limit.
 func (m *maker) count(n int32, at []any) *wrapperspb.UInt32Value {
 	if n < 0 {
-		m.invalid(at, "%d is less than 0", n)
+		m.invalid(at, "%d must not be negative", n)
 	}
 	if n <= 0 {
 		return wrapperspb.UInt32(resilience.Unlimited)
@@ -161,12 +161,12 @@ func (m *maker) count(n int32, at []any) *wrapperspb.UInt32Value {
 func (m *maker) slower(connect time.Duration, retries int32, steps func(...any) []any) {
 	if connect > quickConnect {
 		m.info(mesh.CodeSlowFailover, steps("tcp", "connectTimeout"),
-			"a gateway or peer that stands still is left after up to %v instead of %v: nothing else ends a connection that is not up yet",
-			quickFailover+connect-quickConnect, quickFailover)("leave it at %v or below, unless connections take that long", quickConnect)
+			"failover from an unresponsive gateway or endpoint takes up to %v instead of %v, because only the connect timeout aborts a pending connection",
+			quickFailover+connect-quickConnect, quickFailover)("keep connectTimeout at %v or below, unless connections need longer", quickConnect)
 	}
 	if retries > 0 && retries < manyRetries {
-		m.info(mesh.CodeSharedKnob, steps("http", "maxRetries"), "of requests whose connection fails at once, for example at a gateway that stands still, %d are tried again and the others fail: "+
-			"Envoy has one limit for retries of answers and of connections", retries)("leave it out: retries of answers add at most a fifth to the load anyway")
+		m.info(mesh.CodeSharedKnob, steps("http", "maxRetries"), "Envoy has one retry limit for error responses and connection failures: if many connections fail at once, for "+
+			"example at an unresponsive gateway, only %d requests are retried and the rest fail", retries)("remove it: the built-in retry budget already limits retries of error responses to 20%% extra load")
 	}
 }
 
@@ -175,14 +175,14 @@ func (m *maker) keepalive(k *istio.ConnectionPoolSettings_HTTPSettings_Connectio
 	steps := func(s string) []any { return append(slices.Clone(at), s) }
 	interval, timeout := m.duration(k.Interval, steps("interval")...), m.duration(k.Timeout, steps("timeout")...)
 	if interval == 0 || timeout == 0 {
-		m.invalid(at, "a keep-alive needs an interval and a timeout")("for example interval: 10s, timeout: 2s")
+		m.invalid(at, "http2KeepAlive needs an interval and a timeout")("for example interval: 10s, timeout: 2s")
 		return standard
 	}
 	out := &corev3.KeepaliveSettings{
 		Interval: durationpb.New(min(max(interval, standard.Interval.AsDuration()), resilience.MaxKeepalive)), Timeout: durationpb.New(max(timeout, standard.Timeout.AsDuration())),
 	}
 	if found, usual := out.Interval.AsDuration()+out.Timeout.AsDuration(), standard.Interval.AsDuration()+standard.Timeout.AsDuration(); found > usual {
-		m.info(mesh.CodeSlowFailover, at, "requests under way at a gateway or peer that stands still are tried elsewhere after up to %v instead of %v", found, usual)("leave it out, unless pings are dear")
+		m.info(mesh.CodeSlowFailover, at, "requests in flight to an unresponsive gateway or endpoint are retried elsewhere after up to %v instead of %v", found, usual)("remove http2KeepAlive, unless frequent pings are too costly")
 	}
 	return out
 }
@@ -198,7 +198,7 @@ func (m *maker) probes(k *istio.ConnectionPoolSettings_TCPSettings_TcpKeepalive,
 	}
 	out := &corev3.TcpKeepalive{KeepaliveTime: seconds(k.Time, "time"), KeepaliveInterval: seconds(k.Interval, "interval")}
 	if k.Probes > 127 { // TCP_KEEPCNT, tcp(7)
-		m.invalid(append(slices.Clone(at), "probes"), "%d probes, 127 at most", k.Probes)
+		m.invalid(append(slices.Clone(at), "probes"), "%d probes exceed the limit of 127", k.Probes)
 	} else if k.Probes > 0 {
 		out.KeepaliveProbes = wrapperspb.UInt32(k.Probes)
 	}
@@ -221,8 +221,8 @@ func (m *maker) budget(b *istio.TrafficPolicy_RetryBudget, at []any) *clusterv3.
 	if interval := m.duration(b.BudgetInterval, steps("budgetInterval")...); interval > 0 {
 		out.BudgetInterval = durationpb.New(interval)
 	}
-	m.info(mesh.CodeSharedKnob, at, "requests whose connection fails at once, for example at a gateway that stands still, are tried again within the budget alone: "+
-		"Envoy has one for retries of answers and of connections")("leave it out: retries of answers add at most a fifth to the load anyway")
+	m.info(mesh.CodeSharedKnob, at, "Envoy has one retry budget for error responses and connection failures: if many connections fail at once, for "+
+		"example at an unresponsive gateway, requests beyond the budget fail")("remove it: the built-in retry budget already limits retries of error responses to 20%% extra load")
 	return out
 }
 
@@ -231,7 +231,7 @@ func (m *maker) errorCodes(codes []uint32, at []any) *httpv3.HttpProtocolOptions
 	var all []string
 	for i, code := range codes {
 		if code < 100 || code > 599 || len(codes) > 500 {
-			m.invalid(append(slices.Clone(at), i), "status %d is not in 100..599, or there are more than 500", code)
+			m.invalid(append(slices.Clone(at), i), "status %d is not in 100..599, or the list has more than 500 entries", code)
 			break
 		}
 		all = append(all, fmt.Sprint(code))

@@ -2,6 +2,7 @@ package config
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -72,11 +73,11 @@ func (p *producer) compile(raw []byte, index int) *rule.Object {
 	switch {
 	case index >= maxProducerRules:
 		if index == maxProducerRules {
-			p.quarantine(about, "", "more than %d rules of one kind", maxProducerRules)
+			p.quarantine(about, "", "the export carries more than %d resources of one kind", maxProducerRules)
 		}
 		return nil
 	case len(raw) > maxProducerRuleBytes:
-		p.quarantine(about, "", "a rule of %d bytes, %d at most", len(raw), maxProducerRuleBytes)
+		p.quarantine(about, "", "an exported resource is %d bytes, the limit is %d", len(raw), maxProducerRuleBytes)
 		return nil
 	}
 	r := &report{}
@@ -103,7 +104,7 @@ func (p *producer) compile(raw []byte, index int) *rule.Object {
 }
 
 func (p *producer) fix() string {
-	return "the rule is not used here; the operators of cluster " + string(p.cluster) + " can change it"
+	return "this cluster ignores the resource; ask the operators of cluster " + string(p.cluster) + " to change it"
 }
 
 func (p *producer) quarantine(o mesh.ObjectName, path, format string, args ...any) {
@@ -114,14 +115,14 @@ func (p *producer) quarantine(o mesh.ObjectName, path, format string, args ...an
 // clamped says that a value counts as another.
 func (p *producer) clamped(m *maker, path string, was, is any) {
 	p.r.file = p.file()
-	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%v counts as %v here", was, is)(
-		"what a producer may decide for other clusters is bounded: docs/reference/%s.md", m.item.Kind)
+	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%v is clamped to %v in this cluster", was, is)(
+		"no change is needed; docs/reference/%s.md lists the limits for exported resources", strings.ToLower(m.item.Kind))
 }
 
 // left says that a field is left out, and why.
 func (p *producer) left(m *maker, path, why string) {
 	p.r.file = p.file()
-	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%s: the field is left out here", why)("a rule of this cluster can say it")
+	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%s, so this cluster ignores the field", why)("to use the field, set it in a resource in this cluster")
 }
 
 // restrict bounds a rule before it is lowered; false quarantines it. Nobody restricts an own rule: the nil producer.
@@ -146,7 +147,7 @@ func (p *producer) mine(host string) bool {
 func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 	vs.Hosts = slices.DeleteFunc(vs.Hosts, func(h string) bool { return !p.mine(h) })
 	if len(vs.Hosts) == 0 {
-		p.quarantine(m.item.ID(), "spec.hosts", "the rule is not for %s, the service it came with", p.service)
+		p.quarantine(m.item.ID(), "spec.hosts", "the resource is not for %s, the service that it was exported with", p.service)
 		return false
 	}
 	set := string(p.service.ClusterSetHost())
@@ -166,7 +167,7 @@ func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 			p.duration(m, r.Retries.Backoff, minProducerPause, maxProducerPause, "spec", "http", i, "retries", "backoff")
 			if r.Retries.RetryRemoteLocalities != nil {
 				r.Retries.RetryRemoteLocalities = nil
-				p.left(m, m.path("spec", "http", i, "retries", "retryRemoteLocalities"), "where callers of other clusters go is not the producer's to say")
+				p.left(m, m.path("spec", "http", i, "retries", "retryRemoteLocalities"), "an exporting cluster cannot choose where other clusters retry")
 			}
 			if n := r.Retries.Attempts; n > maxProducerAttempts {
 				r.Retries.Attempts = maxProducerAttempts
@@ -202,13 +203,13 @@ func (p *producer) destination(m *maker, d *istio.Destination, home bool, path s
 	case d == nil:
 		return true // found when it is lowered
 	case !p.mine(d.Host):
-		p.quarantine(m.item.ID(), path, "a producer may route only to the service it exports, not to %s", d.Host)
+		p.quarantine(m.item.ID(), path, "an exporting cluster may route only to the exported service, not to %s", d.Host)
 		return false
 	case p.dropped[d.Subset]:
-		p.quarantine(m.item.ID(), path, "subset %q is not for other clusters", d.Subset)
+		p.quarantine(m.item.ID(), path, "subset %q selects by topology, so it does not apply in other clusters", d.Subset)
 		return false
 	case home && d.Host != string(p.service.ClusterSetHost()):
-		p.quarantine(m.item.ID(), path, "the rule keeps requests in the cluster that wrote it: it is not for others")
+		p.quarantine(m.item.ID(), path, "the route keeps requests in the exporting cluster, so it does not apply in other clusters")
 		return false
 	}
 	return true
@@ -218,7 +219,7 @@ func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) bool {
 	for i, match := range r.Match {
 		if match.GetStatPrefix() != "" {
 			match.StatPrefix = ""
-			p.left(m, m.path("spec", "http", route, "match", i, "statPrefix"), "what proxies of other clusters count is not the producer's to say")
+			p.left(m, m.path("spec", "http", route, "match", i, "statPrefix"), "an exporting cluster cannot add statistics to other clusters' proxies")
 		}
 		all := map[string]*istio.StringMatch{"uri": match.GetUri(), "method": match.GetMethod(), "authority": match.GetAuthority(), "scheme": match.GetScheme()}
 		for name, s := range match.GetHeaders() {
@@ -233,11 +234,11 @@ func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) bool {
 		for name, s := range all {
 			path := m.path("spec", "http", route, "match", i) + "." + name
 			if n := len(name) + len(s.GetExact()) + len(s.GetPrefix()) + len(s.GetRegex()); n > maxProducerMatch {
-				p.quarantine(m.item.ID(), path, "a match of %d bytes, a producer's has %d at most", n, maxProducerMatch)
+				p.quarantine(m.item.ID(), path, "the match is %d bytes; the limit for exported routes is %d", n, maxProducerMatch)
 				return false
 			}
 			if size := patternSize(s.GetRegex()); size > maxProducerProgram {
-				p.quarantine(m.item.ID(), path, "a regular expression of %d instructions, a producer's has %d at most", size, maxProducerProgram)
+				p.quarantine(m.item.ID(), path, "the regular expression compiles to %d instructions; the limit for exported routes is %d", size, maxProducerProgram)
 				return false
 			}
 		}
@@ -247,13 +248,13 @@ func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) bool {
 
 func (p *producer) destinationRule(m *maker, dr *istio.DestinationRule) bool {
 	if !p.mine(dr.Host) {
-		p.quarantine(m.item.ID(), "spec.host", "the rule is not for %s, the service it came with", p.service)
+		p.quarantine(m.item.ID(), "spec.host", "the resource is not for %s, the service that it was exported with", p.service)
 		return false
 	}
 	p.policy(m, dr.TrafficPolicy, "spec", "trafficPolicy")
 	for i, s := range dr.Subsets {
 		if where := topology(s.GetLabels()); len(where) > 0 {
-			p.quarantine(m.item.ID(), m.path("spec", "subsets", i, "labels"), "subset %q selects by %s: a producer does not choose among clusters and zones", s.GetName(), where[0])
+			p.quarantine(m.item.ID(), m.path("spec", "subsets", i, "labels"), "subset %q selects by %s, but an exporting cluster cannot choose clusters or zones for its importers", s.GetName(), where[0])
 			p.dropped[s.GetName()] = true
 		}
 		p.policy(m, s.GetTrafficPolicy(), "spec", "subsets", i, "trafficPolicy")
@@ -274,7 +275,7 @@ func (p *producer) policy(m *maker, policy *istio.TrafficPolicy, at ...any) {
 	}
 	drop := func(said bool, fields ...any) {
 		if said {
-			p.left(m, m.path(steps(fields...)...), "how callers of other clusters call, and where they go, is not the producer's to say")
+			p.left(m, m.path(steps(fields...)...), "an exporting cluster cannot set load balancing, keepalive or retry budgets for other clusters")
 		}
 	}
 	if lb := policy.LoadBalancer; lb != nil {

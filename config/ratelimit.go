@@ -27,19 +27,20 @@ import (
 
 // rateLimitFields says what is done with each field of isthmus.dev RateLimit.
 var rateLimitFields = fieldTable([]field{
-	{path: "spec.selector.matchLabels", note: "none: all workloads of the namespace; in the root namespace those of every one", test: "rule TestGuardOf"},
-	{path: "spec.limits.requests", note: "so many pass at once, then as many in each unit, evenly; the others are answered 429. Each sidecar counts for itself, and begins anew when a policy of its workload changes. " +
-		"With shared: so many in each unit of the clock, of all workloads of all clusters that have an object of this name and namespace and the same server", test: "translate TestLimits"},
+	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces.", test: "rule TestGuardOf"},
+	{path: "spec.limits.requests", note: "Requests allowed per `unit`; the rest get 429. Without `shared`, each sidecar has its own token bucket of this " +
+		"size, which resets when a policy of its workload changes. With `shared`, the limit is a fixed window across all " +
+		"workloads, in all clusters, that have a RateLimit with this name, namespace and server.", test: "translate TestLimits"},
 	{path: "spec.limits.unit", standard: "SECOND", test: "translate TestLimits"},
-	{path: "spec.limits.match.methods", note: "one of them", test: "translate TestLimits"},
-	{path: "spec.limits.match.paths", note: "one of them, as in AuthorizationPolicy", test: "translate TestLimits"},
-	{path: "spec.limits.match.headers", note: "all of them; an asterisk at one end stands for anything", test: "translate TestLimits"},
-	{path: "spec.limits.per.header", note: "requests without it count together; of the value the first 128 characters count", test: "translate TestLimits"},
-	{path: "spec.limits.per.claim", note: "of a token that a RequestAuthentication has verified; a dot leads into a claim; otherwise as a header", test: "translate TestLimits"},
-	{path: "spec.limits.per.peerCluster", note: "the cluster from which the caller comes; clear text counts together", test: "translate TestLimits"},
-	{path: "spec.shared.server", note: "HOST:PORT, a service of the mesh that speaks gRPC; of another cluster by its clusterset name. It runs envoyproxy/ratelimit with `isthmus ratelimit config`. Its own workloads are not limited by what it counts", test: "translate TestSharedLimits"},
-	{path: "spec.shared.timeout", standard: "50ms", note: "1ms to 1s, the longest that a request waits for the server", test: "translate TestSharedLimits"},
-	{path: "spec.shared.onFailure", standard: "local", note: "while the server does not answer: local, each sidecar counts for itself; allow, all pass; deny, all are answered 429", test: "translate TestSharedLimits"},
+	{path: "spec.limits.match.methods", note: "Any of the methods must match.", test: "translate TestLimits"},
+	{path: "spec.limits.match.paths", note: "Any of the paths must match. The syntax is that of AuthorizationPolicy.", test: "translate TestLimits"},
+	{path: "spec.limits.match.headers", note: "All headers must match. A value can start or end with `*`.", test: "translate TestLimits"},
+	{path: "spec.limits.per.header", note: "A separate limit for each value of the header, by its first 128 characters. Requests without the header share one limit.", test: "translate TestLimits"},
+	{path: "spec.limits.per.claim", note: "Like `header`, for a claim of a JWT that a RequestAuthentication has verified. Dots select nested claims.", test: "translate TestLimits"},
+	{path: "spec.limits.per.peerCluster", note: "A separate limit for each client cluster. Plaintext clients share one limit.", test: "translate TestLimits"},
+	{path: "spec.shared.server", note: "`HOST:PORT` of a gRPC service that runs envoyproxy/ratelimit with the output of `isthmus ratelimit config`. For a server in another cluster, use its `clusterset.local` name. The limit does not apply to the server's own workloads.", test: "translate TestSharedLimits"},
+	{path: "spec.shared.timeout", standard: "50ms", note: "How long a request waits for the server, from 1ms to 1s.", test: "translate TestSharedLimits"},
+	{path: "spec.shared.onFailure", standard: "local", note: "Behaviour while the server is unavailable. `local`: each sidecar enforces the limit by itself. `allow`: all requests pass. `deny`: all requests get 429.", test: "translate TestSharedLimits"},
 })
 
 // Bounds of an object.
@@ -63,7 +64,7 @@ const limitKeys = "isthmus.limits"
 func lowerRateLimit(m *maker, spec *limit.RateLimit) *rule.Object {
 	a := &rule.Access{Origin: m.origin(), Since: m.item.Created, Labels: m.selected(spec.GetSelector().GetMatchLabels(), "spec", "selector", "matchLabels")}
 	if len(spec.Limits) == 0 || len(spec.Limits) > maxLimits {
-		m.invalid([]any{"spec", "limits"}, "%d limits: there are 1 to %d", len(spec.Limits), maxLimits)
+		m.invalid([]any{"spec", "limits"}, "%d limits are listed, expected 1 to %d", len(spec.Limits), maxLimits)
 		return nil
 	}
 	c := m.counting(spec.GetShared())
@@ -79,11 +80,11 @@ func (m *maker) limit(l *limit.Limit, c *counting, at ...any) rule.Limit {
 	below := func(steps ...any) []any { return append(slices.Clone(at), steps...) }
 	out := rule.Limit{Origin: m.origin(at...)}
 	if l.GetRequests() == 0 || l.GetRequests() > maxRequests {
-		m.invalid(below("requests"), "%d requests: there are 1 to %d", l.GetRequests(), maxRequests)("to let nobody in, write an AuthorizationPolicy")
+		m.invalid(below("requests"), "requests is %d, expected 1 to %d", l.GetRequests(), maxRequests)("to deny all requests, use an AuthorizationPolicy")
 		return out
 	}
 	if len(l.GetPer()) > maxKeysPer {
-		m.invalid(below("per"), "%d keys, %d at most", len(l.GetPer()), maxKeysPer)
+		m.invalid(below("per"), "%d keys exceed the limit of %d", len(l.GetPer()), maxKeysPer)
 		return out
 	}
 	name := fmt.Sprintf("%s/%s:%s", m.item.Namespace, m.item.Name, out.Path)
@@ -153,7 +154,7 @@ func (m *maker) counted(in *limit.Match, at []any) []*routev3.HeaderMatcher {
 	}
 	for _, name := range slices.Sorted(maps.Keys(in.GetHeaders())) {
 		if !headerName(strings.ToLower(name)) {
-			m.invalid(below("headers", name), "%q is not the name of a header field", name)
+			m.invalid(below("headers", name), "%q is not a valid header name", name)
 		}
 		out = append(out, fieldMatch(strings.ToLower(name), in.GetHeaders()[name], true))
 	}
@@ -166,11 +167,11 @@ func (m *maker) limitKey(k *limit.Key, out *rule.Limit, at []any) string {
 	pattern := beginning
 	switch set := min(len(header), 1) + min(len(k.GetClaim()), 1); {
 	case set > 1 || set == 1 && k.GetPeerCluster() || set == 0 && !k.GetPeerCluster():
-		m.invalid(at, "a key is one of header, claim and peerCluster")("write several keys for several of them")
+		m.invalid(at, "a key must set exactly one of header, claim and peerCluster")("to combine them, list several keys")
 		return ""
 	case k.GetClaim() != "":
 		if !printable(k.GetClaim()) || strings.Contains("."+k.GetClaim()+".", "..") || strings.ContainsAny(k.GetClaim(), `'()%\`) {
-			m.invalid(append(at, "claim"), "%q names no claim", k.GetClaim())
+			m.invalid(append(at, "claim"), "%q is not a valid claim name", k.GetClaim())
 			return ""
 		}
 		name, read.Header, read.Remove = "claim "+k.GetClaim(), fmt.Sprintf("x-isthmus-claim-%x", k.GetClaim()), true
@@ -178,7 +179,7 @@ func (m *maker) limitKey(k *limit.Key, out *rule.Limit, at []any) string {
 	case k.GetPeerCluster(): // the field is the sidecar's own: it takes it from nobody
 		name, read.Header, pattern = "cluster", "x-forwarded-client-cert", `.*URI=spiffe://([a-z0-9-]+)\..*`
 	case !headerName(header):
-		m.invalid(append(at, "header"), "%q is not the name of a header field", k.GetHeader())
+		m.invalid(append(at, "header"), "%q is not a valid header name", k.GetHeader())
 		return ""
 	default:
 		name, read.Header = "header "+header, header

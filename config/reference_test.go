@@ -1,25 +1,35 @@
 package config
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/rogpeppe/go-internal/txtar"
+
 	"isthmus.dev/isthmus/internal/golden"
-	"isthmus.dev/isthmus/mesh"
 )
 
-// TestReference: docs/reference says of each kind what its table says, and what a field is shown by exists.
+// TestReference checks each kind's page in docs/reference against its field table, compiles the page's example, and checks that
+// every supported field names an existing test.
 func TestReference(t *testing.T) {
 	for name, k := range kinds() {
 		page := strings.ToLower(name)
-		if name == KindTelemetry {
-			page = "telemetry-api" // telemetry.md is about the metrics
+		source, err := txtar.ParseFile("testdata/reference/" + page + ".txtar")
+		if err != nil || len(source.Files) != 1 {
+			t.Fatalf("%s needs an introduction and one example in testdata/reference: %v", name, err)
 		}
-		golden.Compare(t, "../docs/reference/"+page+".md", []byte(reference(name)))
+		example := source.Files[0]
+		objects, findings := Decode([]File{{Name: example.Name, Data: example.Data}}, "")
+		if len(findings) > 0 || len(objects) != 1 || objects[0].Kind != name {
+			t.Errorf("the example of %s gives %d objects and the findings %v, want one of that kind and no findings", name, len(objects), findings)
+		}
+		if name == KindTelemetry {
+			page = "telemetry-api"
+		}
+		golden.Compare(t, "../docs/reference/"+page+".md", referencePage(t, &k, source))
 		for _, f := range k.support.table {
 			if f.test == "" {
 				t.Errorf("%s: nothing shows that %s acts", name, f.path)
@@ -56,59 +66,6 @@ func exists(t *testing.T, test string) bool {
 		}
 	}
 	return false
-}
-
-// reference is the page about a kind, in Markdown: what is done with each of its fields. It is made of the kind's table, so
-// that it cannot say anything else; docs/reference holds it. Empty for a kind that there is not.
-func reference(kindName string) string {
-	k, ok := kinds()[kindName]
-	if !ok {
-		return ""
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "# %s\n\n", k.Name)
-	versions := strings.Join(k.Versions, ", ")
-	if k.Group != "" {
-		versions = k.Group + "/" + strings.Join(k.Versions, ", "+k.Group+"/")
-	}
-	fmt.Fprintf(&b, "%s. Made of the table in `config` by `go test ./config -run TestReference -update`; do not edit.\n\n", versions)
-	heads := []string{"field", "values", "default of the API", "here, where it differs", "note", "shown by"}
-	rules := slices.ContainsFunc(k.support.table, func(f field) bool { return f.producer != quarantine })
-	if rules {
-		heads = append(heads, "in a rule of another cluster's export")
-	}
-	fmt.Fprintf(&b, "## Fields that act\n\n| %s |\n|%s\n", strings.Join(heads, " | "), strings.Repeat("---|", len(heads)))
-	for _, f := range k.support.table {
-		values := strings.Join(f.values, ", ")
-		if f.matches {
-			values = strings.Join(stringMatchFields, ", ")
-		}
-		row := []string{"`" + f.path + "`", values, f.standard, f.ours, f.note, f.test}
-		if rules {
-			row = append(row, f.producer.String())
-		}
-		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
-	}
-	if len(k.support.refusals) > 0 {
-		fmt.Fprintf(&b, "\n## Fields that are refused\n\nAn object that has one of these is refused with [%s](findings.md#%s), which says the same.\n\n| field | why | instead |\n|---|---|---|\n", mesh.CodeRefused, strings.ToLower(mesh.CodeRefused))
-		for _, f := range k.support.refusals {
-			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", f.path, f.refused, f.instead)
-		}
-	}
-	later := k.later("", k.schema)
-	if len(later) == 0 {
-		return b.String()
-	}
-	fmt.Fprintf(&b, "\n## Fields that are refused for now\n\nThe API has these %d (and what is below them), and this version does not act on them yet: an object that has one is refused with "+
-		"[%s](findings.md#%s), for nothing is ignored silently.\n\n", len(later), mesh.CodeNotSupported, strings.ToLower(mesh.CodeNotSupported))
-	for _, path := range later {
-		fmt.Fprintf(&b, "- `%s`\n", path)
-	}
-	return b.String()
-}
-
-func (v producerVerdict) String() string {
-	return [...]string{"quarantines the rule", "counts", "is left out"}[v]
 }
 
 // later are the fields below a place that the API has and the table does not, in the API's order.

@@ -8,7 +8,7 @@ const maxProgram = 4096
 
 // pattern checks a regular expression, and counts it: patterns of a producer have a budget together.
 func (m *maker) pattern(re string, at []any) {
-	const about = "patterns are RE2: https://github.com/google/re2/wiki/Syntax"
+	const about = "use RE2 syntax: https://github.com/google/re2/wiki/Syntax"
 	parsed, err := syntax.Parse(re, syntax.Perl)
 	if err == nil && namedGroups(re) {
 		err = &syntax.Error{Code: syntax.ErrInvalidNamedCapture, Expr: re}
@@ -19,7 +19,7 @@ func (m *maker) pattern(re string, at []any) {
 	}
 	size := programSize(parsed)
 	if size > maxProgram {
-		m.invalid(at, "regular expression: it comes to %d instructions, %d at most", size, maxProgram)("repeat less; counted repetitions multiply")
+		m.invalid(at, "the regular expression compiles to %d instructions, the limit is %d", size, maxProgram)("use fewer or smaller counted repetitions; nested ones multiply")
 	}
 	m.patterns += size
 }

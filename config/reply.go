@@ -16,16 +16,16 @@ import (
 // replyFields are those by which the caller's sidecar answers by itself. A producer has none of them: who answers another
 // cluster's calls is a pod of the service, and where a client is sent is not the exporter's to say.
 var replyFields = []field{
-	{path: "spec.http.redirect.uri", note: "the whole path", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.prefixRewrite", note: "in place of the prefix that matched", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.authority", standard: "the host that was asked", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.port", standard: "that of the host", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.uri", note: "Replaces the whole path.", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.prefixRewrite", note: "Replaces the matched prefix.", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.authority", standard: "the requested host", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.port", standard: "the port of the host", test: "translate TestHTTPFields"},
 	{path: "spec.http.redirect.derivePort", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.scheme", values: []string{"http", "https"}, standard: "as it was", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.scheme", values: []string{"http", "https"}, standard: "unchanged", test: "translate TestHTTPFields"},
 	{path: "spec.http.redirect.redirectCode", values: []string{"301", "302", "303", "307", "308"}, standard: "301", test: "translate TestHTTPFields"},
-	{path: "spec.http.directResponse.status", note: "200 to 599", test: "translate TestHTTPFields"},
-	{path: "spec.http.directResponse.body.string", standard: "none", note: "text/plain, unless headers.response says otherwise", test: "translate TestHTTPFields"},
-	{path: "spec.http.directResponse.body.bytes", standard: "none", note: "base64", test: "translate TestHTTPFields"},
+	{path: "spec.http.directResponse.status", note: "200 to 599.", test: "translate TestHTTPFields"},
+	{path: "spec.http.directResponse.body.string", standard: "none", note: "The content type is `text/plain`, unless `headers.response` sets another.", test: "translate TestHTTPFields"},
+	{path: "spec.http.directResponse.body.bytes", standard: "none", note: "Base64-encoded.", test: "translate TestHTTPFields"},
 }
 
 // reply is what the sidecar answers by itself, into out; ok is false where the rule sends requests on.
@@ -47,13 +47,13 @@ func (m *maker) reply(r *istio.HTTPRoute, at func(...any) []any, out *rule.HTTP)
 	contradicts := map[string]bool{"route": len(r.Route) > 0, "fault": r.Fault != nil, "rewrite": r.Rewrite != nil, "directResponse": r.DirectResponse != nil && field == "redirect"}
 	for _, other := range []string{"route", "fault", "rewrite", "directResponse"} {
 		if contradicts[other] {
-			m.invalid(at(other), "there is %s as well as %s", other, field)("a rule sends requests on, redirects them or answers them: leave one out")
+			m.invalid(at(other), "%s cannot be combined with %s", other, field)("a route either forwards, redirects or responds directly: remove one of the fields")
 		}
 	}
 	idle := map[string]bool{"timeout": r.Timeout != nil, "retries": r.Retries != nil, "mirror": r.Mirror != nil, "mirrors": len(r.Mirrors) > 0}
 	for _, other := range []string{"timeout", "retries", "mirror", "mirrors"} {
 		if idle[other] {
-			m.info(mesh.CodeNoEffect, at(other), "%s has no effect beside %s: nothing is sent on", other, field)("remove it")
+			m.info(mesh.CodeNoEffect, at(other), "%s has no effect with %s, because the request is not forwarded", other, field)("remove it")
 		}
 	}
 	return true
@@ -76,18 +76,18 @@ func (m *maker) redirect(r *istio.HTTPRedirect, matches []*istio.HTTPMatchReques
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	out := &routev3.RedirectAction{ResponseCode: redirectCodes[r.RedirectCode], PortRedirect: r.GetPort()}
 	if r.Uri == "" && r.PrefixRewrite == "" && r.Authority == "" && r.RedirectPort == nil && r.Scheme == "" {
-		m.invalid(at, "a redirect has to change something")("name uri, prefixRewrite, authority, scheme or port")
+		m.invalid(at, "the redirect changes nothing")("set uri, prefixRewrite, authority, scheme or port")
 	}
 	if r.Uri != "" {
 		out.PathRewriteSpecifier = &routev3.RedirectAction_PathRedirect{PathRedirect: m.newPath(r.Uri, steps("uri"))}
 	}
 	if r.PrefixRewrite != "" {
 		if r.Uri != "" {
-			m.invalid(steps("prefixRewrite"), "there is uri as well as prefixRewrite")("leave one out")
+			m.invalid(steps("prefixRewrite"), "uri cannot be combined with prefixRewrite")("remove one of them")
 		}
 		for i, match := range matches {
 			if uri := match.GetUri(); uri != nil && uri.GetPrefix() == "" {
-				m.invalid(steps("prefixRewrite"), "match[%d] is not by a prefix that could be replaced", i)("match uri by prefix, or write uri in place of prefixRewrite")
+				m.invalid(steps("prefixRewrite"), "prefixRewrite needs a prefix match, and match[%d] is not one", i)("match uri by prefix, or use uri instead of prefixRewrite")
 			}
 		}
 		out.PathRewriteSpecifier = &routev3.RedirectAction_PrefixRewrite{PrefixRewrite: m.newPath(r.PrefixRewrite, steps("prefixRewrite"))}
@@ -110,7 +110,7 @@ func (m *maker) redirect(r *istio.HTTPRedirect, matches []*istio.HTTPMatchReques
 // newPath checks the path that a request or a client is given.
 func (m *maker) newPath(path string, at []any) string {
 	if len(path) > maxPattern || !strings.HasPrefix(path, "/") || strings.ContainsFunc(path, func(c rune) bool { return c <= ' ' || c >= 0x7f || c == '#' }) {
-		m.invalid(at, "%s is no path", fmt.Sprintf("%.100q", path))("a path begins with / and has at most %d characters of ASCII, others escaped (%%20)", maxPattern)
+		m.invalid(at, "%s is not a valid path", fmt.Sprintf("%.100q", path))("a path must start with / and have at most %d ASCII characters; percent-encode the rest (%%20)", maxPattern)
 		return "/"
 	}
 	return path
@@ -121,7 +121,7 @@ func (m *maker) directResponse(r *istio.HTTPDirectResponse, at []any) *routev3.D
 		m.invalid(append(slices.Clone(at), "status"), "status %d is not in 200..599", r.Status)
 	}
 	if n := max(len(r.Body.GetString_()), len(r.Body.GetBytes())); n > rule.MaxBody {
-		m.invalid(append(slices.Clone(at), "body"), "a body of %d bytes, %d at most", n, rule.MaxBody)("let a service answer it")
+		m.invalid(append(slices.Clone(at), "body"), "the body is %d bytes, the limit is %d", n, rule.MaxBody)("serve larger bodies from a service")
 	}
 	out := &routev3.DirectResponseAction{Status: r.Status}
 	switch body := r.Body.GetSpecifier().(type) {

@@ -15,21 +15,21 @@ import (
 
 // requestAuthenticationFields says what is done with each field of security.istio.io RequestAuthentication.
 var requestAuthenticationFields = fieldTable(targetFields, []field{
-	{path: "spec.selector.matchLabels", note: "none: all workloads of the namespace; in the root namespace those of every one", test: "rule TestGuardOf"},
-	{path: "spec.jwtRules.issuer", note: "a token of any other issuer is refused", test: "translate TestTokens"},
-	{path: "spec.jwtRules.audiences", note: "one of them has to be in the token, or it is answered 403, and not 401 as all else that is wrong with one; none: any is taken", test: "translate TestTokens"},
-	{path: "spec.jwtRules.jwks", note: "public keys: RSA of 2048 bits or more, P-256, P-384, P-521, Ed25519", test: "config TestKeySet"},
-	{path: "spec.jwtRules.jwksUri", note: "https, or http for a service of this cluster (NAME, NAME.NAMESPACE, NAME.NAMESPACE.svc or its full name); asked by the control plane every 5 minutes, and never by proxies; without jwks and jwksUri the issuer's /.well-known/openid-configuration says where", test: "controlplane/keys TestFetch"},
-	{path: "spec.jwtRules.timeout", standard: "5s", note: "of a fetch; 30s at most", test: "controlplane/keys TestFetch"},
-	{path: "spec.jwtRules.fromHeaders.name", note: "without any place, a token is taken from Authorization: Bearer and the parameter access_token", test: "translate TestTokens"},
+	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces.", test: "rule TestGuardOf"},
+	{path: "spec.jwtRules.issuer", note: "A JWT from any other issuer is rejected.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.audiences", note: "The JWT must contain one of them, or the response is 403. All other JWT errors give 401. If unset, any audience is accepted.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.jwks", note: "Inline public keys: RSA of 2048 bits or more, P-256, P-384, P-521 or Ed25519.", test: "config TestKeySet"},
+	{path: "spec.jwtRules.jwksUri", note: "An https URL, or an http URL of a service in this cluster (`NAME`, `NAME.NAMESPACE`, `NAME.NAMESPACE.svc` or its full name). The control plane, not the proxy, fetches it every 5 minutes. Without `jwks` and `jwksUri`, the URL is discovered from the issuer's `/.well-known/openid-configuration`.", test: "controlplane/keys TestFetch"},
+	{path: "spec.jwtRules.timeout", standard: "5s", note: "Timeout of one JWKS fetch, at most 30s.", test: "controlplane/keys TestFetch"},
+	{path: "spec.jwtRules.fromHeaders.name", note: "If no location is set, the JWT is read from `Authorization: Bearer` and the `access_token` query parameter.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromHeaders.prefix", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromParams", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromCookies", test: "translate TestTokens"},
-	{path: "spec.jwtRules.forwardOriginalToken", standard: "false", note: "a parameter or cookie stays in any case", test: "translate TestTokens"},
-	{path: "spec.jwtRules.outputPayloadToHeader", note: "callers cannot write it themselves", test: "translate TestTokens"},
-	{path: "spec.jwtRules.outputClaimToHeaders.header", note: "callers cannot write it themselves", test: "translate TestTokens"},
-	{path: "spec.jwtRules.outputClaimToHeaders.claim", note: "a dot leads into a claim", test: "translate TestTokens"},
-	{path: "spec.jwtRules.spaceDelimitedClaims", standard: "scope, permission", note: "besides these two", test: "translate TestTokens"},
+	{path: "spec.jwtRules.forwardOriginalToken", standard: "false", note: "A query parameter or cookie is always forwarded.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.outputPayloadToHeader", note: "Clients cannot forge this header.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.outputClaimToHeaders.header", note: "Clients cannot forge this header.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.outputClaimToHeaders.claim", note: "Dots select nested claims.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.spaceDelimitedClaims", standard: "scope, permission", note: "Added to the two defaults.", test: "translate TestTokens"},
 })
 
 // Bounds of an object.
@@ -42,14 +42,14 @@ const (
 func lowerRequestAuthentication(m *maker, spec *security.RequestAuthentication) *rule.Object {
 	a := &rule.Access{Origin: m.origin(), Since: m.item.Created, Labels: m.selected(spec.GetSelector().GetMatchLabels(), "spec", "selector", "matchLabels")}
 	if len(spec.JwtRules) > maxIssuers {
-		m.invalid([]any{"spec", "jwtRules"}, "%d issuers, %d at most", len(spec.JwtRules), maxIssuers)("write a RequestAuthentication for each application")
+		m.invalid([]any{"spec", "jwtRules"}, "%d issuers exceed the limit of %d", len(spec.JwtRules), maxIssuers)("use a separate RequestAuthentication for each application")
 		return nil
 	}
 	for i, r := range spec.JwtRules {
 		a.Issuers = append(a.Issuers, m.issuer(r, "spec", "jwtRules", i))
 	}
 	if len(spec.JwtRules) == 0 {
-		m.info(mesh.CodeNoRule, []any{"spec"}, "a RequestAuthentication without jwtRules looks at no token")("name an issuer in spec.jwtRules")
+		m.info(mesh.CodeNoRule, []any{"spec"}, "the RequestAuthentication has no jwtRules, so it verifies no JWT")("add an issuer to spec.jwtRules")
 	}
 	return &rule.Object{Name: m.item.ID(), Access: a, Source: m.whole}
 }
@@ -66,7 +66,7 @@ func (m *maker) issuer(r *security.JWTRule, at ...any) rule.Issuer {
 		NormalizePayloadInMetadata: &jwtv3.JwtProvider_NormalizePayload{SpaceDelimitedClaims: append([]string{"scope", "permission"}, r.GetSpaceDelimitedClaims()...)},
 	}
 	if r.GetIssuer() == "" {
-		m.invalid(below("issuer"), "a rule is for the tokens of an issuer, which is missing")("write issuer, as the claim iss of the tokens has it")
+		m.invalid(below("issuer"), "the JWT rule has no issuer")("set issuer to the iss claim of the JWTs")
 	}
 	for field, list := range map[string][]string{
 		"audiences": r.GetAudiences(), "fromParams": r.GetFromParams(), "fromCookies": r.GetFromCookies(), "spaceDelimitedClaims": r.GetSpaceDelimitedClaims(),
@@ -74,12 +74,12 @@ func (m *maker) issuer(r *security.JWTRule, at ...any) rule.Issuer {
 		m.words(list, below(field))
 	}
 	if len(r.GetFromHeaders()) > maxTokenPlaces {
-		m.invalid(below("fromHeaders"), "%d header fields, %d at most", len(r.GetFromHeaders()), maxTokenPlaces)
+		m.invalid(below("fromHeaders"), "%d headers exceed the limit of %d", len(r.GetFromHeaders()), maxTokenPlaces)
 	}
 	for i, h := range r.GetFromHeaders() {
 		name := strings.ToLower(h.GetName())
 		if !headerName(name) || !printable(h.GetPrefix()) {
-			m.invalid(below("fromHeaders", i), "%q is not the name of a header field with a prefix of its value", h.GetName())
+			m.invalid(below("fromHeaders", i), "header name %q or its prefix is invalid", h.GetName())
 		}
 		p.FromHeaders = append(p.FromHeaders, &jwtv3.JwtHeader{Name: name, ValuePrefix: h.GetPrefix()})
 	}
@@ -91,9 +91,9 @@ func (m *maker) issuer(r *security.JWTRule, at ...any) rule.Issuer {
 		name, here := strings.ToLower(c.GetHeader()), below("outputClaimToHeaders", i)
 		switch {
 		case seen[name]:
-			m.invalid(here, "%s is there twice", name)("write each claim to a field of its own")
+			m.invalid(here, "header %s is listed twice", name)("use a different header for each claim")
 		case c.GetClaim() == "" || !printable(c.GetClaim()):
-			m.invalid(here, "it names no claim")("write claim, for example sub")
+			m.invalid(here, "the claim name is missing or malformed")("set claim, for example to sub")
 		case m.settable(name, true, append(here, "header")):
 			p.ClaimToHeaders = append(p.ClaimToHeaders, &jwtv3.JwtClaimToHeader{HeaderName: name, ClaimName: c.GetClaim()})
 		}
@@ -111,28 +111,28 @@ func (m *maker) keys(r *security.JWTRule, p *jwtv3.JwtProvider, out *rule.Issuer
 	out.Timeout = 5 * time.Second
 	if r.GetTimeout() != nil {
 		if out.Timeout = r.GetTimeout().AsDuration(); out.Timeout <= 0 || out.Timeout > 30*time.Second {
-			m.invalid(below("timeout"), "%v is not above 0 and 30s at most", out.Timeout)
+			m.invalid(below("timeout"), "%v must be greater than 0 and at most 30s", out.Timeout)
 		}
 	}
 	var problem string
 	switch {
 	case r.GetJwks() != "" && r.GetJwksUri() != "":
-		m.invalid(below("jwksUri"), "the keys are in jwks already")("write one of the two")
+		m.invalid(below("jwksUri"), "jwksUri cannot be combined with jwks")("remove one of the two")
 	case r.GetJwks() != "":
 		keys, problem := KeySet([]byte(r.GetJwks()))
 		if problem != "" {
-			m.invalid(below("jwks"), "no token can be verified by it: %s", problem)("copy what the issuer serves at its jwks_uri")
+			m.invalid(below("jwks"), "jwks cannot verify any JWT: %s", problem)("copy the key set from the issuer's jwks_uri")
 		}
 		out.Timeout = 0
 		p.JwksSourceSpecifier = &jwtv3.JwtProvider_LocalJwks{LocalJwks: &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: keys}}}
 	case r.GetJwksUri() != "":
 		if out.KeysAt, problem = ResolveKeysAddress(r.GetJwksUri(), m.item.Namespace); problem != "" {
-			m.invalid(below("jwksUri"), "no keys are fetched from it: %s", problem)(
+			m.invalid(below("jwksUri"), "keys cannot be fetched from jwksUri: %s", problem)(
 				"use https://, or http://NAME.NAMESPACE.%s for a service of this cluster, or put the keys into jwks", mesh.ClusterLocalDomain)
 		}
 	default:
 		if out.KeysAt, problem = ResolveKeysAddress(strings.TrimSuffix(r.GetIssuer(), "/")+Discovery, m.item.Namespace); problem != "" {
-			m.invalid(at, "the rule has no keys, and the issuer is no address that says where they are")("write the issuer's public keys into jwks, or their address into jwksUri")
+			m.invalid(at, "the JWT rule has neither jwks nor jwksUri, and the issuer is not a URL that supports OpenID discovery")("put the issuer's public keys into jwks, or their URL into jwksUri")
 		}
 	}
 }
@@ -140,11 +140,11 @@ func (m *maker) keys(r *security.JWTRule, p *jwtv3.JwtProvider, out *rule.Issuer
 // words checks a list of names.
 func (m *maker) words(list []string, at []any) {
 	if len(list) > maxTokenPlaces {
-		m.invalid(at, "%d values, %d at most", len(list), maxTokenPlaces)
+		m.invalid(at, "%d values exceed the limit of %d", len(list), maxTokenPlaces)
 	}
 	for i, word := range list {
 		if word == "" || len(word) > maxPattern || !printable(word) {
-			m.invalid(append(slices.Clone(at), i), "a value has 1 to %d characters and no control characters", maxPattern)
+			m.invalid(append(slices.Clone(at), i), "a value must have 1 to %d characters and no control characters", maxPattern)
 		}
 	}
 }

@@ -15,15 +15,15 @@ const maxAttempts = 100
 
 // retryFields are those of a VirtualService that say when a request is tried again.
 var retryFields = []field{
-	{path: "spec.http.retries.attempts", standard: "2", ours: "6 while nothing was sent; answers are never retried unasked", producer: allow, note: "a producer: at most 5", test: "translate testdata/rules.txtar"},
-	{path: "spec.http.retries.perTryTimeout", standard: "timeout", producer: allow, note: "a producer: 25 ms to 1 min", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.retries.attempts", standard: "2", ours: "6, only for requests that were not sent; error responses are retried only if `retries` is set", producer: allow, note: "Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.retries.perTryTimeout", standard: "timeout", producer: allow, note: "Importing clusters clamp it to 25 ms–1 min.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.retryOn", standard: "connect-failure,refused-stream,unavailable,cancelled",
-		ours: "and reset-before-request, and reset for GET, HEAD, OPTIONS and TRACE", producer: allow,
-		note: "retries of answers add a fifth to the requests of 10 s at most (and 20 are always granted); retries of failed connections are not counted", test: "translate TestRetriesOfAnswers"},
+		ours: "also `reset-before-request`, and `reset` for GET, HEAD, OPTIONS and TRACE", producer: allow,
+		note: "A built-in retry budget limits retries of error responses to 20% of the requests of the last 10 s, with a minimum of 20 retries. Retries of failed connections do not count against it.", test: "translate TestRetriesOfAnswers"},
 	{path: "spec.http.retries.retryRemoteLocalities", standard: "false", ours: "true: every second retry goes to the next zone or cluster", producer: leave,
-		note: "false keeps retries where the first try went", test: "rule/resilience TestWhereRetriesGo"},
-	{path: "spec.http.retries.retryIgnorePreviousHosts", standard: "true", producer: allow, note: "false lets a retry go to the endpoint that failed", test: "rule/resilience TestWhereRetriesGo"},
-	{path: "spec.http.retries.backoff", standard: "25ms", ours: "5ms", producer: allow, note: "the base of a growing, random pause of ten times as much at most; a producer: 5 ms to 10 s", test: "rule/resilience TestWhereRetriesGo"},
+		note: "`false` keeps retries in the locality of the first attempt.", test: "rule/resilience TestWhereRetriesGo"},
+	{path: "spec.http.retries.retryIgnorePreviousHosts", standard: "true", producer: allow, note: "`false` allows a retry on the endpoint that failed.", test: "rule/resilience TestWhereRetriesGo"},
+	{path: "spec.http.retries.backoff", standard: "25ms", ours: "5ms", producer: allow, note: "Base of the exponential backoff with jitter; the maximum is ten times the base. Importing clusters clamp it to 5 ms–10 s.", test: "rule/resilience TestWhereRetriesGo"},
 }
 
 // retries are nil where the rule says nothing of them.
@@ -38,7 +38,7 @@ func (m *maker) retries(r *istio.HTTPRetry, at []any) *resilience.Retries {
 		Again: r.RetryIgnorePreviousHosts != nil && !r.RetryIgnorePreviousHosts.Value,
 	}
 	if r.Attempts < 0 || r.Attempts > maxAttempts {
-		m.invalid(steps("attempts"), "%d attempts are not in 0..%d", r.Attempts, maxAttempts)
+		m.invalid(steps("attempts"), "attempts %d is not in 0..%d", r.Attempts, maxAttempts)
 		return out
 	}
 	out.Attempts = uint32(r.Attempts)
@@ -51,11 +51,11 @@ func (m *maker) retries(r *istio.HTTPRetry, at []any) *resilience.Retries {
 		if slices.Contains(resilience.Conditions(), c) || err == nil && code >= 100 && code <= 599 {
 			continue
 		}
-		fix := m.invalid(steps("retryOn"), "%q is not a condition to retry on", c)
+		fix := m.invalid(steps("retryOn"), "unknown retry condition %q", c)
 		if like := nearest.Of(c, resilience.Conditions(), 1); len(like) > 0 {
 			fix("did you mean %q?", like[0])
 		} else {
-			fix("conditions: a status code, or %s", strings.Join(resilience.Conditions(), ", "))
+			fix("use a status code, or one of: %s", strings.Join(resilience.Conditions(), ", "))
 		}
 	}
 	return out

@@ -12,10 +12,10 @@ import (
 // rewriteFields are those by which a rule changes what is asked for. A producer has none of them: what is in a request of
 // another cluster is not its to say.
 var rewriteFields = []field{
-	{path: "spec.http.rewrite.uri", note: "in place of the prefix that matched; else of the whole path", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uri", note: "Replaces the matched prefix, or the whole path for other match types.", test: "translate TestHTTPFields"},
 	{path: "spec.http.rewrite.authority", test: "translate TestHTTPFields"},
-	{path: "spec.http.rewrite.uriRegexRewrite.match", note: "all that it finds is replaced", test: "translate TestHTTPFields"},
-	{path: "spec.http.rewrite.uriRegexRewrite.rewrite", note: "`\\1` is the first group; a request whose path then does not begin with / is answered 502", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uriRegexRewrite.match", note: "Every match is replaced.", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uriRegexRewrite.rewrite", note: "`\\1` is the first capture group. If the result does not start with `/`, the response is 502.", test: "translate TestHTTPFields"},
 }
 
 // rewrite sets what a route makes of path and host. The host is what changes of header fields made of it; empty: nothing.
@@ -23,7 +23,7 @@ func (m *maker) rewrite(out *routev3.RouteAction, r *istio.HTTPRewrite, host str
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	if r != nil {
 		if r.Uri == "" && r.UriRegexRewrite == nil && r.Authority == "" {
-			m.invalid(at, "a rewrite has to change something")("name uri, uriRegexRewrite or authority")
+			m.invalid(at, "the rewrite changes nothing")("set uri, uriRegexRewrite or authority")
 		}
 		if r.Authority != "" {
 			if host != "" {
@@ -36,7 +36,7 @@ func (m *maker) rewrite(out *routev3.RouteAction, r *istio.HTTPRewrite, host str
 		}
 		if re := r.UriRegexRewrite; re != nil {
 			if r.Uri != "" {
-				m.invalid(steps("uriRegexRewrite"), "there is uri as well as uriRegexRewrite")("leave one out")
+				m.invalid(steps("uriRegexRewrite"), "uri cannot be combined with uriRegexRewrite")("remove one of them")
 			}
 			out.RegexRewrite = m.regexRewrite(re, steps("uriRegexRewrite"))
 		}
@@ -51,12 +51,12 @@ func (m *maker) regexRewrite(r *istio.RegexRewrite, at []any) *matcherv3.RegexMa
 	case r.Match == "" || r.Rewrite == "":
 		m.invalid(at, "match and rewrite are both needed")
 	case len(r.Match) > maxPattern || len(r.Rewrite) > maxPattern || !printable(r.Match) || !printable(r.Rewrite):
-		m.invalid(at, "match and rewrite have at most %d characters and no control characters", maxPattern)
+		m.invalid(at, "match and rewrite must have at most %d characters and no control characters", maxPattern)
 	default:
 		m.pattern(r.Match, append(slices.Clone(at), "match"))
 		if parsed, err := syntax.Parse(r.Match, syntax.Perl); err == nil && !substitutes(r.Rewrite, parsed.MaxCap()) {
 			m.invalid(append(slices.Clone(at), "rewrite"), "%q refers to a group that match does not have", r.Rewrite)(
-				`\0 is all that was found, \1 to \%d are the groups of match; write \\ for a backslash`, parsed.MaxCap())
+				`\0 is the whole match and \1 to \%d are its capture groups; use \\ for a backslash`, parsed.MaxCap())
 		}
 	}
 	return &matcherv3.RegexMatchAndSubstitute{Pattern: &matcherv3.RegexMatcher{Regex: r.Match}, Substitution: r.Rewrite}

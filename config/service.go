@@ -33,15 +33,15 @@ func lowerService(m *maker) any {
 	}
 	if svc.Spec.ClusterIP == corev1.ClusterIPNone || slices.Contains(svc.Spec.ClusterIPs, corev1.ClusterIPNone) {
 		m.unsupported([]any{"spec", "clusterIP"}, "a headless service (clusterIP: None) is not supported yet")(
-			"remove clusterIP: the mesh gives the service an address of its own")
+			"remove clusterIP: the mesh assigns the service a virtual IP")
 		return nil
 	}
 	if svc.Spec.Type == corev1.ServiceTypeNodePort || svc.Spec.Type == corev1.ServiceTypeLoadBalancer {
-		m.info(mesh.CodeSkipped, []any{"spec", "type"}, "type %s: the mesh leads its own workloads to the service and opens nothing to the outside", svc.Spec.Type)(
-			"nothing has to be changed; what Kubernetes opens is left as it is")
+		m.info(mesh.CodeSkipped, []any{"spec", "type"}, "type %s: the mesh routes only its own workloads to the Service, and does not expose it externally", svc.Spec.Type)(
+			"no change is needed; external access through Kubernetes is unaffected")
 	}
 	if len(svc.Spec.Ports) == 0 || len(svc.Spec.Ports) > maxPorts {
-		m.problem(nil, "spec.ports", "a service has 1 to %d ports, this one has %d", maxPorts, len(svc.Spec.Ports))
+		m.problem(nil, "spec.ports", "a Service needs 1 to %d ports, not %d", maxPorts, len(svc.Spec.Ports))
 		return nil
 	}
 	tcp, udp := m.ports(svc.Spec.Ports)
@@ -64,12 +64,12 @@ func (m *maker) ports(all []corev1.ServicePort) (out, udp []mesh.Port) {
 			m.invalid(at("port"), "port %d is not in 1..65535", p.Port)
 		}
 		if p.Name == "" && len(all) > 1 {
-			m.invalid(at("name"), "with several ports each needs a name")
+			m.invalid(at("name"), "each port needs a name when a Service has several ports")
 		} else if p.Name != "" && !mesh.IsLabel(p.Name) {
 			m.invalid(at("name"), "port name %q is not a DNS-1123 label", p.Name)
 		}
 		if numbers[listener{p.Port, protocol}] || (p.Name != "" && names[p.Name]) {
-			m.invalid(at("port"), "port %d (%q) is there twice", p.Port, p.Name)
+			m.invalid(at("port"), "port %d (%q) is listed twice", p.Port, p.Name)
 		}
 		numbers[listener{p.Port, protocol}], names[p.Name] = true, true
 		port := mesh.Port{Name: p.Name, Number: uint32(p.Port)}
@@ -87,14 +87,14 @@ func (m *maker) ports(all []corev1.ServicePort) (out, udp []mesh.Port) {
 	}
 	switch {
 	case len(out) == 0 && len(udp) > 0:
-		m.unsupported([]any{"spec", "ports"}, "the service has ports for UDP alone")("name the one for TCP too: clients learn there that HTTP/3 is spoken")
+		m.unsupported([]any{"spec", "ports"}, "the Service has only UDP ports")("add the TCP port too: clients discover HTTP/3 through it")
 	case len(out) == 0:
-		m.unsupported([]any{"spec", "ports"}, "no port of the service is TCP, and the mesh carries nothing else yet: %s", strings.Join(skipped, ", "))(
-			"leave the service out: without the mesh it is reached as before")
+		m.unsupported([]any{"spec", "ports"}, "the Service has no TCP port, and the mesh carries only TCP: %s", strings.Join(skipped, ", "))(
+			"do not apply the Service to the mesh: its traffic bypasses the sidecars")
 	case len(skipped) > 0:
 		n, path := m.locate([]any{"spec", "ports"})
-		m.r.at(n, m.item.ID().String()).level(mesh.LevelWarning, mesh.CodeSkipped, "", path, "the mesh carries TCP alone yet; left out: port %s", strings.Join(skipped, ", "))(
-			"nothing has to be changed; these ports are reached as without the mesh, where the program can reach them")
+		m.r.at(n, m.item.ID().String()).level(mesh.LevelWarning, mesh.CodeSkipped, "", path, "the mesh carries only TCP, so it ignores port %s", strings.Join(skipped, ", "))(
+			"no change is needed; traffic to these ports bypasses the mesh")
 	}
 	slices.SortFunc(out, func(a, b mesh.Port) int { return cmp.Compare(a.Number, b.Number) })
 	return out, udp
@@ -107,7 +107,7 @@ func (m *maker) targetPort(port *mesh.Port, t intstr.IntOrString, at []any) {
 	switch {
 	case t.Type == intstr.String:
 		if problems := validation.IsValidPortName(t.StrVal); len(problems) > 0 {
-			m.invalid(at, "target port %q is not the name of a port: %s", t.StrVal, problems[0])("name a port of the workloads, or give its number")
+			m.invalid(at, "target port %q is not a valid port name: %s", t.StrVal, problems[0])("use the name or number of a workload port")
 		}
 		port.TargetPort, port.TargetName = 0, t.StrVal
 	case t.IntVal < 0 || t.IntVal > 65535:
@@ -146,7 +146,7 @@ func (m *maker) protocol(p corev1.ServicePort, i int) mesh.Protocol {
 		}
 		n, path := m.locate([]any{"spec", "ports", i, "appProtocol"})
 		m.r.at(n, m.item.ID().String()).level(mesh.LevelWarning, mesh.CodeProtocol, "", path,
-			"application protocol %q of port %d is not known: it is carried as plain TCP", *p.AppProtocol, p.Port)("use http, grpc or tcp")
+			"unknown appProtocol %q on port %d: the port is treated as plain TCP", *p.AppProtocol, p.Port)("use http, grpc or tcp")
 		return mesh.TCP
 	}
 	if known, ok := ProtocolNamed(p.Name); ok {
@@ -179,7 +179,7 @@ func lowerExport(m *maker) any {
 	slices.Sort(export.To)
 	export.To = slices.Compact(export.To)
 	if _, listed := m.meta.Annotations[AnnotationExportTo]; listed && len(export.To) == 0 {
-		m.problem(child(m.root, "metadata"), "metadata.annotations", "%s names no cluster", AnnotationExportTo)(
+		m.problem(child(m.root, "metadata"), "metadata.annotations", "%s lists no cluster", AnnotationExportTo)(
 			"remove the annotation to export to every member, or delete the export")
 	}
 	return export

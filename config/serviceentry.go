@@ -12,24 +12,24 @@ import (
 
 // serviceEntryFields says what is done with each field of networking.istio.io ServiceEntry. Its hosts become services as others are.
 var serviceEntryFields = fieldTable([]field{
-	{path: "spec.hosts", note: "full names, or `*.` and the end of some: such a pattern has one virtual address for every name that no other host has, and rules written for it count for those alone; of several entries for one host that of the caller's namespace applies, else the oldest, and those of one namespace merge, see [namespaces](namespaces.md); names of Services are refused, and patterns that would have them", test: "translate testdata/patterns.txtar"},
-	{path: "spec.addresses", note: "single IPv4 addresses, for clients that do not ask for the name: a range is refused, as a sidecar has a listener for each; they lead to the first host; the address of a Service, or of a workload in another namespace, is ignored; names are answered with a virtual address", test: "translate testdata/outside.txtar"},
+	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard gets one virtual IP for all names that no other host defines, and routes for the wildcard apply only to those names. If several ServiceEntries define a host, the one in the client's namespace applies, else the oldest; those in one namespace merge (see [namespaces](namespaces.md)). Names of Services, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
+	{path: "spec.addresses", note: "Single IPv4 addresses, for clients that connect by IP. They route to the first host. CIDR ranges are rejected. The address of a Service, or of a workload in another namespace, is ignored. DNS always returns the host's virtual IP.", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.number", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.name", test: "translate testdata/outside.txtar"},
-	{path: "spec.ports.protocol", values: []string{"HTTP", "GRPC", "HTTP2", "GRPC-WEB", "TCP", "TLS", "HTTPS", "MONGO", "MYSQL", "REDIS"}, standard: "by the name, else TCP", note: "TLS, HTTPS and those of databases are carried as TCP", test: "translate testdata/outside.txtar"},
+	{path: "spec.ports.protocol", values: []string{"HTTP", "GRPC", "HTTP2", "GRPC-WEB", "TCP", "TLS", "HTTPS", "MONGO", "MYSQL", "REDIS"}, standard: "from the port name, else TCP", note: "TLS, HTTPS and the database protocols are proxied as TCP.", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.targetPort", standard: "number", test: "translate testdata/outside.txtar"},
-	{path: "spec.location", note: "endpoints are called as the application calls them, workloads that workloadSelector picks by mTLS, wherever either is said to be", test: "config testdata/entries.txtar"},
-	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE is the address that is given, or what the name resolves to", note: "names are asked of the sidecar's --dns-upstream; of a pattern NONE and DYNAMIC_DNS are the host that a request names, or the handshake of a TLS port", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.address", note: "an IPv4 address, or a name for DNS; no socket", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.ports", note: "by the name of the entry's port", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.labels", note: "for subsets", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.locality", note: "REGION/ZONE, of which the zone counts", test: "translate testdata/outside.txtar"},
+	{path: "spec.location", note: "No effect. Traffic to `endpoints` does not use mesh mTLS, and traffic to workloads selected by `workloadSelector` always does.", test: "config testdata/entries.txtar"},
+	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names through its `--dns-upstream`. For a wildcard host, NONE and DYNAMIC_DNS resolve the request's host, or the SNI on a TLS port.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.address", note: "An IPv4 address, or a name with DNS resolution. Unix sockets are not supported.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.ports", note: "Keyed by the port name in `spec.ports`.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.labels", note: "Used by subsets.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.locality", note: "`REGION/ZONE`. Only the zone is used.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.weight", standard: "1", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.network", note: oneNetwork, test: "config testdata/entries.txtar"},
-	{path: "spec.endpoints.serviceAccount", note: "no effect: endpoints have no sidecars, and no identity of the mesh; what their certificates must say is in subjectAltNames", test: "config testdata/entries.txtar"},
-	{path: "spec.subjectAltNames", standard: "the host", note: "names, addresses or URIs, of which a server's certificate has to have one where a DestinationRule asks for TLS and names none; workloads that workloadSelector picks are known by their own", test: "translate testdata/outside.txtar"},
-	{path: "spec.workloadSelector.labels", note: "WorkloadEntries of the namespace", test: "world TestOutside"},
-	{path: "spec.exportTo", standard: "defaultServiceExportTo of MeshSettings", note: "namespaces, . for the own one, * for all", test: "translate/build TestOutsideSeen"},
+	{path: "spec.endpoints.serviceAccount", note: "No effect: endpoints have no sidecar and no mesh identity. Use `subjectAltNames` to verify their certificates.", test: "config testdata/entries.txtar"},
+	{path: "spec.subjectAltNames", standard: "the host", note: "DNS names, IP addresses or URIs. With TLS origination, the server certificate must contain one of them, unless the DestinationRule sets its own. Workloads selected by `workloadSelector` are verified by their mesh identity.", test: "translate testdata/outside.txtar"},
+	{path: "spec.workloadSelector.labels", note: "Selects workloads in the same namespace.", test: "world TestOutside"},
+	{path: "spec.exportTo", standard: "`defaultServiceExportTo` of MeshSettings", note: "Namespaces; `.` is the object's own and `*` is all.", test: "translate/build TestOutsideSeen"},
 })
 
 const (
@@ -57,13 +57,13 @@ func lowerServiceEntry(m *maker) any {
 	selector := spec.GetWorkloadSelector().GetLabels()
 	m.resolvable(spec, selector, addresses)
 	if len(spec.Hosts) == 0 || len(spec.Hosts) > maxHosts {
-		m.invalid([]any{"spec", "hosts"}, "%d hosts, 1 to %d are possible", len(spec.Hosts), maxHosts)
+		m.invalid([]any{"spec", "hosts"}, "%d hosts are listed, expected 1 to %d", len(spec.Hosts), maxHosts)
 		return nil
 	}
 	var out []*mesh.Service
 	for i, host := range spec.Hosts {
 		if slices.Contains(spec.Hosts[:i], host) {
-			m.invalid([]any{"spec", "hosts", i}, "host %q is there twice", host)("remove one of the two")
+			m.invalid([]any{"spec", "hosts", i}, "host %q is listed twice", host)("remove one of the two")
 		}
 		if !m.enterable(host, "spec", "hosts", i) {
 			continue
@@ -97,8 +97,8 @@ func (m *maker) saysWho(spec *istio.ServiceEntry, pattern string) {
 			protocol, _, _ = strings.Cut(strings.ToLower(p.Name), "-")
 		}
 		if known, ok := protocols[protocol]; (!ok || !known.IsHTTP()) && protocol != "tls" && protocol != "https" {
-			m.invalid([]any{"spec", "ports", i}, "a connection to port %d does not say which host of %s it is for", p.Number, pattern)(
-				"name the hosts, write protocol: HTTP or TLS if clients speak it, or give endpoints that serve all of them")
+			m.invalid([]any{"spec", "ports", i}, "port %d is neither HTTP nor TLS, so the proxy cannot tell which host of %s a connection is for", p.Number, pattern)(
+				"list the hosts, set protocol: HTTP or TLS, or add endpoints that serve all of the hosts")
 		}
 	}
 }
@@ -112,24 +112,24 @@ func (m *maker) resolvable(spec *istio.ServiceEntry, selector map[string]string,
 	byName := spec.Resolution == istio.ServiceEntry_DNS || spec.Resolution == istio.ServiceEntry_DNS_ROUND_ROBIN
 	switch {
 	case spec.Resolution == istio.ServiceEntry_DYNAMIC_DNS && name >= 0:
-		m.invalid(at, "DYNAMIC_DNS is for patterns of hosts, and %s is a name", spec.Hosts[name])("write resolution: DNS, or an entry of its own for the name")
+		m.invalid(at, "DYNAMIC_DNS requires wildcard hosts, and %s is not one", spec.Hosts[name])("set resolution: DNS, or move the host to a separate ServiceEntry")
 	case spec.Resolution == istio.ServiceEntry_DYNAMIC_DNS && some:
-		m.invalid(at, "with DYNAMIC_DNS each client says which host it means, and the entry has endpoints")("remove them, or write resolution: DNS or STATIC")
+		m.invalid(at, "DYNAMIC_DNS resolves the host that each client requests, so the ServiceEntry cannot have endpoints")("remove the endpoints, or set resolution: DNS or STATIC")
 	case byName && pattern >= 0 && !some:
-		m.invalid(at, "%s is a pattern, which has no addresses", spec.Hosts[pattern])("write resolution: DYNAMIC_DNS, or endpoints that serve all of its hosts")
+		m.invalid(at, "wildcard host %s cannot be resolved by DNS", spec.Hosts[pattern])("set resolution: DYNAMIC_DNS, or add endpoints that serve all of its hosts")
 	case len(spec.Endpoints) > 0 && len(selector) > 0:
-		m.invalid([]any{"spec", "workloadSelector"}, "there are endpoints as well, and one of the two says who serves the hosts")("remove endpoints or workloadSelector")
+		m.invalid([]any{"spec", "workloadSelector"}, "workloadSelector cannot be combined with endpoints")("remove endpoints or workloadSelector")
 	case spec.Resolution == istio.ServiceEntry_NONE && some:
-		m.invalid(at, "resolution NONE has no endpoints: connections go where the application sends them")("write resolution: STATIC, or DNS where the endpoints are names")
+		m.invalid(at, "resolution NONE cannot have endpoints: connections go to their original destination")("set resolution: STATIC, or DNS if the endpoints are names")
 	case spec.Resolution == istio.ServiceEntry_STATIC && !some:
 		m.invalid(at, "resolution STATIC needs endpoints, or a workloadSelector")("add endpoints with their addresses")
 	case spec.Resolution == istio.ServiceEntry_NONE && len(addresses) > 1:
-		m.unsupported([]any{"spec", "addresses"}, "resolution NONE with %d addresses is not supported yet: a connection could not be told where it was going", len(addresses))(
-			"write an entry for each address, or resolution: STATIC with the addresses as endpoints")
+		m.unsupported([]any{"spec", "addresses"}, "resolution NONE with %d addresses is not supported yet: the proxy cannot preserve the original destination", len(addresses))(
+			"create a ServiceEntry for each address, or set resolution: STATIC with the addresses as endpoints")
 	case len(selector) > 0 && spec.Resolution != istio.ServiceEntry_STATIC:
-		m.invalid(at, "workloads have addresses, and no names to resolve")("write resolution: STATIC")
+		m.invalid(at, "workloadSelector requires resolution STATIC")("set resolution: STATIC")
 	case spec.Resolution == istio.ServiceEntry_DNS_ROUND_ROBIN && len(spec.Endpoints) > 1:
-		m.invalid(at, "resolution DNS_ROUND_ROBIN has one endpoint at most, this entry has %d", len(spec.Endpoints))("write resolution: DNS")
+		m.invalid(at, "resolution DNS_ROUND_ROBIN allows at most one endpoint, not %d", len(spec.Endpoints))("set resolution: DNS")
 	}
 }
 
@@ -140,9 +140,9 @@ func (m *maker) enterable(host string, at ...any) bool {
 	case !pattern:
 		return m.outsideName(host, at...)
 	case ofMesh(rest) || below("cluster.local", rest) || below("clusterset.local", rest):
-		m.invalid(at, "pattern %q has names of the mesh, which belong to its Services", host)("choose one that has none below cluster.local and clusterset.local")
+		m.invalid(at, "wildcard %q covers names that are reserved for Services", host)("use a wildcard outside cluster.local and clusterset.local")
 	case !isHostName(rest) && !mesh.IsLabel(rest):
-		m.invalid(at, "pattern %q is not *. and the end of names", host)("for example *.example.com")
+		m.invalid(at, "wildcard %q must have the form *.DOMAIN", host)("for example *.example.com")
 	default:
 		return true
 	}
@@ -158,9 +158,9 @@ func ofMesh(host string) bool {
 func (m *maker) outsideName(host string, at ...any) bool {
 	switch {
 	case ofMesh(host):
-		m.invalid(at, "host %q is a name of the mesh: it belongs to the Service of that name", host)("apply a Service, or choose a name of your own")
+		m.invalid(at, "host %q is reserved for the Service of that name", host)("create a Service, or use another domain")
 	case !isHostName(host):
-		m.invalid(at, "host %q is not the full name of a host", host)("it has two labels or more in lower case, such as api.example.com; addresses are written in addresses")
+		m.invalid(at, "host %q is not a fully qualified host name", host)("use a lower-case name with at least two labels, such as api.example.com; put IP addresses in addresses")
 	default:
 		return true
 	}
@@ -174,7 +174,7 @@ func below(host, domain string) bool {
 // enteredPorts are those of the hosts, by number.
 func (m *maker) enteredPorts(all []*istio.ServicePort) []mesh.Port {
 	if len(all) == 0 || len(all) > maxPorts {
-		m.invalid([]any{"spec", "ports"}, "%d ports, 1 to %d are possible", len(all), maxPorts)
+		m.invalid([]any{"spec", "ports"}, "%d ports are listed, expected 1 to %d", len(all), maxPorts)
 		return nil
 	}
 	var out []mesh.Port
@@ -187,9 +187,9 @@ func (m *maker) enteredPorts(all []*istio.ServicePort) []mesh.Port {
 		case p.TargetPort > 65535:
 			m.invalid(at("targetPort"), "port %d is not in 1..65535", p.TargetPort)
 		case p.Name == "" || !mesh.IsLabel(strings.ToLower(p.Name)):
-			m.invalid(at("name"), "port name %q is not a DNS-1123 label", p.Name)("every port of an entry has a name")
+			m.invalid(at("name"), "port name %q is not a DNS-1123 label", p.Name)("give every ServiceEntry port a valid name")
 		case slices.ContainsFunc(out, twice):
-			m.invalid(at("number"), "port %d (%q) is there twice", p.Number, p.Name)
+			m.invalid(at("number"), "port %d (%q) is listed twice", p.Number, p.Name)
 		}
 		port := mesh.Port{Name: p.Name, Number: p.Number, TargetPort: p.TargetPort, Protocol: mesh.TCP}
 		if port.TargetPort == 0 {
@@ -213,7 +213,7 @@ func (m *maker) enteredAddresses(all []string) []netip.Addr {
 		at := []any{"spec", "addresses", i}
 		network, err := netip.ParsePrefix(text)
 		if err == nil && network.Bits() != network.Addr().BitLen() {
-			m.refuse(at, "a range of addresses (%s) is refused: a sidecar has a listener for each address", text)("name the addresses that clients call, or leave them out: clients that ask for the host need none")
+			m.refuse(at, "CIDR range %s is not supported: a sidecar needs one listener for each address", text)("list single addresses, or remove addresses: clients that connect by host name need none")
 			continue
 		}
 		if addr, ok := m.publicAddress(strings.TrimSuffix(text, "/32"), at); ok {
@@ -230,9 +230,9 @@ func (m *maker) publicAddress(text string, at []any) (netip.Addr, bool) {
 	case err != nil || !addr.Is4():
 		m.invalid(at, "%q is not an IPv4 address", text)
 	case addr.IsLoopback() || addr.IsLinkLocalUnicast() || addr.IsUnspecified() || addr.IsMulticast() || addr == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		m.invalid(at, "%s is no address of a service: it means the caller's own machine or network", addr)("name the address under which everybody reaches it")
+		m.invalid(at, "%s is a loopback, link-local, unspecified, multicast or broadcast address", addr)("use an address at which every client can reach the service")
 	case mesh.Virtual.Contains(addr):
-		m.invalid(at, "%s is one of the mesh's own virtual addresses", addr)("name the service's host")
+		m.invalid(at, "%s is in the mesh's virtual IP range", addr)("refer to the service by its host name")
 	default:
 		return addr, true
 	}
@@ -242,7 +242,7 @@ func (m *maker) publicAddress(text string, at []any) (netip.Addr, bool) {
 // endpoints are those that an entry lists.
 func (m *maker) endpoints(spec *istio.ServiceEntry, ports []mesh.Port) []mesh.Endpoint {
 	if len(spec.Endpoints) > maxEndpoints {
-		m.invalid([]any{"spec", "endpoints"}, "%d endpoints, %d at most", len(spec.Endpoints), maxEndpoints)
+		m.invalid([]any{"spec", "endpoints"}, "%d endpoints exceed the limit of %d", len(spec.Endpoints), maxEndpoints)
 		return nil
 	}
 	var out []mesh.Endpoint
@@ -251,7 +251,7 @@ func (m *maker) endpoints(spec *istio.ServiceEntry, ports []mesh.Port) []mesh.En
 		_, err := netip.ParseAddr(e.Address)
 		switch {
 		case strings.HasPrefix(e.Address, "unix:"):
-			m.unsupported(at("address"), "a socket on the caller's machine is not supported")("let the server listen on an address")
+			m.unsupported(at("address"), "Unix socket endpoints are not supported")("make the server listen on an IP address")
 		case err == nil || spec.Resolution == istio.ServiceEntry_STATIC:
 			m.publicAddress(e.Address, at("address"))
 		default:
@@ -263,7 +263,7 @@ func (m *maker) endpoints(spec *istio.ServiceEntry, ports []mesh.Port) []mesh.En
 			case n == 0 || n > 65535:
 				m.invalid(at("ports", name), "port %d is not in 1..65535", n)
 			case !slices.ContainsFunc(ports, func(p mesh.Port) bool { return p.Name == name }):
-				m.invalid(at("ports", name), "the entry has no port %q", name)("endpoints name the entry's ports")
+				m.invalid(at("ports", name), "the ServiceEntry has no port named %q", name)("use a port name from spec.ports")
 			}
 		}
 		if e.Weight > maxShare {
@@ -277,7 +277,7 @@ func (m *maker) endpoints(spec *istio.ServiceEntry, ports []mesh.Port) []mesh.En
 }
 
 // audienceNote is of exportTo of rules.
-const audienceNote = "namespaces whose callers it is for, . for the own one, * for all; a rule for some does not travel with an export"
+const audienceNote = "The client namespaces that it applies to; `.` is the object's own and `*` is all. An object that is limited to some namespaces is not propagated with an export."
 
 // seenBy reads exportTo; nil is everybody.
 func (m *maker) seenBy(all []string, at ...any) []string {
@@ -290,7 +290,7 @@ func (m *maker) seenBy(all []string, at ...any) []string {
 		case ns == ".":
 			out = append(out, m.item.Namespace)
 		case ns == "~" || ns == "*":
-			m.invalid(here, "%q cannot be there: an object is for somebody, and * stands alone", ns)("write namespaces, or * alone")
+			m.invalid(here, "%q is not allowed here: ~ is not supported, and * cannot be combined with namespaces", ns)("list namespaces, or only *")
 		case !mesh.IsLabel(ns):
 			m.invalid(here, "namespace %q is not a DNS-1123 label", ns)
 		default:

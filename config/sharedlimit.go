@@ -45,12 +45,12 @@ func (m *maker) counting(s *limit.Shared) *counting {
 	host, port, err := net.SplitHostPort(s.Server)
 	number, numberErr := strconv.ParseUint(port, 10, 16)
 	if err != nil || numberErr != nil || number == 0 || !isHostName(host) {
-		m.invalid(at, "%q is not the full name of a service and its port", s.Server)("for example ratelimit.shop.%s:8081", mesh.ClusterSetDomain)
+		m.invalid(at, "%q is not a fully qualified service name with a port", s.Server)("for example ratelimit.shop.%s:8081", mesh.ClusterSetDomain)
 	}
 	c.to.Server = rule.Target{Origin: c.to.Origin, Host: mesh.Host(host), Port: uint32(number)}
 	timeout := cmp.Or(s.Timeout, durationpb.New(counterTimeout))
 	if t := timeout.AsDuration(); t < time.Millisecond || t > longestCounterTimeout {
-		m.invalid([]any{"spec", "shared", "timeout"}, "%s is not between 1ms and %s", t, longestCounterTimeout)("requests wait so long while the server does not answer; leave it out for %s", counterTimeout)
+		m.invalid([]any{"spec", "shared", "timeout"}, "%s is not between 1ms and %s", t, longestCounterTimeout)("requests wait this long when the server is unresponsive; remove timeout to use the default, %s", counterTimeout)
 	}
 	c.filter = &ratelimitv3.RateLimit{
 		Domain: limit.Domain, Timeout: timeout, MetadataNamespace: "isthmus.counted " + m.item.Namespace + "/" + m.item.Name,

@@ -12,19 +12,19 @@ import (
 
 // sidecarFields says what is done with each field of networking.istio.io Sidecar.
 var sidecarFields = fieldTable([]field{
-	{path: "spec.workloadSelector.labels", note: "none: all of the namespace; in the root namespace those of every one without a Sidecar of its own; of several the oldest counts", test: "translate/build TestScopes"},
-	{path: "spec.egress.hosts", note: "NAMESPACE/HOST, with . * and ~ as in Istio; the local name means the clusterset host too; what is out of scope has no name either", test: "translate/build TestScopes"},
-	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "that of MeshSettings", note: "what is out of scope is named by no service", test: "translate/build TestScopes"},
-	{path: "spec.ingress.*", note: "ignored, with the warning " + mesh.CodeListenerIgnored + ": a sidecar accepts traffic on the target ports of the workload's Services", test: "config TestAcceptedAsInIstio"},
-	{path: "spec.egress.port.*", note: "ignored, with the warning " + mesh.CodeListenerIgnored + ": the hosts apply on all of their ports", test: "config TestAcceptedAsInIstio"},
-	{path: "spec.egress.bind", refused: listenersAreMade, instead: "write hosts alone: a ServiceEntry gives a host an address that clients know"},
-	{path: "spec.egress.captureMode", refused: "all that a workload sends is redirected to its sidecar", instead: "leave it out"},
-	{path: "spec.inboundConnectionPool", refused: "a server's sidecar passes on what callers send it", instead: "write connectionPool in a DestinationRule of the service's namespace for its callers, or a RateLimit for the workload"},
-	{path: "spec.outboundTrafficPolicy.egressProxy", refused: "connections to what no service names say to nobody but their own address where they go", instead: "enter the hosts in a ServiceEntry, and send them to the proxy by a VirtualService"},
+	{path: "spec.workloadSelector.labels", note: "Without a selector, the Sidecar applies to every workload in its namespace. In the root namespace it is the default for namespaces without a Sidecar. If several select a workload, the oldest applies.", test: "translate/build TestScopes"},
+	{path: "spec.egress.hosts", note: "`NAMESPACE/HOST`, with `.`, `*` and `~` as in Istio. A `cluster.local` name also covers the `clusterset.local` name. The sidecar's DNS does not answer for hosts that are out of scope.", test: "translate/build TestScopes"},
+	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "the mode in MeshSettings", note: "A host that is out of scope counts as an unknown destination.", test: "translate/build TestScopes"},
+	{path: "spec.ingress.*", note: "Ignored, with warning " + mesh.CodeListenerIgnored + ": a sidecar accepts traffic on the target ports of the workload's Services.", test: "config TestAcceptedAsInIstio"},
+	{path: "spec.egress.port.*", note: "Ignored, with warning " + mesh.CodeListenerIgnored + ": the hosts apply on all of their ports.", test: "config TestAcceptedAsInIstio"},
+	{path: "spec.egress.bind", refused: listenersAreMade, instead: "set only hosts; to give a host a fixed address, use a ServiceEntry"},
+	{path: "spec.egress.captureMode", refused: "all outbound traffic of a workload is redirected to its sidecar", instead: "remove it"},
+	{path: "spec.inboundConnectionPool", refused: "the server's sidecar applies no connection pool to inbound traffic", instead: "set connectionPool in a DestinationRule in the service's namespace, or create a RateLimit for the workload"},
+	{path: "spec.outboundTrafficPolicy.egressProxy", refused: "connections to unknown destinations can only go to their original address", instead: "define the hosts in a ServiceEntry, and route them to the proxy with a VirtualService"},
 })
 
 // listenersAreMade is why no listener can be asked for.
-const listenersAreMade = "a sidecar has a listener for each virtual address and port of the services in scope"
+const listenersAreMade = "a sidecar's listeners are derived from the virtual IPs and ports of the services in scope"
 
 // lowerSidecar makes the scope of one Sidecar.
 func lowerSidecar(m *maker, spec *istio.Sidecar) *rule.Object {
@@ -32,7 +32,7 @@ func lowerSidecar(m *maker, spec *istio.Sidecar) *rule.Object {
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil {
-			m.invalid(at, "it has no mode")("write mode: ALLOW_ANY or mode: REGISTRY_ONLY")
+			m.invalid(at, "outboundTrafficPolicy has no mode")("set mode: ALLOW_ANY or mode: REGISTRY_ONLY")
 		}
 		closed := spec.OutboundTrafficPolicy.Mode == istio.OutboundTrafficPolicy_REGISTRY_ONLY
 		out.Closed = &closed
@@ -47,7 +47,7 @@ func lowerSidecar(m *maker, spec *istio.Sidecar) *rule.Object {
 				"remove port; to restrict ports, use an AuthorizationPolicy at the server")
 		}
 		if len(listener.GetHosts()) == 0 {
-			m.invalid([]any{"spec", "egress", i}, "it names no hosts")("write hosts: [\"*/*\"] if all are meant")
+			m.invalid([]any{"spec", "egress", i}, "the egress listener has no hosts")(`set hosts: ["*/*"] to allow all hosts`)
 		}
 		for k, text := range listener.GetHosts() {
 			m.scoped(out, text, "spec", "egress", i, "hosts", k)

@@ -16,34 +16,34 @@ import (
 
 const (
 	// sentOn is why no server can be named for logs and traces.
-	sentOn = "proxies tell their control plane, which sends logs and traces on"
+	sentOn = "proxies send logs and traces to their control plane, which forwards them"
 	// sendOn is what does it instead.
-	sendOn = "leave it out, and start the control plane with --otlp-endpoint HOST:PORT"
+	sendOn = "remove it, and start the control plane with --otlp-endpoint HOST:PORT"
 	// operatorsNote says of which operators formats are made.
-	operatorsNote = "Envoy's operators as far as a log has them, else it is refused"
+	operatorsNote = "Accepts only the Envoy command operators listed for `accessLogFormat`."
 )
 
 // sinkFields are those of MeshSettings about where logs and traces go.
 var sinkFields = []field{
-	{path: "spec.accessLogFile", note: "logs of all workloads of which no Telemetry says anything; /dev/stdout is the proxy's output", test: "rule TestLogs"},
-	{path: "spec.accessLogEncoding", standard: "TEXT", note: "of accessLogFile and of the provider envoy", test: "config testdata/sinks.txtar"},
-	{path: "spec.accessLogFormat", standard: "Istio's", note: operatorsNote + ": " + strings.Join(accesslog.Operators, ", "), test: "config testdata/sinks.txtar"},
-	{path: "spec.defaultProviders.accessLogging", note: "where a Telemetry names none, and where there is none", test: "rule TestLogs"},
+	{path: "spec.accessLogFile", note: "Enables access logs for all workloads that no Telemetry configures. `/dev/stdout` is the proxy's output.", test: "rule TestLogs"},
+	{path: "spec.accessLogEncoding", standard: "TEXT", note: "Applies to `accessLogFile` and to the provider `envoy`.", test: "config testdata/sinks.txtar"},
+	{path: "spec.accessLogFormat", standard: "Istio's", note: "Accepts these Envoy command operators: " + strings.Join(accesslog.Operators, ", "), test: "config testdata/sinks.txtar"},
+	{path: "spec.defaultProviders.accessLogging", note: "Used when no Telemetry applies, or when it lists no provider.", test: "rule TestLogs"},
 	{path: "spec.defaultProviders.metrics", values: []string{"prometheus"}, test: "config testdata/sinks.txtar"},
-	{path: "spec.defaultProviders.tracing", note: "one with opentelemetry", test: "config testdata/sinks.txtar"},
+	{path: "spec.defaultProviders.tracing", note: "A provider of type `opentelemetry`.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.path", standard: "/dev/stdout", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.logFormat.text", standard: "Istio's", note: operatorsNote, test: "config testdata/sinks.txtar"},
-	{path: "spec.extensionProviders.envoyFileAccessLog.logFormat.labels", note: "a line is JSON with these fields, {} is Istio's", test: "config testdata/sinks.txtar"},
+	{path: "spec.extensionProviders.envoyFileAccessLog.logFormat.labels", note: "Writes JSON lines with these fields. `{}` selects Istio's default fields.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.omitEmptyValues", standard: "false", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyOtelAls.logName", standard: "otel_envoy_accesslog", test: "config testdata/sinks.txtar"},
-	{path: "spec.extensionProviders.envoyOtelAls.logFormat.text", standard: "Istio's", note: "the body", test: "config testdata/sinks.txtar"},
-	{path: "spec.extensionProviders.envoyOtelAls.logFormat.labels", note: "attributes", test: "config testdata/sinks.txtar"},
+	{path: "spec.extensionProviders.envoyOtelAls.logFormat.text", standard: "Istio's", note: "The body of the log record.", test: "config testdata/sinks.txtar"},
+	{path: "spec.extensionProviders.envoyOtelAls.logFormat.labels", note: "The attributes of the log record.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyOtelAls.service", refused: sentOn, instead: sendOn},
 	{path: "spec.extensionProviders.envoyOtelAls.port", refused: sentOn, instead: sendOn},
-	{path: "spec.extensionProviders.opentelemetry", note: "with nothing in it: {}", test: "config testdata/sinks.txtar"},
+	{path: "spec.extensionProviders.opentelemetry", note: "Must be empty: `{}`.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.opentelemetry.service", refused: sentOn, instead: sendOn},
 	{path: "spec.extensionProviders.opentelemetry.port", refused: sentOn, instead: sendOn},
-	{path: "spec.extensionProviders.prometheus", note: "it is there without a word", test: "config testdata/sinks.txtar"},
+	{path: "spec.extensionProviders.prometheus", note: "Built in; it need not be declared.", test: "config testdata/sinks.txtar"},
 }
 
 // otlpLog is what Istio calls the log where nothing is said.
@@ -57,7 +57,7 @@ func (m *maker) report(spec *meshconfig.MeshConfig, out *rule.Mesh) {
 		if spec.AccessLogFormat != "" {
 			standard.Fields = nil
 			if err := json.Unmarshal([]byte(spec.AccessLogFormat), &standard.Fields); err != nil || len(standard.Fields) == 0 {
-				m.invalid([]any{"spec", "accessLogFormat"}, "it is no object in JSON of texts")(`for example {"path": "%%REQ(:PATH)%%"}, or write accessLogEncoding: TEXT`)
+				m.invalid([]any{"spec", "accessLogFormat"}, "with JSON encoding, accessLogFormat must be a JSON object of strings")(`for example {"path": "%%REQ(:PATH)%%"}; or set accessLogEncoding: TEXT`)
 			}
 		}
 	} else {
@@ -76,7 +76,7 @@ func (m *maker) report(spec *meshconfig.MeshConfig, out *rule.Mesh) {
 	for field, names := range map[string][]string{"accessLogging": out.Standard, "tracing": spec.GetDefaultProviders().GetTracing()} {
 		for i, name := range names {
 			if field == "accessLogging" && out.Sink(name) == nil || field == "tracing" && !slices.Contains(out.Tracers, name) {
-				m.invalid([]any{"spec", "defaultProviders", field, i}, "%q is none of extensionProviders that does this", name)("add it to extensionProviders")
+				m.invalid([]any{"spec", "defaultProviders", field, i}, "extensionProviders has no provider %q of the required type", name)("add it to extensionProviders")
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func (m *maker) sink(p *meshconfig.MeshConfig_ExtensionProvider, out *rule.Mesh,
 			s.Name = o.LogName
 		}
 		if !printable(s.Name) || len(s.Name) > 253 {
-			m.invalid(append(at, "logName"), "%q is not the name of a log", s.Name)
+			m.invalid(append(at, "logName"), "%q is not a valid log name", s.Name)
 		}
 		m.formats(s, append(at, "logFormat"))
 		out.Sinks[p.Name] = s
@@ -129,7 +129,7 @@ func (m *maker) labels(all *structpb.Struct, at []any) map[string]string {
 	out := map[string]string{}
 	for name, value := range all.Fields {
 		if _, text := value.Kind.(*structpb.Value_StringValue); !text {
-			m.invalid(append(slices.Clone(at), name), "a field is a text, such as \"%%DURATION%%\"")
+			m.invalid(append(slices.Clone(at), name), `the value must be a string, such as "%%DURATION%%"`)
 			continue
 		}
 		out[name] = value.GetStringValue()
@@ -143,19 +143,19 @@ func (m *maker) formats(s *rule.Sink, at []any) {
 	for _, format := range append(slices.Sorted(maps.Values(s.Fields)), s.Text) {
 		all += len(format)
 		if _, err := accesslog.Parse(format); err != nil {
-			m.invalid(at, "%v", err)("docs/reference/meshsettings.md has the operators that there are")
+			m.invalid(at, "%v", err)("docs/reference/meshsettings.md lists the supported operators")
 			return
 		}
 	}
 	if all > accesslog.MaxFormat {
-		m.invalid(at, "the format has %d bytes, %d at most", all, accesslog.MaxFormat)
+		m.invalid(at, "the format is %d bytes, the limit is %d", all, accesslog.MaxFormat)
 	}
 }
 
 // file reads where a proxy is to write.
 func (m *maker) file(name string, at ...any) string {
 	if !path.IsAbs(name) || path.Clean(name) != name || name == "/" || !printable(name) || len(name) > 4095 {
-		m.invalid(at, "%q is not the path of a file", name)("write an absolute one, or /dev/stdout for the proxy's output")
+		m.invalid(at, "%q is not a valid file path", name)("use an absolute path, or /dev/stdout for the proxy's output")
 	}
 	return name
 }

@@ -15,7 +15,7 @@ var (
 	// ErrNotFound is of an object that does not exist.
 	ErrNotFound = errors.New("not found")
 	// ErrCompacted is of a watch from a version that is no longer kept: list again.
-	ErrCompacted = errors.New("the version to watch from is no longer kept")
+	ErrCompacted = errors.New("the version to watch from has been compacted")
 )
 
 // Stored is an object as a registry keeps it.
@@ -74,7 +74,7 @@ type ConflictError struct {
 func (e *ConflictError) Error() string {
 	switch {
 	case e.Want == 0:
-		return fmt.Sprintf("%s exists already (version %d)", e.Object, e.Have)
+		return fmt.Sprintf("%s already exists (version %d)", e.Object, e.Have)
 	case e.Have == 0:
 		return fmt.Sprintf("%s does not exist, version %d was expected", e.Object, e.Want)
 	}

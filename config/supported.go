@@ -1,5 +1,7 @@
 package config
 
+import "isthmus.dev/isthmus/mesh"
+
 // serverFields are those of metadata that belong to the API server an object was read from, and to the controllers that keep it
 // there. With status they are accepted, so that `kubectl get -o yaml` can be applied, and not kept: here they would name owners,
 // writers and versions of another registry. resourceVersion is looked at when an object is applied (Object.ResourceVersion).
@@ -21,30 +23,33 @@ func opaqueMetadata(fields []string) []string {
 }
 
 // outside notes a field that speaks to those outside of the cluster.
-const outside = "no effect: it is about those outside of the cluster"
+const outside = "No effect on the mesh: it concerns traffic from outside the cluster."
 
 // filled notes a field that an API server fills in.
-const filled = "no effect: an API server fills it in"
+const filled = "No effect: the API server sets it."
+
+// leftToKubeProxy describes a field that only kube-proxy implements.
+const leftToKubeProxy = "On Kubernetes, any other value leaves the Service to kube-proxy, with warning " + mesh.CodeSkipped
 
 // oneNetwork notes the network of an endpoint.
-const oneNetwork = "no effect: it is called at its address; every cluster is a network of its own, of its name"
+const oneNetwork = "No effect: the endpoint is reached at its address. Each cluster is one network, named after the cluster."
 
 // serviceFields: what an API server fills in, and what a Service says to those outside of the cluster (the ports and the health
 // check of nodes, the traffic that arrives there), changes nothing of what the mesh does: it is accepted and has no effect. A
 // Service without an address of its own (clusterIP None) and ports that are not TCP are judged in lowerService.
 var serviceFields = fieldTable([]field{
 	{path: "spec.selector", test: "translate testdata/inbound.txtar"},
-	{path: "spec.ports.name", note: "says the protocol where appProtocol does not", test: "config TestProtocolNamed"},
+	{path: "spec.ports.name", note: "Selects the protocol by its prefix (`http-…`, `grpc-…`, `tcp-…`) if `appProtocol` is unset.", test: "config TestProtocolNamed"},
 	{path: "spec.ports.port", test: "translate testdata/inbound.txtar"},
-	{path: "spec.ports.targetPort", standard: "port", note: "a name is what each workload calls its port; one without it does not serve the port", test: "translate testdata/named-target.txtar"},
-	{path: "spec.ports.protocol", values: []string{"TCP", "UDP", "SCTP"}, standard: "TCP", note: "ports that are not TCP are left out, with a warning; but UDP to an ingress gateway, which then takes HTTP/3 there", test: "config testdata/kubectl.txtar"},
-	{path: "spec.ports.appProtocol", ours: "tcp where neither it nor the name says one: nothing is guessed", test: "config testdata/registry.txtar"},
+	{path: "spec.ports.targetPort", standard: "port", note: "A name refers to a named port of each workload. A workload without that port does not serve the Service port.", test: "translate testdata/named-target.txtar"},
+	{path: "spec.ports.protocol", values: []string{"TCP", "UDP", "SCTP"}, standard: "TCP", note: "The mesh ignores ports that are not TCP. The exception is a UDP port of an ingress gateway, which enables HTTP/3.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.ports.appProtocol", ours: "tcp, unless the port name selects a protocol; there is no protocol detection", test: "config testdata/registry.txtar"},
 	{path: "spec.ports.nodePort", note: outside, test: "config testdata/kubectl.txtar"},
-	{path: "spec.type", values: []string{"ClusterIP", "NodePort", "LoadBalancer"}, standard: "ClusterIP", note: "the mesh opens nothing to the outside", test: "config testdata/kubectl.txtar"},
-	{path: "spec.clusterIP", note: "no effect: the mesh gives an address of its own; None is refused", test: "config testdata/kubectl.txtar"},
-	{path: "spec.clusterIPs", note: "as clusterIP", test: "config testdata/kubectl.txtar"},
-	{path: "spec.sessionAffinity", values: []string{"None"}, standard: "None", test: "config testdata/kubectl.txtar"},
-	{path: "spec.internalTrafficPolicy", values: []string{"Cluster"}, standard: "Cluster", test: "config testdata/kubectl.txtar"},
+	{path: "spec.type", values: []string{"ClusterIP", "NodePort", "LoadBalancer"}, standard: "ClusterIP", note: "The mesh does not expose Services externally.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.clusterIP", note: "On Kubernetes the mesh uses the cluster IP, and headless Services work. Elsewhere the mesh assigns a virtual IP and rejects `None`.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.clusterIPs", note: "See `clusterIP`.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.sessionAffinity", values: []string{"None"}, standard: "None", note: leftToKubeProxy, test: "config testdata/kubectl.txtar"},
+	{path: "spec.internalTrafficPolicy", values: []string{"Cluster"}, standard: "Cluster", note: leftToKubeProxy, test: "config testdata/kubectl.txtar"},
 	{path: "spec.externalTrafficPolicy", values: []string{"Cluster", "Local"}, standard: "Cluster", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.allocateLoadBalancerNodePorts", standard: "true", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.healthCheckNodePort", note: outside, test: "config testdata/kubectl.txtar"},
@@ -55,16 +60,16 @@ var serviceFields = fieldTable([]field{
 
 // exportFields: to whom is in an annotation, [AnnotationExportTo].
 var exportFields = fieldTable([]field{
-	{path: "spec", note: "empty, as API servers write it; the annotation " + AnnotationExportTo + " lists the clusters that may call", test: "config testdata/kubectl.txtar"},
+	{path: "spec", note: "Empty. The annotation " + AnnotationExportTo + " lists the clusters that may call the service, separated by commas. The default is every member.", test: "config testdata/kubectl.txtar"},
 })
 
 // workloadEntryFields are those of an instance; its readiness is seen, not written.
 var workloadEntryFields = fieldTable([]field{
-	{path: "spec.address", note: "an IPv4 address", test: "translate testdata/sidecar.txtar"},
-	{path: "spec.ports", note: "the instance's names of its ports, for services that lead to a port by name; one called as a service's port wins over its number", test: "translate testdata/named-target.txtar"},
+	{path: "spec.address", note: "An IPv4 address.", test: "translate testdata/sidecar.txtar"},
+	{path: "spec.ports", note: "Named ports, for Services whose `targetPort` is a name. An entry with the name of a Service port overrides that port's `targetPort`.", test: "translate testdata/named-target.txtar"},
 	{path: "spec.labels", test: "translate testdata/inbound.txtar"},
-	{path: "spec.locality", note: "REGION/ZONE, of which the zone counts: the region is the federation document's", test: "translate testdata/priorities.txtar"},
-	{path: "spec.serviceAccount", standard: "default", note: "the last part of the identity", test: "translate testdata/sidecar.txtar"},
-	{path: "spec.weight", standard: "1", note: "for callers in the cluster; those of others share requests equally among instances", test: "translate testdata/sidecar.txtar"},
+	{path: "spec.locality", note: "`REGION/ZONE`. Only the zone is used; the region is the cluster's.", test: "translate testdata/priorities.txtar"},
+	{path: "spec.serviceAccount", standard: "default", note: "The last segment of the workload's SPIFFE ID.", test: "translate testdata/sidecar.txtar"},
+	{path: "spec.weight", standard: "1", note: "Applies to clients in the same cluster. Other clusters spread requests evenly.", test: "translate testdata/sidecar.txtar"},
 	{path: "spec.network", note: oneNetwork, test: "config testdata/entries.txtar"},
 })

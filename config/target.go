@@ -15,7 +15,7 @@ var targetFields = beneath([]string{"spec.targetRef", "spec.targetRefs"}, []fiel
 	{path: "namespace", note: noSidecar, test: "config TestAcceptedAsInIstio"},
 })
 
-const noSidecar = "the object selects no workload, and gets the warning " + mesh.CodeNoTarget
+const noSidecar = "The object then selects no workload, and gets warning " + mesh.CodeNoTarget
 
 // attachable is a policy that selects either workloads or targets.
 type attachable interface {

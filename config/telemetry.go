@@ -17,40 +17,40 @@ import (
 
 // Why some of Istio's fields of telemetry are refused: proxies are told what to report while they run.
 const (
-	keepsListeners = "spans are made in listeners, which are the same for all proxies: to change one would cut its connections"
-	countsByTags   = "calls are counted under few labels, which are the same for all proxies"
+	keepsListeners = "tracing is configured in listeners that all proxies share, and changing a listener would drop its connections"
+	countsByTags   = "all proxies report metrics with the same fixed set of labels"
 )
 
 // telemetryFields says what is done with each field of telemetry.istio.io Telemetry.
 var telemetryFields = fieldTable(targetFields, []field{
-	{path: "spec.selector.matchLabels", note: "none: all of the namespace; in the root namespace those of every one; of several for the same the oldest counts", test: "rule TestSaidOf"},
+	{path: "spec.selector.matchLabels", note: "Without a selector, the Telemetry applies to every workload in its namespace. In the root namespace it applies to all namespaces. If several select the same workloads, the oldest applies.", test: "rule TestSaidOf"},
 
-	{path: "spec.tracing.match.mode", standard: "CLIENT_AND_SERVER", note: "spans of calls that a workload makes (CLIENT) or gets (SERVER)", test: "rule TestTraces"},
-	{path: "spec.tracing.providers.name", note: "one with opentelemetry in MeshSettings: spans go to the control plane in any case, and from there to its --otlp-endpoint", test: "analyze TestTelemetry"},
-	{path: "spec.tracing.randomSamplingPercentage", standard: "0", ours: "1", note: "to a hundredth; requests that carry a decision keep it", test: "config testdata/telemetry.txtar"},
+	{path: "spec.tracing.match.mode", standard: "CLIENT_AND_SERVER", note: "CLIENT selects spans of outbound requests, and SERVER those of inbound requests.", test: "rule TestTraces"},
+	{path: "spec.tracing.providers.name", note: "A provider of type `opentelemetry` in MeshSettings. Spans always go to the control plane, which forwards them to its `--otlp-endpoint`.", test: "analyze TestTelemetry"},
+	{path: "spec.tracing.randomSamplingPercentage", standard: "0", ours: "1", note: "In steps of 0.01. A request that already carries a sampling decision keeps it.", test: "config testdata/telemetry.txtar"},
 	{path: "spec.tracing.disableSpanReporting", standard: "false", test: "rule TestTraces"},
-	{path: "spec.tracing.customTags.literal.value", note: "at most 256 bytes, all printable; a span has 32 tags at most", test: "config testdata/telemetry.txtar"},
-	{path: "spec.tracing.customTags.environment.name", note: "of the proxy", test: "config testdata/telemetry.txtar"},
+	{path: "spec.tracing.customTags.literal.value", note: "At most 256 printable bytes. A span has at most 32 tags.", test: "config testdata/telemetry.txtar"},
+	{path: "spec.tracing.customTags.environment.name", note: "An environment variable of the proxy.", test: "config testdata/telemetry.txtar"},
 	{path: "spec.tracing.customTags.environment.defaultValue", test: "config testdata/telemetry.txtar"},
-	{path: "spec.tracing.customTags.header", refused: keepsListeners, instead: "write the field into access logs, which have the trace's ID (%TRACE_ID%)"},
-	{path: "spec.tracing.customTags.formatter", refused: keepsListeners, instead: "write it into access logs, which have the trace's ID (%TRACE_ID%)"},
-	{path: "spec.tracing.useRequestIdForTraceSampling", refused: "the decision about a trace is in traceparent, and in no request's ID", instead: "leave it out"},
-	{path: "spec.tracing.enableIstioTags", refused: keepsListeners, instead: "leave it out"},
-	{path: "spec.tracing.disableContextPropagation", refused: keepsListeners, instead: "take traceparent out of requests to a host: headers.request.remove of a VirtualService"},
+	{path: "spec.tracing.customTags.header", refused: keepsListeners, instead: "add the header to the access log, which includes the trace ID (%TRACE_ID%)"},
+	{path: "spec.tracing.customTags.formatter", refused: keepsListeners, instead: "add the value to the access log, which includes the trace ID (%TRACE_ID%)"},
+	{path: "spec.tracing.useRequestIdForTraceSampling", refused: "the sampling decision is carried in traceparent, not in the request ID", instead: "remove it"},
+	{path: "spec.tracing.enableIstioTags", refused: keepsListeners, instead: "remove it"},
+	{path: "spec.tracing.disableContextPropagation", refused: keepsListeners, instead: "remove traceparent with headers.request.remove in a VirtualService for the host"},
 
 	{path: "spec.metrics.providers.name", values: []string{"prometheus"}, test: "config testdata/telemetry.txtar"},
-	{path: "spec.metrics.overrides.match.metric", standard: "ALL_METRICS", note: "sizes and messages are not counted here at all", test: "config testdata/telemetry.txtar"},
+	{path: "spec.metrics.overrides.match.metric", standard: "ALL_METRICS", note: "Isthmus has no request size, response size or gRPC message metrics.", test: "config testdata/telemetry.txtar"},
 	{path: "spec.metrics.overrides.match.mode", standard: "CLIENT_AND_SERVER", test: "rule TestCounts"},
-	{path: "spec.metrics.overrides.disabled", note: "what is not counted is not in isthmus stat either", test: "proxy/metrics TestOverrides"},
+	{path: "spec.metrics.overrides.disabled", note: "A disabled metric is also missing from `isthmus stat`.", test: "proxy/metrics TestOverrides"},
 	{path: "spec.metrics.overrides.tagOverrides.operation", values: []string{"REMOVE"}, standard: "UPSERT", test: "proxy/metrics TestOverrides"},
-	{path: "spec.metrics.overrides.tagOverrides.value", refused: countsByTags, instead: "have it in access logs (accessLogFormat of MeshSettings)"},
-	{path: "spec.metrics.overrides.match.customMetric", refused: countsByTags, instead: "name a metric of Istio's"},
-	{path: "spec.metrics.reportingInterval", refused: "connections are counted when they open and when they end", instead: "leave it out"},
+	{path: "spec.metrics.overrides.tagOverrides.value", refused: countsByTags, instead: "add the value to the access log (accessLogFormat in MeshSettings)"},
+	{path: "spec.metrics.overrides.match.customMetric", refused: countsByTags, instead: "use one of Istio's standard metrics"},
+	{path: "spec.metrics.reportingInterval", refused: "connection metrics are reported when a connection opens and when it closes", instead: "remove it"},
 
-	{path: "spec.accessLogging.match.mode", standard: "CLIENT_AND_SERVER", note: "calls that a workload makes (CLIENT) or gets (SERVER); those of an ingress gateway are CLIENT", test: "rule TestLogs"},
-	{path: "spec.accessLogging.providers.name", standard: "defaultProviders of MeshSettings", note: "envoy is there without a word: the proxy's output", test: "rule TestLogs"},
-	{path: "spec.accessLogging.disabled", note: "where an object above says true, only false switches logs on again", test: "rule TestLogs"},
-	{path: "spec.accessLogging.filter.expression", note: "in CEL, over Envoy's attributes as far as a log has them: " + attributeNames() + "; a comparison with what a call has not is untrue", test: "config/expression TestCompile"},
+	{path: "spec.accessLogging.match.mode", standard: "CLIENT_AND_SERVER", note: "CLIENT selects outbound traffic, and SERVER inbound traffic. An ingress gateway counts as CLIENT.", test: "rule TestLogs"},
+	{path: "spec.accessLogging.providers.name", standard: "`defaultProviders` of MeshSettings", note: "The built-in provider `envoy` writes to the proxy's output.", test: "rule TestLogs"},
+	{path: "spec.accessLogging.disabled", note: "If a mesh-wide or namespace-wide Telemetry sets `true`, only an explicit `false` enables logs again.", test: "rule TestLogs"},
+	{path: "spec.accessLogging.filter.expression", note: "A CEL expression over these Envoy attributes: " + attributeNames() + ". A comparison with an attribute that the request lacks is false.", test: "config/expression TestCompile"},
 })
 
 // istioMetrics are those that are counted here, by the API's names.
@@ -71,7 +71,7 @@ func lowerTelemetry(m *maker, spec *telemetry.Telemetry) *rule.Object {
 	out := &rule.Telemetry{Origin: m.origin(), Since: m.item.Created, Labels: m.selected(spec.GetSelector().GetMatchLabels(), "spec", "selector", "matchLabels")}
 	for name, n := range map[string]int{"tracing": len(spec.Tracing), "metrics": len(spec.Metrics), "accessLogging": len(spec.AccessLogging)} {
 		if n > maxStatements {
-			m.invalid([]any{"spec", name}, "%d entries, %d at most", n, maxStatements)
+			m.invalid([]any{"spec", name}, "%d entries exceed the limit of %d", n, maxStatements)
 			return nil
 		}
 	}
@@ -115,7 +115,7 @@ func providersOf(all []*telemetry.ProviderRef) []string {
 func (m *maker) condition(text string, at []any) *rule.Condition {
 	c, err := expression.Compile(text)
 	if err != nil {
-		m.invalid(at, "%v", err)("for example response.code >= 400; docs/reference/telemetry-api.md has the names that there are")
+		m.invalid(at, "%v", err)("for example response.code >= 400; docs/reference/telemetry-api.md lists the attributes")
 	}
 	return &rule.Condition{Text: text, Program: c.Program, Status: c.Status, Milliseconds: c.Milliseconds}
 }
@@ -142,7 +142,7 @@ func (m *maker) tracing(t *telemetry.Tracing, at ...any) rule.Tracing {
 			return out
 		}
 		if out.Sides != (rule.Sides{Caller: true, Server: true}) {
-			m.refuse(below("match", "mode"), "a proxy has one rate for requests that it sends and that it gets")("write randomSamplingPercentage in an entry without match")
+			m.refuse(below("match", "mode"), "a proxy has one sampling rate for inbound and outbound requests")("set randomSamplingPercentage in an entry without match")
 		}
 		share := uint32(math.Round(percent * 100))
 		out.Sampling = &share
@@ -154,7 +154,7 @@ func (m *maker) tracing(t *telemetry.Tracing, at ...any) rule.Tracing {
 		return out
 	}
 	if len(t.CustomTags) > traffic.MaxTags {
-		m.invalid(below("customTags"), "%d tags, %d at most", len(t.CustomTags), traffic.MaxTags)
+		m.invalid(below("customTags"), "%d tags exceed the limit of %d", len(t.CustomTags), traffic.MaxTags)
 		return out
 	}
 	tags := []rule.Tag{}
@@ -166,7 +166,7 @@ func (m *maker) tracing(t *telemetry.Tracing, at ...any) rule.Tracing {
 			tag.Value = said.GetLiteral().GetValue()
 		}
 		if name == "" || tag.Value == "" && tag.Variable == "" || strings.ContainsFunc(name+tag.Value, func(r rune) bool { return !unicode.IsPrint(r) }) || max(len(name), len(tag.Value), len(tag.Variable)) > traffic.MaxTag {
-			m.invalid(below("customTags", name), "a tag has a name and a value, of %d printable bytes at most", traffic.MaxTag)("write literal.value, or environment.name")
+			m.invalid(below("customTags", name), "a tag needs a name and a value of at most %d printable bytes each", traffic.MaxTag)("set literal.value or environment.name")
 		}
 		tags = append(tags, tag)
 	}
@@ -185,11 +185,11 @@ func (m *maker) uncounted(o *telemetry.MetricsOverrides, at ...any) (out rule.Co
 	for _, name := range slices.Sorted(maps.Keys(o.GetTagOverrides())) {
 		tag := below("tagOverrides", name)
 		if o.TagOverrides[name].GetOperation() != telemetry.MetricsOverrides_TagOverride_REMOVE {
-			m.refuse(tag, "the operation is UPSERT, unless it is said: %s", countsByTags)("write operation: REMOVE to leave the label out")
+			m.refuse(tag, "operation UPSERT, the default, is not supported: %s", countsByTags)("set operation: REMOVE to drop the label")
 			continue
 		}
 		if !slices.ContainsFunc(labels, func(l traffic.Label) bool { return l.Name == name }) {
-			m.info(mesh.CodeNoLabel, tag, "no metric has a label %q, so that nothing is left out", name)("isthmus observe serve shows the metrics with their labels")
+			m.info(mesh.CodeNoLabel, tag, "no metric has the label %q, so the override has no effect", name)("correct the label; docs/reference/metrics.md lists the labels")
 			continue
 		}
 		if out.Without == nil {
@@ -200,7 +200,7 @@ func (m *maker) uncounted(o *telemetry.MetricsOverrides, at ...any) (out rule.Co
 	if metric := o.GetMatch().GetMetric(); metric != telemetry.MetricSelector_ALL_METRICS {
 		if istioMetrics[metric] == "" {
 			if out.Off != nil && !*out.Off {
-				m.refuse(below("disabled"), "%s is not counted here", metric)("leave the override out")
+				m.refuse(below("disabled"), "Isthmus does not report the metric %s", metric)("remove the override")
 			}
 			return out, false
 		}

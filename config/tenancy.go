@@ -17,7 +17,7 @@ const maxAliases = 16
 // annotationNamespaces lists the namespaces that see a Service, separated by commas.
 const annotationNamespaces = "networking.istio.io/exportTo"
 
-const exportNote = "namespaces, . for the object's own, * for all, ~ for none"
+const exportNote = "namespace names, . for the object's own, * for all, or ~ for none"
 
 // tenancy reads the mesh settings that decide what names mean across namespaces and trust domains.
 func (m *maker) tenancy(spec *meshconfig.MeshConfig, out *rule.Mesh) {
@@ -32,7 +32,7 @@ func (m *maker) tenancy(spec *meshconfig.MeshConfig, out *rule.Mesh) {
 	}
 	for i, alias := range spec.TrustDomainAliases {
 		if alias == "" || len(alias) > 255 || !identityOnly(alias, "") || alias != strings.ToLower(alias) {
-			m.invalid([]any{"spec", "trustDomainAliases", i}, "%q is not a trust domain", alias)("write a lower-case name without spiffe://, path or wildcard, such as old.example.com")
+			m.invalid([]any{"spec", "trustDomainAliases", i}, "%q is not a trust domain", alias)("use a lower-case name without spiffe://, path or wildcard, such as old.example.com")
 		}
 	}
 	out.Aliases = slices.Compact(slices.Sorted(slices.Values(spec.TrustDomainAliases)))
@@ -45,7 +45,7 @@ func isExportTarget(name string) bool {
 func (m *maker) exportDefault(list []string, field string) rule.ExportTo {
 	for i, name := range list {
 		if !isExportTarget(name) {
-			m.invalid([]any{"spec", field, i}, "%q is not a namespace", name)("write %s", exportNote)
+			m.invalid([]any{"spec", field, i}, "%q is not a namespace", name)("use %s", exportNote)
 		}
 	}
 	return slices.Compact(slices.Sorted(slices.Values(list)))
@@ -61,7 +61,7 @@ func (m *maker) annotatedExportTo() []string {
 		}
 		if !isExportTarget(name) {
 			n, path := m.locate([]any{"metadata", "annotations"})
-			m.r.at(n, m.item.ID().String()).level(mesh.LevelWarning, mesh.CodeInvalid, "", path, "%s: %q is not a namespace and is ignored", annotationNamespaces, name)("write %s", exportNote)
+			m.r.at(n, m.item.ID().String()).level(mesh.LevelWarning, mesh.CodeInvalid, "", path, "%s: %q is not a namespace and is ignored", annotationNamespaces, name)("use %s", exportNote)
 			name = "~"
 		}
 		out = append(out, name)

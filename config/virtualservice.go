@@ -35,32 +35,32 @@ const (
 
 // virtualServiceFields says what is done with each field of networking.istio.io VirtualService.
 var virtualServiceFields = fieldTable([]field{
-	{path: "spec.hosts", producer: allow, note: "services of the mesh, by either name; behind gateways any", test: "rule TestWhoseRuleWins"},
-	{path: "spec.gateways", standard: "mesh", producer: allow, note: "for other clusters what is for the mesh counts", test: "translate testdata/ingress.txtar"},
-	{path: "spec.exportTo", standard: "defaultVirtualServiceExportTo of MeshSettings", producer: allow, note: audienceNote + "; a Gateway serves it if the list has the Gateway's namespace, isthmus-system or istio-system", test: "rule TestAudience"},
+	{path: "spec.hosts", producer: allow, note: "Services, by their `cluster.local` or `clusterset.local` name, and ServiceEntry hosts. With a Gateway, any host.", test: "rule TestWhoseRuleWins"},
+	{path: "spec.gateways", standard: "mesh", producer: allow, note: "Only routes for `mesh` apply in importing clusters.", test: "translate testdata/ingress.txtar"},
+	{path: "spec.exportTo", standard: "`defaultVirtualServiceExportTo` of MeshSettings", producer: allow, note: audienceNote + " A Gateway serves the VirtualService if the list includes the Gateway's namespace, `isthmus-system` or `istio-system`.", test: "rule TestAudience"},
 	{path: "spec.http.name", producer: allow, test: "translate testdata/rules.txtar"},
 }, matchFields, []field{
-	{path: "spec.http.route.destination.host", producer: allow, note: "a producer: its own service", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.route.destination.host", producer: allow, note: "In importing clusters, it must be the exported service.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.route.destination.subset", standard: "all endpoints", producer: allow, test: "translate testdata/rules.txtar"},
-	{path: "spec.http.route.destination.port.number", standard: "the port that was called, or the only one", producer: allow, test: "translate testdata/targets.txtar"},
+	{path: "spec.http.route.destination.port.number", standard: "the requested port, or the only port", producer: allow, test: "translate testdata/targets.txtar"},
 	{path: "spec.http.route.weight", standard: "1 for a single destination", producer: allow, test: "translate testdata/canary.txtar"},
-	{path: "spec.http.mirror.host", note: "gets copies, whose answers nobody waits for", test: "translate TestMirror"},
+	{path: "spec.http.mirror.host", note: "Receives a copy of each request. Its responses are discarded.", test: "translate TestMirror"},
 	{path: "spec.http.mirror.subset", standard: "all endpoints", test: "translate TestMirror"},
-	{path: "spec.http.mirror.port.number", standard: "the port that was called, or the only one", test: "translate TestMirror"},
+	{path: "spec.http.mirror.port.number", standard: "the requested port, or the only port", test: "translate TestMirror"},
 	{path: "spec.http.mirrorPercentage.value", standard: "100", test: "config TestMirrors"},
-	{path: "spec.http.mirrorPercent", standard: "100", note: "mirrorPercentage wins", test: "config TestMirrors"},
+	{path: "spec.http.mirrorPercent", standard: "100", note: "`mirrorPercentage` takes precedence.", test: "config TestMirrors"},
 	{path: "spec.http.mirrors.destination.host", test: "translate TestMirror"},
 	{path: "spec.http.mirrors.destination.subset", standard: "all endpoints", test: "translate TestMirror"},
-	{path: "spec.http.mirrors.destination.port.number", standard: "the port that was called, or the only one", test: "translate TestMirror"},
+	{path: "spec.http.mirrors.destination.port.number", standard: "the requested port, or the only port", test: "translate TestMirror"},
 	{path: "spec.http.mirrors.percentage.value", standard: "100", test: "config TestMirrors"},
-	{path: "spec.http.timeout", standard: "none", producer: allow, note: "a producer: 100 ms to 15 min", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.timeout", standard: "none", producer: allow, note: "Importing clusters clamp it to 100 ms–15 min.", test: "translate testdata/rules.txtar"},
 }, retryFields, rewriteFields, headerFields, replyFields, corsFields, faultFields, delegateFields, tlsFields, tcpFields)
 
 // lowerVirtualService makes the routing of one VirtualService.
 func lowerVirtualService(m *maker, spec *istio.VirtualService) *rule.Object {
 	t := &rule.Traffic{Origin: m.origin(), Since: m.item.Created, Source: m.whole, Audience: m.seenBy(spec.ExportTo, "spec", "exportTo")}
 	if n := len(spec.Hosts); n > maxHosts || n == 0 && len(spec.Http) == 0 { // one that others delegate to has none
-		m.invalid([]any{"spec", "hosts"}, "1 to %d hosts have to be named, not %d", maxHosts, n)
+		m.invalid([]any{"spec", "hosts"}, "a VirtualService needs 1 to %d hosts, not %d", maxHosts, n)
 		return nil
 	}
 	where := m.attach(spec.Gateways, "spec", "gateways")
@@ -72,7 +72,7 @@ func lowerVirtualService(m *maker, spec *istio.VirtualService) *rule.Object {
 		return nil
 	}
 	if len(spec.Http)+len(spec.Tls)+len(spec.Tcp) == 0 {
-		m.invalid([]any{"spec"}, "there are no routes")("add http, tls or tcp routes")
+		m.invalid([]any{"spec"}, "the VirtualService has no routes")("add http, tls or tcp routes")
 	}
 	for i, r := range spec.Http {
 		if r.Delegate != nil {
@@ -99,7 +99,7 @@ func (m *maker) bind(spec *istio.VirtualService, t *rule.Traffic, where attached
 	}
 	if len(t.Delegates) > 0 {
 		if len(where.gateways) > 0 {
-			m.unsupported([]any{"spec", "gateways"}, "rules for gateways are not left to others yet")("write the rules here, in the place of delegate")
+			m.unsupported([]any{"spec", "gateways"}, "delegate is not supported yet in a VirtualService that is bound to a Gateway")("define the routes here instead of delegating")
 		}
 		m.govern(o, t)
 		return o
@@ -121,8 +121,8 @@ func (m *maker) bind(spec *istio.VirtualService, t *rule.Traffic, where attached
 func (m *maker) govern(o *rule.Object, t *rule.Traffic) {
 	o.Traffic = t
 	if t.Sources = rule.SourcesOf(t.HTTP, slices.Concat(t.TLS, t.TCP)...); len(t.Sources.Namespaces) > maxSources {
-		m.invalid([]any{"spec"}, "matches name %d namespaces of callers, %d at most", len(t.Sources.Namespaces), maxSources)(
-			"write a VirtualService in the namespace of the callers")
+		m.invalid([]any{"spec"}, "the matches list %d source namespaces, the limit is %d", len(t.Sources.Namespaces), maxSources)(
+			"create a VirtualService in each client namespace instead")
 	}
 }
 
@@ -130,7 +130,7 @@ func (m *maker) httpRoute(r *istio.HTTPRoute, i int) rule.HTTP {
 	at := func(steps ...any) []any { return append([]any{"spec", "http", i}, steps...) }
 	out := rule.HTTP{Origin: m.origin(at()...), Name: r.Name}
 	if len(r.Name) > 253 || !printable(r.Name) {
-		m.invalid(at("name"), "a name has at most 253 printable characters")
+		m.invalid(at("name"), "a route name must have at most 253 printable characters")
 	}
 	if out.Name == "" {
 		out.Name = fmt.Sprintf("%s/%s[%d]", m.item.Namespace, m.item.Name, i)
@@ -163,7 +163,7 @@ func (m *maker) httpRoute(r *istio.HTTPRoute, i int) rule.HTTP {
 // forward is what becomes of requests that are sent on. It gives the changes of header fields with those of an only destination.
 func (m *maker) forward(r *istio.HTTPRoute, at func(...any) []any, changed *routev3.Route, host string, out *rule.HTTP) *routev3.Route {
 	if n := len(r.Route); n == 0 || n > maxDestinations {
-		m.invalid(at("route"), "a route needs 1 to %d destinations, not %d", maxDestinations, n)("or a redirect or directResponse in its place")
+		m.invalid(at("route"), "a route needs 1 to %d destinations, not %d", maxDestinations, n)("add a destination, or use redirect or directResponse instead")
 		return changed
 	}
 	rewritten := &routev3.RouteAction{}
@@ -210,11 +210,11 @@ func (m *maker) repeated(t *rule.Traffic) {
 		size += one * len(r.Matches)
 	}
 	if size > maxRepeated {
-		m.invalid([]any{"spec", "http"}, "headers, answers and policies come to %d bytes, repeated for each match; %d at most", size, maxRepeated)("match less often, or answer less")
+		m.invalid([]any{"spec", "http"}, "headers, response bodies and route policies total %d bytes, counted once for each match; the limit is %d", size, maxRepeated)("use fewer matches, or smaller headers and bodies")
 	}
 	if m.patterns > maxPrograms {
-		m.invalid([]any{"spec", "http"}, "regular expressions come to %d instructions, those of a rewrite or corsPolicy counted for each match; %d at most", m.patterns, maxPrograms)(
-			"match by prefix or by whole values")
+		m.invalid([]any{"spec", "http"}, "regular expressions compile to %d instructions, counting those in rewrite and corsPolicy once for each match; the limit is %d", m.patterns, maxPrograms)(
+			"use prefix or exact matches")
 	}
 }
 
@@ -222,10 +222,10 @@ func (m *maker) repeated(t *rule.Traffic) {
 func (m *maker) mirrors(r *istio.HTTPRoute, at func(...any) []any) []rule.Mirror {
 	switch {
 	case r.Mirror != nil && len(r.Mirrors) > 0:
-		m.invalid(at("mirrors"), "there is mirror as well as mirrors")("write all of them in mirrors")
+		m.invalid(at("mirrors"), "mirror cannot be combined with mirrors")("list all destinations in mirrors")
 		return nil
 	case len(r.Mirrors) > maxMirrors:
-		m.invalid(at("mirrors"), "%d mirrors, %d at most", len(r.Mirrors), maxMirrors)
+		m.invalid(at("mirrors"), "%d mirrors exceed the limit of %d", len(r.Mirrors), maxMirrors)
 		return nil
 	case r.Mirror != nil:
 		percent := 100.0
@@ -273,7 +273,7 @@ func (m *maker) checkWeights(weights []int32, at []any) {
 		total += int64(w)
 	}
 	if len(weights) > 1 && total == 0 {
-		m.invalid(at, "the weights of the destinations are all 0")("give each destination its share, for example 90 and 10")
+		m.invalid(at, "the weights of the destinations are all 0")("set a weight for each destination, for example 90 and 10")
 	}
 }
 
@@ -286,13 +286,13 @@ func (m *maker) target(d *istio.Destination, weight int32, at []any) rule.Target
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	out := rule.Target{Origin: m.origin(at...)}
 	if d == nil {
-		m.invalid(at, "a destination has to be named")
+		m.invalid(at, "the destination is missing")
 		return out
 	}
 	out.Host, _ = m.resolve(d.Host, steps("destination", "host")...)
 	out.Subset = d.Subset
 	if d.Subset != "" && !subsetName(d.Subset) {
-		m.invalid(steps("destination", "subset"), "subset %q is not a name (letters, digits, '-', '_' and '.')", d.Subset)
+		m.invalid(steps("destination", "subset"), "subset name %q is invalid (letters, digits, '-', '_' and '.')", d.Subset)
 	}
 	if out.Port = d.GetPort().GetNumber(); d.Port != nil && (out.Port < 1 || out.Port > 65535) {
 		m.invalid(steps("destination", "port", "number"), "port %d is not in 1..65535", out.Port)

@@ -67,23 +67,23 @@ func (w *walker) objectValue(n *yaml.Node, s schema, path, plain string) {
 		field, name, ok := s.field(key.Value)
 		fieldPath := join(path, key.Value)
 		if !ok {
-			fix := w.r.at(key, w.object).add(mesh.CodeUnknownField, "", fieldPath, "there is no field %q here", key.Value)
+			fix := w.r.at(key, w.object).add(mesh.CodeUnknownField, "", fieldPath, "unknown field %q", key.Value)
 			if in := nested(s, key.Value); in != "" {
-				fix("write it below %s", in)
+				fix("move it under %s", in)
 			} else if like := nearest.Of(key.Value, s.fields(), 1); len(like) > 0 {
 				fix("did you mean %q?", like[0])
 			} else {
-				fix("remove it; the fields here are %s", strings.Join(s.fields(), ", "))
+				fix("remove it; valid fields here: %s", strings.Join(s.fields(), ", "))
 			}
 			continue
 		}
 		switch fieldPlain := join(plain, name); w.support.of(fieldPlain) {
 		case notSupported:
 			w.r.at(key, w.object).add(mesh.CodeNotSupported, "", fieldPath, "field %q is not supported yet", key.Value)(
-				"remove it: it would have no effect, and nothing is ignored silently")
+				"remove it: Isthmus rejects fields that it would otherwise ignore")
 		case refused:
 			f := w.support.refusal(fieldPlain)
-			w.r.at(key, w.object).add(mesh.CodeRefused, "", fieldPath, "field %q is refused: %s", key.Value, f.refused)("%s", f.instead)
+			w.r.at(key, w.object).add(mesh.CodeRefused, "", fieldPath, "field %q is rejected: %s", key.Value, f.refused)("%s", f.instead)
 		case opaque:
 		default:
 			w.value(child, field, fieldPath, fieldPlain)
@@ -118,7 +118,7 @@ func (w *walker) scalar(n *yaml.Node, s schema, path, plain string) {
 		asWhole(n)
 	}
 	if values := s.values(); values != nil && !slices.Contains(values, n.Value) {
-		fix := w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "%q is none of %s", n.Value, strings.Join(values, ", "))
+		fix := w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "%q is not one of %s", n.Value, strings.Join(values, ", "))
 		if like := nearest.Of(n.Value, values, 1); len(like) > 0 {
 			fix("did you mean %q?", like[0])
 		}
@@ -131,7 +131,7 @@ func (w *walker) scalar(n *yaml.Node, s schema, path, plain string) {
 }
 
 func (w *walker) wrongShape(n *yaml.Node, want shape, path string) {
-	w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "this has to be %s", want)("change the value")
+	w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "expected %s", want)("change the value")
 }
 
 // maxElements bounds every list and map.
@@ -140,7 +140,7 @@ const maxElements = 1024
 // tooMany reports a list or map beyond the bound; what is in it is then not looked at.
 func (w *walker) tooMany(n *yaml.Node, count int, path string) bool {
 	if count > maxElements {
-		w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "%d entries, %d at most", count, maxElements)("split it into several objects")
+		w.r.at(n, w.object).add(mesh.CodeInvalid, "", path, "%d entries exceed the limit of %d", count, maxElements)("split it into several objects")
 	}
 	return count > maxElements
 }

@@ -40,7 +40,7 @@ func Weigh(object []byte, weights map[string]uint32) ([]byte, error) {
 	}
 	if len(routes) == 0 {
 		err := hint.Code(fmt.Errorf("no route has a destination with one of the subsets %v", slices.Sorted(maps.Keys(weights))), CodeNoSubset)
-		return nil, hint.Wrap(err, "isthmus route get NAME shows its destinations")
+		return nil, hint.Wrap(err, "to see the destinations, run: isthmus route get NAME")
 	}
 	for _, r := range routes {
 		destinations := items(r["route"])
@@ -67,8 +67,8 @@ func sound(weights map[string]uint32) error {
 		sum += uint64(w)
 	}
 	if sum > 100 {
-		err := hint.Code(fmt.Errorf("the weights are %d together, more than 100", sum), CodeWeights)
-		return hint.Wrap(err, "weights are parts of 100; the destinations that are not named share the rest")
+		err := hint.Code(fmt.Errorf("the weights add up to %d, more than 100", sum), CodeWeights)
+		return hint.Wrap(err, "weights are percentages; unlisted destinations share the remainder")
 	}
 	return nil
 }

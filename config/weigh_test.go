@@ -47,7 +47,7 @@ func TestWeigh(t *testing.T) {
 		{"a canary goes on after testers", routes("testers: v2 0", "v1 0"), map[string]uint32{"v1": 90, "v2": 10}, routes("testers: v2 0", "v1 90, v2 10"), ""},
 		{"all requests match something", routes("testers: v1 0"), map[string]uint32{"v1": 90, "v2": 10}, routes("testers: v1 90, v2 10"), ""},
 		{"a canary begins", routes("v1 0"), map[string]uint32{"v1": 90, "v2": 10}, routes("v1 90, v2 10"), ""},
-		{"more than all", routes("v1 0"), map[string]uint32{"v1": 90, "v2": 20}, nil, "the weights are 110 together"},
+		{"more than all", routes("v1 0"), map[string]uint32{"v1": 90, "v2": 20}, nil, "the weights add up to 110"},
 		{"as large as can be", routes("v1 0"), map[string]uint32{"v1": 1<<32 - 1, "v2": 101}, nil, "more than 100"},
 		{"nowhere", routes("v1 0"), map[string]uint32{"v7": 90}, nil, "no route has a destination with one of the subsets [v7]"},
 		{"no object", []byte(`[]`), map[string]uint32{"v7": 90}, nil, "read a VirtualService"},

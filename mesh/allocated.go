@@ -17,4 +17,4 @@ type Allocated struct {
 func (a Allocated) Size() int { return len(a.VIPs) + len(a.Slots) }
 
 // ErrAllocatedChanged is returned where a part was to be written and somebody else has written since.
-var ErrAllocatedChanged = errors.New("what is allocated was changed by somebody else")
+var ErrAllocatedChanged = errors.New("another writer changed the stored allocations")

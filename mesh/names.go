@@ -50,7 +50,7 @@ func (c ClusterName) Validate() error {
 func (f FederationName) Validate() error {
 	labels := strings.Split(string(f), ".")
 	if len(labels) < 2 {
-		return fmt.Errorf("federation name %q needs two DNS labels or more, for example mesh.example.com", string(f))
+		return fmt.Errorf("federation name %q needs at least two DNS labels, for example mesh.example.com", string(f))
 	}
 	if len(f) > 180 {
 		return fmt.Errorf("federation name %q is longer than 180 characters", string(f))

@@ -35,7 +35,7 @@ func ParseProbe(text string) (Probe, error) {
 	case kind != string(ProbeHTTP) || !hasPath:
 		return Probe{}, fmt.Errorf("probe %q: want tcp, http:/PATH or none", text)
 	case !strings.HasPrefix(path, "/") || len(path) > maxProbePath || strings.ContainsFunc(path, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '#' }):
-		return Probe{}, fmt.Errorf("probe %q: the path begins with / and has at most %d printable ASCII characters, none of them a space or #", text, maxProbePath)
+		return Probe{}, fmt.Errorf("probe %q: the path must start with / and have at most %d printable ASCII characters, without spaces or #", text, maxProbePath)
 	}
 	return Probe{Kind: ProbeHTTP, Path: path}, nil
 }

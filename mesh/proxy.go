@@ -21,7 +21,7 @@ const InboundListener = "inbound"
 // Validate says why k is no role.
 func (k ProxyKind) Validate() error {
 	if k != Sidecar && k != EastWest && k != Ingress {
-		return fmt.Errorf("%q is not the role of a proxy: one is a %s, a %s or an %s", string(k), Sidecar, EastWest, Ingress)
+		return fmt.Errorf("unknown proxy role %q: expected %s, %s or %s", string(k), Sidecar, EastWest, Ingress)
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ func (p ProxyID) Validate() error {
 	case !IsLabel(p.Namespace):
 		return fmt.Errorf("namespace %q is not a DNS-1123 label (a-z, 0-9 and '-')", p.Namespace)
 	case (p.Kind == Sidecar) == (p.Namespace == SystemNamespace):
-		return fmt.Errorf("%s: the namespace %s is for gateways, and gateways are only there", p, SystemNamespace)
+		return fmt.Errorf("%s: gateways must run in namespace %s, and sidecars must not", p, SystemNamespace)
 	}
 	return nil
 }

@@ -48,11 +48,11 @@ const (
 func CheckSNI(h Host) error {
 	s := SlotSNI(9999, 65535, "", h)
 	if len(s) > 253 {
-		return fmt.Errorf("host %q is too long for a server name: %d bytes, 253 at most", h, len(s))
+		return fmt.Errorf("host %q is too long for SNI: %d bytes, the limit is 253", h, len(s))
 	}
 	for _, l := range strings.Split(s, ".") {
 		if len(l) > 63 {
-			return fmt.Errorf("host %q has a label of %d bytes, 63 at most", h, len(l))
+			return fmt.Errorf("host %q has a label of %d bytes, the limit is 63", h, len(l))
 		}
 	}
 	return nil

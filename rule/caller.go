@@ -48,7 +48,7 @@ func (s *Source) String() string {
 		out = append(out, "with label "+key+"="+s.Labels[key])
 	}
 	for _, g := range s.Gateways {
-		out = append(out, "by "+g.String())
+		out = append(out, "through "+g.String())
 	}
 	return strings.Join(out, " and ")
 }

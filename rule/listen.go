@@ -44,13 +44,13 @@ func (s *Server) Form() string {
 	case s.Encrypted():
 		return "TLS"
 	case s.Mesh && s.Whole:
-		return "connections of the mesh"
+		return "mesh mTLS connections"
 	case s.Mesh:
-		return "requests of the mesh"
+		return "mesh mTLS requests"
 	case s.Whole:
-		return "connections in clear text"
+		return "plaintext connections"
 	}
-	return "requests in clear text"
+	return "plaintext requests"
 }
 
 // Terminate is how a server ends TLS.

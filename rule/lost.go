@@ -30,7 +30,7 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 				continue
 			}
 			if ns := w.Rule.Object.Namespace; h.Private(namespace) && ns != namespace && !slices.Contains(roots(h.Root, h.SecondRoot), ns) {
-				out = append(out, Lost{w.Rule.Origin, "", "the caller's namespace has its own ServiceEntry for the host"})
+				out = append(out, Lost{w.Rule.Origin, "", "the client's namespace has its own ServiceEntry for the host"})
 				continue
 			}
 			out = append(out, Lost{w.Rule.Origin, "", h.why(w.Under, w.Rule.Object, namespace, e.Traffic != nil, e.Under, winner(e))})
@@ -42,11 +42,11 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 			case t == e.Traffic:
 				continue
 			case p.Cluster != h.Owner:
-				out = append(out, Lost{t.Origin, p.Cluster, fmt.Sprintf("cluster %s owns the service: it was admitted before %s", h.Owner, p.Cluster)})
+				out = append(out, Lost{t.Origin, p.Cluster, fmt.Sprintf("cluster %s owns the service, because it joined before %s", h.Owner, p.Cluster)})
 			case h.OwnPods:
-				out = append(out, Lost{t.Origin, p.Cluster, "this cluster has pods of its own for the service"})
+				out = append(out, Lost{t.Origin, p.Cluster, "this cluster has its own endpoints for the service"})
 			default:
-				out = append(out, Lost{t.Origin, p.Cluster, "this cluster has a rule of its own"})
+				out = append(out, Lost{t.Origin, p.Cluster, "this cluster has its own VirtualService"})
 			}
 		}
 	}
@@ -80,11 +80,11 @@ func (h *Host) LostPolicies(c Caller) []Lost {
 			continue
 		}
 		if w.Rule.Selector != nil {
-			out = append(out, Lost{w.Rule.Origin, "", "it is for other workloads (workloadSelector)"})
+			out = append(out, Lost{w.Rule.Origin, "", "its workloadSelector selects other workloads"})
 			continue
 		}
 		if ns := w.Rule.Object.Namespace; !mesh.InNamespace(namespace, ns) && ns != h.Service.Namespace && !slices.Contains(roots(h.Root, h.SecondRoot), ns) {
-			out = append(out, Lost{w.Rule.Origin, "", fmt.Sprintf("it is for callers in namespace %s only", ns)})
+			out = append(out, Lost{w.Rule.Origin, "", fmt.Sprintf("it applies only to clients in namespace %s", ns)})
 			continue
 		}
 		out = append(out, Lost{w.Rule.Origin, "", h.why(w.Under, w.Rule.Object, namespace, len(e.own) > 0, under, by)})
@@ -94,7 +94,7 @@ func (h *Host) LostPolicies(c Caller) []Lost {
 
 // reason why a rule does not count for others.
 func (a Audience) reason() string {
-	return "it is for callers in namespace " + strings.Join(a, ", ") + " (exportTo)"
+	return "it applies only to clients in namespace " + strings.Join(a, ", ") + " (exportTo)"
 }
 
 func winner(e Effective) mesh.ObjectName {
@@ -108,15 +108,15 @@ func winner(e Effective) mesh.ObjectName {
 func (h *Host) why(under mesh.Host, object mesh.ObjectName, namespace string, won bool, wonUnder mesh.Host, by mesh.ObjectName) string {
 	switch {
 	case !won || h.Yields && object.Namespace != namespace:
-		return fmt.Sprintf("this cluster has no pods for the service, and cluster %s owns it", h.Owner)
+		return fmt.Sprintf("this cluster has no endpoints for the service, and cluster %s owns it", h.Owner)
 	case object.Namespace != by.Namespace && by.Namespace == namespace:
-		return fmt.Sprintf("%s is of the caller's namespace", by)
+		return fmt.Sprintf("%s is in the client's namespace", by)
 	case object.Namespace != by.Namespace && by.Namespace == h.Service.Namespace:
-		return fmt.Sprintf("%s is of the service's namespace", by)
+		return fmt.Sprintf("%s is in the service's namespace", by)
 	case object.Namespace == h.SecondRoot && by.Namespace == h.Root:
 		return fmt.Sprintf("%s is in the first root namespace", by)
 	case under != wonUnder:
-		return fmt.Sprintf("%s is written for %s itself, this one for %s", by, h.Name, under)
+		return fmt.Sprintf("%s lists %s itself, while this one lists %s", by, h.Name, under)
 	}
-	return fmt.Sprintf("%s counts: it is older, or as old and first by name", by)
+	return fmt.Sprintf("%s takes precedence: it is older, or equally old and first by name", by)
 }

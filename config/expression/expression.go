@@ -112,7 +112,7 @@ func (sizes) EstimateCallCost(string, string, *checker.AstNode, []checker.AstNod
 // Compile reads a condition. The error says what is wrong with it, and where.
 func Compile(text string) (Condition, error) {
 	if strings.TrimSpace(text) == "" || len(text) > MaxText {
-		return Condition{}, fmt.Errorf("it has %d bytes, 1 to %d are read", len(text), MaxText)
+		return Condition{}, fmt.Errorf("the expression is %d bytes, expected 1 to %d", len(text), MaxText)
 	}
 	env, err := environment()
 	if err != nil {
@@ -123,14 +123,14 @@ func Compile(text string) (Condition, error) {
 		return Condition{}, fmt.Errorf("%s (line %d, column %d)", strings.TrimSpace(found[0].Message), found[0].Location.Line(), found[0].Location.Column()+1)
 	}
 	if tree.OutputType() != cel.BoolType {
-		return Condition{}, fmt.Errorf("it gives %s, and not true or false", tree.OutputType())
+		return Condition{}, fmt.Errorf("the expression returns %s, expected a boolean", tree.OutputType())
 	}
 	cost, err := env.EstimateCost(tree, sizes{})
 	if err != nil {
 		return Condition{}, err
 	}
 	if cost.Max > maxCost {
-		return Condition{}, errors.New("it may take too long for each call: compare fewer texts, or look for shorter ones")
+		return Condition{}, errors.New("the expression is too expensive to evaluate for every request: use fewer or shorter string comparisons")
 	}
 	checked, err := cel.AstToCheckedExpr(tree)
 	if err != nil {

@@ -29,13 +29,13 @@ func TestCompile(t *testing.T) {
 
 		{"", Least{}, "0 bytes"},
 		{"response.code >=", Least{}, "line 1"},
-		{"response.code", Least{}, "it gives int"},
+		{"response.code", Least{}, "returns int"},
 		{"response.cod == 1", Least{}, "undefined field 'cod'"},
 		{"request.headers['a'] == 'b'", Least{}, "undefined field 'headers'"},
 		{"response.code == '200'", Least{}, "no matching overload"},
 		{"password == ''", Least{}, "undeclared reference to 'password'"},
 		{"[1, 2].all(x, x > 0)", Least{}, "undeclared reference"},
-		{strings.Repeat("(request.path + request.path + request.path + request.path).matches('(a|b)*c') && ", 40) + "true", Least{}, "too long"},
+		{strings.Repeat("(request.path + request.path + request.path + request.path).matches('(a|b)*c') && ", 40) + "true", Least{}, "too expensive"},
 		{strings.Repeat("!", MaxText), Least{}, "line 1"},
 	}
 	for _, test := range tests {

@@ -87,12 +87,12 @@ func (f *fates) against(h *translate.Host, p *rule.Producer) {
 	governs := h.For("")
 	for _, ns := range h.Namespaces() {
 		if e := h.For(ns); governs.Traffic != nil && governs.Producer == p.Cluster && e.Traffic != governs.Traffic {
-			f.note(governs.Traffic.Object.String(), false, "callers in namespace "+ns+" have a rule of their own")
+			f.note(governs.Traffic.Object.String(), false, "clients in namespace "+ns+" use their own VirtualService")
 		}
 	}
 	if own := governs.Own(); len(own) > 0 {
 		for _, policy := range p.Policies {
-			f.note(policy.Object.String(), false, fmt.Sprintf("what %s of this cluster says counts first", own[0].Object))
+			f.note(policy.Object.String(), false, fmt.Sprintf("%s in this cluster takes precedence", own[0].Object))
 		}
 	}
 	for _, found := range differing(h) {

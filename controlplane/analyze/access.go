@@ -24,11 +24,11 @@ func (a *analysis) access(said *rule.Access) {
 	}
 	for _, i := range said.Issuers {
 		if k := a.snapshot.Keys.At(i.KeysAt); k != nil && k.Problem != "" {
-			effect := "every token of the issuer is refused"
+			effect := "every JWT from the issuer is rejected"
 			if k.Set != "" {
-				effect = "the last that were fetched are used"
+				effect = "the last fetched keys stay in use"
 			}
-			a.warn(mesh.CodeNoKeys, i.Origin, "let the issuer serve its keys there, or write them into jwks", "no keys come from %s: %s; %s", i.KeysAt, k.Problem, effect)
+			a.warn(mesh.CodeNoKeys, i.Origin, "make the issuer serve its keys at that URL, or put them into jwks", "cannot fetch keys from %s: %s; %s", i.KeysAt, k.Problem, effect)
 		}
 	}
 	if said.Effect == rule.Ask && a.snapshot.Services.Len() > 0 {
@@ -42,7 +42,7 @@ func (a *analysis) access(said *rule.Access) {
 	}
 	chosen := a.chosen(said, everywhere)
 	if len(chosen) == 0 {
-		a.warn(mesh.CodeGuardsNothing, at, "correct the labels or the namespace; isthmus get workloadentry -A shows the workloads", "the policy selects none of %d workloads", a.snapshot.Workloads.Len())
+		a.warn(mesh.CodeGuardsNothing, at, "correct the labels or the namespace; list workloads with kubectl get pods -A --show-labels, or in the demo with isthmus get workloadentry -A", "the policy selects none of %d workloads", a.snapshot.Workloads.Len())
 		return
 	}
 	doors := a.doors(said, everywhere)
@@ -59,7 +59,7 @@ func (a *analysis) access(said *rule.Access) {
 // forms finds another object that says the form of connections for the same workloads: one of them counts.
 func (a *analysis) forms(said *rule.Access, at rule.Origin, everywhere bool) {
 	if everywhere && len(said.Labels) > 0 {
-		a.warn(mesh.CodeGuardsNothing, at, "write it in the namespace of the workloads", "in the root namespace a PeerAuthentication is for all workloads: one with a selector has no effect")
+		a.warn(mesh.CodeGuardsNothing, at, "move it to the namespace of the workloads", "a PeerAuthentication with a selector has no effect in the root namespace")
 		return
 	}
 	gate := a.snapshot.Access.At(said.Object.Namespace)
@@ -80,11 +80,11 @@ func (a *analysis) forms(said *rule.Access, at rule.Origin, everywhere bool) {
 	if len(same) < 2 {
 		return
 	}
-	effect := "this one counts"
+	effect := "this one applies"
 	if same[0].Object != said.Object {
-		effect = "this one has no effect: " + same[0].Object.Name + " counts, the oldest"
+		effect = "this one has no effect: " + same[0].Object.Name + " is the oldest and applies"
 	}
-	a.warn(mesh.CodeTwoForms, at, "keep one of them", "%d PeerAuthentications are for the same workloads; %s", len(same), effect)
+	a.warn(mesh.CodeTwoForms, at, "keep one of them", "%d PeerAuthentications select the same workloads; %s", len(same), effect)
 }
 
 // chosen are the services of the workloads that an object selects, each once, by name.
@@ -123,15 +123,15 @@ func (a *analysis) onlyHTTP(said *rule.Access, chosen []*mesh.Service, doors []*
 		return
 	}
 	if said.Effect == rule.Ask && slices.ContainsFunc(said.Rules, func(c rule.Calls) bool { return c.TCP != nil }) {
-		a.warn(mesh.CodeAsksHTTP, said.Origin, "name the ports that are meant (to.operation.ports)", "port %s is TCP: connections there that the rules mean are refused, and nobody is asked", strings.Join(ports, ", "))
+		a.warn(mesh.CodeAsksHTTP, said.Origin, "limit the policy to HTTP ports with to.operation.ports", "port %s is TCP, and external authorization supports only HTTP and gRPC: matching connections are denied", strings.Join(ports, ", "))
 	}
 	for i := range said.Rules {
 		if r := &said.Rules[i]; r.Unknowable.Path != "" {
-			effect := "there the rule lets nobody in"
+			effect := "the rule allows nothing on that port"
 			if r.TCP != nil {
-				effect = "there the rule counts without it, for every connection that is otherwise meant"
+				effect = "on that port the rule ignores the field, so it matches more connections"
 			}
-			a.warn(mesh.CodeHTTPOnly, r.Unknowable, "name the ports that are meant (to.operation.ports), or write a rule for each", "only HTTP ports know this, and port %s is TCP: %s", strings.Join(ports, ", "), effect)
+			a.warn(mesh.CodeHTTPOnly, r.Unknowable, "limit the rule to HTTP ports with to.operation.ports, and add a separate rule for TCP ports", "the field applies only to HTTP, and port %s is TCP: %s", strings.Join(ports, ", "), effect)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func (a *analysis) asked(said *rule.Access) {
 	at := rule.Origin{Object: said.Object, Path: "spec.provider.name", File: said.File, Line: said.Line}
 	server := a.snapshot.Mesh.Authorizer(said.Provider)
 	if server == nil {
-		a.warn(mesh.CodeNoProvider, at, "add it to extensionProviders of MeshSettings", "MeshSettings has no provider %q: every call that the rules mean is refused", said.Provider)
+		a.warn(mesh.CodeNoProvider, at, "add the provider to extensionProviders in MeshSettings", "MeshSettings has no provider %q: all matching traffic is denied", said.Provider)
 		return
 	}
 	host := a.host(server.Server.Host)
@@ -150,7 +150,7 @@ func (a *analysis) asked(said *rule.Access) {
 			return
 		}
 	}
-	a.warn(mesh.CodeNoProvider, at, "apply its Service, or correct MeshSettings", "provider %q is at %s:%d, and there is no such service of the mesh", said.Provider, server.Server.Host, server.Server.Port)
+	a.warn(mesh.CodeNoProvider, at, "create the provider's Service, or correct MeshSettings", "provider %q points to %s:%d, which is not a service port in the mesh", said.Provider, server.Server.Host, server.Server.Port)
 }
 
 // untold finds rules that ask for the claims of a token where nobody looks at tokens.
@@ -164,7 +164,7 @@ func (a *analysis) untold(said *rule.Access, everywhere bool) {
 			continue
 		}
 		a.warn(mesh.CodeNoTokens, said.Rules[at].Token, "apply a RequestAuthentication that selects the workload",
-			"no RequestAuthentication is for workload %s, so no request to it has a principal or claims", name.Name)
+			"no RequestAuthentication selects workload %s, so its requests have no request principal or JWT claims", name.Name)
 		return
 	}
 }
@@ -189,8 +189,8 @@ func (a *analysis) moved(said *rule.Access, chosen []*mesh.Service) {
 			continue
 		}
 		f := string(a.snapshot.Trust.Federation)
-		a.add(mesh.LevelWarning, mesh.CodeOwnClusterOnly, said.Rules[i].Origin, "to let callers of other clusters in, name them: "+f+"/ns/<namespace>/sa/<account> is one of any cluster, <cluster>."+f+"/… of one",
-			"%s is exported, and the rule lets in callers of this cluster alone: what it names is nobody elsewhere", strings.Join(exported, ", "))
+		a.add(mesh.LevelWarning, mesh.CodeOwnClusterOnly, said.Rules[i].Origin, "to allow clients in other clusters, add a principal: "+f+"/ns/<namespace>/sa/<account> for any cluster, or <cluster>."+f+"/… for one cluster",
+			"%s is exported, but the rule allows only clients in this cluster", strings.Join(exported, ", "))
 	}
 }
 

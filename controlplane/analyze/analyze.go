@@ -245,15 +245,15 @@ func (a *analysis) meant(h mesh.Host) string {
 	service, set, ok := mesh.ParseHost(h)
 	if !ok {
 		if name, ns, _ := strings.Cut(string(h), "."); a.snapshot.Services.At(mesh.ServiceName{Namespace: ns, Name: name}) != nil {
-			return "did you mean " + string(mesh.ServiceName{Namespace: ns, Name: name}.LocalHost()) + "? (a name with a dot is not short for a service)"
+			return "did you mean " + string(mesh.ServiceName{Namespace: ns, Name: name}.LocalHost()) + "? (a name with a dot is not expanded to a service name)"
 		}
-		return "apply a ServiceEntry for the host, or correct the name"
+		return "create a ServiceEntry for the host, or correct the name"
 	}
 	if set && a.snapshot.Services.At(service) != nil {
-		return "isthmus service export " + service.Name + " -n " + service.Namespace + " makes the name"
+		return "export the service to create that name: isthmus service export " + service.Name + " -n " + service.Namespace
 	}
 	if !set && a.snapshot.Imports.At(service) != nil {
-		return "in this cluster there is only " + string(service.ClusterSetHost()) + ", which other clusters export"
+		return "the service is only imported here: use " + string(service.ClusterSetHost())
 	}
 	var near []string
 	consider := func(other mesh.ServiceName) {
@@ -275,5 +275,5 @@ func (a *analysis) meant(h mesh.Host) string {
 		}
 		return "did you mean " + string(other.LocalHost()) + "?"
 	}
-	return "apply the Service, or correct the name"
+	return "create the Service, or correct the name"
 }

@@ -138,7 +138,7 @@ func TestFindings(t *testing.T) {
 		{"a destination that only others have, by its local name", object("VirtualService", "bank", "a", "{hosts: [reviews.shop.svc.cluster.local], http: [{route: [{destination: {host: ratings.bank.svc.cluster.local}}]}]}"),
 			[]string{"warning ISM0204 VirtualService bank/a spec.http[0].route[0]"}, "no service ratings.bank"},
 		{"a mirror that is not there", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: reviews}}], mirror: {host: revews}}]}"),
-			[]string{"warning ISM0204 VirtualService shop/a spec.http[0].mirror"}, "no copies are made"},
+			[]string{"warning ISM0204 VirtualService shop/a spec.http[0].mirror"}, "no requests are mirrored"},
 		{"a subset that nobody defines", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: reviews, subset: v9}}]}]}"),
 			[]string{"warning ISM0205 VirtualService shop/a spec.http[0].route[0]"}, "no subset \"v9\""},
 		{"a port that is not there", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: reviews, port: {number: 9999}}}]}]}"),
@@ -157,7 +157,7 @@ func TestFindings(t *testing.T) {
 		{"one match of several that is taken already", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{match: [{uri: {prefix: /x}}], route: [{destination: {host: reviews}}]}, {match: [{uri: {prefix: /x}}, {uri: {prefix: /y}}], route: [{destination: {host: reviews}}]}]}"),
 			[]string{"warning ISM0209 VirtualService shop/a spec.http[1].match[0]"}, "spec.http[0].match[0]"},
 		{"two routings of one host in one namespace", object("VirtualService", "shop", "a", route("reviews")) + object("VirtualService", "shop", "b", route("reviews")),
-			[]string{"warning ISM0210 VirtualService shop/a spec.hosts[0]", "warning ISM0210 VirtualService shop/b spec.hosts[0]"}, "this one has no effect: a counts"},
+			[]string{"warning ISM0210 VirtualService shop/a spec.hosts[0]", "warning ISM0210 VirtualService shop/b spec.hosts[0]"}, "this one has no effect: a is the oldest"},
 		{"two namespaces may each route for their own callers", object("VirtualService", "shop", "a", route("reviews")) + object("VirtualService", "bank", "b", route("reviews.shop.svc.cluster.local")), nil, ""},
 		{"subsets of two objects are those of both", object("DestinationRule", "shop", "a", "{host: reviews, subsets: [{name: v1, labels: {version: v1}}]}") +
 			object("DestinationRule", "shop", "b", "{host: reviews, subsets: [{name: v2, labels: {version: v2}}]}") +
@@ -168,21 +168,21 @@ func TestFindings(t *testing.T) {
 		{"a policy of Istio's root namespace", otherRoot + security("AuthorizationPolicy", "istio-system", "a", "{}"),
 			[]string{"warning ISM0218 AuthorizationPolicy istio-system/a spec.selector"}, "rootNamespace: istio-system"},
 		{"two PeerAuthentications for a namespace", security("PeerAuthentication", "shop", "a", "{mtls: {mode: STRICT}}") + security("PeerAuthentication", "shop", "b", "{mtls: {mode: PERMISSIVE}}"),
-			[]string{"warning ISM0221 PeerAuthentication shop/a spec.selector", "warning ISM0221 PeerAuthentication shop/b spec.selector"}, "a counts, the oldest"},
+			[]string{"warning ISM0221 PeerAuthentication shop/a spec.selector", "warning ISM0221 PeerAuthentication shop/b spec.selector"}, "a is the oldest and applies"},
 		{"a selector in the root namespace", security("PeerAuthentication", "isthmus-system", "a", "{selector: {matchLabels: {app: reviews}}, mtls: {mode: STRICT}}"),
 			[]string{"warning ISM0220 PeerAuthentication isthmus-system/a spec.selector"}, "has no effect"},
 		{"paths on a TCP port", "---\napiVersion: v1\nkind: Service\nmetadata: {name: raw, namespace: shop}\nspec: {selector: {app: reviews}, ports: [{name: tcp, port: 7001}]}\n" + security("AuthorizationPolicy", "shop", "a", "{action: DENY, rules: [{to: [{operation: {paths: [/admin]}}]}]}"),
-			[]string{"warning ISM0222 AuthorizationPolicy shop/a spec.rules[0].to[0].operation.paths"}, "counts without it"},
+			[]string{"warning ISM0222 AuthorizationPolicy shop/a spec.rules[0].to[0].operation.paths"}, "the rule ignores the field"},
 		{"a policy that asks for tokens nobody looks at", security("AuthorizationPolicy", "shop", "a", "{action: DENY, rules: [{to: [{operation: {ports: ['1']}}]}, {from: [{source: {requestPrincipals: ['*']}}]}]}"),
-			[]string{"warning ISM0240 AuthorizationPolicy shop/a spec.rules[1].from[0].source.requestPrincipals"}, "no RequestAuthentication is for workload reviews-v"},
+			[]string{"warning ISM0240 AuthorizationPolicy shop/a spec.rules[1].from[0].source.requestPrincipals"}, "no RequestAuthentication selects workload reviews-v"},
 		{"a policy that asks for tokens", security("AuthorizationPolicy", "shop", "a", "{rules: [{when: [{key: request.auth.audiences, values: [web]}]}]}") +
 			security("RequestAuthentication", "shop", "a", `{jwtRules: [{issuer: a, jwks: '{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}'}]}`), nil, ""},
 		{"a server that MeshSettings has not", security("AuthorizationPolicy", "shop", "a", "{action: CUSTOM, provider: {name: opa}, rules: [{}]}"),
 			[]string{"warning ISM0242 AuthorizationPolicy shop/a spec.provider.name"}, "no provider \"opa\""},
-		{"a grant to clusters that are not there", granting("isthmus-system"), []string{"warning ISM0306 ObserverGrant isthmus-system/a spec.clusters"}, "nowhere is no other member"},
-		{"a grant that is not of the root namespace", granting("shop"), []string{"warning ISM0307 ObserverGrant shop/a metadata.namespace"}, "apply it to namespace isthmus-system"},
+		{"a grant to clusters that are not there", granting("isthmus-system"), []string{"warning ISM0306 ObserverGrant isthmus-system/a spec.clusters"}, "nowhere is not another member"},
+		{"a grant that is not of the root namespace", granting("shop"), []string{"warning ISM0307 ObserverGrant shop/a metadata.namespace"}, "move it to namespace isthmus-system"},
 		{"a server of limits that is not there", limited("revews.shop.svc.cluster.local:8080"),
-			[]string{"warning ISM0280 RateLimit shop/a spec.shared.server"}, "each sidecar counts for itself"},
+			[]string{"warning ISM0280 RateLimit shop/a spec.shared.server"}, "each sidecar enforces the limit by itself"},
 		{"a server of limits that its cluster keeps to itself", limited("ledger.shop.svc.clusterset.local:7000"),
 			[]string{"warning ISM0280 RateLimit shop/a spec.shared.server"}, "isthmus service export ledger -n shop"},
 		{"another port of the server of limits", limited("reviews.shop.svc.cluster.local:1"),
@@ -190,16 +190,16 @@ func TestFindings(t *testing.T) {
 		{"a server of limits that speaks no gRPC", limited("ratings.shop.svc.clusterset.local:8080"),
 			[]string{"warning ISM0280 RateLimit shop/a spec.shared.server"}, "appProtocol: grpc"},
 		{"a server of limits without instances", "---\napiVersion: v1\nkind: Service\nmetadata: {name: limits, namespace: shop}\nspec: {selector: {app: limits}, ports: [{name: grpc, port: 81}]}\n" + limited("limits.shop.svc.cluster.local:81"),
-			[]string{"warning ISM0281 RateLimit shop/a spec.shared.server"}, "each sidecar counts for itself"},
+			[]string{"warning ISM0281 RateLimit shop/a spec.shared.server"}, "each sidecar enforces the limit by itself"},
 		{"a server of limits", "---\napiVersion: v1\nkind: Service\nmetadata: {name: limits, namespace: shop}\nspec: {selector: {app: reviews}, ports: [{name: grpc, port: 81}]}\n" + limited("limits.shop.svc.cluster.local:81"), nil, ""},
 		{"callers of an exported service who move", exportOf("reviews") + security("AuthorizationPolicy", "shop", "a", "{rules: [{from: [{source: {principals: [cluster.local/ns/bank/sa/b]}}]}, {from: [{source: {principals: [f.example/ns/bank/sa/b]}}]}]}"),
 			[]string{"warning ISM0223 AuthorizationPolicy shop/a spec.rules[0]"}, "f.example/ns/<namespace>/sa/<account>"},
 		{"a subset defined twice", object("DestinationRule", "shop", "a", "{host: reviews, subsets: [{name: v1, labels: {version: v1}}]}") +
 			object("DestinationRule", "shop", "b", "{host: reviews, subsets: [{name: v1, labels: {version: v2}}]}"),
-			[]string{"warning ISM0211 DestinationRule shop/a spec.subsets[0]", "warning ISM0211 DestinationRule shop/b spec.subsets[0]"}, "that one counts"},
+			[]string{"warning ISM0211 DestinationRule shop/a spec.subsets[0]", "warning ISM0211 DestinationRule shop/b spec.subsets[0]"}, "the older one applies"},
 		{"two policies for one host", object("DestinationRule", "shop", "a", "{host: reviews, trafficPolicy: {connectionPool: {tcp: {maxConnections: 1}}}}") +
 			object("DestinationRule", "shop", "b", "{host: reviews, trafficPolicy: {outlierDetection: {}}}"),
-			[]string{"warning ISM0211 DestinationRule shop/a spec.trafficPolicy", "warning ISM0211 DestinationRule shop/b spec.trafficPolicy"}, "this one counts"},
+			[]string{"warning ISM0211 DestinationRule shop/a spec.trafficPolicy", "warning ISM0211 DestinationRule shop/b spec.trafficPolicy"}, "this one applies"},
 		{"a subset of labels that no pod has", object("DestinationRule", "shop", "a", "{host: reviews, subsets: [{name: v3, labels: {version: v3}}]}"),
 			[]string{"warning ISM0212 DestinationRule shop/a spec.subsets[0]"}, "endpoints have version=v1|v2"},
 		{"a subset of a cluster that there is", object("DestinationRule", "shop", "a", "{host: ratings.shop.svc.clusterset.local, subsets: [{name: west, labels: {topology.istio.io/cluster: west, topology.kubernetes.io/zone: us-a}}]}"), nil, ""},
@@ -207,16 +207,16 @@ func TestFindings(t *testing.T) {
 		{"fail-over to a region that no cluster is in", object("DestinationRule", "shop", "a", "{host: reviews, trafficPolicy: {loadBalancer: {localityLbSetting: {failover: [{from: eu, to: uss}]}}}}"),
 			[]string{"warning ISM0213 DestinationRule shop/a spec.trafficPolicy.loadBalancer.localityLbSetting"}, "did you mean us?"},
 		{"a policy of a third namespace", object("DestinationRule", "bank", "a", "{host: reviews.shop.svc.cluster.local, trafficPolicy: {outlierDetection: {}}}"),
-			[]string{"info ISM0214 DestinationRule bank/a spec.host"}, "callers in namespace bank only"},
+			[]string{"info ISM0214 DestinationRule bank/a spec.host"}, "only to clients in namespace bank"},
 		{"the root namespace of Istio", otherRoot + object("DestinationRule", "istio-system", "a", "{host: reviews.shop.svc.cluster.local, trafficPolicy: {outlierDetection: {}}}"),
 			[]string{"warning ISM0218 DestinationRule istio-system/a spec.host"}, "rootNamespace: istio-system"},
 		{"the root namespace", object("DestinationRule", "isthmus-system", "a", "{host: reviews.shop.svc.cluster.local, trafficPolicy: {outlierDetection: {}}}"), nil, ""},
 		{"a port that is the sidecar's", "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: shop}\nspec: {ports: [{port: 80, targetPort: 15001}]}\n",
-			[]string{"warning ISM0215 Service shop/s spec.ports[0].targetPort"}, "sidecar's own"},
+			[]string{"warning ISM0215 Service shop/s spec.ports[0].targetPort"}, "reserved for the sidecar"},
 		{"a gateway that nobody is", object("Gateway", "shop", "g", "{selector: {istio: other}, servers: [{port: {number: 80, name: a, protocol: HTTP}, hosts: [a.com]}]}"),
 			[]string{"warning ISM0262 Gateway shop/g spec.selector"}, "istio: ingressgateway"},
 		{"rules by a gateway that is not there", object("VirtualService", "shop", "a", "{hosts: [a.com], gateways: [g], http: [{route: [{destination: {host: reviews}}]}]}"),
-			[]string{"warning ISM0260 VirtualService shop/a spec.gateways"}, "no Gateway shop/g"},
+			[]string{"warning ISM0260 VirtualService shop/a spec.gateways"}, "Gateway shop/g does not exist"},
 		{"a host that its gateway does not serve, and a destination that is not there", gateway("g", "80", "HTTP", "[b.com, bank/a.com]", "") + object("VirtualService", "shop", "a", "{hosts: [a.com], gateways: [g], http: [{route: [{destination: {host: revews}}]}]}"),
 			[]string{"warning ISM0261 VirtualService shop/a spec.hosts", "warning ISM0204 VirtualService shop/a spec.http[0].route[0]"}, "did you mean"},
 		{"what a gateway serves", gateway("g", "80", "HTTP", `["*.com"]`, "") + object("VirtualService", "shop", "a", "{hosts: [a.com], gateways: [g], http: [{route: [{destination: {host: reviews}}]}]}"), nil, ""},
@@ -229,21 +229,21 @@ func TestFindings(t *testing.T) {
 		{"a certificate for another host", gateway("g", "443", "HTTPS", "[a.com, b.com]", "there"),
 			[]string{"warning ISM0265 Gateway shop/g spec.servers[0].tls.credentialName"}, "not for b.com"},
 		{"connections behind a server for requests", gateway("g", "80", "HTTP", "['*']", "") + object("VirtualService", "shop", "a", "{hosts: ['*'], gateways: [g], tcp: [{route: [{destination: {host: ledger}}]}]}"),
-			[]string{"warning ISM0207 VirtualService shop/a spec.tcp[0]"}, "no server of its gateways routes connections"},
+			[]string{"warning ISM0207 VirtualService shop/a spec.tcp[0]"}, "no server of the bound Gateways routes connections"},
 		{"connections behind a gateway", gateway("g", "7000", "TCP", "['*']", "") + object("VirtualService", "shop", "a", "{hosts: ['*'], gateways: [g], tcp: [{route: [{destination: {host: ledger}}]}]}"), nil, ""},
 		{"a server for workloads that get to no gateway", object("Gateway", "shop", "g", "{selector: {istio: ingressgateway}, servers: [{port: {number: 443, name: a, protocol: HTTPS}, hosts: [a.com], tls: {mode: ISTIO_MUTUAL}}]}"),
-			[]string{"warning ISM0266 Gateway shop/g spec.servers[0]"}, "no Service leads them there"},
+			[]string{"warning ISM0266 Gateway shop/g spec.servers[0]"}, "no Service routes them to it"},
 		{"a Service that leads past its gateway's port", gateway("g", "80", "HTTP", "[a.com]", "") + "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: istio-system}\nspec: {selector: {istio: ingressgateway}, ports: [{name: http2, port: 80, targetPort: 8080}]}\n",
-			[]string{"warning ISM0266 Service istio-system/s spec.ports[0].targetPort"}, "write targetPort: 80"},
+			[]string{"warning ISM0266 Service istio-system/s spec.ports[0].targetPort"}, "set targetPort: 80"},
 		{"one that does so by UDP", gateway("g", "443", "TCP", "[a.com]", "") + "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: istio-system}\nspec: {selector: {istio: ingressgateway}, ports: [{name: tls, port: 443}, {name: http3, port: 443, targetPort: 8443, protocol: UDP}]}\n",
-			[]string{"warning ISM0266 Service istio-system/s spec.ports[1].targetPort"}, "write targetPort: 443"},
+			[]string{"warning ISM0266 Service istio-system/s spec.ports[1].targetPort"}, "set targetPort: 443"},
 		{"a subset that only another cluster has, by the local name", object("DestinationRule", "shop", "d", "{host: ratings, subsets: [{name: v1, labels: {version: v1}}]}") +
 			object("VirtualService", "shop", "a", "{hosts: [ratings], http: [{route: [{destination: {host: ratings, subset: v1}}]}]}"),
 			[]string{"warning ISM0290 VirtualService shop/a spec.http[0].route[0]"}, "call ratings.shop.svc.clusterset.local"},
 		{"the same by the name for all clusters", object("DestinationRule", "shop", "d", "{host: ratings, subsets: [{name: v1, labels: {version: v1}}]}") +
 			object("VirtualService", "shop", "a", "{hosts: [ratings.shop.svc.clusterset.local], http: [{route: [{destination: {host: ratings.shop.svc.clusterset.local, subset: v1}}]}]}"), nil, ""},
 		{"an export of nothing", "---\napiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: nothing, namespace: shop}\n",
-			[]string{"warning ISM0107 ServiceExport shop/nothing metadata.name"}, "no Service shop/nothing"},
+			[]string{"warning ISM0107 ServiceExport shop/nothing metadata.name"}, "Service shop/nothing does not exist"},
 		{"an export from a namespace that is not granted", "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: bank}\nspec: {ports: [{port: 80}]}\n---\napiVersion: multicluster.x-k8s.io/v1beta1\nkind: ServiceExport\nmetadata: {name: s, namespace: bank}\n",
 			[]string{"warning ISM0201 ServiceExport bank/s metadata.namespace"}, "not granted namespace"},
 	} {
@@ -275,7 +275,7 @@ func TestNoKeys(t *testing.T) {
 	for _, k := range []struct {
 		keys *mesh.Keys
 		says string
-	}{{nil, ""}, {&mesh.Keys{Set: "{}"}, ""}, {&mesh.Keys{Problem: "it is slow"}, "it is slow; every token"}, {&mesh.Keys{Set: "{}", Problem: "it is slow"}, "it is slow; the last"}} {
+	}{{nil, ""}, {&mesh.Keys{Set: "{}"}, ""}, {&mesh.Keys{Problem: "it is slow"}, "it is slow; every JWT"}, {&mesh.Keys{Set: "{}", Problem: "it is slow"}, "it is slow; the last"}} {
 		all := analyze.All(c.Apply(mesh.SetKeys{At: at, Keys: k.keys}).Snapshot())
 		if k.says == "" && len(all) > 0 || k.says != "" && (len(all) != 1 || all[0].Code != mesh.CodeNoKeys || !strings.Contains(all[0].Message, k.says)) {
 			t.Errorf("%+v: %+v", k.keys, all)
@@ -322,12 +322,12 @@ func TestAccepted(t *testing.T) {
 	for _, c := range []struct{ why, yaml, routes, policy string }{
 		{"as it was written", "", "yes ", "yes "},
 		{"own routes", own("VirtualService", "shop", "{hosts: [ratings], http: [{route: [{destination: {host: ratings}}]}]}"),
-			"no this cluster has a rule of its own", "yes "},
+			"no this cluster has its own VirtualService", "yes "},
 		{"routes of one namespace, where the service has no pods", exportOf("ratings") + own("VirtualService", "web",
 			"{hosts: [ratings.shop.svc.cluster.local], http: [{route: [{destination: {host: ratings.shop.svc.cluster.local}}]}]}"),
-			"yes callers in namespace web have a rule of their own", "yes "},
+			"yes clients in namespace web use their own VirtualService", "yes "},
 		{"own connections", own("DestinationRule", "shop", "{host: ratings, trafficPolicy: {connectionPool: {tcp: {maxConnections: 100}}}}"),
-			"yes ", "yes what DestinationRule shop/own of this cluster says counts first"},
+			"yes ", "yes DestinationRule shop/own in this cluster takes precedence"},
 	} {
 		want := []string{policy + " " + c.policy, routes + " " + c.routes}
 		var got []string

@@ -19,7 +19,7 @@ import (
 func (a *analysis) enteredHost(s *mesh.Service, at rule.Origin) {
 	name := s.Name.LocalHost()
 	if label, namespace, _ := strings.Cut(string(name), "."); a.snapshot.Services.At(mesh.ServiceName{Namespace: namespace, Name: label}) != nil && namespace != "" {
-		a.warn(mesh.CodeSecondEntry, at, "choose another host", "%s is the short name of Service %s/%s: DNS answers it with the Service's address", name, namespace, label)
+		a.warn(mesh.CodeSecondEntry, at, "choose another host", "%s is the short name of Service %s/%s, so DNS resolves it to that Service", name, namespace, label)
 	}
 	h := build.Host(a.snapshot, name)
 	var own *translate.Host
@@ -32,14 +32,14 @@ func (a *analysis) enteredHost(s *mesh.Service, at rule.Origin) {
 	}
 	if own == nil {
 		if _, pinned := a.snapshot.Mesh.AuthorizerAt(name); pinned {
-			a.warn(mesh.CodeSecondEntry, at, "choose another host, or write service: "+a.object.Namespace+"/"+string(name)+" in MeshSettings",
-				"%s is an external authorizer that another namespace defines for the whole mesh: this entry has no effect on it", name)
+			a.warn(mesh.CodeSecondEntry, at, "choose another host, or set service: "+a.object.Namespace+"/"+string(name)+" in MeshSettings",
+				"%s is an external authorizer that another namespace defines for the whole mesh, so this ServiceEntry has no effect on it", name)
 		}
 		return
 	}
 	for _, p := range s.Ports {
 		if merged, _ := own.Port(p.Number); merged.Protocol != p.Protocol {
-			a.warn(mesh.CodeSecondEntry, rule.Origin{Path: "spec.ports"}, "use one protocol for the port", "an older entry for %s declares port %d as %s: this entry's port is ignored", name, p.Number, merged.Protocol)
+			a.warn(mesh.CodeSecondEntry, rule.Origin{Path: "spec.ports"}, "use one protocol for the port", "an older ServiceEntry for %s declares port %d as %s, so this port is ignored", name, p.Number, merged.Protocol)
 		}
 	}
 	if by, callers := a.losesTo(own, func(view string) *translate.Host { return h.In(view) }); by != nil {
@@ -59,7 +59,7 @@ func (a *analysis) enteredAddresses(s *mesh.Service, h, own *translate.Host) {
 	for _, address := range s.Outside.Addresses {
 		owner := a.snapshot.AddressOwners.At(address)
 		if owner.Excludes(own.Outside.Claim()) {
-			a.warn(mesh.CodeSecondEntry, at, fix, "%s is the address of %s: it has no effect here", address, owner.Object)
+			a.warn(mesh.CodeSecondEntry, at, fix, "%s is the address of %s, so it is ignored here", address, owner.Object)
 			continue
 		}
 		hosts := map[mesh.Host]*translate.Host{h.Name: h}
@@ -87,9 +87,9 @@ func (a *analysis) losesTo(own *translate.Host, winner func(view string) *transl
 			continue
 		}
 		if view == "" {
-			return by, "for callers in namespaces without an entry of their own"
+			return by, "for clients in namespaces without their own ServiceEntry"
 		}
-		return by, "for callers in namespace " + view
+		return by, "for clients in namespace " + view
 	}
 	return nil, ""
 }
@@ -106,8 +106,8 @@ func (a *analysis) foreignRouting(t *rule.Traffic) {
 		}
 		h, views := hosts[0], []string(audience)
 		if home := h.Service.Namespace; h.Private(home) && audience.Has(home) && h.Sees(home) && !a.snapshot.IsRoot(t.Object.Namespace) && !a.snapshot.IsRoot(home) {
-			a.add(mesh.LevelInfo, mesh.CodeShadowedRoute, at, "to route those callers too, move the VirtualService to "+home+" or to a root namespace",
-				"callers in namespace %s reach %s by their own ServiceEntry, so these routes do not apply to them", home, name)
+			a.add(mesh.LevelInfo, mesh.CodeShadowedRoute, at, "to route those clients too, move the VirtualService to "+home+" or to a root namespace",
+				"clients in namespace %s reach %s through their own ServiceEntry, so these routes do not apply to them", home, name)
 		}
 		if audience == nil {
 			views = []string{""}
@@ -115,8 +115,8 @@ func (a *analysis) foreignRouting(t *rule.Traffic) {
 		for _, view := range views {
 			e := h.For(view)
 			if e.Traffic != nil && e.Producer == "" && !slices.Contains([]string{t.Object.Namespace, h.Service.Namespace, view}, e.Traffic.Object.Namespace) {
-				a.warn(mesh.CodeShadowedRoute, at, "set exportTo: [\".\"] to route only this namespace's callers, or remove one of the two",
-					"%s also routes %s and takes precedence for callers in namespaces without routes of their own", e.Traffic.Object, name)
+				a.warn(mesh.CodeShadowedRoute, at, `set exportTo: ["."] to route only this namespace's clients, or remove one of the two`,
+					"%s also routes %s and takes precedence for clients in namespaces without their own routes", e.Traffic.Object, name)
 				break
 			}
 		}
@@ -154,7 +154,7 @@ func shadowedAtGateways(s *world.Snapshot, gateways func() []*mesh.Workload) fun
 func (a *analysis) contestedAtGateways(g *rule.Gated) {
 	for _, name := range g.Gateways {
 		if !g.Binds(name) {
-			a.warn(mesh.CodeNotServed, at(g.Origin, "spec.exportTo"), "add "+name.Namespace+" to exportTo", "the VirtualService is not exported to %s or to the gateways: it is not served there", name)
+			a.warn(mesh.CodeNotServed, at(g.Origin, "spec.exportTo"), "add "+name.Namespace+" to exportTo", "the VirtualService is not exported to the namespace of %s or of the gateways, so that Gateway does not serve it", name)
 		}
 	}
 	for _, lost := range a.shadowed()[a.object] {
@@ -215,5 +215,5 @@ func (a *analysis) unexported(r translate.Resolved, from *translate.Host, report
 	}
 	reported[r.Target.Path+" exportTo"] = true
 	a.warn(mesh.CodeNoDestination, r.Target.Origin, "add "+namespace+" to the ServiceEntry's exportTo, or to the Service's annotation networking.istio.io/exportTo",
-		"%s is not exported to namespace %s: requests from there are answered 503", to.Name, namespace)
+		"%s is not exported to namespace %s: requests from there get 503", to.Name, namespace)
 }

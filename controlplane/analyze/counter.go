@@ -16,19 +16,19 @@ func (a *analysis) counter(c *rule.Counter) {
 	if host == nil {
 		fix := a.meant(to.Host)
 		if service, set, ok := mesh.ParseHost(to.Host); ok && set {
-			fix = fmt.Sprintf("export it where it runs: isthmus service export %s -n %s", service.Name, service.Namespace)
+			fix = fmt.Sprintf("export it in the cluster where it runs: isthmus service export %s -n %s", service.Name, service.Namespace)
 		}
-		a.warn(mesh.CodeNoCounter, c.Origin, fix, "there is no service %s here: %s", to.Host, c.Silence)
+		a.warn(mesh.CodeNoCounter, c.Origin, fix, "rate limit service %s does not exist in this cluster: %s", to.Host, c.Silence)
 		return
 	}
 	port, ok := host.Port(to.Port)
 	switch {
 	case !ok:
-		a.warn(mesh.CodeNoCounter, c.Origin, "its ports are "+numbersOf(host.Ports), "%s has no port %d: %s", to.Host, to.Port, c.Silence)
+		a.warn(mesh.CodeNoCounter, c.Origin, "available ports: "+numbersOf(host.Ports), "%s has no port %d: %s", to.Host, to.Port, c.Silence)
 	case port.Protocol != mesh.GRPC:
-		a.warn(mesh.CodeNoCounter, c.Origin, "in its Service, call the port grpc or write appProtocol: grpc", "port %d of %s is %s, and the server is asked by gRPC: %s", to.Port, to.Host, port.Protocol, c.Silence)
+		a.warn(mesh.CodeNoCounter, c.Origin, "in its Service, name the port grpc or set appProtocol: grpc", "port %d of %s is %s, but a rate limit server must use gRPC: %s", to.Port, to.Host, port.Protocol, c.Silence)
 	case !a.answers(host, port):
-		a.warn(mesh.CodeSilentCounter, c.Origin, "start it again; isthmus service list shows its instances", "no instance of %s can be reached: %s", to.Host, c.Silence)
+		a.warn(mesh.CodeSilentCounter, c.Origin, "restart the rate limit server; check its endpoints with: isthmus service list", "rate limit service %s has no reachable endpoint: %s", to.Host, c.Silence)
 	}
 }
 

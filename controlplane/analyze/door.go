@@ -60,8 +60,8 @@ func (a *analysis) strangers(said *rule.Access, doors []*mesh.Workload) {
 	}) {
 		return
 	}
-	a.warn(mesh.CodeNamelessOutside, said.Rules[0].Origin, "select other workloads, or write a policy for the gateway that lets in by address, host, path or token",
-		"the policy is for ingress gateway %s too, and lets in callers by their names: those from outside have none, so this lets none of them in", doors[0].Name)
+	a.warn(mesh.CodeNamelessOutside, said.Rules[0].Origin, "narrow the selector, or add a policy for the gateway that allows by IP address, host, path or JWT",
+		"the policy also selects ingress gateway %s and allows only mesh identities; external clients have none, so it allows none of them", doors[0].Name)
 }
 
 // claimed finds matches that ask for a claim where a gateway looks at no tokens.
@@ -75,7 +75,7 @@ func (a *analysis) claimed(g *rule.Gated) {
 			behind := slices.ContainsFunc(build.Fronts(a.snapshot, w.Labels), func(f *rule.Front) bool { return slices.Contains(g.Gateways, f.Listen.Object) })
 			if behind && len(build.Guard(a.snapshot, w).Issuers()) == 0 {
 				a.warn(mesh.CodeNoTokens, g.HTTP[i].Matches[at].Claim, "apply a RequestAuthentication in namespace "+w.Name.Namespace+" that selects the gateway",
-					"no RequestAuthentication is for ingress gateway %s, so no request there has claims", w.Name)
+					"no RequestAuthentication selects ingress gateway %s, so its requests have no JWT claims", w.Name)
 				return
 			}
 		}

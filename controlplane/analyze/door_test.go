@@ -21,13 +21,13 @@ func TestDoor(t *testing.T) {
 		says         string
 	}{
 		{"names let nobody in from outside", security("AuthorizationPolicy", "isthmus-system", "a", "{rules: [{from: [{source: {namespaces: [shop]}}]}]}"),
-			[]string{"warning ISM0285 AuthorizationPolicy isthmus-system/a spec.rules[0]"}, "ingress gateway isthmus-system/ingress too"},
+			[]string{"warning ISM0285 AuthorizationPolicy isthmus-system/a spec.rules[0]"}, "also selects ingress gateway isthmus-system/ingress"},
 		{"one rule names nobody", security("AuthorizationPolicy", "isthmus-system", "a", "{rules: [{from: [{source: {namespaces: [shop]}}]}, {from: [{source: {ipBlocks: [192.0.2.0/24]}}]}]}"), nil, ""},
 		{"names keep out", security("AuthorizationPolicy", "isthmus-system", "a", "{rules: [{from: [{source: {notNamespaces: [shop]}}]}]}"), nil, ""},
 		{"other workloads", security("AuthorizationPolicy", "isthmus-system", "a", "{selector: {matchLabels: {app: reviews}}, rules: [{from: [{source: {namespaces: [shop]}}]}]}"), nil, ""},
 		{"a path where TLS passes", object("Gateway", "shop", "g", passing) + security("AuthorizationPolicy", "isthmus-system", "a", "{selector: {matchLabels: {istio: ingressgateway}}, action: DENY, rules: [{to: [{operation: {paths: [/admin]}}]}]}"),
 			[]string{"warning ISM0222 AuthorizationPolicy isthmus-system/a spec.rules[0].to[0].operation.paths"}, "443 of gateway isthmus-system/ingress"},
-		{"claims that nobody verifies", byClaim, []string{"warning ISM0240 VirtualService shop/a spec.http[0].match[0].headers.@request.auth.claims.a"}, "no RequestAuthentication is for ingress gateway isthmus-system/ingress"},
+		{"claims that nobody verifies", byClaim, []string{"warning ISM0240 VirtualService shop/a spec.http[0].match[0].headers.@request.auth.claims.a"}, "no RequestAuthentication selects ingress gateway isthmus-system/ingress"},
 		{"claims", byClaim + security("RequestAuthentication", "isthmus-system", "a", keys), nil, ""},
 	} {
 		findings := analyze.All(cluster(t, c.yaml).Snapshot())

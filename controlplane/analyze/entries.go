@@ -25,7 +25,7 @@ func (a *analysis) gateways(all []*mesh.Service) {
 	refuse := func(address, path string) {
 		for _, m := range a.snapshot.Trust.Members {
 			if slices.ContainsFunc(m.Gateways, func(g mesh.Gateway) bool { return g.Address.Addr().String() == address }) {
-				a.add(mesh.LevelError, mesh.CodeOfGateway, rule.Origin{Path: path}, "name the service by its host in clusterset.local", "%s is the address of a gateway of cluster %s", address, m.Name)
+				a.add(mesh.LevelError, mesh.CodeOfGateway, rule.Origin{Path: path}, "refer to the remote service by its clusterset.local name", "%s is the address of an east-west gateway of cluster %s", address, m.Name)
 			}
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // they lack a certificate, or have one that clients refuse.
 func (a *analysis) listen(l *rule.Listen) {
 	if a.snapshot.Trust != nil && len(a.listeners(l)) == 0 {
-		a.warn(mesh.CodeNobodyListens, at(l.Origin, "spec.selector"), "correct the labels: those of the gateway that isthmus demo and Istio start are istio: ingressgateway",
-			"no ingress gateway of this cluster has the labels, so that nobody listens")
+		a.warn(mesh.CodeNobodyListens, at(l.Origin, "spec.selector"), "correct the selector, usually istio: ingressgateway; ingress and egress gateways do not run on Kubernetes yet",
+			"no ingress gateway in this cluster matches the selector, so the Gateway has no effect")
 	}
 	var fronts []*rule.Front
 	for _, front := range a.snapshot.Fronts.All() {
@@ -30,7 +30,7 @@ func (a *analysis) listen(l *rule.Listen) {
 	_, refused := translate.Ways(fronts)
 	for _, r := range refused {
 		if r.At.Object == l.Object {
-			a.warn(mesh.CodeServerTaken, r.At, "serve the host, or use the port, in one of the two", "%s: this one is not served", r.Why)
+			a.warn(mesh.CodeServerTaken, r.At, "keep the host or port in only one of the two servers", "%s: this server is ignored", r.Why)
 		}
 	}
 	if a.snapshot.Trust == nil {
@@ -42,7 +42,7 @@ func (a *analysis) listen(l *rule.Listen) {
 			a.shown(s)
 		case s.Mesh && len(a.listeners(l)) > 0 && !a.led(l, s.Port):
 			a.warn(mesh.CodeDoorMissed, s.Origin, fmt.Sprintf("apply a Service in namespace %s or %s that selects the gateway and has port %d", mesh.SystemNamespace, mesh.IstioNamespace, s.Port),
-				"the server is for workloads of the mesh, and no Service leads them there")
+				"the server accepts only mesh workloads, but no Service routes them to it")
 		}
 	}
 }
@@ -75,8 +75,8 @@ func (a *analysis) leadsToGateway(s *mesh.Service) {
 	}
 	for i, p := range slices.Concat(s.Ports, s.UDP) {
 		if to := w.TargetPort(p); open[p.Number] && !open[to] {
-			a.warn(mesh.CodeDoorMissed, rule.Origin{Path: fmt.Sprintf("spec.ports[%d].targetPort", i)}, fmt.Sprintf("write targetPort: %d", p.Number),
-				"the gateway listens on port %d, as its Gateway says, and the Service leads to %d", p.Number, to)
+			a.warn(mesh.CodeDoorMissed, rule.Origin{Path: fmt.Sprintf("spec.ports[%d].targetPort", i)}, fmt.Sprintf("set targetPort: %d", p.Number),
+				"the Gateway listens on port %d, but the Service targets port %d", p.Number, to)
 		}
 	}
 }
@@ -107,15 +107,15 @@ func (a *analysis) shown(s *rule.Server) {
 	find := build.Credential(a.snapshot)
 	place := at(s.Origin, s.Path+".tls.credentialName")
 	if name := translate.Lacking(s.TLS, find); name != "" {
-		why, fix := "there is no secret "+name, "isthmus secret create tls "+name+" --cert FILE --key FILE"
+		why, fix := "the gateway has no secret named "+name, "isthmus secret create tls "+name+" --cert FILE --key FILE"
 		if find(name) != nil {
-			why, fix = "secret "+name+" has no authorities by which clients are verified", fix+" --ca FILE"
+			why, fix = "secret "+name+" has no CA to verify client certificates", fix+" --ca FILE"
 		} else if elsewhere := a.elsewhere(name); elsewhere != "" {
-			why = fmt.Sprintf("secret %s is in namespace %s, and gateways read those of their own, %s", name, elsewhere, mesh.SystemNamespace)
+			why = fmt.Sprintf("secret %s is in namespace %s, but gateways read secrets only from %s", name, elsewhere, mesh.SystemNamespace)
 		} else if like := nearest.Of(name, a.secrets(), 1); len(like) > 0 {
 			fix = "did you mean " + like[0] + "? " + fix
 		}
-		a.warn(mesh.CodeNoCredential, place, fix, "%s: the server is closed", why)
+		a.warn(mesh.CodeNoCredential, place, fix, "%s: the server accepts no connections", why)
 		return
 	}
 	for _, scope := range s.Hosts {
@@ -127,7 +127,7 @@ func (a *analysis) shown(s *rule.Server) {
 			names = append(names, find(name).Hosts...)
 			return find(name).For(scope.Host)
 		}) {
-			a.warn(mesh.CodeOtherHost, place, "use a certificate for "+string(scope.Host), "the certificate is for %s and not for %s: clients refuse it", strings.Join(names, ", "), scope.Host)
+			a.warn(mesh.CodeOtherHost, place, "use a certificate for "+string(scope.Host), "the certificate is for %s, not for %s: clients will reject it", strings.Join(names, ", "), scope.Host)
 		}
 	}
 }
@@ -168,8 +168,8 @@ func (a *analysis) gated(g *rule.Gated) {
 		if front == nil || front.Listen == nil {
 			missing = true
 			if a.snapshot.Trust != nil || a.listening() > 0 {
-				a.warn(mesh.CodeNoGateway, at(g.Origin, "spec.gateways"), "correct the name, NAMESPACE/NAME for one of another namespace, or apply the Gateway",
-					"there is no %s: nothing gets to the rules by it", name)
+				a.warn(mesh.CodeNoGateway, at(g.Origin, "spec.gateways"), "create the Gateway, or correct the name; use NAMESPACE/NAME for a Gateway in another namespace",
+					"%s does not exist, so these routes get no traffic from it", name)
 			}
 			continue
 		}
@@ -184,7 +184,7 @@ func (a *analysis) gated(g *rule.Gated) {
 				return ok && (scope.Namespace == "" || scope.Namespace == g.Object.Namespace)
 			})
 		}) && !inMesh(host) {
-			a.warn(mesh.CodeNotServed, at(g.Origin, "spec.hosts"), "add the host to a server of the Gateway", "no server of its gateways has host %s: it is not served", host)
+			a.warn(mesh.CodeNotServed, at(g.Origin, "spec.hosts"), "add the host to a server of the Gateway", "no server of the bound Gateways lists host %s, so it is not served", host)
 		}
 	}
 	var ports []mesh.Port
@@ -203,14 +203,14 @@ func (a *analysis) gated(g *rule.Gated) {
 	a.claimed(g)
 	idle := func(first rule.Origin, what string, routed func(*rule.Server) bool) {
 		if !missing && !slices.ContainsFunc(servers, routed) {
-			a.warn(mesh.CodeNoProtocol, first, "write the rules that the servers ask for, or another protocol in the Gateway", "no server of its gateways routes %s, so that the rules have no effect there", what)
+			a.warn(mesh.CodeNoProtocol, first, "use the route type that matches the server's protocol, or change the protocol in the Gateway", "no server of the bound Gateways routes %s, so these routes have no effect there", what)
 		}
 	}
 	if len(g.HTTP) > 0 {
 		idle(g.HTTP[0].Origin, "requests", func(s *rule.Server) bool { return !s.Whole })
 	}
 	if len(g.TLS) > 0 {
-		idle(g.TLS[0].Origin, "TLS that passes", func(s *rule.Server) bool { return s.Passes })
+		idle(g.TLS[0].Origin, "TLS passthrough traffic", func(s *rule.Server) bool { return s.Passes })
 	}
 	if len(g.TCP) > 0 {
 		idle(g.TCP[0].Origin, "connections", func(s *rule.Server) bool { return s.Whole && !s.Passes })

@@ -8,7 +8,7 @@ import (
 // observers finds grants that let nobody see anything.
 func (a *analysis) observers(o *rule.Observers) {
 	if root := a.snapshot.Root(); !a.snapshot.IsRoot(o.Object.Namespace) {
-		a.warn(mesh.CodeGrantElsewhere, rule.Origin{Path: "metadata.namespace", File: o.File, Line: o.Line}, "apply it to namespace "+root, "it has no effect in namespace %s: who sees this cluster is said in %s", o.Object.Namespace, root)
+		a.warn(mesh.CodeGrantElsewhere, rule.Origin{Path: "metadata.namespace", File: o.File, Line: o.Line}, "move it to namespace "+root, "an ObserverGrant has no effect in namespace %s: it must be in the root namespace, %s", o.Object.Namespace, root)
 		return
 	}
 	trust := a.snapshot.Trust
@@ -17,7 +17,7 @@ func (a *analysis) observers(o *rule.Observers) {
 	}
 	for _, c := range o.Clusters {
 		if _, ok := trust.Member(c); !ok || c == trust.Self {
-			a.warn(mesh.CodeGrantNobody, rule.Origin{Path: "spec.clusters", File: o.File, Line: o.Line}, "isthmus cluster list shows the others", "%s is no other member of the federation", c)
+			a.warn(mesh.CodeGrantNobody, rule.Origin{Path: "spec.clusters", File: o.File, Line: o.Line}, "list the members with: isthmus cluster list", "%s is not another member of the federation", c)
 		}
 	}
 }

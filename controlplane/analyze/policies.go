@@ -21,7 +21,7 @@ func (a *analysis) policy(p *rule.Policy) {
 	hosts := a.governed(p.Host)
 	if len(hosts) == 0 {
 		if !a.unknowable(p.Host) {
-			a.warn(mesh.CodeNoHost, at, a.meant(p.Host), "there is no service %s: the rule governs nothing", p.Host)
+			a.warn(mesh.CodeNoHost, at, a.meant(p.Host), "service %s does not exist, so this host has no effect", p.Host)
 		}
 		return
 	}
@@ -41,7 +41,7 @@ func (a *analysis) selecting(p *rule.Policy) {
 	for _, name := range p.Credentials() {
 		if build.Shows(a.snapshot, p.Object.Namespace)(name) == nil && a.snapshot.Trust != nil {
 			a.warn(mesh.CodeNothingToShow, rule.Origin{Object: p.Object, Path: "spec.trafficPolicy.tls.credentialName", File: p.File, Line: p.Line},
-				fmt.Sprintf("isthmus secret create tls %s --cert FILE --key FILE -n %s", name, p.Object.Namespace), "there is no secret %s in namespace %s: the workloads that the rule selects do not reach %s", name, p.Object.Namespace, p.Host)
+				fmt.Sprintf("isthmus secret create tls %s --cert FILE --key FILE -n %s", name, p.Object.Namespace), "secret %s does not exist in namespace %s: the selected workloads cannot reach %s", name, p.Object.Namespace, p.Host)
 		}
 	}
 	selected := false
@@ -49,8 +49,8 @@ func (a *analysis) selecting(p *rule.Policy) {
 		selected = selected || name.Namespace == p.Object.Namespace && !w.Ingress && mesh.Selected(p.Selector, w.Labels)
 	}
 	if !selected && a.snapshot.Workloads.Len() > 0 {
-		a.warn(mesh.CodeGuardsNothing, rule.Origin{Object: p.Object, Path: "spec.workloadSelector", File: p.File, Line: p.Line}, "correct the labels; isthmus get workloadentry -n "+p.Object.Namespace+" shows the workloads",
-			"the rule selects no workload of namespace %s with a sidecar", p.Object.Namespace)
+		a.warn(mesh.CodeGuardsNothing, rule.Origin{Object: p.Object, Path: "spec.workloadSelector", File: p.File, Line: p.Line}, "correct the labels; list workloads with kubectl get pods --show-labels, or in the demo with isthmus get workloadentry -n "+p.Object.Namespace,
+			"the DestinationRule selects no workload with a sidecar in namespace %s", p.Object.Namespace)
 	}
 }
 
@@ -62,20 +62,20 @@ func (a *analysis) encrypted(p *rule.Policy, h *translate.Host) {
 	}
 	for _, s := range all {
 		if s.Header != nil && !h.Plain() {
-			a.warn(mesh.CodeOutsideOnly, s.Header.Origin, "leave proxyProtocol out", "the servers of %s have sidecars, which take no header before their mTLS", h.Name)
+			a.warn(mesh.CodeOutsideOnly, s.Header.Origin, "remove proxyProtocol", "proxyProtocol has no effect: the endpoints of %s have sidecars, which do not accept the PROXY protocol", h.Name)
 		}
 		if s.Pool != nil && s.Pool.Speech == rule.AsCalled && !h.Plain() {
-			a.warn(mesh.CodeOutsideOnly, s.Pool.Origin, "leave useClientProtocol out", "the servers of %s have sidecars: its port says what they speak", h.Name)
+			a.warn(mesh.CodeOutsideOnly, s.Pool.Origin, "remove useClientProtocol", "useClientProtocol has no effect: the endpoints of %s have sidecars, so the port determines the protocol", h.Name)
 		}
 		if s.Tunnel != nil && !slices.ContainsFunc(h.Ports, func(p mesh.Port) bool { return !p.Protocol.IsHTTP() }) {
-			a.warn(mesh.CodeNoProtocol, s.Tunnel.Origin, "name the port tcp or tcp-…", "connections to TCP ports go through a tunnel, and %s has none", h.Name)
+			a.warn(mesh.CodeNoProtocol, s.Tunnel.Origin, "name the port tcp or tcp-…", "tunnel applies only to TCP ports, and %s has none", h.Name)
 		}
 		switch {
 		case s.TLS == nil:
 		case h.Plain() && s.TLS.Mode == rule.SidecarTLS:
-			a.warn(mesh.CodeOtherTLS, s.TLS.Origin, "write mode: SIMPLE if its servers speak TLS", "%s is outside of the mesh, and its servers have no sidecars: calls go there in clear text", h.Name)
+			a.warn(mesh.CodeOtherTLS, s.TLS.Origin, "set mode: SIMPLE if the servers use TLS", "%s is an external service without sidecars, so ISTIO_MUTUAL has no effect and traffic is plaintext", h.Name)
 		case !h.Plain() && s.TLS.Mode != rule.SidecarTLS:
-			a.warn(mesh.CodeOtherTLS, s.TLS.Origin, "leave tls out", "the servers of %s have sidecars: their callers speak mTLS to them", h.Name)
+			a.warn(mesh.CodeOtherTLS, s.TLS.Origin, "remove tls", "the TLS mode has no effect: the endpoints of %s have sidecars, so clients always use mTLS", h.Name)
 		}
 	}
 }
@@ -88,8 +88,8 @@ func (a *analysis) forWhom(p *rule.Policy, at rule.Origin) {
 	case ns == mesh.IstioNamespace:
 		a.notRoot(at)
 	default:
-		a.add(mesh.LevelInfo, mesh.CodeOwnCallersOnly, at, "for callers of every namespace write it in "+service.Namespace+" or "+a.snapshot.Root(),
-			"the rule is for callers in namespace %s only", ns)
+		a.add(mesh.LevelInfo, mesh.CodeOwnCallersOnly, at, "to apply it to all clients, move it to namespace "+service.Namespace+" or "+a.snapshot.Root(),
+			"the DestinationRule applies only to clients in namespace %s", ns)
 	}
 }
 
@@ -125,9 +125,9 @@ func (a *analysis) selects(s *rule.Subset, hosts []*translate.Host) {
 			have = append(have, key+"="+strings.Join(values, "|"))
 		}
 	}
-	fix := "no endpoint has such a label"
+	fix := "correct the labels: no endpoint has these label keys"
 	if len(have) > 0 {
-		fix = "endpoints have " + strings.Join(have, ", ")
+		fix = "correct the labels: endpoints have " + strings.Join(have, ", ")
 	}
 	a.warn(mesh.CodeSelectsNothing, s.Origin, fix, "subset %q selects none of %d endpoints (%s)", s.Name, endpoints, strings.Join(want, ", "))
 }
@@ -188,7 +188,7 @@ func (a *analysis) regions(p *rule.Policy) {
 			if slices.Contains(known, region) {
 				continue
 			}
-			fix := "regions are " + strings.Join(known, ", ")
+			fix := "known regions: " + strings.Join(known, ", ")
 			if like := nearest.Of(region, known, 1); len(like) > 0 {
 				fix = "did you mean " + like[0] + "? " + fix
 			}
@@ -217,9 +217,9 @@ func (a *analysis) doubled(p *rule.Policy) {
 		case w.Under != p.Host || o.Object.Namespace != p.Object.Namespace:
 			continue
 		}
-		counts, first := "this one counts", p.Object.Name
+		counts, first := "this one applies", p.Object.Name
 		if before {
-			counts, first = "that one counts, the oldest", o.Object.Name
+			counts, first = "the older one applies", o.Object.Name
 		}
 		for i := range o.Subsets {
 			if at, both := mine[o.Subsets[i].Name]; both {
@@ -228,7 +228,7 @@ func (a *analysis) doubled(p *rule.Policy) {
 		}
 		if !p.Settings.Empty() && !o.Settings.Empty() {
 			a.warn(mesh.CodeDoubled, rule.Origin{Object: p.Object, Path: "spec.trafficPolicy", File: p.File, Line: p.Line},
-				fmt.Sprintf("write one trafficPolicy for the host, for example in %s", first),
+				fmt.Sprintf("keep one trafficPolicy for the host, for example in %s", first),
 				"DestinationRule %s has a trafficPolicy for %s too; %s", o.Object.Name, p.Host, counts)
 		}
 	}

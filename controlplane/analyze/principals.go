@@ -31,8 +31,8 @@ func (a *analysis) trustDomains(said *rule.Access) {
 				continue
 			}
 			a.warn(mesh.CodeUnknownTrustDomain, said.Rules[i].Origin,
-				"write cluster.local for this cluster, or add the domain to trustDomainAliases in MeshSettings; known domains: "+strings.Join(known, ", "),
-				"trust domain %s is no member, link or alias, so the principal matches no caller", domain)
+				"use cluster.local for this cluster, or add the domain to trustDomainAliases in MeshSettings; known domains: "+strings.Join(known, ", "),
+				"trust domain %s is not a member, trust-domain link or alias, so the principal matches no client", domain)
 		}
 	}
 }

@@ -24,8 +24,8 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 			if h.OwnPods && p.Cluster == h.Owner {
 				for _, t := range p.Traffic {
 					out = append(out, producer(p.Cluster, t.Origin, mesh.CodeProducerUnused,
-						fmt.Sprintf("the routes that cluster %q exports with %s do not count here: this cluster has pods of its own for it", p.Cluster, name),
-						"a VirtualService of this cluster decides about its own calls"))
+						fmt.Sprintf("the routes that cluster %q exports with %s are ignored, because this cluster has its own endpoints for the service", p.Cluster, name),
+						"to route this cluster's clients, create a VirtualService here"))
 				}
 			}
 		}
@@ -53,8 +53,8 @@ func differing(h *translate.Host) []mesh.Finding {
 					}
 					seen[part.said] = true
 					out = append(out, producer(p.Cluster, part.said.Origin, mesh.CodePoliciesDiffer,
-						fmt.Sprintf("the clusters that serve %s do not say the same: what cluster %q says here does not count", h.Name, p.Cluster),
-						"a DestinationRule of this cluster for "+string(h.Name)+" counts for all of them"))
+						fmt.Sprintf("the clusters that export %s set different traffic policies, so this setting from cluster %q is ignored", h.Name, p.Cluster),
+						"create a DestinationRule for "+string(h.Name)+" in this cluster; it applies to the endpoints of all clusters"))
 				}
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,26 +13,34 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// TestCodes: every code has a page, made of the one table, and every code that is anywhere is in it.
+const findingsIntro = `<!-- Generated from mesh/code.go by "go test ./controlplane/analyze -run TestCodes -update". Do not edit. -->
+# Findings
+
+A finding is a configuration diagnostic, like an Istio analyzer message. Findings appear in the output of 'isthmus analyze', 'isthmus apply' and
+'isthmus delete', in an object's status and, on Kubernetes, in the validating webhook's response.
+
+An **error** rejects the object. A **warning** or **info** does not. A problem that depends on other objects, such as a missing host, is
+not an error, so you can apply objects in any order. The exception is [ISM0231](#ism0231).
+
+| Code | Summary | Istio analyzer code |
+|---|---|---|
+`
+
+// TestCodes checks docs/reference/findings.md against the table of codes, and that the table has every code in the source.
 func TestCodes(t *testing.T) {
-	var index strings.Builder
-	index.WriteString("# Findings\n\nWhat `isthmus apply`, `delete`, `analyze` and the status of an object say. Errors refuse, warnings and infos pass: what depends on other objects, on\n" +
-		"clusters or on their order is never an error. Made of the table in `mesh/code.go` by `go test ./controlplane/analyze -run TestCodes -update`; do not edit.\n\n" +
-		"| code | meaning | Istio's |\n|---|---|---|\n")
+	var index, sections strings.Builder
 	known := map[string]bool{}
-	for _, c := range mesh.Codes() {
+	for _, c := range slices.SortedFunc(slices.Values(mesh.Codes()), func(a, b mesh.Code) int { return strings.Compare(a.ID, b.ID) }) {
 		if c.ID == "" || c.Title == "" || c.About == "" || c.Do == "" || known[c.ID] {
 			t.Errorf("code %q is there twice, or says nothing", c.ID)
 		}
 		known[c.ID] = true
-		fmt.Fprintf(&index, "| <a id=%q></a>[%s](findings/%s.md) | %s | %s |\n", strings.ToLower(c.ID), c.ID, c.ID, c.Title, c.Istio)
-		page := fmt.Sprintf("# %s: %s\n\n%s\n\n**What to do.** %s\n", c.ID, c.Title, c.About, c.Do)
-		if c.Istio != "" {
-			page += fmt.Sprintf("\nIstio's analyzer calls it %s.\n", c.Istio)
-		}
-		golden.Compare(t, "../../docs/reference/findings/"+c.ID+".md", []byte(page))
+		fmt.Fprintf(&index, "| [%s](#%s) | %s | %s |\n", c.ID, strings.ToLower(c.ID), c.Title, c.Istio)
+		// The heading is only the code, so that its anchor is #ism0123.
+		fmt.Fprintf(&sections, "\n## %s\n\n**%s.** %s\n\n**Fix:** %s\n", c.ID, c.Title, c.About, c.Do)
 	}
-	golden.Compare(t, "../../docs/reference/findings.md", []byte(index.String()))
+	intro := regexp.MustCompile(`'(isthmus \w+)'`).ReplaceAllString(findingsIntro, "`$1`")
+	golden.Compare(t, "../../docs/reference/findings.md", []byte(intro+index.String()+sections.String()))
 	code := regexp.MustCompile(`"ISM\d{4}"`)
 	for _, pattern := range []string{"../*/*.go", "../../config/*.go", "../../mesh/*.go", "../../federation/*/*.go", "../../internal/*/*.go"} {
 		files, err := filepath.Glob(pattern)
@@ -45,7 +54,7 @@ func TestCodes(t *testing.T) {
 			}
 			for _, c := range code.FindAllString(string(text), -1) {
 				if !known[strings.Trim(c, `"`)] {
-					t.Errorf("%s names %s, which has no page", file, c)
+					t.Errorf("%s names %s, which mesh.Codes lacks", file, c)
 				}
 			}
 		}

@@ -14,7 +14,7 @@ import (
 // traffic finds what is wrong with the routing of hosts: each is linked as it is for a caller of the object's namespace.
 func (a *analysis) traffic(t *rule.Traffic) {
 	if len(t.Hosts) == 0 && a.snapshot.Delegators.At(t.Object) == nil {
-		a.warn(mesh.CodeNobody, t.Origin, "name its hosts, or delegate to it", "it has no hosts, and no other VirtualService delegates to it: it has no effect")
+		a.warn(mesh.CodeNobody, t.Origin, "set hosts, or delegate to it from another VirtualService", "the VirtualService has no hosts and no other VirtualService delegates to it, so it has no effect")
 	}
 	t, lost := config.Delegated(t, a.snapshot.Delegate)
 	a.out = append(a.out, lost...)
@@ -26,7 +26,7 @@ func (a *analysis) traffic(t *rule.Traffic) {
 		hosts := a.governed(name)
 		if len(hosts) == 0 {
 			if !a.unknowable(name) {
-				a.warn(mesh.CodeNoHost, at, a.meant(name), "there is no service %s: the rule governs nothing", name)
+				a.warn(mesh.CodeNoHost, at, a.meant(name), "service %s does not exist, so this host has no effect", name)
 			}
 			continue
 		}
@@ -66,24 +66,24 @@ func (a *analysis) protocols(t *rule.Traffic, name mesh.Host, hosts []*translate
 	slices.Sort(ports)
 	said := strings.Join(slices.Compact(ports), ", ")
 	if len(t.HTTP) > 0 && !has[true] {
-		a.warn(mesh.CodeNoProtocol, t.HTTP[0].Origin, "name the port http, http-… or grpc-…, or give it an appProtocol; or write tcp rules",
-			"no port of %s is HTTP, so its http rules have no effect: port %s", name, said)
+		a.warn(mesh.CodeNoProtocol, t.HTTP[0].Origin, "name the port http, http-… or grpc-…, or set appProtocol; or use tcp routes",
+			"no port of %s is HTTP, so its http routes have no effect: port %s", name, said)
 	}
 	if len(t.TCP) > 0 && !has[false] {
-		a.warn(mesh.CodeNoProtocol, t.TCP[0].Origin, "write http rules, or name the port tcp or tcp-…",
-			"no port of %s is TCP, so its tcp rules have no effect: port %s", name, said)
+		a.warn(mesh.CodeNoProtocol, t.TCP[0].Origin, "use http routes, or name the port tcp or tcp-…",
+			"no port of %s is TCP, so its tcp routes have no effect: port %s", name, said)
 	}
 	if len(t.TLS) > 0 && !slices.ContainsFunc(hosts, func(h *translate.Host) bool {
 		return slices.ContainsFunc(h.Ports, func(p mesh.Port) bool {
 			return !p.Protocol.IsHTTP() && (translate.Encrypted(p) || slices.ContainsFunc(t.TLS, func(r rule.TCP) bool { return r.Port == p.Number }))
 		})
 	}) {
-		a.warn(mesh.CodeNoProtocol, t.TLS[0].Origin, "name the port tls, tls-… or https-…, or name its number in the match",
-			"no port of %s is one on which clients encrypt, so its tls rules have no effect: port %s", name, said)
+		a.warn(mesh.CodeNoProtocol, t.TLS[0].Origin, "name the port tls, tls-… or https-…, or set its number in the match",
+			"no port of %s is TLS, so its tls routes have no effect: port %s", name, said)
 	}
 	none := func(port uint32, at rule.Origin) {
 		if port != 0 && !numbers[port] {
-			a.warn(mesh.CodeNoPort, at, "ports are those of the Service: "+said, "%s has no port %d, so that no request matches", name, port)
+			a.warn(mesh.CodeNoPort, at, "use a port of the Service: "+said, "%s has no port %d, so that no request matches", name, port)
 		}
 	}
 	for i := range t.HTTP {
@@ -94,7 +94,7 @@ func (a *analysis) protocols(t *rule.Traffic, name mesh.Host, hosts []*translate
 	for _, r := range slices.Concat(t.TLS, t.TCP) {
 		none(r.Port, r.Origin)
 		if len(r.To) > 0 && !slices.ContainsFunc(hosts, func(h *translate.Host) bool { return r.For(rule.Caller{Anybody: true}, h.VIP, r.Port) }) {
-			a.warn(mesh.CodeNobody, r.Origin, "leave destinationSubnets out: hosts tell connections apart already", "%s has no address in these subnets: the mesh gives it %s", name, hosts[0].VIP)
+			a.warn(mesh.CodeNobody, r.Origin, "remove destinationSubnets: the host already identifies the destination", "destinationSubnets never matches: the virtual IP of %s is %s", name, hosts[0].VIP)
 		}
 	}
 }
@@ -128,14 +128,14 @@ func (a *analysis) targets(t *rule.Traffic, h *translate.Host, under mesh.Host, 
 			}
 		}
 		for _, r := range all {
-			report(r, "requests for it are answered 503")
+			report(r, "requests to this destination get 503")
 			if r.Missing == "" && r.Target != nil && !missing[r.Target.Path+string(r.Host.Name)] {
 				missing[r.Target.Path+string(r.Host.Name)] = true
 				a.away(r)
 			}
 		}
 		for _, r := range copies {
-			report(r, "no copies are made")
+			report(r, "no requests are mirrored")
 		}
 	}
 }
@@ -150,8 +150,8 @@ func (a *analysis) away(r translate.Resolved) {
 	rules := r.Host.For(a.object.Namespace)
 	s, _ := rules.Subset(r.Target.Subset)
 	if there := clustersWith(s, everywhere); len(clustersWith(s, r.Host)) == 0 && len(there) > 0 {
-		a.warn(mesh.CodeSubsetAway, r.Target.Origin, "call "+string(everywhere.Name)+": this rule governs it as well",
-			"subset %q of %s has no instance in this cluster, but in %s: requests for the local name that go to it are answered 503", s.Name, r.Host.Name, strings.Join(there, ", "))
+		a.warn(mesh.CodeSubsetAway, r.Target.Origin, "have clients call "+string(everywhere.Name)+"; this VirtualService applies to that name too",
+			"subset %q of %s has no endpoints in this cluster, only in %s: requests to the cluster.local name that are routed to it get 503", s.Name, r.Host.Name, strings.Join(there, ", "))
 	}
 }
 
@@ -176,17 +176,17 @@ func (a *analysis) missing(r translate.Resolved, effect string) {
 	case translate.MissingService:
 		fix = a.meant(r.Target.Host)
 	case translate.MissingPort:
-		code, fix = mesh.CodeNoPort, "its ports are "+numbersOf(r.Host.Ports)
+		code, fix = mesh.CodeNoPort, "available ports: "+numbersOf(r.Host.Ports)
 	case translate.MissingProtocol:
-		code, fix = mesh.CodeNoProtocol, "send requests to an HTTP port and connections to a TCP port: its ports are "+numbersOf(r.Host.Ports)
+		code, fix = mesh.CodeNoProtocol, "route HTTP to an HTTP port and TCP to a TCP port; available ports: "+numbersOf(r.Host.Ports)
 	case translate.MissingName:
-		fix = "name a host, with a ServiceEntry of its own"
+		fix = "use an exact host that has its own ServiceEntry"
 	case translate.MissingSubset:
 		code = mesh.CodeNoSubset
 		rules := r.Host.For(a.object.Namespace)
 		fix = "define it in a DestinationRule for " + string(r.Host.Name)
 		if names := rules.Subsets()[1:]; len(names) > 0 {
-			fix += "; there are " + strings.Join(names, ", ")
+			fix += "; defined subsets: " + strings.Join(names, ", ")
 		}
 	}
 	a.warn(code, r.Target.Origin, fix, "%s: %s", r.Problem, effect)
@@ -228,7 +228,7 @@ func (a *analysis) unreachable(t *rule.Traffic) {
 					first = taken
 				}
 				if len(r.Matches) > 1 {
-					a.warn(mesh.CodeIneffective, m.Origin, "remove it, or put it before", "%s takes every request that this matches", taken.Path)
+					a.warn(mesh.CodeIneffective, m.Origin, "remove the match, or move it earlier", "the match is never used: %s already matches all of its requests", taken.Path)
 				}
 				continue
 			}
@@ -238,7 +238,7 @@ func (a *analysis) unreachable(t *rule.Traffic) {
 			}
 		}
 		if dead == len(r.Matches) && dead > 0 {
-			a.warn(mesh.CodeUnreachable, r.Origin, "move it before that one, or remove it", "no request reaches this rule: %s takes them all", first.Path)
+			a.warn(mesh.CodeUnreachable, r.Origin, "move it before that route, or remove it", "no request reaches this route: %s matches them all first", first.Path)
 		}
 	}
 	ports := map[uint32]rule.Origin{}
@@ -249,7 +249,7 @@ func (a *analysis) unreachable(t *rule.Traffic) {
 			taken, ok = ports[r.Port]
 		}
 		if ok {
-			a.warn(mesh.CodeUnreachable, r.Origin, "move it before that one, or remove it", "no connection reaches this rule: %s takes them all", taken.Path)
+			a.warn(mesh.CodeUnreachable, r.Origin, "move it before that route, or remove it", "no connection reaches this route: %s matches them all first", taken.Path)
 			continue
 		}
 		if r.From == nil && len(r.To) == 0 {
@@ -275,11 +275,11 @@ func (a *analysis) secondRouting(t *rule.Traffic) {
 			continue
 		}
 		at := rule.Origin{Object: t.Object, Path: fmt.Sprintf("spec.hosts[%d]", i), File: t.File, Line: t.Line}
-		effect := "this one counts"
+		effect := "this one applies"
 		if same[0] != t.Object.Name {
-			effect = "this one has no effect: " + same[0] + " counts, the oldest"
+			effect = "this one has no effect: " + same[0] + " is the oldest and applies"
 		}
-		a.warn(mesh.CodeTwoRoutings, at, "write the rules for one host in one VirtualService",
+		a.warn(mesh.CodeTwoRoutings, at, "merge the routes for the host into one VirtualService",
 			"%s is routed by %d VirtualServices of namespace %s (%s); %s", name, len(same), t.Object.Namespace, strings.Join(same, ", "), effect)
 	}
 }

@@ -13,7 +13,7 @@ func (a *analysis) scope(s *rule.Scope) {
 		at := rule.Origin{Path: "metadata.namespace", File: s.File, Line: s.Line}
 		a.notRoot(at)
 		if first := scopes.Of("", a.snapshot.Root()); first != nil && a.behindOwnRoot() {
-			a.warn(mesh.CodeTwoScopes, at, "keep one of the two", "%s is mesh-wide too and takes precedence: this one applies only to workloads in namespace %s", first.Object, namespace)
+			a.warn(mesh.CodeTwoScopes, at, "remove one of the two", "%s is mesh-wide too and takes precedence: this one applies only to workloads in namespace %s", first.Object, namespace)
 		}
 	} else {
 		by = s
@@ -26,6 +26,6 @@ func (a *analysis) scope(s *rule.Scope) {
 		}
 	}
 	if by.Object != s.Object {
-		a.warn(mesh.CodeTwoScopes, rule.Origin{Path: "spec.workloadSelector", File: s.File, Line: s.Line}, "keep one of the two, or select other workloads", "%s is older and for the same workloads: it counts for them", by.Object)
+		a.warn(mesh.CodeTwoScopes, rule.Origin{Path: "spec.workloadSelector", File: s.File, Line: s.Line}, "keep one of the two, or select other workloads", "%s is older and selects the same workloads, so it applies instead", by.Object)
 	}
 }

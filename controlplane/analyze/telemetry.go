@@ -23,28 +23,28 @@ func (a *analysis) telemetry(said *rule.Telemetry) {
 			break
 		}
 		if maps.Equal(o.Labels, said.Labels) {
-			a.warn(mesh.CodeTwoTelemetries, at("spec.selector"), "write what is said in one of them", "%s is older and for the same workloads: it counts for them", o.Object)
+			a.warn(mesh.CodeTwoTelemetries, at("spec.selector"), "merge the two objects", "%s is older and selects the same workloads, so it applies instead", o.Object)
 			break
 		}
 	}
 	if len(said.Labels) > 0 && a.snapshot.Workloads.Len() > 0 && !a.picks(said) {
-		a.warn(mesh.CodeGuardsNothing, at("spec.selector"), "correct the labels or the namespace; isthmus get workloadentry -A shows the workloads", "it selects none of %d workloads", a.snapshot.Workloads.Len())
+		a.warn(mesh.CodeGuardsNothing, at("spec.selector"), "correct the labels or the namespace; list workloads with kubectl get pods -A --show-labels, or in the demo with isthmus get workloadentry -A", "the Telemetry selects none of %d workloads", a.snapshot.Workloads.Len())
 	}
 	for _, t := range said.Tracing {
 		for _, name := range t.Providers {
 			if m := a.snapshot.Mesh; m == nil || !slices.Contains(m.Tracers, name) {
-				a.warn(mesh.CodeNoSink, t.Origin, "add it to extensionProviders of MeshSettings with opentelemetry: {}, or leave providers out", "MeshSettings has no provider %q for traces: they go where all go", name)
+				a.warn(mesh.CodeNoSink, t.Origin, "add it to extensionProviders in MeshSettings with opentelemetry: {}, or remove providers", "MeshSettings has no tracing provider %q; spans still go to the control plane", name)
 			}
 		}
 	}
 	for _, l := range said.Logging {
 		for _, name := range l.Sinks {
 			if a.snapshot.Mesh.Sink(name) == nil {
-				a.warn(mesh.CodeNoSink, l.Origin, "add it to extensionProviders of MeshSettings, or name envoy, the proxy's output", "MeshSettings has no provider %q for access logs: none are written there", name)
+				a.warn(mesh.CodeNoSink, l.Origin, "add it to extensionProviders in MeshSettings, or use the built-in provider envoy", "MeshSettings has no access log provider %q, so no logs are written to it", name)
 			}
 		}
 		if by := a.switchedOff(said, &l); by != nil {
-			a.warn(mesh.CodeStaysOff, l.Origin, "write disabled: false beside it", "%s has disabled: true, which counts until an object below says false", by.Object)
+			a.warn(mesh.CodeStaysOff, l.Origin, "set disabled: false in this entry", "access logs stay off: %s sets disabled: true, and only an explicit disabled: false overrides it", by.Object)
 		}
 	}
 }

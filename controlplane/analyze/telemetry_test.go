@@ -21,7 +21,7 @@ func TestTelemetry(t *testing.T) {
 	}{
 		{"logs of the mesh", telemetry("isthmus-system", "a", "{accessLogging: [{providers: [{name: envoy}]}], tracing: [{randomSamplingPercentage: 10}]}"), nil, ""},
 		{"a provider that is not there", telemetry("shop", "a", "{accessLogging: [{}, {providers: [{name: loki}]}]}"),
-			[]string{"warning ISM0316 Telemetry shop/a spec.accessLogging[1]"}, `no provider "loki"`},
+			[]string{"warning ISM0316 Telemetry shop/a spec.accessLogging[1]"}, `no access log provider "loki"`},
 		{"a provider of traces that is not there", telemetry("shop", "a", "{tracing: [{providers: [{name: zipkin}]}]}"),
 			[]string{"warning ISM0316 Telemetry shop/a spec.tracing[0]"}, "opentelemetry: {}"},
 		{"providers that are there", telemetry("shop", "a", "{tracing: [{providers: [{name: otel}]}], accessLogging: [{providers: [{name: loki}]}]}") +
@@ -29,7 +29,7 @@ func TestTelemetry(t *testing.T) {
 		{"two for the same", telemetry("shop", "a", on) + telemetry("shop", "b", on), []string{"warning ISM0310 Telemetry shop/b spec.selector"}, "shop/a is older"},
 		{"two for others", telemetry("shop", "a", on) + telemetry("shop", "b", "{selector: {matchLabels: {app: reviews}}}"), nil, ""},
 		{"workloads that there are not", telemetry("shop", "a", "{selector: {matchLabels: {app: review}}}"), []string{"warning ISM0220 Telemetry shop/a spec.selector"}, "selects none"},
-		{"off above", telemetry("isthmus-system", "a", off) + telemetry("shop", "a", on), []string{"warning ISM0317 Telemetry shop/a spec.accessLogging[0]"}, "write disabled: false"},
+		{"off above", telemetry("isthmus-system", "a", off) + telemetry("shop", "a", on), []string{"warning ISM0317 Telemetry shop/a spec.accessLogging[0]"}, "set disabled: false"},
 		{"off, but not here", telemetry("isthmus-system", "a", off) + telemetry("shop", "a", "{accessLogging: [{disabled: false}]}"), nil, ""},
 		{"Istio's root namespace", otherRoot + telemetry("istio-system", "a", on), []string{"warning ISM0218 Telemetry istio-system/a metadata.namespace"}, "the root namespace is isthmus-system"},
 	} {

@@ -254,7 +254,7 @@ spec: {hosts: [reviews.shop.svc.clusterset.local], http: [{route: [{destination:
 	}
 	policy := step(t, a, explain.Policy)
 	if policy.Origin.Object != "DestinationRule shop/reviews" || !slices.ContainsFunc(policy.Rejected, func(r explain.Rejected) bool {
-		return r.Object == "DestinationRule bank/others" && strings.Contains(r.Reason, "callers in namespace bank only")
+		return r.Object == "DestinationRule bank/others" && strings.Contains(r.Reason, "only to clients in namespace bank")
 	}) {
 		t.Errorf("the policy is of %+v, rejected %+v", policy.Origin, policy.Rejected)
 	}

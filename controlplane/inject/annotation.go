@@ -29,7 +29,7 @@ func excludedOf(annotations map[string]string) (args []string, err error) {
 				continue
 			}
 			if n, err := strconv.ParseUint(part, 10, 16); err != nil || n == 0 {
-				return nil, fmt.Errorf("annotation %s: %q is no port", way.annotation, part)
+				return nil, fmt.Errorf("annotation %s: %q is not a port", way.annotation, part)
 			}
 			way.ports = append(way.ports, part)
 		}
@@ -69,7 +69,7 @@ func drainOf(annotations map[string]string) ([]string, error) {
 	}
 	d, err := time.ParseDuration(said.Drain)
 	if err != nil || d < 0 {
-		return nil, fmt.Errorf("annotation %s: terminationDrainDuration %q is no duration, as 30s is one", proxyConfig, said.Drain)
+		return nil, fmt.Errorf("annotation %s: terminationDrainDuration %q is not a duration such as 30s", proxyConfig, said.Drain)
 	}
 	return []string{"--drain=" + max(d, time.Millisecond).String()}, nil // 0 is the default to the sidecar
 }
@@ -85,7 +85,7 @@ func resourcesOf(annotations map[string]string) (corev1.ResourceRequirements, er
 		}
 		quantity, err := resource.ParseQuantity(text)
 		if err != nil {
-			bad = append(bad, fmt.Errorf("annotation sidecar.istio.io/%s: %q is no quantity", annotation, text))
+			bad = append(bad, fmt.Errorf("annotation sidecar.istio.io/%s: %q is not a resource quantity", annotation, text))
 			return
 		}
 		if *list == nil {

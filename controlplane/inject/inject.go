@@ -63,18 +63,18 @@ const (
 // Skips tells why a pod gets no sidecar whatever its namespace says; empty: it gets one.
 func Skips(p *corev1.Pod, namespace string) string {
 	if namespace == mesh.SystemNamespace || namespace == "kube-system" {
-		return "pods of namespace " + namespace + " get no sidecar"
+		return "pods in namespace " + namespace + " get no sidecar"
 	}
 	for _, all := range []map[string]string{p.Labels, p.Annotations} {
 		if v := all[LabelInject]; v == "disabled" || v == "false" || all[istioInject] == "false" {
-			return "the pod wants none"
+			return "a label or annotation disables injection"
 		}
 	}
 	if p.Spec.HostNetwork {
-		return "the pod is in its node's network, where nothing can be redirected"
+		return "the pod uses hostNetwork, so its traffic cannot be redirected"
 	}
 	if slices.ContainsFunc(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c corev1.Container) bool { return c.Name == mesh.SidecarContainer }) {
-		return "the pod has one"
+		return "the pod already has a sidecar"
 	}
 	return ""
 }
@@ -139,14 +139,14 @@ func Pod(p *corev1.Pod, c Config) ([]Operation, error) {
 
 func check(p *corev1.Pod) error {
 	if len(p.Name) > longestName {
-		return fmt.Errorf("the name %s has %d characters, %d at most are possible with a sidecar", p.Name, len(p.Name), longestName)
+		return fmt.Errorf("pod name %s has %d characters; the limit with a sidecar is %d", p.Name, len(p.Name), longestName)
 	}
 	runsAs := func(of *int64) bool { return of != nil && *of == User }
 	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
 		own := c.SecurityContext != nil && c.SecurityContext.RunAsUser != nil
 		if own && runsAs(c.SecurityContext.RunAsUser) || !own && p.Spec.SecurityContext != nil && runsAs(p.Spec.SecurityContext.RunAsUser) {
-			return hint.Wrap(fmt.Errorf("container %s runs as user %d, which is the sidecar's: its connections would pass by the mesh", c.Name, User),
-				"give it another runAsUser, or leave the pod out: label "+LabelInject+": disabled")
+			return hint.Wrap(fmt.Errorf("container %s runs as user %d, which is reserved for the sidecar: its traffic would bypass the mesh", c.Name, User),
+				"set another runAsUser, or disable injection with the pod label "+LabelInject+": disabled")
 		}
 	}
 	return nil

@@ -49,12 +49,12 @@ func TestFetch(t *testing.T) {
 		{"endless ones", "/endless", "more than 3 redirects"},
 		{"an issuer that says where its keys are", "/issuer/.well-known/openid-configuration", ""},
 		{"and one that does not", "/silent/.well-known/openid-configuration", "has no jwks_uri"},
-		{"another content", "/html", "no JSON Web Key Set"},
+		{"another content", "/html", "not a JSON Web Key Set"},
 		{"10 MB", "/large", "larger than 64 KiB"},
 		{"an answer that does not end", "/slow", "timed out"},
 		{"nothing there", "/none", "returned HTTP 404"},
-		{"a redirect to clear text", "/clear", "does not begin with https://"},
-		{"a redirect with a password", "/named", "a name or password"},
+		{"a redirect to clear text", "/clear", "does not start with https://"},
+		{"a redirect with a password", "/named", "a user name or password"},
 		{"a redirect to a file", "/file", "redirected to a URL that is not allowed"},
 	} {
 		timeout := 30 * time.Second

@@ -45,8 +45,8 @@ func TestFetchOverHTTPFromService(t *testing.T) {
 	for _, c := range []struct{ why, at, problem string }{
 		{"the service's port leads to its target port", dex + "/keys", ""},
 		{"discovery with a short name in the issuer's namespace", dex + "/dex" + config.Discovery, ""},
-		{"a redirect out of the cluster", dex + "/out", "does not begin with https://"},
-		{"a redirect from https into the cluster", secure.URL + "/in", "does not begin with https://"},
+		{"a redirect out of the cluster", dex + "/out", "does not start with https://"},
+		{"a redirect from https into the cluster", secure.URL + "/in", "does not start with https://"},
 		{"no such service", "http://dex.shop.svc.cluster.local:5556/keys", errNoService.Error()},
 		{"no such port", "http://dex.auth.svc.cluster.local/keys", errNoPort.Error()},
 		{"no ready endpoint", "http://down.auth.svc.cluster.local:5556/keys", errNoEndpoint.Error()},

@@ -75,15 +75,15 @@ spec:
 		return strings.Join(slices.Compact(out), "\n")
 	}
 	caller.Wait("the rule", timeOut(15*time.Minute))
-	if got, want := said(west), "VirtualService shop/reviews  east yes spec.http[0].timeout: 20m0s counts as 15m0s here"; got != want {
+	if got, want := said(west), "VirtualService shop/reviews  east yes spec.http[0].timeout: 20m0s is clamped to 15m0s in this cluster"; got != want {
 		t.Errorf("west shows %q, want %q", got, want)
 	}
-	if got, want := said(east), "VirtualService shop/reviews west east yes spec.http[0].timeout: 20m0s counts as 15m0s here"; got != want {
+	if got, want := said(east), "VirtualService shop/reviews west east yes spec.http[0].timeout: 20m0s is clamped to 15m0s in this cluster"; got != want {
 		t.Errorf("east shows %q, want %q", got, want)
 	}
 	east.Apply(rule("1s"))
 	caller.Wait("east's own rule", timeOut(time.Second))
-	if got, want := said(west), "VirtualService shop/reviews  east no this cluster has a rule of its own"; got != want {
+	if got, want := said(west), "VirtualService shop/reviews  east no this cluster has its own VirtualService"; got != want {
 		t.Errorf("west shows %q, want %q", got, want)
 	}
 	history, err := west.Config().History(t.Context(), &adminpb.HistoryRequest{Kind: "vs", Namespace: "shop", Name: "reviews"})

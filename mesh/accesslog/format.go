@@ -59,7 +59,7 @@ type Piece struct {
 // Parse reads a format. The error names the operator that there is not.
 func Parse(format string) ([]Piece, error) {
 	if len(format) > MaxFormat {
-		return nil, fmt.Errorf("the format has %d bytes, %d at most", len(format), MaxFormat)
+		return nil, fmt.Errorf("the format is %d bytes, the limit is %d", len(format), MaxFormat)
 	}
 	var out []Piece
 	for format != "" {
@@ -76,7 +76,7 @@ func Parse(format string) ([]Piece, error) {
 		}
 		command, after, closed := strings.Cut(rest, "%")
 		if !closed {
-			return nil, errors.New("an operator ends with '%'; write %% for one that is text")
+			return nil, errors.New("a command operator lacks its closing '%'; use %% for a literal percent sign")
 		}
 		p, err := operator(command)
 		if err != nil {
@@ -94,7 +94,7 @@ func operator(command string) (Piece, error) {
 	if i := strings.LastIndexByte(command, ':'); i > 0 && i > strings.LastIndexByte(command, ')') {
 		most, err := strconv.ParseUint(command[i+1:], 10, 16)
 		if err != nil || most == 0 {
-			return p, fmt.Errorf("%%%.80s%% has no length behind its colon", command)
+			return p, fmt.Errorf("%%%.80s%% has no valid length after its colon", command)
 		}
 		p.Most, known = int(most), command[:i]
 	}
@@ -108,7 +108,7 @@ func operator(command string) (Piece, error) {
 	}
 	for _, o := range p.Operators {
 		if !slices.Contains(Operators, o) {
-			return p, fmt.Errorf("there is no %%%.80s%% here", o)
+			return p, fmt.Errorf("command operator %%%.80s%% is not supported", o)
 		}
 	}
 	return p, nil

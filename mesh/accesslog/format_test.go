@@ -16,12 +16,12 @@ func TestParse(t *testing.T) {
 		{"plain 100%%", []Piece{{Text: "plain 100"}, {Text: "%"}}, ""},
 		{"%REQ(x-envoy-original-path?:path):20% x", []Piece{{Operators: []string{"REQ(X-ENVOY-ORIGINAL-PATH)", "REQ(:PATH)"}, Most: 20}, {Text: " x"}}, ""},
 		{"%DURATION%ms", []Piece{{Operators: []string{"DURATION"}}, {Text: "ms"}}, ""},
-		{"%REQ(COOKIE)%", nil, "no %REQ(COOKIE)% here"},
-		{"%REQ(X-REQUEST-ID?COOKIE)%", nil, "no %REQ(COOKIE)% here"},
-		{"%DYNAMIC_METADATA(a:b)%", nil, "no %DYNAMIC_METADATA(A:B)% here"},
-		{"%DURATION", nil, "ends with '%'"},
-		{"%DURATION:x%", nil, "no length"},
-		{strings.Repeat("a", MaxFormat+1), nil, "at most"},
+		{"%REQ(COOKIE)%", nil, "%REQ(COOKIE)% is not supported"},
+		{"%REQ(X-REQUEST-ID?COOKIE)%", nil, "%REQ(COOKIE)% is not supported"},
+		{"%DYNAMIC_METADATA(a:b)%", nil, "%DYNAMIC_METADATA(A:B)% is not supported"},
+		{"%DURATION", nil, "lacks its closing '%'"},
+		{"%DURATION:x%", nil, "no valid length"},
+		{strings.Repeat("a", MaxFormat+1), nil, "the limit is"},
 	}
 	for _, test := range tests {
 		got, err := Parse(test.format)

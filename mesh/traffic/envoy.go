@@ -88,7 +88,7 @@ func parseAsked(text string) (Asked, error) {
 		found = false
 	}
 	if !found || !isService(a.Service) {
-		return Asked{}, fmt.Errorf("%.80q is no protocol and host", text)
+		return Asked{}, fmt.Errorf("%.80q is not a protocol and host", text)
 	}
 	return a, nil
 }
@@ -140,7 +140,7 @@ func Read(self Party, name string, tags map[string]string) (Series, Measure, err
 		s.Reporter, s.Protocol, s.Service = Passing, asked.Protocol, asked.Service
 		s.Source, s.Destination = self, Party{Cluster: self.Cluster}
 	default:
-		return Series{}, "", fmt.Errorf("statistic %.80q counts no calls", name)
+		return Series{}, "", fmt.Errorf("statistic %.80q is not a traffic metric", name)
 	}
 	return s, Measure(measure), nil
 }

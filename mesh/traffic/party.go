@@ -82,7 +82,7 @@ func parseName(text string) (Party, error) {
 	}
 	for _, name := range parts {
 		if name != "" && !isName(name) {
-			return Party{}, fmt.Errorf("%.80q is no name of a workload", name)
+			return Party{}, fmt.Errorf("%.80q is not a valid workload name", name)
 		}
 	}
 	return Party{Workload: parts[0], App: parts[1], Version: parts[2]}, nil

@@ -37,7 +37,7 @@ func (id TraceID) String() string { return hex.EncodeToString(id[:]) }
 // ParseTraceID reads what [TraceID.String] gives.
 func ParseTraceID(text string) (id TraceID, err error) {
 	if n, err := hex.Decode(id[:], []byte(text)); len(text) != 2*len(id) || err != nil || n != len(id) || id == (TraceID{}) {
-		return TraceID{}, fmt.Errorf("%.80q is no trace's id: 32 hexadecimal digits", text)
+		return TraceID{}, fmt.Errorf("%.80q is not a trace ID: expected 32 hexadecimal digits", text)
 	}
 	return id, nil
 }
@@ -128,22 +128,22 @@ const longestSpan = 366 * 24 * time.Hour
 // Validate says what of a span [ReadSpan] never gives.
 func (s *Span) Validate() error {
 	if s.Trace == (TraceID{}) || s.ID == (SpanID{}) {
-		return errors.New("a span without an id")
+		return errors.New("span has no ID")
 	}
 	if s.Took < 0 || s.Took > longestSpan || s.Start.Unix() <= 0 || s.Start.Year() > 9999 {
-		return fmt.Errorf("a span that began at %d and took %v", s.Start.Unix(), s.Took)
+		return fmt.Errorf("span has an invalid start time %d or duration %v", s.Start.Unix(), s.Took)
 	}
 	for _, text := range []string{s.Method, s.Path, s.Route, s.Tried, s.RequestID} {
 		if text != clean(text) {
-			return fmt.Errorf("%.80q in a span", text)
+			return fmt.Errorf("span has the invalid value %.80q", text)
 		}
 	}
 	if len(s.Tags) > MaxTags {
-		return fmt.Errorf("a span with %d tags", len(s.Tags))
+		return fmt.Errorf("span has too many tags: %d", len(s.Tags))
 	}
 	for i, t := range s.Tags {
 		if t.Name == "" || t.Name != clean(t.Name) || t.Value != clean(t.Value) || i > 0 && s.Tags[i-1].Name >= t.Name {
-			return fmt.Errorf("tag %.80q: %.80q in a span", t.Name, t.Value)
+			return fmt.Errorf("span has the invalid tag %.80q: %.80q", t.Name, t.Value)
 		}
 	}
 	return s.Series.Validate()
@@ -178,7 +178,7 @@ func ReadSpan(self Party, s Span, tags map[string]string) (Span, error) {
 		names = names[:1]
 	}
 	if len(said) != len(names)+2 {
-		return Span{}, fmt.Errorf("%.80q is no tag of a span", tags[SpanTag])
+		return Span{}, fmt.Errorf("%.80q is not a valid span tag", tags[SpanTag])
 	}
 	for i, name := range names {
 		counted[name] = said[i+1]

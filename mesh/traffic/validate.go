@@ -18,7 +18,7 @@ const maxRoute = 2*maxName + 1
 // Validate says what of a series [Read] never gives. It is for counts that come from elsewhere, whose labels are kept and shown.
 func (s *Series) Validate() error {
 	if s.Reporter > Passing {
-		return fmt.Errorf("reporter %d is neither side of a call, nor between them", s.Reporter)
+		return fmt.Errorf("unknown reporter %d", s.Reporter)
 	}
 	for _, p := range []*Party{&s.Source, &s.Destination} {
 		if err := p.validate(); err != nil {
@@ -28,17 +28,17 @@ func (s *Series) Validate() error {
 	switch s.Protocol {
 	case mesh.HTTP, mesh.GRPC, mesh.TCP:
 	default:
-		return fmt.Errorf("%.80q is no protocol", s.Protocol)
+		return fmt.Errorf("%.80q is not a valid protocol", s.Protocol)
 	}
 	switch {
 	case !isService(s.Service):
-		return fmt.Errorf("%.80q is no host", s.Service)
+		return fmt.Errorf("%.80q is not a valid host", s.Service)
 	case s.GRPC != status(s.GRPC):
-		return fmt.Errorf("%.80q is no status of gRPC", s.GRPC)
+		return fmt.Errorf("%.80q is not a gRPC status", s.GRPC)
 	case s.Flags != flags(s.Flags):
-		return fmt.Errorf("%.80q are no response flags", s.Flags)
+		return fmt.Errorf("%.80q are not valid response flags", s.Flags)
 	case s.Route != RuleOf(s.Route):
-		return fmt.Errorf("%.80q is no name of a rule", s.Route)
+		return fmt.Errorf("%.80q is not a valid route name", s.Route)
 	}
 	return nil
 }
@@ -46,11 +46,11 @@ func (s *Series) Validate() error {
 func (p *Party) validate() error {
 	for _, name := range []string{string(p.Cluster), p.Namespace, p.Workload, p.App, p.Version} {
 		if name != "" && !isName(name) {
-			return fmt.Errorf("%.80q is no name of a workload, nor of where it is", name)
+			return fmt.Errorf("%.80q is not a valid workload or location name", name)
 		}
 	}
 	if p.Principal != principal("spiffe://"+p.Principal) {
-		return fmt.Errorf("%.80q is no identity", p.Principal)
+		return fmt.Errorf("%.80q is not a valid identity", p.Principal)
 	}
 	return nil
 }

@@ -23,24 +23,26 @@ func Command(g *cli.Globals) *cobra.Command {
 	var values, set []string
 	c := &cobra.Command{
 		Use:   "inject -f FILE",
-		Short: "Put sidecars into the pods that a file describes",
-		Long: `Prints the file with a sidecar in each pod that it describes: of Pods, Deployments, StatefulSets, DaemonSets, Jobs, CronJobs and lists of
-them. Everything else in it comes out as it went in. It is for who wants to see or keep what runs: pods of a namespace with the label
-isthmus.dev/inject=enabled get the same when they are made, and one that has a sidecar gets no other.
+		Short: "Add the sidecar to the pods in a manifest",
+		Long: `Print a manifest with the sidecar added to each Pod, Deployment, StatefulSet, DaemonSet, ReplicaSet, Job and CronJob, including those
+in a List. Other objects, and pods that already have a sidecar, are printed unchanged.
 
-No cluster is asked. Say the values with which the control plane was installed: the sidecar's image is among them.`,
+Use it to review or commit the injected manifest. The webhook injects the same sidecar automatically in namespaces labelled
+isthmus.dev/inject=enabled.
+
+The command does not contact a cluster. Pass the Helm values that you installed with, because they select the sidecar image.`,
 		Example: "  isthmus inject -f app.yaml | kubectl apply -f -\n  kubectl get deployment web -o yaml | isthmus inject -f - --values values.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if file == "" {
-				return exit.Usagef("-f FILE is missing; - is standard input")
+				return exit.Usagef("-f FILE is required; use -f - for standard input")
 			}
 			documents, err := g.Read(file)
 			if err != nil {
 				return err
 			}
 			if len(documents) > config.MaxBytes {
-				return hint.Wrap(hint.Code(fmt.Errorf("%s has more than %d bytes", file, config.MaxBytes), "too_large"), "take it in parts")
+				return hint.Wrap(hint.Code(fmt.Errorf("%s has more than %d bytes", file, config.MaxBytes), "too_large"), "split the input into several files")
 			}
 			chart, err := cli.Rendered(values, set)
 			if err != nil {
@@ -56,21 +58,21 @@ No cluster is asked. Say the values with which the control plane was installed: 
 			}
 			for _, r := range results {
 				if r.Left != "" {
-					g.Printer.Progressf("%s is as it was: %s", r.Object, r.Left)
+					g.Printer.Progressf("%s is unchanged: %s", r.Object, r.Left)
 				} else {
-					g.Printer.Progressf("%s has a sidecar", r.Object)
+					g.Printer.Progressf("%s: sidecar injected", r.Object)
 				}
 			}
 			if len(results) == 0 {
-				g.Printer.Progressf("%s describes no pod", file)
+				g.Printer.Progressf("%s contains no pod or pod template", file)
 			}
 			_, err = g.Printer.Out.Write(out)
 			return err
 		},
 	}
-	c.Flags().StringVarP(&file, "filename", "f", "", "file of YAML or JSON; - is standard input")
-	c.Flags().StringArrayVar(&values, "values", nil, "YAML file with values of the chart, as for isthmus install -f; may be repeated")
-	c.Flags().StringArrayVar(&set, "set", nil, "a value of the chart: a.b=c; may be repeated")
+	c.Flags().StringVarP(&file, "filename", "f", "", "YAML or JSON manifest; - reads standard input")
+	c.Flags().StringArrayVar(&values, "values", nil, "Helm values file, as for isthmus install -f; may be repeated")
+	c.Flags().StringArrayVar(&set, "set", nil, "Helm value, as a.b=c; may be repeated")
 	return c
 }
 
@@ -95,5 +97,5 @@ func sidecarOf(chart []byte) (inject.Config, error) {
 			return out, nil
 		}
 	}
-	return inject.Config{}, errors.New("the chart has no control plane that says which sidecars pods get")
+	return inject.Config{}, errors.New("the rendered chart has no control plane Deployment with a sidecar image")
 }

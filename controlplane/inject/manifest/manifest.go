@@ -70,7 +70,7 @@ func one(document []byte, c inject.Config) ([]byte, []Result, error) {
 	}
 	var object map[string]any
 	if err := json.Unmarshal(text, &object); err != nil {
-		return nil, nil, fmt.Errorf("it is no object: %w", err)
+		return nil, nil, fmt.Errorf("not a Kubernetes object: %w", err)
 	}
 	all := []any{object}
 	if items, ok := object["items"].([]any); ok && object["kind"] == "List" {
@@ -120,10 +120,10 @@ func into(object map[string]any, c inject.Config) (*Result, error) {
 	}
 	var pod corev1.Pod
 	if err := json.Unmarshal(text, &pod); err != nil {
-		return nil, fmt.Errorf("%s: its pod cannot be read: %w", out.Object, err)
+		return nil, fmt.Errorf("%s: read the pod template: %w", out.Object, err)
 	}
 	if len(pod.Spec.Containers) == 0 {
-		return nil, fmt.Errorf("%s: its pod has no containers", out.Object)
+		return nil, fmt.Errorf("%s: the pod has no containers", out.Object)
 	}
 	if out.Left = inject.Skips(&pod, namespace); out.Left != "" {
 		return out, nil

@@ -46,7 +46,7 @@ func TestInject(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []Result{{Object: "Deployment shop/web"}, {Object: "CronJob night"}, {"Pod host", "the pod is in its node's network, where nothing can be redirected"}, {Object: "Pod one"}}
+	want := []Result{{Object: "Deployment shop/web"}, {Object: "CronJob night"}, {"Pod host", "the pod uses hostNetwork, so its traffic cannot be redirected"}, {Object: "Pod one"}}
 	if len(results) != len(want) {
 		t.Fatalf("results %+v, want %+v", results, want)
 	}
@@ -72,12 +72,12 @@ func TestInject(t *testing.T) {
 // TestMistakes: what is wrong is named.
 func TestMistakes(t *testing.T) {
 	for text, want := range map[string]string{
-		"a: [": "document 1:", "- a\n": "it is no object",
-		"kind: Deployment\nmetadata: {name: web}\n":                                                             "Deployment web: its pod has no containers",
-		"kind: Pod\nmetadata: {name: p}\nspec: {containers: 7}\n":                                               "Pod p: its pod cannot be read",
+		"a: [": "document 1:", "- a\n": "not a Kubernetes object",
+		"kind: Deployment\nmetadata: {name: web}\n":                                                             "Deployment web: the pod has no containers",
+		"kind: Pod\nmetadata: {name: p}\nspec: {containers: 7}\n":                                               "Pod p: read the pod template",
 		"kind: Pod\nmetadata: {name: p}\nspec: {containers: [{name: c, securityContext: {runAsUser: 1337}}]}\n": "Pod p: container c runs as user 1337",
 		"kind: Service\n---\nkind: Pod\nmetadata: {name: p, namespace: a}\nspec: {template: 1}\n":               "document 2: Pod a/p",
-		"kind: CronJob\nmetadata: {name: p}\nspec: {jobTemplate: [1]}\n":                                        "CronJob p: its pod has no containers",
+		"kind: CronJob\nmetadata: {name: p}\nspec: {jobTemplate: [1]}\n":                                        "CronJob p: the pod has no containers",
 	} {
 		if _, _, err := Inject([]byte(text), inject.Config{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)

@@ -48,7 +48,7 @@ func Certificate(dir *store.Dir, host string, now time.Time) (*tls.Certificate, 
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, made.Public(), made)
 	if err != nil {
-		return nil, fmt.Errorf("make the webhook's certificate: %w", err)
+		return nil, fmt.Errorf("create the webhook certificate: %w", err)
 	}
 	key, err := x509.MarshalPKCS8PrivateKey(made)
 	if err != nil {

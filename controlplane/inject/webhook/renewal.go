@@ -38,7 +38,7 @@ func (r *Renewal) Run(ctx context.Context) {
 			trusted, said = next, ""
 		} else if wait = time.Second; err.Error() != said && ctx.Err() == nil {
 			said = err.Error()
-			r.Log.Warn("the API server may not trust the webhook: then pods of selected namespaces cannot start", "err", err)
+			r.Log.Warn("cannot update the webhook CA bundle; pods in injected namespaces may fail to start", "err", err)
 		}
 		select {
 		case <-time.After(wait):

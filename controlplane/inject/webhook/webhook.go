@@ -75,7 +75,7 @@ type admission func(context.Context, *admissionv1.AdmissionRequest) *admissionv1
 func (decide admission) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var review admissionv1.AdmissionReview
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxReview)).Decode(&review); err != nil || review.Request == nil {
-		http.Error(w, "this is no AdmissionReview", http.StatusBadRequest)
+		http.Error(w, "the request body is not an AdmissionReview", http.StatusBadRequest)
 		return
 	}
 	review.Response = decide(r.Context(), review.Request)
@@ -106,12 +106,12 @@ func (c Config) decide(ctx context.Context, q *admissionv1.AdmissionRequest) *ad
 		return out
 	}
 	if c.Alone(ctx) {
-		out.Warnings = []string{"isthmus: this cluster is in no federation yet, so the pod gets no sidecar; found one or join one, then restart the pod"}
+		out.Warnings = []string{"isthmus: this cluster is not in a federation yet, so the pod gets no sidecar; run isthmus cluster init or isthmus cluster join, then restart the pod"}
 		return out
 	}
 	if level, err := c.Level(ctx, q.Namespace); err == nil && level != "" { // unknown: the API server decides the same, in other words
-		err := fmt.Errorf("namespace %s holds its pods to the level %s, which forbids the capability that redirects a pod's traffic", q.Namespace, level)
-		return refuse(hint.Wrap(err, "label the namespace pod-security.kubernetes.io/enforce=privileged, or leave the pod out: label "+inject.LabelInject+"=disabled"))
+		err := fmt.Errorf("namespace %s enforces the Pod Security level %s, which forbids the NET_ADMIN capability that traffic redirection needs", q.Namespace, level)
+		return refuse(hint.Wrap(err, "label the namespace pod-security.kubernetes.io/enforce=privileged, or disable injection with the pod label "+inject.LabelInject+"=disabled"))
 	}
 	patch, err := inject.Pod(&pod, c.Sidecar)
 	if err != nil {
