@@ -1,11 +1,13 @@
 package checks
 
 import (
+	"bytes"
+	"errors"
+	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -13,23 +15,107 @@ import (
 	"k8s.io/client-go/tools/clientcmd/api"
 )
 
-var fence = regexp.MustCompile("(?s)```sh\n(.*?)```")
+// runPages is the command by which a page continues with others. Pages end with their cleanup (uninstall, leave), so
+// a hidden block calls it at the point where a reader turns to the next page. It deletes each script that passed.
+const runPages = `#!/bin/bash
+set -e
+for page; do
+  bash -c "$(<"$SCRIPTS/$page")" "docs/$page"
+  rm "$SCRIPTS/$page"
+done
+`
 
-// TestGuide runs the commands of the guide to Kubernetes as they stand there, in one shell, and looks that nothing is left.
+// TestGuide runs every Kubernetes page of the manual on one installation, starting with install.md, and checks that
+// the uninstall at its end leaves nothing.
 func TestGuide(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "kubernetes.md"))
+	root := t.TempDir()
+	scripts := filepath.Join(root, "scripts")
+	pages := writePageScripts(t, scripts)
+
+	log, err := os.Create(filepath.Join(root, "log")) // not a pipe, which a page's background job would hold open
 	if err != nil {
 		t.Fatal(err)
 	}
-	var script strings.Builder
-	for _, block := range fence.FindAllStringSubmatch(string(text), -1) {
-		script.WriteString(block[1])
+	defer log.Close()
+	bin := writePageCommands(t, filepath.Join(root, "bin"))
+	command := exec.CommandContext(t.Context(), filepath.Join(bin, "run_pages"), "install.md")
+	command.Dir, command.Stdout, command.Stderr = root, log, log
+	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "SCRIPTS="+scripts,
+		"KUBECONFIG="+writeContexts(t, filepath.Join(root, "config")), "KUBECACHEDIR="+filepath.Join(root, "cache"),
+		"REGISTRY=isthmus.local", "TAG=1", "CURL_IMAGE=isthmus.local/tools:1")
+	failure := command.Run()
+	out, err := os.ReadFile(log.Name())
+	if err := errors.Join(failure, err); err != nil {
+		t.Errorf("the manual's commands: %v\n%s", err, out)
+		for _, c := range clusters[:2] {
+			c.kubectl(t, "delete", "namespace", "shop", "--ignore-not-found", "--wait=false")
+			if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
+				t.Log(err)
+			}
+		}
+		return
 	}
-	root := t.TempDir()
+	t.Logf("%s", out)
+	for _, page := range pages {
+		if _, err := os.Stat(filepath.Join(scripts, page)); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("docs/%s did not run: name it in a run_pages line of the page that precedes it", page)
+		}
+	}
+	for _, c := range clusters[:2] {
+		c.leavesNothing(t)
+	}
+}
+
+// writePageScripts writes the script of each Kubernetes page below dir, and returns the pages' paths below docs.
+func writePageScripts(t *testing.T, dir string) (pages []string) {
+	t.Helper()
+	repository := filepath.Join("..", "..", "..")
+	docs := os.DirFS(filepath.Join(repository, "docs"))
+	err := fs.WalkDir(docs, ".", func(page string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(page) != ".md" {
+			return err
+		}
+		text, err := fs.ReadFile(docs, page)
+		if err != nil || !bytes.HasPrefix(text, []byte("<!-- runs on: kubernetes -->")) {
+			return err
+		}
+		command := exec.CommandContext(t.Context(), "go", "run", "-C", repository, "./internal/manual/script", "kubernetes", "docs/"+page)
+		command.Stderr = t.Output()
+		script, err := command.Output()
+		if err != nil {
+			return err
+		}
+		pages = append(pages, page)
+		file := filepath.Join(dir, page)
+		return errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), os.WriteFile(file, script, 0o644))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pages
+}
+
+// writePageCommands fills dir with the commands that pages call, and returns it.
+func writePageCommands(t *testing.T, dir string) string {
+	t.Helper()
 	programs, err := kubelab("build")
 	if err != nil {
 		t.Fatal(err)
 	}
+	if err := errors.Join(
+		os.Mkdir(dir, 0o755),
+		os.Symlink(os.Getenv("ISTHMUS"), filepath.Join(dir, "isthmus")),
+		os.Symlink(filepath.Join(strings.TrimSpace(programs), "kubectl"), filepath.Join(dir, "kubectl")),
+		os.WriteFile(filepath.Join(dir, "run_pages"), []byte(runPages), 0o755),
+	); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// writeContexts writes a kubeconfig in which the lab's first two clusters are east and west, and returns its path.
+func writeContexts(t *testing.T, path string) string {
+	t.Helper()
 	config := api.NewConfig()
 	for i, name := range []string{"east", "west"} {
 		own, err := clientcmd.LoadFromFile(clusters[i].Kubeconfig)
@@ -40,37 +126,8 @@ func TestGuide(t *testing.T) {
 		maps.Copy(config.Clusters, own.Clusters)
 		maps.Copy(config.AuthInfos, own.AuthInfos)
 	}
-	if err := clientcmd.WriteToFile(*config, filepath.Join(root, "config")); err != nil {
+	if err := clientcmd.WriteToFile(*config, path); err != nil {
 		t.Fatal(err)
 	}
-	bin := filepath.Join(root, "bin")
-	if err := os.Mkdir(bin, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	for name, program := range map[string]string{"isthmus": os.Getenv("ISTHMUS"), "kubectl": filepath.Join(strings.TrimSpace(programs), "kubectl")} {
-		if err := os.Symlink(program, filepath.Join(bin, name)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	const preamble = `set -o pipefail
-PS4='+ ${SECONDS}s ' # when each command begins
-grep() { tee /dev/stderr | command grep "$@"; } # what is looked through is seen, too
-`
-	command := exec.CommandContext(t.Context(), "bash", "-exc", preamble+script.String())
-	command.Dir = root
-	command.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "KUBECONFIG="+filepath.Join(root, "config"), "KUBECACHEDIR="+filepath.Join(root, "cache"), "REGISTRY=isthmus.local", "TAG=1")
-	out, err := command.CombinedOutput()
-	if err != nil {
-		t.Errorf("the guide's commands: %v\n%s", err, out)
-		for _, c := range clusters[:2] {
-			if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
-				t.Log(err)
-			}
-		}
-		return
-	}
-	t.Logf("%s", out)
-	for _, c := range clusters[:2] {
-		c.leavesNothing(t)
-	}
+	return path
 }
