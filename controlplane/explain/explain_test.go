@@ -328,7 +328,7 @@ spec:
 		a := ask(t, state, explain.Call{From: "caller-eu-a.shop", Host: "ratings", Method: test.method, Path: test.path, Headers: test.headers})
 		if got := step(t, a, explain.Rule); a.Verdict != test.verdict || !strings.Contains(got.Reason, test.says) {
 			t.Errorf("%s %s: %s, %q; want %s, %q", test.method, test.path, a.Verdict, got.Reason, test.verdict, test.says)
-		} else if refused := fmt.Sprint(got.Rejected); test.path == "/bank" && (!strings.Contains(refused, "for callers in namespace bank") || !strings.Contains(refused, "for callers with label app=other and with label team=red")) {
+		} else if refused := fmt.Sprint(got.Rejected); test.path == "/bank" && (!strings.Contains(refused, "only to clients in namespace bank") || !strings.Contains(refused, "only to clients with label app=other and with label team=red")) {
 			t.Errorf("what is for others is not named: %s", refused)
 		}
 	}
