@@ -7,7 +7,7 @@ export const en = {
   anonymous: 'unauthenticated', nobody: 'no endpoint',
   role: 'Role', state: 'State', trip: 'Round-trip time', seen: 'Last seen', here: 'this cluster', gateways: 'East-west gateways',
   calls: 'Traffic by source and destination', callsNone: 'No requests in the last minute.',
-  filter: 'Filter', filterHint: 'name, namespace or cluster', none: 'No results.', noneMatch: 'No rows match the filter.', unfiltered: 'Clear filter',
+  filter: 'Filter', filterHint: 'Filter rows', none: 'No results.', noneMatch: 'No rows match the filter.', unfiltered: 'Clear filter',
   noServices: 'No services found. To add one, apply a Service:', noFindings: 'No configuration problems found.', ownProxies: 'Only the proxies of cluster {cluster} are listed.', noProxies: 'No proxies are connected. On Kubernetes, enable sidecar injection for a namespace, then restart its pods:',
   level: 'Level', object: 'Resource', message: 'Problem', fix: 'Fix', code: 'Code', checks: 'Health checks', error: 'error', warning: 'warning', info: 'info', ok: 'ok', warn: 'warning', fail: 'failed',
   kind: 'Kind', version: 'Version', untaken: 'Unsynced configuration', connected: 'Connected',
@@ -15,7 +15,7 @@ export const en = {
   theme: 'Theme', system: 'System', light: 'Light', dark: 'Dark', language: 'Language',
   keys: 'Keyboard shortcuts', keyFilter: 'filter the table', keyGo: 'go to', keyHelp: 'show keyboard shortcuts', close: 'Close', menu: 'Navigation', traffic: 'Traffic', routing: 'Routing', mesh: 'Mesh', skip: 'Skip to content',
   connecting: 'Loading…', old: 'The control plane is not responding. This data is {age} old.', lostServer: 'The dashboard server is unreachable. Restart it:',
-  locked: 'This login URL was already used or has expired. Each URL works once, within 10 minutes. To get a new one, restart the dashboard:', lockedDo: 'In the demo:', reached: 'Connected to {cluster}', observing: 'Metrics received from other clusters (clusters: {clusters}, interval: {seconds} s)', minute: 'Requests in the last minute', ago: '{age} ago',
+  locked: 'This login URL was already used or has expired. Each URL works once, within 10 minutes. To get a new one, restart the dashboard:', lockedDo: 'In the demo:', reached: 'Viewing from {cluster}', observing: 'Metrics received from other clusters (clusters: {clusters}, interval: {seconds} s)', minute: 'Requests in the last minute', ago: '{age} ago',
   noSuchPage: 'Page not found.', noSuchService: 'Service not found in this cluster or in its imports.', back: 'All services',
 }
 
@@ -28,7 +28,7 @@ export const zh: Record<keyof typeof en, string> = {
   anonymous: '未认证', nobody: '无端点',
   role: '角色', state: '状态', trip: '往返时间', seen: '最后在线', here: '本集群', gateways: '东西向网关',
   calls: '按来源和目标统计的流量', callsNone: '最近一分钟没有请求。',
-  filter: '筛选', filterHint: '名称、命名空间或集群', none: '没有结果。', noneMatch: '没有符合筛选条件的行。', unfiltered: '清除筛选',
+  filter: '筛选', filterHint: '输入关键词筛选', none: '没有结果。', noneMatch: '没有符合筛选条件的行。', unfiltered: '清除筛选',
   noServices: '未发现服务。应用一个 Service 即可添加：', noFindings: '未发现配置问题。', ownProxies: '此处只列出集群 {cluster} 的代理。', noProxies: '没有已连接的代理。在 Kubernetes 上，请为命名空间启用 Sidecar 注入，然后重启其中的 Pod：',
   level: '级别', object: '资源', message: '问题', fix: '解决办法', code: '代码', checks: '健康检查', error: '错误', warning: '警告', info: '提示', ok: '正常', warn: '警告', fail: '失败',
   kind: '类型', version: '版本', untaken: '未同步的配置', connected: '已连接',
@@ -36,6 +36,6 @@ export const zh: Record<keyof typeof en, string> = {
   theme: '主题', system: '跟随系统', light: '浅色', dark: '深色', language: '语言',
   keys: '快捷键', keyFilter: '筛选表格', keyGo: '前往', keyHelp: '显示快捷键', close: '关闭', menu: '导航', traffic: '流量', routing: '路由', mesh: '网格', skip: '跳到内容',
   connecting: '正在加载…', old: '控制平面无响应。当前显示的是 {age} 前的数据。', lostServer: '无法连接控制台服务。请重新启动：',
-  locked: '此登录链接已被使用或已过期。每个链接只能在 10 分钟内使用一次。重新启动控制台即可获得新链接：', lockedDo: '在演示环境中：', reached: '已连接到 {cluster}', observing: '从其他集群接收的指标（集群数：{clusters}，间隔：{seconds} 秒）', minute: '最近一分钟的请求', ago: '{age} 前',
+  locked: '此登录链接已被使用或已过期。每个链接只能在 10 分钟内使用一次。重新启动控制台即可获得新链接：', lockedDo: '在演示环境中：', reached: '当前集群：{cluster}', observing: '从其他集群接收的指标（集群数：{clusters}，间隔：{seconds} 秒）', minute: '最近一分钟的请求', ago: '{age} 前',
   noSuchPage: '页面不存在。', noSuchService: '本集群及其导入的服务中没有此服务。', back: '所有服务',
 }
