@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs gofmt, go vet and staticcheck on the Go files added after the commit below, tests included, in every module.
-# The tools analyze whole packages; findings in older files are dropped.
+# Runs gofmt, go vet and staticcheck on the Go files added after the commit below, tests included, in every module,
+# and oxlint on the TypeScript files added after it. The Go tools analyze whole packages; findings in older files are dropped.
 set -eu
 cd "$(dirname "$0")/.."
 root=$PWD
@@ -8,9 +8,23 @@ since=24c33dad
 hack/tools.sh staticcheck
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git diff --name-only --find-renames --diff-filter=A "$since" -- '*.go' >"$work/new"
-git ls-files --others --exclude-standard '*.go' >>"$work/new"
-[ -s "$work/new" ] || exit 0
+
+# added PATTERN... lists the new files, committed or not.
+added() {
+	git diff --name-only --find-renames --diff-filter=A "$since" -- "$@"
+	git ls-files --others --exclude-standard "$@"
+}
+
+status=0
+added '*.ts' '*.tsx' '*.mts' '*.cts' >"$work/new"
+if [ ! -s "$work/new" ] || xargs hack/web.sh --lint <"$work/new" >&2; then
+	echo "lint: $(wc -l <"$work/new") new TypeScript files have no findings"
+else
+	status=1
+fi
+
+added '*.go' >"$work/new"
+[ -s "$work/new" ] || exit $status
 xargs gofmt -l <"$work/new" | sed 's/$/: not formatted; run make fmt/' >"$work/findings"
 
 # One line per package: its module's directory, then its own.
@@ -30,6 +44,6 @@ for module in $(cut -d' ' -f1 "$work/packages" | sort -u); do
 		sed "s|^\./||; s|^|${prefix#/}|" "$work/output" | awk -F: 'NR == FNR { new[$0]; next } $1 in new' "$work/new" - >>"$work/findings"
 	done
 done
-[ -s "$work/findings" ] || { echo "lint: $(wc -l <"$work/new") new Go files have no findings"; exit 0; }
+[ -s "$work/findings" ] || { echo "lint: $(wc -l <"$work/new") new Go files have no findings"; exit $status; }
 cat "$work/findings" >&2
 exit 1

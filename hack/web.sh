@@ -3,6 +3,7 @@
 #
 #   hack/web.sh            write dashboard/dist
 #   hack/web.sh --verify   test the page's parts, write nothing; exit 1 if dashboard/dist is not what its sources give
+#   hack/web.sh --lint FILE...  run oxlint on the files, named from the root of the clone
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root/dashboard/web"
@@ -19,6 +20,11 @@ if [ "$(cat node_modules/.isthmus 2>/dev/null)" != "$stamp" ]; then
 		exit 1
 	}
 	echo "$stamp" >node_modules/.isthmus
+fi
+if [ "${1-}" = --lint ]; then
+	shift
+	cd "$root"
+	exec "$node" node dashboard/web/node_modules/oxlint/bin/oxlint --config dashboard/web/.oxlintrc.json --deny-warnings --format unix "$@"
 fi
 "$node" node node_modules/typescript/bin/tsc --noEmit
 case ${1-} in
@@ -38,7 +44,7 @@ case ${1-} in
 	;;
 --install) "$root/hack/nss.sh" ;;
 *)
-	echo "web: error: unknown argument $1 (--verify and --install are known)" >&2
+	echo "web: error: unknown argument $1 (--verify, --lint and --install are known)" >&2
 	exit 64
 	;;
 esac
