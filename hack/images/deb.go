@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -14,6 +15,11 @@ import (
 // AddPackages adds the files of Debian packages, without those only people read. Packages that they depend on are not
 // added by themselves; name them. dir keeps the downloaded files, so that a second call needs no network.
 func (t *Tree) AddPackages(dir string, packages ...string) error {
+	return t.addPackages(dir, runtime.GOARCH, packages)
+}
+
+// addPackages is AddPackages for any architecture. Each architecture needs its own dir.
+func (t *Tree) addPackages(dir, arch string, packages []string) error {
 	var missing []string
 	for _, name := range packages {
 		if file, err := downloaded(dir, name); err != nil {
@@ -22,7 +28,7 @@ func (t *Tree) AddPackages(dir string, packages ...string) error {
 			missing = append(missing, name)
 		}
 	}
-	if err := download(dir, missing); err != nil {
+	if err := download(dir, arch, missing); err != nil {
 		return err
 	}
 	for _, name := range packages {
@@ -38,7 +44,7 @@ func (t *Tree) AddPackages(dir string, packages ...string) error {
 }
 
 // download fetches packages into dir. A file appears there when it is whole: a half one would be taken for good later.
-func download(dir string, packages []string) error {
+func download(dir, arch string, packages []string) error {
 	if len(packages) == 0 {
 		return nil
 	}
@@ -50,7 +56,13 @@ func download(dir string, packages []string) error {
 		return err
 	}
 	defer os.RemoveAll(partial)
-	command := exec.Command("apt-get", append([]string{"download", "-q"}, packages...)...)
+	var options []string
+	if arch != runtime.GOARCH {
+		if options, err = foreignLists(filepath.Join(partial, "lists"), arch); err != nil {
+			return err
+		}
+	}
+	command := exec.Command("apt-get", slices.Concat(options, []string{"download", "-q"}, packages)...)
 	command.Dir = partial
 	if out, err := command.CombinedOutput(); err != nil {
 		return fmt.Errorf("apt-get download (run apt-get update first): %w: %s", err, bytes.TrimSpace(out))
@@ -65,6 +77,29 @@ func download(dir string, packages []string) error {
 		}
 	}
 	return nil
+}
+
+// foreignLists fetches the package lists of another architecture into dir and returns the apt-get options that use them.
+// It needs no root and does not change the machine's own lists.
+func foreignLists(dir, arch string) ([]string, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(filepath.Join(dir, "partial"), 0o755); err != nil {
+		return nil, err
+	}
+	options := []string{
+		"-oAPT::Architecture=" + arch, "-oAPT::Architectures=" + arch, "-oDir::State::Lists=" + dir, "-oDir::State::status=/dev/null",
+		"-oDir::Cache::pkgcache=", "-oDir::Cache::srcpkgcache=", "-oDebug::NoLocking=1",
+	}
+	// An unrelated source may lack the architecture, so only missing lists count as failure.
+	out, err := exec.Command("apt-get", slices.Concat(options, []string{"update", "-q"})...).CombinedOutput()
+	if lists, _ := filepath.Glob(filepath.Join(dir, "*_binary-"+arch+"_Packages*")); len(lists) == 0 {
+		return nil, errors.Join(fmt.Errorf("apt's sources have no packages for %s; build on Debian, or set ARCHES=%s: %s",
+			arch, runtime.GOARCH, bytes.TrimSpace(out)), err)
+	}
+	return options, nil
 }
 
 // downloaded returns the newest file of a package in dir, "" when there is none.

@@ -16,7 +16,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -28,6 +27,7 @@ var epoch = time.Unix(0, 0).UTC()
 // Image is what goes into an archive.
 type Image struct {
 	Name       string // with tag: example.org/echo:1
+	Arch       string // as GOARCH; "" for this machine's
 	Entrypoint []string
 	Cmd        []string
 	Env        []string // NAME=value
@@ -236,67 +236,11 @@ const (
 	typeLayer    = "application/vnd.oci.image.layer.v1.tar"
 )
 
-// Write writes the image's archive. Files are read twice: once for the digest, which stands before them.
-func (i Image) Write(w io.Writer) error {
-	if i.Name == "" || i.Files == nil {
-		return errors.New("image: name and files are needed")
-	}
-	sum := sha256.New()
-	var size counter
-	if err := i.Files.writeLayer(io.MultiWriter(sum, &size)); err != nil {
-		return fmt.Errorf("image %s: %w", i.Name, err)
-	}
-	layer := descriptor{MediaType: typeLayer, Digest: "sha256:" + hex.EncodeToString(sum.Sum(nil)), Size: int64(size)}
-	config := encode(map[string]any{
-		"created": epoch, "architecture": runtime.GOARCH, "os": "linux",
-		"config": settings{Entrypoint: i.Entrypoint, Cmd: i.Cmd, Env: i.Env, User: i.User, WorkingDir: i.WorkingDir},
-		"rootfs": map[string]any{"type": "layers", "diff_ids": []string{layer.Digest}},
-	})
-	configBlob := describe(typeConfig, config)
-	manifest := encode(map[string]any{"schemaVersion": 2, "mediaType": typeManifest, "config": configBlob, "layers": []descriptor{layer}})
-	manifestBlob := describe(typeManifest, manifest)
-	manifestBlob.Platform = map[string]string{"architecture": runtime.GOARCH, "os": "linux"}
-	manifestBlob.Annotations = map[string]string{"io.containerd.image.name": i.Name, "org.opencontainers.image.ref.name": i.Name}
-	index := encode(map[string]any{"schemaVersion": 2, "mediaType": typeIndex, "manifests": []descriptor{manifestBlob}})
-	docker := encode([]any{map[string]any{"Config": blob(configBlob), "RepoTags": []string{i.Name}, "Layers": []string{blob(layer)}}})
-
-	out := tar.NewWriter(w)
-	for _, part := range []struct {
-		name string
-		data []byte
-	}{
-		{"oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`)}, {"index.json", index}, {"manifest.json", docker},
-		{blob(configBlob), config}, {blob(manifestBlob), manifest},
-	} {
-		if err := out.WriteHeader(header(part.name, int64(len(part.data)))); err != nil {
-			return err
-		}
-		if _, err := out.Write(part.data); err != nil {
-			return err
-		}
-	}
-	if err := out.WriteHeader(header(blob(layer), layer.Size)); err != nil {
-		return err
-	}
-	if err := i.Files.writeLayer(out); err != nil {
-		return fmt.Errorf("image %s: %w", i.Name, err)
-	}
-	return out.Close()
-}
+// Write writes the image's archive.
+func (i Image) Write(w io.Writer) error { return Index{i}.Write(w) }
 
 // WriteFile writes the archive to a file, whole or not at all.
-func (i Image) WriteFile(name string) error {
-	out, err := os.CreateTemp(filepath.Dir(name), ".image-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(out.Name()) // fails once renamed
-	err = i.Write(out)
-	if err := errors.Join(err, out.Chmod(0o644), out.Close()); err != nil {
-		return err
-	}
-	return os.Rename(out.Name(), name)
-}
+func (i Image) WriteFile(name string) error { return Index{i}.WriteFile(name) }
 
 // settings are the run-time part of an image's configuration (OCI image specification, config.md).
 type settings struct {

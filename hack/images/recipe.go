@@ -1,21 +1,37 @@
 package images
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 )
 
-// Recipes are the images that this package knows how to make, by name. Each takes the folder of this module's source
-// and a folder for what is built or downloaded on the way.
-var recipes = map[string]func(source, work string) (Image, error){
-	"pause": func(source, work string) (Image, error) { return program(source, work, "pause") },
-	"echo":  func(source, work string) (Image, error) { return program(source, work, "echo") },
+// build is the input of a recipe.
+type build struct {
+	source string // directory of this module's source
+	work   string // directory for intermediate binaries and downloads
+	arch   string // as GOARCH
+}
+
+// archDir is the part of work for files that depend on the architecture.
+func (b build) archDir() string {
+	if b.arch == runtime.GOARCH {
+		return b.work
+	}
+	return filepath.Join(b.work, b.arch)
+}
+
+// Recipes are the images that this package knows how to make, by name.
+var recipes = map[string]func(build) (Image, error){
+	"pause": func(b build) (Image, error) { return program(b, "pause") },
+	"echo":  func(b build) (Image, error) { return program(b, "echo") },
 	// Not for people: the admission webhook of the checks in hack/kube.
-	"webhook": func(source, work string) (Image, error) { return program(source, work, "webhook") },
+	"webhook": func(b build) (Image, error) { return program(b, "webhook") },
 	"tools":   tools,
 	"proxy":   proxy,
 	// The product's own; with proxy, all that a cluster needs.
@@ -34,18 +50,27 @@ func Recipes() []string {
 
 // Make prepares the image called name; its Name is isthmus.local/NAME:1 and may be changed.
 func Make(name, source, work string) (Image, error) {
+	return MakeFor(runtime.GOARCH, name, source, work)
+}
+
+// MakeFor is Make for an architecture, amd64 or arm64.
+func MakeFor(arch, name, source, work string) (Image, error) {
+	if arch != "amd64" && arch != "arm64" {
+		return Image{}, fmt.Errorf("unknown architecture %q, expected amd64 or arm64", arch)
+	}
 	recipe, ok := recipes[name]
 	if !ok {
 		return Image{}, fmt.Errorf("no recipe for an image %q, there are %s", name, strings.Join(Recipes(), ", "))
 	}
-	if err := os.MkdirAll(work, 0o755); err != nil {
+	b := build{source: source, work: work, arch: arch}
+	if err := os.MkdirAll(b.archDir(), 0o755); err != nil {
 		return Image{}, err
 	}
-	image, err := recipe(source, work)
+	image, err := recipe(b)
 	if err != nil {
 		return Image{}, fmt.Errorf("make image %s: %w", name, err)
 	}
-	image.Name = "isthmus.local/" + name + ":1"
+	image.Name, image.Arch = "isthmus.local/"+name+":1", arch
 	return image, nil
 }
 
@@ -53,11 +78,11 @@ func Make(name, source, work string) (Image, error) {
 var GoFlags = []string{"-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false"}
 
 // program builds the Go program in the module's folder name and makes an image of nothing else.
-func program(source, work, name string) (Image, error) {
-	binary := filepath.Join(work, name)
+func program(b build, name string) (Image, error) {
+	binary := filepath.Join(b.archDir(), name)
 	command := exec.Command("go", slices.Concat([]string{"build"}, GoFlags, []string{"-ldflags", "-s -w", "-o", binary, "./" + name})...)
-	command.Dir = source
-	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off")
+	command.Dir = b.source
+	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GOOS=linux", "GOARCH="+b.arch)
 	if out, err := command.CombinedOutput(); err != nil {
 		return Image{}, fmt.Errorf("build %s: %w: %s", name, err, out)
 	}
@@ -92,8 +117,8 @@ var packages = []string{
 }
 
 // tools is a small system for looking around from inside a cluster.
-func tools(_, work string) (Image, error) {
-	files, err := system(work, packages...)
+func tools(b build) (Image, error) {
+	files, err := system(b, packages...)
 	if err != nil {
 		return Image{}, err
 	}
@@ -105,46 +130,48 @@ func tools(_, work string) (Image, error) {
 	return Image{Cmd: []string{"/bin/sh"}, Env: searchPath, Files: files}, nil
 }
 
-// product builds the product as it is built by itself, and gives its folder.
-func product(source string) (string, error) {
-	root := filepath.Join(source, "..", "..")
-	if out, err := exec.Command("make", "-C", root, "build").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("make build: %w: %s", err, out)
+// product builds the product with its Makefile, and returns the directory of its binaries and the path of Envoy.
+func product(b build) (bin, envoy string, err error) {
+	root := filepath.Join(b.source, "..", "..")
+	target, bin := "build", filepath.Join(root, "bin")
+	envoy = cmp.Or(os.Getenv("ISTHMUS_ENVOY"), filepath.Join(root, ".tools", "envoy"))
+	if b.arch != runtime.GOARCH {
+		target, bin = "cross-"+b.arch, filepath.Join(root, ".cache", "cross", b.arch)
+		envoy = filepath.Join(bin, "envoy")
 	}
-	return root, nil
+	if out, err := exec.Command("make", "-C", root, target).CombinedOutput(); err != nil {
+		return "", "", fmt.Errorf("make %s: %w: %s", target, err, out)
+	}
+	return bin, envoy, nil
 }
 
 // controlPlane is the product's control plane, a static program.
-func controlPlane(source, work string) (Image, error) {
-	root, err := product(source)
+func controlPlane(b build) (Image, error) {
+	bin, _, err := product(b)
 	if err != nil {
 		return Image{}, err
 	}
-	image, err := Program(filepath.Join(root, "bin", "isthmus-controlplane"))
+	image, err := Program(filepath.Join(bin, "isthmus-controlplane"))
 	if err != nil {
 		return Image{}, err
 	}
-	return image, image.Files.AddCABundle(filepath.Join(work, "packages"))
+	return image, image.Files.AddCABundle(filepath.Join(b.work, "packages"))
 }
 
 // proxy is the product's agent with its Envoy.
-func proxy(source, work string) (Image, error) {
-	root, err := product(source)
+func proxy(b build) (Image, error) {
+	bin, envoy, err := product(b)
 	if err != nil {
 		return Image{}, err
 	}
-	envoy := os.Getenv("ISTHMUS_ENVOY")
-	if envoy == "" {
-		envoy = filepath.Join(root, ".tools", "envoy")
-	}
-	files, err := system(work, "libc6") // all that Envoy loads
+	files, err := system(b, "libc6") // all that Envoy loads
 	if err != nil {
 		return Image{}, err
 	}
-	if err := files.AddCABundle(filepath.Join(work, "packages")); err != nil {
+	if err := files.AddCABundle(filepath.Join(b.work, "packages")); err != nil {
 		return Image{}, err
 	}
-	for name, program := range map[string]string{"usr/bin/isthmus-proxy": filepath.Join(root, "bin", "isthmus-proxy"), "usr/bin/envoy": envoy} {
+	for name, program := range map[string]string{"usr/bin/isthmus-proxy": filepath.Join(bin, "isthmus-proxy"), "usr/bin/envoy": envoy} {
 		if err := files.AddFile(name, program, 0o755); err != nil {
 			return Image{}, err
 		}
@@ -156,7 +183,7 @@ func proxy(source, work string) (Image, error) {
 var searchPath = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 
 // system is a file system laid out as Debian's, with the given packages, root and nobody.
-func system(work string, packages ...string) (*Tree, error) {
+func system(b build, packages ...string) (*Tree, error) {
 	files := NewTree()
 	for _, dir := range []string{"bin", "sbin", "lib", "lib64"} {
 		if err := files.AddDir("usr/"+dir, 0o755); err != nil {
@@ -166,7 +193,7 @@ func system(work string, packages ...string) (*Tree, error) {
 			return nil, err
 		}
 	}
-	if err := files.AddPackages(filepath.Join(work, "packages"), packages...); err != nil {
+	if err := files.addPackages(filepath.Join(b.archDir(), "packages"), b.arch, packages); err != nil {
 		return nil, err
 	}
 	for name, text := range map[string]string{"etc/passwd": "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n",

@@ -1,12 +1,13 @@
 // Command images writes container image archives: one of the recipes, or an image put together from files, folders
 // and Debian packages.
 //
-//	images make echo -o echo.tar [--name example.org/echo:2]
+//	images make echo -o echo.tar [--name example.org/echo:2] [--arch amd64|arm64]...
 //	images build --name example.org/x:1 [--file /in/image=file]... [--folder /in/image=folder]... [--package NAME]...
 //	    [--entrypoint WORD]... [--env A=b]... [--user U] -o x.tar
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -47,7 +48,8 @@ func run(args []string) error {
 	source := flags.String("source", ".", "folder of this module's source, for recipes")
 	work := flags.String("work", filepath.Join(os.TempDir(), "isthmus-images"), "folder for what is built or downloaded on the way")
 	user := flags.String("user", "", "user that the image runs as")
-	var files, folders, packages, entrypoint, env list
+	var files, folders, packages, entrypoint, env, arches list
+	flags.Var(&arches, "arch", "architecture of a recipe's image; repeat it for a multi-architecture image")
 	flags.Var(&files, "file", "PATH-IN-IMAGE=FILE")
 	flags.Var(&folders, "folder", "PATH-IN-IMAGE=FOLDER")
 	flags.Var(&packages, "package", "Debian package whose files to add, without its dependencies")
@@ -58,6 +60,12 @@ func run(args []string) error {
 	}
 	if *out == "" {
 		return fmt.Errorf("want -o FILE")
+	}
+	if len(arches) > 0 {
+		if recipe == "" || len(files)+len(folders)+len(packages) > 0 {
+			return fmt.Errorf("--arch needs a recipe, and excludes --file, --folder and --package")
+		}
+		return writeIndex(arches, recipe, *source, *work, *name, *out)
 	}
 	image := images.Image{Files: images.NewTree(), Entrypoint: entrypoint, Env: env, User: *user}
 	if recipe != "" {
@@ -89,4 +97,18 @@ func run(args []string) error {
 		}
 	}
 	return image.WriteFile(*out)
+}
+
+// writeIndex writes the image of a recipe for each architecture into one archive.
+func writeIndex(arches []string, recipe, source, work, name, out string) error {
+	var index images.Index
+	for _, arch := range arches {
+		image, err := images.MakeFor(arch, recipe, source, work)
+		if err != nil {
+			return err
+		}
+		image.Name = cmp.Or(name, image.Name)
+		index = append(index, image)
+	}
+	return index.WriteFile(out)
 }
