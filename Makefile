@@ -11,7 +11,7 @@ MAKEFLAGS += --no-print-directory
 export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 
-VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION := $(shell git describe --tags --always --abbrev=8 --dirty 2>/dev/null || echo dev)
 COMMIT := $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isthmus.dev/isthmus/internal/version.commit=$(COMMIT)
 
@@ -23,7 +23,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire)
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release)
 
 .PHONY: help
 help: ## list the targets
@@ -63,7 +63,7 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 .PHONY: test-all
-test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-kube ## every test; takes hours, and needs root and a C compiler
+test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-release test-kube ## every test; takes hours, and needs root and a C compiler
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities
@@ -176,7 +176,7 @@ lint: ## check formatting, staticcheck, and the size and import rules
 	go test ./internal/archtest
 
 .PHONY: lint-new
-lint-new: ## gofmt, vet and staticcheck on the Go files added since the first release of the interfaces
+lint-new: ## lint the Go and TypeScript files added since release 24c33dad
 	@hack/lint-new.sh
 
 .PHONY: compat
@@ -185,6 +185,7 @@ compat: binaries ## check that every released interface still exists
 
 .PHONY: clean
 clean: ## remove what was built and fetched
-	rm -rf bin .tools .cache
+	rm -rf bin dist .tools .cache
 
 include hack/kube/kube.mk
+include hack/release/release.mk

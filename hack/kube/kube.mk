@@ -29,15 +29,6 @@ test-kube-short: kube-build binaries
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test -vet=off ./checks -v -count=1 -timeout 30m \
 		-run '^TestInstall$$/^(captured|any_service|service_after_pods|balanced|closed|unusual|validated|as_from_Istio|strict|checked)$$'
 
-.PHONY: images
-images: binaries ## archives of the images for Kubernetes, for docker load: make images REGISTRY=... TAG=...
-	@test -n "$(REGISTRY)" && test -n "$(TAG)" || { echo "say where the images will be: make images REGISTRY=registry.example.com/isthmus TAG=1" >&2; exit 2; }
-	@mkdir -p .cache/images
-	@for name in controlplane proxy echo; do \
-		(cd hack/images && go run ./cmd/images make $$name --name $(REGISTRY)/$$name:$(TAG) -o $(CURDIR)/.cache/images/$$name.tar --work $(CURDIR)/.cache/images) || exit 1; \
-	done
-	@ls .cache/images/*.tar
-
 .PHONY: bench-kube
 bench-kube: kubelab binaries ## figures of the clusters: build, start, memory, end, twenty rounds; and of isthmus in one (root)
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -run '^$$' -bench . -benchtime 1x -v -timeout 90m

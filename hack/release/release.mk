@@ -1,0 +1,39 @@
+# Release archives and container images; see docs/reference/releases.md. Included by the Makefile.
+
+# The platforms that make release builds.
+TARGETS := linux/amd64 linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
+
+.PHONY: release
+release: ## write archives, the Helm chart, SBOMs and checksums to dist/ (TARGETS)
+	@VERSION='$(VERSION)' ISTHMUS_LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' hack/release/release.sh
+
+.PHONY: test-release
+test-release: ## install from a clone and from an archive; check that releases are reproducible
+	go test -C hack/images/push ./...
+	go test ./test/release -count=1 -v -timeout 2h
+
+IMAGES := controlplane proxy echo
+# The architectures of the images. An archive is for a local runtime; a registry may serve any cluster.
+ARCHES = $(shell go env GOHOSTARCH)
+push: ARCHES := amd64 arm64
+
+.PHONY: images
+images: ## write image archives to .cache/images: make images REGISTRY=... TAG=... (ARCHES)
+	@test -n "$(REGISTRY)" && test -n "$(TAG)" || { echo 'images: error: REGISTRY and TAG are required' >&2; \
+		echo 'images: hint: add REGISTRY=registry.example.com/isthmus TAG=1' >&2; exit 2; }
+	@mkdir -p .cache/images
+	@for name in $(IMAGES); do \
+		echo "images: building $$name for $(ARCHES)" >&2; \
+		go run -C hack/images ./cmd/images make $$name --name "$(REGISTRY)/$$name:$(TAG)" $(ARCHES:%=--arch %) \
+			-o "$(CURDIR)/.cache/images/$$name.tar" --work "$(CURDIR)/.cache/images" || exit 1; \
+	done
+	@ls $(IMAGES:%=.cache/images/%.tar)
+
+.PHONY: push
+push: images ## push the images for amd64 and arm64, without Docker: make push REGISTRY=... TAG=... (ARCHES)
+	@go run -C hack/images/push . $(IMAGES:%="$(CURDIR)/.cache/images/%.tar")
+
+# The control plane, the proxy and Envoy for another architecture, in .cache/cross/ARCH. hack/images calls this.
+cross-%:
+	@hack/release/envoy.sh $*
+	GOOS=linux GOARCH=$* go build -ldflags '$(LDFLAGS)' -o .cache/cross/$*/ ./cmd/isthmus-controlplane ./cmd/isthmus-proxy
