@@ -248,7 +248,7 @@ spec: {hosts: [reviews.shop.svc.clusterset.local], http: [{route: [{destination:
 		t.Errorf("the rule is of %+v", by.Origin)
 	}
 	if !slices.ContainsFunc(by.Rejected, func(r explain.Rejected) bool {
-		return r.Object == "VirtualService shop/second" && strings.Contains(r.Reason, "VirtualService shop/reviews counts")
+		return r.Object == "VirtualService shop/second" && strings.Contains(r.Reason, "VirtualService shop/reviews takes precedence")
 	}) {
 		t.Errorf("rejected are %+v, want the second routing too", by.Rejected)
 	}
