@@ -72,7 +72,7 @@ func TestTapRefused(t *testing.T) {
 	}{
 		{false, false, "", "isthmus dashboard --allow-tap"},
 		{true, true, "", "this control plane shows nobody"},
-		{true, false, "?status=teapot", "neither a status"},
+		{true, false, "?status=teapot", "is not a status"},
 		{true, false, "?path=" + strings.Repeat("a", longestQuery), "the limit is"},
 	} {
 		s.allowTap = test.allowed
