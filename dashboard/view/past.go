@@ -79,7 +79,9 @@ type Difference struct {
 
 // ChangesOf says what there is between the moments that were asked about.
 func ChangesOf(r *admin.CompareResponse, asked *admin.CompareRequest) Changes {
-	out := Changes{From: time.UnixMilli(asked.GetFromUnixMs()).UTC().Truncate(time.Second), Items: []Difference{}, Rest: r.GetRest()}
+	// Rounded up: the page passes it to isthmus diff, which rejects a time before the start of the history.
+	from := time.UnixMilli(asked.GetFromUnixMs()).UTC().Add(time.Second - time.Millisecond).Truncate(time.Second)
+	out := Changes{From: from, Items: []Difference{}, Rest: r.GetRest()}
 	if asked.GetToUnixMs() > 0 {
 		out.To = new(time.UnixMilli(asked.GetToUnixMs()).UTC())
 	}
