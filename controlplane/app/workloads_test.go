@@ -59,11 +59,11 @@ func TestCheckLedger(t *testing.T) {
 		}
 	}
 	w, keep := open()
-	expect(w, "ok", "0 certificates")
+	expect(w, "ok", "0 issued workload certificates")
 	if err := errors.Join(keep("a"), keep("b")); err != nil {
 		t.Fatal(err)
 	}
-	expect(w, "ok", "2 certificates")
+	expect(w, "ok", "2 issued workload certificates")
 	path := filepath.Join(dir, "leaves")
 	text, err := os.ReadFile(path)
 	if err != nil {
