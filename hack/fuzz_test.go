@@ -17,7 +17,7 @@ func TestFuzzScript(t *testing.T) {
 		want                 string
 	}{
 		{"enough inputs", strings.Replace(target, "CHECK", "_ = b", 1), "10000", 0, "fuzz: 1 targets"},
-		{"too few inputs", strings.Replace(target, "CHECK", "_ = b", 1), "9000", 1, "ran 9000 inputs, 10000 at least"},
+		{"too few inputs", strings.Replace(target, "CHECK", "_ = b", 1), "9000", 1, "ran 9000 inputs, expected at least 10000"},
 		{"an input that had no answer in time, once", strings.NewReplacer(`import "testing"`, "import (\n\t\"os\"\n\t\"testing\"\n\t\"time\"\n)",
 			"CHECK", `if os.Mkdir("once", 0o700) == nil { time.Sleep(time.Minute) }`).Replace(target), "10000", 0, "fuzz: 1 targets"},
 		{"no target", "package a\n", "10000", 1, "no fuzz target was found"},
