@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"strings"
 	"testing"
 	"time"
 )
@@ -93,27 +94,35 @@ func rule(b *testing.B, d *demo) {
 		_, took = isthmus(b, toVersion(version), "--dir", d.dir, "--cluster", "west", "apply", "-f", "-")
 		return start, took
 	}
-	await := func(where, version string) time.Time {
+	await := func(where, version string, start time.Time) time.Duration {
 		for timeout := time.After(time.Minute); ; {
 			select {
 			case c := <-watchers[where]:
-				if c.Version == version {
-					return c.At
+				if c.Version == version && c.At.After(start) { // earlier changes may still be queued
+					return c.At.Sub(start)
 				}
 			case <-timeout:
 				b.Fatalf("%s has no answer of %s a minute after the rule", where, version)
 			}
 		}
 	}
-	apply("v1")
-	await("east", "v1")
-	await("west", "v1")
+	// Without a rule both versions respond in turn. After the rule for v2, the next change is the one to v1.
+	apply("v2")
+	for where := range watchers {
+		eventually(b, func() string {
+			out, _ := isthmus(b, "", "demo", "call", "--dir", d.dir, "--from", where, "--to", "reviews"+domain, "--count", "20", "-o", "json")
+			if !strings.Contains(string(out), `"byVersion":{"v2":20}`) {
+				return string(out)
+			}
+			return ""
+		})
+	}
 	for i := range 20 {
-		to := []string{"v2", "v1"}[i%2]
+		to := []string{"v1", "v2"}[i%2]
 		start, took := apply(to)
 		f.ms("command ms", took)
-		f.ms("east ms", await("east", to).Sub(start))
-		f.ms("west ms", await("west", to).Sub(start))
+		f.ms("east ms", await("east", to, start))
+		f.ms("west ms", await("west", to, start))
 	}
 	for _, kind := range []string{"virtualservice", "destinationrule"} {
 		isthmus(b, "", "--dir", d.dir, "--cluster", "west", "delete", kind, "reviews", "-n", "shop")

@@ -1,8 +1,8 @@
 package e2e
 
 import (
-	"fmt"
 	"bufio"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
