@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/several"
 )
 
 func newProxy(g *Globals) *cobra.Command {
@@ -64,10 +65,28 @@ func newProxyStatus(g *Globals, use string) *cobra.Command {
 					doc.Items = append(doc.Items, docOfProxy(p))
 					names = append(names, "proxy/"+p.GetInstance())
 				}
+				status, err := cp.federation.Status(ctx, &admin.StatusRequest{})
+				if err != nil {
+					return err
+				}
+				defer g.reportOtherVersions(status.GetVersion(), doc.Items)
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printProxies(p, doc.Items) }})
 			})
 		},
 	})
+}
+
+// reportOtherVersions names the connected proxies that do not run the control plane's version.
+func (g *Globals) reportOtherVersions(controlPlane string, proxies []proxyDoc) {
+	var names []string
+	for _, p := range proxies {
+		if p.Connected && p.Version != "" && p.Version != controlPlane {
+			names = append(names, output.Clean(p.Instance))
+		}
+	}
+	if len(names) > 0 {
+		g.Printer.Progressf("the control plane is version %s; restart these proxies to match it: %s", output.Clean(controlPlane), several.Of(names, 10))
+	}
 }
 
 func docOfProxy(p *admin.Proxy) proxyDoc {
