@@ -140,7 +140,7 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 	flags.DurationVar(&g.Timeout, "timeout", 30*time.Second, "maximum time to wait for the command")
 	must(root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(output.Formats, cobra.ShellCompDirectiveNoFileComp)))
 
-	root.AddCommand(newApply(g), newAnalyze(g), newGet(g), newDelete(g), newInstall(g), newUninstall(g), newCluster(g), newService(g), newProxy(g), newTrust(g), newFederation(g), newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newSecret(g), newRateLimit(g), newStat(g), newTop(g), newEdges(g), newObserve(g), newCheck(g), newVersion(g), newTrace(g), newTap(g), newLog(g), newEvents(g), newDiff(g))
+	root.AddCommand(newApply(g), newAnalyze(g), newGet(g), newDelete(g), newInstall(g), newUpgrade(g), newUninstall(g), newCluster(g), newService(g), newProxy(g), newTrust(g), newFederation(g), newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newSecret(g), newRateLimit(g), newStat(g), newTop(g), newEdges(g), newObserve(g), newCheck(g), newVersion(g), newTrace(g), newTap(g), newLog(g), newEvents(g), newDiff(g))
 	root.AddCommand(newProxyShort(g)...)
 	for _, build := range g.config.Commands {
 		root.AddCommand(build(g))

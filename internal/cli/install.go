@@ -135,34 +135,54 @@ func (g *Globals) patiently(c *cobra.Command) {
 
 // manifests are the chart's objects, behind the namespace that they are in.
 func manifests(files, set []string) ([]byte, error) {
-	documents, err := Rendered(files, set)
+	return manifestsOver(map[string]any{}, files, set)
+}
+
+// manifestsOver adds files and set to values, and returns the manifests for them with the ConfigMap that stores them.
+func manifestsOver(values map[string]any, files, set []string) ([]byte, error) {
+	if err := addValues(values, files, set); err != nil {
+		return nil, err
+	}
+	stored, err := valuesDocument(values)
+	if err != nil {
+		return nil, err
+	}
+	documents, err := chart.Render(chart.Options{Version: version.String(), Values: values})
 	if err != nil {
 		return nil, err
 	}
 	namespace := "---\napiVersion: v1\nkind: Namespace\nmetadata:\n  name: " + chart.Namespace + "\n  labels: {app.kubernetes.io/name: isthmus}\n"
-	return append([]byte(namespace), documents...), nil
+	return slices.Concat([]byte(namespace), stored, documents), nil
 }
 
 // Rendered are the chart's objects as YAML documents, with values of files and single ones of the form a.b=c.
 func Rendered(files, set []string) ([]byte, error) {
 	values := map[string]any{}
+	if err := addValues(values, files, set); err != nil {
+		return nil, err
+	}
+	return chart.Render(chart.Options{Version: version.String(), Values: values})
+}
+
+// addValues merges values files, and then --set arguments, into values.
+func addValues(values map[string]any, files, set []string) error {
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
-			return nil, hint.Code(fmt.Errorf("read values: %w", err), exit.CodeUsage)
+			return hint.Code(fmt.Errorf("read values: %w", err), exit.CodeUsage)
 		}
 		var more map[string]any
 		if err := yaml.Unmarshal(text, &more); err != nil {
-			return nil, hint.Code(fmt.Errorf("read values %s: %w", file, err), exit.CodeUsage)
+			return hint.Code(fmt.Errorf("read values %s: %w", file, err), exit.CodeUsage)
 		}
 		chart.Merge(values, more)
 	}
 	for _, one := range set {
 		if err := chart.Set(values, one); err != nil {
-			return nil, hint.Code(fmt.Errorf("--set %s: %w", one, err), exit.CodeUsage)
+			return hint.Code(fmt.Errorf("--set %s: %w", one, err), exit.CodeUsage)
 		}
 	}
-	return chart.Render(chart.Options{Version: version.String(), Values: values})
+	return nil
 }
 
 // definitions says whether those of APIs are made.

@@ -31,6 +31,8 @@ type Platform interface {
 	// plane has written by itself.
 	Remove(ctx context.Context, documents []byte, each func(object string)) error
 	Purge(ctx context.Context, each func(object string)) error
+	// ConfigMap returns the data of a ConfigMap, or nil if it does not exist.
+	ConfigMap(ctx context.Context, namespace, name string) (map[string]string, error)
 	// Write makes changes of objects, all of which are tried before the first is made.
 	Write(context.Context, []*admin.Write) error
 	// AwaitControlPlane waits until the control plane serves, and says what it waits for.

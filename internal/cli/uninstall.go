@@ -47,6 +47,11 @@ func (g *Globals) uninstall(ctx context.Context, purge bool) error {
 	if err != nil {
 		return err
 	}
+	stored, err := valuesDocument(nil)
+	if err != nil {
+		return err
+	}
+	documents = append(stored, documents...)
 	platform, err := g.platform()
 	if err != nil {
 		return err
