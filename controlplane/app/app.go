@@ -76,6 +76,8 @@ type Config struct {
 	RecordFederation bool
 	// OTLP is where traces and logs are sent on to; without an endpoint nowhere.
 	OTLP otlp.Config
+	// Now is the clock by which the stored federation state is judged; nil: time.Now. Tests set it to open old data.
+	Now func() time.Time
 	// Counts, if not nil, is given the counts of calls before anything runs: tests add to them, and look.
 	Counts func(*telemetry.Store)
 	Log    *slog.Logger

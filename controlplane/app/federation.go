@@ -39,6 +39,7 @@ func (cp *controlPlane) gatewayOptions() translate.Options {
 func (cp *controlPlane) newPeers() (*peers.Core, error) {
 	return peers.New(peers.Config{
 		Dir: cp.config.Dir, Keeper: cp.registry.keeper, Revision: cp.registry.revision, Advanced: cp.registry.advanced, Log: levels.Of(cp.log, "federation"),
+		Now: cp.config.Now,
 		Listen: func(ctx context.Context) (net.Listener, error) {
 			if cp.config.Kubernetes != nil {
 				return transport.ListenTCP(ctx, fmt.Sprintf(":%d", federationPort))

@@ -64,6 +64,8 @@ type Config struct {
 	Revision uint64
 	// Advanced writes down that a higher one had to be used; nil: the disk has it.
 	Advanced func(revision uint64) error
+	// Now is the clock by which stored certificates, documents and join tokens are judged; nil: time.Now.
+	Now func() time.Time
 	// Listen opens the socket where gateways hand over what is for the control plane. It is closed by Run.
 	Listen func(context.Context) (net.Listener, error)
 	// View is what there is to export now; [catalog.View].Known is not looked at. False: the state is not complete yet,
@@ -149,7 +151,7 @@ func New(config Config) (*Core, error) {
 		return nil, err
 	}
 	m, err := membership.Open(membership.Config{
-		Dir: config.Dir, Keeper: config.Keeper, Log: config.Log, Journal: c.logs.federation, OnLoopback: func() bool { return c.gateways.OnLoopback() },
+		Dir: config.Dir, Keeper: config.Keeper, Now: config.Now, Log: config.Log, Journal: c.logs.federation, OnLoopback: func() bool { return c.gateways.OnLoopback() },
 	})
 	if err != nil {
 		return nil, err

@@ -1,0 +1,143 @@
+// Package compat checks that data written by every release opens whole. record.sh writes the fixtures.
+package compat
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/demo/sandbox/sandboxtest"
+	"isthmus.dev/isthmus/internal/cli"
+)
+
+// The control planes dial the gateway addresses in their data, so they get a network of their own.
+func TestMain(m *testing.M) { sandboxtest.Main(m) }
+
+// live matches the fields that describe running processes, peers and proxies, rather than stored data.
+var live = regexp.MustCompile(strings.Join([]string{
+	`Seconds(Ago)?$`,
+	`^cluster_status\.(version|observing)$`,
+	`^cluster_list.*\.(state|roundTripMs|documentSeq|wireVersion|catalogue|pulse)$`,
+	`^service_list.*\.(healthy|localities)$`,
+	`^get_.*\.status$`,
+	`^trust_status\.(clusters|recovery\.heldBy)$`,
+}, "|"))
+
+// missing lists the values of want that got lacks. Fields that were added since are ignored.
+func missing(path string, want, got any) (problems []string) {
+	switch want := want.(type) {
+	case map[string]any:
+		got, _ := got.(map[string]any)
+		for key, value := range want {
+			if !live.MatchString(path + "." + key) {
+				problems = append(problems, missing(path+"."+key, value, got[key])...)
+			}
+		}
+	case []any:
+		got, _ := got.([]any)
+		if len(got) != len(want) {
+			return []string{fmt.Sprintf("%s has %d items, want %d", path, len(got), len(want))}
+		}
+		for i := range want {
+			problems = append(problems, missing(fmt.Sprintf("%s[%d]", path, i), want[i], got[i])...)
+		}
+	default:
+		if got != want {
+			problems = append(problems, fmt.Sprintf("%s is %v, want %v", path, got, want))
+		}
+	}
+	return problems
+}
+
+func read(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// start runs a control plane on dir with a clock that starts at recorded, and returns its admin socket.
+func start(t *testing.T, dir string, recorded time.Time) string {
+	run, err := os.MkdirTemp("", "isthmus") // socket paths must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended, offset := make(chan error, 1), time.Until(recorded)
+	go func() {
+		ended <- app.Run(ctx, app.Config{
+			Dir: dir, Run: run, Now: func() time.Time { return time.Now().Add(offset) }, Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		})
+	}()
+	t.Cleanup(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			t.Errorf("the control plane failed: %v", err)
+		}
+		os.RemoveAll(run)
+	})
+	return filepath.Join(run, "admin.sock")
+}
+
+// reproduces waits until a command prints what is recorded in a file that is named after it.
+func reproduces(t *testing.T, socket, file string) {
+	var want any
+	if err := json.Unmarshal(read(t, file), &want); err != nil {
+		t.Fatal(err)
+	}
+	args := append(strings.Split(filepath.Base(file), "_"), "--admin", socket, "-o", "json")
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		var out, errs bytes.Buffer
+		var got any
+		cli.Run(t.Context(), cli.Config{In: strings.NewReader(""), Out: &out, Err: &errs, Env: func(string) string { return "" }}, args)
+		err := json.Unmarshal(out.Bytes(), &got)
+		problems := missing(filepath.Base(file), want, got)
+		if err == nil && len(problems) == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Errorf("isthmus %v: %v %s\n%s", args, err, &errs, strings.Join(problems, "\n"))
+			return
+		}
+	}
+}
+
+func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
+	for _, release := range regexp.MustCompile(`(?m)^[0-9a-f]{8,}`).FindAllString(string(read(t, "../../hack/compat/releases")), -1) {
+		dir := t.TempDir()
+		if out, err := exec.Command("tar", "-C", dir, "-xzf", "testdata/"+release+".tar.gz").CombinedOutput(); err != nil {
+			t.Fatalf("unpack the fixture (test/compat/record.sh %s writes it): %v\n%s", release, err, out)
+		}
+		recorded, err := time.Parse(time.RFC3339, strings.TrimSpace(string(read(t, filepath.Join(dir, "time")))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, cluster := range []string{"east", "west"} {
+			files, _ := filepath.Glob(filepath.Join(dir, cluster, "output", "*"))
+			if len(files) == 0 {
+				t.Fatalf("%s has no recorded output of %s", release, cluster)
+			}
+			// The second start reads what the first one has migrated.
+			for _, which := range []string{"first start", "second start"} {
+				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) {
+					socket := start(t, filepath.Join(dir, cluster, "data"), recorded)
+					for _, file := range files {
+						reproduces(t, socket, file)
+					}
+				})
+			}
+		}
+	}
+}
