@@ -74,7 +74,7 @@ func TestListShares(t *testing.T) {
 			t.Errorf("%s: %d calls, findings %v, want %d", test.why, c.GetNumber(), c.GetFindings(), test.findings)
 		}
 		for _, f := range c.GetFindings() {
-			if f.GetCode() != mesh.CodeElsewhere || f.GetObject() != "VirtualService shop/ratings" || !strings.Contains(f.GetMessage(), "50 %") {
+			if f.GetCode() != mesh.CodeElsewhere || f.GetObject() != "VirtualService shop/ratings" || !strings.Contains(f.GetMessage(), "50%") {
 				t.Errorf("%s: %v", test.why, f)
 			}
 		}
