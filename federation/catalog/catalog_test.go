@@ -185,7 +185,7 @@ func TestVerifyRefuses(t *testing.T) {
 		{"entries not sorted", resigned(func(m *pb.Manifest) { m.Entries[0], m.Entries[1] = m.Entries[1], m.Entries[0] }), "does not match its hash"},
 		{"one service twice", resigned(func(m *pb.Manifest) { m.Entries[0] = m.Entries[1] }), "does not match its hash"},
 		{"service missing", edit(func(s *pb.Snapshot) { s.Services = s.Services[:1] }), "more services than the 1 received"},
-		{"service added", edit(func(s *pb.Snapshot) { s.Services = append(s.Services, s.Services[0]) }), "names 2 services, 3 came"},
+		{"service added", edit(func(s *pb.Snapshot) { s.Services = append(s.Services, s.Services[0]) }), "lists 2 services, but 3 were received"},
 		{"service exchanged", edit(func(s *pb.Snapshot) { s.Services[0] = s.Services[1] }), "does not match its hash"},
 		{"service too big", edit(func(s *pb.Snapshot) { s.Services[0] = make([]byte, MaxServiceBytes+1) }), "bytes"},
 		{"too many services", edit(func(s *pb.Snapshot) { s.Services = make([][]byte, MaxServices+1) }), "10001 services"},

@@ -133,7 +133,7 @@ func TestNext(t *testing.T) {
 		{"no members", resign(key, func(d *pb.Document) { d.Members = nil }), "authority"},
 		{"two authorities", resign(key, func(d *pb.Document) { d.Members[1].Authority = true }), "authority"},
 		{"a name twice", resign(key, func(d *pb.Document) { d.Members[1].Name = "east"; d.Members[1].Authority = false }), "twice"},
-		{"a name both used and burnt", resign(key, func(d *pb.Document) { d.Burnt = []*pb.BurntName{{Name: "west"}} }), "burnt"},
+		{"a name both used and burnt", resign(key, func(d *pb.Document) { d.Burnt = []*pb.BurntName{{Name: "west"}} }), "in use and reserved"},
 		{"an upper-case name", resign(key, func(d *pb.Document) { d.Members[1].Name = "West" }), "DNS-1123"},
 		{"a reserved name", resign(key, func(d *pb.Document) { d.Members[1].Name = "join" }), "reserved"},
 		{"a gateway without port", resign(key, func(d *pb.Document) { d.Members[1].Gateways = []*pb.Gateway{{Address: "192.0.2.1"}} }), "gateway"},

@@ -65,7 +65,7 @@ func TestLink(t *testing.T) {
 		if err != nil {
 			t.Fatalf("document %s: %v", s.Version, err)
 		}
-		want := []string{"link partner to partner.example.org was made", "the root CAs of link partner were updated from its bundle endpoint", "link partner to partner.example.org was removed"}[i]
+		want := []string{"link partner to partner.example.org was created", "the root CAs of link partner were updated from its bundle endpoint", "link partner to partner.example.org was removed"}[i]
 		if change := document.Change(prev.Document, got.Document); change != want {
 			t.Errorf("document %s: change %q, want %q", s.Version, change, want)
 		}

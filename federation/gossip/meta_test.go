@@ -70,19 +70,19 @@ func TestDamagedMeta(t *testing.T) {
 		raw    []byte
 		want   string
 	}{
-		{"nothing", nil, "format is short"},
-		{"another format", []byte{1, 0}, "format 1, want 2"},
-		{"no signature", []byte{format}, "length of the signature is short"},
+		{"nothing", nil, "format is truncated"},
+		{"another format", []byte{1, 0}, "format 1, expected 2"},
+		{"no signature", []byte{format}, "length of the signature is truncated"},
 		{"a signature of 255 bytes", append([]byte{format, 255}, long...), "signature has 255 bytes"},
-		{"a signature beyond the end", []byte{format, 9, 1}, "signature is short"},
+		{"a signature beyond the end", []byte{format, 9, 1}, "signature is truncated"},
 		{"too long", append(signed(), make([]byte, maxMeta)...), "bytes (limit 512)"},
-		{"no payload", signed(), "flags is short"},
+		{"no payload", signed(), "flags is truncated"},
 		{"a gateway of 255 bytes", append(signed(0, 1, 1, 1, 1, 255), long...), "gateway has 255 bytes (limit 18)"},
-		{"a gateway beyond the end", signed(0, 1, 1, 1, 1, 18, 1), "gateway is short"},
+		{"a gateway beyond the end", signed(0, 1, 1, 1, 1, 18, 1), "gateway is truncated"},
 		{"255 gateways", append(signed(0, 1, 1, 1, 255), long...), "255 gateways"},
 		{"a gateway that is no address", signed(0, 1, 1, 1, 1, 3, 1, 2, 3), "invalid gateway address"},
-		{"a number without an end", signed(0, 0x80, 0x80), "incarnation is short"},
-		{"something after the end", signed(0, 1, 1, 1, 0, 9), "1 bytes follow"},
+		{"a number without an end", signed(0, 0x80, 0x80), "incarnation is truncated"},
+		{"something after the end", signed(0, 1, 1, 1, 0, 9), "1 trailing bytes"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.reason, func(t *testing.T) {

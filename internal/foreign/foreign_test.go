@@ -23,13 +23,13 @@ func TestReaderNamesWhatIsShort(t *testing.T) {
 		{"a length above what is left", "\xffab", func(r *Reader) { r.Bytes("gateway", int(r.Byte("length")), 255) }, "gateway is truncated: it needs 255 bytes, 2 are left"},
 		{"a length above its bound", "\xffab", func(r *Reader) { r.Bytes("gateway", int(r.Byte("length")), 18) }, "gateway has 255 bytes (limit 18)"},
 		{"a negative length", "ab", func(r *Reader) { r.Bytes("gateway", -1, 18) }, "gateway has -1 bytes"},
-		{"half a number", "\x01", func(r *Reader) { r.Uint32("crc") }, "crc is short"},
-		{"a number without an end", "\x80\x80", func(r *Reader) { r.Uvarint("seq") }, "seq is short"},
+		{"half a number", "\x01", func(r *Reader) { r.Uint32("crc") }, "crc is truncated"},
+		{"a number without an end", "\x80\x80", func(r *Reader) { r.Uvarint("seq") }, "seq is truncated"},
 		{"a number of ten full bytes", strings.Repeat("\xff", 10), func(r *Reader) { r.Uvarint("seq") }, "seq overflows 64 bits"},
 		{"a number of eleven bytes", strings.Repeat("\x80", 10) + "\x00", func(r *Reader) { r.Uvarint("seq") }, "seq overflows 64 bits"},
 		{"an empty frame", "\x00\x00a", func(r *Reader) { r.Frame("packet", 9) }, "packet is empty"},
 		{"bytes after the end", "abc", func(r *Reader) { r.Byte("a") }, "2 trailing bytes"},
-		{"the first error stays", "", func(r *Reader) { r.Byte("first"); r.Fail("second") }, "first is short"},
+		{"the first error stays", "", func(r *Reader) { r.Byte("first"); r.Fail("second") }, "first is truncated"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.reason, func(t *testing.T) {

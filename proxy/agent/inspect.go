@@ -111,7 +111,7 @@ type silence struct{ cause error }
 
 func (s silence) Error() string {
 	if errors.Is(s.cause, context.DeadlineExceeded) {
-		return fmt.Sprintf("envoy did not respond within %v", answerLate)
+		return fmt.Sprintf("envoy is not responding: timed out after %v", answerLate)
 	}
 	cause := s.cause
 	var asking *url.Error

@@ -53,7 +53,7 @@ func answerTo(t *testing.T, e *envoy, ctx context.Context, q *workload.Question)
 		if last || a.GetId() != 7 || len(a.GetPart()) > partSize {
 			t.Errorf("question %d, after the last part %v, %d bytes", a.GetId(), last, len(a.GetPart()))
 		}
-		if a.GetSilent() != strings.HasPrefix(a.GetError(), "envoy does not answer") {
+		if a.GetSilent() != strings.HasPrefix(a.GetError(), "envoy is not responding") {
 			t.Errorf("silent is %v: %s", a.GetSilent(), a.GetError())
 		}
 		zipped.Write(a.GetPart())
@@ -97,7 +97,7 @@ func TestAnswer(t *testing.T) {
 		{"a page", workload.Subject_SUBJECT_ALL, text(200, `{"configs":[{}]}`), `{"configs":[{}]}`, "", 2},
 		{"a page of several parts", workload.Subject_SUBJECT_ALL, text(200, large), large, "", 6},
 		{"no thing of that kind", workload.Subject_SUBJECT_ROUTES, text(400, "FieldMask x could not be successfully applied to any configs."), `{"configs":[]}`, "", 2},
-		{"Envoy refuses, with its usage", workload.Subject_SUBJECT_LOGGERS, text(400, "error: unknown logger name\n\nusage: /logging"), "", "envoy answers 400: error: unknown logger name", 1},
+		{"Envoy refuses, with its usage", workload.Subject_SUBJECT_LOGGERS, text(400, "error: unknown logger name\n\nusage: /logging"), "", "envoy returned HTTP 400: error: unknown logger name", 1},
 		{"Envoy is not well", workload.Subject_SUBJECT_ALL, text(503, ""), "", "envoy returned HTTP 503", 1},
 		{"a subject of a later release", 99, text(200, "x"), "", "older release", 1},
 		{"a page without end", workload.Subject_SUBJECT_ALL, func(w http.ResponseWriter, _ *http.Request) {
@@ -106,7 +106,7 @@ func TestAnswer(t *testing.T) {
 					return
 				}
 			}
-		}, "", "more than 64 MiB", 1},
+		}, "", "exceeds 64 MiB", 1},
 		{"Envoy goes in the middle", workload.Subject_SUBJECT_ALL, func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = io.WriteString(w, "{")
 			w.(http.Flusher).Flush()
@@ -127,7 +127,7 @@ func TestAnswer(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		e := fakeAdmin(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-		if _, reason, _ := answerTo(t, e, ctx, &workload.Question{Subject: workload.Subject_SUBJECT_ALL}); reason != "envoy did not respond within 8s" {
+		if _, reason, _ := answerTo(t, e, ctx, &workload.Question{Subject: workload.Subject_SUBJECT_ALL}); reason != "envoy is not responding: timed out after 8s" {
 			t.Errorf("reason %q", reason)
 		}
 	})

@@ -93,7 +93,7 @@ func TestNewRefuses(t *testing.T) {
 	}{
 		{"the kernel would cut the name", Config{Interface: "a-very-long-name"}, "at most 15 bytes"},
 		{"no interface has such a name", Config{Interface: "eth 0"}, "without spaces"},
-		{"loopback is never redirected", Config{Interface: "lo"}, "directly"},
+		{"loopback is never redirected", Config{Interface: "lo"}, "bypasses the sidecar"},
 		{"no port", Config{ExcludeInbound: []uint16{0}}, "port 0"},
 		{"two ways to know the sidecar", Config{Mark: 7, User: 7}, "only one of them"},
 		{"one listener for two purposes", Config{OutboundPort: 15006}, "must differ"},

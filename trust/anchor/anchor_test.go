@@ -115,7 +115,7 @@ func TestTLS(t *testing.T) {
 	}{
 		{"two members", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members}, anchor.TLS{Verifier: verifier, Certificate: west, Allow: members}, ""},
 		{"the server is another member than the one dialled", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members},
-			anchor.TLS{Verifier: verifier, Certificate: west, Allow: anchor.Only(mesh.SPIFFEID{TrustDomain: "west.fed.test", Path: mesh.PathFederation})}, "want spiffe://west"},
+			anchor.TLS{Verifier: verifier, Certificate: west, Allow: anchor.Only(mesh.SPIFFEID{TrustDomain: "west.fed.test", Path: mesh.PathFederation})}, "expected spiffe://west"},
 		{"a workload may not speak as a control plane", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members},
 			anchor.TLS{Verifier: verifier, Certificate: workload, Allow: members}, "expected a member's"},
 		{"an evicted client", anchor.TLS{Verifier: verifier, Certificate: east, Allow: members}, anchor.TLS{Verifier: verifier, Certificate: north, Allow: members}, "not a member"},

@@ -40,7 +40,7 @@ func TestVerifyExpired(t *testing.T) {
 		{"just ended", time.Hour + time.Second, 0, anchor.Client, time.Second, ""},
 		{"under anchors of today", 20 * time.Hour, 19 * time.Hour, anchor.Client, 19 * time.Hour, ""},
 		{"at the bound", time.Hour + most, 0, anchor.Client, most, ""},
-		{"beyond it", time.Hour + most + time.Second, 0, anchor.Client, 0, "24h0m0s at most"},
+		{"beyond it", time.Hour + most + time.Second, 0, anchor.Client, 0, "limit 24h0m0s"},
 		{"for another use", 20 * time.Hour, 0, anchor.Signing, 0, "does not permit this use"},
 		{"not valid yet", -time.Hour, -2 * time.Hour, anchor.Client, 0, "the local time is"},
 	}

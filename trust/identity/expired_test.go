@@ -99,7 +99,7 @@ func TestExpiredRefused(t *testing.T) {
 			codes.PermissionDenied, "not registered"},
 		{"more than a week late", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) {
 			c.clock.Store(int64(life + identity.MaxLate))
-		}, codes.Unauthenticated, "ended 168h"},
+		}, codes.Unauthenticated, "expired 168h"},
 		{"this cluster was evicted, or is blocked", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.believe("east.fed.test") },
 			codes.Unauthenticated, "not a member"},
 		{"this cluster is in no federation", func(_ *testing.T, c *cluster, _ *tls.Certificate, _ *pb.IssueRequest) { c.trust = nil },

@@ -37,11 +37,11 @@ func TestModes(t *testing.T) {
 		{"a symbolic link, though its target is fine", func(t *testing.T, dir string) {
 			must(t, os.Rename(dir+"/root.key", dir+"/elsewhere"))
 			must(t, os.Symlink(dir+"/elsewhere", dir+"/root.key"))
-		}, "root.key is a symbolic link", "chmod 0600"},
+		}, "root.key is a symbolic link", "with mode 0600"},
 		{"a dangling symbolic link", func(t *testing.T, dir string) {
 			must(t, os.Remove(dir+"/root.key"))
 			must(t, os.Symlink(dir+"/nothing", dir+"/root.key"))
-		}, "root.key is a symbolic link", "chmod 0600"},
+		}, "root.key is a symbolic link", "with mode 0600"},
 		{"a folder instead of a file", func(t *testing.T, dir string) {
 			must(t, os.Remove(dir+"/root.key"))
 			must(t, os.Mkdir(dir+"/root.key", 0o700))
