@@ -45,7 +45,7 @@ func linked(t *testing.T, authority *cluster) {
 	if err := authority.core.Link(t.Context(), l); err != nil {
 		t.Fatal(err)
 	}
-	if check := authority.check("links"); check.Status != Warn || !contains(check.Message, `proposed: link "partner": nobody answers`) || check.Hint == "" {
+	if check := authority.check("links"); check.Status != Warn || !contains(check.Message, `proposed: link "partner": no response`) || check.Hint == "" {
 		t.Errorf("the endpoint of a link is away: %+v", check)
 	}
 	if err := authority.core.AcceptLink("partner"); err != nil {
