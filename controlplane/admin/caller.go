@@ -72,7 +72,7 @@ func (c *Config) admit(ctx context.Context, method string) (context.Context, err
 		c.Logger.Warn("admin request denied", "method", method, "user", caller.Name, "err", err)
 		denied := status.Errorf(codes.PermissionDenied, "this command requires the Isthmus admin permission: %v", err)
 		return nil, hint.Wrapf(hint.Code(denied, "not_allowed"),
-			"use an isthmus CLI as new as the control plane, and have your user bound to Role isthmus-admin in namespace %s", mesh.SystemNamespace)
+			"use an isthmus CLI at least as new as the control plane, and ask an administrator to bind your user to Role isthmus-admin in namespace %s", mesh.SystemNamespace)
 	}
 	c.Logger.Info("admin request", "method", method, "user", caller.Name, "credential", caller.Credential)
 	return audit.WithUser(ctx, caller), nil

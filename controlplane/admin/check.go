@@ -76,7 +76,7 @@ func (s *meshServer) checkRegistry(ctx context.Context) (check *admin.Check, pro
 
 func checkState(snapshot *world.Snapshot) *admin.Check {
 	if !snapshot.Ready {
-		return &admin.Check{Id: "state", Status: checkFail, Message: "the state is not loaded yet, so proxies get no configuration", Hint: "wait a moment; if this persists, check the control plane's log"}
+		return &admin.Check{Id: "state", Status: checkFail, Message: "the control plane has not loaded its state yet, so proxies get no configuration", Hint: "wait a moment; if this persists, check the control plane's log"}
 	}
 	broken := 0
 	for _, findings := range snapshot.Findings.All() {
@@ -136,7 +136,7 @@ func checkServices(snapshot *world.Snapshot, now time.Time) *admin.Check {
 		}
 	}
 	if len(silent) == 0 {
-		return &admin.Check{Id: "services", Status: checkOK, Message: "every service with endpoints has a ready one"}
+		return &admin.Check{Id: "services", Status: checkOK, Message: "every service with endpoints has at least one ready endpoint"}
 	}
 	return &admin.Check{Id: "services", Status: checkWarn, Message: "no ready endpoint in any cluster for " + several.Of(silent, mostUnanswered),
 		Hint: "'isthmus events' shows when this began, and 'isthmus service list' shows where the endpoints are"}

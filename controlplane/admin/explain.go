@@ -30,7 +30,7 @@ func (s *meshServer) Explain(ctx context.Context, request *admin.ExplainRequest)
 	case m.then == nil:
 		_, after, err = s.changed(ctx, request.GetChanges(), request.GetNamespace())
 	case len(request.GetChanges()) > 0:
-		err = hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "hypothetical changes cannot be applied to a past time"), explain.CodeGrammar), "omit either the time or the changes")
+		err = hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "hypothetical changes cannot be applied to a past time"), explain.CodeGrammar), "omit either the past time or the hypothetical changes")
 	default:
 		after = explain.Mesh{Snapshot: m.snapshot, Plan: s.config.Plan().Step(m.snapshot)}
 	}

@@ -145,7 +145,7 @@ func (s *objects) plan(expect map[string]int64, read []config.Object, have map[m
 		response.Outcomes = append(response.Outcomes, outcome)
 	}
 	if met < len(expect) {
-		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "an expected version was given for an object that is not in the input"), "usage")
+		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "the request specifies a resource version for an object that is not in the input"), "usage")
 	}
 	return changes, nil
 }
@@ -244,7 +244,7 @@ func (s *objects) remembered(request *admin.GetRequest, query config.Query) (*ad
 
 func unremembered(kind string) error {
 	err := status.Errorf(codes.FailedPrecondition, "past versions of kind %s are not stored", kind)
-	return hint.Wrap(hint.Code(err, "no_past"), "list the services at that time with isthmus service list --at, or the objects that changed since with isthmus diff")
+	return hint.Wrap(hint.Code(err, "no_past"), "list the services at that time with isthmus service list --at, or use isthmus diff to list the objects that have changed since then")
 }
 
 // Watch sends the present objects and SYNCED, then every change.

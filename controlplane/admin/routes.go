@@ -95,7 +95,7 @@ func (a *acceptances) by(c mesh.ClusterName, service mesh.ServiceName, object st
 		}
 	}
 	if answer.More {
-		return verdict{string(c), false, "the cluster ignores more rules than it can report; run isthmus analyze in that cluster"}
+		return verdict{string(c), false, "the cluster ignores too many exported routing resources to report them all; run isthmus analyze in that cluster"}
 	}
 	return verdict{string(c), true, ""}
 }

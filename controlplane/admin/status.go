@@ -96,7 +96,7 @@ func conflicting(snapshot *world.Snapshot, name mesh.ServiceName) condition {
 	for _, c := range imported.Conflicts {
 		if c.Cluster == snapshot.Trust.Self || imported.Owner == snapshot.Trust.Self {
 			out.Status, out.Reason = "True", "PortConflict"
-			out.Message = fmt.Sprintf("port %d is %s in cluster %s but %s in cluster %s, which takes precedence", c.Port, c.Protocol, c.Cluster, c.OwnerProtocol, imported.Owner)
+			out.Message = fmt.Sprintf("port %d is %s in cluster %s but %s in cluster %s, whose protocol takes precedence", c.Port, c.Protocol, c.Cluster, c.OwnerProtocol, imported.Owner)
 			return out
 		}
 	}

@@ -67,7 +67,7 @@ func (s *meshServer) GetTrace(ctx context.Context, r *admin.GetTraceRequest) (*a
 	whole := s.config.Traces.Get(ctx, id)
 	if len(whole.Spans) == 0 {
 		err := hint.Code(status.Errorf(codes.NotFound, "trace %s not found", id), "not_found")
-		return nil, hint.Wrap(err, "by default 1% of requests are traced, unless the client sends a sampled traceparent; spans take a few seconds to arrive, and the oldest traces are dropped")
+		return nil, hint.Wrap(err, "by default, only 1% of requests are traced, plus those with a sampled traceparent header; spans take a few seconds to arrive, and the oldest traces are dropped")
 	}
 	out := &admin.GetTraceResponse{Hidden: uint32(whole.Hidden)}
 	for i := range whole.Spans {

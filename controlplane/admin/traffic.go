@@ -310,7 +310,7 @@ func checkTraffic(proxies []*admin.Proxy, now, heard time.Time) *admin.Check {
 		check.Hint = "check a proxy's log; proxies older than this control plane may not report metrics"
 	case age > stat.Slack(0):
 		check.Status, check.Message = checkWarn, fmt.Sprintf("no proxy has reported metrics for %.0f s", age.Seconds())
-		check.Hint = "proxies keep counting and report when they can; check a proxy's log"
+		check.Hint = "proxies still collect metrics and send them once reporting works again; check a proxy's log"
 	}
 	return check
 }

@@ -94,7 +94,7 @@ func checkedWorkload(request *admin.RegisterWorkloadRequest) (*admin.RegisterWor
 	case !mesh.IsSubdomain(w.ServiceAccount):
 		return nil, invalid("service account %q is not a DNS-1123 name", w.ServiceAccount)
 	case gateway && w.Service != "":
-		return nil, invalid("a gateway cannot be an instance of a service")
+		return nil, invalid("a gateway cannot be registered as an endpoint of a service")
 	case w.Service == "" && w.Export:
 		return nil, invalid("exporting requires a service name")
 	case w.Service != "" && w.Labels[labelApp] != "" && w.Labels[labelApp] != w.Service:
@@ -205,7 +205,7 @@ func fits(service *mesh.Service, w *admin.RegisterWorkloadRequest) error {
 	for _, p := range w.GetPorts() {
 		at := slices.IndexFunc(service.Ports, func(have mesh.Port) bool { return leadsTo(have, p) })
 		if at < 0 {
-			return refuse("use one of its ports, or change the service with isthmus apply", "service %s already exists and targets %s, not port %d",
+			return refuse("use one of the service's target ports, or change the service with isthmus apply", "service %s already exists and targets %s, not port %d",
 				service.Name, portsText(service.Ports), p.GetNumber())
 		}
 		if have := service.Ports[at].Protocol; p.GetProtocol() != "" && mesh.Protocol(p.GetProtocol()) != have {

@@ -150,7 +150,7 @@ func TestFindings(t *testing.T) {
 		{"tcp rules for a service that speaks HTTP", object("VirtualService", "shop", "a", "{hosts: [reviews], tcp: [{route: [{destination: {host: ratings}}]}]}"),
 			[]string{"warning ISM0207 VirtualService shop/a spec.tcp[0]"}, "no port of reviews.shop.svc.cluster.local is TCP"},
 		{"a request sent to a port of another protocol", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: ledger}}]}]}"),
-			[]string{"warning ISM0207 VirtualService shop/a spec.http[0].route[0]"}, "another protocol"},
+			[]string{"warning ISM0207 VirtualService shop/a spec.http[0].route[0]"}, "different protocol"},
 		{"a rule after one that takes all", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{route: [{destination: {host: reviews}}]}, {match: [{uri: {prefix: /x}}], route: [{destination: {host: reviews}}]}]}"),
 			[]string{"warning ISM0208 VirtualService shop/a spec.http[1]"}, "spec.http[0]"},
 		{"a rule for another port is reached", object("VirtualService", "shop", "a", "{hosts: [reviews], http: [{match: [{port: 8080}], route: [{destination: {host: reviews}}]}, {route: [{destination: {host: reviews}}]}]}"), nil, ""},

@@ -166,11 +166,11 @@ func checkState(damaged []string, unwritten error) *adminpb.Check {
 	check := checkDisk("the state Secrets in namespace "+mesh.SystemNamespace+" are intact", nil)
 	switch {
 	case len(damaged) > 0:
-		check.Status, check.Message = "fail", "state Secrets that the next leader needs were deleted or edited: "+several.Of(damaged, 3)
+		check.Status, check.Message = "fail", "Secrets that hold the state for the next control plane leader were deleted or edited: "+several.Of(damaged, 3)
 		check.Hint = "restore them in namespace " + mesh.SystemNamespace + " from a backup before this control plane stops"
 	case unwritten != nil:
-		check.Status, check.Message = "warn", "the next leader may start with outdated state: "+unwritten.Error()
-		check.Hint = "nothing is lost while the other clusters are reachable; check the API server and the namespace's quota, or reduce the other clusters' exports"
+		check.Status, check.Message = "warn", "the next control plane leader may start with outdated state: "+unwritten.Error()
+		check.Hint = "nothing is lost while the other clusters are reachable; check the API server and the resource quota of the control plane's namespace, or export fewer services from the other clusters"
 	}
 	return check
 }
@@ -186,7 +186,7 @@ func (h handing) Commit(ctx context.Context, changes ...config.Change) ([]int64,
 	}
 	if handed, err := adminrpc.HandOver(ctx, writes...); err != nil || !handed {
 		if err == nil {
-			err = hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "on Kubernetes the control plane does not write objects"), "read_only"), "use kubectl, or select the cluster with --context")
+			err = hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "on Kubernetes, objects cannot be changed through the control plane"), "read_only"), "use kubectl, or select the cluster with --context")
 		}
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func (o *operator) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRequ
 		// Its copy opens with the old passphrase, and with the next root's key it would be of use.
 		made, _, err := o.peers.RenewRecovery(ctx, "")
 		if err != nil {
-			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the recovery file, and creating a new file failed: %v; run isthmus trust authority recovery", r.GetCluster(), err))
+			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the recovery file, and creating a new recovery file failed: %v; run isthmus trust authority recovery", r.GetCluster(), err))
 		} else {
 			out.RecoveryPassphrase = made.Passphrase
 			out.Warnings = append(out.Warnings, fmt.Sprintf("%s holds a copy of the old recovery file, which gives the root CA key to anyone with its passphrase; if the passphrase may be compromised, run isthmus trust rotate --force --deadline 5m", r.GetCluster()))
@@ -61,7 +61,7 @@ func (o *operator) BlockCluster(ctx context.Context, r *adminpb.BlockClusterRequ
 	out := &adminpb.BlockClusterResponse{Blocked: true}
 	if d := o.membership.Roster().Current(); d != nil && d.Authority().Name == name {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is the authority cluster: while it is blocked, this cluster cannot leave the federation or renew its intermediate CA, which expires at %s; "+
-			"the authority's changes still apply here and arrive through the other members", name, o.membership.Issuer().Certificate.NotAfter.UTC().Format(time.RFC3339)))
+			"this cluster still receives the authority cluster's changes through the other members, and applies them", name, o.membership.Issuer().Certificate.NotAfter.UTC().Format(time.RFC3339)))
 	}
 	out.TrustedBy = settled(ctx, r.GetWaitMs(), o.outdated)
 	return out, nil

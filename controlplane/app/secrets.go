@@ -39,7 +39,7 @@ func (cp *controlPlane) openSecrets() (*secrets, error) {
 func (c *secrets) load(ctx context.Context) error {
 	all, err := c.store.Load()
 	if err != nil {
-		c.log.Error("cannot read gateway TLS secrets, so their hosts are not served", "err", err)
+		c.log.Error("cannot read gateway TLS secrets, so the hosts that use them are not served", "err", err)
 	}
 	updates := make([]mesh.Update, 0, len(all))
 	for _, one := range all {

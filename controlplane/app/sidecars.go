@@ -50,7 +50,7 @@ func bareOf(m inject.Missing) *adminpb.Check {
 		if fix != "" {
 			fix += "; "
 		}
-		fix += "recreate these pods manually, because no controller will: " + several.Of(m.Alone, mostBare)
+		fix += "recreate these pods manually, because no controller manages them: " + several.Of(m.Alone, mostBare)
 	}
 	return &adminpb.Check{Id: "sidecars", Status: "warn", Message: "pods selected for injection are running without a sidecar: " + several.Of(m.Pods, mostBare), Hint: fix}
 }

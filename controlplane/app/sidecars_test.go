@@ -17,7 +17,7 @@ func TestBare(t *testing.T) {
 	if want := "pods selected for injection are running without a sidecar: pay/a, shop/b, shop/c and 2 more"; c.GetStatus() != "warn" || c.GetMessage() != want {
 		t.Errorf("%s %q, want %q", c.GetStatus(), c.GetMessage(), want)
 	}
-	if want := "kubectl one && kubectl two; recreate these pods manually, because no controller will: shop/tools"; c.GetHint() != want {
+	if want := "kubectl one && kubectl two; recreate these pods manually, because no controller manages them: shop/tools"; c.GetHint() != want {
 		t.Errorf("hint %q, want %q", c.GetHint(), want)
 	}
 }

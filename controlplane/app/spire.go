@@ -117,7 +117,7 @@ func (cp *controlPlane) checkSpire() []*adminpb.Check {
 	case len(h.Lingering) > 0:
 		check.Status = "warn"
 		check.Message = fmt.Sprintf("the SPIRE server at %s still publishes roots that the federation does not trust: %s", h.Socket, strings.Join(h.Lingering, ", "))
-		check.Hint = "the mesh is not affected, but SPIRE's own workloads trust these roots until they expire; to remove them, restart SPIRE with an empty data_dir"
+		check.Hint = "the mesh is not affected, but SPIRE's own workloads trust these roots until they expire; to remove the roots, restart SPIRE with an empty data_dir"
 	}
 	return []*adminpb.Check{check}
 }

@@ -115,7 +115,7 @@ func (w *workloads) note(ctx context.Context, own prometheus.Gatherer) {
 		}
 		refused := w.telemetry.Note(time.Now(), families)
 		if refused > 0 && before == 0 {
-			w.log.Warn("the control plane's own metrics exceed the series limit; scrape /metrics for the rest", "series", refused)
+			w.log.Warn("the control plane's own metrics exceed the series limit; scrape /metrics to get all of them", "series", refused)
 		}
 		before = refused
 		select {
@@ -198,10 +198,10 @@ func checkStore(gaps telemetry.Gaps, lost uint64) *adminpb.Check {
 			check.Hint = cmp.Or(check.Hint, hint)
 		}
 	}
-	say(lost > 0, "the control plane was down or slow for longer than proxies can buffer; new metrics are accurate", "proxies have dropped %d metric samples since the control plane started", lost)
-	say(gaps.Refused > 0, "totals are too low; check the control plane's log", "%d metrics reports were rejected", gaps.Refused)
-	say(gaps.Unnamed > 0, "totals are correct; 'isthmus stat cluster' shows which cluster has too many clients", "%d metrics reports were stored without names, because a cluster has too many series", gaps.Unnamed)
-	say(gaps.Kept > 0, "for longer retention, scrape /federate with Prometheus (docs/reference/metrics.md)", "the store holds only the last %s instead of an hour", gaps.Kept.Round(time.Minute))
+	say(lost > 0, "the proxies' metrics buffers filled up while the control plane was down or slow; new metrics are accurate", "proxies have dropped %d metric samples since the control plane started", lost)
+	say(gaps.Refused > 0, "the metrics show less traffic than there was; check the control plane's log", "%d metrics reports were rejected", gaps.Refused)
+	say(gaps.Unnamed > 0, "totals are correct; 'isthmus stat cluster' shows which cluster has too many clients", "%d metrics reports were stored without workload and service labels, because a cluster has too many series", gaps.Unnamed)
+	say(gaps.Kept > 0, "for longer retention, scrape /federate with Prometheus (docs/reference/metrics.md)", "the metrics store holds only the last %s instead of an hour", gaps.Kept.Round(time.Minute))
 	if len(wrong) > 0 {
 		check.Status, check.Message = "warn", strings.Join(wrong, "; ")
 	}
@@ -219,7 +219,7 @@ func checkLogs(missing intake.Unwritten, now time.Time) *adminpb.Check {
 	}
 	if ago := now.Sub(missing.At); missing.Calls > 0 && ago < logsLate {
 		check.Status, check.Message = "warn", fmt.Sprintf("%d access log entries were dropped, most recently %s ago by %s: %s", missing.Calls, ago.Round(time.Second), missing.Workload, missing.Why)
-		check.Hint = "free space at the log's destination, or set another file in MeshSettings; traffic is not affected"
+		check.Hint = "free some disk space for the access log, or set another log file in MeshSettings; traffic is not affected"
 	}
 	return check
 }

@@ -18,8 +18,8 @@ func TestCheckStore(t *testing.T) {
 	}{
 		{telemetry.Gaps{}, 0, "ok", "for an hour", ""},
 		{telemetry.Gaps{Kept: 40 * time.Minute}, 0, "warn", "only the last 40m0s", "Prometheus"},
-		{telemetry.Gaps{Unnamed: 3}, 7, "warn", "dropped 7 metric samples since the control plane started; 3 metrics reports were stored without names", "down or slow"},
-		{telemetry.Gaps{Refused: 2}, 0, "warn", "2 metrics reports were rejected", "too low"},
+		{telemetry.Gaps{Unnamed: 3}, 7, "warn", "dropped 7 metric samples since the control plane started; 3 metrics reports were stored without workload and service labels", "down or slow"},
+		{telemetry.Gaps{Refused: 2}, 0, "warn", "2 metrics reports were rejected", "less traffic than there was"},
 	} {
 		got := checkStore(test.gaps, test.lost)
 		if got.Status != test.status || !strings.Contains(got.Message, test.says) || !strings.Contains(got.Hint, test.remedyMention) {

@@ -41,7 +41,7 @@ func checkCollector(s *otlp.Sender) []*adminpb.Check {
 		check.Message += fmt.Sprintf(", %d dropped", now.Lost)
 	}
 	if now.Err != nil {
-		check.Status, check.Message = "warn", fmt.Sprintf("%s does not accept all traces and logs, %d dropped: %v", now.Endpoint, now.Lost, now.Err)
+		check.Status, check.Message = "warn", fmt.Sprintf("%s did not accept some traces and logs, %d dropped: %v", now.Endpoint, now.Lost, now.Err)
 		check.Hint = "check the collector, its certificate and --otlp-endpoint; traffic is not affected, and 'isthmus trace list' still shows the traces"
 	}
 	return []*adminpb.Check{check}

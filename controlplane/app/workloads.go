@@ -314,7 +314,7 @@ func (w *workloads) checkLedger() *adminpb.Check {
 	case aside != "":
 		check.Status = "warn"
 		check.Message = fmt.Sprintf("the record of issued certificates was corrupt and was moved to %s; unrecorded certificates may be in use until %s", aside, until.UTC().Format(time.RFC3339))
-		check.Hint = "check the disk; no other action is needed, because proxies renew their certificates by then"
+		check.Hint = "check the disk; no other action is needed, because proxies renew the unrecorded certificates before they expire"
 	}
 	return check
 }

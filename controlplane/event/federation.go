@@ -257,7 +257,7 @@ func (f *Facts) ending() []certificate {
 		all = append(all, certificate{"intermediate", f.IntermediateEnds, 30 * day, "automatic renewal is overdue, run isthmus check"})
 	}
 	for name, c := range f.Snapshot.Credentials.All() {
-		all = append(all, certificate{"secret " + name.String(), c.NotAfter, 7 * day, "replace it under the same name with isthmus secret create tls"})
+		all = append(all, certificate{"secret " + name.String(), c.NotAfter, 7 * day, "replace the secret under the same name with isthmus secret create tls"})
 	}
 	return slices.DeleteFunc(all, func(c certificate) bool { return c.ends.Sub(f.Now) >= c.soon })
 }

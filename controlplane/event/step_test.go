@@ -184,7 +184,7 @@ var happenings = []happening{
 	{"time passes until a root ends within a year", func(f *Facts, _ world.Folded) { f.Now = noon.Add(36 * day) },
 		"Warning CertificateEnds Certificate root aa00000000000000 (east): expires at 2027-02-05T12:00:00Z; run isthmus trust rotate on the authority cluster", ""},
 	{"a gateway's certificate is to end soon", updates(mesh.SetCredential{Name: mesh.CredentialName{Namespace: "web", Name: "shop"}, Credential: &mesh.Credential{NotAfter: noon.Add(day)}}),
-		"Warning CertificateEnds Certificate secret web/shop (east): expires at 2026-01-02T12:00:00Z; replace it under the same name with isthmus secret create tls", ""},
+		"Warning CertificateEnds Certificate secret web/shop (east): expires at 2026-01-02T12:00:00Z; replace the secret under the same name with isthmus secret create tls", ""},
 	{"the authority does not renew this cluster's", func(f *Facts, _ world.Folded) { f.IntermediateEnds = noon.Add(29 * day) },
 		"Warning CertificateEnds Certificate intermediate (east): expires at 2026-01-30T12:00:00Z; automatic renewal is overdue, run isthmus check", ""},
 }

@@ -103,7 +103,7 @@ func (f fetcher) fetch(ctx context.Context, at string, timeout time.Duration) (k
 		}
 		body, next, problem := get(ctx, client, at)
 		if problem == unreachable && namespace != "" {
-			problem += "; if it has a sidecar, its port must accept plaintext (PERMISSIVE in portLevelMtls of a PeerAuthentication)"
+			problem += "; if the server has a sidecar, its port must accept plaintext (PERMISSIVE in portLevelMtls of a PeerAuthentication)"
 		}
 		if problem != "" {
 			return "", problem

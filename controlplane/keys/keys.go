@@ -124,7 +124,7 @@ func (k *Keeper) take(ctx context.Context, sources schedule, a answer) error {
 		k.config.Logger.Warn("cannot fetch the JWKS of a JWT issuer", "at", a.at, "err", a.problem)
 	} else if raw, err := json.Marshal(kept{a.at, a.keys}); err == nil {
 		if err := k.config.Dir.Write(file(a.at), raw); err != nil {
-			k.config.Logger.Warn("cannot store the JWKS of a JWT issuer for the next start", "at", a.at, "err", err)
+			k.config.Logger.Warn("cannot store the JWKS of a JWT issuer for use after a control plane restart", "at", a.at, "err", err)
 		}
 	}
 	return k.config.Send(ctx, mesh.SetKeys{At: a.at, Keys: &told})

@@ -13,7 +13,7 @@ import (
 )
 
 // overShare is the problem reported for an address that is not fetched because the table is full.
-var overShare = fmt.Sprintf("the cluster has more than %d JWKS URLs, and this namespace has used its share", MostSources)
+var overShare = fmt.Sprintf("the cluster has more than %d JWKS URLs, and this namespace has used up its share of that limit", MostSources)
 
 // request is one issuer's address and fetch timeout.
 type request struct {

@@ -60,9 +60,9 @@ var families = []family{
 	{"isthmus_federation_clock_offset_seconds", "Estimated offset of the member's clock from this cluster's, including network delay. Negative if the member is behind.", member, gauge,
 		each(func(m *Member, emit emit) { long(m.Ahead, emit, string(m.Name)) })},
 
-	{"isthmus_cluster_told_timestamp_seconds", "Time when the cluster's last health summary arrived, by the receiver's clock. The other isthmus_cluster metrics come from that summary and disappear after 90 s.",
+	{"isthmus_cluster_told_timestamp_seconds", "Time when this control plane last received the cluster's health summary, by its own clock. The other isthmus_cluster metrics come from that summary and disappear 90 s after it arrived.",
 		[]string{"cluster"}, gauge, pulses(func(p *observe.Pulse, emit emit, c string) { at(p.At, emit, c) })},
-	{"isthmus_cluster_services", "Services in the cluster by state: healthy (well), over 5% errors (failing), or without a ready endpoint (unanswered).",
+	{"isthmus_cluster_services", "Services in the cluster by state. The state label is well for a healthy service, failing for one with over 5% errors, and unanswered for one without a ready endpoint.",
 		[]string{"cluster", "state"}, gauge, recent(func(p *observe.Pulse, emit emit, c string) {
 			if s := p.Services; s != nil {
 				emit(float64(s.Well), c, "well")
@@ -70,7 +70,7 @@ var families = []family{
 				emit(float64(s.Unanswered), c, "unanswered")
 			}
 		})},
-	{"isthmus_cluster_proxies", "Connected proxies in the cluster that have acknowledged their configuration (synced) or have not yet (behind).",
+	{"isthmus_cluster_proxies", "Connected proxies in the cluster. The state label is synced if the proxy has acknowledged its configuration, otherwise behind.",
 		[]string{"cluster", "state"}, gauge, recent(func(p *observe.Pulse, emit emit, c string) {
 			if x := p.Proxies; x != nil {
 				emit(float64(x.Synced), c, "synced")
@@ -97,7 +97,7 @@ var families = []family{
 				emit(float64(f.Warnings), c, string(mesh.LevelWarning))
 			}
 		})},
-	{"isthmus_cluster_expiry_timestamp_seconds", "Earliest expiry time of the cluster's proxy certificates (certificate), its intermediate CA (intermediate) and the root CAs.",
+	{"isthmus_cluster_expiry_timestamp_seconds", "Earliest expiry time of the cluster's proxy certificates (of=certificate), of its intermediate CA (of=intermediate) and of the root CAs.",
 		[]string{"cluster", "of"}, gauge, recent(func(p *observe.Pulse, emit emit, c string) {
 			at(p.CertificateEnds, emit, c, "certificate")
 			at(p.IntermediateEnds, emit, c, "intermediate")
@@ -119,14 +119,14 @@ var families = []family{
 			at(f.Document.Rotation.Started, emit)
 		}
 	}},
-	{"isthmus_trust_proxies", "Proxies with a certificate, by progress in adopting the current root CAs: done (drained), updating or draining old handshakes (behind), rejected the update (nacked), or disconnected (away).",
+	{"isthmus_trust_proxies", "Proxies with a certificate, by progress in adopting the current root CAs. The label is drained (finished), behind (still updating, or waiting for earlier TLS handshakes to end), nacked (rejected the update) or away (disconnected).",
 		[]string{"state"}, gauge, followed},
 
 	{"isthmus_telemetry_series", "Traffic metric series in the store.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.Series)) }},
 	{"isthmus_telemetry_bytes", "Memory used by traffic metrics, in bytes. Above 64 MiB the oldest samples are dropped.", nil, gauge, func(f *Facts, emit emit) {
 		emit(float64(f.Bytes))
 	}},
-	{"isthmus_telemetry_lost_total", "Requests and connections that proxies dropped from their metrics buffers while they could not report.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Lost)) }},
+	{"isthmus_telemetry_lost_total", "Requests and connections that proxies dropped from their metrics buffers while they could not report to the control plane.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Lost)) }},
 	{"isthmus_traces", "Traces in the store.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.Traces)) }},
 	{"isthmus_trace_bytes", "Memory used by traces, in bytes. The limit is 16 MiB.", nil, gauge, func(f *Facts, emit emit) { emit(float64(f.TraceBytes)) }},
 	{"isthmus_otlp_sent_total", "Spans and log records accepted by the collector at --otlp-endpoint.", nil, counter, func(f *Facts, emit emit) { emit(float64(f.Exported)) }},
@@ -134,7 +134,7 @@ var families = []family{
 	{"isthmus_telemetry_told_timestamp_seconds", "Time when the member's last metrics summary arrived.", member, gauge, each(func(m *Member, emit emit) {
 		at(m.Told, emit, string(m.Name))
 	})},
-	{"isthmus_telemetry_omitted_services", "Services omitted from the member's last metrics summary because of its size limit.", member, gauge, each(func(m *Member, emit emit) {
+	{"isthmus_telemetry_omitted_services", "Services omitted from the member's last metrics summary because the summary reached its size limit.", member, gauge, each(func(m *Member, emit emit) {
 		if !m.Told.IsZero() {
 			emit(float64(m.Rest), string(m.Name))
 		}

@@ -149,7 +149,7 @@ func (h *History) At(at time.Time) (*Moment, error) {
 	if i < 0 {
 		err := hint.Code(fmt.Errorf("no history is available for %s", at.UTC().Format(time.RFC3339)), CodeForgotten)
 		if len(h.moments) == 0 {
-			return nil, hint.Wrap(err, "the control plane has just started; omit the time")
+			return nil, hint.Wrap(err, "the control plane has just started; omit the time to get the current state")
 		}
 		return nil, hint.Wrapf(err, "use %s or later; history covers one hour and is lost when the control plane restarts", h.moments[0].At.UTC().Format(time.RFC3339))
 	}

@@ -51,7 +51,7 @@ func (l leaves) add(e Leaf, now time.Time) (leaves, error) {
 		of = slices.Delete(of, oldest, oldest+1)
 	}
 	if l.size+len(of) >= maxLeaves {
-		return before, fmt.Errorf("the limit of %d unexpired certificates is reached; no more are issued until one expires", maxLeaves)
+		return before, fmt.Errorf("the limit of %d unexpired certificates is reached; no new certificate is issued until an existing one expires", maxLeaves)
 	}
 	at, _ := slices.BinarySearchFunc(of, e, func(a, b Leaf) int { return a.NotAfter.Compare(b.NotAfter) })
 	of = slices.Insert(of, at, e)

@@ -157,7 +157,7 @@ func (u *uptake) look(now time.Time, ready bool, handshake time.Duration, holder
 // judge counts a proxy that is connected, and says why it is behind, if it is.
 func (u *uptake) judge(out *rotation.Proxies, l *rotation.Laggard, h *holder) {
 	if h.secrets == nil {
-		l.Reason, l.Message = rotation.NotAcked, "the proxy has not reported which root CAs its Envoy trusts; older proxy versions never do"
+		l.Reason, l.Message = rotation.NotAcked, "the proxy has not reported which root CAs its Envoy trusts; older proxy versions do not report this"
 		return
 	}
 	acked := slices.ContainsFunc(u.anchors, func(a made) bool { return a.pem == h.secrets.Anchors && a.roots == u.goal.roots })
@@ -172,7 +172,7 @@ func (u *uptake) judge(out *rotation.Proxies, l *rotation.Laggard, h *holder) {
 	switch {
 	case h.secrets.Refused != "":
 		out.Nacked++
-		l.Reason, l.Message = rotation.Nack, "Envoy rejected the root CAs or its certificate: "+h.secrets.Refused
+		l.Reason, l.Message = rotation.Nack, "Envoy rejected the root CAs or its own certificate: "+h.secrets.Refused
 	case !acked:
 		l.Reason, l.Message = rotation.NotAcked, "Envoy has not acknowledged the root CAs"
 	case !reissued:

@@ -26,7 +26,7 @@ func (b *behind) run(ctx context.Context, pause time.Duration, log *slog.Logger,
 	try := func(ctx context.Context) {
 		err := write(ctx)
 		if err != nil && b.Failure() == nil {
-			log.Warn("cannot persist all state for the next leader", "err", err)
+			log.Warn("cannot persist all state for the next control plane leader", "err", err)
 		}
 		b.failure.Store(&err)
 	}

@@ -69,8 +69,8 @@ var (
 		{traffic.MetricClosed, "counter", "TCP connections closed."},
 		{traffic.MetricSent, "counter", "Bytes sent to clients over TCP connections, counted when the connection closes."},
 		{traffic.MetricReceived, "counter", "Bytes received from clients over TCP connections, counted when the connection closes."},
-		{metricUnnamed, "counter", "Reports counted without workload and service labels because a cluster exceeded its series limit."},
-		{metricRefused, "counter", "Reports dropped because they were invalid or the store was full."},
+		{metricUnnamed, "counter", "Metrics reports from proxies that were stored without workload and service labels because a cluster exceeded its series limit."},
+		{metricRefused, "counter", "Metrics reports from proxies that were dropped because they were invalid or the store was full."},
 	}
 	metrics = []metric{
 		{traffic.MetricRequests, ofRequests, 1, colBuckets, []part{{last: colBeyond}}},

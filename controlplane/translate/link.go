@@ -84,9 +84,9 @@ func Resolve(h *Host, p mesh.Port, t *rule.Target, rules rule.Effective, find Lo
 	}
 	r.Cluster = ClusterName(q.Number, t.Subset, to.Name)
 	if to.Dynamic() && to.Name != h.Name && p.Protocol.IsHTTP() {
-		r.lacks(MissingName, "%s is a pattern, and requests for another host do not say which of its hosts they are for", to.Name)
+		r.lacks(MissingName, "destination %s is a wildcard host, so a request for a different host cannot be routed to it", to.Name)
 	} else if q.Protocol.IsHTTP() != p.Protocol.IsHTTP() {
-		r.lacks(MissingProtocol, "port %d of service %s speaks another protocol", port, to.Name)
+		r.lacks(MissingProtocol, "port %d of service %s uses a different protocol than the route", port, to.Name)
 	} else if _, ok := of.Subset(t.Subset); !ok {
 		r.lacks(MissingSubset, "service %s has no subset %q", to.Name, t.Subset)
 	} else {

@@ -145,7 +145,7 @@ func linkRule(r *rule.HTTP, p mesh.Port, caller rule.Caller, to []Resolved, out 
 	switch {
 	case r.Reply != nil:
 	case len(to) == 0:
-		problem = "the rule names no destination"
+		problem = "the route has no destination"
 	case !slices.ContainsFunc(to, func(t Resolved) bool { return t.Problem == "" }):
 		problem = to[0].Problem // else Envoy would answer, and not say why
 	}

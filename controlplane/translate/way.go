@@ -141,7 +141,7 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	for _, scope := range s.Hosts {
 		at := taken{port, scope.Host}
 		if other, is := a.taken[at]; is && other != s.Origin {
-			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is served by %s", scope.Host, s.Port, where(other, s.Origin)), scope.Host})
+			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is already served by %s", scope.Host, s.Port, where(other, s.Origin)), scope.Host})
 			continue
 		}
 		if holder := a.routedByWildcard(p, front.Listen, scope.Host); holder != nil {

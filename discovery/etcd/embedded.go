@@ -264,8 +264,8 @@ func damaged(dir string, err error) error {
 		return fmt.Errorf("start etcd on %s: %w", dir, err)
 	}
 	err = hint.Code(fmt.Errorf("etcd directory %s is damaged: %w", dir, err), "etcd_damaged")
-	return hint.Wrapf(err, "restore the directory from a backup, or start empty: mv %s %s.damaged, start the control plane, and apply your configuration again; "+
-		"running workloads must register again, but the cluster's identity and membership are stored elsewhere", dir, dir)
+	return hint.Wrapf(err, "restore the directory from a backup, or start with an empty etcd: run mv %s %s.damaged, start the control plane, and apply your configuration again; "+
+		"with an empty etcd, running workloads must register again, but the cluster keeps its identity and membership", dir, dir)
 }
 
 func orDefault(d, otherwise time.Duration) time.Duration {

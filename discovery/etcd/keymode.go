@@ -14,7 +14,7 @@ import (
 func (c ExternalConfig) CheckKeyMode() error {
 	info, err := os.Stat(c.Key)
 	if err != nil {
-		return hint.Wrap(fmt.Errorf("check the etcd client key: %w", err), "the control plane needs --etcd-key at its next start")
+		return hint.Wrap(fmt.Errorf("check the etcd client key: %w", err), "the control plane needs the --etcd-key file the next time it starts")
 	}
 	if mode := info.Mode().Perm(); mode&0o027 != 0 {
 		return hint.Wrapf(fmt.Errorf("the etcd client key %s has mode %04o, so other users can access it", c.Key, mode),

@@ -257,7 +257,7 @@ func (s *Store) Commit(ctx context.Context, changes ...config.Change) ([]int64, 
 func plan(changes []config.Change) (compares []clientv3.Cmp, writes, reads []clientv3.Op, keys map[mesh.ObjectName]string, err error) {
 	if len(changes) > MaxTxnOps {
 		err := hint.Code(fmt.Errorf("%d objects in one transaction (limit %d)", len(changes), MaxTxnOps), "too_many_objects")
-		return nil, nil, nil, nil, hint.Wrap(err, "apply them in several files")
+		return nil, nil, nil, nil, hint.Wrap(err, "split the objects into several files and apply each file separately")
 	}
 	keys = map[mesh.ObjectName]string{}
 	bytes := 0
@@ -283,7 +283,7 @@ func plan(changes []config.Change) (compares []clientv3.Cmp, writes, reads []cli
 	}
 	if bytes > maxTxnBytes {
 		err := hint.Code(fmt.Errorf("%d objects with %d bytes in one transaction (limit %d bytes)", len(changes), bytes, maxTxnBytes), "too_large")
-		return nil, nil, nil, nil, hint.Wrap(err, "apply them in several files")
+		return nil, nil, nil, nil, hint.Wrap(err, "split the objects into several files and apply each file separately")
 	}
 	return compares, writes, reads, keys, nil
 }
@@ -357,11 +357,11 @@ func parseKey(key string) (mesh.ObjectName, bool) {
 func explain(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrNoSpace):
-		return hint.Wrap(hint.Code(err, "registry_full"), "the registry is at its quota; delete objects, then raise or defragment it (etcdctl defrag; etcdctl alarm disarm)")
+		return hint.Wrap(hint.Code(err, "registry_full"), "the registry is at its quota; delete objects, then raise the quota or defragment etcd (etcdctl defrag; etcdctl alarm disarm)")
 	case errors.Is(err, rpctypes.ErrTooManyOps):
 		return hint.Wrap(hint.Code(err, "too_many_objects"), "apply fewer objects at once, or raise --max-txn-ops of the etcd server")
 	case errors.Is(err, rpctypes.ErrRequestTooLarge):
-		return hint.Wrap(hint.Code(err, "too_large"), "apply the objects in several files")
+		return hint.Wrap(hint.Code(err, "too_large"), "split the objects into several files and apply each file separately")
 	case errors.Is(err, context.DeadlineExceeded):
 		return hint.Wrap(hint.Code(err, "registry_timeout"), "the registry does not respond; check the control plane's log and the disk of its data directory")
 	}

@@ -176,7 +176,7 @@ func (l *lastValid) run(ctx context.Context) {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), validFlush)
 		defer cancel()
 		if err := l.flush(last); err != nil {
-			l.log.Warn("the next leader may start with older valid versions of objects", "err", err)
+			l.log.Warn("the stored last valid versions of objects may be outdated when the next leader starts", "err", err)
 		}
 	}()
 	for failing := false; ; {
@@ -231,7 +231,7 @@ func (l *lastValid) write(shard int, versions []validVersion) error {
 	}
 	kept := fitting(versions, maxValidShard)
 	if len(kept) < len(versions) {
-		l.log.Warn("too much configuration: some last valid versions will not survive a restart", "namespace", versions[len(kept)].Namespace)
+		l.log.Warn("the configuration is too large to store: the last valid versions of some objects will be lost on restart", "namespace", versions[len(kept)].Namespace)
 	}
 	data, err := json.Marshal(validFile{Format: validFormat, Objects: kept})
 	if err != nil {

@@ -98,7 +98,7 @@ func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructure
 	if len(missing) == 0 {
 		return &admin.Check{Id: "rights", Status: "ok", Message: "you have the RBAC permissions to install Isthmus"}, nil
 	}
-	return &admin.Check{Id: "rights", Status: "fail", Message: "missing RBAC permissions: " + strings.Join(missing, ", "), Hint: "ask a cluster administrator to install it; 'isthmus install -o yaml' prints the manifests"}, nil
+	return &admin.Check{Id: "rights", Status: "fail", Message: "missing RBAC permissions: " + strings.Join(missing, ", "), Hint: "ask a cluster administrator to install Isthmus; 'isthmus install -o yaml' prints the manifests"}, nil
 }
 
 // hooksOf is what documents say of webhooks.
@@ -203,9 +203,9 @@ func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructur
 			waits = cmp.Or(waits, s.Namespace+"/"+s.Name)
 		}
 	}
-	if out.Message = "cannot tell whether LoadBalancer Services get addresses: the cluster has none"; waits != "" {
+	if out.Message = "cannot tell whether LoadBalancer Services get addresses: the cluster has no Service of that type"; waits != "" {
 		out.Status, out.Message = "warn", "LoadBalancer Service "+waits+" has no address; the cluster may have no load balancer controller"
-		out.Hint = "if so, install with --gateway-type nodeport"
+		out.Hint = "if the cluster has no load balancer controller, install with --gateway-type nodeport"
 	}
 	return out, nil
 }
@@ -239,5 +239,5 @@ func (c *Client) lookLevels(ctx context.Context, asked selectors) (*admin.Check,
 		return &admin.Check{Id: "pod-security", Status: "ok", Message: "Pod Security admission allows sidecars in all injected namespaces"}, nil
 	}
 	return &admin.Check{Id: "pod-security", Status: "warn", Message: "Pod Security admission forbids NET_ADMIN, so injected pods cannot start in: " + strings.Join(strict, ", "),
-		Hint: "label them pod-security.kubernetes.io/enforce=privileged, or isthmus.dev/inject=disabled"}, nil
+		Hint: "label these namespaces pod-security.kubernetes.io/enforce=privileged, or isthmus.dev/inject=disabled"}, nil
 }

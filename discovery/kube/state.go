@@ -245,7 +245,7 @@ func (s *State) present(ctx context.Context, path string) (head, error) {
 	if now := headOf(&secret.ObjectMeta); s.own(now) {
 		return now, nil
 	}
-	err = hint.Wrap(hint.Code(fmt.Errorf("%s: %w", path, ErrOvertaken), "state_changed"), "retry; this control plane restarts and reloads the state")
+	err = hint.Wrap(hint.Code(fmt.Errorf("%s: %w", path, ErrOvertaken), "state_changed"), "retry after this control plane has restarted; it restarts automatically to reload the state")
 	select {
 	case s.overtaken <- err:
 	default:

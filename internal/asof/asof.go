@@ -56,7 +56,7 @@ type then struct {
 func (t then) Invoke(ctx context.Context, method string, request, answer any, options ...grpc.CallOption) error {
 	dated, ok := t.date(request)
 	if !ok {
-		return hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this data has no history"), "no_past"), "omit the time")
+		return hint.Wrap(hint.Code(status.Error(codes.FailedPrecondition, "this data has no history"), "no_past"), "omit the time to get the current data")
 	}
 	return t.ClientConnInterface.Invoke(ctx, method, dated, answer, options...)
 }

@@ -33,7 +33,7 @@ func Check(where string, marker []byte) (outdated bool, err error) {
 	case format > Current:
 		err := fmt.Errorf("%s has data format %d, and this release supports up to %d", where, format, Current)
 		return false, hint.Wrap(hint.Code(err, "format_too_new"),
-			"run the newer release that wrote it, or restore a backup from before the upgrade; nothing was changed")
+			"run the newer release that wrote the data, or restore a backup from before the upgrade; nothing was changed")
 	default:
 		return format < Current, nil
 	}

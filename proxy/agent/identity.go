@@ -124,7 +124,7 @@ func (s *identities) obtain(ctx context.Context) error {
 	if s.cfg.Projected != "" {
 		known, err := s.projected(ctx)
 		if err != nil {
-			s.cfg.Log.Warn("cannot get a new identity, falling back to the stored one if present", "err", err)
+			s.cfg.Log.Warn("cannot get a new identity, falling back to the stored identity if there is one", "err", err)
 		}
 		if kept, bad := s.load(); bad == nil && (known == nil || s.serves(kept, known)) {
 			s.current.Store(kept)

@@ -86,7 +86,7 @@ func (a *Agent) listenKubelet() (net.Listener, error) {
 	}
 	l, err := net.Listen("tcp", a.cfg.Kubelet)
 	if err != nil {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for kubelet probes: %w", err), "port_in_use"), "the sidecar needs this port; change the container that uses it")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("listen for kubelet probes: %w", err), "port_in_use"), "the sidecar needs this port; move the container that listens on it to another port")
 	}
 	return connlimit.Listen(l, maxKubelets), nil
 }

@@ -131,7 +131,7 @@ func (p *publisher) persistSoon(passed time.Duration, state xds.State, judged bo
 func (p *publisher) persist(ctx context.Context) error {
 	write := func(state xds.State) {
 		if err := writeCache(p.agent.cfg.StateDir, state); err != nil {
-			p.agent.cfg.Log.Warn("cannot cache the configuration; a restart without the control plane would load an older one", "err", err)
+			p.agent.cfg.Log.Warn("cannot cache the configuration; if the proxy restarts while the control plane is unreachable, it loads an older configuration", "err", err)
 		}
 	}
 	for ctx.Err() == nil {

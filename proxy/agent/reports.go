@@ -100,7 +100,7 @@ func (r *reports) unwelcome(c connection) error {
 		return err
 	}
 	if m := r.known(); m.anchors != nil && !m.anchors.Admits(td) {
-		return fmt.Errorf("%s does not belong to a member or a linked trust domain, or its cluster is blocked", c.peer)
+		return fmt.Errorf("%s belongs to a blocked cluster, or to a trust domain that is neither a member nor linked", c.peer)
 	}
 	return nil
 }

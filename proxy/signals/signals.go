@@ -115,7 +115,7 @@ func (s *Signals) Families() []*dto.MetricFamily {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return []*dto.MetricFamily{
-		metrics.Counter("isthmus_agent_signals_lost_total", "Spans and log records dropped because the buffer was full while the control plane did not accept them.", float64(s.lost)),
+		metrics.Counter("isthmus_agent_signals_lost_total", "Spans and log records dropped because the control plane was not accepting them and the proxy's buffer was full.", float64(s.lost)),
 	}
 }
 

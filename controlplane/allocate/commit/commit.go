@@ -172,7 +172,7 @@ func (c *Committer) recover(ctx context.Context, err error) error {
 	if !errors.Is(err, mesh.ErrAllocatedChanged) {
 		if !c.failed {
 			c.failed = true
-			c.config.Logger.Error("cannot persist virtual IPs and slots; new services and pods get none until this succeeds", "err", err)
+			c.config.Logger.Error("cannot persist virtual IPs and slots; until a write succeeds, new services get no virtual IP and new pods get no slot", "err", err)
 		}
 		select {
 		case <-time.After(c.config.Retry):
@@ -186,7 +186,7 @@ func (c *Committer) recover(ctx context.Context, err error) error {
 func (c *Committer) recovered() {
 	if c.failed {
 		c.failed = false
-		c.config.Logger.Info("persisting virtual IPs and slots works again")
+		c.config.Logger.Info("virtual IPs and slots are being persisted again")
 	}
 }
 

@@ -84,7 +84,7 @@ func (l *limiter) recount(now time.Time) error {
 	limited, surplus := l.shares.update(now, open)
 	for _, source := range limited {
 		if !slices.Contains(l.limited, source) {
-			l.config.Log.Warn("source exceeds its share of the gateway, dropping its new connections", "address", source)
+			l.config.Log.Warn("source exceeds its share of the gateway's connections, dropping its new connections", "address", source)
 		}
 	}
 	l.limited = limited
