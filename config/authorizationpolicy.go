@@ -12,7 +12,7 @@ import (
 
 // Notes of the table.
 const (
-	callerNote = "A value without a trust domain (`cluster.local/…`, a namespace, a service account, `*`) matches only this cluster's workloads where it allows, and any cluster's where it denies."
+	callerNote = "`cluster.local/…`, a namespace, a service account and `*` name no trust domain. As an allowing value, each matches only workloads in this cluster. As a denying value, it matches workloads in any cluster."
 	onlyHTTP   = "HTTP only: on a TCP port, an ALLOW rule with this field matches nothing, and a DENY rule ignores the field."
 )
 
@@ -23,7 +23,7 @@ var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.provider.name", note: "A provider in `extensionProviders` of MeshSettings. Only with action CUSTOM. If the provider does not exist, matching traffic is denied.", test: "translate TestAsk"},
 	{path: "spec.rules.from.source.principals", note: "`<cluster>.<federation>/…` matches one cluster, and `<federation>/…` matches any member. " + callerNote, test: "translate TestWhoIsMeant"},
 	{path: "spec.rules.from.source.notPrincipals", note: "See `principals`.", test: "translate TestWhoIsMeant"},
-	{path: "spec.rules.from.source.requestPrincipals", note: "`<issuer>/<subject>` of a JWT that a RequestAuthentication has verified. The value is split at its last slash where it allows, and at any slash where it denies. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.from.source.requestPrincipals", note: "`<issuer>/<subject>` of a JWT that a RequestAuthentication has verified. An allowing value is split into issuer and subject at its last slash. A denying value matches if a split at any of its slashes does. " + onlyHTTP, test: "explain TestConditions"},
 	{path: "spec.rules.from.source.notRequestPrincipals", note: "See `requestPrincipals`.", test: "explain TestConditions"},
 	{path: "spec.rules.from.source.namespaces", note: callerNote, test: "translate TestWhoIsMeant"},
 	{path: "spec.rules.from.source.notNamespaces", note: "See `namespaces`.", test: "translate TestWhoIsMeant"},
@@ -33,19 +33,19 @@ var authorizationPolicyFields = fieldTable(targetFields, []field{
 	{path: "spec.rules.from.source.notTrustDomains", note: "See `trustDomains`.", test: "translate TestWhoIsMeant"},
 	{path: "spec.rules.from.source.ipBlocks", note: "The peer address of the connection. For callers in other clusters, this is the local east-west gateway.", test: "explain TestConditions"},
 	{path: "spec.rules.from.source.notIpBlocks", note: "See `ipBlocks`.", test: "explain TestConditions"},
-	{path: "spec.rules.from.source.remoteIpBlocks", note: "The last address in `x-forwarded-for`, which the client can forge. Without that header, the same as `ipBlocks`.", test: "explain TestConditions"},
+	{path: "spec.rules.from.source.remoteIpBlocks", note: "The last address in `x-forwarded-for`, which the client can forge. If a request lacks that header, the field matches the same address as `ipBlocks`.", test: "explain TestConditions"},
 	{path: "spec.rules.from.source.notRemoteIpBlocks", note: "See `remoteIpBlocks`.", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.hosts", note: "Case-insensitive. Where it denies, it also matches the host with any port. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.hosts", note: "Case-insensitive. A denying value also matches the host with any port. " + onlyHTTP, test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notHosts", note: "See `hosts`.", test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.ports", note: "The workload's port, not the Service port.", test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notPorts", note: "See `ports`.", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.methods", note: "CONNECT is denied unless an ALLOW rule lists it. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.methods", note: "CONNECT requests are denied unless an ALLOW rule lists that method. " + onlyHTTP, test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notMethods", note: "See `methods`.", test: "explain TestConditions"},
-	{path: "spec.rules.to.operation.paths", note: "Matched without the query string, after dot segments are resolved. `{*}` and `{**}` work as in Istio. Where it denies, a slash also matches repeated slashes, backslashes and their percent-encoded forms. " + onlyHTTP, test: "explain TestConditions"},
+	{path: "spec.rules.to.operation.paths", note: "Matched without the query string, after dot segments are resolved. `{*}` and `{**}` work as in Istio. In a denying value, a slash also matches repeated slashes, backslashes and their percent-encoded forms. " + onlyHTTP, test: "explain TestConditions"},
 	{path: "spec.rules.to.operation.notPaths", note: "See `paths`.", test: "explain TestConditions"},
 	{path: "spec.rules.when.key", note: "`request.headers[NAME]`, `source.ip`, `remote.ip`, `source.namespace`, `source.principal`, `source.serviceAccount`, `source.trustDomain`, `destination.ip`, `destination.port`, `connection.sni`. From a verified JWT: `request.auth.principal`, `request.auth.audiences`, `request.auth.presenter`, `request.auth.claims[NAME]`, `request.auth.claims[NAME][INNER]`.",
 		test: "explain TestConditions"},
-	{path: "spec.rules.when.values", note: "Matched like the corresponding `source` or `operation` field. Where it denies, any one value of a repeated header matches.", test: "explain TestConditions"},
+	{path: "spec.rules.when.values", note: "Matched like the corresponding `source` or `operation` field. If a request repeats a header, a denying value needs to match only one of the header's values.", test: "explain TestConditions"},
 	{path: "spec.rules.when.notValues", test: "explain TestConditions"},
 })
 
@@ -190,7 +190,7 @@ func (p *policy) withoutJWT(all [][]piece) [][]piece {
 				p.ignored = append(p.ignored, path)
 				n, _ := p.locate(x.at)
 				p.r.at(n, p.item.ID().String()).level(mesh.LevelWarning, mesh.CodeNoEffect, "", path,
-					"a CUSTOM policy runs before JWT verification, so this condition is ignored and the authorizer checks the request either way")(
+					"a CUSTOM policy runs before JWT verification, so this condition is ignored and the external authorizer checks the request whether or not it matches")(
 					"move the condition to an ALLOW or DENY policy")
 			}
 		}

@@ -30,15 +30,15 @@ var balanceFields = []field{
 	{path: "loadBalancer.consistentHash.httpHeaderName", producer: leave, note: hashes, test: "translate TestOneUserOnePod"},
 	{path: "loadBalancer.consistentHash.httpCookie.name", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpCookie.path", producer: leave, test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.httpCookie.ttl", producer: leave, note: "The proxy sets a missing cookie with this lifetime. `0s` creates a session cookie.", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.httpCookie.ttl", producer: leave, note: "If a request lacks the cookie, the proxy sets one with this lifetime. `0s` creates a session cookie.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpCookie.attributes.name", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpCookie.attributes.value", producer: leave, test: "config TestBalance"},
-	{path: "loadBalancer.consistentHash.useSourceIp", producer: leave, note: "On TCP ports, the client pod's IP. On HTTP ports, the last address in `x-forwarded-for`, if present.", test: "config TestBalance"},
+	{path: "loadBalancer.consistentHash.useSourceIp", producer: leave, note: "On TCP ports, the hash key is the client pod's IP. On HTTP ports, it is the last address in `x-forwarded-for`, if the request has that header.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.httpQueryParameterName", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.ringHash.minimumRingSize", standard: "1024", producer: leave, note: "At most 1,048,576. When endpoints change, ring hash remaps more keys than Maglev.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.maglev.tableSize", standard: "65537", producer: leave, note: "A prime, at most 5,000,011. Maglev is used when neither `ringHash` nor `maglev` is set.", test: "config TestBalance"},
 	{path: "loadBalancer.consistentHash.minimumRingSize", standard: "1024", producer: leave, note: "`ringHash` takes precedence.", test: "config TestBalance"},
-	{path: "loadBalancer.warmup.duration", producer: leave, note: "Only with ROUND_ROBIN and LEAST_REQUEST. A remote endpoint warms up when its slot is new.", test: "config TestBalance"},
+	{path: "loadBalancer.warmup.duration", producer: leave, note: "Only with ROUND_ROBIN and LEAST_REQUEST. An endpoint in another cluster starts to warm up when its [slot](../concepts.md#slot) first appears.", test: "config TestBalance"},
 	{path: "loadBalancer.warmup.minimumPercent", standard: "10", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.warmup.aggression", standard: "1", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.warmupDurationSecs", producer: leave, note: "`warmup` takes precedence.", test: "config TestBalance"},
@@ -48,12 +48,12 @@ var balanceFields = []field{
 	{path: "loadBalancer.localityLbSetting.distribute.from", producer: leave, note: "`REGION`, `REGION/ZONE` or `*`. The keys of `to` have the same form.", test: "translate testdata/distribute.txtar"},
 	{path: "loadBalancer.localityLbSetting.distribute.to", producer: leave, note: "Percentages that add up to 100. They replace the default locality order. Unlisted localities receive no traffic.", test: "translate testdata/distribute.txtar"},
 	{path: "loadBalancer.localityLbSetting.failoverPriority", producer: leave, test: "translate testdata/distribute.txtar",
-		note: "Replaces the default locality order. Accepts `topology.kubernetes.io/region`, `topology.kubernetes.io/zone`, `topology.istio.io/cluster` and `topology.istio.io/network`. `LABEL=VALUE` compares with that value instead of the client's."},
+		note: "Replaces the default locality order. Accepts `topology.kubernetes.io/region`, `topology.kubernetes.io/zone`, `topology.istio.io/cluster` and `topology.istio.io/network`. An entry `LABEL=VALUE` prefers endpoints whose label has that value, instead of the client's value."},
 	{path: "loadBalancer.zoneAwareLbSetting", refused: "requests already stay in the client's zone while it has a healthy endpoint, then in its cluster and region",
 		instead: "remove it; use localityLbSetting.distribute to spread requests over zones, or localityLbSetting.failover to order regions"},
 }
 
-const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. With `localityLbSetting`, only the nearest endpoints are hashed."
+const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. If `localityLbSetting` is set, the hash chooses only among the nearest endpoints."
 
 // balance is how requests are shared; nil where only localities are spoken of.
 func (m *maker) balance(lb *istio.LoadBalancerSettings, at []any) *rule.Part {

@@ -17,19 +17,19 @@ var clientTLSFields = []field{
 		note: "DISABLE, SIMPLE and MUTUAL (TLS origination) are only for external services.", test: "config TestClientTLS"},
 	{path: "tls.credentialName", producer: leave, note: "A secret in the DestinationRule's namespace, created with `isthmus secret create tls NAME -n NAMESPACE`. It holds " +
 		"the client certificate for MUTUAL and, with `--ca`, the CAs that verify the server. Requires `workloadSelector`: " +
-		"only the selected workloads receive the key. While the secret is missing, they cannot reach the host.", test: "translate/build TestSelected"},
+		"only the selected workloads receive the key. While the secret is missing, those workloads cannot reach the host.", test: "translate/build TestSelected"},
 	{path: "tls.sni", standard: "the host", producer: leave, test: "config TestClientTLS"},
 	{path: "tls.subjectAltNames", standard: "`subjectAltNames` of the ServiceEntry, else the SNI", producer: leave, note: "DNS names, IP addresses or URIs. The server certificate must contain one of them.", test: "config TestClientTLS"},
-	{path: "tls.insecureSkipVerify", standard: "false", producer: leave, note: "The server certificate is verified with the credential's CAs, or else with the system CAs of the client's proxy.", test: "config TestClientTLS"},
+	{path: "tls.insecureSkipVerify", standard: "false", producer: leave, note: "If false, the server certificate is verified with the CAs in the `credentialName` secret. Without such CAs, the client's proxy uses its system CAs.", test: "config TestClientTLS"},
 	{path: "tls.clientCertificate", refused: noFiles, instead: keptSecret},
 	{path: "tls.privateKey", refused: noFiles, instead: keptSecret},
-	{path: "tls.caCertificates", refused: noFiles, instead: keptSecret + "; without it, the system CAs are used"},
+	{path: "tls.caCertificates", refused: noFiles, instead: keptSecret + "; if you provide no CA, the system CAs are used"},
 	{path: "tls.caCrl", refused: noFiles, instead: "have the server's CA issue short-lived certificates"},
 }
 
 // Why sidecars read no files of a rule's choice, and what does the same.
 const (
-	noFiles    = "it would let anyone who can create a DestinationRule make sidecars read arbitrary files"
+	noFiles    = "a file path would let anyone who can create a DestinationRule make sidecars read arbitrary files"
 	keptSecret = "store the files with `isthmus secret create tls NAME --cert FILE --key FILE --ca FILE -n NAMESPACE`, then set credentialName: NAME and a workloadSelector"
 )
 

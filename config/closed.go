@@ -32,9 +32,9 @@ func closed(o Object, r *report) any {
 			out, effect = s.requestAuthentication()
 		}
 	case KindPeerAuthentication:
-		out, effect = s.peerAuthentication(), "only its STRICT mode applies"
+		out, effect = s.peerAuthentication(), "only the settings that require STRICT mTLS are enforced"
 	case KindSidecar:
-		out, effect = s.sidecar(), "only its REGISTRY_ONLY mode and its valid egress hosts apply"
+		out, effect = s.sidecar(), "only its valid egress hosts and, if it sets one, its REGISTRY_ONLY policy are enforced"
 	case KindMeshSettings:
 		out, effect = s.meshSettings(), "only its valid fields apply"
 	}

@@ -26,7 +26,7 @@ func connectionFields(of string) []field {
 		{path: "match.port", standard: "any", producer: allow, test: "translate testdata/targets.txtar"},
 		{path: "match.destinationSubnets", standard: "any", note: "Matched against the host's virtual IP. Ignored at gateways.", test: "translate testdata/connections.txtar"},
 		{path: "match.gateways", standard: "`spec.gateways`", producer: allow, test: "translate testdata/egress.txtar"},
-		{path: "match.sourceNamespace", standard: "any", note: "A client for which no match remains uses the default route.", test: "translate testdata/connections.txtar"},
+		{path: "match.sourceNamespace", standard: "any", note: "Each client gets only the matches whose source fields select it. If that leaves a client with no route, its traffic goes to the host as if there were no VirtualService.", test: "translate testdata/connections.txtar"},
 		{path: "match.sourceLabels", standard: "any", note: "Labels of the client's pod or WorkloadEntry.", test: "translate/build TestSources"},
 		{path: "route.destination.host", producer: allow, test: "translate testdata/rules.txtar"},
 		{path: "route.destination.subset", standard: "all endpoints", producer: allow, test: "translate testdata/rules.txtar"},

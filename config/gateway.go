@@ -25,7 +25,7 @@ const (
 
 // gatewayFields says what is done with each field of networking.istio.io Gateway.
 var gatewayFields = fieldTable([]field{
-	{path: "spec.selector", standard: "all", note: "Labels of the gateways, in whichever namespace the Gateway is. `istio: ingressgateway` and `istio: ingress` select the same gateways, as do `istio: egressgateway` and `istio: egress`.", test: "translate testdata/ingress.txtar"},
+	{path: "spec.selector", standard: "all", note: "Selects gateway workloads by label, regardless of the Gateway object's namespace. `istio: ingressgateway` and `istio: ingress` select the same gateways, as do `istio: egressgateway` and `istio: egress`.", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.name", note: "Informational.", test: "config TestGateway"},
 	{path: "spec.servers.port.number", note: "The port that the gateway listens on. A port serves either plaintext or TLS.", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.port.name", note: "Informational.", test: "config TestGateway"},
@@ -33,7 +33,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.servers.port.targetPort", refused: "Istio ignores it too; the gateway listens on port.number", instead: "set only port.number"},
 	{path: "spec.servers.bind", standard: "all addresses", note: "An IPv4 address of the gateway's host.", test: "translate TestWays"},
 	{path: "spec.servers.defaultEndpoint", refused: "Istio ignores it too", instead: "set the destination in a VirtualService for these hosts"},
-	{path: "spec.servers.hosts", note: "`NAMESPACE/HOST` accepts only VirtualServices from that namespace, and `./HOST` only those from the Gateway's. If Gateways claim the same port or host, the oldest wins; see [namespaces](namespaces.md).", test: "translate testdata/ingress.txtar"},
+	{path: "spec.servers.hosts", note: "`NAMESPACE/HOST` accepts only VirtualServices from that namespace, and `./HOST` only those from the Gateway's own namespace. If Gateways claim the same port or host, the oldest wins; see [namespaces](namespaces.md).", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.httpsRedirect", standard: "false", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH", ours: "required",
 		note: "SIMPLE, MUTUAL and OPTIONAL_MUTUAL terminate TLS. PASSTHROUGH routes by SNI with the `tls` routes of VirtualServices. ISTIO_MUTUAL accepts only mesh workloads. AUTO_PASSTHROUGH is rejected, because east-west gateways are configured automatically.",
@@ -51,7 +51,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.servers.tls.privateKey", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE`, then set credentialName: NAME"},
 	{path: "spec.servers.tls.tlsCertificates", refused: gatewayFiles, instead: "store each certificate with `isthmus secret create tls`, and list them in credentialNames"},
 	{path: "spec.servers.tls.caCertificates", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE --ca FILE`, then set credentialName: NAME"},
-	{path: "spec.servers.tls.insecureSkipVerify", refused: "the gateway does not forward client certificates, so no service could verify one later",
+	{path: "spec.servers.tls.insecureSkipVerify", refused: "the gateway does not forward client certificates, so a backend could not verify a certificate that the gateway did not",
 		instead: "set mode: OPTIONAL_MUTUAL to allow clients without a certificate, or SIMPLE to request none"},
 })
 

@@ -29,8 +29,8 @@ const patterns = "Header names. `x*` matches a prefix and `*x` a suffix."
 
 // meshSettingsFields says what is done with each field of isthmus.dev MeshSettings, which are those of Istio's MeshConfig.
 var meshSettingsFields = fieldTable(sinkFields, []field{
-	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. Setting it replaces both defaults.", test: "explain TestIstioSystemIsARootNamespace"},
-	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. An alias adds no trusted CA.", test: "explain TestTrustDomainAliases"},
+	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. If you set this field, that namespace replaces both default root namespaces.", test: "explain TestIstioSystemIsARootNamespace"},
+	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. Adding an alias does not make proxies trust another CA.", test: "explain TestTrustDomainAliases"},
 	{path: "spec.defaultServiceExportTo", standard: "*", note: "Applies to imported services, ServiceEntries without `exportTo`, and Services without the annotation " + annotationNamespaces + ". Accepts " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.defaultVirtualServiceExportTo", standard: "*", note: "Applies to VirtualServices without `exportTo`. Accepts " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.defaultDestinationRuleExportTo", standard: "*", note: "Applies to DestinationRules without `exportTo`. Accepts " + exportNote, test: "explain TestDefaultExportTo"},
@@ -39,7 +39,7 @@ var meshSettingsFields = fieldTable(sinkFields, []field{
 	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "The number of trusted proxies in front of the ingress gateways. `remoteIpBlocks` then uses the client address that those proxies recorded in `x-forwarded-for`. With 0, the header is not trusted.", test: "translate TestDoor"},
 	{path: "spec.extensionProviders.name", note: "The name that an AuthorizationPolicy or Telemetry refers to.", test: "config testdata/settings.txtar"},
 }, beneath([]string{"spec.extensionProviders.envoyExtAuthzHttp", "spec.extensionProviders.envoyExtAuthzGrpc"}, []field{
-	{path: "service", note: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With `NAMESPACE/`, only that namespace's ServiceEntries define the host, for all clients.", test: "config testdata/settings.txtar"},
+	{path: "service", note: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host.", test: "config testdata/settings.txtar"},
 	{path: "port", test: "config testdata/settings.txtar"},
 	{path: "timeout", standard: "600s", test: "config testdata/settings.txtar"},
 	{path: "failOpen", standard: "false", test: "config testdata/settings.txtar"},
@@ -92,7 +92,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	}
 	if out.Proxies = spec.GetDefaultConfig().GetGatewayTopology().GetNumTrustedProxies(); out.Proxies > maxProxies {
 		m.invalid([]any{"spec", "defaultConfig", "gatewayTopology", "numTrustedProxies"}, "%d trusted proxies exceed the limit of %d", out.Proxies, maxProxies)(
-			"count only proxies that all ingress traffic passes through: clients can forge the other addresses")
+			"count only proxies that all ingress traffic passes through: clients can forge the other addresses in x-forwarded-for")
 	}
 	if len(spec.ExtensionProviders) > maxAuthorizers {
 		m.invalid([]any{"spec", "extensionProviders"}, "%d providers exceed the limit of %d", len(spec.ExtensionProviders), maxAuthorizers)

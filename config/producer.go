@@ -167,7 +167,7 @@ func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 			p.duration(m, r.Retries.Backoff, minProducerPause, maxProducerPause, "spec", "http", i, "retries", "backoff")
 			if r.Retries.RetryRemoteLocalities != nil {
 				r.Retries.RetryRemoteLocalities = nil
-				p.left(m, m.path("spec", "http", i, "retries", "retryRemoteLocalities"), "an exporting cluster cannot choose where other clusters retry")
+				p.left(m, m.path("spec", "http", i, "retries", "retryRemoteLocalities"), "an exporting cluster cannot choose where other clusters send their retries")
 			}
 			if n := r.Retries.Attempts; n > maxProducerAttempts {
 				r.Retries.Attempts = maxProducerAttempts

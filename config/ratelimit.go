@@ -29,13 +29,13 @@ import (
 var rateLimitFields = fieldTable([]field{
 	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces.", test: "rule TestGuardOf"},
 	{path: "spec.limits.requests", note: "Requests allowed per `unit`; the rest get 429. Without `shared`, each sidecar has its own token bucket of this " +
-		"size, which resets when a policy of its workload changes. With `shared`, the limit is a fixed window across all " +
+		"size, which resets when a policy of its workload changes. With `shared`, requests are counted in a fixed time window across all " +
 		"workloads, in all clusters, that have a RateLimit with this name, namespace and server.", test: "translate TestLimits"},
 	{path: "spec.limits.unit", standard: "SECOND", test: "translate TestLimits"},
 	{path: "spec.limits.match.methods", note: "Any of the methods must match.", test: "translate TestLimits"},
 	{path: "spec.limits.match.paths", note: "Any of the paths must match. The syntax is that of AuthorizationPolicy.", test: "translate TestLimits"},
 	{path: "spec.limits.match.headers", note: "All headers must match. A value can start or end with `*`.", test: "translate TestLimits"},
-	{path: "spec.limits.per.header", note: "A separate limit for each value of the header, by its first 128 characters. Requests without the header share one limit.", test: "translate TestLimits"},
+	{path: "spec.limits.per.header", note: "A separate limit for each value of the header. Only the first 128 characters of a value are compared. Requests without the header share one limit.", test: "translate TestLimits"},
 	{path: "spec.limits.per.claim", note: "Like `header`, for a claim of a JWT that a RequestAuthentication has verified. Dots select nested claims.", test: "translate TestLimits"},
 	{path: "spec.limits.per.peerCluster", note: "A separate limit for each client cluster. Plaintext clients share one limit.", test: "translate TestLimits"},
 	{path: "spec.shared.server", note: "`HOST:PORT` of a gRPC service that runs envoyproxy/ratelimit with the output of `isthmus ratelimit config`. For a server in another cluster, use its `clusterset.local` name. The limit does not apply to the server's own workloads.", test: "translate TestSharedLimits"},

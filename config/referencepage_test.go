@@ -19,8 +19,12 @@ var policyPlaces = []string{
 }
 
 const importedIntro = `
-When a service is exported, this object is propagated with it from the service's namespace. The last column shows what importing clusters do with each field:
-the field *applies*, it is *ignored*, or it makes them ignore the *whole object* ([ISM0109](findings.md#ism0109)).
+If this object is in the namespace of an exported service, it is propagated to the clusters that import the service.
+The last column shows what those clusters do with each field:
+
+- *applies*: they use the field.
+- *ignored*: they ignore the field and use the rest of the object.
+- *whole object*: if the field is set, they ignore the whole object ([ISM0109](findings.md#ism0109)).
 `
 
 // referencePage renders a kind's page: the introduction and example from source, then the kind's field table.
@@ -94,9 +98,9 @@ func splitPolicy(t *testing.T, all []field) (own, policy []field) {
 		switch f := &policy[i]; fmt.Sprint(slices.Sorted(slices.Values(places[f.path]))) {
 		case "[0 1 2 3]":
 		case "[0 1]":
-			f.note = sentence(f.note) + " Not under `portLevelSettings`."
+			f.note = sentence(f.note) + " Not available under `portLevelSettings`."
 		case "[2 3]":
-			f.note = sentence(f.note) + " Only under `portLevelSettings`."
+			f.note = sentence(f.note) + " Available only under `portLevelSettings`."
 		default:
 			t.Errorf("%s appears in the places %v of %v, which the page cannot describe", f.path, places[f.path], policyPlaces)
 		}

@@ -19,7 +19,7 @@ func (m *maker) pattern(re string, at []any) {
 	}
 	size := programSize(parsed)
 	if size > maxProgram {
-		m.invalid(at, "the regular expression compiles to %d instructions, the limit is %d", size, maxProgram)("use fewer or smaller counted repetitions; nested ones multiply")
+		m.invalid(at, "the regular expression compiles to %d instructions, the limit is %d", size, maxProgram)("use fewer or smaller repetition counts such as {100}; the counts of nested repetitions multiply")
 	}
 	m.patterns += size
 }

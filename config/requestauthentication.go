@@ -17,19 +17,19 @@ import (
 var requestAuthenticationFields = fieldTable(targetFields, []field{
 	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces.", test: "rule TestGuardOf"},
 	{path: "spec.jwtRules.issuer", note: "A JWT from any other issuer is rejected.", test: "translate TestTokens"},
-	{path: "spec.jwtRules.audiences", note: "The JWT must contain one of them, or the response is 403. All other JWT errors give 401. If unset, any audience is accepted.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.audiences", note: "The JWT must contain one of these audiences, or the response is 403. All other JWT errors give 401. If unset, any audience is accepted.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.jwks", note: "Inline public keys: RSA of 2048 bits or more, P-256, P-384, P-521 or Ed25519.", test: "config TestKeySet"},
-	{path: "spec.jwtRules.jwksUri", note: "An https URL, or an http URL of a service in this cluster (`NAME`, `NAME.NAMESPACE`, `NAME.NAMESPACE.svc` or its full name). The control plane, not the proxy, fetches it every 5 minutes. Without `jwks` and `jwksUri`, the URL is discovered from the issuer's `/.well-known/openid-configuration`.", test: "controlplane/keys TestFetch"},
+	{path: "spec.jwtRules.jwksUri", note: "An https URL, or an http URL of a service in this cluster (`NAME`, `NAME.NAMESPACE`, `NAME.NAMESPACE.svc` or its full name). The control plane, not the proxy, fetches the keys every 5 minutes. Without `jwks` and `jwksUri`, the URL is discovered from the issuer's `/.well-known/openid-configuration`.", test: "controlplane/keys TestFetch"},
 	{path: "spec.jwtRules.timeout", standard: "5s", note: "Timeout of one JWKS fetch, at most 30s.", test: "controlplane/keys TestFetch"},
-	{path: "spec.jwtRules.fromHeaders.name", note: "If no location is set, the JWT is read from `Authorization: Bearer` and the `access_token` query parameter.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.fromHeaders.name", note: "If none of `fromHeaders`, `fromParams` and `fromCookies` is set, the JWT is read from `Authorization: Bearer` and the `access_token` query parameter.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromHeaders.prefix", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromParams", test: "translate TestTokens"},
 	{path: "spec.jwtRules.fromCookies", test: "translate TestTokens"},
-	{path: "spec.jwtRules.forwardOriginalToken", standard: "false", note: "A query parameter or cookie is always forwarded.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.forwardOriginalToken", standard: "false", note: "A JWT in a query parameter or cookie is always forwarded to the application.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.outputPayloadToHeader", note: "Clients cannot forge this header.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.outputClaimToHeaders.header", note: "Clients cannot forge this header.", test: "translate TestTokens"},
 	{path: "spec.jwtRules.outputClaimToHeaders.claim", note: "Dots select nested claims.", test: "translate TestTokens"},
-	{path: "spec.jwtRules.spaceDelimitedClaims", standard: "scope, permission", note: "Added to the two defaults.", test: "translate TestTokens"},
+	{path: "spec.jwtRules.spaceDelimitedClaims", standard: "scope, permission", note: "The claims that you list are used in addition to `scope` and `permission`.", test: "translate TestTokens"},
 })
 
 // Bounds of an object.

@@ -15,7 +15,7 @@ const maxAttempts = 100
 
 // retryFields are those of a VirtualService that say when a request is tried again.
 var retryFields = []field{
-	{path: "spec.http.retries.attempts", standard: "2", ours: "6, only for requests that were not sent; error responses are retried only if `retries` is set", producer: allow, note: "Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.retries.attempts", standard: "2", ours: "6, but only if the request never reached the server; error responses are retried only if `retries` is set", producer: allow, note: "Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.perTryTimeout", standard: "timeout", producer: allow, note: "Importing clusters clamp it to 25 ms–1 min.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.retryOn", standard: "connect-failure,refused-stream,unavailable,cancelled",
 		ours: "also `reset-before-request`, and `reset` for GET, HEAD, OPTIONS and TRACE", producer: allow,

@@ -12,7 +12,7 @@ import (
 // rewriteFields are those by which a rule changes what is asked for. A producer has none of them: what is in a request of
 // another cluster is not its to say.
 var rewriteFields = []field{
-	{path: "spec.http.rewrite.uri", note: "Replaces the matched prefix, or the whole path for other match types.", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uri", note: "With a prefix match, replaces the matched prefix. With other match types, replaces the whole path.", test: "translate TestHTTPFields"},
 	{path: "spec.http.rewrite.authority", test: "translate TestHTTPFields"},
 	{path: "spec.http.rewrite.uriRegexRewrite.match", note: "Every match is replaced.", test: "translate TestHTTPFields"},
 	{path: "spec.http.rewrite.uriRegexRewrite.rewrite", note: "`\\1` is the first capture group. If the result does not start with `/`, the response is 502.", test: "translate TestHTTPFields"},

@@ -142,7 +142,7 @@ func (s *salvage) requestAuthentication() (out *rule.Object, effect string) {
 		return s.denyAll(false), "every request to the workloads that it selects is denied"
 	}
 	out.Access.Labels = s.labels("selector", "matchLabels")
-	return out, "only its valid JWT rules apply, and tokens of the others are rejected"
+	return out, "only its valid JWT rules apply, and JWTs for its invalid rules are rejected"
 }
 
 // sidecar keeps REGISTRY_ONLY and the valid egress hosts.

@@ -12,24 +12,24 @@ import (
 
 // serviceEntryFields says what is done with each field of networking.istio.io ServiceEntry. Its hosts become services as others are.
 var serviceEntryFields = fieldTable([]field{
-	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard gets one virtual IP for all names that no other host defines, and routes for the wildcard apply only to those names. If several ServiceEntries define a host, the one in the client's namespace applies, else the oldest; those in one namespace merge (see [namespaces](namespaces.md)). Names of Services, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
-	{path: "spec.addresses", note: "Single IPv4 addresses, for clients that connect by IP. They route to the first host. CIDR ranges are rejected. The address of a Service, or of a workload in another namespace, is ignored. DNS always returns the host's virtual IP.", test: "translate testdata/outside.txtar"},
+	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard covers only the matching names that are not defined as hosts of their own. Those names share one virtual IP, and routes for the wildcard apply only to them. If several ServiceEntries define a host, the one in the client's namespace applies. If that namespace has none, the oldest applies. ServiceEntries in the same namespace are merged (see [namespaces](namespaces.md)). Names of Services, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
+	{path: "spec.addresses", note: "Single IPv4 addresses, for clients that connect by IP. Connections to these addresses go to the first entry of `hosts`. CIDR ranges are rejected. The address of a Service, or of a workload in another namespace, is ignored. DNS always returns the host's virtual IP.", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.number", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.name", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.protocol", values: []string{"HTTP", "GRPC", "HTTP2", "GRPC-WEB", "TCP", "TLS", "HTTPS", "MONGO", "MYSQL", "REDIS"}, standard: "from the port name, else TCP", note: "TLS, HTTPS and the database protocols are proxied as TCP.", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.targetPort", standard: "number", test: "translate testdata/outside.txtar"},
 	{path: "spec.location", note: "No effect. Traffic to `endpoints` does not use mesh mTLS, and traffic to workloads selected by `workloadSelector` always does.", test: "config testdata/entries.txtar"},
-	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names through its `--dns-upstream`. For a wildcard host, NONE and DYNAMIC_DNS resolve the request's host, or the SNI on a TLS port.", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.address", note: "An IPv4 address, or a name with DNS resolution. Unix sockets are not supported.", test: "translate testdata/outside.txtar"},
+	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names with the DNS server in its `--dns-upstream` flag. For a wildcard host, NONE and DYNAMIC_DNS resolve the request's host, or the SNI on a TLS port.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.address", note: "An IPv4 address, or a host name if the ServiceEntry uses DNS resolution. Unix sockets are not supported.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.ports", note: "Keyed by the port name in `spec.ports`.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.labels", note: "Used by subsets.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.locality", note: "`REGION/ZONE`. Only the zone is used.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.weight", standard: "1", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.network", note: oneNetwork, test: "config testdata/entries.txtar"},
 	{path: "spec.endpoints.serviceAccount", note: "No effect: endpoints have no sidecar and no mesh identity. Use `subjectAltNames` to verify their certificates.", test: "config testdata/entries.txtar"},
-	{path: "spec.subjectAltNames", standard: "the host", note: "DNS names, IP addresses or URIs. With TLS origination, the server certificate must contain one of them, unless the DestinationRule sets its own. Workloads selected by `workloadSelector` are verified by their mesh identity.", test: "translate testdata/outside.txtar"},
+	{path: "spec.subjectAltNames", standard: "the host", note: "DNS names, IP addresses or URIs. With TLS origination, the server certificate must contain one of them, unless the DestinationRule sets its own `subjectAltNames`. Workloads selected by `workloadSelector` are verified by their mesh identity.", test: "translate testdata/outside.txtar"},
 	{path: "spec.workloadSelector.labels", note: "Selects workloads in the same namespace.", test: "world TestOutside"},
-	{path: "spec.exportTo", standard: "`defaultServiceExportTo` of MeshSettings", note: "Namespaces; `.` is the object's own and `*` is all.", test: "translate/build TestOutsideSeen"},
+	{path: "spec.exportTo", standard: "`defaultServiceExportTo` of MeshSettings", note: "A list of namespaces. `.` means the object's own namespace, and `*` means all namespaces.", test: "translate/build TestOutsideSeen"},
 })
 
 const (
@@ -277,7 +277,7 @@ func (m *maker) endpoints(spec *istio.ServiceEntry, ports []mesh.Port) []mesh.En
 }
 
 // audienceNote is of exportTo of rules.
-const audienceNote = "The client namespaces that it applies to; `.` is the object's own and `*` is all. An object that is limited to some namespaces is not propagated with an export."
+const audienceNote = "The namespaces whose clients use this object. `.` means the object's own namespace, and `*` means all namespaces. An object that is limited to some namespaces is not propagated with an export."
 
 // seenBy reads exportTo; nil is everybody.
 func (m *maker) seenBy(all []string, at ...any) []string {

@@ -13,14 +13,14 @@ import (
 // sidecarFields says what is done with each field of networking.istio.io Sidecar.
 var sidecarFields = fieldTable([]field{
 	{path: "spec.workloadSelector.labels", note: "Without a selector, the Sidecar applies to every workload in its namespace. In the root namespace it is the default for namespaces without a Sidecar. If several select a workload, the oldest applies.", test: "translate/build TestScopes"},
-	{path: "spec.egress.hosts", note: "`NAMESPACE/HOST`, with `.`, `*` and `~` as in Istio. A `cluster.local` name also covers the `clusterset.local` name. The sidecar's DNS does not answer for hosts that are out of scope.", test: "translate/build TestScopes"},
-	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "the mode in MeshSettings", note: "A host that is out of scope counts as an unknown destination.", test: "translate/build TestScopes"},
+	{path: "spec.egress.hosts", note: "`NAMESPACE/HOST`, with `.`, `*` and `~` as in Istio. A `cluster.local` name also covers the `clusterset.local` name. The sidecar's DNS does not answer for hosts that this list excludes.", test: "translate/build TestScopes"},
+	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "the mode in MeshSettings", note: "A host that `egress.hosts` excludes is treated as an unknown destination.", test: "translate/build TestScopes"},
 	{path: "spec.ingress.*", note: "Ignored, with warning " + mesh.CodeListenerIgnored + ": a sidecar accepts traffic on the target ports of the workload's Services.", test: "config TestAcceptedAsInIstio"},
 	{path: "spec.egress.port.*", note: "Ignored, with warning " + mesh.CodeListenerIgnored + ": the hosts apply on all of their ports.", test: "config TestAcceptedAsInIstio"},
 	{path: "spec.egress.bind", refused: listenersAreMade, instead: "set only hosts; to give a host a fixed address, use a ServiceEntry"},
 	{path: "spec.egress.captureMode", refused: "all outbound traffic of a workload is redirected to its sidecar", instead: "remove it"},
 	{path: "spec.inboundConnectionPool", refused: "the server's sidecar applies no connection pool to inbound traffic", instead: "set connectionPool in a DestinationRule in the service's namespace, or create a RateLimit for the workload"},
-	{path: "spec.outboundTrafficPolicy.egressProxy", refused: "connections to unknown destinations can only go to their original address", instead: "define the hosts in a ServiceEntry, and route them to the proxy with a VirtualService"},
+	{path: "spec.outboundTrafficPolicy.egressProxy", refused: "connections to unknown destinations can only go to their original address", instead: "define the hosts in a ServiceEntry, and use a VirtualService to route them to your egress proxy"},
 })
 
 // listenersAreMade is why no listener can be asked for.

@@ -28,7 +28,7 @@ var sinkFields = []field{
 	{path: "spec.accessLogFile", note: "Enables access logs for all workloads that no Telemetry configures. `/dev/stdout` is the proxy's output.", test: "rule TestLogs"},
 	{path: "spec.accessLogEncoding", standard: "TEXT", note: "Applies to `accessLogFile` and to the provider `envoy`.", test: "config testdata/sinks.txtar"},
 	{path: "spec.accessLogFormat", standard: "Istio's", note: "Accepts these Envoy command operators: " + strings.Join(accesslog.Operators, ", "), test: "config testdata/sinks.txtar"},
-	{path: "spec.defaultProviders.accessLogging", note: "Used when no Telemetry applies, or when it lists no provider.", test: "rule TestLogs"},
+	{path: "spec.defaultProviders.accessLogging", note: "Used when no Telemetry applies to a workload, or when the Telemetry that applies lists no provider.", test: "rule TestLogs"},
 	{path: "spec.defaultProviders.metrics", values: []string{"prometheus"}, test: "config testdata/sinks.txtar"},
 	{path: "spec.defaultProviders.tracing", note: "A provider of type `opentelemetry`.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.path", standard: "/dev/stdout", test: "config testdata/sinks.txtar"},

@@ -36,11 +36,11 @@ const (
 // virtualServiceFields says what is done with each field of networking.istio.io VirtualService.
 var virtualServiceFields = fieldTable([]field{
 	{path: "spec.hosts", producer: allow, note: "Services, by their `cluster.local` or `clusterset.local` name, and ServiceEntry hosts. With a Gateway, any host.", test: "rule TestWhoseRuleWins"},
-	{path: "spec.gateways", standard: "mesh", producer: allow, note: "Only routes for `mesh` apply in importing clusters.", test: "translate testdata/ingress.txtar"},
-	{path: "spec.exportTo", standard: "`defaultVirtualServiceExportTo` of MeshSettings", producer: allow, note: audienceNote + " A Gateway serves the VirtualService if the list includes the Gateway's namespace, `isthmus-system` or `istio-system`.", test: "rule TestAudience"},
+	{path: "spec.gateways", standard: "mesh", producer: allow, note: "Importing clusters use only the routes for sidecars (the gateway name `mesh`).", test: "translate testdata/ingress.txtar"},
+	{path: "spec.exportTo", standard: "`defaultVirtualServiceExportTo` of MeshSettings", producer: allow, note: audienceNote + " A Gateway serves the VirtualService if this list includes at least one of these: the Gateway's namespace, `isthmus-system` or `istio-system`.", test: "rule TestAudience"},
 	{path: "spec.http.name", producer: allow, test: "translate testdata/rules.txtar"},
 }, matchFields, []field{
-	{path: "spec.http.route.destination.host", producer: allow, note: "In importing clusters, it must be the exported service.", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.route.destination.host", producer: allow, note: "Importing clusters accept only the exported service as a destination.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.route.destination.subset", standard: "all endpoints", producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.route.destination.port.number", standard: "the requested port, or the only port", producer: allow, test: "translate testdata/targets.txtar"},
 	{path: "spec.http.route.weight", standard: "1 for a single destination", producer: allow, test: "translate testdata/canary.txtar"},

@@ -114,7 +114,7 @@ func (h *Host) why(under mesh.Host, object mesh.ObjectName, namespace string, wo
 	case object.Namespace != by.Namespace && by.Namespace == h.Service.Namespace:
 		return fmt.Sprintf("%s is in the service's namespace", by)
 	case object.Namespace == h.SecondRoot && by.Namespace == h.Root:
-		return fmt.Sprintf("%s is in the first root namespace", by)
+		return fmt.Sprintf("%s is in the root namespace that takes precedence", by)
 	case under != wonUnder:
 		return fmt.Sprintf("%s lists %s itself, while this one lists %s", by, h.Name, under)
 	}

@@ -232,7 +232,7 @@ func TestFindings(t *testing.T) {
 			[]string{"warning ISM0207 VirtualService shop/a spec.tcp[0]"}, "no server of the bound Gateways routes connections"},
 		{"connections behind a gateway", gateway("g", "7000", "TCP", "['*']", "") + object("VirtualService", "shop", "a", "{hosts: ['*'], gateways: [g], tcp: [{route: [{destination: {host: ledger}}]}]}"), nil, ""},
 		{"a server for workloads that get to no gateway", object("Gateway", "shop", "g", "{selector: {istio: ingressgateway}, servers: [{port: {number: 443, name: a, protocol: HTTPS}, hosts: [a.com], tls: {mode: ISTIO_MUTUAL}}]}"),
-			[]string{"warning ISM0266 Gateway shop/g spec.servers[0]"}, "no Service routes them to it"},
+			[]string{"warning ISM0266 Gateway shop/g spec.servers[0]"}, "no Service routes their traffic to the gateway"},
 		{"a Service that leads past its gateway's port", gateway("g", "80", "HTTP", "[a.com]", "") + "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: istio-system}\nspec: {selector: {istio: ingressgateway}, ports: [{name: http2, port: 80, targetPort: 8080}]}\n",
 			[]string{"warning ISM0266 Service istio-system/s spec.ports[0].targetPort"}, "set targetPort: 80"},
 		{"one that does so by UDP", gateway("g", "443", "TCP", "[a.com]", "") + "---\napiVersion: v1\nkind: Service\nmetadata: {name: s, namespace: istio-system}\nspec: {selector: {istio: ingressgateway}, ports: [{name: tls, port: 443}, {name: http3, port: 443, targetPort: 8443, protocol: UDP}]}\n",

@@ -33,7 +33,7 @@ func (a *analysis) enteredHost(s *mesh.Service, at rule.Origin) {
 	if own == nil {
 		if _, pinned := a.snapshot.Mesh.AuthorizerAt(name); pinned {
 			a.warn(mesh.CodeSecondEntry, at, "choose another host, or set service: "+a.object.Namespace+"/"+string(name)+" in MeshSettings",
-				"%s is an external authorizer that another namespace defines for the whole mesh, so this ServiceEntry has no effect on it", name)
+				"%s is an external authorizer that another namespace defines for the whole mesh, so this ServiceEntry has no effect on that host", name)
 		}
 		return
 	}
@@ -54,7 +54,7 @@ func (a *analysis) enteredHost(s *mesh.Service, at rule.Origin) {
 
 // enteredAddresses finds addresses of an entry that lead elsewhere. own is the definition of the host h that the entry is part of.
 func (a *analysis) enteredAddresses(s *mesh.Service, h, own *translate.Host) {
-	const fix = "remove the address: clients that resolve the host need none"
+	const fix = "remove the address: clients that connect by host name do not need it"
 	at := rule.Origin{Path: "spec.addresses"}
 	for _, address := range s.Outside.Addresses {
 		owner := a.snapshot.AddressOwners.At(address)

@@ -61,7 +61,7 @@ func (a *analysis) strangers(said *rule.Access, doors []*mesh.Workload) {
 		return
 	}
 	a.warn(mesh.CodeNamelessOutside, said.Rules[0].Origin, "narrow the selector, or add a policy for the gateway that allows by IP address, host, path or JWT",
-		"the policy also selects ingress gateway %s and allows only mesh identities; external clients have none, so it allows none of them", doors[0].Name)
+		"the policy also selects ingress gateway %s and allows only mesh identities; external clients have no mesh identity, so it allows none of them", doors[0].Name)
 }
 
 // claimed finds matches that ask for a claim where a gateway looks at no tokens.

@@ -42,7 +42,7 @@ func (a *analysis) listen(l *rule.Listen) {
 			a.shown(s)
 		case s.Mesh && len(a.listeners(l)) > 0 && !a.led(l, s.Port):
 			a.warn(mesh.CodeDoorMissed, s.Origin, fmt.Sprintf("apply a Service in namespace %s or %s that selects the gateway and has port %d", mesh.SystemNamespace, mesh.IstioNamespace, s.Port),
-				"the server accepts only mesh workloads, but no Service routes them to it")
+				"the server accepts only mesh workloads, but no Service routes their traffic to the gateway")
 		}
 	}
 }

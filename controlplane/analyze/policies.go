@@ -223,7 +223,7 @@ func (a *analysis) doubled(p *rule.Policy) {
 		}
 		for i := range o.Subsets {
 			if at, both := mine[o.Subsets[i].Name]; both {
-				a.warn(mesh.CodeDoubled, at, "define it once", "subset %q of %s is defined in DestinationRule %s too; %s", o.Subsets[i].Name, p.Host, o.Object.Name, counts)
+				a.warn(mesh.CodeDoubled, at, "define the subset in only one DestinationRule", "subset %q of %s is defined in DestinationRule %s too; %s", o.Subsets[i].Name, p.Host, o.Object.Name, counts)
 			}
 		}
 		if !p.Settings.Empty() && !o.Settings.Empty() {

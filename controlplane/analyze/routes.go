@@ -83,7 +83,7 @@ func (a *analysis) protocols(t *rule.Traffic, name mesh.Host, hosts []*translate
 	}
 	none := func(port uint32, at rule.Origin) {
 		if port != 0 && !numbers[port] {
-			a.warn(mesh.CodeNoPort, at, "use a port of the Service: "+said, "%s has no port %d, so that no request matches", name, port)
+			a.warn(mesh.CodeNoPort, at, "use a port of the Service: "+said, "%s has no port %d, so no request matches", name, port)
 		}
 	}
 	for i := range t.HTTP {
@@ -151,7 +151,7 @@ func (a *analysis) away(r translate.Resolved) {
 	s, _ := rules.Subset(r.Target.Subset)
 	if there := clustersWith(s, everywhere); len(clustersWith(s, r.Host)) == 0 && len(there) > 0 {
 		a.warn(mesh.CodeSubsetAway, r.Target.Origin, "have clients call "+string(everywhere.Name)+"; this VirtualService applies to that name too",
-			"subset %q of %s has no endpoints in this cluster, only in %s: requests to the cluster.local name that are routed to it get 503", s.Name, r.Host.Name, strings.Join(there, ", "))
+			"subset %q of %s has no endpoints in this cluster, only in %s: requests to the cluster.local name that are routed to this subset get 503", s.Name, r.Host.Name, strings.Join(there, ", "))
 	}
 }
 

@@ -14,7 +14,7 @@ controlPlane:
   # The initial log level: debug, info, warn or error. `isthmus log` changes it at run time.
   logLevel: info
   # Require the Role isthmus-admin for commands that change membership, trust or credentials.
-  # If false, permission to port-forward to the control plane is enough. If true, earlier releases of the CLI cannot run these commands.
+  # If false, permission to port-forward to the control plane is enough. If true, CLI releases that predate this setting cannot run these commands.
   requireAdminPermission: false
   # Extra arguments for isthmus-controlplane, such as `--otlp-endpoint=HOST:PORT`.
   args: []
@@ -33,7 +33,7 @@ controlPlane:
 # Sidecar injection. The label `isthmus.dev/inject=enabled` always enables it.
 injection:
   # Also inject for Istio's labels: `istio-injection`, `istio.io/rev` and `sidecar.istio.io/inject`.
-  # Set it to false if Istio runs in the same cluster. Invalid Istio objects are then rejected only in isthmus-system and in namespaces
+  # Set it to false if Istio runs in the same cluster. With false, Isthmus rejects invalid Istio objects only in isthmus-system and in namespaces
   # labelled `isthmus.dev/inject=enabled`.
   istioLabel: true
 
@@ -48,7 +48,7 @@ gateway:
   replicas: 2
   # The type of the Service isthmus-gateway: LoadBalancer, NodePort or ClusterIP. With ClusterIP, expose the pods yourself and set `addresses`.
   type: LoadBalancer
-  # The HOST:PORT addresses that other clusters connect to. Empty means the load balancer's address, or node addresses with NodePort.
+  # The HOST:PORT addresses that other clusters connect to. If empty, they use the load balancer's address, or the node addresses if `type` is NodePort.
   addresses: []
   # Turn off the connection limit per source address. Set it if the load balancer hides client addresses.
   noSourceLimit: false

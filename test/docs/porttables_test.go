@@ -34,10 +34,10 @@ var portTables = []struct {
 	}},
 	{"## Sidecar injection labels\n\nIstio's labels enable injection only while `injection.istioLabel` is true; see [Helm values](helm-values.md).\n" +
 		"Pods in `kube-system` and `isthmus-system`, and pods with `hostNetwork`, never get a sidecar.", "Label | On | Effect", [][3]string{
-		{"isthmus.dev/inject", "Namespace, Pod", "`enabled` turns injection on. On a namespace, any other value turns it off for all of its pods. On a pod, `disabled` or `false` turns it off, also as an annotation."},
+		{"isthmus.dev/inject", "Namespace, Pod", "`enabled` turns injection on. On a namespace, any other value turns injection off for all pods in the namespace. On a pod, `disabled` or `false` turns injection off, as either a label or an annotation."},
 		{"istio-injection", "Namespace", "`enabled` turns injection on, unless the namespace has `isthmus.dev/inject`."},
-		{"istio.io/rev", "Namespace, Pod", "Any value turns injection on, unless the namespace has one of the two labels above."},
-		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has one of the first two labels. `false` always turns it off, also as an annotation."},
+		{"istio.io/rev", "Namespace, Pod", "Any value turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`."},
+		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`. `false` always turns injection off, as either a label or an annotation."},
 		{"pod-security.kubernetes.io/enforce", "Namespace", "Must be unset or `privileged`, because the init container needs `NET_ADMIN`."},
 	}},
 	{"## Pod annotations\n\nThe injector reads these when a pod is created.", "Annotation | Default | Effect", [][3]string{
@@ -69,8 +69,8 @@ var portTables = []struct {
 		{"isthmus.dev/state isthmus.dev/path isthmus.dev/sha256 isthmus.dev/parts", "Secrets in `isthmus-system`", "Mark and describe the control plane's stored state."},
 		{"app.kubernetes.io/component", "the chart's objects", "Selects control plane and gateway pods."},
 		{"app.kubernetes.io/managed-by", "CRDs, ConfigMaps", "Marks objects that Isthmus created."},
-		{"gateway.networking.k8s.io/bundle-version multicluster.x-k8s.io/release-version", "CRDs", "`isthmus install` does not replace a CRD of a newer release."},
-		{"kubernetes.io/service-name endpointslice.kubernetes.io/managed-by", "EndpointSlice", "Identify the slice's Service and its manager."},
+		{"gateway.networking.k8s.io/bundle-version multicluster.x-k8s.io/release-version", "CRDs", "Record the CRD's release, so that `isthmus install` does not replace a newer CRD with an older one."},
+		{"kubernetes.io/service-name endpointslice.kubernetes.io/managed-by", "EndpointSlice", "Identify the slice's Service and the controller that manages the slice."},
 		{"kubernetes.io/metadata.name", "Namespace", "Used in the webhooks' namespace selectors."},
 		{"pod-template-hash", "Pod", "Used to derive the Deployment's name."},
 		{"kubectl.kubernetes.io/last-applied-configuration", "any object", "Ignored when objects are compared."},
