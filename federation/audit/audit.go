@@ -121,7 +121,7 @@ type request struct {
 // damage is logged, stays where it is and is what Verify reports; new entries go on after it.
 func Open(c Config) (*Log, error) {
 	if c.Log == nil || c.Sign == nil || c.Check == nil {
-		return nil, errors.New("open the audit log: Log, Sign and Check must be set")
+		return nil, errors.New("open the audit log: audit.Config needs the fields Log, Sign and Check")
 	}
 	if c.Now == nil {
 		c.Now = time.Now
@@ -349,7 +349,7 @@ func (l *Log) Verify() ([]Gap, error) {
 		return gaps, err
 	}
 	if last, _ := found.end(); last != l.Head() {
-		return gaps, broken(min(last.Seq, l.Head().Seq)+1, "the file is missing entries that were written to it")
+		return gaps, broken(min(last.Seq, l.Head().Seq)+1, "entries that were written to the audit log file are no longer in it")
 	}
 	return gaps, nil
 }
@@ -394,7 +394,7 @@ func (l *Log) setAside(old []record) (string, error) {
 	}
 	others := slices.DeleteFunc(names, func(n string) bool { return !strings.HasPrefix(n, replacedPrefix) || n == name })
 	if len(others) >= maxReplaced {
-		err := hint.Code(fmt.Errorf("audit log entries were replaced %d times", len(others)), "audit_replaced")
+		err := hint.Code(fmt.Errorf("the authority cluster has replaced stored audit log entries %d times", len(others)), "audit_replaced")
 		return "", hint.Wrapf(err, "find out why the authority cluster rewrites its log, then move the files %s* aside", l.dir.Path(replacedPrefix))
 	}
 	return l.dir.Path(name), l.dir.Write(name, text(old))

@@ -331,7 +331,7 @@ func (c chain) beginning() (by *record) {
 // broken is the error of a log whose first bad entry is seq.
 func broken(seq uint64, why string) error {
 	err := hint.Code(fmt.Errorf("the audit log is broken at entry %d: %s", seq, why), "audit_broken")
-	return hint.Wrap(err, "compare with `isthmus trust audit` on another member, and find out who could write to this cluster's storage")
+	return hint.Wrap(err, "compare this log with the output of `isthmus trust audit` on another member, and find out who could write to this cluster's storage")
 }
 
 // digest is what is signed of a checkpoint.
@@ -356,7 +356,7 @@ func (c chain) shorten(most int, now time.Time, sign func(digest [32]byte) ([]by
 	cut := c.records[n].Head
 	signature, err := sign(digest(cut))
 	if err != nil {
-		return c, fmt.Errorf("sign a checkpoint of the audit log, which is full: %w", err)
+		return c, fmt.Errorf("the audit log needs a checkpoint before more entries can be added, but signing it failed: %w", err)
 	}
 	e := Entry{Action: Checkpoint, Detail: map[string]string{"through": fmt.Sprint(cut.Seq)}}
 	if damaged := countDamaged(c.records[:n]); damaged > 0 {

@@ -161,9 +161,9 @@ func validateSlots(s *mesh.ExportedService) error {
 		case k.Healthy > k.Total || k.Total > maxPods:
 			return fmt.Errorf("slot %d reports %d healthy of %d pods", k.Index, k.Healthy, k.Total)
 		case !plain(k.Zone, maxZone):
-			return fmt.Errorf("slot %d: zone is longer than %d or not plain text", k.Index, maxZone)
+			return fmt.Errorf("slot %d: zone is longer than %d bytes or is not plain text", k.Index, maxZone)
 		case !plain(k.Workload, traffic.MaxPartyName):
-			return fmt.Errorf("slot %d: workload is longer than %d or not plain text", k.Index, traffic.MaxPartyName)
+			return fmt.Errorf("slot %d: workload is longer than %d bytes or is not plain text", k.Index, traffic.MaxPartyName)
 		case len(k.Labels) > maxLabels:
 			return fmt.Errorf("slot %d has %d labels (limit %d)", k.Index, len(k.Labels), maxLabels)
 		}
@@ -182,7 +182,7 @@ func validateSlots(s *mesh.ExportedService) error {
 // validateDown wants ports of the service only: a slot cannot be down where nobody could call it.
 func validateDown(s *mesh.ExportedService, k mesh.Slot) error {
 	if len(k.Down) > len(s.Ports) {
-		return fmt.Errorf("slot %d is down on %d ports of %d", k.Index, len(k.Down), len(s.Ports))
+		return fmt.Errorf("slot %d is down on %d ports, but the service has %d", k.Index, len(k.Down), len(s.Ports))
 	}
 	for i, down := range k.Down {
 		if !slices.ContainsFunc(s.Ports, func(p mesh.Port) bool { return p.Number == down }) {

@@ -227,7 +227,7 @@ func (h *Holding) use(of mesh.ClusterName, have *Holding) {
 func overPatterns(e *entry, of mesh.ClusterName) mesh.Finding {
 	return mesh.Finding{
 		Code: mesh.CodeImportPatterns, Level: mesh.LevelWarning, Object: "Service " + e.name.String(),
-		Message: fmt.Sprintf("the regular expressions in the routes that cluster %q exports exceed the total program size of %d, so the rules of this service (size %d) are ignored",
+		Message: fmt.Sprintf("the regular expressions in the routes that cluster %q exports exceed the limit of %d for their total compiled size, so the routing rules exported with this service (compiled size %d) are ignored",
 			of, Patterns, e.rules.Patterns),
 		Fix: "use prefix or exact matches instead of regular expressions where possible",
 	}
@@ -313,7 +313,7 @@ func VerifyEvidence(signed *pb.SignedManifest, from Exporter) (mesh.CatalogueVer
 // checkVersion refuses to go back, to contradict and to leap.
 func checkVersion(got mesh.CatalogueVersion, payload []byte, member *mesh.Member, have *Holding) error {
 	if got.Incarnation != member.Incarnation {
-		return fmt.Errorf("catalogue has incarnation %d, but the federation document has %d", got.Incarnation, member.Incarnation)
+		return fmt.Errorf("catalogue is from incarnation %d of the cluster, but the federation document lists incarnation %d (an incarnation identifies one admission of the cluster to the federation)", got.Incarnation, member.Incarnation)
 	}
 	held := have.Version()
 	if held.Incarnation != got.Incarnation {

@@ -454,7 +454,7 @@ func checkMember(m *Member) error {
 		return err
 	}
 	if m.Incarnation == 0 {
-		return errors.New("incarnation starts at 1")
+		return errors.New("its incarnation number must be at least 1")
 	}
 	return CheckNamespaces(m.Namespaces)
 }

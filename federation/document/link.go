@@ -129,7 +129,7 @@ func (d *Document) checkLinks(names map[mesh.ClusterName]bool) error {
 		}
 		for _, root := range l.Bundle.Roots {
 			if err == nil && slices.ContainsFunc(ours, root.Equal) {
-				err = hint.Wrap(errors.New("the bundle contains a root CA of this federation"), "use the bundle of the other trust domain")
+				err = hint.Wrap(errors.New("the bundle contains a root CA of this federation"), "use the SPIFFE bundle of the trust domain that you want to link")
 			}
 			if err == nil {
 				err = checkMistaken(root, known)

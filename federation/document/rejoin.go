@@ -31,7 +31,7 @@ func Rejoins(d *Document, name mesh.ClusterName, now time.Time) error {
 	if m, ok := d.Member(name); ok {
 		if m.Authority {
 			return hint.Wrap(hint.Code(fmt.Errorf("cluster %q cannot rejoin: it is the authority and renews its own certificates", name), "is_authority"),
-				"if it lost its data, restore the authority on another member: isthmus --cluster MEMBER trust authority restore")
+				"if that cluster lost its data, restore the authority on another member: isthmus --cluster MEMBER trust authority restore")
 		}
 		return nil
 	}

@@ -30,7 +30,7 @@ type Sealed struct {
 func (s *Sealed) Wire() *pb.Signed { return s.wire }
 
 // ErrGap is a document that does not follow the one held: those between are missing.
-var ErrGap = errors.New("intermediate documents are missing")
+var ErrGap = errors.New("federation documents between the two versions are missing")
 
 // Alarm is a second document of a version already held, properly signed and with other content. Someone who has the
 // root signs two truths: the first is kept, and a person has to look.
@@ -173,7 +173,7 @@ func Conflict(held, prev *Sealed, wire *pb.Signed) error {
 	if s.Version == held.Version && (s.signedIn(held.Document) || prev != nil && s.signedIn(prev.Document)) {
 		err := &Alarm{Version: s.Version, Held: held.Hash, Offers: s.Hash}
 		return hint.Wrap(err,
-			"the root CA key is in use in two places: it is compromised, or the authority was restored while still running; compare `isthmus cluster list` on both sides")
+			"the root CA key is in use in two places: either the key is compromised, or the authority was restored on another member while the old authority cluster was still running; compare the output of `isthmus cluster list` in the clusters that disagree")
 	}
 	return fmt.Errorf("federation document %s differs from the stored one and is not signed by a root CA trusted at that version", s.Version)
 }

@@ -39,9 +39,9 @@ type Config struct {
 func (c *Config) Validate() error {
 	switch {
 	case c.Trust == nil || c.Dial == nil:
-		return errors.New("gossip: Config.Trust and Dial must be set")
+		return errors.New("gossip.Config needs the fields Trust and Dial")
 	case c.Sign == nil || c.Verify == nil:
-		return errors.New("gossip: Config.Sign and Verify must be set")
+		return errors.New("gossip.Config needs the fields Sign and Verify")
 	}
 	return nil
 }
@@ -352,7 +352,7 @@ func (l *List) say(self mesh.ClusterName) []byte {
 	l.mu.Unlock()
 	raw, err := m.encode(self, l.config.Sign)
 	if err != nil {
-		l.config.Log.Warn("cannot create node metadata, gossiping without it", "err", err)
+		l.config.Log.Warn("cannot create this cluster's gossip metadata; gossip continues without it", "err", err)
 	}
 	return raw
 }

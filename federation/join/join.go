@@ -315,7 +315,7 @@ func (j *joining) verify(r *pb.AdmitResponse) (*Result, error) {
 	}
 	if j.Delegates && !ca.Delegates(chain[0]) {
 		return nil, hint.Wrap(errors.New("the authority issued an intermediate CA that cannot sign a subordinate CA, which SPIRE requires"),
-			"upgrade the authority's control plane, evict this cluster there, and join with a new token; or join without SPIRE")
+			"upgrade the authority's control plane, run isthmus cluster evict on the authority cluster to remove this cluster, and join with a new token; or join without SPIRE")
 	}
 	return &Result{Federation: last.Federation, Cluster: self, Chain: chain, Documents: docs}, nil
 }

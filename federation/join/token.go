@@ -132,7 +132,7 @@ func validate(t *pb.Token) error {
 func check(t *pb.Token, self mesh.ClusterName, now time.Time) error {
 	if self != "" && self != mesh.ClusterName(t.Cluster) {
 		return fault(CodeOther, fmt.Sprintf("create a token for this cluster on the authority cluster: isthmus cluster token create %s; "+
-			"or, if that name is reserved, join as %s through the control plane's admin socket: isthmus --admin SOCKET cluster join --token T", self, t.Cluster),
+			"or, if this cluster's name is reserved, join under the name %s through the control plane's admin socket: isthmus --admin SOCKET cluster join --token T", self, t.Cluster),
 			"the join token is for cluster %q, but this cluster is %q", t.Cluster, self)
 	}
 	if end := time.Unix(t.ExpiresUnix, 0); !now.Before(end) {

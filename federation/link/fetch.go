@@ -113,5 +113,5 @@ func failed(l *document.Link, err error) error {
 	if l.Profile == pb.Link_HTTPS_WEB {
 		return hint.Wrap(err, "profile https_web requires a publicly trusted certificate; for a SPIRE server without one, use profile https_spiffe")
 	}
-	return hint.Wrapf(err, "ask the operator of that trust domain whether the endpoint ID is %s and whether all root CAs were replaced; if so, run isthmus federation link remove %s and link again with the current bundle", l.EndpointID, l.Name)
+	return hint.Wrapf(err, "ask the operator of that trust domain whether the endpoint ID is %s and whether all root CAs were replaced; if both are true, run isthmus federation link remove %s and link again with the current bundle", l.EndpointID, l.Name)
 }

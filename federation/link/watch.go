@@ -90,7 +90,7 @@ func (w *Watched) Take(l *document.Link, b *bundle.Bundle, err error, now time.T
 			return &n, false
 		}
 		if take = l.Confirmed.IsZero() || b.Hash() != l.Bundle.Hash(); take && !n.changes.AllowN(now, 1) {
-			n.Err = hint.Wrapf(fmt.Errorf("link %q: its root CAs change too often", l.Name), "the latest root CAs are applied within %s; ask the operator of that trust domain why they change", changesEvery)
+			n.Err = hint.Wrapf(fmt.Errorf("link %q: its root CAs change too often", l.Name), "the latest root CAs are applied within %s; ask the operator of that trust domain why its root CAs change so often", changesEvery)
 			return &n, false
 		}
 		n.Answered = now
@@ -159,7 +159,7 @@ func (w *Watched) Accepted(l *document.Link) (*bundle.Bundle, error) {
 		return &l.Bundle, nil
 	}
 	err := hint.Code(fmt.Errorf("link %q: there are no new root CAs to accept", l.Name), CodeNothingOffered)
-	return nil, hint.Wrap(err, "its root CAs are already trusted; see isthmus federation link list")
+	return nil, hint.Wrap(err, "the root CAs of the linked trust domain are already trusted; see isthmus federation link list")
 }
 
 // Settled is w after its roots were accepted: the endpoint is asked again at once.

@@ -62,7 +62,7 @@ func (m *Membership) CreateToken(g join.Grant) (string, time.Time, error) {
 	if !m.IsAuthority() {
 		err := fmt.Errorf("create token for cluster %q: this cluster is not the authority of federation %q", g.Cluster, d.Federation)
 		return "", time.Time{}, hint.Code(hint.Wrapf(err,
-			"run it on the authority cluster: isthmus --cluster %s cluster token create %s", d.Authority().Name, g.Cluster), "not_the_authority")
+			"run the command on the authority cluster: isthmus --cluster %s cluster token create %s", d.Authority().Name, g.Cluster), "not_the_authority")
 	}
 	t, err := m.tokens.Create(d.Document, g)
 	if err != nil {

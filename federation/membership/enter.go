@@ -290,7 +290,7 @@ func (m *Membership) Leave(ctx context.Context, goodbye func(context.Context) (t
 		m.log.Warn("leaving the federation without notifying the authority", "err", err)
 	case err != nil:
 		err := fmt.Errorf("notify the authority that cluster %q is leaving: %w", s.self, err)
-		return time.Time{}, hint.Wrapf(err, "retry when the authority is reachable, or leave without it: isthmus --cluster %s cluster leave --local", s.self)
+		return time.Time{}, hint.Wrapf(err, "retry when the authority is reachable, or leave without notifying the authority: isthmus --cluster %s cluster leave --local", s.self)
 	case until.IsZero():
 		until = burntUntil(m.now())
 	}

@@ -29,12 +29,12 @@ func (m *Membership) EvictAs(user audit.User, name mesh.ClusterName, reason stri
 	a := m.AuthorityAs(user)
 	if a == nil {
 		err := fmt.Errorf("evict cluster %q: this cluster is not the authority of federation %q", name, d.Federation)
-		return 0, burnt, hint.Code(hint.Wrapf(err, "run it on the authority cluster: isthmus --cluster %s cluster evict %s; to block it in this cluster only: isthmus cluster block %s",
+		return 0, burnt, hint.Code(hint.Wrapf(err, "run the command on the authority cluster: isthmus --cluster %s cluster evict %s; to block that member in this cluster only: isthmus cluster block %s",
 			d.Authority().Name, name, name), "not_the_authority")
 	}
 	if name == d.Authority().Name {
 		err := hint.Code(fmt.Errorf("evict cluster %q: it is the authority", name), document.CodeAuthority)
-		return 0, burnt, hint.Wrap(err, "if it is compromised, first restore the authority on another member: isthmus --cluster MEMBER trust authority restore; then evict it from there")
+		return 0, burnt, hint.Wrap(err, "if the authority cluster is compromised, first restore the authority on another member: isthmus --cluster MEMBER trust authority restore; then run the eviction on that member")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -102,7 +102,7 @@ func (m *Membership) other(name mesh.ClusterName, what string) (*document.Sealed
 		return nil, "", Alone()
 	case name == self:
 		err := hint.Code(fmt.Errorf("%s cluster %q: a cluster cannot do this to itself", what, name), codeSelf)
-		return nil, "", hint.Wrap(err, "run it on another cluster with --cluster, or leave the federation: isthmus cluster leave")
+		return nil, "", hint.Wrap(err, "run the command on another cluster with --cluster, or leave the federation: isthmus cluster leave")
 	}
 	return d, self, nil
 }

@@ -56,5 +56,5 @@ func (a *Authority) checkMoveBudget(c mesh.ClusterName) error {
 		return nil
 	}
 	message := fmt.Sprintf("the gateways of cluster %q changed too often; the next change is accepted at %s", c, next.UTC().Format(time.RFC3339))
-	return hint.Wrap(status.Error(codes.ResourceExhausted, message), "give the gateways a DNS name or a fixed address; a change in DNS needs no federation document")
+	return hint.Wrap(status.Error(codes.ResourceExhausted, message), "give the gateways a DNS name or a fixed address; changing a DNS record does not count as a gateway change")
 }

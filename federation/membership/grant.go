@@ -33,7 +33,7 @@ func (m *Membership) GrantAs(user audit.User, name mesh.ClusterName, namespaces 
 	a := m.AuthorityAs(user)
 	if a == nil {
 		err := fmt.Errorf("%s namespaces to cluster %q: this cluster is not the authority of federation %q", verb, name, d.Federation)
-		return nil, hint.Code(hint.Wrapf(err, "run it on the authority cluster: isthmus --cluster %s cluster %s %s %s", d.Authority().Name, verb, name, strings.Join(namespaces, " ")), "not_the_authority")
+		return nil, hint.Code(hint.Wrapf(err, "run the command on the authority cluster: isthmus --cluster %s cluster %s %s %s", d.Authority().Name, verb, name, strings.Join(namespaces, " ")), "not_the_authority")
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,7 +68,7 @@ func granted(had, change []string, back bool) ([]string, error) {
 		return slices.Compact(slices.Sorted(slices.Values(slices.Concat(had, change)))), nil
 	case slices.Contains(had, allNamespaces):
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("the cluster is granted all namespaces, so %s cannot be removed individually", strings.Join(change, ", ")), "all_granted"),
-			`remove the wildcard, then grant the namespaces that it needs: isthmus cluster ungrant NAME "*"`)
+			`remove the wildcard, then grant the namespaces that the cluster needs: isthmus cluster ungrant NAME "*"`)
 	}
 	return slices.DeleteFunc(slices.Clone(had), func(n string) bool { return slices.Contains(change, n) }), nil
 }

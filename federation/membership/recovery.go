@@ -315,7 +315,7 @@ func (a *Authority) PutAway(hash [32]byte) error {
 	defer a.m.mu.Unlock()
 	b := a.m.offered
 	if b == nil || b.Hash != hash {
-		return hint.Wrap(errors.New("this backup is not the latest one"), "create another backup: isthmus trust authority backup --out FILE")
+		return hint.Wrap(errors.New("this backup is not the latest backup that the authority cluster created"), "create another backup: isthmus trust authority backup --out FILE")
 	}
 	record := &backupRecord{Time: a.m.now().UTC()}
 	ids := b.Roots

@@ -42,7 +42,7 @@ func (m *Membership) mayJoin(token string) (again bool, err error) {
 		return true, nil
 	}
 	err = fmt.Errorf("the rejoin token is for member %q of federation %q, which is not this cluster", t.GetCluster(), t.GetFederation())
-	return false, hint.Code(hint.Wrapf(err, "use it on that cluster: isthmus --cluster %s cluster join --token -; for a new cluster, create a token without --rejoin", t.GetCluster()), join.CodeOther)
+	return false, hint.Code(hint.Wrapf(err, "use the token on that member: isthmus --cluster %s cluster join --token -; for a new cluster, create a token without --rejoin", t.GetCluster()), join.CodeOther)
 }
 
 // reenter takes over another intermediate and another chain of documents. A crash leaves the old standing, and then the same
@@ -143,7 +143,7 @@ func (m *Membership) former() *x509.Certificate {
 	certs, err := m.secrets.ReadCertificates(formerFile)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			m.log.Error("cannot read the previous intermediate CA; proxies that reconnect with a certificate from it will be rejected", "err", err)
+			m.log.Error("cannot read the previous intermediate CA; proxies that reconnect with a certificate issued by that CA will be rejected", "err", err)
 		}
 		return nil
 	}

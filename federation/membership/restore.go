@@ -36,7 +36,7 @@ func (m *Membership) OpenRecovery(file []byte, passphrase string) (*OpenedRecove
 		s := m.sealed.Load()
 		if s == nil {
 			err := hint.Code(errors.New("restore the authority: this cluster holds no recovery file"), CodeNotHeld)
-			return nil, hint.Wrap(err, "pass a backup: isthmus trust authority restore --from FILE; members hold a copy only if its passphrase was generated")
+			return nil, hint.Wrap(err, "pass a backup: isthmus trust authority restore --from FILE; members hold a copy of the recovery file only if Isthmus generated its passphrase")
 		}
 		file = s.file
 	}
@@ -78,7 +78,7 @@ func (o *OpenedRecovery) usable(d *document.Sealed) ([]*ca.Issuer, error) {
 		return nil, hint.Wrapf(err, "use a recovery file from the authority of %s", d.Federation)
 	}
 	err := hint.Code(fmt.Errorf("the recovery file is too old: it does not contain the signing root CA %s", d.Order().Signer()), "recovery_too_old")
-	return nil, hint.Wrap(err, "use a newer file; other members may hold one: isthmus --cluster MEMBER trust authority restore")
+	return nil, hint.Wrap(err, "use a newer recovery file; other members may hold one: isthmus --cluster MEMBER trust authority restore")
 }
 
 // Restore makes this cluster the authority, above the document at, which has to be the present one. Nothing is changed by a
@@ -101,7 +101,7 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 	}
 	if r := at.Rotation; forwardOnly && r != nil && !holds(roots, r.To) {
 		err := hint.Code(fmt.Errorf("the recovery file does not contain the new root CA %s, so the rotation cannot continue", r.To), "recovery_too_old")
-		return nil, hint.Wrap(err, "use a newer file; or restore without --forward-only and roll back the rotation: isthmus trust abort")
+		return nil, hint.Wrap(err, "use a newer recovery file; or restore without --forward-only and roll back the rotation: isthmus trust abort")
 	}
 	defer func() {
 		if err != nil {

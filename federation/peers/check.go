@@ -54,7 +54,7 @@ func (c *Core) Checks() []Check {
 	}
 	if failed := c.gateways.Failed(); len(failed) > 0 {
 		names := slices.Sorted(maps.Keys(failed))
-		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "check that this cluster's DNS resolves the names to addresses that other hosts can reach; previously resolved addresses stay in use",
+		out = append(out, Check{ID: "gateway-names", Status: Warn, Hint: "check that this cluster's DNS resolves the gateway names to addresses that other hosts can reach; previously resolved addresses stay in use",
 			Message: fmt.Sprintf("cannot resolve the east-west gateways of other clusters: %s (%v)", several.Of(names, 3), failed[names[0]])})
 	}
 	return append(out, c.checkDropped()...)
@@ -108,9 +108,9 @@ func checkStreams(peers []streams.PeerStatus) Check {
 	check := Check{ID: "streams", Status: OK, Message: "every member's catalogue stream is up"}
 	switch {
 	case len(down) > 0:
-		check.Status, check.Hint = Warn, "its last known services stay in use; check that its east-west gateway and control plane are running"
+		check.Status, check.Hint = Warn, "this cluster keeps using the last known services of that cluster; check that the other cluster's east-west gateway and control plane are running"
 	case len(leftOut) > 0:
-		check.Status, check.Hint = Warn, "its other exports are in use; the operator of that cluster must fix these"
+		check.Status, check.Hint = Warn, "the other services that the cluster exports are still in use; the operator of that cluster must fix these findings"
 	default:
 		return check
 	}
@@ -126,14 +126,14 @@ func checkTelling(members map[mesh.ClusterName]stream.Status) Check {
 		switch s := members[name]; {
 		case !s.Connected:
 		case s.Refused:
-			wrong = append(wrong, fmt.Sprintf("cluster %q sends no metrics: it has too many subscribers", name))
+			wrong = append(wrong, fmt.Sprintf("cluster %q sends no metrics: too many control planes are requesting them", name))
 		case s.Rest > 0:
 			wrong = append(wrong, fmt.Sprintf("cluster %q omits metrics for its %d least busy services", name, s.Rest))
 		case s.Asked > 0 && s.Period > 3*s.Asked:
-			wrong = append(wrong, fmt.Sprintf("cluster %q sends metrics every %s instead of every %s: it has many subscribers", name, s.Period.Round(time.Second), s.Asked.Round(time.Second)))
+			wrong = append(wrong, fmt.Sprintf("cluster %q sends metrics every %s instead of every %s: many control planes are requesting them", name, s.Period.Round(time.Second), s.Asked.Round(time.Second)))
 		}
 	}
-	check := Check{ID: "telemetry", Status: OK, Message: "every subscribed member sends its metrics"}
+	check := Check{ID: "telemetry", Status: OK, Message: "no connected member limits the metrics that this cluster requests from it"}
 	if len(wrong) > 0 {
 		check.Status, check.Message = Warn, strings.Join(wrong, "; ")
 		check.Hint = "traffic is not affected; run 'isthmus stat' on that cluster for complete metrics, or use --record-federation on fewer control planes"

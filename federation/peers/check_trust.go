@@ -39,7 +39,7 @@ func checkRotation(gate rotation.Gate, waited time.Duration) []Check {
 	}
 	return []Check{{
 		ID: idRotation, Status: Warn, Message: fmt.Sprintf("the root CA rotation has waited %d minutes for %s", int(waited.Minutes()), who),
-		Hint: "run 'isthmus proxy status' on that cluster and restart unresponsive proxies; 'isthmus trust status' lists all of them",
+		Hint: "run 'isthmus proxy status' on that cluster and restart unresponsive proxies; 'isthmus trust status' lists everything that the rotation is waiting for",
 	}}
 }
 
@@ -67,7 +67,7 @@ func checkRoot(d *document.Sealed, now time.Time) Check {
 	default:
 		return check
 	}
-	check.Hint = fmt.Sprintf("rotate it on the authority cluster (%s): isthmus trust rotate", d.Authority().Name)
+	check.Hint = fmt.Sprintf("rotate the root CA on the authority cluster (%s): isthmus trust rotate", d.Authority().Name)
 	return check
 }
 
@@ -82,7 +82,7 @@ func (c *Core) checkRecovery(d *document.Sealed) Check {
 		check.Message = "this cluster can replace the authority cluster"
 	case authority == nil:
 		check.Status, check.Message = Warn, "this cluster does not have the current recovery file"
-		check.Hint = "the authority cluster sends it over the catalogue stream; run 'isthmus check' to check the stream and free disk space"
+		check.Hint = "the authority cluster sends the recovery file over the same connection as its catalogue; run 'isthmus check' to check that connection and the available disk space"
 	default:
 		if others := len(c.Holders()) - 1; held != [32]byte{} && others > 0 {
 			check.Message = fmt.Sprintf("members that can replace this authority cluster: %d", others)
@@ -102,7 +102,7 @@ func (c *Core) checkAudit(d *document.Sealed) Check {
 	log, spoken := c.Audit(), audit.Head(d.Notes.Audit)
 	_, err := log.Verify()
 	if err == nil && spoken != (audit.Head{}) && !log.Has(spoken) {
-		err = hint.Wrap(errors.New("the local audit log lacks entries that the federation document refers to"), "the authority cluster sends them over the catalogue stream; run 'isthmus check' to check the stream")
+		err = hint.Wrap(errors.New("the local audit log lacks entries that the federation document refers to"), "the authority cluster sends the entries over the same connection as its catalogue; run 'isthmus check' to check that connection")
 		check.Status = Warn
 	}
 	if err != nil {

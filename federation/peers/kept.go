@@ -113,7 +113,7 @@ func (c *Core) takeEntries(from mesh.ClusterName, entries *auditpb.AuditEntries)
 	}
 	replaced, err := c.logs.federation.Take(entries)
 	if replaced != "" {
-		c.log.Warn("discarded audit log entries of a replaced authority that no other member had received", "file", replaced)
+		c.log.Warn("discarded audit log entries that the previous authority cluster had written but no other member had received", "file", replaced)
 	}
 	if hint.CodeOf(err) == "audit_behind" {
 		return false

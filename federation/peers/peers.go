@@ -93,15 +93,15 @@ type Config struct {
 func (c *Config) Validate() error {
 	switch {
 	case c.Dir == "":
-		return errors.New("peers: Config.Dir is not set")
+		return errors.New("peers.Config needs the field Dir")
 	case c.Listen == nil || c.Send == nil || c.Admit == nil || c.Accepted == nil:
-		return errors.New("peers: Config.Listen, Send, Admit and Accepted must be set")
+		return errors.New("peers.Config needs the fields Listen, Send, Admit and Accepted")
 	case c.View == nil || c.Watch == nil:
-		return errors.New("peers: Config.View and Watch must be set")
+		return errors.New("peers.Config needs the fields View and Watch")
 	case c.Progress == nil || c.Progressed == nil:
-		return errors.New("peers: Config.Progress and Progressed must be set")
+		return errors.New("peers.Config needs the fields Progress and Progressed")
 	case c.Calls.Served == nil || c.Calls.Observers == nil || c.Calls.Pulse == nil || c.Calls.Told == nil:
-		return errors.New("peers: Config.Calls must be set")
+		return errors.New("peers.Config needs the fields Calls.Served, Calls.Observers, Calls.Pulse and Calls.Told")
 	}
 	return nil
 }
@@ -290,7 +290,7 @@ func (c *Core) signer() (catalog.Signer, error) {
 	}
 	key, ok := cert.PrivateKey.(crypto.Signer)
 	if !ok {
-		return catalog.Signer{}, errors.New("the catalogue's key cannot sign")
+		return catalog.Signer{}, errors.New("the private key for signing catalogues does not support signing")
 	}
 	if old := c.signs.Swap(cert.Leaf); old != nil && old != cert.Leaf {
 		c.gossip.TrustChanged() // what this cluster says of itself was signed by the one before, which nobody can verify soon

@@ -169,7 +169,7 @@ func lacks(held, theirs streams.DocumentVersion) bool {
 // late says why nothing was done in time.
 func (a *asked) late() error {
 	err := errors.New("restore the authority: no other member could be reached to get the latest federation document")
-	fix := "bring another member back online; if all are lost, use --forward-only, which discards changes that this cluster has not received"
+	fix := "bring another member back online; if all other members are lost, use --forward-only, which discards changes that this cluster has not received"
 	if len(a.pending) > 0 {
 		err = fmt.Errorf("restore the authority: still waiting for the state of %s", names(a.pending))
 		fix = "retry with a longer --timeout"
@@ -207,7 +207,7 @@ func (c *Core) Dropped() ([]Dropped, error) {
 func (c *Core) checkDropped() []Check {
 	dropped, err := c.Dropped()
 	if err != nil {
-		return []Check{{ID: idDropped, Status: Warn, Message: err.Error(), Hint: "inspect the directory, then delete it"}}
+		return []Check{{ID: idDropped, Status: Warn, Message: err.Error(), Hint: "inspect federation/dropped in this control plane's data directory, then delete federation/dropped"}}
 	}
 	if len(dropped) == 0 {
 		return nil
@@ -267,5 +267,5 @@ func (c *Core) undoable(now time.Time) error {
 		return nil
 	}
 	err := fmt.Errorf("cannot abort rotation %s: it started under the previous authority and may have advanced further in %s, from which there is no current report", d.Rotation.ID, names(behind))
-	return hint.Code(hint.Wrapf(err, "bring these clusters back online, or evict them: isthmus cluster evict %s; the rotation can be completed without them", behind[0]), "members_unheard")
+	return hint.Code(hint.Wrapf(err, "bring these clusters back online, or evict them: isthmus cluster evict %s; they are needed only to abort the rotation, not to complete it", behind[0]), "members_unheard")
 }

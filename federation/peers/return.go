@@ -200,7 +200,7 @@ func (c *Core) checkCertificate(now time.Time) Check {
 		check.Message = "this cluster is the authority and renews its own certificate"
 		return check
 	}
-	again := fmt.Sprintf("rejoin it, which keeps its name and data; on the authority cluster (%s): isthmus cluster token create %s --rejoin; then on %s: isthmus cluster join --token -",
+	again := fmt.Sprintf("rejoin this cluster to the federation, which keeps the cluster's name and data; on the authority cluster (%s): isthmus cluster token create %s --rejoin; then on %s: isthmus cluster join --token -",
 		authority, self, self)
 	if end := issuer.Certificate.NotAfter; now.After(end) {
 		check.Status, check.Hint = Fail, again
@@ -209,7 +209,7 @@ func (c *Core) checkCertificate(now time.Time) Check {
 	}
 	if me, ok := d.Member(self); ok && d.Certified(me) == [32]byte{} {
 		check.Status, check.Hint = Fail, again
-		check.Message = fmt.Sprintf("cluster %q was unreachable when a forced rotation replaced the intermediate CA keys, and is cut off when the rotation completes", self)
+		check.Message = fmt.Sprintf("cluster %q was unreachable when a forced rotation replaced the intermediate CA keys, so the other members will reject it when the rotation completes", self)
 		return check
 	}
 	connected := c.connected()
@@ -224,7 +224,7 @@ func (c *Core) checkCertificate(now time.Time) Check {
 	switch {
 	case len(said) > 0:
 		// Any other may be the one that is behind; the authority is not.
-		check.Status, check.Hint = Warn, "wait for the authority cluster; if it also rejects this cluster, "+again
+		check.Status, check.Hint = Warn, "wait until the authority cluster is reachable; if it also rejects this cluster, "+again
 		if c.lost.helpless[authority] != nil {
 			check.Status, check.Hint = Fail, again
 		}

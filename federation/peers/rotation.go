@@ -155,7 +155,7 @@ func (c *Core) notTheAuthority(command string) error {
 		return membership.Alone()
 	}
 	err := fmt.Errorf("this cluster is not the authority of federation %q", d.Federation)
-	return hint.Code(hint.Wrapf(err, "run it on the authority cluster: isthmus --cluster %s %s", d.Authority().Name, command), "not_the_authority")
+	return hint.Code(hint.Wrapf(err, "run the command on the authority cluster: isthmus --cluster %s %s", d.Authority().Name, command), "not_the_authority")
 }
 
 // Gate says whom the present phase waits for; zero without a rotation. On a member it knows of this cluster alone.

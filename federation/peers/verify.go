@@ -124,7 +124,7 @@ func (c *Core) checkCatalogues(peers []streams.PeerStatus) Check {
 
 // checkBridge has who knows one of two roots alone verify what this cluster shows while one replaces the other.
 func (c *Core) checkBridge(d *document.Sealed) Check {
-	check := Check{ID: "bridge", Status: OK, Message: "not needed: one root is trusted"}
+	check := Check{ID: "bridge", Status: OK, Message: "no bridge certificate is needed: only one root CA is trusted"}
 	if len(d.Roots) < 2 {
 		return check
 	}

@@ -60,11 +60,11 @@ type PublisherConfig struct {
 func (c *PublisherConfig) Validate() error {
 	switch {
 	case c.Dir == "":
-		return errors.New("streams: PublisherConfig.Dir is not set")
+		return errors.New("streams.PublisherConfig needs the field Dir")
 	case c.Trust == nil || c.Verifier == nil || c.Signer == nil:
-		return errors.New("streams: PublisherConfig.Trust, Verifier and Signer must be set")
+		return errors.New("streams.PublisherConfig needs the fields Trust, Verifier and Signer")
 	case c.Document == nil || c.ChainAfter == nil:
-		return errors.New("streams: PublisherConfig.Document and ChainAfter must be set")
+		return errors.New("streams.PublisherConfig needs the fields Document and ChainAfter")
 	}
 	return nil
 }
@@ -342,7 +342,7 @@ func (p *Publisher) believe(signed *pb.SignedManifest) error {
 	if err := p.disk.write(ownFile, h, true); err != nil {
 		return err
 	}
-	p.config.Log.Warn("a peer holds a newer catalogue of this cluster, continuing from its version", "version", fmt.Sprintf("%d.%d", v.Revision, v.Sequence))
+	p.config.Log.Warn("another member holds a newer version of this cluster's catalogue; version numbers continue from that version", "version", fmt.Sprintf("%d.%d", v.Revision, v.Sequence))
 	p.take(h)
 	return nil
 }

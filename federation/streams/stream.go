@@ -100,7 +100,7 @@ func (p *Publisher) enter(s *stream) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if old := p.streams[s.peer]; old != nil {
-		old.cancel(status.Error(codes.Aborted, "a newer stream of the same cluster replaced this one"))
+		old.cancel(status.Error(codes.Aborted, "the same cluster opened a newer stream, which replaces this stream"))
 	}
 	p.streams[s.peer] = s
 	delete(p.gone, s.peer)
@@ -207,7 +207,7 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 	case r := <-requests:
 		hello := r.GetHello()
 		if hello == nil {
-			return status.Error(codes.InvalidArgument, "the first message of a stream must be a hello")
+			return status.Error(codes.InvalidArgument, "the first message of a stream must be a hello message")
 		}
 		s.publisher.mu.Lock()
 		s.report.WireVersion = max(hello.WireVersion, 1) // the first release does not say it

@@ -67,11 +67,11 @@ type SubscriberConfig struct {
 func (c *SubscriberConfig) Validate() error {
 	switch {
 	case c.Dir == "":
-		return errors.New("streams: SubscriberConfig.Dir is not set")
+		return errors.New("streams.SubscriberConfig needs the field Dir")
 	case c.Trust == nil || c.Verifier == nil || c.Document == nil:
-		return errors.New("streams: SubscriberConfig.Trust, Verifier and Document must be set")
+		return errors.New("streams.SubscriberConfig needs the fields Trust, Verifier and Document")
 	case c.Dial == nil || c.Send == nil || c.Documents == nil:
-		return errors.New("streams: SubscriberConfig.Dial, Send and Documents must be set")
+		return errors.New("streams.SubscriberConfig needs the fields Dial, Send and Documents")
 	}
 	return nil
 }

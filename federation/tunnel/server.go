@@ -62,13 +62,13 @@ const (
 func (c *Config) Validate() error {
 	switch {
 	case c.Trust == nil:
-		return errors.New("tunnel: Config.Trust is not set")
+		return errors.New("tunnel.Config needs the field Trust")
 	case c.Verifier == nil:
-		return errors.New("tunnel: Config.Verifier is not set")
+		return errors.New("tunnel.Config needs the field Verifier")
 	case c.Certificate == nil:
-		return errors.New("tunnel: Config.Certificate is not set")
+		return errors.New("tunnel.Config needs the field Certificate")
 	case c.HandshakeTimeout < 0 || c.MaxHandshakes < 0:
-		return errors.New("tunnel: Config.HandshakeTimeout and MaxHandshakes may not be negative")
+		return errors.New("the fields HandshakeTimeout and MaxHandshakes of tunnel.Config must not be negative")
 	}
 	return nil
 }

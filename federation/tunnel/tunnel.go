@@ -56,7 +56,7 @@ type done struct{}
 func (done) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	t, ok := c.(*established)
 	if !ok {
-		return nil, nil, errors.New("connection does not come from the tunnel")
+		return nil, nil, errors.New("the connection was not accepted by the listener for other control planes")
 	}
 	return c, credentials.TLSInfo{
 		State:          t.ConnectionState(),
@@ -65,7 +65,7 @@ func (done) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) 
 }
 
 func (done) ClientHandshake(context.Context, string, net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return nil, nil, errors.New("credentials of the tunnel are for servers")
+	return nil, nil, errors.New("the gRPC credentials of package tunnel work only in a server, not in a client")
 }
 
 func (done) Info() credentials.ProtocolInfo {

@@ -59,7 +59,7 @@ func Check(name mesh.CredentialName, files Files, now time.Time) (*mesh.Credenti
 	}
 	key, err := privateKey(files.Key)
 	if err != nil {
-		return refuse("--key must be a PEM file without a passphrase; remove one with openssl pkey -in OLD -out NEW", "the key cannot be read: %w", err)
+		return refuse("--key must be a PEM file without a passphrase; remove the passphrase with openssl pkey -in OLD -out NEW", "the key cannot be read: %w", err)
 	}
 	own := chain[0]
 	if err := strong(own, key); err != nil {
@@ -70,7 +70,7 @@ func Check(name mesh.CredentialName, files Files, now time.Time) (*mesh.Credenti
 	case !now.Before(own.NotAfter):
 		return refuse("renew the certificate", "the certificate expired on %s", own.NotAfter.UTC().Format(time.RFC3339))
 	case now.Before(own.NotBefore):
-		return refuse("check the clock, or wait until then", "the certificate is not valid before %s", own.NotBefore.UTC().Format(time.RFC3339))
+		return refuse("check the clock, or wait until the certificate becomes valid", "the certificate is not valid before %s", own.NotBefore.UTC().Format(time.RFC3339))
 	case len(hosts) == 0 && name.Namespace == mesh.SystemNamespace: // of gateways; who shows it to servers is a client
 		return refuse("issue a certificate with the host in subjectAltName", "the certificate names no host")
 	}

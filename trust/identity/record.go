@@ -23,7 +23,7 @@ const maxUID = 64
 // Validate says why r cannot be a proxy.
 func (r Record) Validate() error {
 	if err := r.ProxyID.Validate(); err != nil {
-		return hint.Wrapf(err, "a workload's proxy is a %s in the workload's namespace; gateways run in %s", mesh.Sidecar, mesh.SystemNamespace)
+		return hint.Wrapf(err, "a workload's proxy must be a %s in the workload's namespace; gateways run in namespace %s", mesh.Sidecar, mesh.SystemNamespace)
 	}
 	if !mesh.IsSubdomain(r.Account) {
 		return fmt.Errorf("%s: service account %q is not a DNS-1123 name", r, r.Account)

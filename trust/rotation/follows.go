@@ -10,7 +10,7 @@ import (
 func (o Order) Check() error {
 	if o.Rotation == nil {
 		if len(o.Roots) != 1 || o.Roots[0].State != Signs {
-			return fmt.Errorf("expected exactly one root, the signing one, outside a rotation; found %d", len(o.Roots))
+			return fmt.Errorf("outside a rotation, the signing root CA must be the only root CA, but %d are listed", len(o.Roots))
 		}
 		return nil
 	}

@@ -172,7 +172,7 @@ func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 		}
 		if o.ends() && !m.Connected && !m.released(now) {
 			until := m.until()
-			g.wait(m.Name, Laggard{Reason: Absent, Until: until, Message: "unreachable; the rotation waits until its certificates expire, it is evicted, or the deadline passes"})
+			g.wait(m.Name, Laggard{Reason: Absent, Until: until, Message: "unreachable; the rotation waits until the cluster's certificates expire, the cluster is evicted, or the deadline passes"})
 			if until.After(g.Look) {
 				g.Look = until.Add(1)
 			}
@@ -215,7 +215,7 @@ func (g *Gate) waitForKeys(members []Member, now time.Time) {
 	for _, m := range members {
 		if back := m.Heard.Add(backWithin); !m.Connected && now.Before(back) {
 			g.Open, g.Late, g.Look = false, false, back
-			g.wait(m.Name, Laggard{Reason: Absent, Message: "briefly unreachable; it must rejoin unless it reports its next intermediate CA key in time", Until: back})
+			g.wait(m.Name, Laggard{Reason: Absent, Message: "became unreachable recently; the cluster must rejoin unless it reports its next intermediate CA key before the rotation stops waiting", Until: back})
 		}
 	}
 }

@@ -169,7 +169,7 @@ const (
 func (o Order) Begin(r Rotation, to mesh.RootID) (Order, error) {
 	if o.Rotation != nil {
 		err := fmt.Errorf("rotate the root CA: rotation %s is already in progress, in phase %s", o.Rotation.ID, o.Phase())
-		return Order{}, hint.Code(hint.Wrap(err, "watch it with isthmus trust status -w, continue a paused one with isthmus trust resume, or roll it back with isthmus trust abort"), CodeRunning)
+		return Order{}, hint.Code(hint.Wrap(err, "watch the rotation with isthmus trust status -w, continue it if it is paused with isthmus trust resume, or roll it back with isthmus trust abort"), CodeRunning)
 	}
 	if err := checkDeadline("rotate the root CA", r.Deadline, r.Started); err != nil {
 		return Order{}, err
@@ -191,9 +191,9 @@ func (o Order) Abort() (Order, error) {
 		return o, nil
 	case !o.Abortable():
 		err := fmt.Errorf("abort rotation %s: it is in phase %s", o.Rotation.ID, o.Phase())
-		why := "the old root CA is no longer trusted; to replace the new one, rotate again after this rotation ends"
+		why := "the old root CA is no longer trusted; to replace the new root CA, rotate again after this rotation ends"
 		if o.Rotation.Forced && o.Phase() != Retire {
-			why = "the old root CA may be compromised and no longer signs; to replace the new one, rotate again after this rotation ends"
+			why = "the old root CA may be compromised and no longer signs; to replace the new root CA, rotate again after this rotation ends"
 		}
 		if o.Rotation.ForwardOnly {
 			why = "the authority was restored with --forward-only; to replace the new root CA, rotate again after this rotation ends"
@@ -237,7 +237,7 @@ func checkDeadline(what string, deadline, now time.Time) error {
 }
 
 func none(what string) error {
-	return hint.Code(hint.Wrap(errors.New(what+" a rotation: none is in progress"), "start one with isthmus trust rotate"), CodeNone)
+	return hint.Code(hint.Wrap(errors.New(what+" a rotation: none is in progress"), "start a rotation with isthmus trust rotate"), CodeNone)
 }
 
 // Next is the phase after the present one, for when its gate is open.

@@ -272,13 +272,13 @@ func (a *Authority) left(have standing, goal aim) []string {
 // astray says that SPIRE does not sign below this cluster's intermediate, and does not learn to.
 func (a *Authority) astray(s *server) error {
 	err := fmt.Errorf("the SPIRE server at %s uses its own CA instead of one signed by this cluster's intermediate CA", s.path)
-	return hint.Code(hint.Wrap(err, "configure it with "+a.plugin()+", and restart it"), "spire_upstream")
+	return hint.Code(hint.Wrap(err, "configure the SPIRE server with "+a.plugin()+", and restart it"), "spire_upstream")
 }
 
 // absent says that nobody answers.
 func (a *Authority) absent(s *server, place *Place, err error) error {
 	err = fmt.Errorf("the SPIRE server at %s does not respond: %w", s.path, err)
-	return hint.Code(hint.Wrapf(err, "start it with trust_domain = %q and %s", place.TrustDomain, a.plugin()), "spire_unreachable")
+	return hint.Code(hint.Wrapf(err, "start the SPIRE server with trust_domain = %q and %s", place.TrustDomain, a.plugin()), "spire_unreachable")
 }
 
 // prove has SPIRE sign a certificate that nobody gets, unless this authority of it did so before.

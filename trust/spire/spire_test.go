@@ -236,7 +236,7 @@ func TestRefused(t *testing.T) {
 		code string
 		says string
 	}{
-		{"nobody is at the socket", func(*cluster) *spiretest.Server { return &spiretest.Server{} }, "spire_unreachable", "start it with trust_domain"},
+		{"nobody is at the socket", func(*cluster) *spiretest.Server { return &spiretest.Server{} }, "spire_unreachable", "start the SPIRE server with trust_domain"},
 		{"another trust domain", func(c *cluster) *spiretest.Server { return &spiretest.Server{TrustDomain: "bank.test"} }, "spire_foreign", "trust_domain ="},
 		{"uses its own CA", func(c *cluster) *spiretest.Server { return &spiretest.Server{TrustDomain: string(td)} }, "spire_upstream", `UpstreamAuthority "disk"`},
 	}

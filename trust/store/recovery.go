@@ -135,7 +135,7 @@ func ReadRecoverySecret(file []byte) (*RecoverySecret, error) {
 		return nil, err
 	}
 	if s.recipient == nil {
-		err := hint.Code(errors.New("the recovery file has the first release's format and cannot be updated without its passphrase"), "recovery_old")
+		err := hint.Code(errors.New("the recovery file is in the format of the first Isthmus release and cannot be updated without its passphrase"), "recovery_old")
 		return nil, hint.Wrap(err, "create a new recovery secret: isthmus trust authority recovery")
 	}
 	return s, nil
@@ -194,12 +194,12 @@ func openFirst(plain []byte) (*Recovery, error) {
 
 func wrongPassphrase() error {
 	return hint.Wrap(hint.Code(errors.New("wrong passphrase for the recovery file"), "wrong_passphrase"),
-		"use the passphrase from `isthmus cluster init`, or from the last `isthmus trust authority recovery`")
+		"use the passphrase that was set by `isthmus cluster init`, or by the most recent `isthmus trust authority recovery`")
 }
 
 func damagedRecovery(err error) error {
 	return hint.Wrap(hint.Code(fmt.Errorf("the recovery file is damaged: %w", err), "recovery_damaged"),
-		"use another copy; without --from, `isthmus trust authority restore` uses the member's own copy if it has one")
+		"use another copy of the recovery file; if the member that you restore on stores a copy, run `isthmus trust authority restore` without --from to use that copy")
 }
 
 // splitRecovery takes a file apart; nothing is decrypted. A file of the first release has no recipient and no second part.

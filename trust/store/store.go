@@ -210,11 +210,11 @@ func check(path string, info fs.FileInfo, kind, most fs.FileMode) error {
 	}
 	if info.Mode().Perm()&^most != 0 {
 		err := fmt.Errorf("secret %s has mode %04o, but at most %04o is allowed", path, info.Mode().Perm(), most)
-		return hint.Wrapf(err, "if no other user has read it, run chmod %04o %s", most, path)
+		return hint.Wrapf(err, "if no other user has read the secret, run chmod %04o %s", most, path)
 	}
 	if sys, ok := info.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Geteuid() {
 		err := fmt.Errorf("secret %s belongs to user %d, not to the current user (%d)", path, sys.Uid, os.Geteuid())
-		return hint.Wrapf(err, "run as its owner, or: chown %d %s", os.Geteuid(), path)
+		return hint.Wrapf(err, "run Isthmus as the user who owns the secret, or change the owner: chown %d %s", os.Geteuid(), path)
 	}
 	return nil
 }

@@ -190,7 +190,7 @@ func (e *Exporter) take(now time.Time, q question) {
 	if old != q.from {
 		if old != nil {
 			e.end(old)
-			old.cancel(status.Error(codes.Aborted, "a newer stream of the same cluster replaced this one"))
+			old.cancel(status.Error(codes.Aborted, "the same cluster opened a newer stream, which replaces this stream"))
 		}
 		e.viewers[peer] = q.from
 		q.from.pulse(e.beat.message(now))
