@@ -31,11 +31,12 @@ func Command(g *cli.Globals) *cobra.Command {
 The command prints a login URL that works once, within 10 minutes, and runs until interrupted.
 The dashboard is read-only unless you pass --allow-writes, which lets users change route weights and roll back a VirtualService.
 
-With --api-token-file, API clients can read the dashboard's data as JSON under /api/isthmus/v1/ and use the Prometheus API
-under /api/v1/. They send the file's content as a bearer token.
+With --api-token-file, API clients can read the dashboard's data as JSON under /api/isthmus/v1/ and
+use the Prometheus API under /api/v1/. Clients send the content of that file as a bearer token.
 
-The dashboard listens on 127.0.0.1 only. To share it, put a reverse proxy in front and set --external-url to the proxy's URL.
-The proxy must forward the Host header and must not buffer responses.
+The dashboard listens on 127.0.0.1 only. To share it, put a reverse proxy in front and set
+--external-url to the proxy's URL. The reverse proxy must forward the Host header and must not
+buffer responses.
 
 The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admin interface.`,
 		Example: "  isthmus --context east dashboard --show browser\n  isthmus --cluster east dashboard --allow-writes",
@@ -80,7 +81,7 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 		},
 	}
 	c.Flags().Uint16Var(&port, "port", 0, "local port to listen on; 0 picks a free port")
-	c.Flags().StringVar(&show, "show", "url", "url prints the login URL; browser also opens it")
+	c.Flags().StringVar(&show, "show", "url", "how to show the login URL: url prints it, browser also opens it")
 	c.Flags().StringVar(&tokenFile, "api-token-file", "", "file containing the bearer token for API clients")
 	c.Flags().BoolVar(&allowWrites, "allow-writes", false, "allow logged-in users to change route weights and roll back routes")
 	c.Flags().StringVar(&external, "external-url", "", "URL of a reverse proxy in front of the dashboard, such as https://mesh.example.com")

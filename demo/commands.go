@@ -67,13 +67,13 @@ func upCommand(cfg Config) *cobra.Command {
 	cmd.Flags().BoolVar(&flags.detach, "detach", false, "run in the background; return when everything is ready")
 	cmd.Flags().IntVar(&flags.clusters, "clusters", 3, fmt.Sprintf("number of clusters, 1 to %d", topology.MaxClusters))
 	cmd.Flags().BoolVar(&flags.noApp, "no-app", false, "start only control planes and gateways, without the shop application")
-	cmd.Flags().BoolVar(&flags.noJoin, "no-join", false, "do not join the other clusters to the first; join them yourself")
+	cmd.Flags().BoolVar(&flags.noJoin, "no-join", false, "do not join the other clusters to the first cluster's federation, so that you can join them yourself")
 	cmd.Flags().BoolVar(&flags.egress, "egress", false, "also start an egress gateway in the first cluster")
 	cmd.Flags().StringVar(&flags.envoy, "envoy", "", "path of the Envoy binary (default: $"+host.EnvoyEnv+", else the installed one, else the one on PATH)")
 	cmd.Flags().StringVar(&flags.upstream, "dns-upstream", "", "IP:PORT of a DNS server for names outside the mesh (default: such names do not resolve)")
 	cmd.Flags().StringVar(&flags.collector, "otlp-endpoint", "", "OTLP collector for traces and logs, as reachable from a cluster's node (default: none)")
 	cmd.Flags().StringVar(&flags.collectorCA, "otlp-ca", "", "CA certificate of the collector, PEM")
-	cmd.Flags().BoolVar(&flags.once, "once", false, "stop after the guided tour; fail if any step failed")
+	cmd.Flags().BoolVar(&flags.once, "once", false, "stop the demo after the guided tour; fail if any step failed")
 	_ = cmd.Flags().MarkHidden("once") // the flag exists
 	return cmd
 }

@@ -57,7 +57,7 @@ func Command(cfg Config) *cobra.Command {
 		Use:   "demo",
 		Short: "Run a local multi-cluster demo",
 		Long: `Runs several clusters on this machine, each with its own control plane, Envoy proxies and a
-sample\nshop application. ` +
+sample shop application. ` +
 			"It requires Linux, but not root, Docker or Kubernetes.",
 		Example: "  isthmus demo up",
 	}

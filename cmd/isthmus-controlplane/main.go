@@ -56,7 +56,7 @@ func command() *cobra.Command {
 configures the cluster's proxies and exchanges exported services with other clusters.
 
 A new control plane belongs to no federation. Create one with 'isthmus cluster init', or join one
-with 'isthmus cluster join'. Both use the admin socket in the --run directory.
+with 'isthmus cluster join'. Both commands use the admin socket in the --run directory.
 
 Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgroup's memory limit.`,
 		Example: "  isthmus-controlplane --dir /var/lib/isthmus --run /run/isthmus",
@@ -75,7 +75,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f := cmd.Flags()
 	f.StringVar(&config.Dir, "dir", "", "directory for the registry, keys and federation state (required)")
 	f.StringVar(&config.Run, "run", "", "directory for Unix sockets; keep the path short (required)")
-	f.StringVar(&config.Listen, "listen", "", "also serve this cluster's proxies on HOST:PORT, with the same TLS (default: only the socket in --run)")
+	f.StringVar(&config.Listen, "listen", "", "also serve this cluster's proxies on HOST:PORT, with the same TLS settings as on the socket in --run (default: only that socket)")
 	f.StringVar(&config.ObserveListen, "observe-listen", "", "serve telemetry on HOST:PORT to clients with a certificate from 'isthmus observe credential' (default: off)")
 	f.BoolVar(&kubernetes, "kubernetes", false, "run in Kubernetes, as the Helm chart does: read configuration from the API server, store keys and federation state in Secrets")
 	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")
@@ -90,10 +90,10 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
 	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
 	f.BoolVar(&config.AllowTap, "allow-tap", false, "allow 'isthmus tap' to stream individual requests; other clusters see only their own requests")
-	f.DurationVar(&config.AgentReturn, "agent-return", 15*time.Second, "how long workloads keep their last known health after a restart, while their proxies reconnect")
+	f.DurationVar(&config.AgentReturn, "agent-return", 15*time.Second, "after the control plane restarts, how long it uses each workload's last known health while the proxies reconnect")
 	f.StringVar(&config.Prometheus.URL, "prometheus-url", "", "URL of a Prometheus that scrapes this control plane; used for queries older than one hour")
 	f.StringVar(&config.Prometheus.HTTP, "prometheus-http-config", "", "file in Prometheus http_config format (basic_auth, authorization, tls_config) for --prometheus-url")
-	f.BoolVar(&config.RecordFederation, "record-federation", false, "with more than 50 other clusters, collect their metrics continuously instead of on demand, to keep an hour of history")
+	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: with more than 50 other clusters, collect them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
 }

@@ -103,7 +103,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.StringVar(&o.agent.StateDir, "dir", "", "directory for the key, certificates and last good configuration (required)")
 	f.StringVar(&o.agent.Instance, "name", "", "name of the instance (required)")
 	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+" (default: "+locate.EnvoyEnv+", else the Envoy installed with this binary, else PATH)")
-	f.StringVar(&o.agent.Zone, "zone", "", "zone, shown in Envoy's output")
+	f.StringVar(&o.agent.Zone, "zone", "", "zone of the instance, as shown in Envoy's output")
 	listen := "" // a gateway may stand where other clusters reach it
 	if kind == mesh.Sidecar {
 		listen = fmt.Sprintf(":%d", agent.MetricsPort)
@@ -120,7 +120,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	if kind != mesh.EastWest {
 		f.StringSliceVar(&o.upstreams, "dns-upstream", nil, "IP or IP:PORT of a DNS server for names outside the mesh (default: such names do not resolve)")
 	} else {
-		f.BoolVar(&o.agent.NoSourceLimit, "no-source-limit", false, "do not limit connections per source address; for a load balancer that hides clients' addresses")
+		f.BoolVar(&o.agent.NoSourceLimit, "no-source-limit", false, "do not limit connections per source address; use this behind a load balancer that hides clients' addresses")
 	}
 	if kind != mesh.Sidecar {
 		f.StringVar(&o.agent.Namespace, "namespace", mesh.SystemNamespace, "namespace of the instance")
@@ -128,10 +128,10 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	}
 	f.StringVar(&o.agent.Namespace, "namespace", "default", "namespace of the instance")
 	f.StringVar(&o.probe, "probe", string(mesh.ProbeTCP), "application health check: tcp, http:/PATH or none")
-	f.Uint16Var(&o.agent.Application.Port, "application-metrics-port", 0, "port on 127.0.0.1 with application metrics to merge into the proxy's; 0 disables merging")
+	f.Uint16Var(&o.agent.Application.Port, "application-metrics-port", 0, "port on 127.0.0.1 with application metrics to merge into the proxy's metrics; 0 disables merging")
 	f.StringVar(&o.agent.Application.Path, "application-metrics-path", "", "path of the application's metrics (default /metrics)")
-	f.BoolVar(&o.agent.WorkloadAPI, "workload-api", false, "serve the SPIFFE Workload API to processes of this user, at svid.sock in the instance's socket directory")
-	f.StringVar(&o.agent.WorkloadSocket, "workload-api-socket", "", "serve the Workload API at this path instead, to any user who can connect to it")
+	f.BoolVar(&o.agent.WorkloadAPI, "workload-api", false, "serve the SPIFFE Workload API to processes that run as the same user as the proxy, at svid.sock in the instance's socket directory")
+	f.StringVar(&o.agent.WorkloadSocket, "workload-api-socket", "", "serve the Workload API at this path instead of svid.sock, to any user who can connect to it")
 	f.BoolVar(&o.redirect, "redirect", true, "install nftables rules that redirect this network namespace's traffic; set to false if they are already installed")
 	f.StringSliceVar(&o.excluded, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
 	return cmd

@@ -80,11 +80,11 @@ func (q *question) consumers(cluster mesh.ClusterName) string {
 	case service == nil:
 		return fmt.Sprintf("cluster %s does not currently export %s", cluster, name)
 	case len(service.To) == 0:
-		return fmt.Sprintf("it exports %s to every member", name)
+		return fmt.Sprintf("the server's cluster exports %s to every member", name)
 	case slices.Contains(service.To, self):
-		return fmt.Sprintf("%s is among the clusters that it exports %s to", self, name)
+		return fmt.Sprintf("%s is among the clusters that %s is exported to", self, name)
 	}
-	return fmt.Sprintf("%s is not among the clusters that it exports %s to", self, name)
+	return fmt.Sprintf("%s is not among the clusters that %s is exported to", self, name)
 }
 
 // ask evaluates the inbound side of the workload behind an endpoint.

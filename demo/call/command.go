@@ -55,9 +55,9 @@ func Command(exec Execer, services Services) *cobra.Command {
 codes, latency and which instances responded. Failed requests are part of the result: the exit code
 is 0 unless the requests could not be sent at all.
 
-PORT defaults to the service's only port, or 80 if that is unknown. With --rps, the load is open
-loop: requests start on a fixed schedule, and latency counts from the scheduled time. The command
-never retries.
+PORT defaults to the service's only port, or 80 if that is unknown. With --rps, requests start on a
+fixed schedule without waiting for earlier responses (open loop), and latency is measured from the
+scheduled start. The command never retries.
 
 For gRPC, PATH is /package.Service/Method (default: the shop's Echo/Call). The shop's services
 accept the query parameters status=503, delay=200ms and size=10k.`,

@@ -17,12 +17,13 @@ func newAnalyze(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "analyze [FILE...]",
 		Short: "Check configuration for problems without applying it",
-		Long: `Validates files as apply does, and changes nothing. If a cluster is selected, the files are checked
-together with its configuration. Without files, the command checks the cluster's configuration and
-the resources imported from other clusters.
+		Long: `Validates configuration files in the same way as 'isthmus apply', but changes nothing. If a cluster
+is selected, the files are checked together with that cluster's configuration. Without files, the
+command checks the cluster's configuration and the resources imported from other clusters.
 
-With --context or --kubeconfig, it reads Services and Istio resources from the Kubernetes API
-server. Isthmus need not be installed, and only list permission is required. Pods are not inspected.
+With --context or --kubeconfig, the command reads Services and Istio resources from the Kubernetes
+API server. Isthmus need not be installed, and you need only RBAC permission to list those
+resources. Pods are not inspected.
 
 The exit code is 79 if any finding is an error. docs/reference/findings.md explains each code.`,
 		Example: `  isthmus analyze canary.yaml

@@ -61,8 +61,9 @@ is applied (exit code 79). Warnings are printed and do not block the change. FIL
 Output from kubectl and Helm is accepted. Lists are expanded and server-set fields are dropped.
 Kinds that do not configure the mesh, such as Deployments, are skipped with a warning.
 
-A document with metadata.resourceVersion is applied only if the resource has not changed since
-(otherwise exit code 1, error code conflict). A document without it replaces the stored resource.`,
+If a document sets metadata.resourceVersion, it is applied only if the stored resource still has
+that version. Otherwise the command fails with exit code 1 and the error code "conflict". A document
+without that field replaces the stored resource.`,
 		Example: `  isthmus --context west apply -f canary.yaml
   cat canary.yaml | isthmus --context west apply --dry-run -f -`,
 		Args: cobra.NoArgs,

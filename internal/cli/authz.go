@@ -38,15 +38,16 @@ func newAuthzCheck(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check --from NS/ACCOUNT[@CLUSTER] --to WORKLOAD[.NS][:PORT][/PATH]",
 		Short: "Show whether a request is allowed, and which policy decides",
-		Long: `Evaluates a request against the export lists and authorization policies of a workload in this
-cluster. No request is sent. To see how the request is routed, use 'isthmus explain route'.
+		Long: `Checks whether a workload in this cluster would accept a request. The command evaluates the export's
+list of allowed clusters and the workload's authorization policies. No request is sent. To see how
+the request is routed, use 'isthmus explain route'.
 
 --from is a service account in this or another cluster, or - for a plaintext client without an
-identity. WORKLOAD is an instance name, or a service account, "app" label or service; the first
-matching instance is used.
+identity. WORKLOAD is the name of a workload instance (a pod). You can also give a service account,
+an "app" label value or a service name; the command then uses the first instance that matches.
 
-With --from outside or --from IP, the request arrives at an ingress gateway of this cluster, and
---to is the requested HOST[:PORT][/PATH].
+With --from outside or --from IP, the command checks a request from an external client to an ingress
+gateway of this cluster. --to is then the requested HOST[:PORT][/PATH].
 
 The exit code is 0 if the request is allowed and 77 if it is denied.`,
 		Example: `  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/
@@ -77,7 +78,7 @@ The exit code is 0 if the request is allowed and 77 if it is denied.`,
 		},
 	}
 	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "client: NAMESPACE/ACCOUNT[@CLUSTER], - for plaintext, or outside or an IP address for ingress traffic")
+	flags.StringVar(&from, "from", "", "client: NAMESPACE/ACCOUNT[@CLUSTER]; - for a plaintext client; the word outside or an IP address for ingress traffic")
 	flags.StringVar(&to, "to", "", "destination: WORKLOAD[.NAMESPACE][:PORT][/PATH]")
 	flags.StringVar(&method, "method", "GET", "HTTP method")
 	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")

@@ -37,7 +37,8 @@ exit code is 1 if a check fails or the control plane is unreachable.
 
 --pre checks whether a Kubernetes cluster is ready for 'isthmus install', and changes nothing.
 
---at runs only the checks that have history: state, federation, peers, services and proxies.`,
+--at checks a time in the past. It runs only the checks for which the control plane stores history:
+state, federation, peers, services and proxies.`,
 		Example: `  isthmus --context east check
   isthmus --context east check --pre`,
 		Args: cobra.NoArgs,

@@ -73,8 +73,8 @@ The command also writes an encrypted recovery file. With the file and its passph
 can replace a lost authority cluster. A generated passphrase is shown only once.
 
 With --ca spire, a SPIRE server issues this cluster's workload certificates under the cluster's
-intermediate CA. If that server is not running, nothing is created and the error shows the
-configuration to start it with.`,
+intermediate CA. If the SPIRE server is not running, the command fails without creating the
+federation, and prints the configuration that the server needs.`,
 		Example: "  isthmus --context east cluster init east --federation mesh.example.com --region eu",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -166,15 +166,15 @@ func newClusterJoin(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "join --token T",
 		Short: "Join a federation with a join token",
-		Long: `Joins the federation that issued the token. The token sets this cluster's name; in the demo it must
-match --cluster.
+		Long: `Joins the federation that issued the token. The token sets this cluster's name. In the demo, that
+name must match --cluster.
 
 On a cluster that is already a member, the command fails and changes nothing, unless the token was
 created with --rejoin. A rejoining member keeps its name and data and gets a new intermediate CA
 certificate.
 
-With --ca spire, a SPIRE server issues this cluster's workload certificates. The token is not
-consumed until that server is ready.`,
+With --ca spire, a SPIRE server issues this cluster's workload certificates. The join token stays
+unused until the SPIRE server is ready.`,
 		Example: "  isthmus --context east cluster token create west --namespaces shop | isthmus --context west cluster join --token -",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -246,9 +246,10 @@ func newClusterList(g *Globals) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List the federation's clusters",
 		Long: `Lists the federation's clusters as this cluster sees them. -o wide adds the number of services that
-each exports and the health summary that each sends every 30 seconds:
+each cluster exports, and these columns from the health summary that each cluster sends every 30
+seconds:
 
-  SERVICES   healthy / more than 5% of requests fail / no healthy endpoint
+  SERVICES   services that are healthy / fail more than 5% of requests / have no healthy endpoint
   PROXIES    synced / not synced
   REQUESTS, FAILED, P99   requests to the cluster in those 30 seconds
   FINDINGS   configuration errors / warnings

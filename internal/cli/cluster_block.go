@@ -24,9 +24,10 @@ func newClusterBlock(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "block NAME",
 		Short: "Block traffic from and to another cluster, in this cluster only",
-		Long: `Blocks another member in this cluster only. Its certificates and requests are rejected, its open
-connections close within seconds, its services are removed, and its control plane is no longer
-contacted. It remains a member, and other clusters are not affected.
+		Long: `Blocks another member in this cluster only. This cluster rejects the blocked member's certificates
+and requests, and closes its open connections within seconds. This cluster also removes the services
+imported from that member and stops contacting its control plane. The blocked cluster remains a
+member, and other clusters are not affected.
 
 The block lasts until 'isthmus cluster unblock'. To remove a cluster from the federation, run
 'isthmus cluster evict' on the authority cluster.`,

@@ -49,13 +49,14 @@ func newCredential(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "credential NAME --out DIR",
 		Short: "Create a client certificate for reading metrics remotely",
-		Long: `Creates a key and a client certificate with which a remote client can read the APIs of 'isthmus
-observe serve'. It writes them to a new directory, with the server's CA certificate and a Prometheus
-scrape configuration. The certificate is read-only and is not a mesh identity.
+		Long: `Creates a key and a client certificate with which a remote client can read the APIs of
+'isthmus observe serve'. The command writes both to a new directory, with the server's CA
+certificate and a Prometheus scrape configuration. The client certificate grants only read access
+and is not a mesh identity.
 
 The control plane must run with --observe-listen HOST:PORT. Give each client its own credential, so
-that you can revoke it separately. To renew a credential, create another with the same name; both
-stay valid.`,
+that you can revoke it separately. To renew a credential, create another with the same name. The old
+credential stays valid alongside the new one.`,
 		Example: "  isthmus --context east observe credential grafana --out grafana-credential",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -219,7 +220,7 @@ func newCredentialList(g *Globals) *cobra.Command {
 func newCredentialRevoke(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:     "revoke NAME",
-		Short:   "Revoke all credentials with a name and close their connections",
+		Short:   "Revoke all credentials with the given name and close their connections",
 		Example: "  isthmus --context east observe credential revoke grafana",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

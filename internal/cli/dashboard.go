@@ -24,7 +24,7 @@ type window struct {
 
 func (w *window) flags(c *cobra.Command) {
 	c.Flags().Uint16Var(&w.port, "port", 0, "local port to serve on; 0 picks a free port")
-	c.Flags().StringVar(&w.show, "show", "url", "url prints the URL; browser also opens it")
+	c.Flags().StringVar(&w.show, "show", "url", "how to show the URL: url prints it, browser also opens it")
 	must(c.RegisterFlagCompletionFunc("show", cobra.FixedCompletions([]string{"url", "browser"}, cobra.ShellCompDirectiveNoFileComp)))
 }
 
@@ -51,9 +51,9 @@ type page struct {
 
 var pages = []page{
 	{"prometheus", "Prometheus", (*admin.StatusResponse).GetPrometheusUrl, "/", "",
-		"If neither is set, it uses the control plane's --prometheus-url. Without that, it serves\nthe control plane's own Prometheus API on localhost until interrupted."},
+		"If neither is set, the command prints the control plane's --prometheus-url. If that is not set\neither, the command serves the control plane's own Prometheus API on localhost until interrupted."},
 	{"jaeger", "Jaeger", nil, "/api/services", "",
-		"If neither is set, it serves the control plane's traces through the Jaeger API on\nlocalhost until interrupted."},
+		"If neither is set, the command serves the control plane's traces through the Jaeger API on\nlocalhost until interrupted."},
 	{"grafana", "Grafana", nil, "", "; 'isthmus observe grafana' prints the dashboards and data sources to install", "'isthmus observe grafana' prints the dashboards and data sources for this mesh."},
 	{"kiali", "Kiali", nil, "", "; 'isthmus observe kiali' prints the Kiali configuration", "'isthmus observe kiali' prints the Kiali configuration for this mesh."},
 }
@@ -65,7 +65,7 @@ func newDashboardPage(g *Globals, of page) *cobra.Command {
 	c := &cobra.Command{
 		Use:     of.name,
 		Short:   "Open " + of.title,
-		Long:    "Prints the URL of " + of.title + ", from --url or " + variable + ".\n" + of.here,
+		Long:    "Prints the URL of " + of.title + ", which you set with --url or the environment variable " + variable + ".\n" + of.here,
 		Example: "  isthmus dashboard " + of.name + " --url http://" + of.name + ".example.com --show browser",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -183,7 +183,8 @@ func newDashboardEnvoy(g *Globals) *cobra.Command {
 		Use:   "envoy NAME.NAMESPACE",
 		Short: "Serve a proxy's Envoy admin pages, read-only",
 		Long: `Serves the admin pages of one Envoy on localhost until interrupted. Requests go through the control
-plane, so the proxy need not be reachable. The pages are read-only and omit private keys.`,
+plane, so you need no direct network access to the proxy. The pages are read-only and omit private
+keys.`,
 		Example: "  isthmus --context east dashboard envoy reviews-v1-1.shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -49,8 +49,9 @@ func newEdges(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "edges [NAME]",
 		Short: "Show traffic between clients and services",
-		Long: `Shows traffic in the last minute for each client and service. NAME limits it to one workload or
-service, and -n to one namespace. Both proxies count each request:
+		Long: `Shows traffic in the last minute for each client and service. NAME limits the output to one workload
+or service, and -n limits it to one namespace. The client's proxy and the server's proxy both count
+each request:
 
   REQUESTS   requests sent by the client; a retried request counts once
   ATTEMPTS   attempts sent by the client, including retries
@@ -58,8 +59,8 @@ service, and -n to one namespace. Both proxies count each request:
   LOST       attempts that no server counted, excluding the last few seconds
 
 RECEIVED can exceed ATTEMPTS if a client's sidecar was killed before it reported its last two
-seconds. "-" means unknown: other clusters report totals per service, not per workload. Use
---by-cluster to see losses between clusters.
+seconds of traffic. "-" means unknown: other clusters report totals per service, not per workload.
+Use --by-cluster to see losses between clusters.
 
 In a large mesh, reduce the output with --by-pair, --in, --hops or --busiest.`,
 		Example: `  isthmus --context east edges reviews -n shop
@@ -91,8 +92,8 @@ In a large mesh, reduce the output with --by-pair, --in, --hops or --busiest.`,
 	c.Flags().BoolVar(&request.ByPair, "by-pair", false, "aggregate all traffic between each pair of clusters")
 	c.MarkFlagsMutuallyExclusive("by-cluster", "by-service", "by-pair")
 	c.Flags().StringVar(&request.In, "in", "", "show only traffic from and to this cluster")
-	c.Flags().Uint32Var(&request.Hops, "hops", 0, "with NAME, also show edges up to this many hops away")
-	c.Flags().Uint32Var(&request.Busiest, "busiest", 0, "show only this many of the busiest edges, plus those with errors")
+	c.Flags().Uint32Var(&request.Hops, "hops", 0, "with NAME, also show client-service pairs up to this many hops away from NAME")
+	c.Flags().Uint32Var(&request.Busiest, "busiest", 0, "show only this many of the busiest client-service pairs, plus those with errors")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2 seconds until interrupted")
 	return g.dated(c)
 }

@@ -38,8 +38,8 @@ func newEvents(g *Globals) *cobra.Command {
 exports, proxies that rejected configuration, applied resources, root CA rotations and expiring
 certificates. NAME selects the events of one object.
 
-A repeated event is counted, and the table shows its latest time. The control plane keeps about
-1,000 events in memory and loses them on restart.`,
+An event that repeats is listed once, with a count and the time of its latest occurrence. The
+control plane keeps about 1,000 events in memory and loses them on restart.`,
 		Example: `  isthmus --context east events --since 10m --type Warning
   isthmus --context east events reviews -n shop -w`,
 		Args: cobra.MaximumNArgs(1),

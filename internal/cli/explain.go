@@ -86,21 +86,24 @@ func newExplainRoute(g *Globals) *cobra.Command {
 		Long: `Traces one request through the configuration of a workload's sidecar: identity, listener, route,
 traffic shares, east-west gateway and authorization at the server. No request is sent.
 
-SHARE is predicted from configuration and endpoint health. MEASURED is the actual share of the
-workload's requests on the same route in the last minute. If the two differ, the command asks the
-sidecar which endpoints it has ejected.
+SHARE is the share of requests that a destination should receive, predicted from configuration and
+endpoint health. MEASURED is the actual share of the workload's requests on the same route in the
+last minute. If the two differ, the command queries the sidecar for the endpoints that outlier
+detection has ejected.
 
-WORKLOAD is an instance name, or a service account, "app" label or service; the first matching
-instance is used. With --from outside or --from IP, the request arrives at an ingress gateway, and
-the steps include the Gateway server, its certificate and its policies.
+WORKLOAD is the name of a workload instance (a pod). You can also give a service account, an "app"
+label value or a service name; the command then uses the first instance that matches. With --from
+outside or --from IP, the command traces a request from an external client to an ingress gateway.
+The output then includes the Gateway server, its certificate and its policies.
 
 --if simulates a change without applying it, and is repeatable:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
   link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
-file: treats the file's resources as applied. weight: gives a subset W percent of a VirtualService's
-traffic; the other subsets share the rest.
+The "file:" change simulates applying the resources in PATH. The "weight:" change sends W percent of
+the traffic of the VirtualService ROUTE to SUBSET, and the other subsets share the rest.
 
-The exit code is 0 for any verdict, and 1 if the workload or host does not exist.`,
+The exit code is 0 whether the request would succeed or fail. It is 1 if the workload or host does
+not exist.`,
 		Example: `  isthmus --context east explain route --from storefront.shop --to reviews.shop.svc.clusterset.local:8080/
   isthmus --context east explain route --from storefront.shop --to reviews.shop.svc.clusterset.local --if cluster:north=gone`,
 		Args: cobra.NoArgs,
@@ -123,7 +126,7 @@ The exit code is 0 for any verdict, and 1 if the workload or host does not exist
 		},
 	}
 	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "client: INSTANCE[.NAMESPACE] or NAMESPACE/INSTANCE, or outside or an IP address for ingress traffic")
+	flags.StringVar(&from, "from", "", "client: INSTANCE[.NAMESPACE] or NAMESPACE/INSTANCE; the word outside or an IP address for ingress traffic")
 	flags.StringVar(&to, "to", "", "destination: HOST[:PORT][/PATH]")
 	flags.StringVar(&method, "method", "GET", "HTTP method")
 	flags.StringArrayVar(&headers, "header", nil, "request header, NAME=VALUE; repeatable")

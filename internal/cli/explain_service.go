@@ -23,12 +23,13 @@ func newExplainService(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "service NAME",
 		Short: "Compare a service's expected and actual traffic distribution",
-		Long: `For each local workload that called the service in the last minute, shows the expected and measured
-share of each cluster and zone, and why an endpoint gets no traffic. For a workload with several
-instances, the first instance is shown.
+		Long: `Shows the expected and measured share of traffic for each cluster and zone, and the reason for any
+endpoint that gets no traffic. The output covers each local workload that called the service in the
+last minute. For a workload with several instances, the first instance is shown.
 
-A share that is off by more than two percentage points is reported as a finding, unless chance or a
-recent change explains it. 'isthmus analyze' lists these findings for all services.`,
+The command reports a finding if a measured share differs from the expected share by more than two
+percentage points. It ignores differences that random variation or a recent change explains.
+'isthmus analyze' lists these findings for all services.`,
 		Example: "  isthmus --context east explain service reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -90,17 +90,18 @@ func newLink(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "link NAME",
 		Short: "Allow workloads of an external SPIFFE trust domain to call services",
-		Long: `Creates a trust-domain link to a SPIRE server or to a cluster of another federation. Its workloads
-may call services that are exported to all clusters from --namespaces, and services exported to the
-link by name ('isthmus service export SERVICE --to NAME'). Its root CAs are trusted only for its own
-trust domain.
+		Long: `Creates a trust-domain link to a SPIRE server or to a cluster of another federation. Workloads of
+the linked trust domain may call the services in --namespaces that are exported to all clusters.
+They may also call services that you export to the link by name
+('isthmus service export SERVICE --to NAME'). The linked trust domain's root CAs are trusted only
+for identities in that trust domain.
 
-Get the initial bundle from the operator of that trust domain. The authority cluster then polls the
-bundle endpoint for new roots. Until the endpoint responds, the link is "proposed" and its roots are
-not trusted.
+Get the initial SPIFFE bundle (--bundle) from the operator of that trust domain. The authority
+cluster then polls the bundle endpoint for new roots. Until the endpoint responds, the link is
+"proposed" and its roots are not trusted.
 
-The other side must also trust this federation. 'isthmus trust bundle' prints this cluster's bundle,
-and 'isthmus federation serve-bundle' publishes it.`,
+The linked trust domain must also trust this federation. 'isthmus trust bundle' prints this
+cluster's bundle, and 'isthmus federation serve-bundle' publishes it.`,
 		Example: `  isthmus --context east federation link partner --trust-domain partner.example.org --profile https_spiffe \
     --bundle-endpoint https://spire.partner.example.org:8443 --bundle partner.jwks --namespaces shop`,
 		Args: cobra.ExactArgs(1),
@@ -121,11 +122,11 @@ and 'isthmus federation serve-bundle' publishes it.`,
 	}
 	f := c.Flags()
 	f.StringVar(&request.TrustDomain, "trust-domain", "", "name of the external trust domain")
-	f.StringVar(&request.Endpoint, "bundle-endpoint", "", "HTTPS URL of its SPIFFE bundle endpoint")
+	f.StringVar(&request.Endpoint, "bundle-endpoint", "", "HTTPS URL of the external trust domain's SPIFFE bundle endpoint")
 	f.StringVar(&request.Profile, "profile", "", "bundle endpoint profile: https_spiffe or https_web")
 	f.StringVar(&request.EndpointId, "endpoint-id", "", "SPIFFE ID of the endpoint, for https_spiffe (default: the ID of a SPIRE server)")
 	f.StringVar(&file, "bundle", "", "file with the initial bundle, JWKS or PEM, - for stdin")
-	f.StringSliceVar(&request.Namespaces, "namespaces", nil, "comma-separated namespaces whose exported services it may call; * means all")
+	f.StringSliceVar(&request.Namespaces, "namespaces", nil, "comma-separated namespaces whose exported services the linked trust domain may call; * means all")
 	for _, name := range []string{"trust-domain", "bundle-endpoint", "profile", "bundle"} {
 		must(c.MarkFlagRequired(name))
 	}
@@ -193,9 +194,10 @@ func newLinkAccept(g *Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept NAME",
 		Short: "Trust a link's unverified root CAs",
-		Long: `Trusts root CAs that Isthmus cannot verify. If the bundle endpoint serves only unknown roots, those
-are trusted. If it has never responded, the initial bundle is trusted. Confirm the roots with the
-operator of that trust domain first.`,
+		Long: `Trusts root CAs of a linked trust domain that Isthmus cannot verify by itself. If the link's bundle
+endpoint serves only root CAs that Isthmus does not know, the command trusts those root CAs. If the
+endpoint has never responded, the command trusts the link's initial bundle. Before you run the
+command, confirm the root CAs with the operator of that trust domain.`,
 		Example: "  isthmus --context east federation link accept partner",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -241,11 +243,12 @@ func newServeBundle(g *Globals) *cobra.Command {
 		Use:   "serve-bundle --listen HOST:PORT",
 		Short: "Publish this cluster's SPIFFE bundle endpoint",
 		Long: `Makes the control plane serve this cluster's current root CAs as a SPIFFE bundle endpoint. The
-bundle of another member is at /TRUST-DOMAIN. The setting survives restarts, until you pass --off.
+endpoint also serves each other member's bundle, at the path /TRUST-DOMAIN. The setting survives
+restarts, until you pass --off.
 
-With https_spiffe, the endpoint presents its SPIFFE ID, which the command prints. Give the other
-side that ID and the initial bundle ('isthmus trust bundle'). With https_web, the endpoint presents
-the certificate in --cert.`,
+With https_spiffe, the endpoint presents its SPIFFE ID, which the command prints. Give the operator
+of the external trust domain that ID and the initial bundle ('isthmus trust bundle'). With
+https_web, the endpoint presents the certificate in --cert.`,
 		Example: `  isthmus --context east federation serve-bundle --listen :8443
   isthmus --context east federation serve-bundle --listen :8443 --profile https_web --cert tls.crt --key tls.key`,
 		Args: cobra.NoArgs,

@@ -33,8 +33,9 @@ func newGet(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get KIND [NAME]",
 		Short: "Show configuration resources and their status",
-		Long: `Shows resources as they were applied, with their status. --at shows the routing and policy resources
-that were in effect at that time; services, exports and workloads have no such history.`,
+		Long: `Shows resources as they were applied, with their status. --at TIME shows the routing and policy
+resources that were in effect at TIME. It cannot show services, exports or workloads, because their
+history is not stored.`,
 		Example: `  isthmus --context west get virtualservice -A
   isthmus --context west get vs reviews -n shop -o yaml`,
 		Args:              cobra.RangeArgs(1, 2),

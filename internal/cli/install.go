@@ -49,12 +49,12 @@ func newInstall(g *Globals) *cobra.Command {
 		Use:   "install [--context NAME] [--cluster NAME --federation F]",
 		Short: "Install Isthmus in a Kubernetes cluster",
 		Long: `Applies the Isthmus Helm chart and waits until the control plane is ready (5 minutes unless
---timeout is set). Running it again applies only what changed. -o yaml prints the manifests and
-applies nothing.
+--timeout is set). Running the command again applies only what changed. -o yaml prints the manifests
+and applies nothing.
 
-With --cluster and --federation, the command also creates a federation with this cluster as its
-authority. It writes the recovery file to this machine and shows its passphrase once. You need both
-to replace a lost authority cluster.`,
+With --cluster and --federation, the command also creates a federation with this cluster as the
+authority cluster. The command then writes an encrypted recovery file to this machine and shows the
+file's passphrase once. You need the file and the passphrase to replace a lost authority cluster.`,
 		Example: "  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

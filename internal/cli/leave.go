@@ -31,10 +31,12 @@ func newClusterLeave(g *Globals) *cobra.Command {
 		Use:   "leave",
 		Short: "Leave the federation",
 		Long: `Removes this cluster from the federation. The command first lists what will stop working and how
-long the cluster's name stays reserved. It asks for confirmation only on a terminal.
+long the cluster's name stays reserved. It then asks for confirmation, but only when it runs in a
+terminal.
 
-If the authority cluster is unreachable, nothing changes. With --local, this cluster leaves anyway,
-and the others treat it as an unreachable member until it is evicted.`,
+If the authority cluster is unreachable, the command fails and this cluster stays a member. With
+--local, this cluster leaves anyway, and the other members treat it as an unreachable member until
+it is evicted.`,
 		Example: "  isthmus --context west cluster leave",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

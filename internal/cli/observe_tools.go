@@ -37,7 +37,8 @@ func newObserveTool(g *Globals, tool deploy.Tool) *cobra.Command {
 		Long: `Prints the configuration files that ` + tool.Title + ` needs to show this mesh, as YAML documents.
 --out writes them to a directory instead, and overwrites only files with "isthmus" in their name.
 
-The files use the address of 'isthmus observe serve --port 9090', unless --url sets another.`,
+By default, the files point to the address that 'isthmus observe serve --port 9090' listens on. Use
+--url to set another address.`,
 		Example: "  isthmus observe " + tool.Name + " -o yaml --url http://metrics.example.com",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -44,9 +44,10 @@ func newProxyConfig(g *Globals, use string) *cobra.Command {
 		Long: `Shows the live configuration of one sidecar or gateway. Name the proxy as NAME.NAMESPACE (as in
 'isthmus proxy status') or NAMESPACE/NAME.
 
--o json prints Envoy's /config_dump format, without private keys and session ticket keys. For
-endpoint and all, it also includes "cluster_statuses" from Envoy's /clusters. The request goes
-through the control plane; a disconnected or hung proxy gives the error code proxy_away.`,
+-o json prints Envoy's /config_dump format, without private keys and session ticket keys. For the
+subcommands "endpoint" and "all", the output also includes "cluster_statuses" from Envoy's
+/clusters. The command reaches the proxy through the control plane. If the proxy is disconnected or
+hangs, the command fails with the error code proxy_away.`,
 		Example: "  isthmus --context east proxy config cluster reviews-v1-1.shop",
 	}
 	for _, kind := range append(slices.Clone(configKinds), configAll) {

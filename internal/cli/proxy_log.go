@@ -33,9 +33,10 @@ func newProxyLog(g *Globals) *cobra.Command {
 		Use:   "log NAME.NAMESPACE",
 		Short: "Show or set a proxy's log levels",
 		Long: `Shows the log levels of one proxy. --level sets one level for all loggers, levels for individual
-ones, or both. Loggers whose names start with "agent" belong to the agent, the rest to Envoy.
+loggers, or both. Loggers whose names start with "agent" belong to the Isthmus agent that runs next
+to Envoy. All other loggers belong to Envoy.
 The levels are ` + strings.Join(logLevels, ", ") + `.
-They last until the proxy restarts.`,
+A changed level lasts until the proxy restarts.`,
 		Example: "  isthmus --context east proxy log reviews-v1-1.shop --level warning,http:debug",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -13,9 +13,9 @@ func newRateLimit(g *Globals) *cobra.Command {
 	c.AddCommand(&cobra.Command{
 		Use:   "config",
 		Short: "Print the configuration for envoyproxy/ratelimit",
-		Long: `Prints the configuration that envoyproxy/ratelimit needs to serve RateLimit resources with
-shared.server. It does not change when limits change, because proxies send the limit with each
-request.`,
+		Long: `Prints the configuration that envoyproxy/ratelimit needs to serve RateLimit resources that set
+shared.server. You need not update this configuration when limits change, because proxies send the
+limit with each request to the rate limit server.`,
 		Example: `  isthmus ratelimit config > /srv/ratelimit/config/isthmus.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

@@ -41,9 +41,10 @@ func newRouteList(g *Globals) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List routing rules and the clusters that accept them",
 		Long: `Lists the VirtualServices and DestinationRules that apply in this cluster, including those imported
-from other clusters. A resource for an exported service is propagated with the export, and each
-importing cluster is asked whether it accepted it. That status has no history. -n limits the list to
-one namespace.`,
+from other clusters. An export carries the service's VirtualService and DestinationRule to other
+clusters. The command queries each importing cluster to show whether that cluster accepted them.
+This acceptance status is available only for the present, not with --at. -n limits the list to one
+namespace.`,
 		Example: "  isthmus --context west route list -n shop",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

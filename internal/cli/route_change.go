@@ -28,7 +28,7 @@ func newRouteDiff(g *Globals) *cobra.Command {
 		Use:   "diff -f FILE",
 		Short: "Show what apply would change",
 		Long: `Compares the files with the cluster's configuration and changes nothing. The exit code is 0 if there
-are no differences, 2 if there are, and 79 if apply would reject the files.`,
+are no differences, 2 if there are differences, and 79 if 'isthmus apply' would reject the files.`,
 		Example: "  isthmus --context west route diff -f canary.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -140,7 +140,7 @@ func newRouteHistory(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "history NAME",
 		Short: "Show the change history of a VirtualService",
-		Long: `Shows up to 20 stored versions of a resource, newest first, with the diff of each. The registry
+		Long: `Shows up to 20 stored versions of a resource, newest first, with the diff of each. The control plane
 retains the last 1,000 changes across all resources. On Kubernetes, only the current version is
 stored.`,
 		Example: "  isthmus --cluster west route history reviews -n shop",
@@ -184,9 +184,9 @@ func newRouteUndo(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "undo NAME",
 		Short: "Revert the last change to a VirtualService",
-		Long: `Applies the previous version as a new change, so a second undo reverts the first. The version is
-validated as in apply. On Kubernetes, no earlier version is stored, so this command is not
-available.`,
+		Long: `Applies the previous version as a new change, so a second undo reverts the first. The restored
+version is validated in the same way as with 'isthmus apply'. On Kubernetes, no earlier version is
+stored, so this command is not available.`,
 		Example: "  isthmus --cluster west route undo reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

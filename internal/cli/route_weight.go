@@ -16,12 +16,13 @@ func newSetWeight(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set-weight NAME SUBSET=W[,SUBSET=W...]",
 		Short: "Shift traffic between the subsets of a service",
-		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. A subset that the
-catch-all route lacks is added to it, which starts a canary. A route with match conditions and a
-single destination is not changed.
+		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. If you name a subset
+that is not yet a destination of the catch-all route, the command adds it to that route. Use this to
+start a canary. A route with match conditions and a single destination is not changed.
 
 --preview changes nothing and shows one client's traffic share for each cluster, zone and subset,
-before and after. The client is the first workload in the namespace, unless --from names one.`,
+before and after the change. The client is the first workload in the namespace, unless --from names
+one.`,
 		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
   isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview`,
 		Args: cobra.ExactArgs(2),

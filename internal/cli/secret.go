@@ -45,15 +45,17 @@ func newSecretTLS(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "tls NAME --cert FILE --key FILE",
 		Short: "Store a certificate and key for use as a credentialName",
-		Long: `Stores a certificate and key under a name that credentialName refers to. Gateways read secrets from
+		Long: `Stores a certificate and key as a secret, which a Gateway or DestinationRule can name in
+credentialName. Gateways read secrets from
 ` + mesh.SystemNamespace + `, the default namespace of this command. An existing secret is replaced: new
 connections use the new certificate, and open connections continue.
 
 For TLS origination, store the secret in the workloads' namespace (-n) and name it in a
 DestinationRule with a workloadSelector. Only the selected sidecars receive the key.
 
-The control plane stores the secret in a file that only its user can read. --ca verifies the peer:
-clients of a Gateway in MUTUAL or OPTIONAL_MUTUAL mode, or the server of a DestinationRule.`,
+The control plane stores the secret in a file that only the control plane's Unix user can read. --ca
+adds the CA certificates that verify the peer. For a Gateway in MUTUAL or OPTIONAL_MUTUAL mode, the
+peer is the client. For a DestinationRule, it is the server.`,
 		Example: `  isthmus --cluster east secret create tls myapp-tls --cert myapp.crt --key myapp.key
   isthmus --cluster east secret create tls partner --cert client.crt --key client.key --ca partner-ca.crt -n shop`,
 		Args: cobra.ExactArgs(1),

@@ -137,9 +137,10 @@ func newServiceExport(g *Globals) *cobra.Command {
 		Long: `Exports a service to all members, or to those in --to. They can then call it as
 SERVICE.NAMESPACE.svc.clusterset.local.
 
-A cluster's exports are limited to 100,000 combinations of port, subset and slot (one slot per pod,
-at most 64). Above the limit, the largest services get one slot per port and subset, and a warning
-lists them.`,
+Other clusters balance load across a service's slots. A service has one slot per pod, up to 32
+slots. All of a cluster's exports together may have 100,000 combinations of port, subset and slot.
+Above that limit, the largest services are reduced to one slot for each port and subset, and a
+warning lists those services.`,
 		Example: "  isthmus --context west service export reviews -n shop --to east,north",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -155,9 +156,10 @@ func newServiceUnexport(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "unexport NAME",
 		Short: "Stop exporting a service",
-		Long: `Withdraws the export from all clusters, or from those in --to, and denies their requests. If the
-service was exported to all, --to leaves it exported to the other current members only; clusters
-that join later cannot call it.`,
+		Long: `Withdraws the export from all clusters, or only from the clusters in --to. Requests from those
+clusters are then denied. If you use --to on a service that was exported to all clusters, the export
+changes to an explicit list of the remaining members. Clusters that join later then cannot call the
+service.`,
 		Example: "  isthmus --context west service unexport reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -102,24 +102,26 @@ func newStat(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "stat service|workload|cluster|route|gateway [NAME]",
 		Short: "Show request rate, success rate and latency",
-		Long: `Shows traffic in the last minute, with one row per cluster. -n limits it to one namespace.
+		Long: `Shows traffic in the last minute, with one row per cluster. -n limits the output to one namespace.
 
 Each request counts once: at the client's sidecar if the client is in this cluster, otherwise at the
-server's. If no request from another cluster arrived, that cluster's own count is used. ATTEMPTS
-includes retries. A TCP connection counts when it closes. Latency is measured at the server, without
-network time, or at the client if the server does not report it.
+server's sidecar. If none of another cluster's requests reached this cluster, the table shows the
+count that the client's cluster reported. ATTEMPTS includes retries. A TCP connection is counted
+when it closes. Latency is measured at the server, so it excludes network time. If the server
+reports no latency, the client's measurement is used.
 
-RPS is the current rate: it ignores the time before traffic began, and is 0 once traffic stops. With
---window 3m or more, it is the mean over the window. A row without a cluster counts requests to
-external services and requests that found no endpoint. "-" means unknown, not 0. "stale" means that
-no report arrived for several seconds.
+RPS is the current request rate. It ignores any part of the window before traffic began, and is 0
+once traffic stops. With --window 3m or more, RPS is instead the mean over the window. A row without
+a cluster counts requests to external services and requests that found no endpoint. "-" means
+unknown, not 0. "stale" means that no report arrived for several seconds.
 
-route shows each route of the VirtualService NAME, as counted by clients in this cluster. Requests
-that match no route are omitted.
+'isthmus stat route' shows each route of the VirtualService NAME, as counted by clients in this
+cluster. Requests that match no route are omitted.
 
-gateway shows connections from other clusters through the east-west gateways. REFUSED counts
-connections that found no endpoint; the row without a name counts unknown SNI names. Bytes are
-counted when a connection closes, which can take an hour, so use --window 1h.`,
+'isthmus stat gateway' shows connections from other clusters through the east-west gateways. REFUSED
+counts connections that found no endpoint. The row without a name counts connections with an unknown
+SNI name. Bytes are counted only when a connection closes. A connection can stay open for an hour,
+so use --window 1h to see byte counts.`,
 		Example: `  isthmus --context east stat cluster
   isthmus --context east stat service reviews -n shop --window 5m`,
 		Args: cobra.RangeArgs(1, 2),

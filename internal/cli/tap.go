@@ -53,16 +53,17 @@ func newTap(g *Globals) *cobra.Command {
 		Use:   "tap [NAME]",
 		Short: "Stream live requests",
 		Long: `Prints one line per completed request until interrupted. NAME selects requests from or to one
-workload, application or service, and -n one namespace. --from and --to accept NAME or
-NAME.NAMESPACE. The control plane must run with --allow-tap. Proxies report requests only while a
-tap is open.
+workload, application or service, and -n selects one namespace. --from and --to accept NAME or
+NAME.NAMESPACE. The control plane must run with --allow-tap. Proxies report requests only while this
+command runs.
 
 A request within a cluster is reported by the client's sidecar. For a cross-cluster request, the
-server's cluster may also report the client, server, time and result. It includes the request
-details only if an ObserverGrant there includes traces.
+server's cluster may also report the client, server, time and result. The server's cluster reports
+further details, such as the path, only if an ObserverGrant in that cluster grants "traces" to this
+cluster.
 
-Above --max-rps, requests are sampled and the number omitted is reported. Headers are never shown.
-Query strings can contain secrets and are shown only with --query.`,
+Above --max-rps, the command shows a sample of the requests and reports how many it omitted. Headers
+are never shown. Query strings can contain secrets and are shown only with --query.`,
 		Example: `  isthmus --cluster east tap reviews -n shop
   isthmus --cluster east tap --to reviews --status 5xx --count 10 -o json`,
 		Args: cobra.MaximumNArgs(1),

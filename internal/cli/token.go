@@ -38,13 +38,13 @@ func newTokenCreate(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a single-use join token for a cluster",
-		Long: `Creates a join token. Run it on the authority cluster. The token is bound to the cluster's name and
-to the namespaces that it may export from. It works once and expires after --ttl. Only the token is
-printed to stdout; treat it as a password.
+		Long: `Creates a join token. Run this command on the authority cluster. The token sets the joining
+cluster's name and the namespaces that the cluster may export from. The token works once and expires
+after --ttl. Only the token is printed to stdout; treat it as a password.
 
---rejoin creates a token for a member whose certificate expired while it was offline, or is no
-longer accepted. The member keeps its name, data and namespaces. If its keys may be compromised,
-evict it instead.`,
+--rejoin creates a token for an existing member. Use it if the member's certificate expired while
+the member was offline, or if the certificate is no longer accepted. The member keeps its name, data
+and namespaces. If the member's keys may be compromised, evict the member instead.`,
 		Example: `  isthmus --context east cluster token create west --namespaces shop
   isthmus --context east cluster token create west --rejoin | isthmus --context west cluster join --token -`,
 		Args: cobra.ExactArgs(1),

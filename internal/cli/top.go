@@ -34,7 +34,7 @@ func newTop(g *Globals) *cobra.Command {
 	var by string
 	c := &cobra.Command{
 		Use:   "top [service|workload|cluster|route|gateway] [NAME]",
-		Short: "Watch the busiest or most failing services",
+		Short: "Watch the services with the most traffic or errors",
 		Long: `Shows the table of 'isthmus stat', sorted, and refreshes it every 2 seconds until interrupted. On a
 terminal, the table updates in place. With --at, it is printed once.`,
 		Example: "  isthmus --context east top --sort errors",

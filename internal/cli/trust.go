@@ -185,12 +185,13 @@ func newTrustStatus(g *Globals) *cobra.Command {
 		Use:   "status",
 		Short: "Show the root CAs and the progress of a rotation",
 		Long: `Shows the trusted root CAs. During a rotation, it also shows the phase and what the rotation is
-waiting for. The authority cluster shows all members; any other member shows only itself.
+waiting for. On the authority cluster, the output covers all members. On any other member, it covers
+only that member.
 
   CA             issuer of workload certificates: isthmus or spire
   ACKED          proxies that trust the current root CAs
   REISSUED       proxies whose certificate chains to the active root CA
-  DRAINED        proxies that have met both conditions for longer than a TLS handshake can take
+  DRAINED        proxies that have been both ACKED and REISSUED for longer than a TLS handshake can take
   DISCONNECTED   proxies that are not connected to their control plane`,
 		Example: "  isthmus --context east trust status -w",
 		Args:    cobra.NoArgs,

@@ -33,10 +33,11 @@ func newTrustAudit(g *Globals) *cobra.Command {
 		Use:   "audit",
 		Short: "Show the federation's audit log",
 		Long: `Lists join tokens, joins, evictions, links, rotations, restores and alarms, oldest first. Every
-member holds the same log. Actions that a user requested have the details user and userVerified.
+member holds the same log. If a user requested the action, the entry names that user in the detail
+"user". The detail "userVerified" is true if the kernel, rather than the CLI, reported the name.
 
---verify fails if an entry was changed or removed. Entries lost when an authority cluster was
-restored appear as "gap".`,
+--verify fails if an entry was changed or removed. If entries were lost when another member took
+over as the authority cluster, the log shows a "gap" in their place.`,
 		Example: "  isthmus --context east trust audit --verify",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

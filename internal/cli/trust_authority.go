@@ -45,12 +45,12 @@ func newAuthorityBackup(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup --out FILE|-",
 		Short: "Write an encrypted backup of the root CA keys",
-		Long: `Writes a recovery file with the federation's root CA keys. It is encrypted with the passphrase from
-'isthmus cluster init' or the last 'isthmus trust authority recovery'. It includes the next root CA,
-so it stays usable after one rotation.
+		Long: `Writes a recovery file with the federation's root CA keys. The file is encrypted with the passphrase
+from 'isthmus cluster init' or the last 'isthmus trust authority recovery'. The file also includes
+the root CA that the next rotation will use, so the file stays usable after one rotation.
 
-Members store a copy automatically, unless you chose the passphrase yourself. If no member has a
-copy, 'isthmus trust rotate' requires a backup first.`,
+Members store a copy of the recovery file automatically, unless you chose the passphrase yourself.
+If no member has a copy, 'isthmus trust rotate' requires a backup first.`,
 		Example: "  isthmus --context east trust authority backup --out /mnt/safe/recovery.age",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -134,11 +134,12 @@ func newAuthorityRecovery(g *Globals) *cobra.Command {
 		Use:   "recovery",
 		Short: "Change the passphrase of the recovery file",
 		Long: `Generates a new passphrase, prints it once to stdout, and encrypts the recovery file with it.
-Members receive the new file. If you supply your own passphrase, they do not, because it could be
-guessed; make a backup in that case.
+Members receive the new file. If you supply your own passphrase, members do not receive the file,
+because such a passphrase could be guessed. In that case, make a backup with
+'isthmus trust authority backup'.
 
-Older recovery files still open with the old passphrase. If both may be compromised, also rotate the
-root CA.`,
+Older recovery files still open with the old passphrase. If an old file and its passphrase may both
+be compromised, also rotate the root CA.`,
 		Example: "  isthmus --context east trust authority recovery > passphrase",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -193,8 +194,9 @@ func newAuthorityRestore(g *Globals) *cobra.Command {
 		Use:   "restore --passphrase-file F",
 		Short: "Make this cluster the authority after the authority cluster is lost",
 		Long: `Decrypts this cluster's copy of the recovery file, or the file in --from, and makes this cluster the
-authority. It continues from the newest federation document that any member has, including a root CA
-rotation in progress. If the old authority cluster returns, it becomes an ordinary member.
+authority cluster. This cluster continues from the newest federation document that any member has. A
+root CA rotation in progress also continues. If the old authority cluster returns, it becomes an
+ordinary member.
 
 The command fails while the current authority cluster is reachable. It also fails if no other member
 is reachable, unless you pass --forward-only.`,
@@ -245,7 +247,7 @@ func readRecovery(path string) ([]byte, error) {
 		return nil, hint.Code(fmt.Errorf("read the recovery file: %w", err), "unreadable_file")
 	}
 	if len(data) == 0 {
-		return nil, hint.Wrap(hint.Code(fmt.Errorf("the recovery file %s is empty", path), "recovery_damaged"), "use another copy")
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("the recovery file %s is empty", path), "recovery_damaged"), "pass another copy of the recovery file with --from")
 	}
 	return data, nil
 }

@@ -71,17 +71,18 @@ func newTrustRotate(g *Globals) *cobra.Command {
 		Use:   "rotate",
 		Short: "Rotate the federation's root CA without downtime",
 		Long: `Creates a new root CA, distributes it to every proxy, reissues all certificates, then retires the
-old root and destroys its key. Each phase waits until every Envoy has acknowledged the previous one,
-so no connection fails. Run it on the authority cluster. The control plane drives the rotation;
-interrupting this command does not stop it.
+old root and destroys its key. Each phase waits until every Envoy has acknowledged the previous
+phase, so no connection fails. Run this command on the authority cluster. The control plane drives
+the rotation; interrupting this command does not stop it.
 
-An unreachable cluster or proxy does not delay the new root, but it delays retiring the old one. The
-rotation waits until it reconnects, its certificates expire, it is evicted or --deadline passes.
-After the deadline, it is cut off.
+An unreachable cluster or proxy does not delay the switch to the new root CA, but it does delay
+retiring the old root CA. The rotation waits until that cluster or proxy reconnects or is evicted,
+until its certificates expire, or until --deadline passes. If it is still unreachable at the
+deadline, the rotation continues, and the mesh stops trusting its old certificates.
 
-Use --force if the old root may be compromised. Once the new root is active, nothing new chains to
-the old one, and every cluster's intermediate CA key is replaced. A cluster that is unreachable at
-that point must rejoin.`,
+Use --force if the old root may be compromised. Once the new root CA is active, no new certificate
+chains to the old root CA, and every cluster's intermediate CA key is replaced. A cluster that is
+unreachable at that point must rejoin the federation.`,
 		Example: `  isthmus --context east trust rotate
   isthmus --context east trust rotate --pause-after switch --canary west
   isthmus --context east trust rotate --force --deadline 5m`,

@@ -13,13 +13,13 @@ func newUninstall(g *Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "uninstall [--context NAME]",
 		Short: "Remove Isthmus from a Kubernetes cluster",
-		Long: `Deletes the resources that install created. The CRDs, their resources and the Secrets in
-isthmus-system with the cluster's keys and federation state are kept, so a reinstalled cluster is
-still a member.
+		Long: `Deletes the resources that 'isthmus install' created. The command keeps the CRDs and your custom
+resources. It also keeps the Secrets in isthmus-system that hold the cluster's keys and federation
+state, so the cluster is still a member after you reinstall Isthmus.
 
---purge also deletes the keys, the federation state, and unused CRDs that install created. Run
-'isthmus cluster leave' first. Purging the authority cluster leaves the federation without an
-authority.
+--purge also deletes the keys, the federation state, and unused CRDs that 'isthmus install' created.
+Run 'isthmus cluster leave' before you purge. Purging the authority cluster leaves the federation
+without an authority cluster.
 
 Pods keep their sidecars until they restart. They can call each other until their certificates
 expire, which takes a few hours.`,

@@ -38,10 +38,11 @@ func newUpgrade(g *Globals) *cobra.Command {
 		Use:   "upgrade [--context NAME]",
 		Short: "Upgrade Isthmus in a Kubernetes cluster to this CLI's version",
 		Long: `Applies this CLI's Helm chart and CRDs with the values of the last install or upgrade, and waits
-until the control plane has rolled out. -f and --set change single values. -o yaml prints the
-manifests and applies nothing.
+until the control plane has rolled out. -f and --set override only the values that they name. -o
+yaml prints the manifests and applies nothing.
 
-If you set image.tag earlier, set the new one. Pods keep their old sidecar until they restart.`,
+If you set image.tag in an earlier install or upgrade, pass the new tag with --set image.tag=TAG.
+Pods keep their old sidecar until they restart.`,
 		Example: "  isthmus upgrade --context east\n  isthmus upgrade --context east --set image.tag=2",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {

@@ -55,8 +55,9 @@ func newWhatIf(g *Globals) *cobra.Command {
 more load, which hosts would have no endpoints, and which requests would be denied. Nothing is
 changed. The prediction combines the proxies' routing logic with measured request rates.
 
-FACTOR compares a cluster's total load after and before. Traffic from other clusters is assumed not
-to change, so run the command there too.
+FACTOR is a cluster's total load after the change, divided by its load before. The prediction
+assumes that traffic from other clusters does not change. To see how their traffic would shift, run
+the command against those clusters too.
 
 --if is repeatable and accepts:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone

@@ -40,14 +40,14 @@ func newRun(g *cli.Globals, locate func(dir string) (Place, error)) *cobra.Comma
 		Long: `Runs a command with a sidecar, in its own network namespace in a demo cluster. This works only in
 the demo ('isthmus demo up'); on Kubernetes, use sidecar injection.
 
-The command keeps your working directory, environment and files. It can call every imported
-SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can call it. An
+CMD keeps your working directory, environment and files. It can call every imported
+SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can call CMD. An
 application that handles mTLS itself can get its certificate from the SPIFFE Workload API at
 SPIFFE_ENDPOINT_SOCKET.
 
-The exit code is the command's (128 + n after signal n). SIGINT, SIGHUP, SIGQUIT and SIGWINCH are
-forwarded. SIGTERM drains requests and then stops the command; a second SIGTERM stops it
-immediately.`,
+isthmus exits with the exit code of CMD, or with 128 + n if signal n killed CMD. SIGINT, SIGHUP,
+SIGQUIT and SIGWINCH are forwarded to CMD. SIGTERM drains requests and then stops CMD; a second
+SIGTERM stops it immediately.`,
 		Example: `  isthmus --cluster west workload run --name web-1 -n me --service web --port http:8000 --export -- python3 -m http.server 8000
   isthmus --cluster east workload run --name curl-1 -n me -- curl http://web.me.svc.clusterset.local:8000/`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -67,7 +67,7 @@ immediately.`,
 	set.StringVar(&f.account, "service-account", "default", "service account in the workload's SPIFFE ID")
 	set.StringArrayVar(&f.labels, "label", nil, "label, NAME=VALUE; repeatable")
 	set.StringVar(&f.probe, "probe", string(mesh.ProbeTCP), "health check for each port: tcp, http:/PATH (2xx or 3xx) or none")
-	set.Uint16Var(&f.metricsPort, "metrics-port", 0, "port with application metrics, which the sidecar merges into its own on port 15020")
+	set.Uint16Var(&f.metricsPort, "metrics-port", 0, "port with application metrics, which the sidecar merges into its own metrics on port 15020")
 	set.StringVar(&f.metricsPath, "metrics-path", "", "path of the application's metrics (default /metrics)")
 	set.BoolVar(&f.noWorkloadAPI, "no-workload-api", false, "do not serve the SPIFFE Workload API or set SPIFFE_ENDPOINT_SOCKET")
 	set.StringVar(&f.zone, "zone", "", "zone to run in (default: the cluster's first zone)")
