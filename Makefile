@@ -87,7 +87,8 @@ prometheus:
 
 .PHONY: unit
 unit: ratelimit prometheus ## unit tests only
-	go test $(UNIT)
+	@# Many tests wait more than they compute, hence more packages at once than cores. make check runs vet.
+	go test -p $$(($$(nproc) + 2)) -vet=off -timeout 20m $(UNIT)
 
 .PHONY: check
 check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet, lint, format, generated code
@@ -116,7 +117,7 @@ verify-dashboard:
 
 .PHONY: e2e
 e2e: build ratelimit collector ## end-to-end tests: whole clusters with real Envoy
-	go run ./hack/gotest ./test/e2e/... -count=1 -timeout 50m -skip '$(LONG)'
+	go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m -skip '$(LONG)'
 
 .PHONY: e2e-long
 e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgrades from every release

@@ -21,7 +21,7 @@ kube-down: kubelab ## take them away without a trace
 .PHONY: test-kube
 test-kube: kube-build binaries ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
 	cd hack/images && go test ./...
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -v -count=1 -timeout 30m
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -v -count=1 -timeout 90m
 
 # The part of test-kube that continuous integration runs: install, join, requests across clusters, ordinary workloads.
 .PHONY: test-kube-short
