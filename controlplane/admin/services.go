@@ -80,6 +80,10 @@ func services(snapshot *world.Snapshot, names map[mesh.ServiceName]bool, now tim
 	for _, name := range slices.SortedFunc(maps.Keys(names), compareServices) {
 		local, imported := snapshot.Services.At(name), snapshot.Imports.At(name)
 		exported := local != nil && local.Export != nil
+		if t := snapshot.Trust; exported && t != nil {
+			self, member := t.Member(t.Self)
+			exported = member && self.Grants(name.Namespace)
+		}
 		if local != nil && !exported {
 			service := newService(snapshot, name, name.LocalHost(), local.Ports)
 			service.Namespace = local.Home()
@@ -101,7 +105,7 @@ func services(snapshot *world.Snapshot, names map[mesh.ServiceName]bool, now tim
 				}
 			}
 			out = append(out, service)
-		case exported: // alone, or not granted
+		case exported: // alone
 			service := newService(snapshot, name, name.ClusterSetHost(), local.Ports)
 			service.Exported = true
 			service.Clusters = append(service.Clusters, ownInstances(snapshot, local))

@@ -177,7 +177,7 @@ func fold(w telemetry.Window, level Level) (callers, servers map[ends]*side) {
 		switch {
 		case number == 0 || r.Failed():
 		case r.Reporter == traffic.Source:
-			one.certified, one.clear = one.certified || r.Destination.Principal != "", one.clear || r.Destination.Principal == ""
+			one.certified, one.clear = one.certified || r.Destination.Principal != "", one.clear || r.Destination.Principal == "" && r.Source.Workload != "" // other clusters report no principals
 		case r.Source.Cluster != "": // which is known by the certificate alone
 			one.certified = true
 		case r.Destination.Workload != "": // another cluster, which tells of no workloads, may just not say who called
