@@ -147,7 +147,7 @@ func (p *producer) mine(host string) bool {
 func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 	vs.Hosts = slices.DeleteFunc(vs.Hosts, func(h string) bool { return !p.mine(h) })
 	if len(vs.Hosts) == 0 {
-		p.quarantine(m.item.ID(), "spec.hosts", "the resource is not for %s, the service that it was exported with", p.service)
+		p.quarantine(m.item.ID(), "spec.hosts", "the resource was exported with service %s, but its host is another one", p.service)
 		return false
 	}
 	set := string(p.service.ClusterSetHost())
@@ -248,7 +248,7 @@ func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) bool {
 
 func (p *producer) destinationRule(m *maker, dr *istio.DestinationRule) bool {
 	if !p.mine(dr.Host) {
-		p.quarantine(m.item.ID(), "spec.host", "the resource is not for %s, the service that it was exported with", p.service)
+		p.quarantine(m.item.ID(), "spec.host", "the resource was exported with service %s, but its host is another one", p.service)
 		return false
 	}
 	p.policy(m, dr.TrafficPolicy, "spec", "trafficPolicy")

@@ -80,7 +80,7 @@ func TestCalls(t *testing.T) {
 			map[string]int{"east eu-a": 100}, map[explain.Name]string{
 				explain.Identity: "spiffe://east.demo.isthmus.internal/ns/shop/sa/caller", explain.Listener: "is the virtual IP of ratings.shop.svc.cluster.local",
 				explain.Destination: "ratings.shop.svc.cluster.local 100 %", explain.Gateway: "reached directly",
-				explain.Peer: "spiffe://east.demo.isthmus.internal/ns/shop/sa/ratings", explain.Authorization: "policy callers allows"}},
+				explain.Peer: "spiffe://east.demo.isthmus.internal/ns/shop/sa/ratings", explain.Authorization: "the built-in check of the client's cluster allows"}},
 		{"the zone is gone: the other one of the cluster", []mesh.Update{mesh.SetHealth{Name: mesh.WorkloadName{Namespace: "shop", Name: "ratings-1"}}},
 			explain.Call{Host: "ratings.shop"}, explain.Forwarded, map[string]int{"east eu-b": 100}, nil},
 		{"the clusterset name: the cluster of the same region", nil, explain.Call{Host: reviews, Port: 8080}, explain.Forwarded,
@@ -98,7 +98,7 @@ func TestCalls(t *testing.T) {
 		{"nobody is behind it", []mesh.Update{mesh.DeleteWorkload{Name: mesh.WorkloadName{Namespace: "shop", Name: "payroll-1"}}},
 			explain.Call{Host: "payroll"}, explain.NoRoute, map[string]int{"": 100}, map[explain.Name]string{explain.Locality: "no healthy endpoint"}},
 		{"TCP is allowed at the handshake and by the filter", nil, explain.Call{Host: "payroll"}, explain.Forwarded,
-			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Listener: "TCP", explain.Authorization: "policy callers allows"}},
+			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Listener: "TCP", explain.Authorization: "the built-in check of the client's cluster allows"}},
 		{"TCP by weight; a subset that there is not gets its share and fails", applied(t, `
 apiVersion: networking.istio.io/v1
 kind: VirtualService

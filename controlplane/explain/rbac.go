@@ -36,6 +36,9 @@ func judge(rules *rbacv3.RBAC, c caller, so ruling) (ruling, error) {
 				verb = "allows"
 			}
 			so.policy, so.reason = name, fmt.Sprintf("policy %s %s %s", name, verb, c.name())
+			if name == "callers" { // the check that every sidecar has, not an AuthorizationPolicy
+				so.reason = fmt.Sprintf("the built-in check of the client's cluster %s %s", verb, c.name())
+			}
 			return so, nil
 		}
 	}

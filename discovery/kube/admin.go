@@ -56,7 +56,7 @@ func (c *Client) ReviewAdmin(ctx context.Context, token string) (string, error) 
 	request := &authenticationv1.TokenReview{Spec: authenticationv1.TokenReviewSpec{Token: token, Audiences: []string{adminAudience}}}
 	var review authenticationv1.TokenReview
 	if err := c.apis[authenticationv1.SchemeGroupVersion].Post().Resource("tokenreviews").Body(request).Do(ctx).Into(&review); err != nil {
-		return "", fmt.Errorf("review the admin token: %w", err)
+		return "", fmt.Errorf("the TokenReview of the admin token failed: %w", err)
 	}
 	account := "system:serviceaccount:" + mesh.SystemNamespace + ":" + adminAccount
 	switch status := review.Status; {

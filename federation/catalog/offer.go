@@ -20,7 +20,7 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 		return &offer{name: name, refused: mesh.Finding{
 			Code: mesh.CodeExportNotGranted, Level: mesh.LevelError, Object: "Service " + name.String(),
 			Message: fmt.Sprintf("cluster %q is not granted namespace %q, so the service is not exported", self.Name, name.Namespace),
-			Fix:     "export from a granted namespace, or join with a token created with --namespaces " + name.Namespace,
+			Fix:     fmt.Sprintf("run on the authority cluster: isthmus cluster grant %s %s", self.Name, name.Namespace),
 		}}
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))

@@ -285,7 +285,7 @@ var stateColors = map[string]output.Color{"ready": output.Green, "suspect": outp
 func printClusters(p *output.Printer, clusters []clusterDoc) {
 	header := []string{"NAME", "ROLE", "STATE", "REGION", "LAST SEEN", "ROUND TRIP", "GATEWAYS"}
 	if p.Format == output.Wide {
-		header = append(append(header, "DOCUMENT", "EXPORTS"), pulseHeader...)
+		header = append(append(header, "NAMESPACES", "DOCUMENT", "EXPORTS"), pulseHeader...)
 	}
 	grid := output.NewGrid(header...)
 	for _, m := range clusters {
@@ -301,7 +301,7 @@ func printClusters(p *output.Printer, clusters []clusterDoc) {
 		}
 		row := []output.Cell{{Text: m.Name}, {Text: m.Role}, {Text: m.State, Color: stateColors[m.State]}, {Text: m.Region}, {Text: seen}, {Text: trip}, {Text: strings.Join(m.Gateways, ",")}}
 		if p.Format == output.Wide {
-			row = append(append(row, output.Cell{Text: strconv.FormatUint(m.DocumentSeq, 10)}, m.Catalogue.cell()), m.Pulse.cells(time.Now())...)
+			row = append(append(row, output.Cell{Text: strings.Join(m.Namespaces, ",")}, output.Cell{Text: strconv.FormatUint(m.DocumentSeq, 10)}, m.Catalogue.cell()), m.Pulse.cells(time.Now())...)
 		}
 		grid.Cells(row...)
 	}

@@ -386,7 +386,7 @@ func (f *fake) Authorize(_ context.Context, request *admin.AuthorizeRequest) (*a
 		return &admin.AuthorizeResponse{Object: "AuthorizationPolicy shop/thieves", Path: "spec.rules[0]", File: "p.yaml", Line: 7, Reason: "policy shop/thieves:spec.rules[0] denies " + caller,
 			Caller: caller, Workload: "reviews-1.shop", Port: 8080}, nil
 	}
-	return &admin.AuthorizeResponse{Allowed: true, Reason: "policy callers allows " + caller, Caller: caller, Workload: "reviews-1.shop", Port: 8080}, nil
+	return &admin.AuthorizeResponse{Allowed: true, Reason: "the built-in check of the client's cluster allows " + caller, Caller: caller, Workload: "reviews-1.shop", Port: 8080}, nil
 }
 
 func (f *fake) ProxyStatus(context.Context, *admin.ProxyStatusRequest) (*admin.ProxyStatusResponse, error) {

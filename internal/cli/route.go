@@ -61,7 +61,7 @@ namespace.`,
 
 func newRouteGet(g *Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:     "get NAME",
+		Use:     "get VIRTUALSERVICE",
 		Short:   "Show a VirtualService's destinations and the clusters that accept it",
 		Example: "  isthmus --context west route get reviews -n shop",
 		Args:    cobra.ExactArgs(1),

@@ -138,7 +138,7 @@ type keptDoc struct {
 func newRouteHistory(g *Globals) *cobra.Command {
 	var kindName string
 	c := &cobra.Command{
-		Use:   "history NAME",
+		Use:   "history VIRTUALSERVICE",
 		Short: "Show the change history of a VirtualService",
 		Long: `Shows up to 20 stored versions of a resource, newest first, with the diff of each. The control plane
 retains the last 1,000 changes across all resources. On Kubernetes, only the current version is
@@ -182,7 +182,7 @@ func newRouteUndo(g *Globals) *cobra.Command {
 	var kindName string
 	var version int64
 	c := &cobra.Command{
-		Use:   "undo NAME",
+		Use:   "undo VIRTUALSERVICE",
 		Short: "Revert the last change to a VirtualService",
 		Long: `Applies the previous version as a new change, so a second undo reverts the first. The restored
 version is validated in the same way as with 'isthmus apply'. On Kubernetes, no earlier version is

@@ -14,7 +14,7 @@ func newSetWeight(g *Globals) *cobra.Command {
 	var preview bool
 	var from, to string
 	c := &cobra.Command{
-		Use:   "set-weight NAME SUBSET=W[,SUBSET=W...]",
+		Use:   "set-weight VIRTUALSERVICE SUBSET=W[,SUBSET=W...]",
 		Short: "Shift traffic between the subsets of a service",
 		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. If you name a subset
 that is not yet a destination of the catch-all route, the command adds it to that route. Use this to

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
 
 // TestDashboard takes a real browser through the dashboard of a demo: dashboard/web/tour says what it looks at. It costs calls, for a

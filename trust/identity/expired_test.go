@@ -118,7 +118,7 @@ func TestExpiredRefused(t *testing.T) {
 		}, codes.PermissionDenied, "not a proxy certificate"},
 		{"a role it cannot have", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			c.present(t, r, c.ca, mesh.WorkloadID(td, "shop", "reviews"), "gateway")
-		}, codes.PermissionDenied, "for gateways"},
+		}, codes.PermissionDenied, "gateways must run in namespace"},
 		{"another federation's", func(t *testing.T, c *cluster, _ *tls.Certificate, r *pb.IssueRequest) {
 			key, err := ca.NewKey()
 			must(t, err)
