@@ -33,7 +33,7 @@ func checkReport(r *workload.HealthReport) error {
 	}
 	s := r.GetSecrets()
 	if n, m := len(s.GetApplication()), len(s.GetBundles()); n > maxClient || m > maxClient {
-		return fmt.Errorf("proxy report has %d application certificates and %d bundles (limit %d)", n, m, maxClient)
+		return fmt.Errorf("the proxy reported %d Workload API certificates and %d trust bundles; the limit is %d of each", n, m, maxClient)
 	}
 	if slices.ContainsFunc(slices.Concat(s.GetApplication(), s.GetBundles()), func(name string) bool { return len(name) > maxSerial }) {
 		return fmt.Errorf("proxy report has an identifier longer than %d bytes", maxSerial)

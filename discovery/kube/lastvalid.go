@@ -97,7 +97,7 @@ func (l *lastValid) load() error {
 			err := fmt.Errorf("read the last valid versions of objects: %s has format %d, this release reads up to %d", file, content.Format, validFormat)
 			return hint.Wrap(err, "run the newer release of the control plane again")
 		} else if err != nil {
-			l.log.Warn("ignoring unreadable last valid versions of objects", "file", file, "err", err)
+			l.log.Warn("cannot read the saved copies that replace invalid objects; ignoring them", "file", file, "err", err)
 			continue
 		}
 		for _, v := range content.Objects {

@@ -88,7 +88,7 @@ func ReadPulse(now time.Time, p *pb.Pulse) (*Pulse, error) {
 	}{{p.GetCertificateEnds(), &out.CertificateEnds}, {p.GetIntermediateEnds(), &out.IntermediateEnds}, {p.GetRootEnds(), &out.RootEnds}} {
 		switch {
 		case end.minutes > lastMinutes:
-			return nil, fmt.Errorf("read cluster health summary: invalid expiry time, %d minutes after 1970", end.minutes)
+			return nil, fmt.Errorf("read cluster health summary: the expiry time %d (Unix time in minutes) is out of range", end.minutes)
 		case end.minutes > 0:
 			*end.to = time.Unix(int64(end.minutes)*60, 0)
 		}

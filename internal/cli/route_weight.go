@@ -126,7 +126,7 @@ func (g *Globals) preview(ctx context.Context, cp client, next draft.Draft, from
 		doc.Shares = append(doc.Shares, shiftDoc{s.Cluster, known(s.Zone), known(s.Subset), s.Now, s.Then})
 	}
 	return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Object}, Text: func(p *output.Printer) {
-		p.Progressf("requests from %s to %s; nothing was changed", output.Clean(doc.From), output.Clean(doc.Host))
+		p.Progressf("this preview shows how requests from %s to %s would be split; nothing was changed", output.Clean(doc.From), output.Clean(doc.Host))
 		grid := output.NewGrid("CLUSTER", "ZONE", "SUBSET", "BEFORE", "AFTER")
 		for _, s := range doc.Shares {
 			grid.Row(s.Cluster, orDash(s.Zone), orDash(s.Subset), hundredths(s.Now), hundredths(s.Then))

@@ -158,7 +158,7 @@ func (e *envoy) page(ctx context.Context, question *workload.Question, to io.Wri
 		method, page = http.MethodPost, "/logging"
 	}
 	if page == "" {
-		return fmt.Errorf("this proxy is from an older release and does not support inspection subject %d", question.GetSubject())
+		return fmt.Errorf("this proxy is from an older release and cannot show this information (request type %d); restart it to upgrade it", question.GetSubject())
 	}
 	resp, err := e.get(ctx, method, page)
 	if err != nil {
