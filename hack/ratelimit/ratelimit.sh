@@ -24,7 +24,7 @@ if installed=$(command -v redis-server); then
 else
 	echo 'ratelimit: fetching Redis (1.5 MB)' >&2
 	"$root/hack/debian.sh" "$work/unpacked" redis-tools libjemalloc2 liblzf1 libatomic1 || {
-		echo 'ratelimit: error: redis-server is missing, and its packages could not be fetched; the global rate limit tests need it' >&2
+		echo 'ratelimit: error: redis-server is missing, and its packages could not be fetched; tests of shared limits run it' >&2
 		echo 'ratelimit: hint: install the package redis-server (Fedora: valkey-compat-redis)' >&2
 		exit 1
 	}
