@@ -32,11 +32,11 @@ func TestProducer(t *testing.T) {
 		why     string
 	}{
 		{"own host", [][]byte{good}, nil, 1, 0, "", "routes of the exported host are the producer's"},
-		{"other host", [][]byte{vsJSON(`{"hosts":["payroll"],"http":[{"route":[{"destination":{"host":"reviews"}}]}]}`), good}, nil, 1, 0, "not for shop/reviews", "another host is not; the good rule stays"},
+		{"other host", [][]byte{vsJSON(`{"hosts":["payroll"],"http":[{"route":[{"destination":{"host":"reviews"}}]}]}`), good}, nil, 1, 0, "exported with service shop/reviews, but its host is another", "another host is not; the good rule stays"},
 		{"other destination", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"route":[{"destination":{"host":"payroll"}}]}]}`)}, nil, 0, 0, "not to payroll", "requests must not be led to a service of the consumer's"},
 		{"unsupported field", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"fault":{"abort":{"httpStatus":500}},"route":[{"destination":{"host":"reviews"}}]}]}`)}, nil, 0, 0, "not supported", "what is refused at home is refused here"},
 		{"not JSON", [][]byte{[]byte("\x00")}, nil, 0, 0, "not YAML", "a damaged rule costs only itself"},
-		{"rule for another", nil, [][]byte{drJSON(`{"host":"payroll"}`), drJSON(`{"host":"reviews"}`)}, 0, 1, "not for shop/reviews", "policies of other hosts are not the producer's"},
+		{"rule for another", nil, [][]byte{drJSON(`{"host":"payroll"}`), drJSON(`{"host":"reviews"}`)}, 0, 1, "exported with service shop/reviews, but its host is another", "policies of other hosts are not the producer's"},
 		{"wrong kind", [][]byte{drJSON(`{"host":"reviews"}`)}, nil, 0, 0, "", "a rule in the wrong list is not used"},
 		{"a floor", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"timeout":"1ms","route":[{"destination":{"host":"reviews"}}]}]}`)}, nil, 1, 0, "1ms is clamped to 100ms", "no caller is cut off by a time-out nobody could meet"},
 		{"stays at home", [][]byte{vsJSON(`{"hosts":["reviews.shop.svc.clusterset.local"],"http":[{"route":[{"destination":{"host":"reviews"}}]}]}`)}, nil, 0, 0, "keeps requests in the exporting cluster", "a rule that keeps requests in its cluster says nothing to others"},

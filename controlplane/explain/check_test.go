@@ -85,7 +85,7 @@ func TestAsked(t *testing.T) {
 	for path, c := range map[string]struct {
 		allowed bool
 		says    string
-	}{"": {true, "callers"}, "a": {true, "subject to external authorization by opa"}, "b": {false, "shop/q"}} {
+	}{"": {true, "built-in check"}, "a": {true, "subject to external authorization by opa"}, "b": {false, "shop/q"}} {
 		got, err := explain.MayCall(m, checking(t, "shop/caller GET ratings-1/"+path))
 		if err != nil || got.Allowed != c.allowed || !strings.Contains(got.Reason, c.says) || path == "" && strings.Contains(got.Reason, "says so") {
 			t.Errorf("/%s: %+v (%v)", path, got, err)

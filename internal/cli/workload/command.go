@@ -45,7 +45,7 @@ SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can c
 application that handles mTLS itself can get its certificate from the SPIFFE Workload API at
 SPIFFE_ENDPOINT_SOCKET.
 
-isthmus exits with the exit code of CMD, or with 128 + n if signal n killed CMD. SIGINT, SIGHUP,
+The command exits with the exit code of CMD, or with 128 + n if signal n killed CMD. SIGINT, SIGHUP,
 SIGQUIT and SIGWINCH are forwarded to CMD. SIGTERM drains requests and then stops CMD; a second
 SIGTERM stops it immediately.`,
 		Example: `  isthmus --cluster west workload run --name web-1 -n me --service web --port http:8000 --export -- python3 -m http.server 8000
