@@ -269,7 +269,7 @@ func TestValidateNamesTheFault(t *testing.T) {
 		{"slot twice", func(s *mesh.ExportedService) { s.Slots[1].Index = 0 }, "occur twice"},
 		{"more healthy than there are", func(s *mesh.ExportedService) { s.Slots[0].Healthy = 9 }, "9 healthy of 2"},
 		{"down on a port it does not have", func(s *mesh.ExportedService) { s.Slots[0].Down = []uint32{81} }, "port 81"},
-		{"down twice on one port", func(s *mesh.ExportedService) { s.Slots[0].Down = []uint32{8080, 8080} }, "down on 2 ports of 1"},
+		{"down twice on one port", func(s *mesh.ExportedService) { s.Slots[0].Down = []uint32{8080, 8080} }, "down on 2 ports, but the service has 1"},
 		{"weight that overflows", func(s *mesh.ExportedService) { s.Slots[0].Total = math.MaxUint32 }, "pods"},
 		{"zone with a line break", func(s *mesh.ExportedService) { s.Slots[0].Zone = "a\nb" }, "zone"},
 		{"label value too long", func(s *mesh.ExportedService) { s.Slots[0].Labels = map[string]string{"a": strings.Repeat("x", 64)} }, "label"},

@@ -22,7 +22,7 @@ while ! [ -S "$work/redis" ]; do
 	kill -0 $redis
 	sleep 0.05
 done
-# What docs/guides/limit-a-caller.md says, but for ports and where Redis is.
+# The setup of docs/tasks/traffic.md, with other ports and a local Redis.
 env GRPC_PORT="$1" HOST=127.0.0.1 PORT=0 DEBUG_HOST=127.0.0.1 DEBUG_PORT=0 USE_STATSD=false DISABLE_STATS=true RESPONSE_DYNAMIC_METADATA=true \
 	REDIS_SOCKET_TYPE=unix REDIS_URL="$work/redis" RUNTIME_ROOT="$work" RUNTIME_WATCH_ROOT=false "$root/.tools/ratelimit" &
 ratelimit=$!
