@@ -94,9 +94,9 @@ type Silence string
 
 // Its values, in words for people.
 const (
-	CountAlone Silence = "each sidecar enforces the limit by itself"
+	CountAlone Silence = "each sidecar counts for itself"
 	LetAll     Silence = "all requests pass"
-	LetNone    Silence = "all requests get 429"
+	LetNone    Silence = "requests are answered 429"
 )
 
 // Calls describe calls: one rule.
