@@ -94,8 +94,12 @@ func (d *demo) persisted(t *testing.T, cluster string) {
 	t.Helper()
 	name, c := d.mark(t, cluster), d.cluster(t, cluster)
 	for _, instance := range c.proxies() {
+		state := filepath.Join(d.dir, cluster, "workload", instance)
+		if instance == "gateway" {
+			state = filepath.Join(d.dir, cluster, instance)
+		}
 		eventually(t, deadline, func() string {
-			cache, err := os.ReadFile(filepath.Join(d.dir, cluster, "proxy", instance, "xds.cache"))
+			cache, err := os.ReadFile(filepath.Join(state, "xds.cache"))
 			if !bytes.Contains(cache, []byte(name)) {
 				return fmt.Sprintf("%s/%s has not stored %s: %v", cluster, instance, name, err)
 			}
