@@ -22,7 +22,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 # The part of RACE that continuous integration runs.
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade)$$
+LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release)
 
 .PHONY: help
@@ -116,7 +116,7 @@ verify-dashboard:
 	@hack/web.sh --verify
 
 .PHONY: e2e
-e2e: build ratelimit collector ## end-to-end tests: whole clusters with real Envoy
+e2e: build ratelimit ## end-to-end tests: whole clusters with real Envoy
 	go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m -skip '$(LONG)'
 
 .PHONY: e2e-long

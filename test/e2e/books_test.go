@@ -104,7 +104,9 @@ func begin(t *testing.T, d *demo) *books {
 func (b *books) call(t *testing.T, from, service string, args ...string) {
 	b.calls.Go(func() {
 		service, path, _ := strings.Cut(service, "/")
-		got := b.demo.call(t, from, service+domain+"/"+path, args...)
+		// With a port and a protocol the command does not ask the control plane, which may be frozen.
+		port := map[string][2]string{"reviews": {":8080", "http"}, "inventory": {":9090", "grpc"}, "ledger": {":7000", "tcp"}}[service]
+		got := b.demo.call(t, from, service+domain+port[0]+"/"+path, append([]string{"--protocol", port[1]}, args...)...)
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.made[from][service] = b.made[from][service].plus(sums{requests: got.Requests, errors: got.Failed})
@@ -201,6 +203,10 @@ func (b *books) death(t *testing.T) {
 	})
 	b.demo.fault(t, "freeze", "north/controlplane")
 	b.demo.fault(t, "kill", "west")
+	for _, from := range callers { // on a slow machine the load above may have ended already
+		b.call(t, from, "ledger", "--count", "5")
+	}
+	b.calls.Wait()
 	b.demo.fault(t, "restore", "west")
 	b.demo.fault(t, "restore", "north/controlplane")
 	for from, services := range b.agree(t, "east", "north") {

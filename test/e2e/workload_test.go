@@ -215,7 +215,7 @@ func refuses(t *testing.T, d *demo) {
 	}{
 		{"a name in use", "is already running in west", "choose another", 1, []string{"--name", "taken", "--", "true"}},
 		{"a name of the demo's own", "the demo does not already use", "", 64, []string{"--name", "gateway", "--", "true"}},
-		{"another protocol than the service's", "is tcp, not http", "say tcp", 1,
+		{"another protocol than the service's", "is tcp, not http", "use tcp", 1,
 			[]string{"--name", "x", "-n", "strangers", "--service", "taken", "--port", "http:7000", "--", "true"}},
 		{"a zone of another cluster", `no zone "west/eu-a"`, "us-a", 1, []string{"--name", "x", "--zone", "eu-a", "--", "true"}},
 		{"no such program", "command not found", "PATH", 127, []string{"--name", "x", "--", "no-such-program"}},
