@@ -37,7 +37,7 @@ func TestOutsideEtcd(t *testing.T) {
 	defer stop()
 	for _, args := range [][]string{
 		{"cluster", "init", "east", "--federation", "outside.test", "--gateway", "127.0.0.1:15443"},
-		{"apply", "-f", "testdata/canary.yaml"},
+		{"apply", "-f", "testdata/etcd/canary.yaml"},
 	} {
 		if r := run(t, "", append([]string{"--admin", admin}, args...)...); r.code != 0 {
 			t.Fatalf("%v: exit %d\n%s%s", args, r.code, r.stdout, r.stderr)
