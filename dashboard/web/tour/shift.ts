@@ -4,7 +4,7 @@ import type { Page } from 'playwright-core'
 
 /** shift changes weights as a person does: looks at them first, applies them, and takes them back. isthmus runs a command in east. */
 export async function shift(page: Page, origin: string, isthmus: (...args: string[]) => string) {
-  isthmus('apply', '-f', '../../test/e2e/testdata/canary.yaml')
+  isthmus('apply', '-f', '../../test/e2e/testdata/etcd/canary.yaml')
   const weights = () => {
     const rule = JSON.parse(isthmus('get', 'virtualservice', 'reviews', '-n', 'shop', '-o', 'json')) as { spec: { http: { route: { weight: number }[] }[] } }
     return rule.spec.http[0]!.route.map((r) => r.weight).join('/')

@@ -38,7 +38,7 @@ try {
   await calls(page, origin)
   wrong.splice(0) // the browser tells of each answer that is an error, and one was wanted
   await exports(page, origin)
-  isthmus('--cluster', 'east', 'apply', '-f', '../../test/e2e/testdata/canary.yaml') // there is a rule to look at
+  isthmus('--cluster', 'east', 'apply', '-f', '../../test/e2e/testdata/etcd/canary.yaml') // there is a rule to look at
   await looks(page, origin)
   for (const kind of ['virtualservice', 'destinationrule']) isthmus('--cluster', 'east', 'delete', kind, 'reviews', '-n', 'shop')
   await broken(page, origin)
