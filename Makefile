@@ -87,8 +87,7 @@ prometheus:
 
 .PHONY: unit
 unit: ratelimit prometheus ## unit tests only
-	@# Many tests wait more than they compute, hence more packages at once than cores. make check runs vet.
-	go test -p $$(($$(nproc) + 2)) -vet=off -timeout 20m $(UNIT)
+	go test -vet=off -timeout 20m $(UNIT)
 
 .PHONY: check
 check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet, lint, format, generated code
