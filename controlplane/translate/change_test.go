@@ -34,7 +34,8 @@ func TestRebuiltClusterEjectsNobody(t *testing.T) {
 			l.server(west, 1)
 			l.gateway(west)
 			members := append([]mesh.Member{}, east.Trust.Members...)
-			members[1].Gateways = []mesh.Gateway{{Address: l.slow(members[1].Gateways[0].Address, c.pause)}}
+			hellos := make(chan struct{}, 10000)
+			members[1].Gateways = []mesh.Gateway{{Address: l.slow(members[1].Gateways[0].Address, c.pause, hellos)}}
 			trust := *east.Trust
 			trust.Members, east.Trust = members, &trust
 			rule := func(n int) *scene {
@@ -53,13 +54,24 @@ spec:
 			ports, replace := l.dynamicClient(rule(0))
 			web := ports[RouteName(reviews.ClusterSetHost(), 8080)]
 			client := l.proxies["client"]
+			l.fault(t, web, "GET", 4, func() {}) // the first connections are not those of a change
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
 				for n := 1; n <= 8 && !t.Failed(); n++ {
+					for len(hellos) > 0 {
+						<-hellos
+					}
 					replace(rule(n))
 					if c.frozen > 0 {
-						time.Sleep(50 * time.Millisecond)
+						// One connection per slot. Frozen before its hello, the client would rightly miss the connect timeout.
+						for range 2 {
+							select {
+							case <-hellos:
+							case <-time.After(patience):
+								t.Error("the client did not reconnect to both slots")
+							}
+						}
 						client.signal(syscall.SIGSTOP)
 						time.Sleep(c.frozen)
 						client.signal(syscall.SIGCONT)

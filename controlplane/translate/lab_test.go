@@ -362,16 +362,22 @@ func (l *lab) dynamicClient(s *scene) (ports map[string]string, replace func(*sc
 }
 
 // slow passes connections on to addr, each after a pause, as a machine does that has no time for a handshake.
-func (l *lab) slow(addr netip.AddrPort, pause time.Duration) netip.AddrPort {
+// It signals on hellos when a client has sent its first bytes.
+func (l *lab) slow(addr netip.AddrPort, pause time.Duration, hellos chan<- struct{}) netip.AddrPort {
 	return l.relay(func(in net.Conn) {
 		defer in.Close()
+		buffered := bufio.NewReader(in)
+		if _, err := buffered.Peek(1); err != nil {
+			return
+		}
+		hellos <- struct{}{}
 		time.Sleep(pause)
 		out, err := net.Dial("tcp", addr.String())
 		if err != nil {
 			return
 		}
 		defer out.Close()
-		go func() { _, _ = io.Copy(out, in); out.Close() }()
+		go func() { _, _ = io.Copy(out, buffered); out.Close() }()
 		_, _ = io.Copy(in, out)
 	})
 }
