@@ -1,0 +1,57 @@
+package httpserver
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+)
+
+func TestRequestInFlightSurvivesShutdownOnlyWithGrace(t *testing.T) {
+	for _, grace := range []time.Duration{0, time.Hour} {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		draining, served := make(chan struct{}), make(chan error)
+		go func() {
+			served <- Serve(ctx, l, Config{
+				Grace: grace,
+				Tune:  func(s *http.Server) { s.RegisterOnShutdown(func() { close(draining) }) },
+				Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					cancel()
+					select {
+					case <-draining:
+						io.WriteString(w, "done")
+					case <-r.Context().Done():
+					}
+				}),
+			})
+		}()
+		response, err := http.Get("http://" + l.Addr().String())
+		if err == nil {
+			response.Body.Close()
+		}
+		if completed := err == nil; completed != (grace > 0) {
+			t.Errorf("grace %s: the request ended with %v", grace, err)
+		}
+		if err := <-served; err != nil {
+			t.Errorf("grace %s: Serve returned %v, want nil", grace, err)
+		}
+		cancel()
+	}
+}
+
+func TestListenerFailureIsReturned(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Close()
+	if Serve(t.Context(), l, Config{Handler: http.NotFoundHandler()}) == nil {
+		t.Error("Serve returned nil for a closed listener")
+	}
+}
