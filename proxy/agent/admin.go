@@ -1,103 +1,94 @@
 package agent
 
 import (
+	"bytes"
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protojson"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/bootstrap"
 )
 
-// passed are the pages of Envoy's admin that the agent hands on. None changes anything.
-var passed = []string{"/runtime", "/stats", "/stats/prometheus", "/config_dump", "/clusters", "/listeners", "/server_info", "/certs"}
-
-// serveAdmin serves the agent's own HTTP socket until ctx ends:
-//
-//	GET  /ready   200 when Envoy is live with its listeners, 503 with the reason otherwise
-//	POST /drain   fail the health and send clients elsewhere; the proxy goes on until it is stopped
-//	GET  /health  what the control plane is told: a workload.HealthReport in JSON; 503 before the first look
-//	GET  a page of passed, with its query, from Envoy
-func (a *Agent) serveAdmin(ctx context.Context, l net.Listener) error {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) {
-		if err := a.Ready(r.Context()); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ready")
-	})
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
-		report := a.health.report.Load()
-		if report == nil {
-			http.Error(w, "no health check has run yet", http.StatusServiceUnavailable)
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		text, err := protojson.Marshal(report)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
-		_, _ = w.Write(text) // the client went: there is nobody to tell
-	})
-	mux.HandleFunc("POST /drain", func(w http.ResponseWriter, r *http.Request) {
-		a.drain(r.Context())
-		fmt.Fprintln(w, "draining")
-	})
-	for _, page := range passed {
-		mux.HandleFunc("GET "+page, a.pass)
+// get asks Envoy's admin. The caller closes the body.
+func (e *envoy) get(ctx context.Context, method, pathAndQuery string) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://envoy"+pathAndQuery, nil)
+	if err != nil {
+		return nil, fmt.Errorf("query envoy's admin API: %w", err)
 	}
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
-	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(l) }()
-	select {
-	case <-ctx.Done():
-		server.Close()
-		<-failed
-		return ctx.Err()
-	case err := <-failed:
-		return fmt.Errorf("serve %s: %w", a.sockets.agent, err)
+	resp, err := e.client.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("query envoy's admin API: %w", err)
 	}
+	return resp, nil
 }
 
-// pass hands a page of Envoy's on.
-func (a *Agent) pass(w http.ResponseWriter, r *http.Request) {
-	page := r.URL.Path
-	if r.URL.RawQuery != "" {
-		page += "?" + r.URL.RawQuery
-	}
-	resp, err := a.envoy.get(r.Context(), http.MethodGet, page)
+func (e *envoy) text(ctx context.Context, method, pathAndQuery string) (string, error) {
+	resp, err := e.get(ctx, method, pathAndQuery)
 	if err != nil {
-		http.Error(w, err.Error(), http.StatusBadGateway)
-		return
+		return "", err
 	}
 	defer resp.Body.Close()
-	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
-	w.WriteHeader(resp.StatusCode)
-	_, _ = io.Copy(w, resp.Body) // the client went, or Envoy did: there is nobody to tell
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("envoy returned HTTP %d: %s", resp.StatusCode, bytes.TrimSpace(body))
+	}
+	return string(body), err
 }
 
-// errDraining is why a proxy that drains does not serve.
-var errDraining = errors.New("draining")
-
-// Ready tells why the proxy does not serve; nil when it does.
-func (a *Agent) Ready(ctx context.Context) error {
-	if err := a.configured(); err != nil {
-		return err
-	}
-	return a.envoy.ready(ctx)
+func (e *envoy) post(ctx context.Context, pathAndQuery string) error {
+	_, err := e.text(ctx, http.MethodPost, pathAndQuery)
+	return err
 }
 
-// configured tells why the proxy is not to serve, as far as Envoy need not be asked.
-func (a *Agent) configured() error {
-	select {
-	case <-a.draining:
-		return errDraining
-	default:
+// count has Envoy say what it has counted, again and again until ctx ends.
+func (e *envoy) count(ctx context.Context) error {
+	ticks := time.NewTicker(bootstrap.FlushEvery)
+	defer ticks.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-ticks.C:
+			e.flush(ctx)
+		}
 	}
-	return a.hub.listeners()
+}
+
+// flush has Envoy tell the collector what has moved since the last time. It does so when
+// somebody looks at its statistics, and never by itself (see bootstrap.FlushEvery).
+func (e *envoy) flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, envoyLate)
+	defer cancel()
+	_, _ = e.text(ctx, http.MethodGet, "/stats?type=TextReadouts&filter=^$") // the shortest page; one that does not run has nothing to tell
+}
+
+// ready tells why Envoy is not serving; nil when it is live.
+func (e *envoy) ready(ctx context.Context) error {
+	_, err := e.text(ctx, http.MethodGet, "/ready")
+	return err
+}
+
+// connections counts what clients have open.
+func (e *envoy) connections(ctx context.Context) (int, error) {
+	text, err := e.text(ctx, http.MethodGet, "/stats?format=json&filter=^"+mesh.ClientConnections+"$")
+	if err != nil {
+		return 0, err
+	}
+	var stats struct {
+		Stats []struct {
+			Value int `json:"value"`
+		} `json:"stats"`
+	}
+	if err := json.Unmarshal([]byte(text), &stats); err != nil {
+		return 0, fmt.Errorf("envoy's statistics: %w", err)
+	}
+	n := 0
+	for _, s := range stats.Stats {
+		n += s.Value
+	}
+	return n, nil
 }

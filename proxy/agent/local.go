@@ -3,66 +3,16 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
-	"os"
 	"slices"
 
-	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
-	collectorpb "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/internal/hint/wire"
-	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 )
-
-// listen makes a Unix socket of mode 0600 at path. What a killed agent left there is replaced; one that still answers is
-// another agent's.
-func listen(path string) (net.Listener, error) {
-	if conn, err := net.Dial("unix", path); err == nil {
-		conn.Close()
-		return nil, portHint(fmt.Errorf("socket %s is in use by another process", path))
-	}
-	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
-		return nil, fmt.Errorf("replace socket: %w", err)
-	}
-	l, err := unixsocket.Listen(path)
-	if err != nil {
-		return nil, fmt.Errorf("create socket: %w", err)
-	}
-	return l, nil
-}
-
-func (a *Agent) listenADS() (net.Listener, error) {
-	if a.cfg.listening != nil {
-		return a.cfg.listening(a.sockets.ads)
-	}
-	return listen(a.sockets.ads)
-}
-
-// serveADS serves Envoy until ctx ends.
-func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
-	server := grpc.NewServer(append(wire.ServerOptions(a.cfg.Log), stream.ServerOptions()...)...)
-	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, &local{hub: a.hub})
-	accesslogv3.RegisterAccessLogServiceServer(server, &accessLogs{connections: newReports(a), calls: a.entries})
-	collectorpb.RegisterMetricsServiceServer(server, a.collector)
-	a.signals.Register(server)
-	failed := make(chan error, 1)
-	go func() { failed <- server.Serve(l) }()
-	select {
-	case <-ctx.Done():
-		server.Stop()
-		<-failed
-		return ctx.Err()
-	case err := <-failed:
-		return fmt.Errorf("serve envoy: %w", err)
-	}
-}
 
 // local is the ADS server that Envoy reads from.
 type local struct{ hub *hub }
