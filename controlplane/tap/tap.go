@@ -1,5 +1,5 @@
 // Package tap shows calls as they happen. Agents open streams, as for all that a control plane wants to know of them; while somebody looks,
-// they are told what to show, again and again, and a proxy that is told nothing more for some seconds shows nothing (proxy/agent/tap.go).
+// they are told what to show, again and again, and a proxy that is told nothing more for some seconds shows nothing (proxy/internal/telemetry/tap.go).
 package tap
 
 import (

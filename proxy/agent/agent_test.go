@@ -20,7 +20,6 @@ import (
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
@@ -33,8 +32,14 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/version"
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
+	proxyid "isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/xds"
 )
+
+// Names of the SDS secrets that the agent and the control plane provide.
+const ownSecret, anchorSecret = "default", "ANCHOR"
 
 // scene is the configuration under test: listeners on Unix sockets, so that nothing on the machine is in the way.
 type scene struct {
@@ -103,7 +108,7 @@ func (s scene) state(t *testing.T) xds.State {
 	t.Helper()
 	var state xds.State
 	add := func(typeURL, name string, m proto.Message) {
-		state = state.Apply(typeURL, []xds.Resource{must(xds.New(name, m))(t)}, nil)
+		state = state.Apply(typeURL, []xds.Resource{proxytest.Must(xds.New(name, m))(t)}, nil)
 	}
 	var routes []*routev3.Route
 	for _, name := range []string{"app", s.more} {
@@ -115,7 +120,7 @@ func (s scene) state(t *testing.T) xds.State {
 			ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS},
 			EdsClusterConfig:     &clusterv3.Cluster_EdsClusterConfig{EdsConfig: patientSource()},
 		})
-		add(xds.EndpointType, name, assignment(name, pipe(s.app)))
+		add(xds.EndpointType, name, proxytest.Assignment(name, pipe(s.app)))
 		routes = append(routes, &routev3.Route{
 			Match:  &routev3.RouteMatch{PathSpecifier: &routev3.RouteMatch_Prefix{Prefix: "/" + name}},
 			Action: &routev3.Route_Route{Route: &routev3.RouteAction{ClusterSpecifier: &routev3.RouteAction_Cluster{Cluster: name}}},
@@ -124,7 +129,7 @@ func (s scene) state(t *testing.T) xds.State {
 	add(xds.ClusterType, "inbound|8080||", &clusterv3.Cluster{
 		Name: "inbound|8080||", ConnectTimeout: durationpb.New(time.Second),
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
-		LoadAssignment: assignment("inbound|8080||", &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
+		LoadAssignment: proxytest.Assignment("inbound|8080||", &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
 			Address: "127.0.0.1", PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: s.appPort}}}}),
 	})
 	add(xds.ListenerType, "plain", s.listener("plain", s.plain, false))
@@ -150,17 +155,10 @@ func (s scene) state(t *testing.T) xds.State {
 	}}})
 	add(xds.SecretType, "unused", &tlsv3.Secret{Name: "unused"})
 	if s.anchors != nil {
-		add(xds.SecretType, anchorSecret, &tlsv3.Secret{Name: anchorSecret, Type: &tlsv3.Secret_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
-			TrustedCa: &corev3.DataSource{Specifier: &corev3.DataSource_InlineBytes{InlineBytes: s.anchors}}}}})
+		state = proxytest.WithAnchors(t, state, anchorSecret, s.anchors)
 	}
 	add(xds.NameTableType, "names", &workload.NameTable{Addresses: map[string]string{"reviews.shop.svc.clusterset.local": "240.240.0.7"}})
 	return state
-}
-
-func assignment(name string, address *corev3.Address) *endpointv3.ClusterLoadAssignment {
-	return &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{
-		LbEndpoints: []*endpointv3.LbEndpoint{{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: address}}}},
-	}}}
 }
 
 type fakeNames struct {
@@ -200,10 +198,10 @@ func TestLife(t *testing.T) {
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	stateDir := filepath.Join(dir, "state", "reviews-v1-1")
-	app := must(net.Listen("unix", filepath.Join(dir, "app.sock")))(t)
+	app := proxytest.Must(net.Listen("unix", filepath.Join(dir, "app.sock")))(t)
 	go http.Serve(app, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "the app") }))
 	t.Cleanup(func() { app.Close() })
-	port := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	port := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	t.Cleanup(func() { port.Close() })
 
 	s := scene{plain: filepath.Join(dir, "plain"), secure: filepath.Join(dir, "secure"), app: filepath.Join(dir, "app.sock"),
@@ -223,7 +221,7 @@ func TestLife(t *testing.T) {
 	eventually(t, "endpoints arrived", answers(s.plain, "/app", "200 the app"))
 	eventually(t, "acknowledged to the end", truth(cp.synced))
 	eventually(t, "healthy", truth(func() bool { h := cp.health.Load(); return h != nil && h.Ready && len(h.Behind) == 0 }))
-	if got := short(cp.health.Load().Ports); got != fmt.Sprint(s.appPort, " up") {
+	if got := proxytest.Ports(cp.health.Load().Ports); got != fmt.Sprint(s.appPort, " up") {
 		t.Errorf("ports: %s", got)
 	}
 	if said := cp.speaker.Load(); said == nil || *said != "isthmus-proxy "+version.String() {
@@ -234,7 +232,7 @@ func TestLife(t *testing.T) {
 	}
 	modes(t, map[string]os.FileMode{
 		agentSock: 0o600, r.agent.sockets.ads: 0o600, r.agent.sockets.envoy: 0o600, r.agent.sockets.dir: 0o700,
-		stateDir: 0o700, filepath.Join(stateDir, keyFile): 0o600, filepath.Join(stateDir, identityFile): 0o600,
+		stateDir: 0o700, filepath.Join(stateDir, "key.pem"): 0o600, filepath.Join(stateDir, "identity.json"): 0o600,
 	})
 	if got, err := ask(agentSock, "/stats?filter=upstream_rq_total"); err != nil || !strings.Contains(got, "cluster.app.upstream_rq_total: ") {
 		t.Errorf("statistics: %v\n%s", err, got)
@@ -253,7 +251,7 @@ func TestLife(t *testing.T) {
 		eventually(t, "acknowledged", truth(cp.synced))
 	})
 	t.Run("an Envoy that stands still has nothing new", func(t *testing.T) {
-		pid := int(r.agent.envoy.pid.Load())
+		pid := int(r.agent.envoy.PID())
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
@@ -261,7 +259,7 @@ func TestLife(t *testing.T) {
 		s.answer = "later"
 		cp.set(s.state(t))
 		eventually(t, "handed on", truth(func() bool {
-			got, _ := r.agent.hub.published.Load().state.Get(xds.RouteType, "routes")
+			got, _ := r.agent.xds.State().Get(xds.RouteType, "routes")
 			want, _ := cp.state.Load().Get(xds.RouteType, "routes")
 			return got.Version == want.Version
 		}))
@@ -297,39 +295,38 @@ func TestLife(t *testing.T) {
 		port.Close()
 		eventually(t, "unhealthy", truth(func() bool {
 			h := cp.health.Load()
-			return h != nil && !h.Ready && strings.Contains(h.Message, "is not responding") && short(h.Ports) == fmt.Sprint(s.appPort, " down")
+			return h != nil && !h.Ready && strings.Contains(h.Message, "is not responding") && proxytest.Ports(h.Ports) == fmt.Sprint(s.appPort, " down")
 		}))
 	})
 	t.Run("an Envoy that reconnects and is current gets nothing", func(t *testing.T) {
-		h := r.agent.hub
-		streams, sent := h.counters.envoyStreams.Load(), h.counters.toEnvoy.Load()
+		before := r.agent.xds.Stats()
+		if before.Stream == 0 {
+			t.Fatal("Envoy is not connected")
+		}
 		r.ads.cut()
-		eventually(t, "back", truth(func() bool {
-			report := h.envoyLive.Load()
-			return h.counters.envoyStreams.Load() > streams && report != nil && report.stream > streams && len(report.types) >= 5
-		}))
-		if n := h.counters.toEnvoy.Load() - sent; n != 0 {
+		eventually(t, "back", truth(func() bool { now := r.agent.xds.Stats(); return now.Stream > before.Stream && now.Types >= 5 }))
+		if n := r.agent.xds.Stats().Sent - before.Sent; n != 0 {
 			t.Errorf("%d resources were sent to a current Envoy", n)
 		}
 	})
 	t.Run("an Envoy killed while the control plane is dead comes back", func(t *testing.T) {
 		eventually(t, "on disk", func() error {
-			state, _, err := readCache(stateDir)
+			state, _, err := xdsproxy.ReadCache(stateDir)
 			if _, removed := xds.Diff(state, *cp.state.Load(), xds.RouteType); err == nil && (len(removed) > 0 || state.Version(xds.RouteType) != cp.state.Load().Version(xds.RouteType)) {
 				err = errors.New("an older one")
 			}
 			return err
 		})
 		cp.stop()
-		before := r.agent.envoy.pid.Load()
+		before := r.agent.envoy.PID()
 		if err := syscall.Kill(int(before), syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "another process", truth(func() bool { return r.agent.envoy.pid.Load() != before }))
+		eventually(t, "another process", truth(func() bool { return r.agent.envoy.PID() != before }))
 		eventually(t, "it serves", answers(s.plain, "/", "200 v3"))
-		calls := r.agent.entries.subscribe(10)
+		calls := r.agent.telemetry.Subscribe(10)
 		checkAwake(t, calls, s.plain)
-		calls.close()
+		calls.Close()
 		eventually(t, "ready", answers(agentSock, "/ready", "200 ready"))
 	})
 	t.Run("an agent started while the control plane is dead serves from disk", func(t *testing.T) {
@@ -339,18 +336,18 @@ func TestLife(t *testing.T) {
 		eventually(t, "ready", answers(agentSock, "/ready", "200 ready"))
 		cp.start()
 		eventually(t, "current", truth(cp.synced))
-		if n := r.agent.hub.counters.fromControlPlane.Load(); n != 0 {
+		if n := r.agent.xds.Stats().Received; n != 0 {
 			t.Errorf("%d resources were sent to a current agent", n)
 		}
 	})
 	t.Run("a renewed certificate is served without a restart", func(t *testing.T) {
 		before := serial(t, s.secure)
-		r.agent.identity.renewNow(t)
+		r.renewNow(t)
 		eventually(t, "another certificate", truth(func() bool { return serial(t, s.secure) != before }))
 		eventually(t, "connected as before", truth(cp.synced))
 	})
 	t.Run("stopping is orderly", func(t *testing.T) {
-		pid := int(r.agent.envoy.pid.Load())
+		pid := int(r.agent.envoy.PID())
 		r.agent.Stop()
 		eventually(t, "others are told", truth(func() bool { h := cp.health.Load(); return h != nil && h.Message == "draining" }))
 		if err := <-r.ended; err != nil {
@@ -371,9 +368,9 @@ func TestBadFromTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	taken := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	taken := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer taken.Close()
-	s := scene{plain: filepath.Join(dir, "plain"), secure: filepath.Join(dir, "secure"), app: filepath.Join(dir, "app.sock"), appPort: 9, answer: "v1", bad: true}
+	s := scene{plain: filepath.Join(dir, "plain"), secure: filepath.Join(dir, "secure"), app: filepath.Join(dir, "app.sock"), appPort: uint32(taken.Addr().(*net.TCPAddr).Port), answer: "v1", bad: true}
 	cp := newControlPlane(t, dir)
 	cp.set(s.state(t))
 	r := start(t, dir, filepath.Join(dir, "state"), cp.token(time.Minute), nil)
@@ -395,17 +392,12 @@ func TestBadFromTheStart(t *testing.T) {
 	}
 }
 
-// renewNow renews as if the time had come.
-func (s *identities) renewNow(t *testing.T) {
+// renewNow orders a renewal, as a control plane does that has no record of the certificate, and waits for it.
+func (r *running) renewNow(t *testing.T) {
 	t.Helper()
-	id, err := s.issue(t.Context(), s.current.Load(), &workload.IssueRequest{})
-	if err == nil {
-		err = s.adopt(id)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.rotated <- struct{}{}
+	before := r.agent.identity.Current()
+	r.agent.identity.Order(&workload.HealthAck{Unrecorded: proxyid.Serial(before.Chain[0])})
+	eventually(t, "renewed", truth(func() bool { return r.agent.identity.Current() != before }))
 }
 
 func serial(t *testing.T, socket string) string {
@@ -489,8 +481,8 @@ func TestErrors(t *testing.T) {
 
 	cfg := base()
 	cfg.Envoy = envoyPath(t)
-	a := must(New(cfg))(t)
-	first := must(listen(a.sockets.agent))(t)
+	a := proxytest.Must(New(cfg))(t)
+	first := proxytest.Must(listen(a.sockets.agent))(t)
 	if err := a.Run(t.Context()); hint.CodeOf(err) != "in_use" {
 		t.Errorf("two agents of one name: %v", err)
 	}

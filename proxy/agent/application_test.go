@@ -3,14 +3,11 @@ package agent
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,15 +16,14 @@ import (
 	"github.com/spiffe/go-spiffe/v2/workloadapi"
 
 	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/trust/anchor"
-	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
+	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
 	"isthmus.dev/isthmus/xds"
 )
 
 // members is a configuration that has the root for some trust domains and nothing else.
 func (c *controlPlane) members(of ...string) xds.State {
-	r := must(xds.New(string(testFederation), &workload.Bundle{Roots: [][]byte{c.roots[len(c.roots)-1].Raw}, TrustDomains: of}))(c.t)
+	r := proxytest.Must(xds.New(string(proxytest.Federation), &workload.Bundle{Roots: [][]byte{c.Roots[len(c.Roots)-1].Raw}, TrustDomains: of}))(c.t)
 	return xds.State{}.With(xds.BundleType, map[string]xds.Resource{r.Name: r})
 }
 
@@ -41,7 +37,7 @@ func TestApplication(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	stateDir := filepath.Join(dir, "state", "reviews-v1-1")
 	cp := newControlPlane(t, dir)
-	cp.set(cp.members(string(testDomain), "west.demo.isthmus.internal"))
+	cp.set(cp.members(string(proxytest.TrustDomain), "west.demo.isthmus.internal"))
 	served := func(c *Config) { c.WorkloadAPI = true }
 	r := start(t, dir, stateDir, cp.token(time.Minute), nil, served)
 	address := "unix://" + r.agent.sockets.svid
@@ -49,15 +45,15 @@ func TestApplication(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	program := must(workloadapi.NewX509Source(ctx, workloadapi.WithClientOptions(workloadapi.WithAddr(address))))(t)
+	program := proxytest.Must(workloadapi.NewX509Source(ctx, workloadapi.WithClientOptions(workloadapi.WithAddr(address))))(t)
 	defer program.Close()
-	leaf := func() *x509.Certificate { return must(program.GetX509SVID())(t).Certificates[0] }
+	leaf := func() *x509.Certificate { return proxytest.Must(program.GetX509SVID())(t).Certificates[0] }
 	first := leaf()
-	own := r.agent.identity.current.Load().chain[0]
+	own := r.agent.identity.Current().Chain[0]
 	if first.URIs[0].String() != own.URIs[0].String() || bytes.Equal(first.RawSubjectPublicKeyInfo, own.RawSubjectPublicKeyInfo) || len(first.Subject.Names) > 0 {
 		t.Errorf("the program is %v %q beside %v", first.URIs, first.Subject, own.URIs)
 	}
-	modes(t, map[string]os.FileMode{r.agent.sockets.svid: 0o600, filepath.Join(stateDir, applicationFile): 0o600})
+	modes(t, map[string]os.FileMode{r.agent.sockets.svid: 0o600, filepath.Join(stateDir, "application.pem"): 0o600})
 	inUse := func(serials ...string) func() error {
 		return func() error {
 			h := cp.health.Load()
@@ -69,7 +65,7 @@ func TestApplication(t *testing.T) {
 	}
 	eventually(t, "reported", inUse(first.SerialNumber.Text(16)))
 
-	r.agent.identity.renewNow(t)
+	r.renewNow(t)
 	eventually(t, "a certificate that goes with the proxy's new one", truth(func() bool { return !leaf().Equal(first) }))
 	second := leaf()
 	eventually(t, "both are in use", inUse(first.SerialNumber.Text(16), second.SerialNumber.Text(16)))
@@ -78,17 +74,17 @@ func TestApplication(t *testing.T) {
 	if _, err := program.GetX509BundleForTrustDomain(west); err != nil {
 		t.Errorf("another member: %v", err)
 	}
-	state := cp.members(string(testDomain))
+	state := cp.members(string(proxytest.TrustDomain))
 	cp.set(state)
 	eventually(t, "it is no member", truth(func() bool { _, err := program.GetX509BundleForTrustDomain(west); return err != nil }))
-	bundle, _ := state.Get(xds.BundleType, string(testFederation))
+	bundle, _ := state.Get(xds.BundleType, string(proxytest.Federation))
 	eventually(t, "the control plane knows that every client was told", truth(func() bool {
 		return slices.Equal(cp.health.Load().GetSecrets().GetBundles(), []string{bundle.Version})
 	}))
 
 	eventually(t, "the old certificate is in use no more", inUse(second.SerialNumber.Text(16)))
 	eventually(t, "on disk", func() error {
-		kept, _, err := readCache(stateDir)
+		kept, _, err := xdsproxy.ReadCache(stateDir)
 		if err == nil && kept.Version(xds.BundleType) != state.Version(xds.BundleType) {
 			err = fmt.Errorf("an older one")
 		}
@@ -107,42 +103,6 @@ func TestApplication(t *testing.T) {
 	}
 	cp.start()
 	eventually(t, "who has not come back yet counts", inUse(second.SerialNumber.Text(16)))
-	r.agent.identity.renewNow(t)
+	r.renewNow(t)
 	eventually(t, "the program has come back", truth(func() bool { return !leaf().Equal(second) }))
-}
-
-// TestCheckApplication: what is not for the application alone is not given to it.
-func TestCheckApplication(t *testing.T) {
-	cp := newControlPlane(t, t.TempDir())
-	verifier := must(anchor.NewVerifier(cp.anchorPEM, nil))(t)
-	chain := func(account, name, unit string) []*x509.Certificate {
-		key := must(ca.NewKey())(t)
-		return must(anchor.ParseChain(cp.leaf(ca.Leaf{
-			ID: mesh.WorkloadID(testDomain, "shop", account), Key: key.Public(), CommonName: name, Unit: unit, Usage: ca.UsageBoth, Life: time.Hour,
-		})))(t)
-	}
-	bySPIRE := func() []*x509.Certificate {
-		of := chain("reviews", "", "")
-		template := *of[0]
-		template.RawSubject, template.Subject = nil, pkix.Name{Country: []string{"US"}, Organization: []string{"SPIRE"}}
-		of[0] = must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, &template, of[1], template.PublicKey, cp.intermediate.Signer))(t)))(t)
-		return of
-	}
-	own := &identity{chain: chain("reviews", "reviews-v1-1", "sidecar")}
-	for _, test := range []struct {
-		why   string
-		chain []*x509.Certificate
-		says  string
-	}{
-		{"as it should be", chain("reviews", "", ""), ""},
-		{"with the subject that SPIRE gives to all", bySPIRE(), ""},
-		{"a proxy's, of a control plane that knows no applications", chain("reviews", "reviews-v1-1", "sidecar"), "contains a proxy identity"},
-		{"an instance alone", chain("reviews", "reviews-v1-1", ""), "contains a proxy identity"},
-		{"another account's", chain("ratings", "", ""), "not for"},
-		{"nobody's", nil, "the chain has 0"},
-	} {
-		if err := checkApplication(own, verifier, test.chain); (err == nil) != (test.says == "") || err != nil && !strings.Contains(err.Error(), test.says) {
-			t.Errorf("%s: %v, want %q", test.why, err, test.says)
-		}
-	}
 }

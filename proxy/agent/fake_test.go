@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"net"
@@ -27,26 +26,20 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 )
 
-const (
-	testFederation = mesh.FederationName("demo.isthmus.internal")
-	testDomain     = mesh.TrustDomain("east.demo.isthmus.internal")
-)
-
 // controlPlane is everything an agent needs of one: real gRPC and TLS on a Unix socket, and a State that the test sets.
 type controlPlane struct {
-	t            *testing.T
-	socket       string
-	roots        []*x509.Certificate
-	intermediate *ca.Issuer
-	anchorPEM    []byte
-	renewAfter   time.Duration // of the next certificate
-	epoch        atomic.Uint64 // of certificates; each health stream is told at its start
+	*proxytest.CA
+	t          *testing.T
+	socket     string
+	renewAfter time.Duration // of the next certificate
+	epoch      atomic.Uint64 // of certificates; each health stream is told at its start
 
 	state   atomic.Pointer[xds.State]
 	status  atomic.Pointer[[]xds.TypeStatus]
@@ -63,69 +56,29 @@ type controlPlane struct {
 	ended      chan error
 }
 
-// must gives the value or ends the test.
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 func newControlPlane(t *testing.T, runDir string) *controlPlane {
 	t.Helper()
 	c := &controlPlane{
-		t: t, socket: filepath.Join(runDir, "workload.sock"), wakes: map[chan struct{}]bool{}, answers: make(chan *workload.Answer), renewAfter: 6 * time.Hour,
+		CA: proxytest.NewCA(t), t: t, socket: filepath.Join(runDir, "workload.sock"), wakes: map[chan struct{}]bool{}, answers: make(chan *workload.Answer), renewAfter: 6 * time.Hour,
 	}
-	c.intermediate = c.root()
 	c.start()
 	t.Cleanup(c.stop)
 	return c
 }
 
-// root makes one more root that is trusted, and an intermediate under it.
-func (c *controlPlane) root() *ca.Issuer {
-	c.t.Helper()
-	now := time.Now()
-	top := must(ca.NewRoot(testFederation, must(ca.NewKey())(c.t), now))(c.t)
-	key := must(ca.NewKey())(c.t)
-	cert := must(top.NewIntermediate(testDomain, key.Public(), now))(c.t)
-	c.roots = append(c.roots, top.Certificate)
-	c.anchorPEM = c.anchors(c.roots...)
-	return &ca.Issuer{Certificate: cert, Chain: []*x509.Certificate{cert}, Signer: key}
-}
-
-// anchors stand for roots.
-func (c *controlPlane) anchors(roots ...*x509.Certificate) []byte {
-	c.t.Helper()
-	return must(anchor.Make(roots, []mesh.TrustDomain{testDomain}, time.Now()))(c.t)
-}
-
-// leaf issues a certificate of this control plane.
-func (c *controlPlane) leaf(l ca.Leaf) [][]byte {
-	cert, err := c.intermediate.NewLeaf(l, time.Now())
-	if err != nil {
-		c.t.Error(err)
-		return nil
-	}
-	return [][]byte{cert.Raw, c.intermediate.Certificate.Raw}
-}
-
 func (c *controlPlane) start() {
 	c.t.Helper()
 	os.Remove(c.socket)
-	listener := must(net.Listen("unix", c.socket))(c.t)
-	key := must(ca.NewKey())(c.t)
-	own := &tls.Certificate{PrivateKey: key, Certificate: c.leaf(ca.Leaf{
+	listener := proxytest.Must(net.Listen("unix", c.socket))(c.t)
+	key := proxytest.Must(ca.NewKey())(c.t)
+	own := &tls.Certificate{PrivateKey: key, Certificate: c.Leaf(ca.Leaf{
 		ID: c.id(), Key: key.Public(), Usage: ca.UsageBoth, Life: time.Hour,
 	})}
-	verifier := must(anchor.NewVerifier(c.anchorPEM, nil))(c.t)
+	verifier := proxytest.Must(anchor.NewVerifier(c.AnchorPEM, nil))(c.t)
 	end := anchor.TLS{
 		Verifier:    func() *anchor.Verifier { return verifier },
 		Certificate: func() (*tls.Certificate, error) { return own, nil },
-		Allow:       anchor.WorkloadOf(testDomain),
+		Allow:       anchor.WorkloadOf(proxytest.TrustDomain),
 		Anonymous:   true,
 		Protocols:   []string{"h2"},
 	}
@@ -151,12 +104,12 @@ func (c *controlPlane) stop() {
 }
 
 func (c *controlPlane) id() mesh.SPIFFEID {
-	return mesh.SPIFFEID{TrustDomain: testDomain, Path: mesh.PathControlPlane}
+	return mesh.SPIFFEID{TrustDomain: proxytest.TrustDomain, Path: mesh.PathControlPlane}
 }
 
 func (c *controlPlane) token(life time.Duration) []byte {
-	return must(proto.Marshal(&workload.Token{
-		Id: []byte("id"), Secret: []byte("secret"), AnchorPem: c.anchorPEM, ControlPlane: c.id().String(), ExpiresUnix: time.Now().Add(life).Unix(),
+	return proxytest.Must(proto.Marshal(&workload.Token{
+		Id: []byte("id"), Secret: []byte("secret"), AnchorPem: c.AnchorPEM, ControlPlane: c.id().String(), ExpiresUnix: time.Now().Add(life).Unix(),
 	}))(c.t)
 }
 
@@ -253,13 +206,13 @@ func (f fakeIdentity) Issue(_ context.Context, req *workload.IssueRequest) (*wor
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	leaf := ca.Leaf{
-		ID: mesh.WorkloadID(testDomain, "shop", "reviews"), Key: key, CommonName: "reviews-v1-1", Unit: "sidecar", Usage: ca.UsageBoth, Life: 12 * time.Hour,
+		ID: mesh.WorkloadID(proxytest.TrustDomain, "shop", "reviews"), Key: key, CommonName: "reviews-v1-1", Unit: "sidecar", Usage: ca.UsageBoth, Life: 12 * time.Hour,
 	}
 	if req.Purpose == workload.IssueRequest_APPLICATION {
 		leaf.CommonName, leaf.Unit = "", ""
 	}
 	return &workload.IssueResponse{
-		Chain: c.leaf(leaf), AnchorPem: c.anchorPEM, ControlPlane: c.id().String(), RenewUnix: time.Now().Add(c.renewAfter).Unix(), Epoch: c.epoch.Load(), Party: "east/shop/reviews-v1/reviews/v1",
+		Chain: c.Leaf(leaf), AnchorPem: c.AnchorPEM, ControlPlane: c.id().String(), RenewUnix: time.Now().Add(c.renewAfter).Unix(), Epoch: c.epoch.Load(), Party: "east/shop/reviews-v1/reviews/v1",
 	}, nil
 }
 

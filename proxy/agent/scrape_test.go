@@ -19,12 +19,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
 )
 
 // freeAddress is one of 127.0.0.1 that nobody listened on a moment ago.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+	l := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer l.Close()
 	return l.Addr().String()
 }
@@ -32,11 +33,11 @@ func freeAddress(t *testing.T) string {
 // checkCounted has an Envoy's message come to the agent of a proxy that serves, and messages that no Envoy sends, and looks at the
 // page for Prometheus.
 func checkCounted(t *testing.T, r *running) {
-	environment := must(os.ReadFile(fmt.Sprintf("/proc/%d/environ", r.agent.envoy.pid.Load())))(t)
+	environment := proxytest.Must(os.ReadFile(fmt.Sprintf("/proc/%d/environ", r.agent.envoy.PID())))(t)
 	if !bytes.Contains(environment, []byte("\x00"+traffic.PeerVariable+"=reviews-v1/reviews/v1\x00")) {
 		t.Errorf("envoy does not know what its workload is called: %q", environment)
 	}
-	conn := must(grpc.NewClient("unix:"+r.agent.sockets.ads, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
+	conn := proxytest.Must(grpc.NewClient("unix:"+r.agent.sockets.ads, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	defer conn.Close()
 	attribute := &commonpb.KeyValue{Key: "service", Value: &commonpb.AnyValue{Value: &commonpb.AnyValue_StringValue{StringValue: "tcp/ledger.shop.svc.cluster.local"}}}
 	message := &collectorpb.ExportMetricsServiceRequest{ResourceMetrics: []*metricspb.ResourceMetrics{{ScopeMetrics: []*metricspb.ScopeMetrics{{Metrics: []*metricspb.Metric{{
@@ -57,8 +58,8 @@ func checkCounted(t *testing.T, r *running) {
 		}
 	}
 	for _, path := range []string{"/metrics", "/stats/prometheus"} {
-		resp := must(http.Get("http://" + r.agent.cfg.Metrics + path))(t)
-		text := must(io.ReadAll(resp.Body))(t)
+		resp := proxytest.Must(http.Get("http://" + r.agent.cfg.Metrics + path))(t)
+		text := proxytest.Must(io.ReadAll(resp.Body))(t)
 		resp.Body.Close()
 		page := string(text)
 		for _, want := range []string{`source_workload="reviews-v1"`, "\nisthmus_agent_connected 1\n", "\nenvoy_server_live{} 1\n"} {

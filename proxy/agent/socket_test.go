@@ -7,17 +7,19 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
 )
 
 func TestSocketIsPrivateFromCreation(t *testing.T) {
 	dir := t.TempDir()
-	changes := must(unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC))(t)
+	changes := proxytest.Must(unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC))(t)
 	defer unix.Close(changes)
-	must(unix.InotifyAddWatch(changes, dir, unix.IN_ATTRIB))(t)
+	proxytest.Must(unix.InotifyAddWatch(changes, dir, unix.IN_ATTRIB))(t)
 
 	path := filepath.Join(dir, "s")
-	defer must(listen(path))(t).Close()
-	if mode := must(os.Stat(path))(t).Mode().Perm(); mode != 0o600 {
+	defer proxytest.Must(listen(path))(t).Close()
+	if mode := proxytest.Must(os.Stat(path))(t).Mode().Perm(); mode != 0o600 {
 		t.Errorf("mode %o, want 600", mode)
 	}
 	if _, err := unix.Read(changes, make([]byte, 4096)); !errors.Is(err, unix.EAGAIN) {

@@ -100,7 +100,7 @@ func runtime(kind mesh.ProxyKind, limits Limits) *bootstrapv3.LayeredRuntime {
 	}
 	return &bootstrapv3.LayeredRuntime{Layers: []*bootstrapv3.RuntimeLayer{
 		{Name: "isthmus", LayerSpecifier: &bootstrapv3.RuntimeLayer_StaticLayer{StaticLayer: layer}},
-		// What the agent switches while Envoy runs (proxy/agent/runtime.go); the last layer counts.
+		// What the agent switches while Envoy runs (proxy/internal/envoy/runtime.go); the last layer counts.
 		{Name: "agent", LayerSpecifier: &bootstrapv3.RuntimeLayer_AdminLayer_{AdminLayer: &bootstrapv3.RuntimeLayer_AdminLayer{}}},
 	}}
 }

@@ -2,7 +2,7 @@
 // OpenTelemetry's deltas (read.go). Who looks at the proxy gets totals (totals.go), as Prometheus reads them (page.go); the
 // control plane is told what it does not know yet (queue.go), in few bytes (report.go).
 //
-// It is pure: proxy/agent has the sockets and the clock. Everything is bounded: what comes from Envoy has labels that callers
+// It is pure: proxy/internal/telemetry has the sockets and the clock. Everything is bounded: what comes from Envoy has labels that callers
 // in other clusters can vary.
 package metrics
 

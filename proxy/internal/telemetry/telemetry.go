@@ -1,0 +1,208 @@
+// Package telemetry receives metrics, spans and access log entries from Envoy. It writes access logs, serves Prometheus, and
+// forwards metrics, spans and tapped requests to the control plane.
+package telemetry
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
+	dto "github.com/prometheus/client_model/go"
+	collectorpb "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
+
+	"isthmus.dev/isthmus/api/rpc/workloadrpc"
+	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/proxy/internal/envoy"
+	"isthmus.dev/isthmus/proxy/line"
+	"isthmus.dev/isthmus/proxy/metrics"
+	"isthmus.dev/isthmus/proxy/metrics/collector"
+	"isthmus.dev/isthmus/proxy/signals"
+	"isthmus.dev/isthmus/xds"
+)
+
+// Config configures a Pipeline.
+type Config struct {
+	Instance string
+	Party    func() traffic.Party // identifies the proxy's workload
+	Runtime  *envoy.Runtime       // turns on Envoy's access loggers and tracing
+	Log      *slog.Logger
+}
+
+// Pipeline does what the control plane says of how calls are counted, logged and traced (workload.Telemetry). Listeners have no part in
+// it: keys of Envoy's runtime wake what is in them, and the rest is done here. So it can be changed while connections go on.
+type Pipeline struct {
+	cfg       Config
+	collector *collector.Collector
+	signals   signals.Signals
+	entries   *entries
+	logs      atomic.Pointer[[]*sideLog]
+	changed   bell.Bell // rung when logs are others
+	lines     lineCounts
+
+	version string // of what is in use; owned by the caller of Apply
+}
+
+// lineCounts are lines of all logs, those that are closed among them.
+type lineCounts struct{ written, lost atomic.Uint64 }
+
+// sideLog is an access log of the calls at one or both sides.
+type sideLog struct {
+	*line.Log
+	said  string // what it was made of
+	sides [2]bool
+}
+
+// keys by which Envoy's runtime is told.
+const (
+	logKeys     = "access logs"
+	samplingKey = "tracing.random_sampling"
+)
+
+// New returns a Pipeline that writes no access logs until Apply configures some.
+func New(cfg Config) *Pipeline {
+	return &Pipeline{
+		cfg: cfg, collector: collector.New(cfg.Party, levels.Of(cfg.Log, "agent_metrics")), entries: newEntries(cfg.Party, levels.Of(cfg.Log, "agent_calls")),
+	}
+}
+
+// Register adds the services to which Envoy sends telemetry. The access log service also carries reports of open
+// connections, which it passes to connections.
+func (t *Pipeline) Register(server *grpc.Server, connections func(*accesslogv3.StreamAccessLogsMessage)) {
+	accesslogv3.RegisterAccessLogServiceServer(server, &accessLogs{connections: connections, calls: t.entries})
+	collectorpb.RegisterMetricsServiceServer(server, t.collector)
+	t.signals.Register(server)
+}
+
+// SendMetrics streams metrics to the control plane until the stream ends.
+func (t *Pipeline) SendMetrics(ctx context.Context, conn *grpc.ClientConn) error {
+	return t.collector.Report(ctx, workloadrpc.NewTrafficClient(conn))
+}
+
+// SendSignals sends spans and log records to the control plane until a request fails.
+func (t *Pipeline) SendSignals(ctx context.Context, conn *grpc.ClientConn) error {
+	return t.signals.Tell(ctx, workloadrpc.NewSignalsClient(conn))
+}
+
+// Settle waits briefly for the control plane to acknowledge the metrics that Envoy just flushed.
+func (t *Pipeline) Settle(ctx context.Context) { t.collector.Settle(ctx) }
+
+// Subscribe returns a reader of access log entries that buffers up to size of them.
+func (t *Pipeline) Subscribe(size int) *Reader { return t.entries.subscribe(size) }
+
+// Apply does what a configuration says from now on.
+func (t *Pipeline) Apply(state xds.State) {
+	version := state.Version(xds.TelemetryType)
+	if version == t.version {
+		return
+	}
+	t.version = version
+	said := &workload.Telemetry{}
+	for r := range state.All(xds.TelemetryType) {
+		if err := r.Body.UnmarshalTo(said); err != nil {
+			t.cfg.Log.Warn("cannot read the telemetry configuration, keeping the previous one", "err", err)
+			return
+		}
+	}
+	sides := [2]*workload.TelemetrySide{traffic.Source: said.GetCaller(), traffic.Destination: said.GetServer()}
+	t.collector.Override(overridesOf(sides))
+	t.signals.Change(spansOf(sides))
+	logs, keys := t.logsOf(sides)
+	if said.Sampling != nil {
+		keys[samplingKey] = said.GetSampling()
+	}
+	t.logs.Store(&logs)
+	t.changed.Ring()
+	t.cfg.Runtime.Set(logKeys, keys)
+}
+
+func overridesOf(sides [2]*workload.TelemetrySide) (out metrics.Overrides) {
+	for i, side := range sides {
+		for _, m := range side.GetMetrics() {
+			if out[i] == nil {
+				out[i] = map[string]metrics.Override{}
+			}
+			out[i][m.GetMetric()] = metrics.Override{Off: m.GetOff(), Without: m.GetWithout()}
+		}
+	}
+	return out
+}
+
+// logsOf are the logs to write, and the keys by which Envoy tells what they need, and little more. The same log at both sides is one.
+func (t *Pipeline) logsOf(sides [2]*workload.TelemetrySide) (logs []*sideLog, keys envoy.Switches) {
+	keys = envoy.Switches{}
+	for i, side := range sides {
+		wake := traffic.WakeAt[i]
+		for _, said := range side.GetLogs() {
+			text, err := proto.MarshalOptions{Deterministic: true}.Marshal(said)
+			at := slices.IndexFunc(logs, func(l *sideLog) bool { return l.said == string(text) })
+			if at < 0 && err == nil {
+				var l *line.Log
+				if l, err = line.New(said); err == nil {
+					at, logs = len(logs), append(logs, &sideLog{Log: l, said: string(text)})
+				}
+			}
+			if err != nil {
+				t.cfg.Log.Warn("ignoring an invalid access log configuration", "file", said.GetFile(), "err", err)
+				continue
+			}
+			logs[at].sides[i] = true
+			status, ms := said.GetOnly().GetStatus(), said.GetOnly().GetMilliseconds()
+			if status == 0 && ms == 0 {
+				keys[wake.Share] = traffic.WholeShare
+			}
+			for key, least := range map[string]uint32{wake.Status: status, wake.Milliseconds: ms} {
+				if least > 0 {
+					keys[key] = min(least, cmp.Or(keys[key], least))
+				}
+			}
+		}
+	}
+	return logs, keys
+}
+
+// Run writes the logs until ctx ends. What a log had before it was changed, is written yet.
+func (t *Pipeline) Run(ctx context.Context) error {
+	open := map[string]*logWriter{}
+	defer func() {
+		for _, w := range open {
+			w.close()
+		}
+	}()
+	for range t.changed.Watch(ctx) {
+		logs := t.logs.Load()
+		if logs == nil {
+			continue
+		}
+		next := map[string]*logWriter{}
+		for _, l := range *logs {
+			name := l.said
+			if w := open[name]; w != nil && w.sides == l.sides {
+				next[name] = w
+				delete(open, name)
+				continue
+			}
+			next[name] = t.open(l)
+		}
+		for _, w := range open {
+			w.close()
+		}
+		open = next
+	}
+	return ctx.Err()
+}
+
+// Families returns the traffic metrics and the Pipeline's own.
+func (t *Pipeline) Families() []*dto.MetricFamily {
+	return append(slices.Concat(t.collector.Families(), t.signals.Families()),
+		metrics.Counter("isthmus_agent_access_log_lines_total", "Access log lines written.", float64(t.lines.written.Load())),
+		metrics.Counter("isthmus_agent_access_log_lost_total", "Access log lines dropped because the disk was full or the reader was too slow.", float64(t.lines.lost.Load())),
+	)
+}

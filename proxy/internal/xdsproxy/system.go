@@ -1,0 +1,39 @@
+package xdsproxy
+
+import (
+	"os"
+	"slices"
+
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+
+	"isthmus.dev/isthmus/xds"
+)
+
+// systemSecret is the name of the SDS secret by which servers outside of the mesh are verified.
+const systemSecret = "SYSTEM"
+
+// systemFiles are where Linux distributions have the authorities that they trust, as Go's crypto/x509 looks for them.
+var systemFiles = []string{
+	"/etc/ssl/certs/ca-certificates.crt",                // Debian, Ubuntu, Alpine
+	"/etc/pki/tls/certs/ca-bundle.crt",                  // Fedora
+	"/etc/ssl/ca-bundle.pem",                            // openSUSE
+	"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", // CentOS
+	"/etc/ssl/cert.pem",
+}
+
+// systemRoots has the authorities that this pod's system trusts. Where it has none Envoy refuses the secret, by the name of the first
+// file, and with it every such server.
+func systemRoots() (xds.Resource, error) {
+	files := slices.Clone(systemFiles)
+	if said := os.Getenv("SSL_CERT_FILE"); said != "" {
+		files = append([]string{said}, files...)
+	}
+	file := files[0]
+	if i := slices.IndexFunc(files, func(f string) bool { _, err := os.Stat(f); return err == nil }); i >= 0 {
+		file = files[i]
+	}
+	return xds.New(systemSecret, &tlsv3.Secret{Name: systemSecret, Type: &tlsv3.Secret_ValidationContext{ValidationContext: &tlsv3.CertificateValidationContext{
+		TrustedCa: &corev3.DataSource{Specifier: &corev3.DataSource_Filename{Filename: file}},
+	}}})
+}
