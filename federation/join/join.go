@@ -22,6 +22,7 @@ import (
 	pb "isthmus.dev/isthmus/api/join"
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/mesh"
@@ -113,10 +114,8 @@ func Join(ctx context.Context, c Config) (*Result, error) {
 	prepared := Phase{Name: "prepare", Took: time.Since(began)}
 	var failed error
 	for round := range rounds {
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, time.Duration(round)*250*time.Millisecond) {
 			return nil, errors.Join(ctx.Err(), failed)
-		case <-time.After(time.Duration(round) * 250 * time.Millisecond):
 		}
 		for _, gateway := range token.Gateways {
 			j := &joining{Config: c, token: token, key: key.Public(), csr: csr, began: time.Now(), phases: []Phase{prepared}}

@@ -18,6 +18,7 @@ import (
 	pb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
@@ -125,13 +126,13 @@ func (e *Endpoint) Serve(ctx context.Context, s Serving) error {
 
 // server is one that listens. It is owned by Run.
 type server struct {
-	http *http.Server
+	stop context.CancelFunc
 	done chan struct{} // closed when it has ended
 }
 
 func (s *server) close() {
 	if s != nil {
-		_ = s.http.Close()
+		s.stop()
 		<-s.done
 	}
 }
@@ -224,25 +225,27 @@ func (e *Endpoint) change(ctx context.Context, now *server, s Serving) (*server,
 		return now, nil // handshakes from now on see what is shown
 	}
 	now.close()
-	return e.start(listener), nil
+	return e.start(ctx, listener), nil
 }
 
-func (e *Endpoint) start(l net.Listener) *server {
-	s := &server{done: make(chan struct{}), http: &http.Server{
+func (e *Endpoint) start(ctx context.Context, l net.Listener) *server {
+	config := httpserver.Config{
 		Handler: http.HandlerFunc(e.answer), ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 5 * time.Second,
-		MaxHeaderBytes: 8 << 10, ErrorLog: slog.NewLogLogger(e.config.Log.Handler(), slog.LevelDebug),
-		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		MaxHeaderBytes: 8 << 10, Log: e.config.Log,
+		TLS: &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			if s := e.shown.Load(); s != nil && s.web != nil {
 				return s.web, nil
 			}
 			return e.config.Certificate()
 		}},
-	}}
+	}
 	// All of them are strangers.
 	guarded := transport.NewGuard(transport.Bounds{Strangers: 256}, e.config.Log).Listener(l)
+	ctx, stop := context.WithCancel(ctx)
+	s := &server{stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
-		if err := s.http.ServeTLS(guarded, "", ""); !errors.Is(err, http.ErrServerClosed) {
+		if err := httpserver.Serve(ctx, guarded, config); err != nil {
 			e.failed(err)
 		}
 	}()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 )
@@ -27,7 +28,7 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 	changed, soon := m.roster.Watch(ctx), m.soon.Watch(ctx)
 	tick := time.NewTicker(renewCheck)
 	defer tick.Stop()
-	pause := followAgain
+	retry, warned := backoff.Backoff{Min: followAgain, Max: followMost}, false
 	for {
 		m.standDown()
 		var again <-chan time.Time
@@ -37,15 +38,15 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 		}
 		switch {
 		case err == nil:
-			pause = followAgain
+			retry.Reset()
+			warned = false
 		case ctx.Err() != nil:
 			return nil
 		case m.behind():
-			if pause == followAgain {
+			if !warned {
 				m.log.Warn("cannot renew the intermediate CA under the new signing root CA, retrying", "err", err)
 			}
-			again = time.After(pause)
-			pause = min(2*pause, followMost)
+			again, warned = time.After(retry.Next()), true
 		default:
 			m.log.Warn("cannot renew the intermediate CA, retrying in an hour", "err", err)
 		}

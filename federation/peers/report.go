@@ -9,6 +9,7 @@ import (
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/report"
 	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
 )
@@ -45,10 +46,8 @@ func (c *Core) followProgress(ctx context.Context) error {
 		case _, open = <-guarded:
 		}
 		c.report()
-		select {
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, reportEvery) {
 			return nil
-		case <-time.After(reportEvery):
 		}
 	}
 	return nil

@@ -57,7 +57,7 @@ type SubscriberConfig struct {
 	// StaleAfter is the silence after which a catalogue is marked stale; default [catalog.DefaultStaleAfter].
 	StaleAfter time.Duration
 	// BackoffMin and BackoffMax bound the pause before another attempt at a member: it doubles from one to the other,
-	// with up to a half of jitter. Defaults 0.2 s and 5 s. A lower maximum finds a member that is back sooner and
+	// with up to a quarter of jitter. Defaults 0.2 s and 5 s. A lower maximum finds a member that is back sooner and
 	// costs more dials to those that are away.
 	BackoffMin, BackoffMax time.Duration
 	Log                    *slog.Logger // nil: none

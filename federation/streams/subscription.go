@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/tunnel"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -70,7 +70,7 @@ func (p *subscription) run(ctx context.Context) {
 	p.limit = rate.NewLimiter(cataloguesPerSecond, cataloguesAtOnce)
 	p.messages = rate.NewLimiter(tokensPerSecond, tokensAtOnce)
 	c := &p.subscriber.config
-	pause := c.BackoffMin
+	retry := backoff.Backoff{Min: c.BackoffMin, Max: c.BackoffMax}
 	for ctx.Err() == nil {
 		began := p.heard
 		err := p.session(ctx)
@@ -78,7 +78,7 @@ func (p *subscription) run(ctx context.Context) {
 			return
 		}
 		if p.heard != began {
-			pause = c.BackoffMin // it did answer
+			retry.Reset() // it did answer
 		}
 		p.change(func(s *PeerStatus) { s.Connected, s.LastError, s.Failed = false, trim(fmt.Sprint(err)), time.Now() })
 		if p.reachable {
@@ -90,10 +90,8 @@ func (p *subscription) run(ctx context.Context) {
 			p.lost = true
 			p.hand(ctx)
 		}
-		if p.wait(ctx, pause/2+rand.N(pause/2+1)) {
-			pause = c.BackoffMin
-		} else {
-			pause = min(2*pause, c.BackoffMax)
+		if p.wait(ctx, retry.Next()) {
+			retry.Reset()
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -150,10 +151,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 			return nil
 		case err != nil && isTemporary(err):
 			// Out of file descriptors, most likely: give others time to finish.
-			select {
-			case <-time.After(50 * time.Millisecond):
-			case <-ctx.Done():
-			}
+			backoff.Sleep(ctx, 50*time.Millisecond)
 			continue
 		case err != nil:
 			return fmt.Errorf("accept federation connection on %s: %w", l.Addr(), err)

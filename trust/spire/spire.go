@@ -17,6 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
@@ -133,7 +134,7 @@ func (a *Authority) Run(ctx context.Context) error {
 	changed := a.config.Changed(ctx)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	pause, placed := again, false
+	retry, placed := backoff.Backoff{Min: again, Max: againMost}, false
 	for {
 		var asked ask
 		select {
@@ -156,12 +157,11 @@ func (a *Authority) Run(ctx context.Context) error {
 			asked.done <- err
 		}
 		if err == nil {
-			pause = again
+			retry.Reset()
 			timer.Reset(lookEvery)
 			continue
 		}
-		timer.Reset(pause)
-		pause = min(2*pause, againMost)
+		timer.Reset(retry.Next())
 	}
 }
 

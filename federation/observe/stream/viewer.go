@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/mesh"
@@ -174,9 +175,7 @@ func (v *Viewer) Follow(ctx context.Context, name mesh.ClusterName, conn grpc.Cl
 			v.config.Log.Info("not receiving metrics from a member", "peer", name, "err", err)
 		}
 		v.change(m, func(s *Status) { s.Connected = false })
-		select {
-		case <-time.After(again + rand.N(again)):
-		case <-ctx.Done():
+		if !backoff.Sleep(ctx, again+rand.N(again)) {
 			return
 		}
 	}
