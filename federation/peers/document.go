@@ -3,11 +3,6 @@ package peers
 import (
 	"context"
 	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
 
 	docpb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/document"
@@ -63,11 +58,11 @@ func (c *Core) takeDocuments(from mesh.ClusterName, chain []*docpb.Signed) error
 			continue
 		}
 		alarm := errors.As(err, new(*document.Alarm))
-		if c.refused.note(from, err) {
+		if c.refused.Note(from, err) {
 			message := "rejected a federation document from a member"
 			if alarm {
 				message = "two different signed federation documents have the same version, keeping the first"
-				c.recordAlarm("document", from, err)
+				c.records.RecordAlarm("document", from, err)
 			}
 			c.log.Error(message, "peer", from, "err", err, "hint", hint.Of(err))
 		}
@@ -79,60 +74,15 @@ func (c *Core) takeDocuments(from mesh.ClusterName, chain []*docpb.Signed) error
 	return nil
 }
 
-// refusals are the federation documents of members that did not fit the chain held here, by member: what
-// `isthmus check` shows until the member holds the same document again.
-type refusals struct {
-	mu sync.Mutex // guards by
-	by map[mesh.ClusterName]error
-}
-
-// note keeps the latest refusal of a member; true if it is news.
-func (r *refusals) note(from mesh.ClusterName, err error) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if old := r.by[from]; old != nil && old.Error() == err.Error() {
-		return false
-	}
-	if r.by == nil {
-		r.by = map[mesh.ClusterName]error{}
-	}
-	r.by[from] = err
-	return true
-}
-
-// settled drops the refusals of members that hold the document held here, and of those that are none any more.
-func (r *refusals) settled(held streams.DocumentVersion, peers []streams.PeerStatus) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	differ := map[mesh.ClusterName]bool{}
-	for _, p := range peers {
-		differ[p.Cluster] = p.Document != held
-	}
-	maps.DeleteFunc(r.by, func(c mesh.ClusterName, _ error) bool { return !differ[c] })
-}
-
-// check is the document's part of `isthmus check`. Two signed truths are a failure, whatever else is only a warning:
-// anybody can send what nobody signed.
-func (r *refusals) check(held streams.DocumentVersion) Check {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	check := Check{ID: "document", Status: OK, Message: "all reachable members have the same federation document"}
-	if held.Seq == 0 {
-		check.Message = "none"
-	}
-	var said []string
-	for _, from := range slices.Sorted(maps.Keys(r.by)) {
-		err := r.by[from]
-		said = append(said, fmt.Sprintf("cluster %q: %v", from, err))
-		switch {
-		case errors.As(err, new(*document.Alarm)):
-			check.Status, check.Hint = Fail, hint.Of(err)
-		case check.Status == OK:
-			check.Status, check.Hint = Warn, "verify that cluster's identity; if its data was restored from an old copy, make it leave and join again"
+// followKept tells the members' streams when there is more for them to keep.
+func (c *Core) followKept(ctx context.Context) error {
+	entries, guarded := c.records.Audit.Watch(ctx), c.membership.Guarded(ctx)
+	for open := true; open; {
+		select {
+		case _, open = <-entries:
+		case _, open = <-guarded:
 		}
+		c.publisher.DocumentChanged()
 	}
-	if len(said) > 0 {
-		check.Message = strings.Join(said, "; ")
-	}
-	return check
+	return nil
 }

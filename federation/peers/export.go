@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/checks"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -79,7 +80,7 @@ func (x *exporter) step(known pmap.Map[mesh.ServiceName, catalog.Known]) pmap.Ma
 		x.moved()
 	}
 	if n := len(next.exports.Findings()); n > 0 && n != len(last.exports.Findings()) {
-		worst := gravest(next.exports.Findings())
+		worst := checks.Gravest(next.exports.Findings())
 		x.log.Warn("some services are not exported, or only in part", "findings", n, "service", worst.Object, "err", worst.Message)
 	}
 	if err := x.publish(next.exports); err != nil {

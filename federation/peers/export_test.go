@@ -13,8 +13,6 @@ import (
 	docpb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/testca"
-	"isthmus.dev/isthmus/federation/observe"
-	"isthmus.dev/isthmus/federation/observe/stream"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -124,48 +122,5 @@ func TestExporterGoesOn(t *testing.T) {
 	x.step(known)
 	if published != 1 {
 		t.Errorf("%d services published, want 1", published)
-	}
-}
-
-func TestChecks(t *testing.T) {
-	refused := exporting()
-	refused.Trust = &mesh.Trust{Self: "west", Members: []mesh.Member{{Name: "west"}}}
-	now := time.Now()
-	heard := func(ago time.Duration) []streams.PeerStatus {
-		return []streams.PeerStatus{{Cluster: "east", LastSeen: now.Add(-ago)}}
-	}
-	told := func(calls, pulse time.Duration) map[mesh.ClusterName]stream.Status {
-		return map[mesh.ClusterName]stream.Status{"east": {
-			Asked: 5 * time.Second, Period: 5 * time.Second, Told: now.Add(-calls), Pulse: &observe.Pulse{At: now.Add(-pulse)},
-		}}
-	}
-	tests := []struct {
-		reason string
-		got    Check
-		want   Status
-		text   string
-	}{
-		{"exported", checkExports(catalog.From(exporting())), OK, "exported services: 1"},
-		{"not granted", checkExports(catalog.From(refused)), Warn, "Service shop/reviews"},
-		{"streams up", checkStreams([]streams.PeerStatus{{Cluster: "east", Connected: true}}), OK, ""},
-		{"calls told", checkTelling(map[mesh.ClusterName]stream.Status{"east": {Connected: true, Asked: 5 * time.Second, Period: 9 * time.Second}, "west": {}}), OK, ""},
-		{"calls not told", checkTelling(map[mesh.ClusterName]stream.Status{"east": {Connected: true, Refused: true}, "west": {Connected: true, Rest: 3}}), Warn, `cluster "west" omits metrics for its 3`},
-		{"calls told seldom", checkTelling(map[mesh.ClusterName]stream.Status{"east": {Connected: true, Asked: 2 * time.Second, Period: 21 * time.Second}}), Warn, `"east" sends metrics every 21s instead of every 2s`},
-		{"all new", checkFresh(heard(5*time.Second), told(5*time.Second, 80*time.Second), now), OK, ""},
-		{"an old catalogue", checkFresh(heard(2*time.Minute), told(5*time.Second, 80*time.Second), now), Warn, `"east": services last updated 2m0s ago`},
-		{"all old", checkFresh(heard(2*time.Minute), told(20*time.Second, 95*time.Second), now), Warn, `services last updated 2m0s ago, metrics last updated 20s ago, health summary last updated 1m35s ago`},
-		{"never heard", checkFresh([]streams.PeerStatus{{Cluster: "east"}}, nil, now), OK, ""},
-		{"clocks agree", checkClock([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: -5 * time.Second}, {Cluster: "west", Ahead: time.Hour}}), OK, ""},
-		{"a clock behind", checkClock([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: -6 * time.Second}}), Warn, `"east" is 6s behind this one's`},
-		{"a clock an hour ahead", checkClock([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: time.Hour}, {Cluster: "west", Connected: true, Ahead: 7 * time.Second}}), Fail, `"east" is 1h0m0s ahead of this one's`},
-		{"a stream down", checkStreams([]streams.PeerStatus{{Cluster: "east", LastError: "refused"}}), Warn, `no stream from cluster "east": refused`},
-		{"the gravest finding first", checkStreams([]streams.PeerStatus{{Cluster: "east", Connected: true, Findings: []mesh.Finding{
-			{Level: mesh.LevelWarning, Object: "Service a/a"}, {Level: mesh.LevelError, Object: "Service a/b", Message: "left out"},
-		}}}), Warn, "2 findings in the catalogue of cluster \"east\", the first: Service a/b: left out"},
-	}
-	for _, tt := range tests {
-		if tt.got.Status != tt.want || tt.text != "" && !contains(tt.got.Message, tt.text) || (tt.got.Status == OK) != (tt.got.Hint == "") {
-			t.Errorf("%s: %+v, want %s with %q, and a hint where it is not ok", tt.reason, tt.got, tt.want, tt.text)
-		}
 	}
 }

@@ -39,7 +39,7 @@ func TestAudit(t *testing.T) {
 		t.Errorf("%v, %v", gaps, err)
 	}
 	// What a member notices by itself is in a log of its own.
-	all[1].core.recordAlarm("document", "east", errors.New("two truths"))
+	all[1].core.records.RecordAlarm("document", "east", errors.New("two truths"))
 	if own := all[1].core.OwnAudit().Since(0); len(own) != 1 || own[0].Action != audit.Alarm || own[0].Actor != "west" || west.Head() != east.Head() {
 		t.Errorf("west's own log: %+v", own)
 	}

@@ -116,7 +116,7 @@ func TestLinkInRotation(t *testing.T) {
 // TestEndpointAlarm: an address that is lost with a restart is an alarm, for links cannot follow a rotation then.
 func TestEndpointAlarm(t *testing.T) {
 	east := federation(t, "east")[0]
-	if check := east.check(idEndpoint); check != (Check{}) {
+	if check := east.check("bundle-endpoint"); check != (Check{}) {
 		t.Errorf("nothing is to be published: %+v", check)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -136,6 +136,6 @@ func TestEndpointAlarm(t *testing.T) {
 	defer squatter.Close()
 	east = east.wake()
 	east.until("an alarm", func() bool {
-		return slices.ContainsFunc(east.core.Alarms(), func(c Check) bool { return c.ID == idEndpoint && contains(c.Message, at) && c.Hint != "" })
+		return slices.ContainsFunc(east.core.Alarms(), func(c Check) bool { return c.ID == "bundle-endpoint" && contains(c.Message, at) && c.Hint != "" })
 	})
 }

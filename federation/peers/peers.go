@@ -5,20 +5,8 @@
 // functions ([Config]) what there is to export, and is told in updates what has come. It knows no control plane and no
 // configuration language.
 //
-//	peers.go      the parts, and the order in which they start
-//	port.go       what answers on the federation's port
-//	export.go     this cluster's catalogue
-//	document.go   the federation document, and what is wrong with those of others
-//	return.go     the way back of a cluster that slept through a rotation
-//	liveness.go   gossip
-//	observe.go    what clusters tell each other of calls
-//	report.go     how far this cluster has followed the roots, and the others
-//	rotation.go   the authority's lead when they change
-//	authority.go  what a member asks of the authority
-//	link.go       trust domains of others
-//	kept.go       what the authority could be replaced with: the recovery file and the audit log at the members
-//	restore.go    a member in the place of a lost authority
-//	check.go      what an operator should know
+// The package implements the catalogue streams, gossip and the exchange of documents. It delegates the rest to the
+// packages below federation/internal: authority, checks, telemetry and trustlink.
 package peers
 
 import (
@@ -42,15 +30,18 @@ import (
 	"isthmus.dev/isthmus/federation/catchup"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/gossip"
-	"isthmus.dev/isthmus/federation/link"
+	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/checks"
+	"isthmus.dev/isthmus/federation/internal/telemetry"
+	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/resolve"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/trust/rotation"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -108,34 +99,29 @@ func (c *Config) Validate() error {
 
 // Core is the owner. Its methods may be called from any goroutine.
 type Core struct {
-	config      Config
-	log         *slog.Logger
-	membership  *membership.Membership
-	tunnel      *tunnel.Server
-	gateways    *resolve.Book
-	dialer      *tunnel.Dialer
-	publisher   *streams.Publisher
-	subscriber  *streams.Subscriber
-	gossip      *gossip.List
-	exporter    *exporter
-	observers   observers
-	tracers     tracers
-	connections connections
-	sync, join  *grpc.Server
-	late        *grpc.Server // of members that catch up
-	refused     refusals
-	believer    *catchup.Believer
-	lost        lost
-	own         atomic.Pointer[ownReport]        // written by followProgress
-	reported    bell.Bell                        // rung when own is another
-	course      atomic.Pointer[Course]           // written by leadRotation
-	since       time.Time                        // when this control plane was made
-	moved       bell.Bell                        // rung when Members or LeftOut may be others
-	signs       atomic.Pointer[x509.Certificate] // that of the last signer
-	logs        logs
-	links       links
-	endpoint    *link.Endpoint
-	heldWithin  time.Duration // heldWithin, but in tests
+	config     Config
+	log        *slog.Logger
+	membership *membership.Membership
+	tunnel     *tunnel.Server
+	gateways   *resolve.Book
+	believer   *catchup.Believer
+	publisher  *streams.Publisher
+	subscriber *streams.Subscriber
+	gossip     *gossip.List
+	exporter   *exporter
+	refused    checks.Refusals
+	moved      bell.Bell                        // rung when Members or LeftOut may be others
+	signs      atomic.Pointer[x509.Certificate] // that of the last signer
+
+	records   *authority.Records
+	authority *authority.Controller
+	client    *authority.Client
+	catchUp   *authority.CatchUp
+	telemetry *telemetry.Service
+	reporter  *telemetry.Reporter
+	links     *trustlink.Service
+	checker   *checks.Checker
+	verifier  *checks.Verifier
 }
 
 // New reads this cluster's standing from disk and makes the parts; [Core.Run] comes next.
@@ -146,31 +132,31 @@ func New(config Config) (*Core, error) {
 	if config.Log == nil {
 		config.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Core{config: config, log: config.Log, heldWithin: heldWithin, since: time.Now()}
-	if err := c.openLogs(); err != nil {
-		return nil, err
-	}
-	m, err := membership.Open(membership.Config{
-		Dir: config.Dir, Keeper: config.Keeper, Now: config.Now, Log: config.Log, Journal: c.logs.federation, OnLoopback: func() bool { return c.gateways.OnLoopback() },
+	c := &Core{config: config, log: config.Log}
+	records, err := authority.Open(membership.Config{
+		Dir: config.Dir, Keeper: config.Keeper, Now: config.Now, Log: config.Log, OnLoopback: func() bool { return c.gateways.OnLoopback() },
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.membership = m
+	m := records.Membership
+	c.records, c.membership = records, m
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
 	found, err := store.Open(filepath.Join(config.Dir, "federation", "gateways"))
 	if err != nil {
 		return nil, err
 	}
 	c.gateways = resolve.Open(resolve.Config{Dir: found, Trust: m.Trust, Watch: m.Roster().Watch, Log: c.log})
-	c.dialer = &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate}
+	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate}
+	c.client = &authority.Client{Membership: m, Dial: dialer.Dial}
+	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: dialer, Document: c.document, Take: c.takeDocuments, Log: c.log})
 	if err := c.newStreams(filepath.Join(config.Dir, "federation")); err != nil {
 		return nil, err
 	}
 	c.gossip, err = gossip.New(gossip.Config{
 		Trust: m.Trust, Sign: c.signGossip, Verify: c.verifyGossip, Log: c.log,
 		Dial: func(ctx context.Context, member mesh.ClusterName) (net.Conn, error) {
-			return c.dial(ctx, member, mesh.ALPNGossip)
+			return c.catchUp.Dial(ctx, member, mesh.ALPNGossip)
 		},
 	})
 	if err != nil {
@@ -184,16 +170,29 @@ func New(config Config) (*Core, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.newEndpoint(); err != nil {
+	c.links, err = trustlink.New(trustlink.Config{Membership: m, Dir: filepath.Join(config.Dir, "endpoint"), Keeper: config.Keeper, Log: c.log})
+	if err != nil {
 		return nil, err
 	}
-	c.newObservers()
 	c.exporter = &exporter{view: config.View, publish: c.publisher.Publish, moved: c.moved.Ring, log: c.log}
-	c.sync, c.join, c.late = c.servers()
+	c.telemetry = telemetry.New(telemetry.Config{
+		Calls: config.Calls, Trust: m.Trust, View: config.View, Published: c.publisher.Published, Held: c.subscriber.Held, Log: c.log,
+	})
+	c.authority = authority.New(authority.Config{
+		Membership: m, Subscribers: c.publisher, Streams: c.subscriber, Reports: c.reporter.Reports, Reported: c.reporter.Watch, Document: c.document, Log: c.log,
+	})
+	c.checker = &checks.Checker{
+		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Streams: c.subscriber.Status, Metrics: c.telemetry.Telling,
+		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed,
+	}
+	c.verifier = &checks.Verifier{
+		Membership: m, Audit: records.Audit, Dial: dialer.Dial, Streams: c.subscriber.Status, Missing: c.publisher.Missing, Holders: c.authority.Holders,
+		Proxies: func() rotation.Proxies { return config.Progress().Proxies },
+	}
 	return c, nil
 }
 
-// newStreams makes both ends of the catalogue streams, which keep what they have below folder.
+// newStreams makes both ends of the catalogue streams, which keep what they have below folder, and the reporter that uses both.
 func (c *Core) newStreams(folder string) (err error) {
 	m := c.membership
 	c.publisher, err = streams.NewPublisher(streams.PublisherConfig{
@@ -204,23 +203,29 @@ func (c *Core) newStreams(folder string) (err error) {
 		},
 		// A member that subscribes is alive.
 		Subscribed: func(member mesh.ClusterName) { c.subscriber.Nudge(member) },
-		Kept:       &streams.Kept{Recovery: m.SharedRecovery, Entries: c.entriesAfter},
+		Kept:       &streams.Kept{Recovery: m.SharedRecovery, Entries: c.records.EntriesAfter},
 	})
 	if err != nil {
 		return err
 	}
+	c.reporter = telemetry.NewReporter(telemetry.ReporterConfig{
+		Membership: m, Subscribers: c.publisher, Progress: c.config.Progress, Progressed: c.config.Progressed, Signer: c.signer, Log: c.log,
+	})
 	c.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
-		Document: c.document, Documents: c.takeDocuments, Report: c.reportTo, Marks: m.Roster().Marks, Log: c.log,
-		Keep: &streams.Keep{Recovery: c.takeRecovery, Head: c.logs.federation.Head, Entries: c.takeEntries},
+		Document: c.document, Documents: c.takeDocuments, Report: c.reporter.ReportTo, Marks: m.Roster().Marks, Log: c.log,
+		Keep: &streams.Keep{Recovery: c.records.TakeRecovery, Head: c.records.Audit.Head, Entries: c.records.TakeEntries},
 		// What a stream has found out outranks gossip.
 		Reachable: func(member mesh.ClusterName, reachable bool) {
 			c.gossip.Report(member, reachable)
 			if reachable {
-				c.lost.answered(member)
+				c.catchUp.Answered(member)
 			}
 		},
-		Dial: c.dialStream, Beside: c.beside,
+		Dial: c.catchUp.DialStream,
+		Beside: func(ctx context.Context, member mesh.ClusterName, conn grpc.ClientConnInterface) {
+			c.telemetry.Follow(ctx, member, conn)
+		},
 		Send: func(ctx context.Context, updates ...mesh.Update) error {
 			defer c.moved.Ring()
 			return c.config.Send(ctx, updates...)
@@ -247,14 +252,11 @@ func (c *Core) Run(ctx context.Context) error {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return c.tunnel.Serve(ctx, listener) })
-	group.Go(func() error { return transport.Serve(ctx, c.sync, c.tunnel.Sync()) })
-	group.Go(func() error { return transport.Serve(ctx, c.join, c.tunnel.Join()) })
-	group.Go(func() error { return transport.Serve(ctx, c.late, c.tunnel.CatchUp()) })
-	group.Go(func() error { return c.followRefusals(ctx) })
+	c.serve(ctx, group, listener)
+	group.Go(func() error { return c.catchUp.Run(ctx, c.subscriber) })
 	group.Go(func() error { return c.subscriber.Run(ctx) })
 	group.Go(func() error { return c.gossip.Run(ctx) })
-	group.Go(func() error { return c.observers.exporter.Run(ctx) })
+	group.Go(func() error { return c.telemetry.Run(ctx) })
 	group.Go(func() error { return c.followLiveness(ctx) })
 	group.Go(func() error { return c.gateways.Run(ctx) })
 	group.Go(func() error { return c.followDocument(ctx) })
@@ -262,11 +264,10 @@ func (c *Core) Run(ctx context.Context) error {
 		return c.exporter.run(ctx, c.config.Watch(ctx), c.membership.Renewed(ctx), c.publisher.Known())
 	})
 	group.Go(func() error { return c.followKept(ctx) })
-	group.Go(func() error { return c.followProgress(ctx) })
-	group.Go(func() error { return c.leadRotation(ctx) })
-	group.Go(func() error { return c.watchLinks(ctx) })
-	group.Go(func() error { return c.endpoint.Run(ctx) })
-	group.Go(func() error { return c.membership.Run(ctx, c.renew) })
+	group.Go(func() error { return c.reporter.Run(ctx, c.subscriber.Reported) })
+	group.Go(func() error { return c.authority.Run(ctx) })
+	group.Go(func() error { return c.links.Run(ctx) })
+	group.Go(func() error { return c.membership.Run(ctx, c.client.Renew) })
 	return group.Wait()
 }
 

@@ -2,40 +2,45 @@ package peers
 
 import (
 	"context"
+	"crypto/x509"
+	"net"
 	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	catpb "isthmus.dev/isthmus/api/catalogue"
-	obspb "isthmus.dev/isthmus/api/observe"
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catchup"
+	"isthmus.dev/isthmus/federation/internal/telemetry"
 	"isthmus.dev/isthmus/federation/join"
-	"isthmus.dev/isthmus/federation/observe/stream"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/transport"
 )
 
-// servers makes what answers on the tunnel: catalogues and the authority's register to members, joining to anybody with
-// a token, documents to members that slept.
-func (c *Core) servers() (members, joiners, late *grpc.Server) {
+// serve starts the tunnel and its gRPC servers in group: catalogues and the authority's register for members, joining for
+// clients with a token, and documents for members that missed a rotation.
+func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Listener) {
 	m := c.membership
 	protect := grpc.ChainUnaryInterceptor(c.tunnel.ProtectReplies(changesMembership))
-	members = grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect})...)
-	syncrpc.RegisterSyncServer(members, syncServer{publisher: c.publisher, exporter: c.observers.exporter, core: c})
+	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect})...)
+	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
 	register := join.NewMemberService(join.MemberServiceConfig{
 		Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar, Log: c.log,
 	})
 	joinrpc.RegisterMembershipServer(members, register)
-	joiners = grpc.NewServer(append(join.ServerOptions(), wire.ServerOptions(c.log)...)...)
+	joiners := grpc.NewServer(append(join.ServerOptions(), wire.ServerOptions(c.log)...)...)
 	joinrpc.RegisterJoinServer(joiners, join.NewServer(join.ServerConfig{Tokens: m.Tokens(), Admitter: m.Admitter, Log: c.log}))
-	late = grpc.NewServer(append(catchup.ServerOptions(), wire.ServerOptions(c.log)...)...)
+	late := grpc.NewServer(append(catchup.ServerOptions(), wire.ServerOptions(c.log)...)...)
 	joinrpc.RegisterCatchUpServer(late, catchup.NewServer(catchup.ServerConfig{
 		Believer: c.believer, Since: m.Roster().Since, Renew: register.RenewFor, Log: c.log,
 	}))
-	return members, joiners, late
+	group.Go(func() error { return c.tunnel.Serve(ctx, listener) })
+	group.Go(func() error { return transport.Serve(ctx, members, c.tunnel.Sync()) })
+	group.Go(func() error { return transport.Serve(ctx, joiners, c.tunnel.Join()) })
+	group.Go(func() error { return transport.Serve(ctx, late, c.tunnel.CatchUp()) })
 }
 
 // changesMembership reports whether an RPC may change its caller's entry in the federation document.
@@ -43,25 +48,15 @@ func changesMembership(fullMethod string) bool {
 	return strings.HasPrefix(fullMethod, "/"+joinrpc.Membership_ServiceDesc.ServiceName+"/")
 }
 
-// syncServer is what answers members: catalogues, what was counted about calls, and single ones (tap.go).
+// syncServer serves catalogues and telemetry to members. The methods of Service take precedence over the unimplemented ones
+// that Publisher embeds.
 type syncServer struct {
-	syncrpc.UnimplementedSyncServer
-	publisher *streams.Publisher
-	exporter  *stream.Exporter
-	core      *Core
+	*streams.Publisher
+	*telemetry.Service
 }
 
-// Subscribe implements syncrpc.SyncServer.
-func (s syncServer) Subscribe(g grpc.BidiStreamingServer[catpb.SubscribeRequest, catpb.SubscribeResponse]) error {
-	return s.publisher.Subscribe(g)
-}
-
-// Observe implements syncrpc.SyncServer.
-func (s syncServer) Observe(g grpc.BidiStreamingServer[obspb.ObserveRequest, obspb.ObserveResponse]) error {
-	return s.exporter.Observe(g)
-}
-
-// Traces implements syncrpc.SyncServer.
-func (s syncServer) Traces(ctx context.Context, r *obspb.TracesRequest) (*obspb.TracesResponse, error) {
-	return s.core.tracers.answer(ctx, r)
+// lateMember says why a member may not catch up here.
+func (c *Core) lateMember(chain []*x509.Certificate) error {
+	_, err := c.believer.Verify(chain)
+	return err
 }

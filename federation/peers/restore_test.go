@@ -205,7 +205,7 @@ func TestRestoredBehind(t *testing.T) {
 	}
 	east = startIn(t, east.dir, east.gateway)
 	east.until("its end as the authority", func() bool { return len(rootKeys(t, east)) == 0 })
-	west.until("everybody's report", func() bool { return west.core.undoable(time.Now()) == nil })
+	west.until("everybody's report", func() bool { return west.core.authority.Undoable(time.Now()) == nil })
 	if err := west.core.Abort(); err != nil {
 		t.Fatal(err)
 	}
@@ -328,19 +328,6 @@ func TestNotHeld(t *testing.T) {
 		all[0].stop()
 		if _, err := all[1].restore(RestoreRequest{File: backup.File, Passphrase: "correct horse"}); err != nil {
 			t.Errorf("the backup from before the rotation does not restore what came of it: %v", err)
-		}
-	})
-	t.Run("a member that is away", func(t *testing.T) {
-		all := federation(t, "east", "west")
-		all[1].stop()
-		all[0].until("its absence", func() bool { return len(all[0].core.publisher.Reports()) == 0 })
-		all[0].core.heldWithin = 200 * time.Millisecond
-		begun, err := all[0].core.Rotate(rotation.Rotation{Deadline: time.Now().Add(time.Second)})
-		if err == nil {
-			err = all[0].core.AwaitHolder(t.Context(), begun)
-		}
-		if d := all[0].core.Membership().Roster().Current(); hint.CodeOf(err) != membership.CodeNotHeld || d.Rotation != nil || len(rootKeys(t, all[0])) != 1 {
-			t.Errorf("rotated without a second place for the key: %v; left %+v, keys %v", err, d.Rotation, rootKeys(t, all[0]))
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/tls"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
@@ -81,6 +83,11 @@ func (c *cluster) wake() *cluster {
 	return again
 }
 
+// connected reports whether any catalogue stream is up.
+func (c *cluster) connected() bool {
+	return slices.ContainsFunc(c.core.Streams(), func(p streams.PeerStatus) bool { return p.Connected })
+}
+
 // together waits until each has the catalogues of all others.
 func together(all ...*cluster) {
 	for _, c := range all {
@@ -114,7 +121,7 @@ func TestSleeper(t *testing.T) {
 		if issuing.Root != signer || issuing.Root == (mesh.RootID{}) {
 			t.Errorf("%d rotations: west issues under root %s, want %s", rounds, issuing.Root, signer)
 		}
-		if check := west.core.checkCertificate(time.Now()); check.Status != OK {
+		if check := west.check("certificate"); check.Status != OK {
 			t.Errorf("%d rotations: %+v", rounds, check)
 		}
 	}
@@ -142,8 +149,8 @@ func TestCutOff(t *testing.T) {
 		d.set(true)
 	}
 	rotated(t, false, east)
-	west.until("the end of its stream", func() bool { return !west.core.connected() })
-	if check := west.core.checkCertificate(time.Now()); check.Status != OK {
+	west.until("the end of its stream", func() bool { return !west.connected() })
+	if check := west.check("certificate"); check.Status != OK {
 		t.Errorf("a network that is down is taken for a certificate that is refused: %+v", check)
 	}
 	began := time.Now()
@@ -167,7 +174,7 @@ func TestSleeperWithoutAuthority(t *testing.T) {
 	if issuing := west.core.Membership().Issuing(); issuing.Root != (mesh.RootID{}) {
 		t.Errorf("west issues under %+v without the authority", issuing)
 	}
-	if check := west.core.checkCertificate(time.Now()); check.Status != Warn || !contains(check.Hint, "east") {
+	if check := west.check("certificate"); check.Status != Warn || !contains(check.Hint, "east") {
 		t.Errorf("check = %+v, want a warning that names the authority", check)
 	}
 	began := time.Now()
@@ -221,8 +228,8 @@ func TestHalfAsleepForced(t *testing.T) {
 	east.mu.Unlock()
 	east.changed.Ring()
 	east.until("its proxy in its report", func() bool {
-		own := east.core.own.Load()
-		return own != nil && own.report.Proxies.Total == 1
+		own := east.core.Reports()["east"].Report
+		return own != nil && own.Proxies.Total == 1
 	})
 	if _, err := authority.Authority().Rotate(rotation.Rotation{Forced: true, Deadline: time.Now().Add(time.Hour)}); err != nil {
 		t.Fatal(err)
@@ -255,7 +262,7 @@ func TestHalfAsleepForced(t *testing.T) {
 func (c *cluster) cutOff() (check Check) {
 	c.t.Helper()
 	c.until("that it has no way back", func() bool {
-		check = c.core.checkCertificate(time.Now())
+		check = c.check("certificate")
 		return check.Status == Fail
 	})
 	return check
@@ -291,8 +298,8 @@ func TestTainted(t *testing.T) {
 	}
 	east.stop()
 	north.stop()
-	west.until("the end of its streams", func() bool { return !west.core.connected() })
-	if check := west.core.checkCertificate(time.Now()); check.Status != OK {
+	west.until("the end of its streams", func() bool { return !west.connected() })
+	if check := west.check("certificate"); check.Status != OK {
 		t.Errorf("it was back, and now that nobody answers: %+v", check)
 	}
 }
@@ -378,7 +385,7 @@ func TestStolenLeaf(t *testing.T) {
 	// The member itself does not notice.
 	csr, err := ca.RequestFor(trust.Issuer().Signer)
 	if err == nil {
-		_, err = west.core.renew(t.Context(), csr)
+		_, err = west.core.client.Renew(t.Context(), csr)
 	}
 	if err != nil {
 		t.Errorf("the member's own renewal: %v", err)

@@ -2,14 +2,11 @@ package peers
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
-	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -149,18 +146,5 @@ func TestVerify(t *testing.T) {
 	}
 	if _, _, err := all[0].core.Verify(t.Context(), []mesh.ClusterName{"south"}); hint.CodeOf(err) != "not_a_member" {
 		t.Errorf("south: %v", err)
-	}
-}
-
-// TestTooOld: who would refuse the documents of a rotation is named before it begins.
-func TestTooOld(t *testing.T) {
-	members := map[mesh.ClusterName]streams.Reported{"east": {WireVersion: document.WireVersion}, "west": {WireVersion: 1}, "north": {}}
-	if err := tooOld(members); hint.CodeOf(err) != "members_too_old" || !strings.Contains(err.Error(), "north, west") || hint.Of(err) == "" {
-		t.Errorf("%v, want north and west named", err)
-	}
-	delete(members, "west")
-	delete(members, "north")
-	if err := tooOld(members); err != nil {
-		t.Error(err)
 	}
 }

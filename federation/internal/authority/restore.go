@@ -1,10 +1,9 @@
-package peers
+package authority
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/trust/rotation"
 )
 
 const (
@@ -50,7 +48,7 @@ type Dropped struct {
 
 // Restore makes this cluster the authority. It refuses while the present one lives, and first takes the newest document that
 // any other member has; ctx bounds how long. Nothing is changed by a failure.
-func (c *Core) Restore(ctx context.Context, r RestoreRequest) (*Restored, error) {
+func (c *Controller) Restore(ctx context.Context, r RestoreRequest) (*Restored, error) {
 	opened, err := c.membership.OpenRecovery(r.File, r.Passphrase) // a wrong passphrase is told at once
 	if err != nil {
 		return nil, err
@@ -83,13 +81,13 @@ func (c *Core) Restore(ctx context.Context, r RestoreRequest) (*Restored, error)
 }
 
 // collect waits until this cluster holds the newest document of every member that can be reached.
-func (c *Core) collect(ctx context.Context, alone bool) (*Restored, *document.Sealed, error) {
+func (c *Controller) collect(ctx context.Context, alone bool) (*Restored, *document.Sealed, error) {
 	began := time.Now()
 	look := time.NewTicker(askEvery)
 	defer look.Stop()
 	nudge := time.NewTicker(nudgeEvery)
 	defer nudge.Stop()
-	c.nudgeAll()
+	nudgeAll(c.config.Streams)
 	for {
 		d := c.membership.Roster().Current()
 		if d == nil {
@@ -106,17 +104,17 @@ func (c *Core) collect(ctx context.Context, alone bool) (*Restored, *document.Se
 		select {
 		case <-look.C:
 		case <-nudge.C:
-			c.nudgeAll()
+			nudgeAll(c.config.Streams)
 		case <-ctx.Done():
 			return nil, nil, now.late()
 		}
 	}
 }
 
-func (c *Core) nudgeAll() {
-	for _, p := range c.subscriber.Status() {
+func nudgeAll(s Streams) {
+	for _, p := range s.Status() {
 		if !p.Connected {
-			c.subscriber.Nudge(p.Cluster)
+			s.Nudge(p.Cluster)
 		}
 	}
 }
@@ -130,10 +128,10 @@ type asked struct {
 }
 
 // ask looks at what is known of the others since a moment.
-func (c *Core) ask(d *document.Sealed, since time.Time) (now asked) {
+func (c *Controller) ask(d *document.Sealed, since time.Time) (now asked) {
 	self, _ := c.membership.Self()
 	known := map[mesh.ClusterName]streams.PeerStatus{}
-	for _, p := range c.subscriber.Status() {
+	for _, p := range c.config.Streams.Status() {
 		known[p.Cluster] = p
 	}
 	for _, m := range d.Members {
@@ -149,7 +147,7 @@ func (c *Core) ask(d *document.Sealed, since time.Time) (now asked) {
 		switch p := known[m.Name]; {
 		case p.Connected && p.LastSeen.After(since) && m.Authority:
 			now.alive = true
-		case p.Connected && p.Told.After(since) && !lacks(c.document(), p.Document):
+		case p.Connected && p.Told.After(since) && !lacks(c.config.Document(), p.Document):
 			now.Heard = append(now.Heard, m.Name)
 		case p.Connected || !p.Failed.After(since):
 			now.pending = append(now.pending, m.Name)
@@ -186,7 +184,7 @@ func names(all []mesh.ClusterName) string {
 }
 
 // Dropped are the documents that this cluster once held and that do not count any more, oldest first.
-func (c *Core) Dropped() ([]Dropped, error) {
+func (c *Controller) Dropped() ([]Dropped, error) {
 	dropped, err := c.membership.Roster().Dropped()
 	var out []Dropped
 	for i, s := range dropped {
@@ -201,71 +199,4 @@ func (c *Core) Dropped() ([]Dropped, error) {
 		out = append(out, Dropped{Version: s.Version, Hash: s.Hash, Change: change})
 	}
 	return out, err
-}
-
-// checkDropped is there while documents are kept that do not count any more: something may have to be done again.
-func (c *Core) checkDropped() []Check {
-	dropped, err := c.Dropped()
-	if err != nil {
-		return []Check{{ID: idDropped, Status: Warn, Message: err.Error(), Hint: "inspect federation/dropped in this control plane's data directory, then delete federation/dropped"}}
-	}
-	if len(dropped) == 0 {
-		return nil
-	}
-	var said []string
-	for _, d := range dropped[:min(len(dropped), maxSaid)] {
-		said = append(said, d.Change)
-	}
-	if more := len(dropped) - maxSaid; more > 0 {
-		said = append(said, fmt.Sprintf("and %d more", more))
-	}
-	return []Check{{
-		ID: idDropped, Status: Warn, Message: "these changes were discarded when the authority was restored: " + strings.Join(said, "; "),
-		Hint: "repeat the changes you still need, especially evictions, on the authority cluster; then delete federation/dropped in this control plane's data directory",
-	}}
-}
-
-const (
-	idDropped = "dropped"
-	maxSaid   = 10 // dropped documents that a check names
-)
-
-// Alarms are the checks that a person has to look into because of what became of the roots or the documents.
-func (c *Core) Alarms() (out []Check) {
-	for _, check := range c.Checks() {
-		if check.Status == Fail || check.Status == Warn && slices.Contains([]string{idDropped, idRoot, idRotation, idEndpoint}, check.ID) {
-			out = append(out, check)
-		}
-	}
-	return out
-}
-
-// undoable says why a rotation cannot be undone now. One that an earlier authority began may have gone further than the one
-// knows that was restored: as long as a member has not been heard since, or has not followed, undoing could end the trust in
-// certificates that are in use.
-func (c *Core) undoable(now time.Time) error {
-	d := c.membership.Roster().Current()
-	if d == nil || !c.membership.Roster().Inherited() {
-		return nil
-	}
-	reports := c.Reports()
-	var behind []mesh.ClusterName
-	for _, m := range d.Members {
-		if r := reports[m.Name].Report; r == nil || r.Document.Term != d.Version.Term {
-			behind = append(behind, m.Name)
-		}
-	}
-	for _, w := range c.Gate(now).Waiting {
-		if _, member := d.Member(w.Cluster); !member {
-			continue // a link, which knows the root that signs again
-		}
-		if w.Reason != rotation.Recovery && w.Reason != rotation.OldCatalogue && !slices.Contains(behind, w.Cluster) {
-			behind = append(behind, w.Cluster)
-		}
-	}
-	if len(behind) == 0 {
-		return nil
-	}
-	err := fmt.Errorf("cannot abort rotation %s: it started under the previous authority and may have advanced further in %s, from which there is no current report", d.Rotation.ID, names(behind))
-	return hint.Code(hint.Wrapf(err, "bring these clusters back online, or evict them: isthmus cluster evict %s; they are needed only to abort the rotation, not to complete it", behind[0]), "members_unheard")
 }

@@ -1,4 +1,4 @@
-package peers
+package telemetry
 
 import (
 	"slices"
@@ -10,7 +10,6 @@ import (
 
 	"isthmus.dev/isthmus/api/tap"
 	"isthmus.dev/isthmus/federation/observe"
-	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -49,19 +48,16 @@ func (t *taps) enter(viewer mesh.ClusterName) (leave func(), ok bool) {
 }
 
 // Tap implements syncrpc.SyncServer: it shows another member the calls that it may see, for as long as it reads.
-func (s syncServer) Tap(wish *tap.Wish, stream grpc.ServerStreamingServer[tap.Told]) error {
-	viewer, ok := tunnel.PeerCluster(stream.Context())
-	if !ok {
-		return status.Error(codes.Unauthenticated, "a member certificate is required")
+func (s *Service) Tap(wish *tap.Wish, stream grpc.ServerStreamingServer[tap.Told]) error {
+	viewer, err := s.caller(stream.Context())
+	if err != nil {
+		return err
 	}
-	if !s.core.isOther(viewer) {
-		return status.Errorf(codes.PermissionDenied, "cluster %q is not another member", viewer)
-	}
-	show := s.core.config.Calls.Tap
+	show := s.config.Calls.Tap
 	if show == nil {
 		return hint.Code(status.Error(codes.FailedPrecondition, "tap is disabled in that cluster"), "tap_off")
 	}
-	leave, ok := s.core.observers.taps.enter(viewer)
+	leave, ok := s.taps.enter(viewer)
 	if !ok {
 		return status.Errorf(codes.ResourceExhausted, "the limit of %d concurrent tap sessions from cluster %s is reached", maxTaps, viewer)
 	}
@@ -72,14 +68,14 @@ func (s syncServer) Tap(wish *tap.Wish, stream grpc.ServerStreamingServer[tap.To
 	}
 	// What is hidden would use up what may be shown, and its number would be seen.
 	filter.OfCluster, filter.Namespaces = string(viewer), nil
-	if exporter := s.core.observed(); exporter != nil {
+	if exporter := s.observed(); exporter != nil {
 		filter.Namespaces = exporter.Traced(viewer)
 	}
 	if slices.Contains(filter.Namespaces, "*") {
 		filter.OfCluster = ""
 	}
 	return show(stream.Context(), filter, min(wish.GetMost(), maxTapRate), func(told *tap.Told) error {
-		exporter := s.core.observed() // grants may have been taken back
+		exporter := s.observed() // grants may have been taken back
 		if exporter == nil {
 			return status.Error(codes.Unavailable, "that cluster has not joined a federation")
 		}

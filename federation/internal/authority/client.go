@@ -1,4 +1,4 @@
-package peers
+package authority
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	joinpb "isthmus.dev/isthmus/api/join"
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/mesh"
@@ -22,16 +23,23 @@ import (
 // goodbyeWithin bounds the wait for an authority that may be gone for good.
 const goodbyeWithin = 5 * time.Second
 
+// Client sends this member's requests to the authority cluster. Both fields are required.
+type Client struct {
+	Membership *membership.Membership
+	// Dial opens a verified connection to a member.
+	Dial func(ctx context.Context, member mesh.ClusterName, protocol string) (net.Conn, error)
+}
+
 // Leave ends this cluster's membership: at the authority first, then here. If the authority cannot be reached nothing
 // changes, unless local: the time is zero then.
-func (c *Core) Leave(ctx context.Context, local bool) (burntUntil time.Time, err error) {
-	return c.membership.Leave(ctx, c.goodbye, local)
+func (c *Client) Leave(ctx context.Context, local bool) (burntUntil time.Time, err error) {
+	return c.Membership.Leave(ctx, c.goodbye, local)
 }
 
 // authority opens a connection to the authority's services for members, or with [mesh.ALPNCatchUp] to the one for those that
 // slept.
-func (c *Core) authority(protocol string) (*grpc.ClientConn, error) {
-	trust := c.membership.Trust()
+func (c *Client) authority(protocol string) (*grpc.ClientConn, error) {
+	trust := c.Membership.Trust()
 	if trust == nil {
 		return nil, errors.New("this cluster has not joined a federation")
 	}
@@ -41,7 +49,7 @@ func (c *Core) authority(protocol string) (*grpc.ClientConn, error) {
 		}
 		options := append(wire.ClientOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()), // TLS is below, in the tunnel
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
-				return c.dialer.Dial(ctx, member.Name, protocol)
+				return c.Dial(ctx, member.Name, protocol)
 			}))
 		return grpc.NewClient("passthrough:///"+string(member.Name), options...)
 	}
@@ -49,11 +57,11 @@ func (c *Core) authority(protocol string) (*grpc.ClientConn, error) {
 	return nil, hint.Wrap(err, "find the authority with isthmus cluster list, then run isthmus cluster unblock NAME")
 }
 
-// renew asks the authority for a new intermediate. By the old one it is no member to anything but catching up, if the root
+// Renew asks the authority for a new intermediate. By the old one it is no member to anything but catching up, if the root
 // above that has ended.
-func (c *Core) renew(ctx context.Context, csr []byte) ([][]byte, error) {
+func (c *Client) Renew(ctx context.Context, csr []byte) ([][]byte, error) {
 	protocol := mesh.ALPNSync
-	if c.membership.Issuing().Root == (mesh.RootID{}) {
+	if c.Membership.Issuing().Root == (mesh.RootID{}) {
 		protocol = mesh.ALPNCatchUp
 	}
 	conn, err := c.authority(protocol)
@@ -73,8 +81,8 @@ func (c *Core) renew(ctx context.Context, csr []byte) ([][]byte, error) {
 }
 
 // Move has the federation's document say where this cluster's gateways are, host:port each. Where it says so already nothing is done.
-func (c *Core) Move(ctx context.Context, gateways []string) error {
-	trust := c.membership.Trust()
+func (c *Client) Move(ctx context.Context, gateways []string) error {
+	trust := c.Membership.Trust()
 	if trust == nil {
 		return errors.New("this cluster has not joined a federation")
 	}
@@ -85,7 +93,7 @@ func (c *Core) Move(ctx context.Context, gateways []string) error {
 	if own, ok := trust.Member(trust.Self); !ok || slices.Equal(own.Gateways, to) {
 		return nil
 	}
-	if a := c.membership.Authority(); a != nil {
+	if a := c.Membership.Authority(); a != nil {
 		return a.Move(ctx, trust.Self, to)
 	}
 	conn, err := c.authority(mesh.ALPNSync)
@@ -100,7 +108,7 @@ func (c *Core) Move(ctx context.Context, gateways []string) error {
 }
 
 // goodbye tells the authority that this cluster leaves.
-func (c *Core) goodbye(ctx context.Context) (burntUntil time.Time, err error) {
+func (c *Client) goodbye(ctx context.Context) (burntUntil time.Time, err error) {
 	conn, err := c.authority(mesh.ALPNSync)
 	if err != nil {
 		return time.Time{}, err

@@ -1,4 +1,4 @@
-package peers
+package telemetry
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 	pb "isthmus.dev/isthmus/api/observe"
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/observe"
-	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -26,10 +25,8 @@ const (
 	mostAsked = 50
 )
 
-// tracers answers the other clusters what was seen here of a request.
+// tracers limits the rate of trace requests from each cluster.
 type tracers struct {
-	core *Core
-
 	mu     sync.Mutex // guards limits
 	limits map[mesh.ClusterName]*rate.Limiter
 }
@@ -46,22 +43,21 @@ func (t *tracers) allow(peer mesh.ClusterName) bool {
 	return t.limits[peer].Allow()
 }
 
-func (t *tracers) answer(ctx context.Context, r *pb.TracesRequest) (*pb.TracesResponse, error) {
-	peer, ok := tunnel.PeerCluster(ctx)
-	switch {
-	case !ok:
-		return nil, status.Error(codes.Unauthenticated, "a member certificate is required")
-	case !t.core.isOther(peer):
-		return nil, status.Errorf(codes.PermissionDenied, "cluster %q is not another member", peer)
-	case !t.allow(peer):
+// Traces implements syncrpc.SyncServer: it returns the spans of a trace that the calling member may see.
+func (s *Service) Traces(ctx context.Context, r *pb.TracesRequest) (*pb.TracesResponse, error) {
+	peer, err := s.caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !s.tracers.allow(peer) {
 		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q requests more than %d traces per second", peer, tracesPerSecond)
 	}
 	var id traffic.TraceID
-	exporter := t.core.observed()
+	exporter := s.observed()
 	if copy(id[:], r.GetId()) != len(r.GetId()) || exporter == nil {
 		return nil, status.Error(codes.FailedPrecondition, "the trace ID is invalid, or this cluster has not joined a federation")
 	}
-	return exporter.Trace(peer, t.core.config.Calls.Spans(id)), nil
+	return exporter.Trace(peer, s.config.Calls.Spans(id)), nil
 }
 
 // TracePart is what another cluster has said of a trace.
@@ -72,13 +68,13 @@ type TracePart struct {
 
 // Trace asks the other clusters what they have seen of a request, all at once, until ctx ends. In are those that it is known to have been in. Missing did not
 // answer.
-func (c *Core) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {
+func (s *Service) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {
 	parts = map[mesh.ClusterName]TracePart{}
 	var mu sync.Mutex // guards both results
 	var asked sync.WaitGroup
-	for _, member := range c.asked(in) {
+	for _, member := range s.asked(in) {
 		asked.Go(func() {
-			part, err := c.traceOf(ctx, id, member)
+			part, err := s.traceOf(ctx, id, member)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -93,15 +89,15 @@ func (c *Core) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterN
 }
 
 // asked are the members that may have seen something.
-func (c *Core) asked(in []mesh.ClusterName) []mesh.ClusterName {
-	t := c.membership.Trust()
+func (s *Service) asked(in []mesh.ClusterName) []mesh.ClusterName {
+	t := s.config.Trust()
 	if t == nil {
 		return nil
 	}
 	var out []mesh.ClusterName
 	if len(t.Members) > mostAsked {
 		for _, member := range in {
-			if c.isOther(member) {
+			if s.isOther(member) {
 				out = append(out, member)
 			}
 		}
@@ -115,8 +111,8 @@ func (c *Core) asked(in []mesh.ClusterName) []mesh.ClusterName {
 	return out
 }
 
-func (c *Core) traceOf(ctx context.Context, id traffic.TraceID, member mesh.ClusterName) (TracePart, error) {
-	conn := c.Connection(member)
+func (s *Service) traceOf(ctx context.Context, id traffic.TraceID, member mesh.ClusterName) (TracePart, error) {
+	conn := s.Connection(member)
 	if conn == nil {
 		return TracePart{}, status.Errorf(codes.Unavailable, "cluster %q is not connected", member)
 	}
@@ -126,7 +122,7 @@ func (c *Core) traceOf(ctx context.Context, id traffic.TraceID, member mesh.Clus
 	}
 	spans, hidden, dropped := observe.ReadTrace(member, id, r)
 	if dropped > 0 {
-		c.log.Warn("dropped invalid spans from a cluster", "cluster", member, "dropped", dropped)
+		s.config.Log.Warn("dropped invalid spans from a cluster", "cluster", member, "dropped", dropped)
 	}
 	return TracePart{spans, hidden}, nil
 }

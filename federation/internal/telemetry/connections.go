@@ -1,4 +1,4 @@
-package peers
+package telemetry
 
 import (
 	"sync"
@@ -35,8 +35,8 @@ func (c *connections) remove(member mesh.ClusterName, conn grpc.ClientConnInterf
 
 // Connection to a member, verified and open; nil while there is none. Calls over it have streams of their own, so that no catalogue
 // waits for them, and end with it.
-func (c *Core) Connection(member mesh.ClusterName) grpc.ClientConnInterface {
-	c.connections.mu.Lock()
-	defer c.connections.mu.Unlock()
-	return c.connections.open[member]
+func (s *Service) Connection(member mesh.ClusterName) grpc.ClientConnInterface {
+	s.connections.mu.Lock()
+	defer s.connections.mu.Unlock()
+	return s.connections.open[member]
 }

@@ -1,4 +1,4 @@
-package peers
+package authority
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/link"
-	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -39,10 +38,10 @@ type Took struct {
 	Whole, Gate time.Duration
 }
 
-// leadRotation takes the rotation of the root on from phase to phase, wherever it stands, as long as this cluster is the
+// Run takes the rotation of the root on from phase to phase, wherever it stands, as long as this cluster is the
 // authority.
-func (c *Core) leadRotation(ctx context.Context) error {
-	reports, own, documents := c.publisher.Heard(ctx), c.reported.Watch(ctx), c.membership.Roster().Watch(ctx)
+func (c *Controller) Run(ctx context.Context) error {
+	reports, own, documents := c.config.Subscribers.Heard(ctx), c.config.Reported(ctx), c.membership.Roster().Watch(ctx)
 	var lead leader
 	for open := true; open; {
 		timer := time.NewTimer(c.lead(&lead, time.Now()))
@@ -60,7 +59,7 @@ func (c *Core) leadRotation(ctx context.Context) error {
 }
 
 // lead does what is due, and says how long there is nothing to do unless something changes.
-func (c *Core) lead(l *leader, now time.Time) time.Duration {
+func (c *Controller) lead(l *leader, now time.Time) time.Duration {
 	authority, d := c.membership.Authority(), c.membership.Roster().Current()
 	if authority == nil || d == nil {
 		return time.Hour
@@ -72,7 +71,7 @@ func (c *Core) lead(l *leader, now time.Time) time.Duration {
 	}
 	if gate.Open && !d.Order().Paused(gate) {
 		if err := authority.Advance(d, nextKeys(members)); err != nil {
-			c.log.Error("cannot advance the root CA rotation, retrying", "phase", d.Order().Phase().String(), "err", err)
+			c.config.Log.Error("cannot advance the root CA rotation, retrying", "phase", d.Order().Phase().String(), "err", err)
 			return leadAgain
 		}
 		return 0
@@ -84,17 +83,12 @@ func (c *Core) lead(l *leader, now time.Time) time.Duration {
 }
 
 // Rotate begins a rotation of the root, which then goes on by itself; see [membership.Authority.Rotate].
-func (c *Core) Rotate(r rotation.Rotation) (*rotation.Rotation, error) {
-	return c.RotateAs(audit.User{}, r)
-}
-
-// RotateAs is Rotate, recorded in the audit log as requested by user.
-func (c *Core) RotateAs(user audit.User, r rotation.Rotation) (*rotation.Rotation, error) {
-	authority := c.membership.AuthorityAs(user)
-	if authority == nil {
-		return nil, c.notTheAuthority("trust rotate")
+func (c *Controller) Rotate(user audit.User, r rotation.Rotation) (*rotation.Rotation, error) {
+	authority, err := Require(c.membership, user, "trust rotate")
+	if err != nil {
+		return nil, err
 	}
-	if err := tooOld(c.Reports()); err != nil {
+	if err := tooOld(c.config.Reports()); err != nil {
 		return nil, err
 	}
 	if err := authority.CheckKept(r.Forced); err != nil {
@@ -119,64 +113,76 @@ func tooOld(members map[mesh.ClusterName]streams.Reported) error {
 	return hint.Code(hint.Wrap(err, "upgrade isthmus-controlplane in those clusters first; disconnected clusters were not checked"), "members_too_old")
 }
 
-// Resume ends a pause of the rotation, Abort undoes it.
-func (c *Core) Resume(deadline time.Time) error {
-	return c.ResumeAs(audit.User{}, deadline)
-}
-
-// ResumeAs is Resume, recorded in the audit log as requested by user.
-func (c *Core) ResumeAs(user audit.User, deadline time.Time) error {
-	if a := c.membership.AuthorityAs(user); a != nil {
-		return a.Resume(deadline)
+// Resume ends a pause of the rotation.
+func (c *Controller) Resume(user audit.User, deadline time.Time) error {
+	a, err := Require(c.membership, user, "trust resume")
+	if err != nil {
+		return err
 	}
-	return c.notTheAuthority("trust resume")
+	return a.Resume(deadline)
 }
 
 // Abort undoes the rotation, or begins to.
-func (c *Core) Abort() error {
-	return c.AbortAs(audit.User{})
-}
-
-// AbortAs is Abort, recorded in the audit log as requested by user.
-func (c *Core) AbortAs(user audit.User) error {
-	if a := c.membership.AuthorityAs(user); a != nil {
-		if err := c.undoable(time.Now()); err != nil {
-			return err
-		}
-		return a.Abort()
+func (c *Controller) Abort(user audit.User) error {
+	a, err := Require(c.membership, user, "trust abort")
+	if err != nil {
+		return err
 	}
-	return c.notTheAuthority("trust abort")
+	if err := c.Undoable(time.Now()); err != nil {
+		return err
+	}
+	return a.Abort()
 }
 
-// notTheAuthority refuses a command that changes the federation.
-func (c *Core) notTheAuthority(command string) error {
+// Undoable says why a rotation cannot be undone now. One that an earlier authority began may have gone further than the one
+// knows that was restored: as long as a member has not been heard since, or has not followed, undoing could end the trust in
+// certificates that are in use.
+func (c *Controller) Undoable(now time.Time) error {
 	d := c.membership.Roster().Current()
-	if d == nil {
-		return membership.Alone()
+	if d == nil || !c.membership.Roster().Inherited() {
+		return nil
 	}
-	err := fmt.Errorf("this cluster is not the authority of federation %q", d.Federation)
-	return hint.Code(hint.Wrapf(err, "run the command on the authority cluster: isthmus --cluster %s %s", d.Authority().Name, command), "not_the_authority")
+	reports := c.config.Reports()
+	var behind []mesh.ClusterName
+	for _, m := range d.Members {
+		if r := reports[m.Name].Report; r == nil || r.Document.Term != d.Version.Term {
+			behind = append(behind, m.Name)
+		}
+	}
+	for _, w := range c.Gate(now).Waiting {
+		if _, member := d.Member(w.Cluster); !member {
+			continue // a link, which knows the root that signs again
+		}
+		if w.Reason != rotation.Recovery && w.Reason != rotation.OldCatalogue && !slices.Contains(behind, w.Cluster) {
+			behind = append(behind, w.Cluster)
+		}
+	}
+	if len(behind) == 0 {
+		return nil
+	}
+	err := fmt.Errorf("cannot abort rotation %s: it started under the previous authority and may have advanced further in %s, from which there is no current report", d.Rotation.ID, names(behind))
+	return hint.Code(hint.Wrapf(err, "bring these clusters back online, or evict them: isthmus cluster evict %s; they are needed only to abort the rotation, not to complete it", behind[0]), "members_unheard")
 }
 
 // Gate says whom the present phase waits for; zero without a rotation. On a member it knows of this cluster alone.
-func (c *Core) Gate(now time.Time) rotation.Gate {
+func (c *Controller) Gate(now time.Time) rotation.Gate {
 	gate, _ := c.judge(now)
 	return gate
 }
 
 // judge is Gate with what it has looked at.
-func (c *Core) judge(now time.Time) (rotation.Gate, []rotation.Member) {
+func (c *Controller) judge(now time.Time) (rotation.Gate, []rotation.Member) {
 	roster := c.membership.Roster()
 	d, began := roster.Current(), roster.Began()
 	if d == nil || d.Rotation == nil {
 		return rotation.Gate{}, nil
 	}
-	reports := c.Reports()
+	reports := c.config.Reports()
 	self, _ := c.membership.Self()
 	var members []rotation.Member
 	for _, m := range d.Members {
 		r, connected := reports[m.Name]
-		known := rotation.Member{Name: m.Name, Connected: connected || m.Name == self, Heard: c.publisher.Gone(m.Name), Keyless: d.Certified(&m) == [32]byte{}}
+		known := rotation.Member{Name: m.Name, Connected: connected || m.Name == self, Heard: c.config.Subscribers.Gone(m.Name), Keyless: d.Certified(&m) == [32]byte{}}
 		if known.Heard.IsZero() {
 			known.Heard = c.since
 		}
@@ -211,9 +217,9 @@ func nextKeys(members []rotation.Member) map[mesh.ClusterName][32]byte {
 }
 
 // Course is how the newest rotation went; nil if this control plane has led none.
-func (c *Core) Course() *Course { return c.course.Load() }
+func (c *Controller) Course() *Course { return c.course.Load() }
 
-// leader remembers what it saw of a rotation. It is owned by leadRotation.
+// leader remembers what it saw of a rotation. It is owned by Run.
 type leader struct {
 	course        *Course
 	began, opened time.Time // of the present phase, and when its gate opened; zero: not yet

@@ -1,0 +1,189 @@
+package peers
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/checks"
+	"isthmus.dev/isthmus/federation/internal/telemetry"
+	"isthmus.dev/isthmus/federation/internal/trustlink"
+	"isthmus.dev/isthmus/federation/link"
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/observe/stream"
+	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/trust/rotation"
+)
+
+// The types in the API of Core.
+type (
+	Check          = health.Check             // one result of Checks, Alarms or Verify
+	Status         = health.Status            // the outcome of a Check
+	Pair           = checks.Pair              // one handshake of Verify
+	Calls          = telemetry.Calls          // the sources and the sink of the telemetry that members exchange
+	Progress       = telemetry.Progress       // how far this cluster's proxies have followed a root CA rotation
+	TracePart      = telemetry.TracePart      // the spans of a trace from one member
+	Course         = authority.Course         // the history of a root CA rotation
+	Took           = authority.Took           // the duration of one phase of a Course
+	RestoreRequest = authority.RestoreRequest // the argument of Restore
+	Restored       = authority.Restored       // the result of Restore
+	Dropped        = authority.Dropped        // a federation document that a restore discarded
+	LinkStatus     = trustlink.LinkStatus     // a trust-domain link and the state of its endpoint
+)
+
+// The values of Status, as `isthmus check` shows them.
+const (
+	OK   = health.OK
+	Warn = health.Warn
+	Fail = health.Fail
+)
+
+// The thresholds that checks share with alerts.
+const (
+	CatalogueQuiet = checks.CatalogueQuiet // how long a catalogue may go unconfirmed (IsthmusCatalogueStale)
+	ClocksApart    = checks.ClocksApart    // the tolerated clock skew (IsthmusClocksApart)
+)
+
+// Leave ends this cluster's membership, at the authority first. If the authority is unreachable nothing changes,
+// unless local is set; the time is then zero.
+func (c *Core) Leave(ctx context.Context, local bool) (burntUntil time.Time, err error) {
+	return c.client.Leave(ctx, local)
+}
+
+// Move sets this cluster's gateway addresses (host:port) in the federation document.
+func (c *Core) Move(ctx context.Context, gateways []string) error {
+	return c.client.Move(ctx, gateways)
+}
+
+// Rotate starts a root CA rotation, which then advances by itself; see [membership.Authority.Rotate].
+func (c *Core) Rotate(r rotation.Rotation) (*rotation.Rotation, error) {
+	return c.RotateAs(audit.User{}, r)
+}
+
+// RotateAs is Rotate, recorded in the audit log as requested by user.
+func (c *Core) RotateAs(user audit.User, r rotation.Rotation) (*rotation.Rotation, error) {
+	return c.authority.Rotate(user, r)
+}
+
+// Resume continues a paused rotation.
+func (c *Core) Resume(deadline time.Time) error { return c.ResumeAs(audit.User{}, deadline) }
+
+// ResumeAs is Resume, recorded in the audit log as requested by user.
+func (c *Core) ResumeAs(user audit.User, deadline time.Time) error {
+	return c.authority.Resume(user, deadline)
+}
+
+// Abort rolls the rotation back, or starts to.
+func (c *Core) Abort() error { return c.AbortAs(audit.User{}) }
+
+// AbortAs is Abort, recorded in the audit log as requested by user.
+func (c *Core) AbortAs(user audit.User) error { return c.authority.Abort(user) }
+
+// Gate returns what the current rotation phase waits for. Only the authority knows about other clusters.
+func (c *Core) Gate(now time.Time) rotation.Gate { return c.authority.Gate(now) }
+
+// Course returns the history of the latest rotation that this control plane led, or nil.
+func (c *Core) Course() *Course { return c.authority.Course() }
+
+// AwaitHolder waits until a member or a backup holds the new root CA of r, and rolls r back on timeout. It outlives ctx.
+func (c *Core) AwaitHolder(ctx context.Context, r *rotation.Rotation) error {
+	return c.authority.AwaitHolder(ctx, r)
+}
+
+// Holders returns the clusters that are known to hold the current recovery file.
+func (c *Core) Holders() []mesh.ClusterName { return c.authority.Holders() }
+
+// Backup creates a recovery file to store elsewhere. It takes effect when PutAway receives its hash.
+func (c *Core) Backup() (*membership.Backup, error) { return c.BackupAs(audit.User{}) }
+
+// BackupAs is Backup, recorded in the audit log as requested by user.
+func (c *Core) BackupAs(user audit.User) (*membership.Backup, error) { return c.authority.Backup(user) }
+
+// PutAway confirms that the backup with this hash is stored.
+func (c *Core) PutAway(hash []byte) error { return c.authority.PutAway(hash) }
+
+// RenewRecovery creates a recovery secret, waits briefly for connected members to store the file, and returns its holders.
+func (c *Core) RenewRecovery(ctx context.Context, passphrase string) (*membership.NewRecovery, []mesh.ClusterName, error) {
+	return c.authority.RenewRecovery(ctx, passphrase)
+}
+
+// Restore makes this cluster the authority in place of a lost one. A failure changes nothing.
+func (c *Core) Restore(ctx context.Context, r RestoreRequest) (*Restored, error) {
+	return c.authority.Restore(ctx, r)
+}
+
+// Dropped returns the documents that a restore discarded, oldest first.
+func (c *Core) Dropped() ([]Dropped, error) { return c.authority.Dropped() }
+
+// Audit returns the federation's audit log.
+func (c *Core) Audit() *audit.Log { return c.records.Audit }
+
+// OwnAudit returns the log of this cluster's local actions and alarms.
+func (c *Core) OwnAudit() *audit.Log { return c.records.OwnAudit }
+
+// Record appends e to the federation's audit log on the authority, and to the local one on other clusters.
+func (c *Core) Record(ctx context.Context, e audit.Entry) error { return c.records.Record(ctx, e) }
+
+// Links returns the trust-domain links in document order. Only the authority knows the state of their endpoints.
+func (c *Core) Links() []LinkStatus { return c.links.Links() }
+
+// Link creates a trust-domain link. Its root CAs are trusted once its endpoint confirms them.
+func (c *Core) Link(ctx context.Context, l document.Link) error { return c.links.Link(ctx, l) }
+
+// Unlink removes a link.
+func (c *Core) Unlink(name mesh.ClusterName) error { return c.UnlinkAs(audit.User{}, name) }
+
+// UnlinkAs is Unlink, recorded in the audit log as requested by user.
+func (c *Core) UnlinkAs(user audit.User, name mesh.ClusterName) error {
+	return c.links.Unlink(user, name)
+}
+
+// AcceptLink trusts the root CAs of a link that its endpoint could not confirm.
+func (c *Core) AcceptLink(name mesh.ClusterName) error { return c.AcceptLinkAs(audit.User{}, name) }
+
+// AcceptLinkAs is AcceptLink, recorded in the audit log as requested by user.
+func (c *Core) AcceptLinkAs(user audit.User, name mesh.ClusterName) error {
+	return c.links.AcceptLink(user, name)
+}
+
+// ServeBundle publishes this cluster's SPIFFE bundle as s specifies. The zero value stops publishing.
+func (c *Core) ServeBundle(ctx context.Context, s link.Serving) error {
+	return c.links.ServeBundle(ctx, s)
+}
+
+// Reports returns the latest trust status of this cluster and, on the authority, of each connected member.
+func (c *Core) Reports() map[mesh.ClusterName]streams.Reported { return c.reporter.Reports() }
+
+// Look requests metrics from the other members more often for 30 s. It returns when they are current or ctx ends.
+func (c *Core) Look(ctx context.Context) { c.telemetry.Look(ctx) }
+
+// Telling returns the state of the metrics stream from each other member.
+func (c *Core) Telling() map[mesh.ClusterName]stream.Status { return c.telemetry.Telling() }
+
+// Trace requests the spans of a trace from the other members. In lists those known to have some; missing did not respond.
+func (c *Core) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {
+	return c.telemetry.Trace(ctx, id, in)
+}
+
+// Connection returns the open, verified connection to a member, or nil.
+func (c *Core) Connection(member mesh.ClusterName) grpc.ClientConnInterface {
+	return c.telemetry.Connection(member)
+}
+
+// Checks returns the federation's part of `isthmus check`.
+func (c *Core) Checks() []Check { return c.checker.Checks() }
+
+// Alarms returns the checks of root CAs and documents that need an operator's attention.
+func (c *Core) Alarms() []Check { return c.checker.Alarms() }
+
+// Verify makes a TLS handshake with the given members, or with all, and verifies this cluster's certificates.
+func (c *Core) Verify(ctx context.Context, members []mesh.ClusterName) ([]Check, []Pair, error) {
+	return c.verifier.Verify(ctx, members)
+}
