@@ -14,9 +14,9 @@ import (
 
 	"isthmus.dev/isthmus/dashboard/door"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // Command is `isthmus dashboard`.

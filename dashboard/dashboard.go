@@ -31,7 +31,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/dashboard/door"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

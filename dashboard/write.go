@@ -9,7 +9,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/cli/draft"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 )
 
 // longestChange bounds what a page sends, in bytes.

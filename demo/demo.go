@@ -14,7 +14,7 @@ import (
 	"isthmus.dev/isthmus/demo/host"
 	"isthmus.dev/isthmus/demo/supervisor"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

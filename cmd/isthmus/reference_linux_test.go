@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/golden"
 )
 

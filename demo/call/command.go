@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // Namespace is that of the callers.

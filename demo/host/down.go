@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

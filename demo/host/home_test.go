@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/demo/process"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

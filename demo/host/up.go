@@ -19,7 +19,7 @@ import (
 	"isthmus.dev/isthmus/demo/sandbox"
 	"isthmus.dev/isthmus/demo/supervisor"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 )
 

@@ -18,9 +18,9 @@ import (
 	"isthmus.dev/isthmus/demo/host"
 	"isthmus.dev/isthmus/demo/story/meter"
 	"isthmus.dev/isthmus/demo/topology"
-	"isthmus.dev/isthmus/internal/cli/output"
-	"isthmus.dev/isthmus/internal/cli/screen"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/screen"
 )
 
 // story is one telling.

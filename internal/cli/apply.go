@@ -14,9 +14,9 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // findingDoc is one finding in JSON.

@@ -2,8 +2,8 @@
 // and print. What they print and how they exit is a contract with other programs: fields are added, never changed.
 //
 // The tree is built by [Run]; commands of other packages (demo, workload) come in through [Config.Commands] and find
-// the global flags in the [Globals] they are built with. Results go through internal/cli/output, exit codes are those
-// of internal/cli/exit, and an error's hint and code (internal/hint) are printed here, once.
+// the global flags in the [Globals] they are built with. Results go through internal/output, exit codes are those
+// of internal/exit, and an error's hint and code (internal/hint) are printed here, once.
 package cli
 
 import (
@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/mesh"
 )
 

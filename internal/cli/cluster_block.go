@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // blockPatience is how long block waits, where --timeout does not say otherwise, until no proxy trusts the cluster any more.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 )
 
 // caFlags say who signs for a cluster's workloads.

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // catalogueDoc is what a cluster exports, as the one that was asked has it.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // pulseDoc is how a cluster says that it is. What is unknown is null.

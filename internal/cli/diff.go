@@ -9,9 +9,9 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/internal/asof"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // dated gives a command the flag --at: what it shows is how it was then.

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // sharesDoc is what one workload calls of a service, in JSON.

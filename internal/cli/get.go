@@ -12,10 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // listDoc is every list in JSON.

@@ -10,7 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 )
 
 // platform is a cluster of Kubernetes that writes down what is done to it. A real one is in hack/kube/checks.

@@ -15,9 +15,9 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/deploy"
-	"isthmus.dev/isthmus/internal/cli/output"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/loopback"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 func newObserve(g *Globals) *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 )
 
 // What is asked on this machine reaches the control plane's socket, unless it is asked by a name that a stranger may have given.

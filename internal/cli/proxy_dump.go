@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // maxPage bounds a page of an Envoy, in bytes: an agent gives 64 MiB at most, and it may be an agent of somebody else's.

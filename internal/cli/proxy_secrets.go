@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // maxCertificates bounds those of one secret that are shown.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 func clusterTable(p *output.Printer, d *dump, _ time.Time) {

@@ -10,8 +10,8 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/cli/draft"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 func newRoute(g *Globals) *cobra.Command {

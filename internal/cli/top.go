@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
-	"isthmus.dev/isthmus/internal/cli/screen"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/screen"
 )
 
 // orders are what top sorts by.

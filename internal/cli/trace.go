@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/exit"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/outline"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // traceDoc is a trace in a list.

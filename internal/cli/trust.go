@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 func newTrust(g *Globals) *cobra.Command {

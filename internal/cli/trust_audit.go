@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // auditDoc is one entry of trust audit in JSON. Time is null and the hash empty where an item stands for entries that are

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/output"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // verifyDoc is what trust verify prints in JSON.

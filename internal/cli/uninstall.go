@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 func newUninstall(g *Globals) *cobra.Command {

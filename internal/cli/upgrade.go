@@ -10,8 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"isthmus.dev/isthmus/deploy/chart"
-	"isthmus.dev/isthmus/internal/cli/output"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // install and upgrade store the user's Helm values under this key of this ConfigMap.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/exit"
 	"isthmus.dev/isthmus/internal/cli/linuxonly"
+	"isthmus.dev/isthmus/internal/exit"
 )
 
 func TestCommandsExplainThatTheyNeedLinux(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/config"
-	"isthmus.dev/isthmus/internal/cli/exit"
+	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 func TestGridAligns(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/term"
 
-	"isthmus.dev/isthmus/internal/cli/output"
+	"isthmus.dev/isthmus/internal/output"
 )
 
 // plainWidth is that of tables where no terminal says how wide it is.
