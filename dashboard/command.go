@@ -19,7 +19,7 @@ import (
 	"isthmus.dev/isthmus/internal/output"
 )
 
-// Command is `isthmus dashboard`.
+// Command is `isthmus dashboard`. The caller adds its subcommands.
 func Command(g *cli.Globals) *cobra.Command {
 	var port uint16
 	var show, tokenFile, external string
@@ -86,7 +86,6 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 	c.Flags().BoolVar(&allowWrites, "allow-writes", false, "allow logged-in users to change route weights and roll back routes")
 	c.Flags().StringVar(&external, "external-url", "", "URL of a reverse proxy in front of the dashboard, such as https://mesh.example.com")
 	c.Flags().BoolVar(&allowTap, "allow-tap", false, "enable the Live requests page; the control plane must also run with --allow-tap")
-	c.AddCommand(cli.Dashboards(g)...)
 	return c
 }
 

@@ -12,8 +12,8 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/tap"
 	"isthmus.dev/isthmus/dashboard/view"
-	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -89,11 +89,11 @@ func (s *Server) openTap(ctx context.Context, r *http.Request) (adminrpc.Mesh_Ta
 		return nil, status.Errorf(codes.InvalidArgument, "the request filter has %d bytes; the limit is %d", len(r.URL.RawQuery), longestQuery)
 	}
 	q := r.URL.Query()
-	request, err := cli.TapRequest(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"))
+	filter, err := tap.ParseFilter(q.Get("from"), q.Get("to"), q.Get("path"), q.Get("method"), q.Get("status"))
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	return s.feeds.clients(time.Time{}).mesh.Tap(ctx, request)
+	return s.feeds.clients(time.Time{}).mesh.Tap(ctx, &admin.TapRequest{Filter: filter, Most: tap.DefaultMost})
 }
 
 func tapped(t view.Tapped) []byte {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
 	"isthmus.dev/isthmus/internal/cli"
 )
 
@@ -23,7 +24,7 @@ func commandTree(t *testing.T) *cobra.Command {
 		child = build(g)
 		return child
 	}
-	if code := cli.Run(t.Context(), config, []string{"--help"}); code != 0 {
+	if code := root.Run(t.Context(), config, []string{"--help"}); code != 0 {
 		t.Fatalf("isthmus --help: exit code %d", code)
 	}
 	return child.Root()

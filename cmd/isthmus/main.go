@@ -9,6 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/inject/manifest"
@@ -17,7 +21,7 @@ import (
 	"isthmus.dev/isthmus/internal/cli"
 )
 
-var _ cli.Identifier = (*kube.Client)(nil)
+var _ client.Identifier = (*kube.Client)(nil)
 
 func main() {
 	os.Exit(run())
@@ -28,25 +32,28 @@ func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return cli.Run(ctx, cliConfig(), os.Args[1:])
+	return root.Run(ctx, cliConfig(), os.Args[1:])
 }
 
 // cliConfig connects the command line to the process and to the commands of other packages.
-func cliConfig() cli.Config {
-	return cli.Config{
-		In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv,
-		Locate: demoAdminSocket, Analyze: analyze.Alone,
-		Objects: func(ctx context.Context, from cli.Kubernetes, namespace string) ([]config.File, error) {
-			return kube.Objects(ctx, kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context}, namespace)
+func cliConfig() root.Config {
+	return root.Config{
+		Config: cli.Config{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket},
+		Resources: resource.Config{
+			Analyze: analyze.Alone,
+			Objects: func(ctx context.Context, from cli.Kubernetes, namespace string) ([]config.File, error) {
+				return kube.Objects(ctx, kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context}, namespace)
+			},
 		},
-		Platform: func(at cli.Kubernetes) (cli.Platform, error) {
+		Platform: func(at cli.Kubernetes) (client.Platform, error) {
 			return kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
 		},
-		Commands: []func(*cli.Globals) *cobra.Command{
-			dashboard.Command,
-			manifest.Command,
-			workloadCommand,
-			demoCommand,
-		},
+		Commands: []func(*cli.Globals) *cobra.Command{dashboardCommand, manifest.Command, workloadCommand, demoCommand},
 	}
+}
+
+func dashboardCommand(g *cli.Globals) *cobra.Command {
+	c := dashboard.Command(g)
+	c.AddCommand(observe.Dashboards(g)...)
+	return c
 }

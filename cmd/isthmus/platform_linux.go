@@ -3,14 +3,14 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/workloadcmd"
 	"isthmus.dev/isthmus/demo"
 	"isthmus.dev/isthmus/demo/story"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/workload"
 )
 
 func demoAdminSocket(dir, cluster string) (string, error) { return demo.AdminSocket(dir, cluster) }
 
-func workloadCommand(g *cli.Globals) *cobra.Command { return workload.Command(g, demo.Place) }
+func workloadCommand(g *cli.Globals) *cobra.Command { return workloadcmd.Command(g, demo.Place) }
 
 func demoCommand(*cli.Globals) *cobra.Command { return demo.Command(demo.Config{Story: story.Tell}) }

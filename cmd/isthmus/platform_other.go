@@ -5,8 +5,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/linuxonly"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/linuxonly"
 )
 
 func demoAdminSocket(_, cluster string) (string, error) { return "", linuxonly.DemoCluster(cluster) }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -17,6 +18,11 @@ import (
 	"helm.sh/helm/v4/pkg/chart/v2/loader"
 	"helm.sh/helm/v4/pkg/engine"
 	"helm.sh/helm/v4/pkg/strvals"
+	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/version"
 )
 
 //go:embed all:templates Chart.yaml values.yaml .helmignore
@@ -97,4 +103,34 @@ func Merge(values, more map[string]any) {
 		}
 		values[name] = value
 	}
+}
+
+// Rendered are the chart's objects as YAML documents, with values of files and single ones of the form a.b=c.
+func Rendered(files, set []string) ([]byte, error) {
+	values := map[string]any{}
+	if err := AddValues(values, files, set); err != nil {
+		return nil, err
+	}
+	return Render(Options{Version: version.String(), Values: values})
+}
+
+// AddValues merges values files, and then --set arguments, into values.
+func AddValues(values map[string]any, files, set []string) error {
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			return hint.Code(fmt.Errorf("read values: %w", err), exit.CodeUsage)
+		}
+		var more map[string]any
+		if err := yaml.Unmarshal(text, &more); err != nil {
+			return hint.Code(fmt.Errorf("read values %s: %w", file, err), exit.CodeUsage)
+		}
+		Merge(values, more)
+	}
+	for _, one := range set {
+		if err := Set(values, one); err != nil {
+			return hint.Code(fmt.Errorf("--set %s: %w", one, err), exit.CodeUsage)
+		}
+	}
+	return nil
 }

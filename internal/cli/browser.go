@@ -16,3 +16,10 @@ func browserCommand(ctx context.Context, address string) *exec.Cmd {
 	}
 	return exec.CommandContext(ctx, "xdg-open", address)
 }
+
+// OpenBrowser asks the desktop to open an address that is printed already.
+func (g *Globals) OpenBrowser(ctx context.Context, address string) {
+	if err := browserCommand(ctx, address).Run(); err != nil {
+		g.Printer.Progressf("cannot open a browser: %v; open the URL manually", err)
+	}
+}

@@ -1,9 +1,8 @@
-// Package cli is the command line of `isthmus`: commands parse, call the control plane's admin API on its Unix socket,
-// and print. What they print and how they exit is a contract with other programs: fields are added, never changed.
+// Package cli runs a tree of cobra commands in the way that all `isthmus` commands share: it parses the global flags, connects to the
+// control plane that they select, and prints an error with its hint and code (internal/hint), once. Results go through
+// internal/output, and exit codes are those of internal/exit.
 //
-// The tree is built by [Run]; commands of other packages (demo, workload) come in through [Config.Commands] and find
-// the global flags in the [Globals] they are built with. Results go through internal/output, exit codes are those
-// of internal/exit, and an error's hint and code (internal/hint) are printed here, once.
+// It defines no command. Commands get the flags and the streams from the [Globals] that they are built with.
 package cli
 
 import (
@@ -16,11 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/asof"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
-	"isthmus.dev/isthmus/mesh"
 )
 
 // Config is what the program around the command line provides.
@@ -34,14 +32,8 @@ type Config struct {
 	Locate func(dir, cluster string) (socket string, err error)
 	// DefaultSocket is tried when neither a cluster nor a socket was named; "" is /run/isthmus/admin.sock.
 	DefaultSocket string
-	// Analyze finds what is wrong among objects that are checked without a control plane, and would be with others that are there.
-	Analyze func(there, set []config.Object) []mesh.Finding
-	// Objects reads what is configured in a cluster of Kubernetes, each object as a file; of all namespaces where none is named.
-	Objects func(ctx context.Context, from Kubernetes, namespace string) ([]config.File, error)
-	// Platform opens a cluster of Kubernetes; nil: this program knows none.
-	Platform func(Kubernetes) (Platform, error)
-	// Commands builds the commands other packages add to the root.
-	Commands []func(g *Globals) *cobra.Command
+	// Tunnel opens the Kubernetes cluster that --context and --kubeconfig select.
+	Tunnel func(Kubernetes) (Tunnel, error)
 }
 
 // Globals are the flags every command has, and the streams it may use. The values are set when a command runs.
@@ -53,25 +45,26 @@ type Globals struct {
 	Namespace     string        // -n; "" was not given
 	AllNamespaces bool          // -A
 	Timeout       time.Duration // --timeout, of one command against a control plane
+	At            time.Time     // --at, of a command that is [Globals.Dated]; zero means now
 
 	Printer output.Printer // for results and progress, in the format of -o
 	In      io.Reader
+	Env     func(string) string
 
 	config Config
 	format string
-	// kubernetes says that one is meant though no flag names it: the present one of kubectl's.
-	kubernetes bool
-	at         time.Time // --at: what is asked about; zero: now
 }
 
 // Run runs the command line and returns the exit code; it has then printed the error, if any. ctx is cancelled by the
-// signals that end the program.
-func Run(ctx context.Context, config Config, args []string) int {
+// signals that end the program. build returns the root command, to which Run adds the global flags.
+func Run(ctx context.Context, config Config, build func(*Globals) *cobra.Command, args []string) int {
 	if config.DefaultSocket == "" {
 		config.DefaultSocket = "/run/isthmus/admin.sock"
 	}
-	g := &Globals{config: config, In: config.In, Printer: output.Printer{Out: config.Out, Err: config.Err}}
-	root := newRoot(g)
+	g := &Globals{config: config, In: config.In, Env: config.Env, Printer: output.Printer{Out: config.Out, Err: config.Err}}
+	root := build(g)
+	root.SilenceErrors, root.SilenceUsage = true, true
+	g.addFlags(root)
 	started := new(bool)
 	prepare(root, g, started)
 	root.SetArgs(args)
@@ -84,16 +77,16 @@ func Run(ctx context.Context, config Config, args []string) int {
 	}
 	number, code, quiet := exit.Of(err)
 	if hint.Of(err) == "" {
-		err = hint.Wrap(err, advice(number, command))
+		err = hint.Wrap(err, Advice(number, command))
 	}
 	if err != nil && !quiet {
-		report(config.Err, err, code, wantsJSON(args))
+		printError(config.Err, err, code, wantsJSON(args))
 	}
 	return number
 }
 
-// advice is the hint for an error that came with none.
-func advice(number int, command *cobra.Command) string {
+// Advice is the hint for an error that came with none.
+func Advice(number int, command *cobra.Command) string {
 	switch number {
 	case exit.Usage:
 		return "see " + command.CommandPath() + " --help"
@@ -105,59 +98,6 @@ func advice(number int, command *cobra.Command) string {
 		return "run this as the user who started the control plane"
 	}
 	return ""
-}
-
-func newRoot(g *Globals) *cobra.Command {
-	root := &cobra.Command{
-		Use:   "isthmus",
-		Short: "Manage an Isthmus multi-cluster service mesh",
-		Long: `Isthmus is a multi-cluster service mesh. Each cluster runs its own control plane, and workloads call
-exported services in other clusters over end-to-end mTLS.
-
-Select a cluster with --context (Kubernetes), --cluster (the local demo) or --admin (a control
-plane's Unix socket). Examples use --context; in the demo, write --cluster instead.
-
-Results go to stdout and everything else to stderr. The output of -o json is stable.
-
-Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 control plane unreachable,
-75 timeout, 77 not allowed, 79 configuration errors found, 130 interrupted.`,
-		Example: `  isthmus demo up
-  isthmus install --context east --cluster east --federation mesh.example.com
-  isthmus --context east check`,
-		SilenceErrors: true,
-		SilenceUsage:  true,
-	}
-	flags := root.PersistentFlags()
-	flags.StringVar(&g.Cluster, "cluster", "", "demo cluster to use (env ISTHMUS_CLUSTER)")
-	flags.StringVar(&g.Dir, "dir", "", "demo directory (env ISTHMUS_DEMO_DIR; default: in the user's state directory)")
-	flags.StringVar(&g.Admin, "admin", "", "path of a control plane's admin socket (env ISTHMUS_ADMIN)")
-	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use")
-	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "kubeconfig file (default: KUBECONFIG, else ~/.kube/config)")
-	must(root.MarkPersistentFlagFilename("kubeconfig"))
-	flags.StringVarP(&g.Namespace, "namespace", "n", "", "namespace to use")
-	flags.BoolVarP(&g.AllNamespaces, "all-namespaces", "A", false, "use all namespaces")
-	flags.StringVarP(&g.format, "output", "o", "", "output format: "+strings.Join(output.Formats, ", ")+" (default table)")
-	flags.DurationVar(&g.Timeout, "timeout", 30*time.Second, "maximum time to wait for the command")
-	must(root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(output.Formats, cobra.ShellCompDirectiveNoFileComp)))
-
-	root.AddCommand(newApply(g), newAnalyze(g), newGet(g), newDelete(g), newInstall(g), newUpgrade(g), newUninstall(g), newCluster(g), newService(g), newProxy(g), newTrust(g), newFederation(g), newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newSecret(g), newRateLimit(g), newStat(g), newTop(g), newEdges(g), newObserve(g), newCheck(g), newVersion(g), newTrace(g), newTap(g), newLog(g), newEvents(g), newDiff(g))
-	root.AddCommand(newProxyShort(g)...)
-	for _, build := range g.config.Commands {
-		root.AddCommand(build(g))
-	}
-	root.InitDefaultCompletionCmd() // now, so that prepare sees it too
-	addCompletionExamples(root)
-	return root
-}
-
-// addCompletionExamples gives cobra's generated completion commands an example, as every other command has.
-func addCompletionExamples(root *cobra.Command) {
-	completion, _, err := root.Find([]string{"completion"})
-	must(err)
-	completion.Example = "  source <(isthmus completion bash)"
-	for _, shell := range completion.Commands() {
-		shell.Example = "  " + shell.CommandPath() + " > isthmus." + shell.Name()
-	}
 }
 
 // prepare makes every command below c of the same manner: a command that only groups others wants one of them, and
@@ -181,7 +121,7 @@ func prepare(c *cobra.Command, g *Globals, started *bool) {
 	}
 	if run := c.RunE; run != nil {
 		c.RunE = func(c *cobra.Command, args []string) error {
-			if err := g.complete(); err != nil {
+			if err := g.Complete(); err != nil {
 				return err
 			}
 			*started = true
@@ -201,16 +141,54 @@ func names(c *cobra.Command) []string {
 	return visible
 }
 
-// complete fills in what the flags left open, from the environment.
-func (g *Globals) complete() error {
+func (g *Globals) addFlags(root *cobra.Command) {
+	flags := root.PersistentFlags()
+	flags.StringVar(&g.Cluster, "cluster", "", "demo cluster to use (env ISTHMUS_CLUSTER)")
+	flags.StringVar(&g.Dir, "dir", "", "demo directory (env ISTHMUS_DEMO_DIR; default: in the user's state directory)")
+	flags.StringVar(&g.Admin, "admin", "", "path of a control plane's admin socket (env ISTHMUS_ADMIN)")
+	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use")
+	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "kubeconfig file (default: KUBECONFIG, else ~/.kube/config)")
+	Must(root.MarkPersistentFlagFilename("kubeconfig"))
+	flags.StringVarP(&g.Namespace, "namespace", "n", "", "namespace to use")
+	flags.BoolVarP(&g.AllNamespaces, "all-namespaces", "A", false, "use all namespaces")
+	flags.StringVarP(&g.format, "output", "o", "", "output format: "+strings.Join(output.Formats, ", ")+" (default table)")
+	flags.DurationVar(&g.Timeout, "timeout", 30*time.Second, "maximum time to wait for the command")
+	Must(root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(output.Formats, cobra.ShellCompDirectiveNoFileComp)))
+}
+
+// Dated gives a command the flag --at: what it shows is how it was then.
+func (g *Globals) Dated(c *cobra.Command) *cobra.Command {
+	var at string
+	c.Flags().StringVar(&at, "at", "", "show the state at a time in the past hour: 10m (ago) or 2006-01-02T15:04:05Z")
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		if watch := c.Flags().Lookup("watch"); at != "" && watch != nil && watch.Changed {
+			return exit.Usagef("--watch and --at cannot be used together")
+		}
+		var err error
+		g.At, err = asof.Parse(at, time.Now())
+		return hint.Code(err, exit.CodeUsage)
+	}
+	return c
+}
+
+// Patience is --timeout, or a time of the command's own where that was not given.
+func (g *Globals) Patience(c *cobra.Command, own time.Duration) time.Duration {
+	if c.Flags().Changed("timeout") {
+		return g.Timeout
+	}
+	return own
+}
+
+// Complete fills in what the flags left open, from the environment.
+func (g *Globals) Complete() error {
 	format, err := output.ParseFormat(g.format)
 	if err != nil {
 		return err
 	}
 	g.Printer.Format = format
-	g.Printer.Color = output.WantsColor(g.Printer.Out, g.config.Env)
+	g.Printer.Color = output.WantsColor(g.Printer.Out, g.Env)
 	if g.Dir == "" {
-		g.Dir = g.config.Env("ISTHMUS_DEMO_DIR")
+		g.Dir = g.Env("ISTHMUS_DEMO_DIR")
 	}
 	if g.Timeout <= 0 {
 		return exit.Usagef("--timeout %v must be positive", g.Timeout)
@@ -221,8 +199,8 @@ func (g *Globals) complete() error {
 	return nil
 }
 
-// namespace is the namespace of objects that name none.
-func (g *Globals) namespace() string {
+// NamespaceOrDefault is the namespace of objects that name none.
+func (g *Globals) NamespaceOrDefault() string {
 	if g.Namespace == "" {
 		return "default"
 	}
@@ -255,7 +233,7 @@ type errorDoc struct {
 	} `json:"error"`
 }
 
-func report(w io.Writer, err error, code string, asJSON bool) {
+func printError(w io.Writer, err error, code string, asJSON bool) {
 	if asJSON {
 		var doc errorDoc
 		doc.Error.Code, doc.Error.Message, doc.Error.Hint = code, err.Error(), hint.Of(err)
@@ -271,8 +249,8 @@ func report(w io.Writer, err error, code string, asJSON bool) {
 	}
 }
 
-// must panics on an error that only a mistake in this package can cause.
-func must(err error) {
+// Must panics on an error that only a mistake in the definition of a command can cause.
+func Must(err error) {
 	if err != nil {
 		panic(err)
 	}

@@ -16,8 +16,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/internal/asof"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
@@ -26,45 +24,33 @@ import (
 // maxAnswer bounds one answer of a control plane, in bytes; 10,000 services with their clusters are far below it.
 const maxAnswer = 64 << 20
 
-// client is the admin API of one control plane.
-type client struct {
-	config     adminrpc.ConfigClient
-	federation adminrpc.FederationClient
-	mesh       adminrpc.MeshClient
-	trust      adminrpc.TrustClient
-	secrets    adminrpc.SecretsClient
-	program    adminrpc.ProgramClient
-	observers  adminrpc.ObserversClient
+// Kubernetes names an API server as kubectl does.
+type Kubernetes struct {
+	Kubeconfig string // a file; empty: the usual one
+	Context    string // empty: the present one
+	// Current selects kubectl's current context even if the other fields are empty.
+	Current bool
 }
 
-// with connects to the control plane that the flags name, calls fn with a context that ends after --timeout, and
-// disconnects.
-func (g *Globals) with(ctx context.Context, fn func(context.Context, client) error) error {
-	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
-	defer cancel()
-	return g.connected(ctx, fn)
+// Tunnel reaches a control plane through its cluster's Kubernetes API server.
+type Tunnel struct {
+	DialAdmin, DialMetrics func(context.Context) (net.Conn, error)
+	// Options apply to the gRPC connection to the admin API.
+	Options []grpc.DialOption
 }
 
-// connected is with without the time limit.
-func (g *Globals) connected(ctx context.Context, fn func(context.Context, client) error) error {
-	conn, err := g.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	then := asof.Conn(conn, g.at)
-	return fn(ctx, client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then)})
-}
+// InKubernetes tells whether the flags name a cluster of Kubernetes.
+func (g *Globals) InKubernetes() bool { return g.Kubernetes != Kubernetes{} }
 
 // Connect opens a connection to the admin API of the control plane that the flags name. It fails at once, with a hint,
 // when nothing listens there.
 func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
-	again, err := g.dialer()
+	tunnel, err := g.dialer()
 	if err != nil {
 		return nil, err
 	}
 	// The first connection is made here: gRPC would hide why it failed.
-	first, err := again(ctx)
+	first, err := tunnel.DialAdmin(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -73,12 +59,9 @@ func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 		if taken.CompareAndSwap(false, true) {
 			return first, nil
 		}
-		return again(ctx)
+		return tunnel.DialAdmin(ctx)
 	}
-	options := wire.ClientOptions()
-	if platform, err := g.platform(); g.inKubernetes() && err == nil {
-		options = append(options, adminrpc.TakingOver(platform.Write), identifying(platform))
-	}
+	options := append(wire.ClientOptions(), tunnel.Options...)
 	options = append(options, grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxAnswer)), grpc.WithAuthority("isthmus"))
 	conn, err := grpc.NewClient("passthrough:///admin", options...)
@@ -89,33 +72,38 @@ func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 }
 
 // dialer is how the control plane is reached that the flags name: by its socket, or through the API server.
-func (g *Globals) dialer() (func(context.Context) (net.Conn, error), error) {
-	if g.inKubernetes() {
+func (g *Globals) dialer() (Tunnel, error) {
+	if g.InKubernetes() {
 		if g.Admin != "" || g.Cluster != "" {
-			return nil, exit.Usagef("--context and --kubeconfig cannot be combined with --admin or --cluster")
+			return Tunnel{}, exit.Usagef("--context and --kubeconfig cannot be combined with --admin or --cluster")
 		}
-		platform, err := g.platform()
-		if err != nil {
-			return nil, err
-		}
-		return platform.DialAdmin, nil
+		return g.config.Tunnel(g.Kubernetes)
 	}
 	socket, err := g.AdminSocket()
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context) (net.Conn, error) {
+	return Tunnel{DialAdmin: func(ctx context.Context) (net.Conn, error) {
 		conn, err := dialUnix(ctx, socket)
 		if err != nil {
 			return nil, explainDial(socket, err)
 		}
 		return conn, nil
-	}, nil
+	}}, err
+}
+
+// DialMetrics connects to the control plane's metrics socket, or on Kubernetes to its pod.
+func (g *Globals) DialMetrics(ctx context.Context, socket string) (net.Conn, error) {
+	if !g.InKubernetes() {
+		return dialUnix(ctx, socket)
+	}
+	tunnel, err := g.config.Tunnel(g.Kubernetes)
+	if err != nil {
+		return nil, err
+	}
+	return tunnel.DialMetrics(ctx)
 }
 
 // AdminSocket is the path of the control plane's admin socket: flags before the environment, a socket before a name.
 func (g *Globals) AdminSocket() (string, error) {
-	env := g.config.Env
+	env := g.Env
 	switch {
 	case g.Admin != "":
 		return g.Admin, nil
@@ -135,7 +123,7 @@ func (g *Globals) AdminSocket() (string, error) {
 
 // DemoCluster is the name of the cluster that the flags or the environment choose, for what works in a demo only.
 func (g *Globals) DemoCluster() (string, error) {
-	env := g.config.Env
+	env := g.Env
 	named := cmp.Or(g.Cluster, env("ISTHMUS_CLUSTER"))
 	outside := g.Admin != "" || g.Cluster == "" && env("ISTHMUS_ADMIN") != ""
 	if named == "" && !outside {
@@ -153,9 +141,6 @@ func (g *Globals) DemoCluster() (string, error) {
 }
 
 func (g *Globals) locate(cluster string) (string, error) {
-	if g.config.Locate == nil {
-		return "", exit.Usagef("--cluster %s: this build does not include the demo; use --admin", cluster)
-	}
 	socket, err := g.config.Locate(g.Dir, cluster)
 	if err != nil && hint.CodeOf(err) == "" {
 		err = hint.Code(err, exit.CodeUnreachable)

@@ -17,7 +17,6 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/app"
 	"isthmus.dev/isthmus/demo/sandbox/sandboxtest"
-	"isthmus.dev/isthmus/internal/cli"
 )
 
 // The control planes dial the gateway addresses in their data, so they get a network of their own.
@@ -101,7 +100,12 @@ func reproduces(t *testing.T, socket, file string) {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		var out, errs bytes.Buffer
 		var got any
-		cli.Run(t.Context(), cli.Config{In: strings.NewReader(""), Out: &out, Err: &errs, Env: func(string) string { return "" }}, args)
+		cmd := exec.CommandContext(t.Context(), "../../bin/isthmus", args...)
+		cmd.Env, cmd.Stdout, cmd.Stderr = []string{}, &out, &errs
+		// The command fails until the control plane has started.
+		if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
+			t.Fatalf("run isthmus (make binaries builds it): %v", err)
+		}
 		err := json.Unmarshal(out.Bytes(), &got)
 		problems := missing(filepath.Base(file), want, got)
 		if err == nil && len(problems) == 0 {

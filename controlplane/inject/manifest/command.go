@@ -12,6 +12,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/inject"
+	"isthmus.dev/isthmus/deploy/chart"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -37,18 +38,18 @@ The command does not contact a cluster. Pass the Helm values that you installed 
 			if file == "" {
 				return exit.Usagef("-f FILE is required; use -f - for standard input")
 			}
-			documents, err := g.Read(file)
+			documents, err := g.Read(file, config.MaxBytes)
 			if err != nil {
 				return err
 			}
 			if len(documents) > config.MaxBytes {
 				return hint.Wrap(hint.Code(fmt.Errorf("%s has more than %d bytes", file, config.MaxBytes), "too_large"), "split the input into several files")
 			}
-			chart, err := cli.Rendered(values, set)
+			rendered, err := chart.Rendered(values, set)
 			if err != nil {
 				return err
 			}
-			sidecar, err := sidecarOf(chart)
+			sidecar, err := sidecarOf(rendered)
 			if err != nil {
 				return err
 			}
@@ -77,8 +78,8 @@ The command does not contact a cluster. Pass the Helm values that you installed 
 }
 
 // sidecarOf reads what the control plane among a chart's objects would put into pods.
-func sidecarOf(chart []byte) (inject.Config, error) {
-	for _, document := range bytes.Split(chart, []byte("\n---\n")) {
+func sidecarOf(rendered []byte) (inject.Config, error) {
+	for _, document := range bytes.Split(rendered, []byte("\n---\n")) {
 		var d appsv1.Deployment
 		if yaml.Unmarshal(document, &d) != nil || d.Kind != "Deployment" {
 			continue

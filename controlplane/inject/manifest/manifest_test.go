@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/inject"
-	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/deploy/chart"
 )
 
 const files = `# a comment
@@ -34,11 +34,11 @@ items:
 
 // TestInject: every pod that is described gets a sidecar, once; all else stays.
 func TestInject(t *testing.T) {
-	chart, err := cli.Rendered(nil, []string{"image.registry=registry.example.com,image.tag=7,image.pullPolicy=Always"})
+	rendered, err := chart.Rendered(nil, []string{"image.registry=registry.example.com,image.tag=7,image.pullPolicy=Always"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := sidecarOf(chart)
+	c, err := sidecarOf(rendered)
 	if want := (inject.Config{Image: "registry.example.com/proxy:7", PullPolicy: "Always", ControlPlane: inject.ControlPlane}); err != nil || c != want {
 		t.Fatalf("the sidecar is %+v, %v; want %+v", c, err, want)
 	}

@@ -1,3 +1,4 @@
+// Package workload defines what `isthmus workload run` requests, and the interfaces of the place that runs it: so far, the demo.
 package workload
 
 import (

@@ -1,0 +1,147 @@
+// Package client connects commands to a control plane's admin API, and builds the requests that several command groups send.
+package client
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/asof"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// Client is the admin API of one control plane.
+type Client struct {
+	Config     adminrpc.ConfigClient
+	Federation adminrpc.FederationClient
+	Mesh       adminrpc.MeshClient
+	Trust      adminrpc.TrustClient
+	Secrets    adminrpc.SecretsClient
+	Program    adminrpc.ProgramClient
+	Observers  adminrpc.ObserversClient
+}
+
+// With connects to the control plane that the flags name, calls fn with a context that ends after --timeout, and
+// disconnects.
+func With(ctx context.Context, g *cli.Globals, fn func(context.Context, Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	return Connected(ctx, g, fn)
+}
+
+// Connected is With without the time limit.
+func Connected(ctx context.Context, g *cli.Globals, fn func(context.Context, Client) error) error {
+	conn, err := g.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	then := asof.Conn(conn, g.At)
+	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then)})
+}
+
+// SayMissing says which pods have to start anew to get the sidecars that they are to have, now that the cluster is in a federation.
+func SayMissing(ctx context.Context, g *cli.Globals, cp Client) {
+	if !g.InKubernetes() {
+		return
+	}
+	response, err := cp.Mesh.Check(ctx, &admin.CheckRequest{})
+	if err != nil {
+		return // the cluster has joined; isthmus check says the same
+	}
+	for _, c := range response.GetChecks() {
+		if c.GetId() == "sidecars" && health.Status(c.GetStatus()) != health.OK {
+			g.Printer.Progressf("%s\n  fix: %s", output.Clean(c.GetMessage()), output.Clean(c.GetHint()))
+		}
+	}
+}
+
+// BackUp writes a recovery file, or to stdout for "-".
+func BackUp(ctx context.Context, p *output.Printer, cp Client, file string) (*admin.BackupAuthorityResponse, error) {
+	made, err := cp.Trust.BackupAuthority(ctx, &admin.BackupAuthorityRequest{})
+	if err != nil {
+		return nil, err
+	}
+	if file == "-" {
+		_, err = p.Out.Write(made.GetFile())
+	} else {
+		err = writeSecret(file, made.GetFile())
+	}
+	if err != nil {
+		return nil, hint.Code(fmt.Errorf("write the backup: %w", err), "unwritable_file")
+	}
+	// Only now does the control plane count on it.
+	_, err = cp.Trust.BackupAuthority(ctx, &admin.BackupAuthorityRequest{Written: made.GetHash()})
+	return made, err
+}
+
+// writeSecret writes a file that only its owner can read, whole or not at all.
+func writeSecret(path string, data []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".isthmus-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name()) // fails once renamed, as it should
+	_, err = f.Write(data)
+	if err == nil {
+		err = f.Sync()
+	}
+	if closed := f.Close(); err == nil {
+		err = closed
+	}
+	if err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// maxPage bounds a page of an Envoy, in bytes: an agent gives 64 MiB at most, and it may be an agent of somebody else's.
+const maxPage = 64 << 20
+
+// Inspect asks a proxy for a page of its Envoy.
+func (c Client) Inspect(ctx context.Context, r *admin.InspectProxyRequest) ([]byte, error) {
+	stream, err := c.Mesh.InspectProxy(ctx, r)
+	if err != nil {
+		return nil, wire.Error(err)
+	}
+	var zipped bytes.Buffer
+	for {
+		part, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
+			return nil, wire.Error(err)
+		}
+		if zipped.Write(part.GetGzip()); zipped.Len() > maxPage {
+			return nil, fmt.Errorf("the response from %s.%s exceeds %d MiB", r.GetName(), r.GetNamespace(), maxPage>>20)
+		}
+	}
+	page, err := unzip(&zipped)
+	if err != nil {
+		return nil, fmt.Errorf("read the response from %s.%s: %w", r.GetName(), r.GetNamespace(), err)
+	}
+	return page, nil
+}
+
+func unzip(r io.Reader) ([]byte, error) {
+	z, err := gzip.NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	page, err := io.ReadAll(io.LimitReader(z, maxPage+1))
+	if err == nil && len(page) > maxPage {
+		err = fmt.Errorf("it exceeds %d MiB", maxPage>>20)
+	}
+	return page, err
+}

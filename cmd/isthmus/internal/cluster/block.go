@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// blockPatience is how long block waits, where --timeout does not say otherwise, until no proxy trusts the cluster any more.
+const blockPatience = 20 * time.Second
+
+// blockDoc is what cluster block and unblock print in JSON.
+type blockDoc struct {
+	Cluster   string       `json:"cluster"`
+	Blocked   bool         `json:"blocked"`
+	TrustedBy []trustedDoc `json:"trustedBy"`
+}
+
+func newClusterBlock(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use:   "block NAME",
+		Short: "Block traffic from and to another cluster, in this cluster only",
+		Long: `Blocks another member in this cluster only. This cluster rejects the blocked member's certificates
+and requests, and closes its open connections within seconds. This cluster also removes the services
+imported from that member and stops contacting its control plane. The blocked cluster remains a
+member, and other clusters are not affected.
+
+The block lasts until 'isthmus cluster unblock'. To remove a cluster from the federation, run
+'isthmus cluster evict' on the authority cluster.`,
+		Example: "  isthmus --context east cluster block west",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return block(c.Context(), g, &admin.BlockClusterRequest{Cluster: args[0], WaitMs: g.Patience(c, blockPatience).Milliseconds()})
+		},
+	}
+}
+
+func newClusterUnblock(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "unblock NAME",
+		Short:   "Unblock a blocked cluster",
+		Example: "  isthmus --context east cluster unblock west",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return block(c.Context(), g, &admin.BlockClusterRequest{Cluster: args[0], Unblock: true})
+		},
+	}
+}
+
+func block(ctx context.Context, g *cli.Globals, request *admin.BlockClusterRequest) error {
+	return client.Connected(ctx, g, func(ctx context.Context, cp client.Client) error {
+		r, err := cp.Federation.BlockCluster(ctx, request)
+		if err != nil {
+			return err
+		}
+		for _, warning := range r.GetWarnings() {
+			g.Printer.Progressf("warning: %s", output.Clean(warning))
+		}
+		doc := blockDoc{Cluster: request.GetCluster(), Blocked: r.GetBlocked(), TrustedBy: trustedDocs(r.GetTrustedBy())}
+		err = g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
+			if doc.Blocked {
+				p.Printf("cluster %s is blocked in this cluster; to undo: isthmus cluster unblock %s\n", doc.Cluster, doc.Cluster)
+			} else {
+				p.Printf("cluster %s is not blocked\n", doc.Cluster)
+			}
+		}})
+		if err != nil {
+			return err
+		}
+		return stillTrusted(doc.Cluster, doc.TrustedBy, "the block is in effect; find out why these proxies are not synced: isthmus proxy status")
+	})
+}

@@ -1,0 +1,346 @@
+// Package cluster implements `isthmus cluster`: creating, joining and leaving a federation, join tokens, and evicting or blocking members.
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// Commands returns the top-level commands of this package.
+func Commands(g *cli.Globals) []*cobra.Command {
+	return []*cobra.Command{newCluster(g)}
+}
+
+func newCluster(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "cluster", Short: "Create, join, leave and inspect a federation of clusters", Example: "  isthmus --context east cluster list"}
+	c.AddCommand(newClusterInit(g), newToken(g), newClusterJoin(g), newClusterLeave(g), newClusterEvict(g), newClusterBlock(g), newClusterUnblock(g), newClusterGrant(g), newClusterUngrant(g), newClusterList(g), newClusterStatus(g))
+	return c
+}
+
+// phaseDoc is one step of founding or joining and how long it took.
+type phaseDoc struct {
+	Name string  `json:"name"`
+	Ms   float64 `json:"ms"`
+}
+
+func docOfPhases(phases []*admin.Phase) (docs []phaseDoc, total float64) {
+	docs = make([]phaseDoc, 0, len(phases))
+	for _, phase := range phases {
+		docs = append(docs, phaseDoc{phase.GetName(), phase.GetMs()})
+		total += phase.GetMs()
+	}
+	return docs, total
+}
+
+func printPhases(p *output.Printer, phases []phaseDoc, total float64) {
+	grid := output.NewGrid("PHASE", "MS")
+	for _, phase := range phases {
+		grid.Row(phase.Name, fmt.Sprintf("%.1f", phase.Ms))
+	}
+	grid.Row("total", fmt.Sprintf("%.1f", total))
+	grid.Print(p, "")
+}
+
+// initDoc is what cluster init prints with -o json.
+type initDoc struct {
+	Cluster      string     `json:"cluster"`
+	Federation   string     `json:"federation"`
+	Role         string     `json:"role"`
+	RecoveryFile string     `json:"recoveryFile"`
+	Passphrase   string     `json:"passphrase,omitempty"`
+	Phases       []phaseDoc `json:"phases"`
+	TotalMs      float64    `json:"totalMs"`
+}
+
+func newClusterInit(g *cli.Globals) *cobra.Command {
+	var federation, region, passphraseFile string
+	var gateways []string
+	var ca caFlags
+	c := &cobra.Command{
+		Use:   "init NAME --federation F",
+		Short: "Create a federation with this cluster as its authority",
+		Long: `Creates a federation. This cluster becomes the authority cluster: it generates and holds the root CA
+key, issues join tokens and admits members.
+
+The command also writes an encrypted recovery file. With the file and its passphrase, another member
+can replace a lost authority cluster. A generated passphrase is shown only once.
+
+With --ca spire, a SPIRE server issues this cluster's workload certificates under the cluster's
+intermediate CA. If the SPIRE server is not running, the command fails without creating the
+federation, and prints the configuration that the server needs.`,
+		Example: "  isthmus --context east cluster init east --federation mesh.example.com --region eu",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := client.CheckNames(args[0], federation); err != nil {
+				return err
+			}
+			spire, err := ca.spire()
+			if err != nil {
+				return err
+			}
+			passphrase, err := g.ReadSecret("passphrase", passphraseFile)
+			if err != nil {
+				return err
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Federation.Init(ctx, &admin.InitRequest{Cluster: args[0], Federation: federation, Region: region, Gateways: gateways, Passphrase: passphrase, SpireSocket: spire})
+				if err != nil {
+					return err
+				}
+				doc := initDoc{Cluster: args[0], Federation: federation, Role: "authority", RecoveryFile: response.GetRecoveryFile(), Passphrase: response.GetPassphrase()}
+				doc.Phases, doc.TotalMs = docOfPhases(response.GetPhases())
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + args[0]}, Text: func(p *output.Printer) {
+					p.Printf("cluster %s is the authority of federation %s\n", doc.Cluster, doc.Federation)
+					p.Printf("recovery file: %s\n", doc.RecoveryFile)
+					if doc.Passphrase != "" {
+						p.Printf("passphrase:    %s\n", doc.Passphrase)
+						p.Progressf("the passphrase is not shown again; store it and the recovery file separately, off this machine")
+					}
+				}})
+			})
+		},
+	}
+	c.Flags().StringVar(&federation, "federation", "", "DNS name of the federation, with at least two labels")
+	c.Flags().StringVar(&region, "region", "", "region of this cluster")
+	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT of this cluster's east-west gateway, as other clusters reach it; repeatable")
+	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the passphrase for the recovery file, - for stdin (default: generate one)")
+	ca.add(c)
+	cli.Must(c.MarkFlagRequired("federation"))
+	return c
+}
+
+// joinDoc is what cluster join prints with -o json.
+type joinDoc struct {
+	Cluster    string     `json:"cluster"`
+	Federation string     `json:"federation"`
+	Phases     []phaseDoc `json:"phases"`
+	TotalMs    float64    `json:"totalMs"`
+	Rejoined   bool       `json:"rejoined,omitempty"`
+}
+
+func newClusterJoin(g *cli.Globals) *cobra.Command {
+	var token, region string
+	var gateways []string
+	var ca caFlags
+	c := &cobra.Command{
+		Use:   "join --token T",
+		Short: "Join a federation with a join token",
+		Long: `Joins the federation that issued the token. The token sets this cluster's name. In the demo, that
+name must match --cluster.
+
+On a cluster that is already a member, the command fails and changes nothing, unless the token was
+created with --rejoin. A rejoining member keeps its name and data and gets a new intermediate CA
+certificate.
+
+With --ca spire, a SPIRE server issues this cluster's workload certificates. The join token stays
+unused until the SPIRE server is ready.`,
+		Example: "  isthmus --context east cluster token create west --namespaces shop | isthmus --context west cluster join --token -",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			spire, err := ca.spire()
+			if err != nil {
+				return err
+			}
+			if token == "-" {
+				secret, err := g.ReadSecret("token", "-")
+				if err != nil {
+					return err
+				}
+				token = secret
+			}
+			request := &admin.JoinRequest{Token: strings.TrimSpace(token), Region: region, Gateways: gateways, ExpectCluster: g.Cluster, SpireSocket: spire}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Federation.Join(ctx, request)
+				if err != nil {
+					return err
+				}
+				doc := joinDoc{Cluster: response.GetCluster(), Federation: response.GetFederation(), TotalMs: response.GetTotalMs(), Rejoined: response.GetRejoined()}
+				doc.Phases, _ = docOfPhases(response.GetPhases())
+				defer client.SayMissing(ctx, g, cp)
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
+					again := ""
+					if doc.Rejoined {
+						again = " again"
+					}
+					p.Printf("cluster %s joined federation %s%s in %.0f ms\n", doc.Cluster, doc.Federation, again, doc.TotalMs)
+					if p.Format == output.Wide {
+						printPhases(p, doc.Phases, doc.TotalMs)
+					}
+				}})
+			})
+		},
+	}
+	c.Flags().StringVar(&token, "token", "", "join token, or - to read it from stdin")
+	c.Flags().StringVar(&region, "region", "", "region of this cluster")
+	c.Flags().StringSliceVar(&gateways, "gateway", nil, "HOST:PORT of this cluster's east-west gateway, as other clusters reach it; repeatable")
+	ca.add(c)
+	cli.Must(c.MarkFlagRequired("token"))
+	return c
+}
+
+// clusterDoc is one cluster of cluster list in JSON.
+type clusterDoc struct {
+	Name            string   `json:"name"`
+	Role            string   `json:"role"`
+	State           string   `json:"state"`
+	LastSeenSeconds float64  `json:"lastSeenSeconds"`
+	RoundTripMs     float64  `json:"roundTripMs"`
+	Gateways        []string `json:"gateways"`
+	DocumentSeq     uint64   `json:"documentSeq"`
+	Region          string   `json:"region"`
+	Self            bool     `json:"self"`
+	// Namespaces are those that it may export; * is all.
+	Namespaces []string `json:"namespaces"`
+	// WireVersion is that of the wire formats that its control plane speaks; null: it has not said.
+	WireVersion *uint32 `json:"wireVersion"`
+	// Catalogue is what it exports; null: nothing has come from it.
+	Catalogue *catalogueDoc `json:"catalogue"`
+	// Pulse is how it said last that it is; null: it has not said.
+	Pulse *pulseDoc `json:"pulse"`
+}
+
+func newClusterList(g *cli.Globals) *cobra.Command {
+	return g.Dated(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List the federation's clusters",
+		Long: `Lists the federation's clusters as this cluster sees them. -o wide adds the number of services that
+each cluster exports, and these columns from the health summary that each cluster sends every 30
+seconds:
+
+  SERVICES   services that are healthy / fail more than 5% of requests / have no healthy endpoint
+  PROXIES    synced / not synced
+  REQUESTS, FAILED, P99   requests to the cluster in those 30 seconds
+  FINDINGS   configuration errors / warnings
+  EXPIRES    the certificate that expires first
+  REPORTED   age of the summary; "stale" after three missed summaries
+
+"-" means unknown, not 0.`,
+		Example: "  isthmus --context east cluster list -o wide",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
+				if err != nil {
+					return err
+				}
+				doc := output.NewList("ClusterList", []clusterDoc{})
+				var names []string
+				for _, m := range response.GetClusters() {
+					doc.Items = append(doc.Items, clusterDoc{Name: m.GetName(), Role: m.GetRole(), State: m.GetState(), LastSeenSeconds: m.GetLastSeenSeconds(),
+						RoundTripMs: m.GetRoundTripMs(), Gateways: output.OrEmpty(m.GetGateways()), DocumentSeq: m.GetDocumentSeq(), Region: m.GetRegion(), Self: m.GetSelf(),
+						Namespaces: output.OrEmpty(m.GetNamespaces()), WireVersion: output.Optional(m.GetWireVersion()), Catalogue: docOfCatalogue(m.GetCatalogue()), Pulse: docOfPulse(m)})
+					names = append(names, "cluster/"+m.GetName())
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printClusters(p, doc.Items) }})
+			})
+		},
+	})
+}
+
+// stateColors colours the state of a cluster.
+var stateColors = map[string]output.Color{"ready": output.Green, "suspect": output.Yellow, "dead": output.Red, "blocked": output.Red}
+
+func printClusters(p *output.Printer, clusters []clusterDoc) {
+	header := []string{"NAME", "ROLE", "STATE", "REGION", "LAST SEEN", "ROUND TRIP", "GATEWAYS"}
+	if p.Format == output.Wide {
+		header = append(append(header, "NAMESPACES", "DOCUMENT", "EXPORTS"), pulseHeader...)
+	}
+	grid := output.NewGrid(header...)
+	for _, m := range clusters {
+		seen, trip := output.Ago(m.LastSeenSeconds), fmt.Sprintf("%.1f ms", m.RoundTripMs)
+		switch {
+		case m.Self:
+			seen = "this cluster"
+		case m.LastSeenSeconds == 0: // not yet; or it is about the past, where nobody remembers it
+			seen = ""
+		}
+		if m.Self || m.RoundTripMs == 0 {
+			trip = ""
+		}
+		row := []output.Cell{{Text: m.Name}, {Text: m.Role}, {Text: m.State, Color: stateColors[m.State]}, {Text: m.Region}, {Text: seen}, {Text: trip}, {Text: strings.Join(m.Gateways, ",")}}
+		if p.Format == output.Wide {
+			row = append(append(row, output.Cell{Text: strings.Join(m.Namespaces, ",")}, output.Cell{Text: strconv.FormatUint(m.DocumentSeq, 10)}, m.Catalogue.cell()), m.Pulse.cells(time.Now())...)
+		}
+		grid.Cells(row...)
+	}
+	grid.Print(p, "this cluster is not in a federation; create one with 'isthmus cluster init' or join one with 'isthmus cluster join'")
+}
+
+// statusDoc is cluster status in JSON.
+type statusDoc struct {
+	Cluster      string   `json:"cluster"`
+	Federation   string   `json:"federation"`
+	Role         string   `json:"role"`
+	Region       string   `json:"region"`
+	Ready        bool     `json:"ready"`
+	DocumentTerm uint64   `json:"documentTerm"`
+	DocumentSeq  uint64   `json:"documentSeq"`
+	Version      string   `json:"version"`
+	Gateways     []string `json:"gateways"`
+	Name         string   `json:"name"`    // as Cluster
+	State        string   `json:"state"`   // ready; starting; alone: in no federation
+	Metrics      string   `json:"metrics"` // the socket that answers Prometheus' API
+	// Observing is what other clusters are asked for of their calls: while somebody looks, and for the history.
+	Observing observingDoc `json:"observing"`
+}
+
+type observingDoc struct {
+	Clusters       uint32  `json:"clusters"`
+	PeriodMs       uint32  `json:"periodMs"`
+	BytesPerSecond float64 `json:"bytesPerSecond"`
+}
+
+// stateOf is what a control plane does, in a word.
+func stateOf(s *admin.StatusResponse) string {
+	switch {
+	case s.GetReady():
+		return "ready"
+	case s.GetCluster() == "":
+		return "alone"
+	}
+	return "starting"
+}
+
+func newClusterStatus(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "status",
+		Short:   "Show this cluster's name, role and readiness",
+		Example: "  isthmus --context east cluster status",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				s, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
+				if err != nil {
+					return err
+				}
+				doc := statusDoc{s.GetCluster(), s.GetFederation(), s.GetRole(), s.GetRegion(), s.GetReady(), s.GetDocumentTerm(), s.GetDocumentSeq(), s.GetVersion(), output.OrEmpty(s.GetGateways()),
+					s.GetCluster(), stateOf(s), s.GetMetricsSocket(),
+					observingDoc{s.GetObserving().GetClusters(), s.GetObserving().GetPeriodMs(), s.GetObserving().GetBytesPerSecond()}}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
+					grid := output.NewGrid("CLUSTER", "FEDERATION", "ROLE", "REGION", "READY", "DOCUMENT", "VERSION", "GATEWAYS")
+					ready := output.Cell{Text: strconv.FormatBool(doc.Ready), Color: output.Green}
+					if !doc.Ready {
+						ready.Color = output.Red
+					}
+					grid.Cells(output.Cell{Text: doc.Cluster}, output.Cell{Text: doc.Federation}, output.Cell{Text: doc.Role}, output.Cell{Text: doc.Region}, ready,
+						output.Cell{Text: fmt.Sprintf("%d.%d", doc.DocumentTerm, doc.DocumentSeq)}, output.Cell{Text: doc.Version}, output.Cell{Text: strings.Join(doc.Gateways, ",")})
+					grid.Print(p, "")
+					if o := doc.Observing; o.Clusters > 0 {
+						p.Printf("\n%d other clusters report metrics every %g s: %.0f bytes/s\n", o.Clusters, float64(o.PeriodMs)/1000, o.BytesPerSecond)
+					}
+				}})
+			})
+		},
+	}
+}

@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/several"
+)
+
+// evictPatience is how long evict waits, where --timeout does not say otherwise, until nobody trusts the cluster any more.
+const evictPatience = time.Minute
+
+// codeStillTrusted is the code of an error that names who may still take a cluster for a member.
+const codeStillTrusted = "still_trusted"
+
+// evictDoc is what cluster evict prints in JSON.
+type evictDoc struct {
+	Cluster    string       `json:"cluster"`
+	Seq        uint64       `json:"seq"`
+	BurntUntil string       `json:"burntUntil"`
+	RootIDs    []string     `json:"rootIds"`
+	TrustedBy  []trustedDoc `json:"trustedBy"`
+	Ms         float64      `json:"ms"`
+	// RecoveryPassphrase opens the new recovery file; null if none had to be made.
+	RecoveryPassphrase *string `json:"recoveryPassphrase"`
+}
+
+// trustedDoc is who may still take a cluster for a member; without a proxy the whole cluster.
+type trustedDoc struct {
+	Cluster string  `json:"cluster"`
+	Proxy   *string `json:"proxy"`
+}
+
+func newClusterEvict(g *cli.Globals) *cobra.Command {
+	var reason string
+	var yes bool
+	c := &cobra.Command{
+		Use:   "evict NAME",
+		Short: "Permanently remove a cluster from the federation",
+		Long: `Removes a cluster from the federation without that cluster's consent. Run this command on the
+authority cluster. All other members then reject the cluster's certificates and requests, close its
+connections within seconds, and remove its services. Other connections are not affected. No cluster
+can join under the evicted cluster's name until the evicted cluster's certificates expire.
+
+The command waits until no member or proxy trusts the cluster. If the command cannot confirm this
+for some members or proxies, it lists them and exits with code 75. The eviction still applies, and
+an unreachable member enforces it when it reconnects.`,
+		Example: "  isthmus --context east cluster evict west --reason \"keys were leaked\"",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			name, patience := args[0], g.Patience(c, evictPatience)
+			if !yes {
+				if err := agreeToEvict(c.Context(), g, name); err != nil {
+					return err
+				}
+			}
+			return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				began := time.Now()
+				r, err := cp.Federation.EvictCluster(ctx, &admin.EvictClusterRequest{Cluster: name, Reason: reason, WaitMs: patience.Milliseconds()})
+				if err != nil {
+					return err
+				}
+				doc := evictDoc{
+					Cluster: name, Seq: r.GetSeq(), BurntUntil: time.Unix(r.GetBurntUntilUnix(), 0).UTC().Format(time.RFC3339),
+					RootIDs: output.OrEmpty(r.GetRootIds()), TrustedBy: trustedDocs(r.GetTrustedBy()), Ms: float64(time.Since(began).Microseconds()) / 1000,
+					RecoveryPassphrase: output.Optional(r.GetRecoveryPassphrase()),
+				}
+				for _, warning := range r.GetWarnings() {
+					g.Printer.Progressf("isthmus: warning: %s", output.Clean(warning))
+				}
+				err = g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + name}, Text: func(p *output.Printer) {
+					p.Printf("cluster %s is evicted; its name is reserved until %s\n", name, doc.BurntUntil)
+					if doc.RecoveryPassphrase != nil {
+						p.Printf("the recovery file has a new passphrase, which is not shown again: %s\n", *doc.RecoveryPassphrase)
+					}
+				}})
+				if err != nil {
+					return err
+				}
+				return stillTrusted(name, doc.TrustedBy, "the eviction is in effect, and unreachable members enforce it when they reconnect; see isthmus cluster list")
+			})
+		},
+	}
+	c.Flags().StringVar(&reason, "reason", "", "reason to record in the audit log")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return c
+}
+
+// agreeToEvict asks. Where the control plane would refuse, it is left to say why.
+func agreeToEvict(ctx context.Context, g *cli.Globals, name string) error {
+	possible := false
+	err := client.With(ctx, g, func(ctx context.Context, cp client.Client) error {
+		r, err := cp.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
+		leads := slices.ContainsFunc(r.GetClusters(), func(c *admin.Cluster) bool { return c.GetSelf() && c.GetRole() == "authority" })
+		possible = leads && slices.ContainsFunc(r.GetClusters(), func(c *admin.Cluster) bool { return c.GetName() == name && !c.GetSelf() })
+		return err
+	})
+	if err != nil || !possible {
+		return err
+	}
+	if !output.IsTerminal(g.In) {
+		return hint.Wrap(hint.Code(fmt.Errorf("evict cluster %q: confirmation is required, but stdin is not a terminal", name), exit.CodeNotAllowed), "eviction cannot be undone; pass --yes to confirm")
+	}
+	g.Printer.Progressf("cluster %s is about to be evicted: its connections will close, and it can return only under another name", name)
+	if err := g.Confirm(ctx, "evict it?"); err != nil {
+		return fmt.Errorf("cluster %s stays a member: %w", name, err)
+	}
+	return nil
+}
+
+func trustedDocs(all []*admin.StillTrusting) []trustedDoc {
+	out := []trustedDoc{}
+	for _, s := range all {
+		out = append(out, trustedDoc{s.GetCluster(), output.Optional(s.GetProxy())})
+	}
+	return out
+}
+
+// stillTrusted is the error of a wait that ended too early; nil if nobody is left.
+func stillTrusted(name string, by []trustedDoc, fix string) error {
+	if len(by) == 0 {
+		return nil
+	}
+	var who []string
+	for _, t := range by {
+		if t.Proxy != nil {
+			who = append(who, *t.Proxy+" of "+t.Cluster)
+		} else {
+			who = append(who, "cluster "+t.Cluster)
+		}
+	}
+	err := fmt.Errorf("these may still trust cluster %s: %s", name, output.Clean(several.Of(who, mostNamed)))
+	return exit.With(exit.Timeout, hint.Wrap(hint.Code(err, codeStillTrusted), fix))
+}

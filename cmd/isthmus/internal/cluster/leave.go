@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/several"
+)
+
+// leaveDoc is what cluster leave prints in JSON.
+type leaveDoc struct {
+	Cluster    string `json:"cluster"`
+	Federation string `json:"federation"`
+	// BurntUntil is when the name may be used again; null if the authority was not told.
+	BurntUntil *string `json:"burntUntil"`
+}
+
+func newClusterLeave(g *cli.Globals) *cobra.Command {
+	var yes, local bool
+	c := &cobra.Command{
+		Use:   "leave",
+		Short: "Leave the federation",
+		Long: `Removes this cluster from the federation. The command first lists what will stop working and how
+long the cluster's name stays reserved. It then asks for confirmation, but only when it runs in a
+terminal.
+
+If the authority cluster is unreachable, the command fails and this cluster stays a member. With
+--local, this cluster leaves anyway, and the other members treat it as an unreachable member until
+it is evicted.`,
+		Example: "  isthmus --context west cluster leave",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			var before *admin.StatusResponse
+			err := client.With(c.Context(), g, func(ctx context.Context, cp client.Client) (err error) {
+				if before, err = cp.Federation.Status(ctx, &admin.StatusRequest{}); err != nil || before.GetRole() != "member" {
+					return err // who is no member cannot leave: the control plane says why
+				}
+				services, err := cp.Mesh.ListServices(ctx, &admin.ListServicesRequest{})
+				if err != nil {
+					return err
+				}
+				for _, line := range farewell(before, services.GetServices()) {
+					g.Printer.Progressf("%s", output.Clean(line)) // names may be those of another cluster
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			if before.GetRole() == "member" && !yes && output.IsTerminal(g.In) {
+				if err := g.Confirm(c.Context(), "leave the federation?"); err != nil {
+					return fmt.Errorf("cluster %s stays in federation %s: %w", before.GetCluster(), before.GetFederation(), err)
+				}
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				left, err := cp.Federation.Leave(ctx, &admin.LeaveRequest{Local: local})
+				if err != nil {
+					return err
+				}
+				doc := leaveDoc{Cluster: before.GetCluster(), Federation: before.GetFederation()}
+				if t := left.GetBurntUntilUnix(); t != 0 {
+					until := time.Unix(t, 0).UTC().Format(time.RFC3339)
+					doc.BurntUntil = &until
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
+					p.Printf("cluster %s left federation %s\n", doc.Cluster, doc.Federation)
+					if doc.BurntUntil == nil {
+						p.Printf("the authority cluster was not notified; run there: isthmus cluster evict %s\n", doc.Cluster)
+					}
+				}})
+			})
+		},
+	}
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	c.Flags().BoolVar(&local, "local", false, "leave even if the authority cluster is unreachable")
+	return c
+}
+
+// mostNamed bounds the services that are named in a line.
+const mostNamed = 10
+
+// farewell says what a member loses by leaving. It is said before anything is done, so the time is that of a cluster that
+// leaves now.
+func farewell(before *admin.StatusResponse, services []*admin.Service) []string {
+	name := before.GetCluster()
+	lines := []string{fmt.Sprintf("cluster %s is about to leave federation %s:", name, before.GetFederation())}
+	until := "until its certificates expire" // of a control plane that does not say it yet
+	if t := before.GetLeaveBurnsUntilUnix(); t != 0 {
+		until = "until " + time.Unix(t, 0).UTC().Format(time.RFC3339)
+	}
+	lines = append(lines, fmt.Sprintf("- the name %s is reserved: no cluster can join as %s %s; to return sooner, join under another name", name, name, until))
+	var exports, imports []string
+	for _, s := range services {
+		elsewhere := slices.ContainsFunc(s.GetClusters(), func(c *admin.ServiceCluster) bool { return c.GetName() != before.GetCluster() })
+		if s.GetExported() {
+			exports = append(exports, s.GetName()+"."+s.GetNamespace())
+		}
+		if elsewhere {
+			imports = append(imports, s.GetHost())
+		}
+	}
+	if len(exports) > 0 {
+		lines = append(lines, "- other clusters can no longer call its exported services: "+several.Of(exports, mostNamed))
+	}
+	if len(imports) > 0 {
+		lines = append(lines, "- it can no longer call these services in other clusters: "+several.Of(imports, mostNamed))
+	}
+	return append(lines,
+		"- its proxies keep serving local traffic, but their certificates are not renewed and no new workload can start; restart all workloads after it joins a federation again")
+}

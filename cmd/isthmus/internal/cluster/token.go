@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/mesh"
+)
+
+func newToken(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "token", Short: "Create, list and revoke join tokens", Example: "  isthmus --context east cluster token create west --namespaces shop"}
+	c.AddCommand(newTokenCreate(g), newTokenList(g), newTokenRevoke(g))
+	return c
+}
+
+// tokenDoc is what token create prints with -o json.
+type tokenDoc struct {
+	Token      string    `json:"token"`
+	Cluster    string    `json:"cluster"`
+	Expires    time.Time `json:"expires"`
+	Namespaces []string  `json:"namespaces"`
+	Region     string    `json:"region,omitempty"`
+}
+
+func newTokenCreate(g *cli.Globals) *cobra.Command {
+	var namespaces []string
+	var ttl time.Duration
+	var rejoin bool
+	var region string
+	c := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create a single-use join token for a cluster",
+		Long: `Creates a join token. Run this command on the authority cluster. The token sets the joining
+cluster's name and the namespaces that the cluster may export from. The token works once and expires
+after --ttl. Only the token is printed to stdout; treat it as a password.
+
+--rejoin creates a token for an existing member. Use it if the member's certificate expired while
+the member was offline, or if the certificate is no longer accepted. The member keeps its name, data
+and namespaces. If the member's keys may be compromised, evict the member instead.`,
+		Example: `  isthmus --context east cluster token create west --namespaces shop
+  isthmus --context east cluster token create west --rejoin | isthmus --context west cluster join --token -`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := mesh.ClusterName(args[0]).Validate(); err != nil {
+				return hint.Code(err, exit.CodeUsage)
+			}
+			if ttl < time.Second || ttl%time.Second != 0 {
+				return exit.Usagef("--ttl %v must be a whole number of seconds, at least 1", ttl)
+			}
+			if rejoin && len(namespaces) > 0 {
+				return exit.Usagef("--namespaces cannot be used with --rejoin: a member keeps its namespaces; change them with 'isthmus cluster grant'")
+			}
+			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Region: region}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Federation.CreateToken(ctx, request)
+				if err != nil {
+					return err
+				}
+				if response.GetRegion() != region {
+					err := hint.Code(errors.New("this control plane cannot pin a region in a token"), "not_supported")
+					return hint.Wrap(err, "upgrade it, or omit --region")
+				}
+				doc := tokenDoc{response.GetToken(), response.GetCluster(), time.Unix(response.GetExpiresUnix(), 0).UTC(), output.OrEmpty(namespaces), region}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Token}, Text: func(p *output.Printer) {
+					p.Printf("%s\n", doc.Token)
+					p.Progressf("single-use token for cluster %s, valid until %s; run there: isthmus cluster join --token TOKEN", doc.Cluster, doc.Expires.Format(time.RFC3339))
+					if g.InKubernetes() && len(namespaces) == 0 && !rejoin {
+						p.Progressf("without --namespaces the cluster can call services but not export any; to allow it later: isthmus cluster grant %s NAMESPACE", doc.Cluster)
+					}
+				}})
+			})
+		},
+	}
+	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "comma-separated namespaces the cluster may export from; * means all (default: none on Kubernetes, otherwise all)")
+	c.Flags().StringVar(&region, "region", "", "the only region in which the cluster may join (default: the cluster chooses)")
+	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "lifetime of the token")
+	c.Flags().BoolVar(&rejoin, "rejoin", false, "create the token for an existing member that can no longer renew its certificate")
+	return c
+}
+
+// tokenInfoDoc is one token of token list in JSON; the token itself is never shown again.
+type tokenInfoDoc struct {
+	ID         string    `json:"id"`
+	Cluster    string    `json:"cluster"`
+	Namespaces []string  `json:"namespaces"`
+	Expires    time.Time `json:"expires"`
+	State      string    `json:"state"` // open, used, expired, revoked
+	Region     string    `json:"region,omitempty"`
+}
+
+func newTokenList(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List join tokens, without their secrets",
+		Example: "  isthmus --context east cluster token list",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Federation.ListTokens(ctx, &admin.ListTokensRequest{})
+				if err != nil {
+					return err
+				}
+				doc := output.NewList("TokenList", []tokenInfoDoc{})
+				var names []string
+				for _, t := range response.GetTokens() {
+					doc.Items = append(doc.Items, tokenInfoDoc{t.GetId(), t.GetCluster(), output.OrEmpty(t.GetNamespaces()), time.Unix(t.GetExpiresUnix(), 0).UTC(), t.GetState(), t.GetRegion()})
+					names = append(names, "token/"+t.GetId())
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
+					grid := output.NewGrid("ID", "CLUSTER", "NAMESPACES", "STATE", "EXPIRES")
+					for _, t := range doc.Items {
+						grid.Row(t.ID, t.Cluster, strings.Join(t.Namespaces, ","), t.State, t.Expires.Format(time.RFC3339))
+					}
+					grid.Print(p, "no tokens")
+				}})
+			})
+		},
+	}
+}
+
+func newTokenRevoke(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "revoke ID|CLUSTER",
+		Short:   "Revoke an unused join token by ID, or all tokens for a cluster",
+		Example: "  isthmus --context east cluster token revoke west",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Federation.RevokeToken(ctx, &admin.RevokeTokenRequest{Id: args[0]})
+				if err != nil {
+					return err
+				}
+				doc := map[string]any{"id": args[0], "revoked": response.GetRevoked()}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{"token/" + args[0]}, Text: func(p *output.Printer) {
+					p.Printf("revoked %s\n", output.Count(int(response.GetRevoked()), "token"))
+				}})
+			})
+		},
+	}
+}

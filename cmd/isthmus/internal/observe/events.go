@@ -1,0 +1,143 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// happenedDoc is something that has happened, once or several times.
+type happenedDoc struct {
+	ID        uint64    `json:"id"`
+	Type      string    `json:"type"` // Normal, Warning
+	Reason    string    `json:"reason"`
+	Object    string    `json:"object"`  // "Kind ns/name", or "Kind name"
+	Cluster   *string   `json:"cluster"` // where it happened; null while that is in no federation
+	Message   string    `json:"message"`
+	Count     uint64    `json:"count"`
+	FirstTime time.Time `json:"firstTime"`
+	LastTime  time.Time `json:"lastTime"`
+}
+
+func newEvents(g *cli.Globals) *cobra.Command {
+	request := &admin.EventsRequest{}
+	var since time.Duration
+	c := &cobra.Command{
+		Use:   "events [NAME]",
+		Short: "List recent events in the mesh",
+		Long: `Lists events, oldest first: membership changes, unreachable clusters, services without endpoints,
+exports, proxies that rejected configuration, applied resources, root CA rotations and expiring
+certificates. NAME selects the events of one object.
+
+An event that repeats is listed once, with a count and the time of its latest occurrence. The
+control plane keeps about 1,000 events in memory and loses them on restart.`,
+		Example: `  isthmus --context east events --since 10m --type Warning
+  isthmus --context east events reviews -n shop -w`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if since < 0 {
+				return exit.Usagef("--since %v must not be negative", since)
+			}
+			if f := g.Printer.Format; request.Watch && f == output.YAML {
+				return exit.Usagef("-w prints one line per event; use -o json, name or table")
+			}
+			request.SinceMs, request.Namespace = since.Milliseconds(), g.Namespace
+			if len(args) > 0 {
+				request.Name = args[0]
+			}
+			if request.Watch {
+				return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+					return readEvents(ctx, cp, request, func(d happenedDoc) error { return printEvent(&g.Printer, d) })
+				})
+			}
+			docs := []happenedDoc{}
+			err := client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				return readEvents(ctx, cp, request, func(d happenedDoc) error { docs = append(docs, d); return nil })
+			})
+			if err != nil {
+				return err
+			}
+			return printEvents(&g.Printer, docs)
+		},
+	}
+	c.Flags().BoolVarP(&request.Watch, "watch", "w", false, "stream new events until interrupted")
+	c.Flags().DurationVar(&since, "since", 0, "show only events newer than this duration")
+	c.Flags().StringVar(&request.Type, "type", "", "show only events of this type: Normal or Warning")
+	cli.Must(c.RegisterFlagCompletionFunc("type", cobra.FixedCompletions([]string{"Normal", "Warning"}, cobra.ShellCompDirectiveNoFileComp)))
+	return c
+}
+
+// readEvents calls take for each event until there is no more.
+func readEvents(ctx context.Context, cp client.Client, request *admin.EventsRequest, take func(happenedDoc) error) error {
+	stream, err := cp.Mesh.Events(ctx, request)
+	if err != nil {
+		return wire.Error(err)
+	}
+	for {
+		e, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return wire.Error(err)
+		}
+		err = take(happenedDoc{
+			ID: e.GetId(), Type: e.GetType(), Reason: e.GetReason(), Object: e.GetObject(), Cluster: output.Optional(e.GetCluster()), Message: e.GetMessage(),
+			Count: e.GetCount(), FirstTime: time.UnixMilli(e.GetFirstUnixMs()).UTC(), LastTime: time.UnixMilli(e.GetLastUnixMs()).UTC(),
+		})
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// eventColor is that of a type.
+func eventColor(kind string) output.Color {
+	if kind == "Warning" {
+		return output.Yellow
+	}
+	return output.Plain
+}
+
+func printEvents(p *output.Printer, docs []happenedDoc) error {
+	var names []string
+	for _, d := range docs {
+		names = append(names, d.name())
+	}
+	return p.Print(output.View{Doc: output.NewList("EventList", docs), Names: names, Text: func(p *output.Printer) {
+		grid := output.NewGrid("LAST", "TYPE", "REASON", "OBJECT", "CLUSTER", "COUNT", "MESSAGE")
+		for _, d := range docs {
+			grid.Cells(output.Cell{Text: d.LastTime.Format(time.RFC3339)}, output.Cell{Text: d.Type, Color: eventColor(d.Type)}, output.Cell{Text: d.Reason},
+				output.Cell{Text: d.Object}, output.Cell{Text: output.OrNone(d.Cluster, "%s")}, output.Cell{Text: fmt.Sprint(d.Count)}, output.Cell{Text: d.Message})
+		}
+		grid.Print(p, "no events")
+	}})
+}
+
+func (d *happenedDoc) name() string { return fmt.Sprint("event/", d.ID) }
+
+// printEvent prints one of many on a line of its own: nobody knows how wide the next one is.
+func printEvent(p *output.Printer, d happenedDoc) error {
+	return p.Print(output.View{Doc: d, Names: []string{d.name()}, Text: func(p *output.Printer) {
+		count := ""
+		if d.Count > 1 {
+			count = fmt.Sprintf(" (%d times)", d.Count)
+		}
+		object := d.Object
+		if d.Cluster != nil {
+			object += " (" + *d.Cluster + ")"
+		}
+		p.Printf("%s %s %s %s: %s%s\n", d.LastTime.Format(time.RFC3339), p.Paint(eventColor(d.Type), fmt.Sprintf("%-7s", output.Clean(d.Type))),
+			output.Clean(d.Reason), output.Clean(object), output.Clean(d.Message), count)
+	}})
+}

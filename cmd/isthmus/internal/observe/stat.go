@@ -1,0 +1,318 @@
+package observe
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+// statKinds are by what calls are added up.
+var statKinds = []string{"service", "workload", "cluster", "route", "gateway"}
+
+// statDoc is what is known of the calls for one service, workload or cluster. Unknown is null.
+type statDoc struct {
+	Kind        string   `json:"kind"`
+	Name        string   `json:"name"`
+	Namespace   string   `json:"namespace"`
+	Cluster     *string  `json:"cluster"` // null: no server was found, or one outside of the mesh
+	Requests    *uint64  `json:"requests"`
+	Errors      *uint64  `json:"errors"`
+	RPS         *float64 `json:"rps"`
+	SuccessRate *float64 `json:"successRate"` // 0..1; null without requests
+	P50Ms       *float64 `json:"p50Ms"`
+	P95Ms       *float64 `json:"p95Ms"`
+	P99Ms       *float64 `json:"p99Ms"`
+	Attempts    *uint64  `json:"attempts"`
+	// CountedBy is whose proxies have counted: callers, servers, or both for different requests.
+	CountedBy     *string  `json:"countedBy"`
+	WindowSeconds float64  `json:"windowSeconds"`
+	AgeSeconds    *float64 `json:"ageSeconds"`
+	State         string   `json:"state"` // fresh, stale, unknown
+	// Object and Rule are those of a route: which rule took the requests.
+	Object string `json:"object,omitempty"`
+	Rule   string `json:"rule,omitempty"`
+	// Connections are those through the cluster's gateways.
+	Connections *connectionsDoc `json:"connections,omitempty"`
+}
+
+// connectionsDoc is what gateways have passed. Bytes are those of connections that have ended.
+type connectionsDoc struct {
+	Open     *uint64 `json:"open"` // now
+	Opened   uint64  `json:"opened"`
+	Ended    uint64  `json:"ended"`
+	Refused  uint64  `json:"refused"`
+	Sent     uint64  `json:"sentBytes"`     // to callers
+	Received uint64  `json:"receivedBytes"` // from callers
+}
+
+// statFlags are those of stat and top.
+type statFlags struct {
+	request admin.StatRequest
+	window  time.Duration
+}
+
+func (f *statFlags) add(g *cli.Globals, c *cobra.Command, window time.Duration) {
+	c.Flags().DurationVar(&f.window, "window", window, "time window, ending now")
+	c.ValidArgsFunction = func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(args) == 0 {
+			return statKinds, cobra.ShellCompDirectiveNoFileComp
+		}
+		return statNames(c.Context(), g, args), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// parse takes the arguments: a kind and perhaps a name.
+func (f *statFlags) parse(g *cli.Globals, args []string) error {
+	kind := strings.TrimSuffix(strings.ToLower(args[0]), "s")
+	if !slices.Contains(statKinds, kind) {
+		return exit.Usagef("the resource type must be one of %s, not %q", strings.Join(statKinds, ", "), args[0])
+	}
+	if err := client.CheckWindow(f.window); err != nil {
+		return err
+	}
+	f.request = admin.StatRequest{Kind: kind, Namespace: g.Namespace, WindowMs: f.window.Milliseconds()}
+	if len(args) > 1 {
+		f.request.Name = args[1]
+	}
+	return nil
+}
+
+func newStat(g *cli.Globals) *cobra.Command {
+	var flags statFlags
+	var watch bool
+	c := &cobra.Command{
+		Use:   "stat service|workload|cluster|route|gateway [NAME]",
+		Short: "Show request rate, success rate and latency",
+		Long: `Shows traffic in the last minute, with one row per cluster. -n limits the output to one namespace.
+
+Each request counts once: at the client's sidecar if the client is in this cluster, otherwise at the
+server's sidecar. If none of another cluster's requests reached this cluster, the table shows the
+count that the client's cluster reported. ATTEMPTS includes retries. A TCP connection is counted
+when it closes. Latency is measured at the server, so it excludes network time. If the server
+reports no latency, the client's measurement is used.
+
+RPS is the current request rate. It ignores any part of the window before traffic began, and is 0
+once traffic stops. With --window 3m or more, RPS is instead the mean over the window. A row without
+a cluster counts requests to external services and requests that found no endpoint. "-" means
+unknown, not 0. "stale" means that no report arrived for several seconds.
+
+'isthmus stat route' shows each route of the VirtualService NAME, as counted by clients in this
+cluster. Requests that match no route are omitted.
+
+'isthmus stat gateway' shows connections from other clusters through the east-west gateways. REFUSED
+counts connections that found no endpoint. The row without a name counts connections with an unknown
+SNI name. Bytes are counted only when a connection closes. A connection can stay open for an hour,
+so use --window 1h to see byte counts.`,
+		Example: `  isthmus --context east stat cluster
+  isthmus --context east stat service reviews -n shop --window 5m`,
+		Args: cobra.RangeArgs(1, 2),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := flags.parse(g, args); err != nil {
+				return err
+			}
+			return again(c.Context(), g, watch, func(ctx context.Context, cp client.Client) error {
+				docs, err := readStats(ctx, cp, &flags.request)
+				if err != nil {
+					return err
+				}
+				return printStats(&g.Printer, docs)
+			})
+		},
+	}
+	flags.add(g, c, time.Minute)
+	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2 seconds until interrupted")
+	return g.Dated(c)
+}
+
+// countsCome is how often there are new counts.
+const countsCome = 2 * time.Second
+
+// again calls fn, once or as often as there are new counts.
+func again(ctx context.Context, g *cli.Globals, watch bool, fn func(context.Context, client.Client) error) error {
+	if !watch {
+		return client.With(ctx, g, fn)
+	}
+	return client.Connected(ctx, g, func(ctx context.Context, cp client.Client) error {
+		ticks := time.NewTicker(countsCome)
+		defer ticks.Stop()
+		for {
+			limited, cancel := context.WithTimeout(ctx, g.Timeout)
+			err := fn(limited, cp)
+			cancel()
+			if err != nil {
+				return err
+			}
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-ticks.C:
+			}
+		}
+	})
+}
+
+func readStats(ctx context.Context, cp client.Client, request *admin.StatRequest) ([]statDoc, error) {
+	r, err := cp.Mesh.Stat(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	docs := []statDoc{}
+	for _, s := range r.GetStats() {
+		docs = append(docs, docOfStat(request.GetKind(), s, float64(r.GetSpanMs())/1000))
+	}
+	return docs, nil
+}
+
+func docOfStat(kind string, s *admin.Stat, seconds float64) statDoc {
+	doc := statDoc{Kind: kind, Name: s.GetName(), Namespace: s.GetNamespace(), Cluster: output.Optional(s.GetCluster()), WindowSeconds: seconds, State: s.GetState(), Object: s.GetObject(), Rule: s.GetRule()}
+	calls := s.GetCalls()
+	if calls == nil {
+		return doc
+	}
+	doc.Requests, doc.Errors, doc.Attempts, doc.AgeSeconds = &calls.Number, &calls.Errors, &calls.Attempts, &s.AgeSeconds
+	if kind == "route" || kind == "gateway" {
+		doc.Attempts = nil // of these nobody counts them
+	}
+	if p := s.GetPassed(); p != nil {
+		doc.Connections = &connectionsDoc{p.Open, p.GetOpened(), calls.Number - calls.Errors, calls.Errors, p.GetSent(), p.GetReceived()}
+	}
+	if seconds > 0 {
+		doc.RPS = &calls.PerSecond
+	}
+	if calls.Number > 0 {
+		doc.SuccessRate = new(1 - float64(calls.Errors)/float64(calls.Number))
+	}
+	doc.P50Ms, doc.P95Ms, doc.P99Ms = quantile(calls, 0.50), quantile(calls, 0.95), quantile(calls, 0.99)
+	switch {
+	case s.GetByCallers() && s.GetByServers():
+		doc.CountedBy = new("both")
+	case s.GetByCallers():
+		doc.CountedBy = new("callers")
+	case kind == "gateway":
+		doc.CountedBy = new("gateways")
+	default:
+		doc.CountedBy = new("servers")
+	}
+	return doc
+}
+
+// quantile is nil where it is not known how long calls took.
+func quantile(calls *admin.Calls, q float64) *float64 {
+	var c traffic.Counts
+	copy(c.Buckets[:], calls.GetTook())
+	if ms, ok := c.Quantile(q); ok {
+		return &ms
+	}
+	return nil
+}
+
+func printStats(p *output.Printer, docs []statDoc) error {
+	var names []string
+	for _, d := range docs {
+		names = append(names, strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/"))
+	}
+	return p.Print(output.View{Doc: output.NewList("StatList", docs), Names: slices.Compact(names), Text: func(p *output.Printer) {
+		statGrid(docs, p.Format == output.Wide).Print(p, "no traffic and no services")
+	}})
+}
+
+// gatewayGrid is about connections.
+func gatewayGrid(docs []statDoc) *output.Grid {
+	grid := output.NewGrid("NAMESPACE", "NAME", "OPEN NOW", "OPENED", "CLOSED", "REFUSED", "BYTES SENT", "BYTES RECEIVED", "STATE")
+	for _, d := range docs {
+		n := func(v uint64) output.Cell { return output.Cell{Text: strconv.FormatUint(v, 10)} }
+		open := output.Cell{Text: "-"}
+		if d.Connections.Open != nil {
+			open = n(*d.Connections.Open)
+		}
+		refused := n(d.Connections.Refused)
+		if d.Connections.Refused > 0 {
+			refused.Color = output.Red
+		}
+		grid.Cells(output.Cell{Text: d.Namespace}, output.Cell{Text: d.Name}, open, n(d.Connections.Opened), n(d.Connections.Ended), refused, n(d.Connections.Sent), n(d.Connections.Received), freshness(d))
+	}
+	return grid
+}
+
+func freshness(d statDoc) output.Cell {
+	if d.State == "stale" {
+		return output.Cell{Text: "stale, last seen " + output.Ago(*d.AgeSeconds) + " ago", Color: output.Yellow}
+	}
+	return output.Cell{Text: d.State}
+}
+
+func statGrid(docs []statDoc, wide bool) *output.Grid {
+	if len(docs) > 0 && docs[0].Connections != nil {
+		return gatewayGrid(docs)
+	}
+	header := []string{"NAMESPACE", "NAME", "CLUSTER", "REQUESTS", "RPS", "SUCCESS", "ATTEMPTS", "P50", "P95", "P99", "STATE"}
+	if wide {
+		header = append(header, "ERRORS", "COUNTED BY")
+	}
+	ruled := slices.ContainsFunc(docs, func(d statDoc) bool { return d.Rule != "" })
+	if ruled {
+		header = slices.Insert(header, 2, "RULE")
+	}
+	grid := output.NewGrid(header...)
+	for _, d := range docs {
+		rate, color := "", output.Plain
+		if d.SuccessRate != nil {
+			rate = output.Percent(math.Floor(10_000**d.SuccessRate) / 10_000) // 100 % is said of nothing less
+			if *d.Errors > 0 {
+				color = output.Red
+			}
+		}
+		row := []output.Cell{{Text: d.Namespace}, {Text: d.Name}, {Text: output.OrNone(d.Cluster, "%s")}, {Text: output.OrNone(d.Requests, "%d")}, {Text: output.OrNone(d.RPS, "%.1f")},
+			{Text: rate, Color: color}, {Text: output.OrNone(d.Attempts, "%d")}, {Text: milliseconds(d.P50Ms)}, {Text: milliseconds(d.P95Ms)}, {Text: milliseconds(d.P99Ms)}, freshness(d)}
+		if ruled {
+			row = slices.Insert(row, 2, output.Cell{Text: d.Rule})
+		}
+		if wide {
+			row = append(row, output.Cell{Text: output.OrNone(d.Errors, "%d")}, output.Cell{Text: output.OrNone(d.CountedBy, "%s")})
+		}
+		grid.Cells(row...)
+	}
+	return grid
+}
+
+func milliseconds(ms *float64) string {
+	switch {
+	case ms == nil:
+		return ""
+	case *ms < 10:
+		return fmt.Sprintf("%.1fms", *ms)
+	case *ms < 10_000:
+		return fmt.Sprintf("%.0fms", *ms)
+	}
+	return fmt.Sprintf("%.0fs", *ms/1000)
+}
+
+// statNames completes what has been or could be called.
+func statNames(ctx context.Context, g *cli.Globals, args []string) (names []string) {
+	flags := statFlags{window: time.Minute}
+	if len(args) != 1 || g.Complete() != nil || flags.parse(g, args) != nil {
+		return nil
+	}
+	_ = client.With(ctx, g, func(ctx context.Context, cp client.Client) error { // without a control plane there is nothing to complete
+		docs, err := readStats(ctx, cp, &flags.request)
+		for _, d := range docs {
+			names = append(names, d.Name)
+		}
+		return err
+	})
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,110 @@
+package proxy
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// configKind is one command of proxy config.
+type configKind struct {
+	use     string
+	aliases []string
+	short   string
+	// subjects are the pages of Envoy's that are asked for and shown together.
+	subjects []string
+	// filters are the flags that narrow it down: name, fqdn, port.
+	filters []string
+	table   func(p *output.Printer, d *dump, now time.Time)
+}
+
+// configKinds are the commands but for all, in the order in which that one prints them.
+var configKinds = []configKind{
+	{"cluster", []string{"clusters", "c"}, "Show a proxy's Envoy clusters", []string{"clusters"}, []string{"name", "fqdn", "port"}, clusterTable},
+	{"listener", []string{"listeners", "l"}, "Show a proxy's listeners", []string{"listeners"}, []string{"name", "port"}, listenerTable},
+	{"route", []string{"routes", "r"}, "Show a proxy's routes", []string{"routes"}, []string{"name"}, routeTable},
+	{"endpoint", []string{"endpoints", "ep", "e"}, "Show a proxy's endpoints and their health", []string{"endpoints", "hosts"}, []string{"name", "fqdn", "port"}, endpointTable},
+	{"secret", []string{"secrets", "s"}, "Show a proxy's certificates and trust anchors, without keys", []string{"secrets"}, []string{"name"}, secretTable},
+	{"bootstrap", []string{"b"}, "Show a proxy's bootstrap configuration", []string{"bootstrap"}, nil, bootstrapTable},
+}
+
+// configAll shows everything in one document.
+var configAll = configKind{use: "all", aliases: []string{"a"}, short: "Show a proxy's whole configuration", subjects: []string{"all", "hosts"}, table: allTables}
+
+func newProxyConfig(g *cli.Globals, use string) *cobra.Command {
+	c := &cobra.Command{
+		Use:   use,
+		Short: "Show a proxy's current Envoy configuration",
+		Long: `Shows the live configuration of one sidecar or gateway. Name the proxy as NAME.NAMESPACE (as in
+'isthmus proxy status') or NAMESPACE/NAME.
+
+-o json prints Envoy's /config_dump format, without private keys and session ticket keys. For the
+subcommands "endpoint" and "all", the output also includes "cluster_statuses" from Envoy's
+/clusters. The command reaches the proxy through the control plane. If the proxy is disconnected or
+hangs, the command fails with the error code proxy_away.`,
+		Example: "  isthmus --context east proxy config cluster reviews-v1-1.shop",
+	}
+	for _, kind := range append(slices.Clone(configKinds), configAll) {
+		c.AddCommand(newProxyConfigKind(g, kind))
+	}
+	return c
+}
+
+func newProxyConfigKind(g *cli.Globals, kind configKind) *cobra.Command {
+	var only narrow
+	c := &cobra.Command{
+		Use:     kind.use + " NAME.NAMESPACE",
+		Aliases: kind.aliases,
+		Short:   kind.short,
+		Example: "  isthmus --context east proxy config " + kind.use + " reviews-v1-1.shop",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			namespace, name, err := client.ProxyName(g, args[0])
+			if err != nil {
+				return err
+			}
+			if only.port < 0 || only.port > 65535 {
+				return exit.Usagef("--port %d is not a valid port", only.port)
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				d := &dump{Configs: []map[string]any{}}
+				for _, subject := range kind.subjects {
+					if err := addPage(ctx, cp, namespace, name, subject, d); err != nil {
+						return err
+					}
+				}
+				d.narrow(only)
+				return g.Printer.Print(output.View{Doc: d, Names: d.names(), Text: func(p *output.Printer) { kind.table(p, d, time.Now()) }})
+			})
+		},
+	}
+	for _, flag := range kind.filters {
+		switch flag {
+		case "name":
+			c.Flags().StringVar(&only.name, flag, "", "show only the Envoy resource with this name")
+		case "fqdn":
+			c.Flags().StringVar(&only.fqdn, flag, "", "show only entries for this host")
+		case "port":
+			c.Flags().IntVar(&only.port, flag, 0, "show only entries for this port")
+		}
+	}
+	return c
+}
+
+func allTables(p *output.Printer, d *dump, now time.Time) {
+	for i, kind := range configKinds {
+		if i > 0 {
+			p.Printf("\n")
+		}
+		p.Printf("%s\n", strings.ToUpper(kind.use))
+		kind.table(p, d, now)
+	}
+}

@@ -1,0 +1,63 @@
+package proxy
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// levelsDoc is what log prints in JSON.
+type levelsDoc struct {
+	Loggers []loggerDoc `json:"loggers"`
+}
+
+func newLog(g *cli.Globals) *cobra.Command {
+	var level string
+	c := &cobra.Command{
+		Use:   "log",
+		Short: "Show or set the control plane's log levels",
+		Long: `Shows the log level of each control plane subsystem. --level sets one level for all subsystems,
+levels for individual subsystems, or both. The levels are debug, info, warning, error and off. A
+changed level lasts until the control plane restarts.
+
+For a proxy, use 'isthmus proxy log'.`,
+		Example: "  isthmus --context east log --level warning,xds=debug",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			levels, err := parseLevels(level)
+			if err != nil {
+				return err
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				answer, err := cp.Program.LogLevels(ctx, &admin.LogLevelsRequest{Levels: levels})
+				if err != nil {
+					return err
+				}
+				doc, names := levelsDoc{[]loggerDoc{}}, []string{}
+				for _, name := range slices.Sorted(maps.Keys(answer.GetLevels())) {
+					doc.Loggers = append(doc.Loggers, loggerDoc{name, answer.GetLevels()[name]})
+					names = append(names, "logger/"+name)
+				}
+				if len(levels) > 0 {
+					g.Printer.Progressf("levels set; they last until the control plane restarts")
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
+					grid := output.NewGrid("SUBSYSTEM", "LEVEL")
+					for _, l := range doc.Loggers {
+						grid.Row(l.Name, l.Level)
+					}
+					grid.Print(p, "no subsystems")
+				}})
+			})
+		},
+	}
+	c.Flags().StringVar(&level, "level", "", "levels to set: LEVEL, or SUBSYSTEM=LEVEL,…")
+	return c
+}

@@ -1,0 +1,133 @@
+// Package proxy implements `isthmus proxy`, which inspects Envoy, and `isthmus log`, which shares its syntax for log levels.
+package proxy
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/several"
+)
+
+// Commands returns the top-level commands of this package.
+func Commands(g *cli.Globals) []*cobra.Command {
+	// The names that people know from istioctl; help shows the long ones.
+	ps, pc := newProxyStatus(g, "ps"), newProxyConfig(g, "pc")
+	ps.Hidden, pc.Hidden = true, true
+	return []*cobra.Command{newProxy(g), newLog(g), ps, pc}
+}
+
+func newProxy(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "proxy", Short: "Inspect this cluster's proxies", Example: "  isthmus --context east proxy status"}
+	config := newProxyConfig(g, "config")
+	config.Aliases = []string{"pc"}
+	c.AddCommand(newProxyStatus(g, "status"), config, newProxyLog(g))
+	return c
+}
+
+// proxyDoc is one proxy of proxy status in JSON.
+type proxyDoc struct {
+	Instance  string        `json:"instance"`
+	Kind      string        `json:"kind"`
+	Version   string        `json:"version"`
+	Connected bool          `json:"connected"`
+	Clusters  *proxyTypeDoc `json:"clusters"`
+	Listeners *proxyTypeDoc `json:"listeners"`
+	Routes    *proxyTypeDoc `json:"routes"`
+	Endpoints *proxyTypeDoc `json:"endpoints"`
+	Secrets   *proxyTypeDoc `json:"secrets"`
+	Nack      *string       `json:"nack"` // what the proxy refused last and still refuses; null if nothing
+}
+
+// proxyTypeDoc is how far a proxy is with one type of xDS resource; null: it is not known, as of the past.
+type proxyTypeDoc struct {
+	Synced  bool   `json:"synced"`
+	Version string `json:"version"`
+}
+
+func newProxyStatus(g *cli.Globals, use string) *cobra.Command {
+	return g.Dated(&cobra.Command{
+		Use:     use,
+		Short:   "Show whether each proxy is connected and synced",
+		Example: "  isthmus --context east proxy status",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
+				if err != nil {
+					return err
+				}
+				doc := output.NewList("ProxyList", []proxyDoc{})
+				var names []string
+				for _, p := range response.GetProxies() {
+					doc.Items = append(doc.Items, docOfProxy(p))
+					names = append(names, "proxy/"+p.GetInstance())
+				}
+				status, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
+				if err != nil {
+					return err
+				}
+				defer reportOtherVersions(&g.Printer, status.GetVersion(), doc.Items)
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printProxies(p, doc.Items) }})
+			})
+		},
+	})
+}
+
+// reportOtherVersions names the connected proxies that do not run the control plane's version.
+func reportOtherVersions(p *output.Printer, controlPlane string, proxies []proxyDoc) {
+	var names []string
+	for _, p := range proxies {
+		if p.Connected && p.Version != "" && p.Version != controlPlane {
+			names = append(names, output.Clean(p.Instance))
+		}
+	}
+	if len(names) > 0 {
+		p.Progressf("the control plane is version %s; restart these proxies to match it: %s", output.Clean(controlPlane), several.Of(names, 10))
+	}
+}
+
+func docOfProxy(p *admin.Proxy) proxyDoc {
+	of := func(t *admin.ProxyType) *proxyTypeDoc {
+		if t == nil {
+			return nil
+		}
+		return &proxyTypeDoc{t.GetSynced(), t.GetVersion()}
+	}
+	return proxyDoc{Instance: p.GetInstance(), Kind: p.GetKind(), Version: p.GetVersion(), Connected: p.GetConnected(), Nack: output.Optional(p.GetNack()),
+		Clusters: of(p.GetClusters()), Listeners: of(p.GetListeners()), Routes: of(p.GetRoutes()), Endpoints: of(p.GetEndpoints()), Secrets: of(p.GetSecrets())}
+}
+
+func printProxies(p *output.Printer, proxies []proxyDoc) {
+	grid := output.NewGrid("INSTANCE", "KIND", "VERSION", "CONNECTED", "CLUSTERS", "LISTENERS", "ROUTES", "ENDPOINTS", "SECRETS", "REJECTED")
+	for _, proxy := range proxies {
+		connected := output.Cell{Text: "yes", Color: output.Green}
+		if !proxy.Connected {
+			connected = output.Cell{Text: "no", Color: output.Red}
+		}
+		row := []output.Cell{{Text: proxy.Instance}, {Text: proxy.Kind}, {Text: proxy.Version}, connected}
+		for _, t := range []*proxyTypeDoc{proxy.Clusters, proxy.Listeners, proxy.Routes, proxy.Endpoints, proxy.Secrets} {
+			cell := output.Cell{Text: "synced", Color: output.Green}
+			switch {
+			case t == nil:
+				cell = output.Cell{}
+			case !t.Synced:
+				cell = output.Cell{Text: "stale", Color: output.Yellow}
+			}
+			if p.Format == output.Wide && t != nil && t.Version != "" {
+				cell.Text += " " + t.Version
+			}
+			row = append(row, cell)
+		}
+		refused := output.Cell{}
+		if proxy.Nack != nil {
+			refused = output.Cell{Text: *proxy.Nack, Color: output.Red}
+		}
+		grid.Cells(append(row, refused)...)
+	}
+	grid.Print(p, "no proxies")
+}

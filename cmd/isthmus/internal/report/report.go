@@ -1,0 +1,135 @@
+// Package report prints what several command groups report: configuration findings, the result of an apply, and health checks.
+package report
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// Finding is one finding in JSON.
+type Finding struct {
+	Code    string `json:"code"`
+	Level   string `json:"level"`
+	Object  string `json:"object"`
+	Path    string `json:"path"`
+	File    string `json:"file"`
+	Line    int32  `json:"line"`
+	Message string `json:"message"`
+	Fix     string `json:"fix"`
+}
+
+// Apply is what apply and analyze print with -o json.
+type Apply struct {
+	Findings []Finding `json:"findings"`
+	Applied  bool      `json:"applied"`
+	Objects  []Applied `json:"objects"`
+}
+
+// Applied is what became of one object.
+type Applied struct {
+	APIVersion string `json:"apiVersion"`
+	Kind       string `json:"kind"`
+	Namespace  string `json:"namespace"`
+	Name       string `json:"name"`
+	Outcome    string `json:"outcome"` // created, configured, unchanged
+	Version    int64  `json:"version"`
+}
+
+// ApplyOf converts a response to its JSON form.
+func ApplyOf(response *admin.ApplyResponse) Apply {
+	doc := Apply{Findings: FindingsOf(response.GetFindings()), Applied: response.GetApplied(), Objects: []Applied{}}
+	for i, o := range response.GetObjects() {
+		outcome := ""
+		if i < len(response.GetOutcomes()) {
+			outcome = response.GetOutcomes()[i]
+		}
+		doc.Objects = append(doc.Objects, Applied{o.GetApiVersion(), o.GetKind(), o.GetNamespace(), o.GetName(), outcome, o.GetVersion()})
+	}
+	return doc
+}
+
+// FindingsOf converts findings to their JSON form.
+func FindingsOf(findings []*admin.Finding) []Finding {
+	out := make([]Finding, 0, len(findings))
+	for _, f := range findings {
+		out = append(out, Finding{Code: f.GetCode(), Level: f.GetLevel(), Object: f.GetObject(), Path: f.GetPath(),
+			File: f.GetFile(), Line: f.GetLine(), Message: f.GetMessage(), Fix: f.GetFix()})
+	}
+	return out
+}
+
+// PrintFindings prints "file:line: level CODE Kind ns/name path: message" and the fix below it.
+func PrintFindings(p *output.Printer, line func(string, ...any), findings []Finding) {
+	colors := map[string]output.Color{"error": output.Red, "warning": output.Yellow}
+	for _, f := range findings {
+		where := f.File
+		if f.Line > 0 {
+			where = fmt.Sprintf("%s:%d", f.File, f.Line)
+		}
+		subject := strings.TrimSpace(f.Object + " " + f.Path)
+		line("%s", strings.TrimLeft(fmt.Sprintf("%s: %s %s %s: %s", output.Clean(where), p.Paint(colors[f.Level], f.Level), f.Code, output.Clean(subject), output.Clean(f.Message)), ": "))
+		if f.Fix != "" {
+			line("    fix: %s", output.Clean(f.Fix))
+		}
+	}
+}
+
+// ErrorsIn counts the findings of level error.
+func ErrorsIn(findings []Finding) int {
+	n := 0
+	for _, finding := range findings {
+		if finding.Level == "error" {
+			n++
+		}
+	}
+	return n
+}
+
+// Refusal is the error behind exit code 79.
+func Refusal(message string) error {
+	return hint.Wrap(hint.Code(errors.New(message), exit.CodeFindings), "fix the findings above and try again; nothing was changed")
+}
+
+// ResourceName is what -o name prints: "virtualservice.networking.istio.io/reviews".
+func ResourceName(apiVersion, kind, name string) string {
+	group, _, found := strings.Cut(apiVersion, "/")
+	if !found {
+		return strings.ToLower(kind) + "/" + name // the core group has no name
+	}
+	return strings.ToLower(kind) + "." + group + "/" + name
+}
+
+// Check is the result of one health check in JSON.
+type Check struct {
+	ID      string        `json:"id"`
+	Status  health.Status `json:"status"`
+	Message string        `json:"message"`
+	Hint    string        `json:"hint"`
+}
+
+// ChecksOf converts checks to their JSON form.
+func ChecksOf(all []*admin.Check) []Check {
+	out := []Check{}
+	for _, c := range all {
+		out = append(out, Check{c.GetId(), health.Status(c.GetStatus()), c.GetMessage(), c.GetHint()})
+	}
+	return out
+}
+
+// PrintChecks prints one line per check, and the fix below each check that did not pass.
+func PrintChecks(p *output.Printer, checks []Check) {
+	colors := map[health.Status]output.Color{health.OK: output.Green, health.Warn: output.Yellow, health.Fail: output.Red}
+	for _, check := range checks {
+		p.Printf("%s %s: %s\n", p.Paint(colors[check.Status], fmt.Sprintf("%-4s", output.Clean(string(check.Status)))), output.Clean(check.ID), output.Clean(check.Message))
+		if check.Hint != "" && check.Status != health.OK {
+			p.Printf("     fix: %s\n", output.Clean(check.Hint))
+		}
+	}
+}

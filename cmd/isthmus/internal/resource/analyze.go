@@ -1,0 +1,131 @@
+package resource
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/mesh"
+)
+
+func newAnalyze(g *cli.Globals, offline Config) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "analyze [FILE...]",
+		Short: "Check configuration for problems without applying it",
+		Long: `Validates configuration files in the same way as 'isthmus apply', but changes nothing. If a cluster
+is selected, the files are checked together with that cluster's configuration. Without files, the
+command checks the cluster's configuration and the resources imported from other clusters.
+
+With --context or --kubeconfig, the command reads Services and Istio resources from the Kubernetes
+API server. Isthmus need not be installed, and you need only RBAC permission to list those
+resources. Pods are not inspected.
+
+The exit code is 79 if any finding is an error. docs/reference/findings.md explains each code.`,
+		Example: `  isthmus analyze canary.yaml
+  isthmus --context west analyze
+  isthmus --context west analyze canary.yaml`,
+		RunE: func(c *cobra.Command, args []string) error {
+			request, err := client.ApplyRequest(g, args, true)
+			if err != nil {
+				return err
+			}
+			if g.InKubernetes() {
+				if !g.At.IsZero() {
+					return exit.Usagef("--at needs a control plane's history and cannot be used with a Kubernetes API server")
+				}
+				return analyzeKubernetes(c.Context(), g, offline, request)
+			}
+			if len(args) == 0 {
+				return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+					response, err := cp.Config.Analyze(ctx, &admin.AnalyzeRequest{})
+					if err != nil {
+						return err
+					}
+					return printAnalyzed(&g.Printer, report.FindingsOf(response.GetFindings()))
+				})
+			}
+			if _, nowhere := g.AdminSocket(); hint.CodeOf(nowhere) == exit.CodeUsage {
+				g.Printer.Progressf("no cluster selected: checking the files without any cluster's configuration")
+				objects, findings := decoded(request)
+				return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Config.Apply(ctx, request)
+				if err != nil {
+					return err
+				}
+				return printAnalyzed(&g.Printer, report.ApplyOf(response).Findings)
+			})
+		},
+	}
+	g.Dated(c)
+	return c
+}
+
+// decoded are the objects of the files, and what is wrong with each document alone.
+func decoded(request *admin.ApplyRequest) ([]config.Object, []mesh.Finding) {
+	var files []config.File
+	for _, f := range request.GetFiles() {
+		files = append(files, config.File{Name: f.GetName(), Data: f.GetYaml()})
+	}
+	return config.Decode(files, request.GetDefaultNamespace())
+}
+
+// analyzeKubernetes checks what a cluster of Kubernetes has or, if there are files, those against it.
+func analyzeKubernetes(ctx context.Context, g *cli.Globals, offline Config, request *admin.ApplyRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	stored, err := offline.Objects(ctx, g.Kubernetes, g.Namespace)
+	if err != nil {
+		return err
+	}
+	there, findings := config.Decode(stored, "")
+	for i := range there {
+		there[i].File, there[i].Line = "", 0
+	}
+	for i := range findings {
+		findings[i].File, findings[i].Line = "", 0
+	}
+	if files := request.GetFiles(); len(files) > 0 {
+		objects, found := decoded(request)
+		return printAnalyzed(&g.Printer, docOfFound(append(found, offline.Analyze(there, objects)...)))
+	}
+	g.Printer.Progressf("%s read", output.Count(len(stored), "object"))
+	return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, there)...)))
+}
+
+func docOfFound(findings []mesh.Finding) []report.Finding {
+	docs := []report.Finding{}
+	for _, f := range findings {
+		docs = append(docs, report.Finding{Code: f.Code, Level: string(f.Level), Object: f.Object, Path: f.Path, File: f.File, Line: int32(f.Line), Message: f.Message, Fix: f.Fix})
+	}
+	return docs
+}
+
+func printAnalyzed(p *output.Printer, findings []report.Finding) error {
+	var names []string
+	for _, finding := range findings {
+		names = append(names, finding.Code)
+	}
+	wrong := report.ErrorsIn(findings)
+	err := p.Print(output.View{Doc: struct {
+		Findings []report.Finding `json:"findings"`
+	}{findings}, Names: names, Text: func(p *output.Printer) {
+		report.PrintFindings(p, func(format string, args ...any) { p.Printf(format+"\n", args...) }, findings)
+		if len(findings) == 0 {
+			p.Progressf("no findings")
+		}
+	}})
+	if err != nil || wrong == 0 {
+		return err
+	}
+	return report.Refusal(output.Count(wrong, "error") + " found")
+}

@@ -1,0 +1,84 @@
+package resource
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+func newApply(g *cli.Globals) *cobra.Command {
+	var files []string
+	var dryRun bool
+	c := &cobra.Command{
+		Use:   "apply -f FILE",
+		Short: "Apply configuration from files",
+		Long: `Applies the YAML or JSON documents of all files as one change. If any document has an error, nothing
+is applied (exit code 79). Warnings are printed and do not block the change. FILE may be a directory
+(*.yaml, *.yml, *.json) or - for stdin.
+
+Output from kubectl and Helm is accepted. Lists are expanded and server-set fields are dropped.
+Kinds that do not configure the mesh, such as Deployments, are skipped with a warning.
+
+If a document sets metadata.resourceVersion, it is applied only if the stored resource still has
+that version. Otherwise the command fails with exit code 1 and the error code "conflict". A document
+without that field replaces the stored resource.`,
+		Example: `  isthmus --context west apply -f canary.yaml
+  cat canary.yaml | isthmus --context west apply --dry-run -f -`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			request, err := client.ApplyRequest(g, files, dryRun)
+			if err != nil {
+				return err
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Config.Apply(ctx, request)
+				if err != nil {
+					return err
+				}
+				return printApplied(&g.Printer, response, dryRun)
+			})
+		},
+	}
+	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or directory, - for stdin; repeatable")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "validate only; change nothing")
+	cli.Must(c.MarkFlagRequired("filename"))
+	return c
+}
+
+func printApplied(p *output.Printer, response *admin.ApplyResponse, dryRun bool) error {
+	doc := report.ApplyOf(response)
+	names := make([]string, 0, len(doc.Objects))
+	for _, object := range doc.Objects {
+		names = append(names, report.ResourceName(object.APIVersion, object.Kind, object.Name))
+	}
+	refused := report.ErrorsIn(doc.Findings)
+	if !doc.Applied && refused == 0 && !dryRun {
+		refused = 1 // the control plane refused without saying why: still not applied
+	}
+	err := p.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
+		report.PrintFindings(p, p.Progressf, doc.Findings)
+		if refused > 0 {
+			return
+		}
+		for i, object := range doc.Objects {
+			suffix := ""
+			if dryRun {
+				suffix = " (dry run)"
+			}
+			p.Printf("%s %s%s\n", names[i], object.Outcome, suffix)
+		}
+		if len(doc.Objects) == 0 {
+			p.Progressf("nothing to apply: the files contain no mesh configuration")
+		}
+	}})
+	if err != nil || refused == 0 {
+		return err
+	}
+	return report.Refusal("nothing was applied: " + output.Count(refused, "error"))
+}

@@ -1,0 +1,117 @@
+package resource
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// deletedDoc is one object that was deleted.
+type deletedDoc struct {
+	Kind      string `json:"kind"`
+	Name      string `json:"name"`
+	Namespace string `json:"namespace"`
+}
+
+func newDelete(g *cli.Globals) *cobra.Command {
+	var files []string
+	c := &cobra.Command{
+		Use:   "delete (KIND NAME | -f FILE)",
+		Short: "Delete a resource by name, or the resources in files",
+		Long: `Deletes one resource, or all resources in the files. Resources are deleted in the reverse of the
+order in which 'isthmus apply' creates them. Dangling references, such as a route to a deleted
+subset, are reported as warnings. A missing resource does not stop the other deletions, but the exit
+code is 1.`,
+		Example: `  isthmus --context west delete virtualservice reviews -n shop
+  isthmus --context west delete -f canary.yaml`,
+		ValidArgsFunction: completeKinds,
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case g.AllNamespaces:
+				return exit.Usagef("delete does not support -A; specify the namespace with -n")
+			case len(files) > 0 && len(args) > 0:
+				return exit.Usagef("specify either KIND NAME or -f, not both")
+			case len(files) > 0:
+				return deleteFiles(c.Context(), g, files)
+			case len(args) != 2:
+				return exit.Usagef("specify a resource as KIND NAME, or files with -f")
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				one := deletedDoc{Kind: kindNamed(args[0]).name, Name: args[1], Namespace: g.NamespaceOrDefault()}
+				findings, err := deleteOne(ctx, cp, one)
+				if err != nil {
+					return err
+				}
+				return printDeleted(&g.Printer, map[string]any{"deleted": one, "findings": findings}, []deletedDoc{one}, findings)
+			})
+		},
+	}
+	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or directory, - for stdin; repeatable")
+	return c
+}
+
+func deleteOne(ctx context.Context, cp client.Client, one deletedDoc) ([]report.Finding, error) {
+	response, err := cp.Config.Delete(ctx, &admin.DeleteRequest{Kind: one.Kind, Namespace: one.Namespace, Name: one.Name})
+	if err != nil {
+		return nil, client.ExplainMissing(err, one.Kind, one.Namespace, one.Name)
+	}
+	return report.FindingsOf(response.GetFindings()), nil
+}
+
+// deleteFiles deletes what files have. Of a file with an error nobody knows all that is meant: then it deletes nothing.
+func deleteFiles(ctx context.Context, g *cli.Globals, paths []string) error {
+	request, err := client.ApplyRequest(g, paths, true)
+	if err != nil {
+		return err
+	}
+	objects, found := decoded(request)
+	if slices.ContainsFunc(found, func(f mesh.Finding) bool { return f.Level == mesh.LevelError }) {
+		return printAnalyzed(&g.Printer, docOfFound(found))
+	}
+	slices.Reverse(objects)
+	return client.With(ctx, g, func(ctx context.Context, cp client.Client) error {
+		deleted, findings := []deletedDoc{}, []report.Finding{}
+		var failed error
+		for _, o := range objects {
+			one := deletedDoc{Kind: o.Kind, Name: o.Name, Namespace: o.Namespace}
+			left, err := deleteOne(ctx, cp, one)
+			switch {
+			case err == nil:
+				deleted, findings = append(deleted, one), left // those of the last are about what is left of all
+			case failed == nil:
+				failed = err
+			default:
+				failed = fmt.Errorf("%w; %w", failed, err)
+			}
+		}
+		findings = slices.DeleteFunc(findings, func(f report.Finding) bool { // of what went a moment ago
+			return slices.ContainsFunc(deleted, func(d deletedDoc) bool { return f.Object == d.Kind+" "+d.Namespace+"/"+d.Name })
+		})
+		return errors.Join(printDeleted(&g.Printer, map[string]any{"objects": deleted, "findings": findings}, deleted, findings), failed)
+	})
+}
+
+func printDeleted(p *output.Printer, doc any, deleted []deletedDoc, findings []report.Finding) error {
+	var names []string
+	for _, one := range deleted {
+		k := kindNamed(one.Kind)
+		names = append(names, report.ResourceName(k.apiVersion, k.name, one.Name))
+	}
+	return p.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
+		report.PrintFindings(p, p.Progressf, findings)
+		for _, name := range names {
+			p.Printf("%s deleted\n", name)
+		}
+	}})
+}

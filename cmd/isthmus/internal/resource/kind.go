@@ -1,0 +1,150 @@
+package resource
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/jsontree"
+	"isthmus.dev/isthmus/config"
+)
+
+// kind is a kind of object as `get` shows it.
+type kind struct {
+	name       string // "VirtualService"
+	apiVersion string // of an empty list
+	shown
+}
+
+// shown is what is shown of a kind in columns of its own.
+type shown struct {
+	columns []string
+	// cells are the values of columns, from an object.
+	cells func(object map[string]any) []string
+}
+
+// columns by the name of a kind.
+var columns = map[string]shown{
+	config.KindService: {columns: []string{"PORTS", "SELECTOR"}, cells: func(o map[string]any) []string {
+		var ports []string
+		for _, port := range jsontree.List(o, "spec", "ports") {
+			ports = append(ports, strings.Trim(jsontree.Text(port, "name")+":"+jsontree.Text(port, "port"), ":"))
+		}
+		return []string{strings.Join(ports, ","), jsontree.Pairs(o, "spec", "selector")}
+	}},
+	config.KindServiceExport: {columns: []string{"TO"}, cells: func(o map[string]any) []string {
+		to := jsontree.Text(o, "metadata", "annotations", config.AnnotationExportTo)
+		if to == "" {
+			to = "all"
+		}
+		return []string{to}
+	}},
+	config.KindVirtualService: {columns: []string{"HOSTS"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Texts(jsontree.List(o, "spec", "hosts"))}
+	}},
+	config.KindDestinationRule: {columns: []string{"HOST", "SUBSETS"}, cells: func(o map[string]any) []string {
+		var subsets []string
+		for _, subset := range jsontree.List(o, "spec", "subsets") {
+			subsets = append(subsets, jsontree.Text(subset, "name"))
+		}
+		return []string{jsontree.Text(o, "spec", "host"), strings.Join(subsets, ",")}
+	}},
+	config.KindGateway: {columns: []string{"HOSTS", "SELECTOR"}, cells: func(o map[string]any) []string {
+		var hosts []string
+		for _, server := range jsontree.List(o, "spec", "servers") {
+			hosts = append(hosts, jsontree.Texts(jsontree.List(server, "hosts")))
+		}
+		return []string{strings.Join(hosts, ","), jsontree.Pairs(o, "spec", "selector")}
+	}},
+	config.KindPeerAuthentication: {columns: []string{"MODE", "SELECTOR"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Text(o, "spec", "mtls", "mode"), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
+	}},
+	config.KindRequestAuthentication: {columns: []string{"ISSUERS", "SELECTOR"}, cells: func(o map[string]any) []string {
+		var issuers []string
+		for _, r := range jsontree.List(o, "spec", "jwtRules") {
+			issuers = append(issuers, jsontree.Text(r, "issuer"))
+		}
+		return []string{strings.Join(issuers, ","), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
+	}},
+	config.KindAuthorizationPolicy: {columns: []string{"ACTION", "RULES", "SELECTOR"}, cells: func(o map[string]any) []string {
+		action := jsontree.Text(o, "spec", "action")
+		if action == "" {
+			action = "ALLOW"
+		}
+		return []string{action, strconv.Itoa(len(jsontree.List(o, "spec", "rules"))), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
+	}},
+	config.KindMeshSettings: {columns: []string{"OUTBOUND", "ROOT", "PROVIDERS"}, cells: func(o map[string]any) []string {
+		var providers []string
+		for _, provider := range jsontree.List(o, "spec", "extensionProviders") {
+			providers = append(providers, jsontree.Text(provider, "name"))
+		}
+		return []string{jsontree.Text(o, "spec", "outboundTrafficPolicy", "mode"), jsontree.Text(o, "spec", "rootNamespace"), strings.Join(providers, ",")}
+	}},
+	config.KindSidecar: {columns: []string{"HOSTS", "SELECTOR"}, cells: func(o map[string]any) []string {
+		var hosts []string
+		for _, listener := range jsontree.List(o, "spec", "egress") {
+			hosts = append(hosts, jsontree.Texts(jsontree.List(listener, "hosts")))
+		}
+		return []string{strings.Join(hosts, ","), jsontree.Pairs(o, "spec", "workloadSelector", "labels")}
+	}},
+	config.KindRateLimit: {columns: []string{"LIMITS", "SELECTOR"}, cells: func(o map[string]any) []string {
+		return []string{strconv.Itoa(len(jsontree.List(o, "spec", "limits"))), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
+	}},
+	config.KindTelemetry: {columns: []string{"TRACING", "METRICS", "LOGS", "SELECTOR"}, cells: func(o map[string]any) []string {
+		var cells []string
+		for _, part := range []string{"tracing", "metrics", "accessLogging"} {
+			cells = append(cells, strconv.Itoa(len(jsontree.List(o, "spec", part))))
+		}
+		return append(cells, jsontree.Pairs(o, "spec", "selector", "matchLabels"))
+	}},
+	config.KindObserverGrant: {columns: []string{"CLUSTERS", "NAMESPACES", "INCLUDE"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Texts(jsontree.List(o, "spec", "clusters")), jsontree.Texts(jsontree.List(o, "spec", "namespaces")), jsontree.Texts(jsontree.List(o, "spec", "include"))}
+	}},
+	config.KindServiceEntry: {columns: []string{"HOSTS", "LOCATION", "RESOLUTION"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Texts(jsontree.List(o, "spec", "hosts")), jsontree.Text(o, "spec", "location"), jsontree.Text(o, "spec", "resolution")}
+	}},
+	config.KindWorkloadEntry: {columns: []string{"ADDRESS", "LOCALITY", "ACCOUNT"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Text(o, "spec", "address"), jsontree.Text(o, "spec", "locality"), jsontree.Text(o, "spec", "serviceAccount")}
+	}},
+}
+
+// kindNamed finds what a person called name. An unknown one is passed on as typed, without columns: the control plane
+// may know it, or says that it does not.
+func kindNamed(name string) kind {
+	known, ok := config.KindNamed(name)
+	if !ok {
+		return kind{name: name, apiVersion: "v1"}
+	}
+	return kind{name: known.Name, apiVersion: known.APIVersion(), shown: columns[known.Name]}
+}
+
+// travels tells whether objects of the kind go to other clusters with the exports that they are for.
+func (k kind) travels() bool {
+	return k.name == config.KindVirtualService || k.name == config.KindDestinationRule
+}
+
+// acceptedBy is how many of the clusters that import the service follow the rule; "-" where it does not travel.
+func acceptedBy(object map[string]any) string {
+	all, accepted := jsontree.List(object, "status", "acceptedBy"), 0
+	for _, a := range all {
+		if jsontree.Field(a, "accepted") == true {
+			accepted++
+		}
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	return strconv.Itoa(accepted) + " of " + strconv.Itoa(len(all))
+}
+
+// completeKinds offers the kinds for the first argument.
+func completeKinds(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	var names []string
+	for _, k := range config.Kinds() {
+		if len(args) == 0 {
+			names = append(names, strings.ToLower(k.Name))
+		}
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}

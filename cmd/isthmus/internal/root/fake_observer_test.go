@@ -1,0 +1,37 @@
+package root_test
+
+import (
+	"context"
+	"crypto/x509"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/api/admin"
+)
+
+// IssueCredential listens for everybody but for somebody called early.
+func (f *fake) IssueCredential(_ context.Context, r *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error) {
+	if _, err := x509.ParsePKIXPublicKey(r.GetPublicKey()); err != nil {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	response := &admin.IssueCredentialResponse{
+		Credential:  &admin.Credential{Name: r.GetName(), Serial: "4a", CreatedUnix: 1766222400, EndsUnix: 1766222400 + r.GetTtlSeconds()},
+		Certificate: []byte("certificate\n"), Authority: []byte("authority\n"), Address: "east.example.com:9443", ServerName: "observe.isthmus",
+	}
+	if r.GetName() == "early" {
+		response.Address = ""
+	}
+	return response, nil
+}
+
+func (f *fake) ListCredentials(context.Context, *admin.ListCredentialsRequest) (*admin.ListCredentialsResponse, error) {
+	return &admin.ListCredentialsResponse{Credentials: []*admin.Credential{{Name: "grafana", Serial: "4a", CreatedUnix: 1766222400, EndsUnix: 1768814400}}}, nil
+}
+
+func (f *fake) RevokeCredential(_ context.Context, r *admin.RevokeCredentialRequest) (*admin.RevokeCredentialResponse, error) {
+	if r.GetName() != "grafana" {
+		return nil, status.Errorf(codes.NotFound, "there is no credential %q", r.GetName())
+	}
+	return &admin.RevokeCredentialResponse{Revoked: 1}, nil
+}

@@ -1,0 +1,98 @@
+package root_test
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+// took is how long n requests took: half of them up to 5 ms, the others up to 250.
+func took(n uint64) []uint64 {
+	out := make([]uint64, len(traffic.Bounds)+1)
+	out[2], out[7] = n/2, n-n/2
+	return out
+}
+
+func (f *fake) Stat(_ context.Context, request *admin.StatRequest) (*admin.StatResponse, error) {
+	if request.GetKind() == "route" {
+		return &admin.StatResponse{SpanMs: 60_000, Stats: []*admin.Stat{
+			{Namespace: "shop", Name: "reviews", Cluster: "west", Object: "VirtualService shop/reviews", Rule: "canary", Calls: &admin.Calls{Number: 100, Errors: 1, PerSecond: 1.7, Took: took(100)}, ByCallers: true, State: "fresh"},
+			{Namespace: "shop", Name: "reviews", Object: "VirtualService shop/reviews", Rule: "http[1]", Calls: &admin.Calls{}, ByCallers: true, State: "fresh"},
+		}}, nil
+	}
+	if request.GetKind() == "gateway" {
+		return &admin.StatResponse{SpanMs: 60_000, Stats: []*admin.Stat{
+			{Cluster: "east", Calls: &admin.Calls{Number: 9, Errors: 9, PerSecond: 0.2}, State: "fresh", Passed: &admin.Passed{}},
+			{Namespace: "shop", Name: "reviews", Cluster: "east", Calls: &admin.Calls{Number: 3, PerSecond: 0.05}, State: "fresh", Passed: &admin.Passed{Open: new(uint64(1)), Opened: 4, Sent: 3000, Received: 100}},
+		}}, nil
+	}
+	all := []*admin.Stat{
+		{Namespace: "hr", Name: "payroll", Cluster: "east", Calls: &admin.Calls{}, ByServers: true, AgeSeconds: 0.5, State: "fresh"},
+		{Namespace: "shop", Name: "reviews", Calls: &admin.Calls{Number: 3, Errors: 3, PerSecond: 0.05}, ByCallers: true, AgeSeconds: 0.5, State: "fresh"},
+		{Namespace: "shop", Name: "reviews", Cluster: "north", State: "unknown"},
+		{Namespace: "shop", Name: "reviews", Cluster: "west", Calls: &admin.Calls{Number: 60_000, Errors: 1, Attempts: 60_020, PerSecond: 1000, Took: took(60_000)}, ByCallers: true, ByServers: true, AgeSeconds: 42, State: "stale"},
+	}
+	response := &admin.StatResponse{SpanMs: 60_000}
+	for _, s := range all {
+		if (request.GetNamespace() == "" || s.GetNamespace() == request.GetNamespace()) && (request.GetName() == "" || s.GetName() == request.GetName()) {
+			response.Stats = append(response.Stats, s)
+		}
+	}
+	return response, nil
+}
+
+func (f *fake) Edges(request *admin.EdgesRequest, stream grpc.ServerStreamingServer[admin.EdgesResponse]) error {
+	if err := f.note("Mesh/Edges", request); err != nil {
+		return err
+	}
+	if request.GetName() == "nobody" {
+		return stream.Send(&admin.EdgesResponse{SpanMs: 60_000})
+	}
+	web := &admin.Party{Cluster: "east", Namespace: "shop", Workload: "web-v1", Principal: "east.mesh.example.com/ns/shop/sa/web"}
+	for _, e := range []*admin.Edge{
+		{Source: &admin.Party{}, Destination: &admin.Party{Cluster: "east", Namespace: "shop", Workload: "web-v1"}, ServiceNamespace: "shop", Service: "web", Protocol: "http", Mtls: new(false),
+			Servers: &admin.Calls{Number: 7, Attempts: 7, Took: took(7)}, AgeSeconds: 0.5},
+		{Source: web, Destination: &admin.Party{}, Service: "api.example.com", Protocol: "http", Callers: &admin.Calls{Number: 5, Attempts: 5, Took: took(5)}, AgeSeconds: 0.5},
+		{Source: web, Destination: &admin.Party{Cluster: "west", Namespace: "shop", Workload: "reviews-v1"}, ServiceNamespace: "shop", Service: "reviews", Protocol: "http", Mtls: new(true),
+			Callers: &admin.Calls{Number: 100, Errors: 2, Attempts: 104, Took: took(100)}, Servers: &admin.Calls{Number: 101, Attempts: 101}, Lost: new(uint64(3)), AgeSeconds: 12},
+	} {
+		if err := stream.Send(&admin.EdgesResponse{SpanMs: 60_000, Edges: []*admin.Edge{e}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// traced is a request of web's that went to west at the second attempt.
+func traced() []*admin.Span {
+	const ms = 1_000_000
+	span := func(id, parent, cluster, workload, name, kind string, after, took int64, code string) *admin.Span {
+		return &admin.Span{
+			Id: id, Parent: parent, Cluster: cluster, Namespace: "shop", Workload: workload, Name: name, Kind: kind, StartNs: after * ms, TookNs: took * ms,
+			Failed: code == "503", Attributes: map[string]string{"http.response.status_code": code},
+		}
+	}
+	const get = "GET reviews.shop.svc.clusterset.local"
+	all := []*admin.Span{
+		span("01", "", "east", "web-v1", get, "client", 0, 100, "200"), span("02", "01", "north", "reviews-v1", get, "server", 10, 20, "503"),
+		span("03", "01", "west", "reviews-v1", get, "server", 50, 40, "200"),
+	}
+	all[0].Attributes["isthmus.tried"] = "north slot 1, west slot 0"
+	return all
+}
+
+func (f *fake) ListTraces(_ context.Context, request *admin.ListTracesRequest) (*admin.ListTracesResponse, error) {
+	if request.GetService() == "nobody" {
+		return &admin.ListTracesResponse{}, nil
+	}
+	return &admin.ListTracesResponse{Traces: []*admin.Trace{{
+		Id: "4bf92f3577b34da6a3ce929d0e0e4736", Root: traced()[0], TookNs: 100_000_000, Spans: 3, Failed: 1, Clusters: []string{"east", "west"},
+	}}}, nil
+}
+
+func (f *fake) GetTrace(context.Context, *admin.GetTraceRequest) (*admin.GetTraceResponse, error) {
+	return &admin.GetTraceResponse{Spans: traced(), Missing: []string{"north"}, Hidden: 2}, nil
+}

@@ -1,0 +1,75 @@
+// Package root assembles the command groups into the `isthmus` command. Its tests run the whole tree against a fake control plane.
+// The output and the exit codes are a contract with other programs: fields are added, never changed.
+package root
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/cluster"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/install"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/proxy"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/route"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/trust"
+	"isthmus.dev/isthmus/internal/cli"
+)
+
+// Config is what the program around the command line provides.
+type Config struct {
+	cli.Config // Run sets Tunnel from Platform
+	Platform   client.Opener
+	Resources  resource.Config
+	// Commands builds the commands other packages add to the root.
+	Commands []func(g *cli.Globals) *cobra.Command
+}
+
+// Run runs the command line as [cli.Run] does, and returns the exit code.
+func Run(ctx context.Context, config Config, args []string) int {
+	config.Tunnel = config.Platform.Tunnel
+	return cli.Run(ctx, config.Config, func(g *cli.Globals) *cobra.Command { return newRoot(g, config) }, args)
+}
+
+func newRoot(g *cli.Globals, config Config) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "isthmus",
+		Short: "Manage an Isthmus multi-cluster service mesh",
+		Long: `Isthmus is a multi-cluster service mesh. Each cluster runs its own control plane, and workloads call
+exported services in other clusters over end-to-end mTLS.
+
+Select a cluster with --context (Kubernetes), --cluster (the local demo) or --admin (a control
+plane's Unix socket). Examples use --context; in the demo, write --cluster instead.
+
+Results go to stdout and everything else to stderr. The output of -o json is stable.
+
+Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 control plane unreachable,
+75 timeout, 77 not allowed, 79 configuration errors found, 130 interrupted.`,
+		Example: `  isthmus demo up
+  isthmus install --context east --cluster east --federation mesh.example.com
+  isthmus --context east check`,
+	}
+	root.AddCommand(slices.Concat(
+		resource.Commands(g, config.Resources), install.Commands(g, config.Platform),
+		cluster.Commands(g), trust.Commands(g), proxy.Commands(g), route.Commands(g), observe.Commands(g),
+	)...)
+	for _, build := range config.Commands {
+		root.AddCommand(build(g))
+	}
+	root.InitDefaultCompletionCmd() // now, so that cli.Run prepares it too
+	addCompletionExamples(root)
+	return root
+}
+
+// addCompletionExamples gives cobra's generated completion commands an example, as every other command has.
+func addCompletionExamples(root *cobra.Command) {
+	completion, _, err := root.Find([]string{"completion"})
+	cli.Must(err)
+	completion.Example = "  source <(isthmus completion bash)"
+	for _, shell := range completion.Commands() {
+		shell.Example = "  " + shell.CommandPath() + " > isthmus." + shell.Name()
+	}
+}

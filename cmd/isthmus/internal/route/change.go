@@ -1,0 +1,224 @@
+package route
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/cli/draft"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// changeDoc is how an object of a file differs from the one that there is.
+type changeDoc struct {
+	Object  string `json:"object"`
+	Outcome string `json:"outcome"` // created, configured, unchanged
+	Diff    string `json:"diff"`
+}
+
+func newRouteDiff(g *cli.Globals) *cobra.Command {
+	var files []string
+	c := &cobra.Command{
+		Use:   "diff -f FILE",
+		Short: "Show what apply would change",
+		Long: `Compares the files with the cluster's configuration and changes nothing. The exit code is 0 if there
+are no differences, 2 if there are differences, and 79 if 'isthmus apply' would reject the files.`,
+		Example: "  isthmus --context west route diff -f canary.yaml",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			request, err := client.ApplyRequest(g, files, true)
+			if err != nil {
+				return err
+			}
+			changed := false
+			err = client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				changed, err = printChanges(ctx, &g.Printer, cp, request)
+				return err
+			})
+			if err == nil && changed {
+				return exit.Silently(exit.Differences)
+			}
+			return err
+		},
+	}
+	c.Flags().StringArrayVarP(&files, "filename", "f", nil, "file or directory, - for stdin; repeatable")
+	cli.Must(c.MarkFlagRequired("filename"))
+	return c
+}
+
+// printChanges prints the differences, and tells whether there are any.
+func printChanges(ctx context.Context, p *output.Printer, cp client.Client, request *admin.ApplyRequest) (bool, error) {
+	response, err := cp.Config.Apply(ctx, request)
+	if err != nil {
+		return false, err
+	}
+	findings := report.FindingsOf(response.GetFindings())
+	changes := []changeDoc{}
+	for i, o := range response.GetObjects() {
+		doc := changeDoc{Object: draft.Name(o), Outcome: response.GetOutcomes()[i]}
+		if doc.Outcome != "unchanged" {
+			if doc.Diff, err = difference(ctx, cp, o, doc.Object); err != nil {
+				return false, err
+			}
+			changes = append(changes, doc)
+		}
+	}
+	wrong := report.ErrorsIn(findings)
+	err = p.Print(output.View{Doc: struct {
+		Findings []report.Finding `json:"findings"`
+		Changes  []changeDoc      `json:"changes"`
+	}{findings, changes}, Names: objectsOf(changes), Text: func(p *output.Printer) {
+		report.PrintFindings(p, p.Progressf, findings)
+		for _, c := range changes {
+			printDiff(p, c.Diff)
+		}
+		if wrong == 0 && len(changes) == 0 {
+			p.Progressf("no differences")
+		}
+	}})
+	if err == nil && wrong > 0 {
+		err = report.Refusal("apply would reject the files: " + output.Count(wrong, "error"))
+	}
+	return len(changes) > 0, err
+}
+
+func objectsOf(changes []changeDoc) []string {
+	var out []string
+	for _, c := range changes {
+		out = append(out, c.Object)
+	}
+	return out
+}
+
+// difference is the one between the object that there is, if any, and another in its place.
+func difference(ctx context.Context, cp client.Client, next *admin.Object, name string) (string, error) {
+	var old []byte
+	if next.GetVersion() > 0 {
+		response, err := cp.Config.Get(ctx, &admin.GetRequest{Kind: next.GetKind(), Namespace: next.GetNamespace(), Name: next.GetName()})
+		if err != nil {
+			return "", err
+		}
+		for _, o := range response.GetObjects() {
+			old = o.GetJson()
+		}
+	}
+	return draft.Diff(name+" (now)", old, name+" (then)", next.GetJson())
+}
+
+// printDiff prints a unified diff; its first line is for programs.
+func printDiff(p *output.Printer, text string) {
+	for line := range strings.Lines(text) {
+		color := output.Plain
+		switch {
+		case strings.HasPrefix(line, "diff "):
+			continue
+		case strings.HasPrefix(line, "+"):
+			color = output.Green
+		case strings.HasPrefix(line, "-"):
+			color = output.Red
+		}
+		p.Printf("%s\n", p.Paint(color, output.Clean(strings.TrimSuffix(line, "\n"))))
+	}
+}
+
+// keptDoc is one version of an object.
+type keptDoc struct {
+	Version int64           `json:"version"`
+	Object  json.RawMessage `json:"object"`
+	// Diff is what it changed; empty for the oldest that is kept.
+	Diff string `json:"diff"`
+}
+
+func newRouteHistory(g *cli.Globals) *cobra.Command {
+	var kindName string
+	c := &cobra.Command{
+		Use:   "history VIRTUALSERVICE",
+		Short: "Show the change history of a VirtualService",
+		Long: `Shows up to 20 stored versions of a resource, newest first, with the diff of each. The control plane
+retains the last 1,000 changes across all resources. On Kubernetes, only the current version is
+stored.`,
+		Example: "  isthmus --cluster west route history reviews -n shop",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				versions, err := history(ctx, g, cp, kindName, args[0])
+				if err != nil {
+					return err
+				}
+				docs := []keptDoc{}
+				for i, v := range versions {
+					doc := keptDoc{Version: v.GetVersion(), Object: v.GetJson()}
+					if i+1 < len(versions) {
+						before := versions[i+1]
+						if doc.Diff, err = draft.Diff(fmt.Sprintf("version %d", before.GetVersion()), before.GetJson(), fmt.Sprintf("version %d", v.GetVersion()), v.GetJson()); err != nil {
+							return err
+						}
+					}
+					docs = append(docs, doc)
+				}
+				return g.Printer.Print(output.View{Doc: output.NewList("VersionList", docs), Text: func(p *output.Printer) {
+					for _, d := range docs {
+						if d.Diff == "" {
+							p.Printf("version %d is the oldest stored version\n", d.Version)
+							continue
+						}
+						printDiff(p, d.Diff)
+					}
+				}})
+			})
+		},
+	}
+	c.Flags().StringVar(&kindName, "kind", config.KindVirtualService, "kind of the resource")
+	return c
+}
+
+func newRouteUndo(g *cli.Globals) *cobra.Command {
+	var kindName string
+	var version int64
+	c := &cobra.Command{
+		Use:   "undo VIRTUALSERVICE",
+		Short: "Revert the last change to a VirtualService",
+		Long: `Applies the previous version as a new change, so a second undo reverts the first. The restored
+version is validated in the same way as with 'isthmus apply'. On Kubernetes, no earlier version is
+stored, so this command is not available.`,
+		Example: "  isthmus --cluster west route undo reviews -n shop",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				versions, err := history(ctx, g, cp, kindName, args[0])
+				if err != nil {
+					return err
+				}
+				next, to, err := draft.Back(versions, version)
+				if err != nil {
+					return err
+				}
+				return put(ctx, &g.Printer, cp, next, fmt.Sprintf("was reverted to version %d", to))
+			})
+		},
+	}
+	c.Flags().StringVar(&kindName, "kind", config.KindVirtualService, "kind of the resource")
+	c.Flags().Int64Var(&version, "to", 0, "version to revert to (default: the previous one)")
+	return c
+}
+
+func history(ctx context.Context, g *cli.Globals, cp client.Client, kindName, name string) ([]*admin.Object, error) {
+	if g.AllNamespaces {
+		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", name)
+	}
+	kind := client.KindName(kindName)
+	response, err := cp.Config.History(ctx, &admin.HistoryRequest{Kind: kind, Namespace: g.NamespaceOrDefault(), Name: name})
+	if err != nil {
+		return nil, client.ExplainMissing(err, kind, g.NamespaceOrDefault(), name)
+	}
+	return response.GetObjects(), nil
+}

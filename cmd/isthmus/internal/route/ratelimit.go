@@ -1,0 +1,31 @@
+package route
+
+import (
+	"github.com/spf13/cobra"
+	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/api/limit"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+func newRateLimit(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "ratelimit", Short: "Configure a global rate limit server", Example: "  isthmus ratelimit config"}
+	c.AddCommand(&cobra.Command{
+		Use:   "config",
+		Short: "Print the configuration for envoyproxy/ratelimit",
+		Long: `Prints the configuration that envoyproxy/ratelimit needs to serve RateLimit resources that set
+shared.server. You need not update this configuration when limits change, because proxies send the
+limit with each request to the rate limit server.`,
+		Example: `  isthmus ratelimit config > /srv/ratelimit/config/isthmus.yaml`,
+		Args:    cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error {
+			var doc any
+			if err := yaml.Unmarshal([]byte(limit.ServerConfig), &doc); err != nil {
+				return err
+			}
+			return g.Printer.Print(output.View{Doc: doc, Text: func(p *output.Printer) { p.Printf("%s", limit.ServerConfig) }})
+		},
+	})
+	return c
+}

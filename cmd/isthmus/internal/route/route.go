@@ -1,0 +1,189 @@
+// Package route implements the traffic management commands: `isthmus route`, `explain`, `whatif`, `authz`, `service` and `ratelimit`.
+package route
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/cli/draft"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// Commands returns the top-level commands of this package.
+func Commands(g *cli.Globals) []*cobra.Command {
+	return []*cobra.Command{newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newService(g), newRateLimit(g)}
+}
+
+func newRoute(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "route", Short: "Inspect routing rules and shift traffic", Example: "  isthmus --context west route list"}
+	c.AddCommand(newRouteList(g), newRouteGet(g), newSetWeight(g), newRouteDiff(g), newRouteHistory(g), newRouteUndo(g))
+	return c
+}
+
+// routeDoc is one rule for one host in JSON.
+type routeDoc struct {
+	Host       string          `json:"host"`
+	Object     string          `json:"object"`
+	Producer   *string         `json:"producer"`   // null: this cluster wrote it
+	AcceptedBy []acceptanceDoc `json:"acceptedBy"` // null: it is not known, as of the past
+}
+
+// acceptanceDoc is what one cluster made of a rule.
+type acceptanceDoc struct {
+	Cluster  string  `json:"cluster"`
+	Accepted bool    `json:"accepted"`
+	Reason   *string `json:"reason"` // null: it is in force as it was written
+}
+
+func newRouteList(g *cli.Globals) *cobra.Command {
+	return g.Dated(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List routing rules and the clusters that accept them",
+		Long: `Lists the VirtualServices and DestinationRules that apply in this cluster, including those imported
+from other clusters. An export carries the service's VirtualService and DestinationRule to other
+clusters. The command queries each importing cluster to show whether that cluster accepted them.
+This acceptance status is available only for the present, not with --at. -n limits the list to one
+namespace.`,
+		Example: "  isthmus --context west route list -n shop",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				routes, err := listRoutes(ctx, g, cp, g.Namespace, "")
+				if err != nil {
+					return err
+				}
+				return g.Printer.Print(routesView(routes, func(p *output.Printer) { printRoutes(p, routes) }))
+			})
+		},
+	})
+}
+
+func newRouteGet(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "get VIRTUALSERVICE",
+		Short:   "Show a VirtualService's destinations and the clusters that accept it",
+		Example: "  isthmus --context west route get reviews -n shop",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				routes, err := listRoutes(ctx, g, cp, g.NamespaceOrDefault(), args[0])
+				if err != nil {
+					return err
+				}
+				object, err := virtualService(ctx, g, cp, args[0])
+				if err != nil && len(routes) == 0 {
+					return err
+				}
+				var route draft.Route
+				if object != nil {
+					if route, err = draft.RouteOf(object); err != nil {
+						return err
+					}
+				}
+				return g.Printer.Print(routesView(routes, func(p *output.Printer) {
+					if object != nil {
+						printDestinations(p, route)
+						p.Printf("\n")
+					}
+					printRoutes(p, routes)
+				}))
+			})
+		},
+	}
+}
+
+func routesView(routes []routeDoc, text func(*output.Printer)) output.View {
+	var names []string
+	for _, r := range routes {
+		names = append(names, r.Object)
+	}
+	return output.View{Doc: output.NewList("RouteList", routes), Names: names, Text: text}
+}
+
+func listRoutes(ctx context.Context, g *cli.Globals, cp client.Client, namespace, name string) ([]routeDoc, error) {
+	response, err := cp.Mesh.ListRoutes(ctx, &admin.ListRoutesRequest{Namespace: namespace, Name: name})
+	if err != nil {
+		return nil, err
+	}
+	out := []routeDoc{}
+	for _, r := range response.GetRoutes() {
+		doc := routeDoc{Host: r.GetHost(), Object: r.GetObject(), Producer: output.Optional(r.GetProducer()), AcceptedBy: []acceptanceDoc{}}
+		for _, a := range r.GetAcceptedBy() {
+			doc.AcceptedBy = append(doc.AcceptedBy, acceptanceDoc{a.GetCluster(), a.GetAccepted(), output.Optional(a.GetReason())})
+		}
+		if doc.Producer == nil && !g.At.IsZero() {
+			doc.AcceptedBy = nil
+		}
+		out = append(out, doc)
+	}
+	return out, nil
+}
+
+// printRoutes prints a line a rule, and below each why a cluster does not follow it.
+func printRoutes(p *output.Printer, routes []routeDoc) {
+	grid := output.NewGrid("HOST", "OBJECT", "FROM", "ACCEPTED BY", "PROBLEMS")
+	for _, r := range routes {
+		color := output.Plain
+		var accepted, reasons []string
+		for _, a := range r.AcceptedBy {
+			if a.Accepted {
+				accepted = append(accepted, a.Cluster)
+			}
+			if a.Reason != nil || !a.Accepted {
+				reasons = append(reasons, a.Cluster+": "+output.Value(a.Reason))
+				color = output.Yellow
+			}
+		}
+		from := "this cluster"
+		if r.Producer != nil {
+			from = *r.Producer
+		}
+		grid.Cells(output.Cell{Text: r.Host}, output.Cell{Text: r.Object}, output.Cell{Text: from}, output.Cell{Text: strings.Join(accepted, ", ")},
+			output.Cell{Text: strings.Join(reasons, "; "), Color: color})
+	}
+	grid.Print(p, "no routing rules")
+}
+
+// printDestinations prints the routes of a VirtualService.
+func printDestinations(p *output.Printer, route draft.Route) {
+	grid, before := output.NewGrid("ROUTE", "MATCHES", "DESTINATION", "SUBSET", "WEIGHT"), ""
+	for _, d := range route.Destinations {
+		name, matches, weight := d.Route, "all", ""
+		if d.Matches > 0 {
+			matches = fmt.Sprint(d.Matches)
+		}
+		if d.Weight != nil {
+			weight = fmt.Sprint(*d.Weight)
+		}
+		if name == before {
+			name, matches = "", ""
+		}
+		before = d.Route
+		grid.Row(name, matches, d.Host, d.Subset, weight)
+	}
+	grid.Print(p, "no routes")
+}
+
+// virtualService reads one of the namespace that is named.
+func virtualService(ctx context.Context, g *cli.Globals, cp client.Client, name string) (*admin.Object, error) {
+	if g.AllNamespaces {
+		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", name)
+	}
+	response, err := cp.Config.Get(ctx, &admin.GetRequest{Kind: config.KindVirtualService, Namespace: g.NamespaceOrDefault(), Name: name})
+	if err != nil {
+		return nil, client.ExplainMissing(err, config.KindVirtualService, g.NamespaceOrDefault(), name)
+	}
+	if len(response.GetObjects()) != 1 {
+		return nil, fmt.Errorf("the control plane returned %d objects for %s", len(response.GetObjects()), name)
+	}
+	return response.GetObjects()[0], nil
+}

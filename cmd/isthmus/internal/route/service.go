@@ -1,0 +1,203 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"sort"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+func newService(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "service", Aliases: []string{"svc"}, Short: "List and export services", Example: "  isthmus --context east service list"}
+	c.AddCommand(newServiceList(g), newServiceExport(g), newServiceUnexport(g))
+	return c
+}
+
+// serviceDoc is one service of service list in JSON.
+type serviceDoc struct {
+	Name      string              `json:"name"`
+	Namespace string              `json:"namespace"`
+	Host      string              `json:"host"`
+	VIP       string              `json:"vip"`
+	Ports     []servicePortDoc    `json:"ports"`
+	Exported  bool                `json:"exported"`
+	Clusters  []serviceClusterDoc `json:"clusters"`
+}
+
+type servicePortDoc struct {
+	Name     string `json:"name"`
+	Port     uint32 `json:"port"`
+	Protocol string `json:"protocol"`
+}
+
+// serviceClusterDoc is what one cluster has of a service.
+type serviceClusterDoc struct {
+	Name       string            `json:"name"`
+	Healthy    uint32            `json:"healthy"`
+	Total      uint32            `json:"total"`
+	Slots      uint32            `json:"slots"`
+	Localities map[string]uint32 `json:"localities"` // "region/zone" → healthy
+	AgeSeconds float64           `json:"ageSeconds"` // since this was heard; 0 for this cluster
+}
+
+func newServiceList(g *cli.Globals) *cobra.Command {
+	return g.Dated(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List services and their endpoints in each cluster",
+		Long:    `Lists local and imported services. -n limits the list to one namespace.`,
+		Example: "  isthmus --context east service list -n shop",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Mesh.ListServices(ctx, &admin.ListServicesRequest{})
+				if err != nil {
+					return err
+				}
+				doc := output.NewList("ServiceList", []serviceDoc{})
+				var names []string
+				for _, s := range response.GetServices() {
+					if g.Namespace != "" && s.GetNamespace() != g.Namespace {
+						continue
+					}
+					doc.Items = append(doc.Items, docOfService(s))
+					names = append(names, s.GetHost())
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printServices(p, doc.Items) }})
+			})
+		},
+	})
+}
+
+func docOfService(s *admin.Service) serviceDoc {
+	doc := serviceDoc{Name: s.GetName(), Namespace: s.GetNamespace(), Host: s.GetHost(), VIP: s.GetVip(), Ports: []servicePortDoc{}, Exported: s.GetExported(), Clusters: []serviceClusterDoc{}}
+	for _, p := range s.GetPorts() {
+		doc.Ports = append(doc.Ports, servicePortDoc{p.GetName(), p.GetPort(), p.GetProtocol()})
+	}
+	for _, c := range s.GetClusters() {
+		localities := c.GetLocalities()
+		if localities == nil {
+			localities = map[string]uint32{}
+		}
+		doc.Clusters = append(doc.Clusters, serviceClusterDoc{c.GetName(), c.GetHealthy(), c.GetTotal(), c.GetSlots(), localities, c.GetAgeSeconds()})
+	}
+	return doc
+}
+
+func printServices(p *output.Printer, services []serviceDoc) {
+	header := []string{"NAMESPACE", "NAME", "PORTS", "EXPORTED", "CLUSTERS (HEALTHY/TOTAL)"}
+	if p.Format == output.Wide {
+		header = append(header, "VIP", "HOST", "LOCALITIES")
+	}
+	grid := output.NewGrid(header...)
+	for _, s := range services {
+		var ports, clusters, localities []string
+		color := output.Plain
+		for _, port := range s.Ports {
+			ports = append(ports, fmt.Sprintf("%d/%s", port.Port, port.Protocol))
+		}
+		for _, c := range s.Clusters {
+			clusters = append(clusters, fmt.Sprintf("%s %d/%d", c.Name, c.Healthy, c.Total))
+			switch {
+			case c.Healthy == 0 && c.Total > 0:
+				color = output.Red
+			case c.Healthy < c.Total && color == output.Plain:
+				color = output.Yellow
+			}
+			for locality, healthy := range c.Localities {
+				localities = append(localities, fmt.Sprintf("%s %d", locality, healthy))
+			}
+		}
+		sort.Strings(localities)
+		exported := "no"
+		if s.Exported {
+			exported = "yes"
+		}
+		row := []output.Cell{{Text: s.Namespace}, {Text: s.Name}, {Text: strings.Join(ports, ",")}, {Text: exported}, {Text: strings.Join(clusters, ", "), Color: color}}
+		if p.Format == output.Wide {
+			row = append(row, output.Cell{Text: s.VIP}, output.Cell{Text: s.Host}, output.Cell{Text: strings.Join(localities, ", ")})
+		}
+		grid.Cells(row...)
+	}
+	grid.Print(p, "no services")
+}
+
+func newServiceExport(g *cli.Globals) *cobra.Command {
+	var to []string
+	c := &cobra.Command{
+		Use:   "export NAME",
+		Short: "Export a service to other clusters",
+		Long: `Exports a service to all members, or to those in --to. They can then call it as
+SERVICE.NAMESPACE.svc.clusterset.local.
+
+Other clusters balance load across a service's slots. A service has one slot per pod, up to 32
+slots. All of a cluster's exports together may have 100,000 combinations of port, subset and slot.
+Above that limit, the largest services are reduced to one slot for each port and subset, and a
+warning lists those services.`,
+		Example: "  isthmus --context west service export reviews -n shop --to east,north",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return export(c.Context(), g, &admin.ExportServiceRequest{Name: args[0], To: to})
+		},
+	}
+	c.Flags().StringSliceVar(&to, "to", nil, "comma-separated clusters that may call the service (default: all)")
+	return c
+}
+
+func newServiceUnexport(g *cli.Globals) *cobra.Command {
+	var from []string
+	c := &cobra.Command{
+		Use:   "unexport NAME",
+		Short: "Stop exporting a service",
+		Long: `Withdraws the export from all clusters, or only from the clusters in --to. Requests from those
+clusters are then denied. If you use --to on a service that was exported to all clusters, the export
+changes to an explicit list of the remaining members. Clusters that join later then cannot call the
+service.`,
+		Example: "  isthmus --context west service unexport reviews -n shop",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return export(c.Context(), g, &admin.ExportServiceRequest{Name: args[0], To: from, Unexport: true})
+		},
+	}
+	c.Flags().StringSliceVar(&from, "to", nil, "comma-separated clusters that may no longer call the service (default: all)")
+	return c
+}
+
+func export(ctx context.Context, g *cli.Globals, request *admin.ExportServiceRequest) error {
+	if g.AllNamespaces {
+		return exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", request.GetName())
+	}
+	request.Namespace = g.NamespaceOrDefault()
+	return client.With(ctx, g, func(ctx context.Context, cp client.Client) error {
+		now, err := cp.Mesh.ExportService(ctx, request)
+		if err != nil {
+			return client.ExplainMissing(err, config.KindService, request.GetNamespace(), request.GetName())
+		}
+		findings := report.FindingsOf(now.GetFindings())
+		doc := map[string]any{"name": request.GetName(), "namespace": request.GetNamespace(), "exported": now.GetExported(), "to": output.OrEmpty(now.GetTo())}
+		if !request.GetUnexport() {
+			doc["findings"] = findings
+		}
+		what := "no longer exported"
+		switch {
+		case now.GetExported() && len(now.GetTo()) > 0:
+			what = "exported to " + strings.Join(now.GetTo(), ", ")
+		case now.GetExported():
+			what = "exported"
+		}
+		return g.Printer.Print(output.View{Doc: doc, Names: []string{"service/" + request.GetName()}, Text: func(p *output.Printer) {
+			report.PrintFindings(p, p.Progressf, findings)
+			p.Printf("service %s/%s is %s\n", request.GetNamespace(), request.GetName(), output.Clean(what))
+		}})
+	})
+}

@@ -1,0 +1,139 @@
+package route
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/cli/draft"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+func newSetWeight(g *cli.Globals) *cobra.Command {
+	var preview bool
+	var from, to string
+	c := &cobra.Command{
+		Use:   "set-weight VIRTUALSERVICE SUBSET=W[,SUBSET=W...]",
+		Short: "Shift traffic between the subsets of a service",
+		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. If you name a subset
+that is not yet a destination of the catch-all route, the command adds it to that route. Use this to
+start a canary. A route with match conditions and a single destination is not changed.
+
+--preview changes nothing and shows one client's traffic share for each cluster, zone and subset,
+before and after the change. The client is the first workload in the namespace, unless --from names
+one.`,
+		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
+  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview`,
+		Args: cobra.ExactArgs(2),
+		RunE: func(c *cobra.Command, args []string) error {
+			weights, err := draft.ParseWeights(args[1])
+			if err != nil {
+				return err
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				object, err := virtualService(ctx, g, cp, args[0])
+				if err != nil {
+					return err
+				}
+				next, err := draft.Weigh(object, weights)
+				if err != nil {
+					return err
+				}
+				if preview {
+					return printPreview(ctx, &g.Printer, cp, next, from, to)
+				}
+				return put(ctx, &g.Printer, cp, next, "now has weights "+draft.Text(weights))
+			})
+		},
+	}
+	c.Flags().BoolVar(&preview, "preview", false, "show the resulting traffic shares; change nothing")
+	c.Flags().StringVar(&from, "from", "", "with --preview: the client workload, INSTANCE[.NAMESPACE]")
+	c.Flags().StringVar(&to, "to", "", "with --preview: the destination, HOST[:PORT][/PATH] (default: the VirtualService's first host)")
+	return c
+}
+
+// put applies a draft if nobody has changed the object since.
+func put(ctx context.Context, p *output.Printer, cp client.Client, next draft.Draft, what string) error {
+	response, err := cp.Config.Apply(ctx, next.Request(false))
+	if err != nil {
+		return err
+	}
+	doc, old := report.ApplyOf(response), next.Old
+	err = p.Print(output.View{Doc: doc, Names: []string{report.ResourceName(old.GetApiVersion(), old.GetKind(), old.GetName())}, Text: func(p *output.Printer) {
+		report.PrintFindings(p, p.Progressf, doc.Findings)
+		if doc.Applied {
+			p.Printf("%s %s\n", output.Clean(draft.Name(old)), output.Clean(what))
+		}
+	}})
+	if err == nil && !doc.Applied {
+		return report.Refusal("nothing was changed: " + output.Count(max(1, report.ErrorsIn(doc.Findings)), "error"))
+	}
+	return err
+}
+
+// previewDoc is what set-weight --preview prints in JSON.
+type previewDoc struct {
+	Object string     `json:"object"`
+	From   string     `json:"from"`
+	Host   string     `json:"host"`
+	Shares []shiftDoc `json:"shares"`
+}
+
+// shiftDoc is the part of a caller's requests that a zone gets, 0..1; an empty cluster is nobody.
+type shiftDoc struct {
+	Cluster string  `json:"cluster"`
+	Zone    *string `json:"zone"`
+	Subset  *string `json:"subset"`
+	Now     float64 `json:"now"`
+	Then    float64 `json:"then"`
+}
+
+func printPreview(ctx context.Context, p *output.Printer, cp client.Client, next draft.Draft, from, to string) error {
+	namespace := next.Old.GetNamespace()
+	if from == "" {
+		proxies, err := cp.Mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
+		if err != nil {
+			return err
+		}
+		if from, err = draft.AnyCaller(proxies, namespace); err != nil {
+			return err
+		}
+	}
+	if to == "" {
+		route, err := draft.RouteOf(next.Old)
+		if err != nil {
+			return err
+		}
+		to = draft.FullHost(append(route.Hosts, "")[0], namespace)
+	}
+	request := &admin.ExplainRequest{From: from, Namespace: namespace, Method: "GET"}
+	if err := readTarget(request, to); err != nil {
+		return err
+	}
+	now, err := cp.Mesh.Explain(ctx, request)
+	if err != nil {
+		return err
+	}
+	request.Changes = []*admin.ExplainChange{next.Change()}
+	then, err := cp.Mesh.Explain(ctx, request)
+	if err != nil {
+		return err
+	}
+	preview := draft.PreviewOf(now, then)
+	doc := previewDoc{Object: draft.Name(next.Old), From: preview.From, Host: preview.Host, Shares: []shiftDoc{}}
+	for _, s := range preview.Shifts {
+		doc.Shares = append(doc.Shares, shiftDoc{s.Cluster, output.Optional(s.Zone), output.Optional(s.Subset), s.Now, s.Then})
+	}
+	return p.Print(output.View{Doc: doc, Names: []string{doc.Object}, Text: func(p *output.Printer) {
+		p.Progressf("this preview shows how requests from %s to %s would be split; nothing was changed", output.Clean(doc.From), output.Clean(doc.Host))
+		grid := output.NewGrid("CLUSTER", "ZONE", "SUBSET", "BEFORE", "AFTER")
+		for _, s := range doc.Shares {
+			grid.Row(s.Cluster, output.Value(s.Zone), output.Value(s.Subset), output.Percent(s.Now), output.Percent(s.Then))
+		}
+		grid.Print(p, "no endpoints")
+	}})
+}

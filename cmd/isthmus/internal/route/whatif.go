@@ -1,0 +1,149 @@
+package route
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// forecastDoc is what whatif prints with -o json. Rates are requests and connections per second.
+type forecastDoc struct {
+	Edges    []forecastEdgeDoc    `json:"edges"`
+	Clusters []forecastClusterDoc `json:"clusters"`
+	Heavier  []string             `json:"heavier"`  // clusters that would answer more than --factor times what they do now
+	Unserved []string             `json:"unserved"` // hosts that nobody would answer
+	Refused  []forecastRefusedDoc `json:"refused"`
+}
+
+type forecastEdgeDoc struct {
+	Source      string  `json:"source"`      // NAMESPACE/WORKLOAD
+	Destination string  `json:"destination"` // HOST
+	Cluster     *string `json:"cluster"`     // null: nobody answers
+	Before      float64 `json:"before"`
+	After       float64 `json:"after"`
+}
+
+type forecastClusterDoc struct {
+	Name   string   `json:"name"`
+	Before float64  `json:"before"`
+	After  float64  `json:"after"`
+	Factor *float64 `json:"factor"` // what it would answer, of what it answers now of all callers; null: unknown, or it would be called no more
+}
+
+type forecastRefusedDoc struct {
+	From   string `json:"from"`
+	To     string `json:"to"`
+	Reason string `json:"reason"`
+}
+
+func newWhatIf(g *cli.Globals) *cobra.Command {
+	var changes []string
+	var window time.Duration
+	var factor float64
+	c := &cobra.Command{
+		Use:   "whatif --if CHANGE",
+		Short: "Predict how a change or failure would shift current traffic",
+		Long: `Predicts where this cluster's current requests would go after a change: which clusters would get
+more load, which hosts would have no endpoints, and which requests would be denied. Nothing is
+changed. The prediction combines the proxies' routing logic with measured request rates.
+
+FACTOR is a cluster's total load after the change, divided by its load before. The prediction
+assumes that traffic from other clusters does not change. To see how their traffic would shift, run
+the command against those clusters too.
+
+--if is repeatable and accepts:
+  cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
+  link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W`,
+		Example: "  isthmus --context east whatif --if cluster:north=gone",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if !g.At.IsZero() {
+				return hint.Wrap(exit.Usagef("whatif does not support --at"), "omit --at, or explain a past request with 'isthmus explain route --at TIME'")
+			}
+			if err := client.CheckWindow(window); err != nil {
+				return err
+			}
+			read, err := readChanges(g, changes)
+			if err != nil {
+				return err
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				r, err := cp.Mesh.Forecast(ctx, &admin.ForecastRequest{Changes: read, Namespace: g.NamespaceOrDefault(), WindowMs: window.Milliseconds()})
+				if err != nil {
+					return err
+				}
+				if r.GetRest() > 0 {
+					g.Printer.Progressf("showing the busiest routes; %d more not shown", r.GetRest())
+				}
+				doc := docOfForecast(r, factor)
+				return g.Printer.Print(output.View{Doc: doc, Names: doc.Unserved, Text: func(p *output.Printer) { printForecast(p, doc, factor) }})
+			})
+		},
+	}
+	c.Flags().StringArrayVar(&changes, "if", nil, "change to simulate; repeatable")
+	c.Flags().DurationVar(&window, "window", time.Minute, "time window of the measured traffic, ending now")
+	c.Flags().Float64Var(&factor, "factor", 2, "list clusters whose load would grow by more than this factor")
+	cli.Must(c.MarkFlagRequired("if"))
+	g.Dated(c)
+	cli.Must(c.Flags().MarkHidden("at")) // it is there to say why not
+	return c
+}
+
+func docOfForecast(r *admin.ForecastResponse, factor float64) forecastDoc {
+	doc := forecastDoc{[]forecastEdgeDoc{}, []forecastClusterDoc{}, []string{}, output.OrEmpty(r.GetUnserved()), []forecastRefusedDoc{}}
+	for _, e := range r.GetEdges() {
+		doc.Edges = append(doc.Edges, forecastEdgeDoc{e.GetNamespace() + "/" + e.GetWorkload(), e.GetHost(), output.Optional(e.GetCluster()), e.GetBefore(), e.GetAfter()})
+	}
+	for _, c := range r.GetClusters() {
+		doc.Clusters = append(doc.Clusters, forecastClusterDoc{c.GetName(), c.GetBefore(), c.GetAfter(), c.Factor})
+		if c.GetFactor() > factor {
+			doc.Heavier = append(doc.Heavier, c.GetName())
+		}
+	}
+	for _, c := range r.GetRefused() {
+		doc.Refused = append(doc.Refused, forecastRefusedDoc{c.GetNamespace() + "/" + c.GetWorkload(), c.GetHost(), c.GetReason()})
+	}
+	return doc
+}
+
+func printForecast(p *output.Printer, doc forecastDoc, factor float64) {
+	grid := output.NewGrid("CLUSTER", "BEFORE", "AFTER", "FACTOR")
+	for _, c := range doc.Clusters {
+		grid.Row(c.Name, perSecond(c.Before), perSecond(c.After), output.OrNone(c.Factor, "%.1f"))
+	}
+	grid.Print(p, "")
+	moved := output.NewGrid("CALLER", "HOST", "CLUSTER", "BEFORE", "AFTER")
+	for _, e := range doc.Edges {
+		if e.Before == e.After {
+			continue
+		}
+		to := output.Cell{Text: "none", Color: output.Red}
+		if e.Cluster != nil {
+			to = output.Cell{Text: *e.Cluster}
+		}
+		moved.Cells(output.Cell{Text: e.Source}, output.Cell{Text: e.Destination}, to, output.Cell{Text: perSecond(e.Before)}, output.Cell{Text: perSecond(e.After)})
+	}
+	p.Printf("\n")
+	moved.Print(p, "no traffic would move")
+	if len(doc.Heavier) > 0 {
+		p.Printf("\n%s %s\n", p.Paint(output.Red, fmt.Sprintf("load grows more than %g times:", factor)), output.Clean(strings.Join(doc.Heavier, ", ")))
+	}
+	if len(doc.Unserved) > 0 {
+		p.Printf("\n%s %s\n", p.Paint(output.Red, "no endpoints left:"), output.Clean(strings.Join(doc.Unserved, ", ")))
+	}
+	for _, r := range doc.Refused {
+		p.Printf("%s %s to %s: %s\n", p.Paint(output.Red, "denied:"), output.Clean(r.From), output.Clean(r.To), output.Clean(r.Reason))
+	}
+}
+
+func perSecond(rate float64) string { return fmt.Sprintf("%.1f/s", rate) }

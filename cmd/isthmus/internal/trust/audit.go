@@ -1,0 +1,92 @@
+package trust
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// auditDoc is one entry of trust audit in JSON. Time is null and the hash empty where an item stands for entries that are
+// missing ("gap") or cannot be read ("damaged").
+type auditDoc struct {
+	Seq    uint64            `json:"seq"`
+	Time   *time.Time        `json:"time"`
+	Actor  string            `json:"actor"`
+	Action string            `json:"action"`
+	Object string            `json:"object"`
+	Detail map[string]string `json:"detail"`
+	Hash   string            `json:"hash"`
+}
+
+func newTrustAudit(g *cli.Globals) *cobra.Command {
+	request := &admin.AuditRequest{}
+	c := &cobra.Command{
+		Use:   "audit",
+		Short: "Show the federation's audit log",
+		Long: `Lists join tokens, joins, evictions, links, rotations, restores and alarms, oldest first. Every
+member holds the same log. If a user requested the action, the entry names that user in the detail
+"user". The detail "userVerified" is true if the kernel, rather than the CLI, reported the name.
+
+--verify fails if an entry was changed or removed. If entries were lost when another member took
+over as the authority cluster, the log shows a "gap" in their place.`,
+		Example: "  isthmus --context east trust audit --verify",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				response, err := cp.Trust.Audit(ctx, request)
+				if err != nil {
+					return err
+				}
+				doc := output.NewList("AuditList", []auditDoc{})
+				var names []string
+				for _, i := range response.GetItems() {
+					doc.Items = append(doc.Items, newAuditDoc(i))
+					names = append(names, fmt.Sprint("audit/", i.GetSeq()))
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printAudit(p, doc.Items) }})
+			})
+		},
+	}
+	c.Flags().Uint64Var(&request.Since, "since", 0, "start at this sequence number")
+	c.Flags().BoolVar(&request.Verify, "verify", false, "verify the integrity of every entry")
+	c.Flags().BoolVar(&request.Own, "own", false, "show this cluster's local audit log instead")
+	return c
+}
+
+func newAuditDoc(i *admin.AuditItem) auditDoc {
+	doc := auditDoc{Seq: i.GetSeq(), Actor: i.GetActor(), Action: i.GetAction(), Object: i.GetObject(), Detail: i.GetDetail(), Hash: i.GetHash()}
+	if i.GetTimeUnixMs() != 0 {
+		at := time.UnixMilli(i.GetTimeUnixMs()).UTC()
+		doc.Time = &at
+	}
+	if doc.Detail == nil {
+		doc.Detail = map[string]string{}
+	}
+	return doc
+}
+
+func printAudit(p *output.Printer, items []auditDoc) {
+	grid := output.NewGrid("SEQ", "TIME", "ACTOR", "ACTION", "OBJECT", "DETAIL")
+	for _, i := range items {
+		at, detail := "", []string{}
+		if i.Time != nil {
+			at = i.Time.Format(time.RFC3339)
+		}
+		for _, name := range slices.Sorted(maps.Keys(i.Detail)) {
+			detail = append(detail, name+"="+i.Detail[name])
+		}
+		grid.Row(strconv.FormatUint(i.Seq, 10), at, i.Actor, i.Action, i.Object, strings.Join(detail, " "))
+	}
+	grid.Print(p, "no entries")
+}

@@ -1,0 +1,237 @@
+package trust
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// recoveryDoc says who could take the authority's place.
+type recoveryDoc struct {
+	RootIDs []string `json:"rootIds"`
+	HeldBy  []string `json:"heldBy"`
+}
+
+func newTrustAuthority(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "authority", Short: "Back up and restore the authority cluster", Example: "  isthmus --context east trust authority backup --out recovery.age"}
+	c.AddCommand(newAuthorityBackup(g), newAuthorityRecovery(g), newAuthorityRestore(g))
+	return c
+}
+
+// backupDoc is what trust authority backup prints in JSON.
+type backupDoc struct {
+	File    string   `json:"file"`
+	RootIDs []string `json:"rootIds"`
+	Term    uint64   `json:"term"`
+	Seq     uint64   `json:"seq"`
+	// NextRootID is the root that the next rotation leads to, null while one is under way.
+	NextRootID *string `json:"nextRootId"`
+}
+
+func newAuthorityBackup(g *cli.Globals) *cobra.Command {
+	var file string
+	c := &cobra.Command{
+		Use:   "backup --out FILE|-",
+		Short: "Write an encrypted backup of the root CA keys",
+		Long: `Writes a recovery file with the federation's root CA keys. The file is encrypted with the passphrase
+from 'isthmus cluster init' or the last 'isthmus trust authority recovery'. The file also includes
+the root CA that the next rotation will use, so the file stays usable after one rotation.
+
+Members store a copy of the recovery file automatically, unless you chose the passphrase yourself.
+If no member has a copy, 'isthmus trust rotate' requires a backup first.`,
+		Example: "  isthmus --context east trust authority backup --out /mnt/safe/recovery.age",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if file == "" {
+				return exit.Usagef("--out is required: the file to write, or - for stdout")
+			}
+			if file == "-" && g.Printer.Format != output.Table {
+				return exit.Usagef("--out - writes the file to stdout and cannot be used with -o %s", g.Printer.Format)
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				made, err := client.BackUp(ctx, &g.Printer, cp, file)
+				if err != nil {
+					return err
+				}
+				if file == "-" {
+					return nil
+				}
+				doc := backupDoc{file, output.OrEmpty(made.GetRootIds()), made.GetTerm(), made.GetSeq(), output.Optional(made.GetNextRootId())}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{file}, Text: func(p *output.Printer) {
+					p.Printf("%s holds the federation's root CA keys; store it off this machine, separately from its passphrase\n", file)
+				}})
+			})
+		},
+	}
+	c.Flags().StringVar(&file, "out", "", "file to write, - for stdout")
+	return c
+}
+
+// newRecoveryDoc is what trust authority recovery prints in JSON.
+type newRecoveryDoc struct {
+	File       string   `json:"file"`
+	Passphrase string   `json:"passphrase,omitempty"`
+	RootIDs    []string `json:"rootIds"`
+	Term       uint64   `json:"term"`
+	Seq        uint64   `json:"seq"`
+	HeldBy     []string `json:"heldBy"`
+}
+
+func newAuthorityRecovery(g *cli.Globals) *cobra.Command {
+	var passphraseFile string
+	c := &cobra.Command{
+		Use:   "recovery",
+		Short: "Change the passphrase of the recovery file",
+		Long: `Generates a new passphrase, prints it once to stdout, and encrypts the recovery file with it.
+Members receive the new file. If you supply your own passphrase, members do not receive the file,
+because such a passphrase could be guessed. In that case, make a backup with
+'isthmus trust authority backup'.
+
+Older recovery files still open with the old passphrase. If an old file and its passphrase may both
+be compromised, also rotate the root CA.`,
+		Example: "  isthmus --context east trust authority recovery > passphrase",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			passphrase, err := g.ReadSecret("passphrase", passphraseFile)
+			if err != nil {
+				return err
+			}
+			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				r, err := cp.Trust.RenewRecovery(ctx, &admin.RenewRecoveryRequest{Passphrase: passphrase})
+				if err != nil {
+					return err
+				}
+				doc := newRecoveryDoc{r.GetFile(), r.GetPassphrase(), output.OrEmpty(r.GetRootIds()), r.GetTerm(), r.GetSeq(), output.OrEmpty(r.GetHeldBy())}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.File}, Text: func(p *output.Printer) {
+					if doc.Passphrase != "" {
+						p.Printf("%s\n", doc.Passphrase)
+						p.Progressf("the passphrase is not shown again; the recovery file is held by %s", output.Clean(strings.Join(doc.HeldBy, ", ")))
+						return
+					}
+					p.Progressf("the recovery file is %s, and no other cluster has a copy; back it up: isthmus trust authority backup --out FILE", output.Clean(doc.File))
+				}})
+			})
+		},
+	}
+	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with your own passphrase, - for stdin (default: generate one)")
+	return c
+}
+
+// restoredDoc is what trust authority restore prints in JSON.
+type restoredDoc struct {
+	Cluster          string       `json:"cluster"`
+	Term             uint64       `json:"term"`
+	Seq              uint64       `json:"seq"`
+	Phase            string       `json:"phase"`
+	RootIDs          []string     `json:"rootIds"`
+	Heard            []string     `json:"heard"`
+	Unheard          []string     `json:"unheard"`
+	DroppedDocuments []droppedDoc `json:"droppedDocuments"`
+}
+
+type droppedDoc struct {
+	Term   uint64 `json:"term"`
+	Seq    uint64 `json:"seq"`
+	Hash   string `json:"hash"`
+	Change string `json:"change"`
+}
+
+func newAuthorityRestore(g *cli.Globals) *cobra.Command {
+	var from, passphraseFile string
+	request := &admin.RestoreAuthorityRequest{}
+	c := &cobra.Command{
+		Use:   "restore --passphrase-file F",
+		Short: "Make this cluster the authority after the authority cluster is lost",
+		Long: `Decrypts this cluster's copy of the recovery file, or the file in --from, and makes this cluster the
+authority cluster. This cluster continues from the newest federation document that any member has. A
+root CA rotation in progress also continues. If the old authority cluster returns, it becomes an
+ordinary member.
+
+The command fails while the current authority cluster is reachable. It also fails if no other member
+is reachable, unless you pass --forward-only.`,
+		Example: "  isthmus --context west trust authority restore --passphrase-file passphrase",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if passphraseFile == "" {
+				return exit.Usagef("--passphrase-file is required: the file with the recovery passphrase, or - for stdin")
+			}
+			var err error
+			if request.Passphrase, err = g.ReadSecret("passphrase", passphraseFile); err != nil {
+				return err
+			}
+			if from != "" {
+				if request.File, err = readRecovery(from); err != nil {
+					return err
+				}
+			}
+			request.TimeoutMs = g.Timeout.Milliseconds()
+			return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				ctx, cancel := context.WithTimeout(ctx, g.Timeout+restoreMargin)
+				defer cancel()
+				r, err := cp.Trust.RestoreAuthority(ctx, request)
+				if err != nil {
+					return err
+				}
+				return printRestored(&g.Printer, r)
+			})
+		},
+	}
+	c.Flags().StringVar(&from, "from", "", "recovery file (default: this cluster's copy)")
+	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the recovery passphrase, - for stdin")
+	c.Flags().BoolVar(&request.ForwardOnly, "forward-only", false, "proceed even if no other member is reachable; a rotation in progress can then no longer be aborted")
+	return c
+}
+
+// restoreMargin is how much longer than the control plane this side waits, so that it hears why there was no answer in time.
+const restoreMargin = 5 * time.Second
+
+func readRecovery(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, hint.Code(fmt.Errorf("read the recovery file: %w", err), "unreadable_file")
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, store.MaxRecovery+1)) // one more: it is then refused as too long
+	if err != nil {
+		return nil, hint.Code(fmt.Errorf("read the recovery file: %w", err), "unreadable_file")
+	}
+	if len(data) == 0 {
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("the recovery file %s is empty", path), "recovery_damaged"), "pass another copy of the recovery file with --from")
+	}
+	return data, nil
+}
+
+func printRestored(p *output.Printer, r *admin.RestoreAuthorityResponse) error {
+	doc := restoredDoc{
+		Cluster: r.GetCluster(), Term: r.GetTerm(), Seq: r.GetSeq(), Phase: r.GetPhase(), RootIDs: output.OrEmpty(r.GetRootIds()),
+		Heard: output.OrEmpty(r.GetHeard()), Unheard: output.OrEmpty(r.GetUnheard()), DroppedDocuments: []droppedDoc{},
+	}
+	for _, d := range r.GetDropped() {
+		doc.DroppedDocuments = append(doc.DroppedDocuments, droppedDoc{d.GetTerm(), d.GetSeq(), d.GetHash(), d.GetChange()})
+	}
+	return p.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
+		p.Printf("cluster %s is now the authority, starting at document %d.%d\n", doc.Cluster, doc.Term, doc.Seq)
+		if doc.Phase != "idle" {
+			p.Printf("a root CA rotation continues in phase %s; to watch it: isthmus trust resume\n", doc.Phase)
+		}
+		if len(doc.Unheard) > 0 {
+			p.Printf("unreachable: %s; changes known only to them are discarded when they reconnect\n", output.Clean(strings.Join(doc.Unheard, ", ")))
+		}
+		for _, d := range doc.DroppedDocuments {
+			p.Printf("document %d.%d was discarded: %s\n", d.Term, d.Seq, output.Clean(d.Change))
+		}
+	}})
+}

@@ -1,0 +1,292 @@
+package trust
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// courseDoc is what trust rotate, resume and abort print in JSON.
+type courseDoc struct {
+	ID                  string    `json:"id"`
+	From                string    `json:"from"`
+	To                  string    `json:"to"`
+	State               string    `json:"state"` // done, paused, aborted, running
+	Phases              []tookDoc `json:"phases"`
+	TotalMs             float64   `json:"totalMs"`
+	HandshakesDrainedMs float64   `json:"handshakesDrainedMs"`
+	Lost                []lostDoc `json:"lost"`
+}
+
+type tookDoc struct {
+	Name   string  `json:"name"`
+	Ms     float64 `json:"ms"`
+	GateMs float64 `json:"gateMs"`
+}
+
+type lostDoc struct {
+	Cluster string  `json:"cluster"`
+	Proxy   *string `json:"proxy"`
+	Until   *string `json:"until"`
+}
+
+// rotating are the flags of commands that wait for a rotation.
+type rotating struct {
+	g       *cli.Globals
+	detach  bool
+	undoing bool // an aborted rotation is what was asked for
+}
+
+const rotationTimeout = 15 * time.Minute
+
+func (w *rotating) flags(c *cobra.Command) {
+	c.Flags().BoolVar(&w.detach, "detach", false, "return immediately; the rotation continues in the background")
+}
+
+func newTrustRotate(g *cli.Globals) *cobra.Command {
+	w := &rotating{g: g}
+	var (
+		request        admin.RotateRootRequest
+		soak, deadline time.Duration
+		yes            bool
+	)
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Rotate the federation's root CA without downtime",
+		Long: `Creates a new root CA, distributes it to every proxy, reissues all certificates, then retires the
+old root and destroys its key. Each phase waits until every Envoy has acknowledged the previous
+phase, so no connection fails. Run this command on the authority cluster. The control plane drives
+the rotation; interrupting this command does not stop it.
+
+An unreachable cluster or proxy does not delay the switch to the new root CA, but it does delay
+retiring the old root CA. The rotation waits until that cluster or proxy reconnects or is evicted,
+until its certificates expire, or until --deadline passes. If it is still unreachable at the
+deadline, the rotation continues, and the mesh stops trusting its old certificates.
+
+Use --force if the old root may be compromised. Once the new root CA is active, no new certificate
+chains to the old root CA, and every cluster's intermediate CA key is replaced. A cluster that is
+unreachable at that point must rejoin the federation.`,
+		Example: `  isthmus --context east trust rotate
+  isthmus --context east trust rotate --pause-after switch --canary west
+  isthmus --context east trust rotate --force --deadline 5m`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if soak < 0 || deadline < 0 {
+				return exit.Usagef("--soak and --deadline must not be negative")
+			}
+			request.SoakMs = float64(soak.Milliseconds())
+			if deadline > 0 {
+				request.DeadlineUnix = time.Now().Add(deadline).Unix()
+			} else if request.Forced {
+				return exit.Usagef("--force requires --deadline, after which the old root is no longer trusted; for example --deadline 5m")
+			}
+			return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				if deadline > 0 {
+					if err := w.agree(ctx, cp, yes); err != nil {
+						return err
+					}
+				}
+				begun, err := cp.Trust.RotateRoot(ctx, &request)
+				if err != nil {
+					return err
+				}
+				g.Printer.Progressf("root %s will replace %s; interrupting this command does not stop the rotation", begun.GetRotation().GetTo(), begun.GetRotation().GetFrom())
+				return w.watch(ctx, cp, begun.GetRotation().GetId(), g.Patience(c, rotationTimeout))
+			})
+		},
+	}
+	c.Flags().StringVar(&request.PauseAfter, "pause-after", "", "pause after this phase: distribute, switch or soak")
+	c.Flags().StringSliceVar(&request.Canaries, "canary", nil, "cluster that switches to the new root first; repeatable")
+	c.Flags().DurationVar(&soak, "soak", 0, "how long to wait before retiring the old root (default 10s)")
+	c.Flags().DurationVar(&deadline, "deadline", 0, "after this time, continue without unreachable or lagging clusters and proxies")
+	c.Flags().BoolVar(&request.Forced, "force", false, "treat the old root as compromised; requires --deadline")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation when clusters or proxies may be cut off")
+	w.flags(c)
+	return c
+}
+
+func newTrustResume(g *cli.Globals) *cobra.Command {
+	w := &rotating{g: g}
+	var deadline time.Duration
+	c := &cobra.Command{
+		Use:     "resume",
+		Short:   "Resume a paused root CA rotation, or wait for a running one",
+		Example: "  isthmus --context east trust resume",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			request := &admin.ResumeRotationRequest{}
+			if deadline > 0 {
+				request.DeadlineUnix = time.Now().Add(deadline).Unix()
+			}
+			return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				r, err := cp.Trust.ResumeRotation(ctx, request)
+				if err != nil {
+					return err
+				}
+				return w.watch(ctx, cp, r.GetId(), g.Patience(c, rotationTimeout))
+			})
+		},
+	}
+	c.Flags().DurationVar(&deadline, "deadline", 0, "after this time, continue without unreachable or lagging clusters and proxies")
+	w.flags(c)
+	return c
+}
+
+func newTrustAbort(g *cli.Globals) *cobra.Command {
+	w := &rotating{g: g}
+	c := &cobra.Command{
+		Use:     "abort",
+		Short:   "Roll back a root CA rotation while the old root is still trusted",
+		Example: "  isthmus --context east trust abort",
+		Args:    cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return client.Connected(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				r, err := cp.Trust.AbortRotation(ctx, &admin.AbortRotationRequest{})
+				if err != nil {
+					return err
+				}
+				w.undoing = true
+				return w.watch(ctx, cp, r.GetId(), g.Patience(c, rotationTimeout))
+			})
+		},
+	}
+	w.flags(c)
+	return c
+}
+
+// agree names those who would be left behind if the deadline passed now, and goes on only if a person says so.
+func (w *rotating) agree(ctx context.Context, cp client.Client, yes bool) error {
+	r, err := cp.Trust.TrustStatus(ctx, &admin.TrustStatusRequest{})
+	if err != nil {
+		return err
+	}
+	var behind []string
+	for _, c := range r.GetClusters() {
+		if p := c.GetProxies(); c.GetState() == "absent" {
+			behind = append(behind, "cluster "+c.GetName())
+		} else if p.GetAway() > 0 {
+			behind = append(behind, fmt.Sprintf("%d proxies of cluster %s", p.GetAway(), c.GetName()))
+		}
+	}
+	if len(behind) == 0 || yes {
+		return nil
+	}
+	who := strings.Join(behind, ", ")
+	if !output.IsTerminal(w.g.In) {
+		return hint.Wrap(hint.Code(fmt.Errorf("these are unreachable and would be cut off at the deadline: %s", who), exit.CodeNotAllowed),
+			"reconnect them first, or pass --yes to continue")
+	}
+	w.g.Printer.Progressf("unreachable, and cut off unless they reconnect before the deadline: %s", output.Clean(who))
+	return w.g.Confirm(ctx, "rotate the root CA anyway?")
+}
+
+// watch follows a rotation to its end, or to a pause.
+func (w *rotating) watch(ctx context.Context, cp client.Client, id string, patience time.Duration) error {
+	started, phase := time.Now(), ""
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	doc := courseDoc{ID: id, State: "running", Phases: []tookDoc{}, Lost: []lostDoc{}}
+	var waiting []waitingDoc
+	err := followTrust(ctx, cp, func(r *admin.TrustStatusResponse) (bool, error) {
+		if t := r.GetRotation(); t.GetId() == id {
+			doc.From, doc.To = t.GetFrom(), t.GetTo()
+			if t.GetPaused() {
+				doc.State = "paused"
+			}
+			waiting = waitingDocs(r.GetGate().GetWaitingFor())
+			if r.GetPhase() != phase {
+				phase = r.GetPhase()
+				w.g.Printer.Progressf("%6.1f s  %s", time.Since(started).Seconds(), phase)
+			}
+		}
+		if c := r.GetCourse(); c.GetId() == id {
+			doc.take(c)
+		}
+		return doc.State != "running" || w.detach, nil
+	})
+	doc.TotalMs = float64(time.Since(started).Microseconds()) / 1000
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return w.late(id, phase, waiting)
+	}
+	if err != nil {
+		return err
+	}
+	if err := printCourse(&w.g.Printer, doc); err != nil {
+		return err
+	}
+	if doc.State == "aborted" && !w.undoing {
+		return hint.Code(hint.Wrap(fmt.Errorf("rotation %s was aborted: root %s is active again", id, doc.From), "see isthmus trust status"), "rotation_aborted")
+	}
+	return nil
+}
+
+// take notes how a rotation went.
+func (d *courseDoc) take(c *admin.TrustCourse) {
+	d.From, d.To = c.GetFrom(), c.GetTo()
+	d.Phases, d.Lost, d.HandshakesDrainedMs = []tookDoc{}, []lostDoc{}, c.GetDrainedMs()
+	for _, p := range c.GetPhases() {
+		d.Phases = append(d.Phases, tookDoc{p.GetName(), p.GetMs(), p.GetGateMs()})
+	}
+	for _, l := range c.GetLost() {
+		d.Lost = append(d.Lost, lostDoc{l.GetCluster(), output.Optional(l.GetProxy()), stamp(l.GetUntilUnix())})
+	}
+	switch {
+	case c.GetUndone():
+		d.State = "aborted"
+	case c.GetOver():
+		d.State = "done"
+	}
+}
+
+// late says that the gate still waits, and for whom.
+func (w *rotating) late(id, phase string, waiting []waitingDoc) error {
+	who := "an unknown cluster or proxy"
+	if len(waiting) > 0 {
+		who = describeWaiting(waiting[0])
+		if more := len(waiting) - 1; more > 0 {
+			who += fmt.Sprintf("; and %d more", more)
+		}
+	}
+	return hint.Code(hint.Wrap(fmt.Errorf("rotation %s is still in phase %s, waiting for %s", id, phase, who),
+		"the rotation continues; watch it with 'isthmus trust resume', or stop waiting for them with 'isthmus trust resume --deadline 5m'"), exit.CodeTimeout)
+}
+
+func printCourse(p *output.Printer, doc courseDoc) error {
+	return p.Print(output.View{Doc: doc, Names: []string{"rotation/" + doc.ID}, Text: func(p *output.Printer) {
+		switch doc.State {
+		case "done":
+			p.Printf("root %s is active; root %s is no longer trusted, and its key is destroyed\n", doc.To, doc.From)
+		case "aborted":
+			p.Printf("root %s is active again; the key of root %s is destroyed\n", doc.From, doc.To)
+		case "paused":
+			p.Printf("rotation %s is paused; continue with 'isthmus trust resume' or roll back with 'isthmus trust abort'\n", doc.ID)
+		default:
+			p.Printf("rotation %s is running; to watch it: isthmus trust status -w\n", doc.ID)
+		}
+		if len(doc.Phases) > 0 {
+			grid := output.NewGrid("PHASE", "DURATION", "WAITED")
+			for _, t := range doc.Phases {
+				grid.Row(t.Name, fmt.Sprintf("%.1f s", t.Ms/1000), fmt.Sprintf("%.1f s", t.GateMs/1000))
+			}
+			grid.Print(p, "")
+		}
+		for _, l := range doc.Lost {
+			line := l.Cluster
+			if l.Proxy != nil {
+				line += ": " + *l.Proxy
+			}
+			p.Printf("cut off: %s\n", output.Clean(line))
+		}
+	}})
+}

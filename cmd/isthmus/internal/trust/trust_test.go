@@ -1,0 +1,34 @@
+package trust_test
+
+import (
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/clitest"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/trust"
+	"isthmus.dev/isthmus/internal/exit"
+)
+
+func TestTrustCommands(t *testing.T) {
+	socket := clitest.Serve(t, map[string]any{
+		"VerifyTrust": &admin.VerifyTrustResponse{Checks: []*admin.Check{{Id: "anchor", Status: "fail"}, {Id: "chain", Status: "warn"}}},
+		"ListLinks":   &admin.ListLinksResponse{Links: []*admin.Link{{Name: "partner"}}},
+		"ListSecrets": &admin.ListSecretsResponse{},
+	})
+	for _, test := range []struct {
+		command string
+		code    int
+		want    string // part of stdout or stderr
+	}{
+		{"trust verify", exit.Failed, "1 check failed"},
+		{"trust rotate --force", exit.Usage, "--force requires --deadline"},
+		{"federation link list -o name", exit.Done, "link/partner\n"},
+		{"secret list -o json", exit.Done, `"kind":"SecretList","items":[]`},
+	} {
+		out, errs, code := clitest.Run(t, trust.Commands, append(strings.Fields(test.command), "--admin", socket)...)
+		if code != test.code || !strings.Contains(out+errs, test.want) {
+			t.Errorf("isthmus %s: exit %d, output %q; want exit %d and %q", test.command, code, out+errs, test.code, test.want)
+		}
+	}
+}
