@@ -33,6 +33,7 @@ import (
 	"isthmus.dev/isthmus/dashboard/door"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/httpserver"
 )
 
 //go:embed all:dist
@@ -99,10 +100,9 @@ func New(c Config) *Server {
 	prometheus := s.admitted(proxyPrometheus(s.metrics, c.Log))
 	mux.Handle("GET "+prometheusAPI, prometheus)
 	mux.Handle("POST "+prometheusAPI, prometheus)
-	s.http = &http.Server{
-		Handler: door.Guard(c.Outside, mux), ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10, ConnContext: short,
-		ErrorLog: slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
-	}
+	s.http = httpserver.New(httpserver.Config{
+		Handler: door.Guard(c.Outside, mux), Log: c.Log, MaxHeaderBytes: 16 << 10, Tune: func(h *http.Server) { h.ConnContext = short },
+	})
 	return s
 }
 

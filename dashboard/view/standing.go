@@ -25,7 +25,7 @@ type Finding struct {
 // Check is one of isthmus check.
 type Check struct {
 	ID      string `json:"id"`
-	Status  string `json:"status"` // ok, warn, fail
+	Status  string `json:"status"` // a health.Status: ok, warn, fail
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
 }

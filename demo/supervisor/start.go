@@ -21,6 +21,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/process"
 	"isthmus.dev/isthmus/demo/topology"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -234,7 +235,8 @@ func (s *Supervisor) awaitReady(ctx context.Context, c *cluster, co *component, 
 	timer := time.NewTimer(readyLimit)
 	defer timer.Stop()
 	var last error
-	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
+	pause := backoff.Backoff{Min: 5 * time.Millisecond, Max: 100 * time.Millisecond}
+	for {
 		if last = s.check(ctx, c, co); last == nil {
 			return nil
 		}
@@ -246,7 +248,7 @@ func (s *Supervisor) awaitReady(ctx context.Context, c *cluster, co *component, 
 			err = fmt.Errorf("%s/%s exited before it was ready: %s", c.Name, co.Name, p.Status())
 		case <-timer.C:
 			err = fmt.Errorf("%s/%s is not ready after %s: %w", c.Name, co.Name, readyLimit, last)
-		case <-time.After(pause):
+		case <-time.After(pause.Next()):
 			continue
 		}
 		return hint.Wrapf(hint.Code(err, "not_ready"), "see the end of its log: %s%s", c.log(co.Name), lastLines(c.log(co.Name)))

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"time"
 
 	"isthmus.dev/isthmus/demo/shop/answer"
+	"isthmus.dev/isthmus/internal/httpserver"
 )
 
 // maxBody bounds the body that one request may send, in bytes.
@@ -22,29 +22,10 @@ func (s *Server) serveHTTP(ctx context.Context, listener net.Listener) error {
 	protocols.SetUnencryptedHTTP2(true)
 	// No idle timeout: a sidecar keeps connections for an hour, and one closed by its server just as a request is
 	// sent looks like a failed request to whoever sent it.
-	server := &http.Server{
-		Handler:           http.HandlerFunc(s.handle),
-		Protocols:         &protocols,
-		ReadHeaderTimeout: 10 * time.Second,
-		ErrorLog:          slog.NewLogLogger(s.config.Log.Handler(), slog.LevelDebug),
-	}
-	stopped := make(chan struct{})
-	unwatch := context.AfterFunc(ctx, func() {
-		defer close(stopped)
-		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.config.Grace)
-		defer cancel()
-		if server.Shutdown(grace) != nil {
-			_ = server.Close() // grace is over; its only error is that of closing the listener a second time
-		}
+	return httpserver.Serve(ctx, listener, httpserver.Config{
+		Handler: http.HandlerFunc(s.handle), Log: s.config.Log, Grace: s.config.Grace, IdleTimeout: -1, MaxHeaderBytes: http.DefaultMaxHeaderBytes,
+		Tune: func(h *http.Server) { h.Protocols, h.ReadHeaderTimeout = &protocols, 10*time.Second },
 	})
-	err := server.Serve(listener)
-	if !unwatch() {
-		<-stopped
-	}
-	if errors.Is(err, http.ErrServerClosed) {
-		return nil
-	}
-	return err
 }
 
 // handle answers one HTTP request.
