@@ -17,6 +17,15 @@ type List[T any] struct {
 // NewList returns a list of what the CLI itself describes, such as clusters, services, proxies or tokens.
 func NewList[T any](kind string, items []T) List[T] { return List[T]{"isthmus.dev/v1", kind, items} }
 
+// Map converts each item. The result is never nil, so that JSON shows [] and not null.
+func Map[T, U any](items []T, convert func(T) U) []U {
+	out := make([]U, len(items))
+	for i, item := range items {
+		out[i] = convert(item)
+	}
+	return out
+}
+
 // OrEmpty makes a missing list an empty one, so that JSON says [] and never null.
 func OrEmpty(list []string) []string {
 	if list == nil {

@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"google.golang.org/grpc"
+
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/asof"
@@ -49,6 +51,21 @@ func Connected(ctx context.Context, g *cli.Globals, fn func(context.Context, Cli
 	defer conn.Close()
 	then := asof.Conn(conn, g.At)
 	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then)})
+}
+
+// Each passes the messages of a stream to take, until the stream ends or take fails.
+func Each[T any](stream grpc.ServerStreamingClient[T], take func(*T) error) error {
+	for {
+		message, err := stream.Recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return wire.Error(err)
+		}
+		if err := take(message); err != nil {
+			return err
+		}
+	}
 }
 
 // SayMissing says which pods have to start anew to get the sidecars that they are to have, now that the cluster is in a federation.
@@ -116,16 +133,14 @@ func (c Client) Inspect(ctx context.Context, r *admin.InspectProxyRequest) ([]by
 		return nil, wire.Error(err)
 	}
 	var zipped bytes.Buffer
-	for {
-		part, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, wire.Error(err)
-		}
+	err = Each(stream, func(part *admin.InspectProxyPart) error {
 		if zipped.Write(part.GetGzip()); zipped.Len() > maxPage {
-			return nil, fmt.Errorf("the response from %s.%s exceeds %d MiB", r.GetName(), r.GetNamespace(), maxPage>>20)
+			return fmt.Errorf("the response from %s.%s exceeds %d MiB", r.GetName(), r.GetNamespace(), maxPage>>20)
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	page, err := unzip(&zipped)
 	if err != nil {

@@ -119,11 +119,9 @@ func agreeToEvict(ctx context.Context, g *cli.Globals, name string) error {
 }
 
 func trustedDocs(all []*admin.StillTrusting) []trustedDoc {
-	out := []trustedDoc{}
-	for _, s := range all {
-		out = append(out, trustedDoc{s.GetCluster(), output.Optional(s.GetProxy())})
-	}
-	return out
+	return output.Map(all, func(s *admin.StillTrusting) trustedDoc {
+		return trustedDoc{s.GetCluster(), output.Optional(s.GetProxy())}
+	})
 }
 
 // stillTrusted is the error of a wait that ended too early; nil if nobody is left.

@@ -264,11 +264,7 @@ func (doc installedDoc) view() output.View {
 }
 
 func (doc installedDoc) names() []string {
-	var out []string
-	for _, o := range doc.Objects {
-		out = append(out, o.Object)
-	}
-	return out
+	return output.Map(doc.Objects, func(o installedObject) string { return o.Object })
 }
 
 // counted says how many objects became what.

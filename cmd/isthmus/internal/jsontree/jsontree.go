@@ -44,11 +44,11 @@ func List(value any, path ...string) []any {
 	return items
 }
 
-// Texts joins scalars with commas.
-func Texts(values []any) string {
+// Texts joins with commas the scalars at path in each of values.
+func Texts(values []any, path ...string) string {
 	var all []string
 	for _, value := range values {
-		all = append(all, Text(value))
+		all = append(all, Text(value, path...))
 	}
 	return strings.Join(all, ",")
 }

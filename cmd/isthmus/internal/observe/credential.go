@@ -202,11 +202,8 @@ func newCredentialList(g *cli.Globals) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				doc, names := output.NewList("CredentialList", []credentialDoc{}), []string(nil)
-				for _, one := range r.GetCredentials() {
-					doc.Items = append(doc.Items, docOfCredential(one))
-					names = append(names, "credential/"+one.GetName())
-				}
+				doc := output.NewList("CredentialList", output.Map(r.GetCredentials(), docOfCredential))
+				names := output.Map(doc.Items, func(d credentialDoc) string { return "credential/" + d.Name })
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 					grid := output.NewGrid("NAME", "CREATED", "EXPIRES", "SERIAL")
 					for _, d := range doc.Items {

@@ -2,9 +2,7 @@ package observe
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,21 +82,12 @@ func readEvents(ctx context.Context, cp client.Client, request *admin.EventsRequ
 	if err != nil {
 		return wire.Error(err)
 	}
-	for {
-		e, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return wire.Error(err)
-		}
-		err = take(happenedDoc{
+	return client.Each(stream, func(e *admin.Event) error {
+		return take(happenedDoc{
 			ID: e.GetId(), Type: e.GetType(), Reason: e.GetReason(), Object: e.GetObject(), Cluster: output.Optional(e.GetCluster()), Message: e.GetMessage(),
 			Count: e.GetCount(), FirstTime: time.UnixMilli(e.GetFirstUnixMs()).UTC(), LastTime: time.UnixMilli(e.GetLastUnixMs()).UTC(),
 		})
-		if err != nil {
-			return err
-		}
-	}
+	})
 }
 
 // eventColor is that of a type.
@@ -110,10 +99,7 @@ func eventColor(kind string) output.Color {
 }
 
 func printEvents(p *output.Printer, docs []happenedDoc) error {
-	var names []string
-	for _, d := range docs {
-		names = append(names, d.name())
-	}
+	names := output.Map(docs, happenedDoc.name)
 	return p.Print(output.View{Doc: output.NewList("EventList", docs), Names: names, Text: func(p *output.Printer) {
 		grid := output.NewGrid("LAST", "TYPE", "REASON", "OBJECT", "CLUSTER", "COUNT", "MESSAGE")
 		for _, d := range docs {
@@ -124,7 +110,7 @@ func printEvents(p *output.Printer, docs []happenedDoc) error {
 	}})
 }
 
-func (d *happenedDoc) name() string { return fmt.Sprint("event/", d.ID) }
+func (d happenedDoc) name() string { return fmt.Sprint("event/", d.ID) }
 
 // printEvent prints one of many on a line of its own: nobody knows how wide the next one is.
 func printEvent(p *output.Printer, d happenedDoc) error {

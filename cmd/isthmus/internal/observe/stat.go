@@ -220,10 +220,7 @@ func quantile(calls *admin.Calls, q float64) *float64 {
 }
 
 func printStats(p *output.Printer, docs []statDoc) error {
-	var names []string
-	for _, d := range docs {
-		names = append(names, strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/"))
-	}
+	names := output.Map(docs, func(d statDoc) string { return strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/") })
 	return p.Print(output.View{Doc: output.NewList("StatList", docs), Names: slices.Compact(names), Text: func(p *output.Printer) {
 		statGrid(docs, p.Format == output.Wide).Print(p, "no traffic and no services")
 	}})

@@ -10,7 +10,6 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/output"
 )
 
 // levelsDoc is what log prints in JSON.
@@ -40,21 +39,14 @@ For a proxy, use 'isthmus proxy log'.`,
 				if err != nil {
 					return err
 				}
-				doc, names := levelsDoc{[]loggerDoc{}}, []string{}
+				doc := levelsDoc{[]loggerDoc{}}
 				for _, name := range slices.Sorted(maps.Keys(answer.GetLevels())) {
 					doc.Loggers = append(doc.Loggers, loggerDoc{name, answer.GetLevels()[name]})
-					names = append(names, "logger/"+name)
 				}
 				if len(levels) > 0 {
 					g.Printer.Progressf("levels set; they last until the control plane restarts")
 				}
-				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
-					grid := output.NewGrid("SUBSYSTEM", "LEVEL")
-					for _, l := range doc.Loggers {
-						grid.Row(l.Name, l.Level)
-					}
-					grid.Print(p, "no subsystems")
-				}})
+				return printLoggers(&g.Printer, doc, doc.Loggers, "SUBSYSTEM", "no subsystems")
 			})
 		},
 	}

@@ -59,25 +59,25 @@ A changed level lasts until the proxy restarts.`,
 					return err
 				}
 				doc := loggersDoc{namespace + "/" + name, parseLoggers(string(page))}
-				var names []string
-				for _, l := range doc.Loggers {
-					names = append(names, "logger/"+l.Name)
-				}
 				if len(levels) > 0 {
 					g.Printer.Progressf("levels set; they last until the proxy restarts")
 				}
-				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
-					grid := output.NewGrid("LOGGER", "LEVEL")
-					for _, l := range doc.Loggers {
-						grid.Row(l.Name, l.Level)
-					}
-					grid.Print(p, "no loggers")
-				}})
+				return printLoggers(&g.Printer, doc, doc.Loggers, "LOGGER", "no loggers")
 			})
 		},
 	}
 	c.Flags().StringVar(&level, "level", "", "levels to set: LEVEL, or LOGGER=LEVEL,…")
 	return c
+}
+
+// printLoggers prints doc, or a table of its loggers whose first column has the given title.
+func printLoggers(p *output.Printer, doc any, loggers []loggerDoc, title, empty string) error {
+	grid := output.NewGrid(title, "LEVEL")
+	for _, l := range loggers {
+		grid.Row(l.Name, l.Level)
+	}
+	names := output.Map(loggers, func(l loggerDoc) string { return "logger/" + l.Name })
+	return p.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { grid.Print(p, empty) }})
 }
 
 // parseLevels reads LEVEL and LOGGER=LEVEL or LOGGER:LEVEL, several with commas between them; "" is the name of every logger.

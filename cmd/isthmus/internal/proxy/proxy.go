@@ -61,12 +61,8 @@ func newProxyStatus(g *cli.Globals, use string) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				doc := output.NewList("ProxyList", []proxyDoc{})
-				var names []string
-				for _, p := range response.GetProxies() {
-					doc.Items = append(doc.Items, docOfProxy(p))
-					names = append(names, "proxy/"+p.GetInstance())
-				}
+				doc := output.NewList("ProxyList", output.Map(response.GetProxies(), docOfProxy))
+				names := output.Map(doc.Items, func(d proxyDoc) string { return "proxy/" + d.Instance })
 				status, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
 				if err != nil {
 					return err

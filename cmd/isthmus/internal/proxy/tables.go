@@ -69,11 +69,7 @@ func listenerTable(p *output.Printer, d *dump, _ time.Time) {
 // listed is what a filter chain takes by the listener's table of addresses; empty: nothing, or there is none.
 func listed(table []any, chain string) string {
 	for _, of := range table {
-		var ranges []string
-		for _, r := range jsontree.List(of, "predicate", "single_predicate", "custom_match", "typed_config", "cidr_ranges") {
-			ranges = append(ranges, jsontree.Text(r, "address_prefix")+"/"+jsontree.Text(r, "prefix_len"))
-		}
-		to := "to " + shorten(strings.Join(ranges, ","))
+		to := "to " + shorten(cidrs(jsontree.List(of, "predicate", "single_predicate", "custom_match", "typed_config", "cidr_ranges")))
 		if jsontree.Text(of, "on_match", "action", "name") == chain {
 			return to
 		}
@@ -87,6 +83,11 @@ func listed(table []any, chain string) string {
 	return ""
 }
 
+func cidrs(ranges []any) string {
+	cidr := func(r any) string { return jsontree.Text(r, "address_prefix") + "/" + jsontree.Text(r, "prefix_len") }
+	return strings.Join(output.Map(ranges, cidr), ",")
+}
+
 // chainMatch is what a filter chain takes.
 func chainMatch(match any) string {
 	var all []string
@@ -95,11 +96,7 @@ func chainMatch(match any) string {
 			all = append(all, what+value)
 		}
 	}
-	var ranges []string
-	for _, r := range jsontree.List(match, "prefix_ranges") {
-		ranges = append(ranges, jsontree.Text(r, "address_prefix")+"/"+jsontree.Text(r, "prefix_len"))
-	}
-	add("to ", strings.Join(ranges, ","))
+	add("to ", cidrs(jsontree.List(match, "prefix_ranges")))
 	add("port ", jsontree.Text(match, "destination_port"))
 	add("", jsontree.Text(match, "transport_protocol"))
 	add("SNI ", shorten(jsontree.Texts(jsontree.List(match, "server_names"))))
@@ -297,8 +294,8 @@ func bootstrapTable(p *output.Printer, d *dump, _ time.Time) {
 			{"zone", jsontree.Text(b, "node", "locality", "zone")},
 			{"version", versionOf(version)},
 			{"admin", admin},
-			{"clusters", named(jsontree.List(b, "static_resources", "clusters"))},
-			{"listeners", named(jsontree.List(b, "static_resources", "listeners"))},
+			{"clusters", jsontree.Texts(jsontree.List(b, "static_resources", "clusters"), "name")},
+			{"listeners", jsontree.Texts(jsontree.List(b, "static_resources", "listeners"), "name")},
 			{"last updated", jsontree.Text(config, "last_updated")},
 		} {
 			grid.Row(row[0], row[1])
@@ -319,14 +316,6 @@ func versionOf(v any) string {
 		return ""
 	}
 	return fmt.Sprintf("%s.%s.%s", number("major_number"), number("minor_number"), number("patch"))
-}
-
-func named(resources []any) string {
-	var all []string
-	for _, r := range resources {
-		all = append(all, jsontree.Text(r, "name"))
-	}
-	return strings.Join(all, ",")
 }
 
 // longestCell is how much of a list a cell of a table shows, in bytes; -o json has all of it.

@@ -116,11 +116,9 @@ type Check struct {
 
 // ChecksOf converts checks to their JSON form.
 func ChecksOf(all []*admin.Check) []Check {
-	out := []Check{}
-	for _, c := range all {
-		out = append(out, Check{c.GetId(), health.Status(c.GetStatus()), c.GetMessage(), c.GetHint()})
-	}
-	return out
+	return output.Map(all, func(c *admin.Check) Check {
+		return Check{c.GetId(), health.Status(c.GetStatus()), c.GetMessage(), c.GetHint()}
+	})
 }
 
 // PrintChecks prints one line per check, and the fix below each check that did not pass.

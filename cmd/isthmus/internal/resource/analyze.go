@@ -103,18 +103,13 @@ func analyzeKubernetes(ctx context.Context, g *cli.Globals, offline Config, requ
 }
 
 func docOfFound(findings []mesh.Finding) []report.Finding {
-	docs := []report.Finding{}
-	for _, f := range findings {
-		docs = append(docs, report.Finding{Code: f.Code, Level: string(f.Level), Object: f.Object, Path: f.Path, File: f.File, Line: int32(f.Line), Message: f.Message, Fix: f.Fix})
-	}
-	return docs
+	return output.Map(findings, func(f mesh.Finding) report.Finding {
+		return report.Finding{Code: f.Code, Level: string(f.Level), Object: f.Object, Path: f.Path, File: f.File, Line: int32(f.Line), Message: f.Message, Fix: f.Fix}
+	})
 }
 
 func printAnalyzed(p *output.Printer, findings []report.Finding) error {
-	var names []string
-	for _, finding := range findings {
-		names = append(names, finding.Code)
-	}
+	names := output.Map(findings, func(finding report.Finding) string { return finding.Code })
 	wrong := report.ErrorsIn(findings)
 	err := p.Print(output.View{Doc: struct {
 		Findings []report.Finding `json:"findings"`

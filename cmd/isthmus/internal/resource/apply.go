@@ -53,10 +53,9 @@ without that field replaces the stored resource.`,
 
 func printApplied(p *output.Printer, response *admin.ApplyResponse, dryRun bool) error {
 	doc := report.ApplyOf(response)
-	names := make([]string, 0, len(doc.Objects))
-	for _, object := range doc.Objects {
-		names = append(names, report.ResourceName(object.APIVersion, object.Kind, object.Name))
-	}
+	names := output.Map(doc.Objects, func(object report.Applied) string {
+		return report.ResourceName(object.APIVersion, object.Kind, object.Name)
+	})
 	refused := report.ErrorsIn(doc.Findings)
 	if !doc.Applied && refused == 0 && !dryRun {
 		refused = 1 // the control plane refused without saying why: still not applied

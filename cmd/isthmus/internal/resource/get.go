@@ -2,9 +2,7 @@ package resource
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 
@@ -145,17 +143,11 @@ func watchObjects(ctx context.Context, g *cli.Globals, cp client.Client, k kind,
 		return wire.Error(err)
 	}
 	types := map[admin.WatchEvent_Type]string{admin.WatchEvent_PUT: "put", admin.WatchEvent_DELETE: "delete"}
-	for {
-		event, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return wire.Error(err)
-		}
+	return client.Each(stream, func(event *admin.WatchEvent) error {
 		o := event.GetObject()
 		what, shown := types[event.GetType()]
 		if !shown || name != "" && o.GetName() != name {
-			continue
+			return nil
 		}
 		object, err := decodeObject(o)
 		if err != nil {
@@ -163,14 +155,11 @@ func watchObjects(ctx context.Context, g *cli.Globals, cp client.Client, k kind,
 		}
 		full := report.ResourceName(o.GetApiVersion(), o.GetKind(), o.GetName())
 		if g.Printer.Format == output.JSON {
-			err = g.Printer.JSONLine(eventDoc{what, event.GetRevision(), object})
-		} else {
-			g.Printer.Printf("%s %s -n %s\n", what, output.Clean(full), output.Clean(o.GetNamespace()))
+			return g.Printer.JSONLine(eventDoc{what, event.GetRevision(), object})
 		}
-		if err != nil {
-			return err
-		}
-	}
+		g.Printer.Printf("%s %s -n %s\n", what, output.Clean(full), output.Clean(o.GetNamespace()))
+		return nil
+	})
 }
 
 // decodeObject is a stored object as it was applied, with its status and, where it is known, the version that tells apply whether

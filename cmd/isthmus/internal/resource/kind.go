@@ -44,11 +44,7 @@ var columns = map[string]shown{
 		return []string{jsontree.Texts(jsontree.List(o, "spec", "hosts"))}
 	}},
 	config.KindDestinationRule: {columns: []string{"HOST", "SUBSETS"}, cells: func(o map[string]any) []string {
-		var subsets []string
-		for _, subset := range jsontree.List(o, "spec", "subsets") {
-			subsets = append(subsets, jsontree.Text(subset, "name"))
-		}
-		return []string{jsontree.Text(o, "spec", "host"), strings.Join(subsets, ",")}
+		return []string{jsontree.Text(o, "spec", "host"), jsontree.Texts(jsontree.List(o, "spec", "subsets"), "name")}
 	}},
 	config.KindGateway: {columns: []string{"HOSTS", "SELECTOR"}, cells: func(o map[string]any) []string {
 		var hosts []string
@@ -61,11 +57,7 @@ var columns = map[string]shown{
 		return []string{jsontree.Text(o, "spec", "mtls", "mode"), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
 	}},
 	config.KindRequestAuthentication: {columns: []string{"ISSUERS", "SELECTOR"}, cells: func(o map[string]any) []string {
-		var issuers []string
-		for _, r := range jsontree.List(o, "spec", "jwtRules") {
-			issuers = append(issuers, jsontree.Text(r, "issuer"))
-		}
-		return []string{strings.Join(issuers, ","), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
+		return []string{jsontree.Texts(jsontree.List(o, "spec", "jwtRules"), "issuer"), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
 	}},
 	config.KindAuthorizationPolicy: {columns: []string{"ACTION", "RULES", "SELECTOR"}, cells: func(o map[string]any) []string {
 		action := jsontree.Text(o, "spec", "action")
@@ -75,11 +67,7 @@ var columns = map[string]shown{
 		return []string{action, strconv.Itoa(len(jsontree.List(o, "spec", "rules"))), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
 	}},
 	config.KindMeshSettings: {columns: []string{"OUTBOUND", "ROOT", "PROVIDERS"}, cells: func(o map[string]any) []string {
-		var providers []string
-		for _, provider := range jsontree.List(o, "spec", "extensionProviders") {
-			providers = append(providers, jsontree.Text(provider, "name"))
-		}
-		return []string{jsontree.Text(o, "spec", "outboundTrafficPolicy", "mode"), jsontree.Text(o, "spec", "rootNamespace"), strings.Join(providers, ",")}
+		return []string{jsontree.Text(o, "spec", "outboundTrafficPolicy", "mode"), jsontree.Text(o, "spec", "rootNamespace"), jsontree.Texts(jsontree.List(o, "spec", "extensionProviders"), "name")}
 	}},
 	config.KindSidecar: {columns: []string{"HOSTS", "SELECTOR"}, cells: func(o map[string]any) []string {
 		var hosts []string

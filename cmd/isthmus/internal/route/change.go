@@ -92,11 +92,7 @@ func printChanges(ctx context.Context, p *output.Printer, cp client.Client, requ
 }
 
 func objectsOf(changes []changeDoc) []string {
-	var out []string
-	for _, c := range changes {
-		out = append(out, c.Object)
-	}
-	return out
+	return output.Map(changes, func(c changeDoc) string { return c.Object })
 }
 
 // difference is the one between the object that there is, if any, and another in its place.

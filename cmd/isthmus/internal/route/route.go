@@ -102,10 +102,7 @@ func newRouteGet(g *cli.Globals) *cobra.Command {
 }
 
 func routesView(routes []routeDoc, text func(*output.Printer)) output.View {
-	var names []string
-	for _, r := range routes {
-		names = append(names, r.Object)
-	}
+	names := output.Map(routes, func(r routeDoc) string { return r.Object })
 	return output.View{Doc: output.NewList("RouteList", routes), Names: names, Text: text}
 }
 

@@ -48,12 +48,8 @@ over as the authority cluster, the log shows a "gap" in their place.`,
 				if err != nil {
 					return err
 				}
-				doc := output.NewList("AuditList", []auditDoc{})
-				var names []string
-				for _, i := range response.GetItems() {
-					doc.Items = append(doc.Items, newAuditDoc(i))
-					names = append(names, fmt.Sprint("audit/", i.GetSeq()))
-				}
+				doc := output.NewList("AuditList", output.Map(response.GetItems(), newAuditDoc))
+				names := output.Map(doc.Items, func(d auditDoc) string { return fmt.Sprint("audit/", d.Seq) })
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printAudit(p, doc.Items) }})
 			})
 		},

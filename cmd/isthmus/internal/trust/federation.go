@@ -52,14 +52,6 @@ func linkDocOf(l *admin.Link) linkDoc {
 	return doc
 }
 
-func linkDocs(all []*admin.Link) []linkDoc {
-	docs := []linkDoc{}
-	for _, l := range all {
-		docs = append(docs, linkDocOf(l))
-	}
-	return docs
-}
-
 func printLinks(p *output.Printer, links []linkDoc) {
 	grid := output.NewGrid("LINK", "TRUST DOMAIN", "STATE", "NAMESPACES", "REFRESHED")
 	for _, l := range links {
@@ -167,11 +159,8 @@ func newLinkList(g *cli.Globals) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				doc := output.NewList("LinkList", linkDocs(r.GetLinks()))
-				var names []string
-				for _, l := range doc.Items {
-					names = append(names, "link/"+l.Name)
-				}
+				doc := output.NewList("LinkList", output.Map(r.GetLinks(), linkDocOf))
+				names := output.Map(doc.Items, func(l linkDoc) string { return "link/" + l.Name })
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) { printLinks(p, doc.Items) }})
 			})
 		},

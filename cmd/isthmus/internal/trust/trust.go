@@ -130,7 +130,7 @@ func stamp(unix int64) *string {
 func trustDocOf(r *admin.TrustStatusResponse) *trustDoc {
 	doc := &trustDoc{
 		Federation: r.GetFederation(), Authority: r.GetAuthority(), Term: r.GetTerm(), Seq: r.GetSeq(), Epoch: r.GetEpoch(), Phase: r.GetPhase(),
-		Roots: []rootDoc{}, Clusters: []trustClusterDoc{}, Burnt: []burntDoc{}, Links: linkDocs(r.GetLinks()), Alarms: []alarmDoc{},
+		Roots: []rootDoc{}, Clusters: []trustClusterDoc{}, Burnt: []burntDoc{}, Links: output.Map(r.GetLinks(), linkDocOf), Alarms: []alarmDoc{},
 		Recovery: recoveryDoc{output.OrEmpty(r.GetRecovery().GetRootIds()), output.OrEmpty(r.GetRecovery().GetHeldBy())},
 	}
 	for _, root := range r.GetRoots() {
@@ -170,11 +170,9 @@ func trustDocOf(r *admin.TrustStatusResponse) *trustDoc {
 }
 
 func waitingDocs(all []*admin.TrustWaiting) []waitingDoc {
-	out := []waitingDoc{}
-	for _, w := range all {
-		out = append(out, waitingDoc{w.GetCluster(), output.Optional(w.GetProxy()), w.GetReason(), w.GetMessage(), stamp(w.GetUntilUnix())})
-	}
-	return out
+	return output.Map(all, func(w *admin.TrustWaiting) waitingDoc {
+		return waitingDoc{w.GetCluster(), output.Optional(w.GetProxy()), w.GetReason(), w.GetMessage(), stamp(w.GetUntilUnix())}
+	})
 }
 
 // watchEvery is how often a command that watches asks again.
@@ -261,10 +259,7 @@ func followTrust(ctx context.Context, cp client.Client, see func(*admin.TrustSta
 }
 
 func printTrust(p *output.Printer, doc *trustDoc) error {
-	var names []string
-	for _, r := range doc.Roots {
-		names = append(names, "root/"+r.RootID)
-	}
+	names := output.Map(doc.Roots, func(r rootDoc) string { return "root/" + r.RootID })
 	return p.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 		p.Printf("federation %s, authority %s, document %d.%d, epoch %d\n\n", doc.Federation, doc.Authority, doc.Term, doc.Seq, doc.Epoch)
 		grid := output.NewGrid("ROOT", "STATE", "EXPIRES")
