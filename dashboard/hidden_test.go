@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/meshtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/test/meshtest"
 )
 
 // questions are what the pages that are about something are asked for; the others are asked by their names.

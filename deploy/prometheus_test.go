@@ -26,9 +26,9 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
-	"isthmus.dev/isthmus/internal/meshtest"
-	real "isthmus.dev/isthmus/internal/meshtest/prometheus"
+	real "isthmus.dev/isthmus/internal/promtest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/meshtest"
 )
 
 // Every expression of the dashboards and the alerts has the same answer here and in a real Prometheus that reads us as isthmus observe

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	real "isthmus.dev/isthmus/internal/meshtest/prometheus"
+	real "isthmus.dev/isthmus/internal/promtest"
 )
 
 // What the programs are given has their form: nothing in it that they do not know.

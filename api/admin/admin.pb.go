@@ -404,7 +404,9 @@ type ApplyResponse struct {
 	Applied bool      `protobuf:"varint,2,opt,name=applied,proto3" json:"applied,omitempty"`
 	Objects []*Object `protobuf:"bytes,3,rep,name=objects,proto3" json:"objects,omitempty"`
 	// What happened to each object: created, configured, unchanged.
-	Outcomes      []string `protobuf:"bytes,4,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	Outcomes []string `protobuf:"bytes,4,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	// Objects that the caller has to write: see Write.
+	Writes        []*Write `protobuf:"bytes,5,rep,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -463,6 +465,13 @@ func (x *ApplyResponse) GetObjects() []*Object {
 func (x *ApplyResponse) GetOutcomes() []string {
 	if x != nil {
 		return x.Outcomes
+	}
+	return nil
+}
+
+func (x *ApplyResponse) GetWrites() []*Write {
+	if x != nil {
+		return x.Writes
 	}
 	return nil
 }
@@ -919,8 +928,10 @@ func (x *DeleteRequest) GetVersion() int64 {
 }
 
 type DeleteResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Findings      []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"` // what is wrong with other objects without this one
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Findings []*Finding             `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"` // what is wrong with other objects without this one
+	// Objects that the caller has to write: see Write.
+	Writes        []*Write `protobuf:"bytes,2,rep,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -958,6 +969,13 @@ func (*DeleteResponse) Descriptor() ([]byte, []int) {
 func (x *DeleteResponse) GetFindings() []*Finding {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *DeleteResponse) GetWrites() []*Write {
+	if x != nil {
+		return x.Writes
 	}
 	return nil
 }
@@ -2878,7 +2896,9 @@ type ExportServiceResponse struct {
 	Exported bool     `protobuf:"varint,1,opt,name=exported,proto3" json:"exported,omitempty"`
 	To       []string `protobuf:"bytes,2,rep,name=to,proto3" json:"to,omitempty"`
 	// What the export comes to, reckoned before it was made: services that it has reduced or left out.
-	Findings      []*Finding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,3,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Objects that the caller has to write: see Write.
+	Writes        []*Write `protobuf:"bytes,4,rep,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2930,6 +2950,13 @@ func (x *ExportServiceResponse) GetTo() []string {
 func (x *ExportServiceResponse) GetFindings() []*Finding {
 	if x != nil {
 		return x.Findings
+	}
+	return nil
+}
+
+func (x *ExportServiceResponse) GetWrites() []*Write {
+	if x != nil {
+		return x.Writes
 	}
 	return nil
 }
@@ -3894,8 +3921,10 @@ type RegisterWorkloadResponse struct {
 	// An encoded isthmus.workload.v1.Token.
 	Token          []byte `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	WorkloadSocket string `protobuf:"bytes,2,opt,name=workload_socket,json=workloadSocket,proto3" json:"workload_socket,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Objects that the caller has to write: see Write.
+	Writes        []*Write `protobuf:"bytes,3,rep,name=writes,proto3" json:"writes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RegisterWorkloadResponse) Reset() {
@@ -3940,6 +3969,13 @@ func (x *RegisterWorkloadResponse) GetWorkloadSocket() string {
 		return x.WorkloadSocket
 	}
 	return ""
+}
+
+func (x *RegisterWorkloadResponse) GetWrites() []*Write {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
 }
 
 type DeregisterWorkloadRequest struct {
@@ -3995,7 +4031,9 @@ func (x *DeregisterWorkloadRequest) GetName() string {
 }
 
 type DeregisterWorkloadResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Objects that the caller has to write: see Write.
+	Writes        []*Write `protobuf:"bytes,1,rep,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4028,6 +4066,13 @@ func (x *DeregisterWorkloadResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeregisterWorkloadResponse.ProtoReflect.Descriptor instead.
 func (*DeregisterWorkloadResponse) Descriptor() ([]byte, []int) {
 	return file_api_admin_admin_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *DeregisterWorkloadResponse) GetWrites() []*Write {
+	if x != nil {
+		return x.Writes
+	}
+	return nil
 }
 
 // ExplainRequest asks what becomes of one call of a workload of this cluster.
@@ -5656,12 +5701,13 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\".\n" +
 	"\x04File\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04yaml\x18\x02 \x01(\fR\x04yaml\"\xb0\x01\n" +
+	"\x04yaml\x18\x02 \x01(\fR\x04yaml\"\xe1\x01\n" +
 	"\rApplyResponse\x125\n" +
 	"\bfindings\x18\x01 \x03(\v2\x19.isthmus.admin.v1.FindingR\bfindings\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\bR\aapplied\x122\n" +
 	"\aobjects\x18\x03 \x03(\v2\x18.isthmus.admin.v1.ObjectR\aobjects\x12\x1a\n" +
-	"\boutcomes\x18\x04 \x03(\tR\boutcomes\"\xb7\x01\n" +
+	"\boutcomes\x18\x04 \x03(\tR\boutcomes\x12/\n" +
+	"\x06writes\x18\x05 \x03(\v2\x17.isthmus.admin.v1.WriteR\x06writes\"\xb7\x01\n" +
 	"\n" +
 	"GetRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
@@ -5704,9 +5750,10 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\x03R\aversion\"G\n" +
+	"\aversion\x18\x04 \x01(\x03R\aversion\"x\n" +
 	"\x0eDeleteResponse\x125\n" +
-	"\bfindings\x18\x01 \x03(\v2\x19.isthmus.admin.v1.FindingR\bfindings\".\n" +
+	"\bfindings\x18\x01 \x03(\v2\x19.isthmus.admin.v1.FindingR\bfindings\x12/\n" +
+	"\x06writes\x18\x02 \x03(\v2\x17.isthmus.admin.v1.WriteR\x06writes\".\n" +
 	"\x0eAnalyzeRequest\x12\x1c\n" +
 	"\n" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"H\n" +
@@ -5870,11 +5917,12 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x03 \x03(\tR\x02to\x12\x1a\n" +
-	"\bunexport\x18\x04 \x01(\bR\bunexport\"z\n" +
+	"\bunexport\x18\x04 \x01(\bR\bunexport\"\xab\x01\n" +
 	"\x15ExportServiceResponse\x12\x1a\n" +
 	"\bexported\x18\x01 \x01(\bR\bexported\x12\x0e\n" +
 	"\x02to\x18\x02 \x03(\tR\x02to\x125\n" +
-	"\bfindings\x18\x03 \x03(\v2\x19.isthmus.admin.v1.FindingR\bfindings\"c\n" +
+	"\bfindings\x18\x03 \x03(\v2\x19.isthmus.admin.v1.FindingR\bfindings\x12/\n" +
+	"\x06writes\x18\x04 \x03(\v2\x17.isthmus.admin.v1.WriteR\x06writes\"c\n" +
 	"\x11ListRoutesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -5952,14 +6000,16 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\fWorkloadPort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
-	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"Y\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\x8a\x01\n" +
 	"\x18RegisterWorkloadResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\fR\x05token\x12'\n" +
-	"\x0fworkload_socket\x18\x02 \x01(\tR\x0eworkloadSocket\"M\n" +
+	"\x0fworkload_socket\x18\x02 \x01(\tR\x0eworkloadSocket\x12/\n" +
+	"\x06writes\x18\x03 \x03(\v2\x17.isthmus.admin.v1.WriteR\x06writes\"M\n" +
 	"\x19DeregisterWorkloadRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\x1c\n" +
-	"\x1aDeregisterWorkloadResponse\"\xdc\x02\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"M\n" +
+	"\x1aDeregisterWorkloadResponse\x12/\n" +
+	"\x06writes\x18\x01 \x03(\v2\x17.isthmus.admin.v1.WriteR\x06writes\"\xdc\x02\n" +
 	"\x0eExplainRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
@@ -6209,52 +6259,57 @@ var file_api_admin_admin_proto_depIdxs = []int32{
 	83, // 1: isthmus.admin.v1.ApplyRequest.expect:type_name -> isthmus.admin.v1.ApplyRequest.ExpectEntry
 	2,  // 2: isthmus.admin.v1.ApplyResponse.findings:type_name -> isthmus.admin.v1.Finding
 	1,  // 3: isthmus.admin.v1.ApplyResponse.objects:type_name -> isthmus.admin.v1.Object
-	1,  // 4: isthmus.admin.v1.HistoryResponse.objects:type_name -> isthmus.admin.v1.Object
-	1,  // 5: isthmus.admin.v1.GetResponse.objects:type_name -> isthmus.admin.v1.Object
-	0,  // 6: isthmus.admin.v1.WatchEvent.type:type_name -> isthmus.admin.v1.WatchEvent.Type
-	1,  // 7: isthmus.admin.v1.WatchEvent.object:type_name -> isthmus.admin.v1.Object
-	2,  // 8: isthmus.admin.v1.DeleteResponse.findings:type_name -> isthmus.admin.v1.Finding
-	2,  // 9: isthmus.admin.v1.AnalyzeResponse.findings:type_name -> isthmus.admin.v1.Finding
-	18, // 10: isthmus.admin.v1.StatusResponse.observing:type_name -> isthmus.admin.v1.Observing
-	21, // 11: isthmus.admin.v1.InitResponse.phases:type_name -> isthmus.admin.v1.Phase
-	26, // 12: isthmus.admin.v1.ListTokensResponse.tokens:type_name -> isthmus.admin.v1.TokenInfo
-	21, // 13: isthmus.admin.v1.JoinResponse.phases:type_name -> isthmus.admin.v1.Phase
-	35, // 14: isthmus.admin.v1.ListClustersResponse.clusters:type_name -> isthmus.admin.v1.Cluster
-	88, // 15: isthmus.admin.v1.Cluster.pulse:type_name -> isthmus.observe.v1.Pulse
-	36, // 16: isthmus.admin.v1.Cluster.catalogue:type_name -> isthmus.admin.v1.Catalogue
-	39, // 17: isthmus.admin.v1.ListServicesResponse.services:type_name -> isthmus.admin.v1.Service
-	40, // 18: isthmus.admin.v1.Service.ports:type_name -> isthmus.admin.v1.ServicePort
-	41, // 19: isthmus.admin.v1.Service.clusters:type_name -> isthmus.admin.v1.ServiceCluster
-	84, // 20: isthmus.admin.v1.ServiceCluster.localities:type_name -> isthmus.admin.v1.ServiceCluster.LocalitiesEntry
-	2,  // 21: isthmus.admin.v1.ExportServiceResponse.findings:type_name -> isthmus.admin.v1.Finding
-	46, // 22: isthmus.admin.v1.ListRoutesResponse.routes:type_name -> isthmus.admin.v1.Route
-	47, // 23: isthmus.admin.v1.Route.accepted_by:type_name -> isthmus.admin.v1.RouteAcceptance
-	50, // 24: isthmus.admin.v1.ProxyStatusResponse.proxies:type_name -> isthmus.admin.v1.Proxy
-	51, // 25: isthmus.admin.v1.Proxy.clusters:type_name -> isthmus.admin.v1.ProxyType
-	51, // 26: isthmus.admin.v1.Proxy.listeners:type_name -> isthmus.admin.v1.ProxyType
-	51, // 27: isthmus.admin.v1.Proxy.routes:type_name -> isthmus.admin.v1.ProxyType
-	51, // 28: isthmus.admin.v1.Proxy.endpoints:type_name -> isthmus.admin.v1.ProxyType
-	51, // 29: isthmus.admin.v1.Proxy.secrets:type_name -> isthmus.admin.v1.ProxyType
-	85, // 30: isthmus.admin.v1.InspectProxyRequest.levels:type_name -> isthmus.admin.v1.InspectProxyRequest.LevelsEntry
-	56, // 31: isthmus.admin.v1.CheckResponse.checks:type_name -> isthmus.admin.v1.Check
-	86, // 32: isthmus.admin.v1.RegisterWorkloadRequest.labels:type_name -> isthmus.admin.v1.RegisterWorkloadRequest.LabelsEntry
-	58, // 33: isthmus.admin.v1.RegisterWorkloadRequest.ports:type_name -> isthmus.admin.v1.WorkloadPort
-	63, // 34: isthmus.admin.v1.ExplainRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
-	64, // 35: isthmus.admin.v1.ExplainRequest.changes:type_name -> isthmus.admin.v1.ExplainChange
-	66, // 36: isthmus.admin.v1.ExplainResponse.steps:type_name -> isthmus.admin.v1.ExplainStep
-	68, // 37: isthmus.admin.v1.ExplainResponse.shares:type_name -> isthmus.admin.v1.ExplainShare
-	67, // 38: isthmus.admin.v1.ExplainStep.rejected:type_name -> isthmus.admin.v1.ExplainRejected
-	69, // 39: isthmus.admin.v1.ExplainShare.endpoints:type_name -> isthmus.admin.v1.ExplainEndpoint
-	63, // 40: isthmus.admin.v1.AuthorizeRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
-	74, // 41: isthmus.admin.v1.AuditResponse.items:type_name -> isthmus.admin.v1.AuditItem
-	87, // 42: isthmus.admin.v1.AuditItem.detail:type_name -> isthmus.admin.v1.AuditItem.DetailEntry
-	77, // 43: isthmus.admin.v1.EvictClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
-	77, // 44: isthmus.admin.v1.BlockClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	82, // 4: isthmus.admin.v1.ApplyResponse.writes:type_name -> isthmus.admin.v1.Write
+	1,  // 5: isthmus.admin.v1.HistoryResponse.objects:type_name -> isthmus.admin.v1.Object
+	1,  // 6: isthmus.admin.v1.GetResponse.objects:type_name -> isthmus.admin.v1.Object
+	0,  // 7: isthmus.admin.v1.WatchEvent.type:type_name -> isthmus.admin.v1.WatchEvent.Type
+	1,  // 8: isthmus.admin.v1.WatchEvent.object:type_name -> isthmus.admin.v1.Object
+	2,  // 9: isthmus.admin.v1.DeleteResponse.findings:type_name -> isthmus.admin.v1.Finding
+	82, // 10: isthmus.admin.v1.DeleteResponse.writes:type_name -> isthmus.admin.v1.Write
+	2,  // 11: isthmus.admin.v1.AnalyzeResponse.findings:type_name -> isthmus.admin.v1.Finding
+	18, // 12: isthmus.admin.v1.StatusResponse.observing:type_name -> isthmus.admin.v1.Observing
+	21, // 13: isthmus.admin.v1.InitResponse.phases:type_name -> isthmus.admin.v1.Phase
+	26, // 14: isthmus.admin.v1.ListTokensResponse.tokens:type_name -> isthmus.admin.v1.TokenInfo
+	21, // 15: isthmus.admin.v1.JoinResponse.phases:type_name -> isthmus.admin.v1.Phase
+	35, // 16: isthmus.admin.v1.ListClustersResponse.clusters:type_name -> isthmus.admin.v1.Cluster
+	88, // 17: isthmus.admin.v1.Cluster.pulse:type_name -> isthmus.observe.v1.Pulse
+	36, // 18: isthmus.admin.v1.Cluster.catalogue:type_name -> isthmus.admin.v1.Catalogue
+	39, // 19: isthmus.admin.v1.ListServicesResponse.services:type_name -> isthmus.admin.v1.Service
+	40, // 20: isthmus.admin.v1.Service.ports:type_name -> isthmus.admin.v1.ServicePort
+	41, // 21: isthmus.admin.v1.Service.clusters:type_name -> isthmus.admin.v1.ServiceCluster
+	84, // 22: isthmus.admin.v1.ServiceCluster.localities:type_name -> isthmus.admin.v1.ServiceCluster.LocalitiesEntry
+	2,  // 23: isthmus.admin.v1.ExportServiceResponse.findings:type_name -> isthmus.admin.v1.Finding
+	82, // 24: isthmus.admin.v1.ExportServiceResponse.writes:type_name -> isthmus.admin.v1.Write
+	46, // 25: isthmus.admin.v1.ListRoutesResponse.routes:type_name -> isthmus.admin.v1.Route
+	47, // 26: isthmus.admin.v1.Route.accepted_by:type_name -> isthmus.admin.v1.RouteAcceptance
+	50, // 27: isthmus.admin.v1.ProxyStatusResponse.proxies:type_name -> isthmus.admin.v1.Proxy
+	51, // 28: isthmus.admin.v1.Proxy.clusters:type_name -> isthmus.admin.v1.ProxyType
+	51, // 29: isthmus.admin.v1.Proxy.listeners:type_name -> isthmus.admin.v1.ProxyType
+	51, // 30: isthmus.admin.v1.Proxy.routes:type_name -> isthmus.admin.v1.ProxyType
+	51, // 31: isthmus.admin.v1.Proxy.endpoints:type_name -> isthmus.admin.v1.ProxyType
+	51, // 32: isthmus.admin.v1.Proxy.secrets:type_name -> isthmus.admin.v1.ProxyType
+	85, // 33: isthmus.admin.v1.InspectProxyRequest.levels:type_name -> isthmus.admin.v1.InspectProxyRequest.LevelsEntry
+	56, // 34: isthmus.admin.v1.CheckResponse.checks:type_name -> isthmus.admin.v1.Check
+	86, // 35: isthmus.admin.v1.RegisterWorkloadRequest.labels:type_name -> isthmus.admin.v1.RegisterWorkloadRequest.LabelsEntry
+	58, // 36: isthmus.admin.v1.RegisterWorkloadRequest.ports:type_name -> isthmus.admin.v1.WorkloadPort
+	82, // 37: isthmus.admin.v1.RegisterWorkloadResponse.writes:type_name -> isthmus.admin.v1.Write
+	82, // 38: isthmus.admin.v1.DeregisterWorkloadResponse.writes:type_name -> isthmus.admin.v1.Write
+	63, // 39: isthmus.admin.v1.ExplainRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
+	64, // 40: isthmus.admin.v1.ExplainRequest.changes:type_name -> isthmus.admin.v1.ExplainChange
+	66, // 41: isthmus.admin.v1.ExplainResponse.steps:type_name -> isthmus.admin.v1.ExplainStep
+	68, // 42: isthmus.admin.v1.ExplainResponse.shares:type_name -> isthmus.admin.v1.ExplainShare
+	67, // 43: isthmus.admin.v1.ExplainStep.rejected:type_name -> isthmus.admin.v1.ExplainRejected
+	69, // 44: isthmus.admin.v1.ExplainShare.endpoints:type_name -> isthmus.admin.v1.ExplainEndpoint
+	63, // 45: isthmus.admin.v1.AuthorizeRequest.headers:type_name -> isthmus.admin.v1.ExplainHeader
+	74, // 46: isthmus.admin.v1.AuditResponse.items:type_name -> isthmus.admin.v1.AuditItem
+	87, // 47: isthmus.admin.v1.AuditItem.detail:type_name -> isthmus.admin.v1.AuditItem.DetailEntry
+	77, // 48: isthmus.admin.v1.EvictClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
+	77, // 49: isthmus.admin.v1.BlockClusterResponse.trusted_by:type_name -> isthmus.admin.v1.StillTrusting
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_api_admin_admin_proto_init() }

@@ -8,17 +8,12 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/internal/version"
-)
-
-// Results of a check.
-const (
-	checkOK   = "ok"
-	checkWarn = "warn"
-	checkFail = "fail"
 )
 
 // Check looks at everything this control plane needs, and says what to do. Of the past it has what was remembered, and nothing that takes a look.
@@ -28,7 +23,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	}
 	snapshot := s.config.Snapshot()
 	registry, proxies := s.checkRegistry(ctx)
-	out := []*admin.Check{registry, checkState(snapshot), checkMembership(snapshot), checkPeers(snapshot), checkServices(snapshot, time.Now())}
+	out := []health.Check{registry, checkState(snapshot), checkMembership(snapshot), checkPeers(snapshot), checkServices(snapshot, time.Now())}
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
 		out = append(out, checkProxies(max(proxies, snapshot.Workloads.Len()), s.config.Proxies()))
@@ -38,10 +33,11 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 		now := time.Now()
 		out = append(out, checkTraffic(s.config.Proxies(), now, s.config.Traffic.Window(now, 0).Heard[snapshot.Trust.Self]))
 	}
+	response := &admin.CheckResponse{Checks: adminrpc.Checks(out)}
 	if s.config.Checks != nil {
-		out = append(out, s.config.Checks(ctx)...)
+		response.Checks = append(response.Checks, s.config.Checks(ctx)...)
 	}
-	return &admin.CheckResponse{Checks: out}, nil
+	return response, nil
 }
 
 func (s *meshServer) checkPast(request *admin.CheckRequest) (*admin.CheckResponse, error) {
@@ -53,30 +49,30 @@ func (s *meshServer) checkPast(request *admin.CheckRequest) (*admin.CheckRespons
 	if err != nil {
 		return nil, err
 	}
-	return &admin.CheckResponse{Checks: []*admin.Check{
+	return &admin.CheckResponse{Checks: adminrpc.Checks([]health.Check{
 		checkState(m.snapshot), checkMembership(m.snapshot), checkPeers(m.snapshot), checkServices(m.snapshot, m.now()), checkProxies(m.snapshot.Workloads.Len(), standing.GetProxies()),
-	}}, nil
+	})}, nil
 }
 
 // checkRegistry also counts the proxies that are registered.
-func (s *meshServer) checkRegistry(ctx context.Context) (check *admin.Check, proxies int) {
+func (s *meshServer) checkRegistry(ctx context.Context) (check health.Check, proxies int) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	objects, _, err := s.config.Registry.List(ctx, config.Query{})
 	if err != nil {
-		return &admin.Check{Id: "registry", Status: checkFail, Message: err.Error(), Hint: "check the control plane's log, and the disk that holds its data directory"}, 0
+		return health.Check{ID: "registry", Status: health.Fail, Message: err.Error(), Hint: "check the control plane's log, and the disk that holds its data directory"}, 0
 	}
 	for _, o := range objects {
 		if o.Name.Kind == config.KindWorkloadEntry {
 			proxies++
 		}
 	}
-	return &admin.Check{Id: "registry", Status: checkOK, Message: fmt.Sprintf("%d objects", len(objects))}, proxies
+	return health.Check{ID: "registry", Status: health.OK, Message: fmt.Sprintf("%d objects", len(objects))}, proxies
 }
 
-func checkState(snapshot *world.Snapshot) *admin.Check {
+func checkState(snapshot *world.Snapshot) health.Check {
 	if !snapshot.Ready {
-		return &admin.Check{Id: "state", Status: checkFail, Message: "the control plane has not loaded its state yet, so proxies get no configuration", Hint: "wait a moment; if this persists, check the control plane's log"}
+		return health.Check{ID: "state", Status: health.Fail, Message: "the control plane has not loaded its state yet, so proxies get no configuration", Hint: "wait a moment; if this persists, check the control plane's log"}
 	}
 	broken := 0
 	for _, findings := range snapshot.Findings.All() {
@@ -85,26 +81,26 @@ func checkState(snapshot *world.Snapshot) *admin.Check {
 		}
 	}
 	if broken > 0 {
-		return &admin.Check{Id: "state", Status: checkWarn, Message: fmt.Sprintf("%d resources are ignored because they have errors", broken), Hint: "list the errors: isthmus analyze"}
+		return health.Check{ID: "state", Status: health.Warn, Message: fmt.Sprintf("%d resources are ignored because they have errors", broken), Hint: "list the errors: isthmus analyze"}
 	}
-	return &admin.Check{Id: "state", Status: checkOK, Message: fmt.Sprintf("%d services, %d workloads", snapshot.Services.Len(), snapshot.Workloads.Len())}
+	return health.Check{ID: "state", Status: health.OK, Message: fmt.Sprintf("%d services, %d workloads", snapshot.Services.Len(), snapshot.Workloads.Len())}
 }
 
-func checkMembership(snapshot *world.Snapshot) *admin.Check {
+func checkMembership(snapshot *world.Snapshot) health.Check {
 	t := snapshot.Trust
 	if t == nil {
-		return &admin.Check{Id: "federation", Status: checkWarn, Message: "this cluster is not in a federation", Hint: "create one with 'isthmus cluster init' or join one with 'isthmus cluster join'"}
+		return health.Check{ID: "federation", Status: health.Warn, Message: "this cluster is not in a federation", Hint: "create one with 'isthmus cluster init' or join one with 'isthmus cluster join'"}
 	}
 	if _, ok := t.Member(t.Self); !ok {
-		return &admin.Check{Id: "federation", Status: checkFail, Message: fmt.Sprintf("cluster %s is no longer a member of the federation", t.Self), Hint: "create a join token on the authority cluster and join again"}
+		return health.Check{ID: "federation", Status: health.Fail, Message: fmt.Sprintf("cluster %s is no longer a member of the federation", t.Self), Hint: "create a join token on the authority cluster and join again"}
 	}
-	return &admin.Check{Id: "federation", Status: checkOK, Message: fmt.Sprintf("%s in %s, %d members, document %d.%d", t.Self, t.Federation, len(t.Members), t.Term, t.Seq)}
+	return health.Check{ID: "federation", Status: health.OK, Message: fmt.Sprintf("%s in %s, %d members, document %d.%d", t.Self, t.Federation, len(t.Members), t.Term, t.Seq)}
 }
 
 // checkPeers looks at the streams: a member without a catalogue was never heard.
-func checkPeers(snapshot *world.Snapshot) *admin.Check {
+func checkPeers(snapshot *world.Snapshot) health.Check {
 	if snapshot.Trust == nil {
-		return &admin.Check{Id: "peers", Status: checkOK, Message: "none"}
+		return health.Check{ID: "peers", Status: health.OK, Message: "none"}
 	}
 	var lost []string
 	for _, m := range snapshot.Trust.Members {
@@ -113,10 +109,10 @@ func checkPeers(snapshot *world.Snapshot) *admin.Check {
 		}
 	}
 	if len(lost) == 0 {
-		return &admin.Check{Id: "peers", Status: checkOK, Message: fmt.Sprintf("%d reachable", max(0, len(snapshot.Trust.Members)-1))}
+		return health.Check{ID: "peers", Status: health.OK, Message: fmt.Sprintf("%d reachable", max(0, len(snapshot.Trust.Members)-1))}
 	}
 	slices.Sort(lost)
-	return &admin.Check{Id: "peers", Status: checkWarn, Message: "cannot reach " + strings.Join(lost, ", ") + "; their last known state is used",
+	return health.Check{ID: "peers", Status: health.Warn, Message: "cannot reach " + strings.Join(lost, ", ") + "; their last known state is used",
 		Hint: "check that they are running and that their east-west gateways are reachable; 'isthmus cluster list' shows the addresses"}
 }
 
@@ -124,7 +120,7 @@ func checkPeers(snapshot *world.Snapshot) *admin.Check {
 const mostUnanswered = 5
 
 // checkServices is about those that have instances, none of which is ready in any cluster. One that has none was perhaps not started yet.
-func checkServices(snapshot *world.Snapshot, now time.Time) *admin.Check {
+func checkServices(snapshot *world.Snapshot, now time.Time) health.Check {
 	var silent []string
 	for _, s := range services(snapshot, namesOf(snapshot, nil), now) {
 		total, healthy := uint32(0), uint32(0)
@@ -136,9 +132,9 @@ func checkServices(snapshot *world.Snapshot, now time.Time) *admin.Check {
 		}
 	}
 	if len(silent) == 0 {
-		return &admin.Check{Id: "services", Status: checkOK, Message: "every service with endpoints has at least one ready endpoint"}
+		return health.Check{ID: "services", Status: health.OK, Message: "every service with endpoints has at least one ready endpoint"}
 	}
-	return &admin.Check{Id: "services", Status: checkWarn, Message: "no ready endpoint in any cluster for " + several.Of(silent, mostUnanswered),
+	return health.Check{ID: "services", Status: health.Warn, Message: "no ready endpoint in any cluster for " + several.Of(silent, mostUnanswered),
 		Hint: "'isthmus events' shows when this began, and 'isthmus service list' shows where the endpoints are"}
 }
 
@@ -151,7 +147,7 @@ func Synced(p *admin.Proxy) bool {
 
 // checkProxies looks at what proxies have taken. When none of the registered ones is connected, it is not them who are
 // away.
-func checkProxies(registered int, proxies []*admin.Proxy) *admin.Check {
+func checkProxies(registered int, proxies []*admin.Proxy) health.Check {
 	var refused, behind []string
 	connected := 0
 	for _, p := range proxies {
@@ -169,12 +165,12 @@ func checkProxies(registered int, proxies []*admin.Proxy) *admin.Check {
 	slices.Sort(behind)
 	switch {
 	case registered > 0 && connected == 0:
-		return &admin.Check{Id: "proxies", Status: checkFail, Message: fmt.Sprintf("none of the %d registered proxies is connected", registered),
+		return health.Check{ID: "proxies", Status: health.Fail, Message: fmt.Sprintf("none of the %d registered proxies is connected", registered),
 			Hint: "proxies reconnect within a minute of a control plane restart; if they do not, check a proxy's log (restart any workload whose certificate expired more than a week ago)"}
 	case len(refused) > 0:
-		return &admin.Check{Id: "proxies", Status: checkFail, Message: "proxies rejected their configuration: " + several.Of(refused, 10), Hint: "'isthmus proxy status' shows the reason; please report this as a bug"}
+		return health.Check{ID: "proxies", Status: health.Fail, Message: "proxies rejected their configuration: " + several.Of(refused, 10), Hint: "'isthmus proxy status' shows the reason; please report this as a bug"}
 	case len(behind) > 0:
-		return &admin.Check{Id: "proxies", Status: checkWarn, Message: "proxies are not synced: " + several.Of(behind, 10), Hint: "'isthmus proxy status' shows which resources are stale"}
+		return health.Check{ID: "proxies", Status: health.Warn, Message: "proxies are not synced: " + several.Of(behind, 10), Hint: "'isthmus proxy status' shows which resources are stale"}
 	}
-	return &admin.Check{Id: "proxies", Status: checkOK, Message: fmt.Sprintf("%d synced", len(proxies))}
+	return health.Check{ID: "proxies", Status: health.OK, Message: fmt.Sprintf("%d synced", len(proxies))}
 }

@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -35,7 +36,7 @@ func TestUnanswered(t *testing.T) {
 			services[name(i)] = &mesh.ExportedService{Name: name(i), Slots: []mesh.Slot{{Healthy: test.healthy, Total: test.total}}}
 		}
 		s := world.Folded{}.Apply(mesh.SetTrust{Trust: member("shop").Trust}, mesh.SetRemote{Cluster: "west", Catalogue: &mesh.Catalogue{Cluster: "west", Services: services}}).Snapshot()
-		if c := checkServices(s, time.Now()); (c.GetStatus() == checkOK) != (test.want == "") || !strings.Contains(c.GetMessage(), test.want) || (c.GetHint() == "") != (test.want == "") {
+		if c := checkServices(s, time.Now()); (c.Status == health.OK) != (test.want == "") || !strings.Contains(c.Message, test.want) || (c.Hint == "") != (test.want == "") {
 			t.Errorf("%d of %d instances of each of %d services are ready: %v, want %q", test.healthy, test.total, test.services, c, test.want)
 		}
 	}
@@ -52,9 +53,9 @@ func TestCheckAndHealth(t *testing.T) {
 	}
 	var got []string
 	for _, c := range response.GetChecks() {
-		got = append(got, c.GetId()+" "+c.GetStatus())
-		if c.GetStatus() != checkOK && c.GetHint() == "" {
-			t.Errorf("%s says no hint", c.GetId())
+		got = append(got, c.ID+" "+c.Status)
+		if c.Status != health.OK && c.Hint == "" {
+			t.Errorf("%s says no hint", c.ID)
 		}
 	}
 	if diff := cmp.Diff([]string{"registry ok", "state ok", "federation ok", "peers warn", "services ok"}, got); diff != "" {
@@ -69,10 +70,10 @@ func TestCheckAndHealth(t *testing.T) {
 		t.Errorf("without a Federation: %v", err)
 	}
 	proxies := []*admin.Proxy{{Instance: "shop/a", Connected: true}, {Instance: "shop/b", Connected: true, Clusters: &admin.ProxyType{}}}
-	if c := checkProxies(2, proxies); c.GetStatus() != checkWarn || !strings.Contains(c.GetMessage(), "shop/b") {
+	if c := checkProxies(2, proxies); c.Status != health.Warn || !strings.Contains(c.Message, "shop/b") {
 		t.Errorf("a proxy that is behind: %v", c)
 	}
-	if c := checkProxies(3, append(proxies, &admin.Proxy{Instance: "shop/c", Nack: "no"})); c.GetStatus() != checkFail || !strings.Contains(c.GetMessage(), "shop/c") {
+	if c := checkProxies(3, append(proxies, &admin.Proxy{Instance: "shop/c", Nack: "no"})); c.Status != health.Fail || !strings.Contains(c.Message, "shop/c") {
 		t.Errorf("a proxy that refused: %v", c)
 	}
 	for why, test := range map[string]struct {
@@ -80,14 +81,14 @@ func TestCheckAndHealth(t *testing.T) {
 		proxies    []*admin.Proxy
 		want       string
 	}{
-		"none is connected":               {2, []*admin.Proxy{{Instance: "shop/a"}}, checkFail},
-		"none was since the start":        {2, nil, checkFail},
-		"none is registered":              {0, nil, checkOK},
-		"one of two is, up to date":       {2, proxies[:1], checkOK},
-		"one of two is, the other is not": {2, []*admin.Proxy{proxies[0], {Instance: "shop/b"}}, checkWarn},
+		"none is connected":               {2, []*admin.Proxy{{Instance: "shop/a"}}, health.Fail},
+		"none was since the start":        {2, nil, health.Fail},
+		"none is registered":              {0, nil, health.OK},
+		"one of two is, up to date":       {2, proxies[:1], health.OK},
+		"one of two is, the other is not": {2, []*admin.Proxy{proxies[0], {Instance: "shop/b"}}, health.Warn},
 	} {
 		c := checkProxies(test.registered, test.proxies)
-		if c.GetId() != "proxies" || c.GetStatus() != test.want || (c.GetHint() == "") != (test.want == checkOK) {
+		if c.ID != "proxies" || c.Status != test.want || (c.Hint == "") != (test.want == health.OK) {
 			t.Errorf("%s: %v, want %s", why, c, test.want)
 		}
 	}

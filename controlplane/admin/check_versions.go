@@ -4,12 +4,13 @@ import (
 	"fmt"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
 )
 
 // checkVersions names the connected proxies that run another release than the control plane. It returns no check if
 // there are none. Such proxies are served, but lack the other release's fixes.
-func checkVersions(own string, proxies []*admin.Proxy) []*admin.Check {
+func checkVersions(own string, proxies []*admin.Proxy) []health.Check {
 	var others []string
 	for _, p := range proxies {
 		if p.GetConnected() && p.GetVersion() != "" && p.GetVersion() != own {
@@ -19,8 +20,8 @@ func checkVersions(own string, proxies []*admin.Proxy) []*admin.Check {
 	if len(others) == 0 {
 		return nil
 	}
-	return []*admin.Check{{
-		Id: "proxy-versions", Status: checkWarn,
+	return []health.Check{{
+		ID: "proxy-versions", Status: health.Warn,
 		Message: fmt.Sprintf("the control plane is version %s, but these proxies run another version: %s", own, several.Of(others, 3)),
 		Hint:    "finish the upgrade: restart the workloads, on Kubernetes with kubectl rollout restart; isthmus proxy status lists every proxy's version",
 	}}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/health"
 )
 
 func TestCheckNamesProxiesOfAnotherVersion(t *testing.T) {
@@ -13,7 +14,7 @@ func TestCheckNamesProxiesOfAnotherVersion(t *testing.T) {
 		t.Errorf("all connected proxies are current: %v", checks)
 	}
 	checks := checkVersions("v2", append(proxies, &admin.Proxy{Instance: "shop/old", Version: "v1", Connected: true}))
-	if len(checks) != 1 || checks[0].GetStatus() != checkWarn || !strings.HasSuffix(checks[0].GetMessage(), ": shop/old (v1)") {
+	if len(checks) != 1 || checks[0].Status != health.Warn || !strings.HasSuffix(checks[0].Message, ": shop/old (v1)") {
 		t.Errorf("got %v, want a warning that names only shop/old", checks)
 	}
 }

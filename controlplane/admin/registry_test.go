@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -104,7 +105,7 @@ func TestRegistryFails(t *testing.T) {
 		t.Errorf("watched %v, want SYNCED at the version of the list", watch.got)
 	}
 	registry.list = gone
-	if check, _ := server.checkRegistry(ctx); check.GetStatus() != checkFail || check.GetMessage() != gone.Error() || check.GetHint() == "" {
+	if check, _ := server.checkRegistry(ctx); check.Status != health.Fail || check.Message != gone.Error() || check.Hint == "" {
 		t.Errorf("check of a registry that fails: %v", check)
 	}
 }

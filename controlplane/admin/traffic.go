@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -295,21 +296,21 @@ func newCalls(c *stat.Calls) *admin.Calls {
 }
 
 // checkTraffic looks at whether this cluster's proxies tell what they count. heard is when one last did; zero: never.
-func checkTraffic(proxies []*admin.Proxy, now, heard time.Time) *admin.Check {
+func checkTraffic(proxies []*admin.Proxy, now, heard time.Time) health.Check {
 	connected := 0
 	for _, p := range proxies {
 		if p.GetConnected() {
 			connected++
 		}
 	}
-	check := &admin.Check{Id: "counts", Status: checkOK, Message: "proxies are reporting metrics"}
+	check := health.Check{ID: "counts", Status: health.OK, Message: "proxies are reporting metrics"}
 	switch age := now.Sub(heard); {
 	case connected == 0:
 	case heard.IsZero():
-		check.Status, check.Message = checkWarn, fmt.Sprintf("%d proxies are connected, but none has reported metrics", connected)
+		check.Status, check.Message = health.Warn, fmt.Sprintf("%d proxies are connected, but none has reported metrics", connected)
 		check.Hint = "check a proxy's log; proxies older than this control plane may not report metrics"
 	case age > stat.Slack(0):
-		check.Status, check.Message = checkWarn, fmt.Sprintf("no proxy has reported metrics for %.0f s", age.Seconds())
+		check.Status, check.Message = health.Warn, fmt.Sprintf("no proxy has reported metrics for %.0f s", age.Seconds())
 		check.Hint = "proxies still collect metrics and send them once reporting works again; check a proxy's log"
 	}
 	return check

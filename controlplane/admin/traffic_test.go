@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -126,13 +127,13 @@ func TestCheckTraffic(t *testing.T) {
 		status    string
 		says      string
 	}{
-		{"nobody is there", false, time.Time{}, checkOK, "proxies are reporting"},
-		{"they tell", true, now, checkOK, "proxies are reporting"},
-		{"they never did", true, time.Time{}, checkWarn, "none has reported"},
-		{"they have stopped to", true, now.Add(-time.Minute), checkWarn, "for 60 s"},
+		{"nobody is there", false, time.Time{}, health.OK, "proxies are reporting"},
+		{"they tell", true, now, health.OK, "proxies are reporting"},
+		{"they never did", true, time.Time{}, health.Warn, "none has reported"},
+		{"they have stopped to", true, now.Add(-time.Minute), health.Warn, "for 60 s"},
 	} {
 		got := checkTraffic([]*admin.Proxy{{Connected: test.connected}}, now, test.heard)
-		if got.GetStatus() != test.status || !strings.Contains(got.GetMessage(), test.says) {
+		if got.Status != test.status || !strings.Contains(got.Message, test.says) {
 			t.Errorf("%s: %v, want %s with %q", test.why, got, test.status, test.says)
 		}
 	}

@@ -1,272 +1,190 @@
-// Package app puts one control plane together: it opens what is on disk, makes the
-// parts, ties them with functions and runs them until the context ends.
-//
-// Read it top to bottom: Run is the order in which a control plane starts. Nothing is
-// decided here; every part is told by plain functions where its facts come from.
-//
-//	registry.go    where services and configuration are, and the source that watches them: etcd
-//	kubernetes.go  or Kubernetes; review.go whose a pod's token is, webhook.go what becomes of a new pod, rootmaps.go whom it trusts
-//	federation.go  what is told to the federation's core, and what it is asked
-//	secrets.go     the certificates that gateways show to callers from outside
-//	workloads.go   what this cluster's proxies reach: identity, health, xDS
-//	keys.go        the keys of those who sign tokens
-//	spire.go       who signs for them, if not this process
-//	telemetry.go   what is counted about calls, and who may ask about it
-//	trace.go       what is seen of single requests
-//	observers.go   programs elsewhere that read the same
-//	events.go      what has happened
-//	past.go        how it was in the past hour
-//	operator.go    what a person reaches: the admin API
+// Package app wires one control plane together. Read app.go from top to bottom: each part is built from those before it.
+// The parts are in controlplane/internal, and the package platform there hides where the control plane runs.
 package app
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"log/slog"
-	"os"
+	"net/netip"
 	"path/filepath"
-	"sync"
+	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/allocate/commit"
-	"isthmus.dev/isthmus/controlplane/otlp"
+	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/controlplane/event"
+	"isthmus.dev/isthmus/controlplane/internal/adminapi"
+	"isthmus.dev/isthmus/controlplane/internal/checks"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
+	"isthmus.dev/isthmus/controlplane/internal/observability"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
+	"isthmus.dev/isthmus/controlplane/internal/standalone"
+	"isthmus.dev/isthmus/controlplane/keys"
 	"isthmus.dev/isthmus/controlplane/proxies"
-	"isthmus.dev/isthmus/controlplane/tap"
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/controlplane/telemetry/older"
-	"isthmus.dev/isthmus/controlplane/trace"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/discovery/etcd"
+	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/membership"
-	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/peers"
-	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/levels"
-	"isthmus.dev/isthmus/internal/transport"
-	"isthmus.dev/isthmus/trust/observer"
-	"isthmus.dev/isthmus/trust/spire"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/trust/store"
 )
 
-// Config of a control plane.
-type Config struct {
-	// Dir keeps everything that must survive: registry, keys, documents, catalogues. 0700.
-	Dir string
-	// Run is a folder for sockets; its path is short, for a socket's address has 107 bytes at most. 0700.
-	Run string
-	// Listen is a host:port on which proxies are served too, beside the socket below Run; empty: nowhere else.
-	Listen string
-	// ObserveListen is a host:port at which programs elsewhere read telemetry, with certificates of their own; empty: nowhere.
-	ObserveListen string
-	// Etcd is an outside registry; without endpoints it is embedded in this process, below Dir.
-	Etcd etcd.ExternalConfig
-	// Kubernetes is set for a control plane that runs in a cluster of it: then that is the registry, and has what must not be lost.
-	Kubernetes *Kubernetes
-	// AgentReturn is how long instances known from before a start count as they were, until their agents come back; 0
-	// means 15 s. Longer sends calls to what died meanwhile for longer, shorter takes down what is only slow to return.
-	AgentReturn time.Duration
-	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
-	AllowTap bool
-	// Prometheus is asked about calls that were too long ago to be remembered here.
-	Prometheus older.Config
-	// RecordFederation keeps the history of calls in all clusters also if there are more than 50 others: they tell all the time, each up
-	// to once a minute.
-	RecordFederation bool
-	// OTLP is where traces and logs are sent on to; without an endpoint nowhere.
-	OTLP otlp.Config
-	// Now is the clock by which the stored federation state is judged; nil: time.Now. Tests set it to open old data.
-	Now func() time.Time
-	// Counts, if not nil, is given the counts of calls before anything runs: tests add to them, and look.
-	Counts func(*telemetry.Store)
-	Log    *slog.Logger
-}
-
-// longestSocket is the longest name of a socket below Config.Run.
-const longestSocket = "/federation.sock"
-
-// Validate names the field that is wrong.
-func (c Config) Validate() error {
-	switch {
-	case c.Dir == "":
-		return errors.New("--dir is required: the control plane's data directory")
-	case c.Run == "":
-		return errors.New("--run is required: a directory with a short path, for sockets")
-	case len(c.Run)+len(longestSocket) > 107:
-		return hint.Wrap(fmt.Errorf("--run %s is %d bytes long, so socket paths in it would exceed the limit of 107 bytes", c.Run, len(c.Run)),
-			"choose a directory with a shorter path, for example under /run")
-	case c.AgentReturn < 0:
-		return fmt.Errorf("--agent-return %s is negative", c.AgentReturn)
-	case c.Log == nil:
-		return errors.New("no logger")
-	}
-	if c.Listen != "" {
-		if err := transport.CheckListen(c.Listen); err != nil {
-			return fmt.Errorf("--listen: %w", err)
-		}
-	}
-	if c.ObserveListen != "" {
-		if err := transport.CheckListen(c.ObserveListen); err != nil {
-			return fmt.Errorf("--observe-listen: %w", err)
-		}
-	}
-	if len(c.Etcd.Endpoints) > 0 {
-		return c.Etcd.Validate()
-	}
-	return nil
-}
-
-// socket is the path of a socket of this control plane.
-func (c Config) socket(name string) string { return filepath.Join(c.Run, name) }
-
-// controlPlane holds the parts that others of the parts ask.
-type controlPlane struct {
-	config     Config
-	log        *slog.Logger
-	registry   *registry
-	world      *world.Owner
-	peers      *peers.Core
-	membership *membership.Membership
-	allocated  *commit.Committer
-	// follower tells how far proxies are with the roots of the present document. It is made with workloads.
-	follower *proxies.Follower
-	// spire leads the SPIRE server that signs for proxies, if there is one. It is made with workloads.
-	spire *spire.Authority
-	// pulse is how this cluster is now. It is made with workloads.
-	pulse func() *observe.Pulse
-	// secrets are what ingress gateways show.
-	secrets *secrets
-	// telemetry is what is counted about calls.
-	telemetry *telemetry.Store
-	// traces are the requests that proxies have seen span by span.
-	traces *trace.Store
-	// collector is sent on what proxies say of single calls; nil: nobody is.
-	collector *otlp.Sender
-	// tap shows single calls; nil: it is not allowed.
-	tap *tap.Hub
-	// findings is what is wrong with the configuration.
-	findings findings
-	// older is who is asked about what that does not have any more; nil: nobody.
-	older *older.Prometheus
-	// observers has the credentials of programs elsewhere that read it; opened when it is first needed.
-	observers func() (*observer.Book, error)
-}
+// Names of sockets in Config.Run.
+const (
+	adminSocket    = "admin.sock"    // the admin API
+	workloadSocket = "workload.sock" // identity, health and xDS for proxies
+)
 
 // Run runs a control plane until ctx ends; its error is then nil.
-func Run(ctx context.Context, config Config) error {
-	if err := config.Validate(); err != nil {
+func Run(ctx context.Context, c Config) (err error) {
+	if err := c.Validate(); err != nil {
 		return err
 	}
-	for _, dir := range []string{config.Dir, config.Run} {
+	for _, dir := range []string{c.Dir, c.Run} {
 		if err := makeFolder(dir); err != nil {
 			return err
 		}
 	}
-	if config.Kubernetes != nil {
-		return runInside(ctx, config)
-	}
-	if err := claimDirectory(config.Dir); err != nil {
-		return err
-	}
-	registry, err := openRegistry(ctx, config)
-	if err != nil {
-		return err
-	}
-	return serve(ctx, config, registry)
-}
-
-// serve is all that a control plane does, from the moment on when it is the one.
-func serve(ctx context.Context, config Config, registry *registry) (err error) {
-	defer registry.end(config.Log)
-	cp := &controlPlane{config: config, log: config.Log, registry: registry}
-	cp.world = world.New(world.Config{Logger: levels.Of(config.Log, "world")})
-	cp.allocated = commit.New(commit.Config{
-		Store: registry.allocated, Leap: registry.leap, Snapshot: cp.world.Snapshot, Watch: cp.world.Watch, Send: cp.world.Send, Logger: levels.Of(config.Log, "world"),
-	})
-	cp.telemetry, cp.traces = cp.newTelemetry(), trace.New()
-	if config.AllowTap {
-		cp.tap = tap.New(cp.log)
-	}
-	if cp.older, err = older.New(config.Prometheus); err != nil {
-		return err
-	}
-	cp.observers = sync.OnceValues(cp.openObservers)
-	if config.Counts != nil {
-		config.Counts(cp.telemetry)
-	}
-	if config.OTLP.Endpoint != "" {
-		if cp.collector, err = otlp.New(config.OTLP, config.Log); err != nil {
+	var p platform.Platform = standalone.New(standalone.Config{Dir: c.Dir, Run: c.Run, Etcd: c.Etcd, Log: c.Log})
+	if c.Kubernetes != nil {
+		if p, err = kubernetes.New(kubernetes.Config(*c.Kubernetes), c.Dir, c.Log); err != nil {
 			return err
 		}
 	}
-	if cp.secrets, err = cp.openSecrets(); err != nil {
-		return err
-	}
-	if cp.peers, err = cp.newPeers(); err != nil {
-		return err
-	}
-	cp.membership = cp.peers.Membership()
-	return cp.run(ctx)
-}
-
-// run starts the parts. Each ends when ctx does; the first that fails ends the others.
-func (cp *controlPlane) run(ctx context.Context) error {
-	workloads, err := cp.newWorkloads()
-	if err != nil {
-		return err
-	}
-	issuers, err := cp.newKeys()
-	if err != nil {
-		return err
-	}
-	operator, err := cp.newOperator(workloads)
-	if err != nil {
-		return err
-	}
-	told := ctx
-	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return cp.world.Run(ctx) })
-	group.Go(func() error { return cp.registry.watch(ctx) })
-	group.Go(func() error { return cp.allocated.Run(ctx) })
-	group.Go(func() error {
-		if err := cp.secrets.load(ctx); err != nil {
-			return err
+	// Only the leader may open the stored state, so a standby replica runs nothing that depends on it.
+	return platform.Run(ctx, p, append(p.Parts(), platform.LeaderOnly(func(ctx context.Context) error {
+		err := serve(ctx, c, p)
+		if ctx.Err() != nil && (errors.Is(err, world.ErrStopped) || errors.Is(err, context.Canceled)) {
+			return nil // a part that wanted to tell the owner something while all of them were ending
 		}
-		return cp.registry.source(cp.world.Send).Run(ctx)
-	})
-	group.Go(func() error { return cp.peers.Run(ctx) })
-	group.Go(func() error { return issuers.Run(ctx) })
-	group.Go(func() error { return workloads.run(ctx) })
-	group.Go(func() error { return operator.run(ctx) })
-	group.Go(func() error { return workloads.serveMetrics(ctx) })
-	if cp.collector != nil {
-		group.Go(func() error { return cp.collector.Run(ctx) })
-	}
-	group.Go(func() error { return workloads.serveObservers(ctx) })
-	if cp.config.Kubernetes != nil {
-		cp.serveInside(ctx, group, operator)
-	}
-	err = group.Wait()
-	if told.Err() != nil && (errors.Is(err, world.ErrStopped) || errors.Is(err, context.Canceled)) {
-		return nil // a part that wanted to tell the owner something while all of them were ending
-	}
-	return err
+		return err
+	}))...)
 }
 
-// makeFolder makes a folder where it is missing, and refuses one that others may write to: they could put their own
-// sockets and keys in the place of this process's.
-func makeFolder(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("create the directory %s: %w", dir, err)
-	}
-	info, err := os.Stat(dir)
+// serve opens the stored state, builds the parts and runs them.
+func serve(ctx context.Context, c Config, p platform.Platform) error {
+	state := world.New(world.Config{Logger: levels.Of(c.Log, "world")})
+	cluster, err := p.Open(ctx, state)
 	if err != nil {
-		return fmt.Errorf("check directory %s: %w", dir, err)
+		return err
 	}
-	if mode := info.Mode().Perm(); mode&0o022 != 0 {
-		err := hint.Code(fmt.Errorf("directory %s has mode %04o, so other users can write to it", dir, mode), "folder_open")
-		return hint.Wrapf(err, "inspect its contents and run chmod 0700 %s, or choose a private directory", dir)
+	defer func() {
+		if err := cluster.Close(); err != nil {
+			c.Log.Warn("the registry did not close cleanly", "err", err)
+		}
+	}()
+	settings := cluster.Settings()
+	stored, err := peers.Open(peers.StateConfig{Dir: c.Dir, Keeper: settings.Keeper, Now: c.Now, Log: levels.Of(c.Log, "federation")})
+	if err != nil {
+		return err
 	}
-	return nil
+	local, err := newLocal(c, state, cluster, stored.Membership())
+	if err != nil {
+		return err
+	}
+	core, err := newPeers(c, cluster, stored, local)
+	if err != nil {
+		return err
+	}
+	secrets, err := adminapi.OpenSecrets(c.Dir, settings.Keeper, state, c.Log)
+	if err != nil {
+		return err
+	}
+	keyDir, err := store.Open(filepath.Join(c.Dir, "keys"))
+	if err != nil {
+		return err
+	}
+	issuers := keys.New(keys.Config{
+		Dir: keyDir, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: c.Log, ClusterDNS: settings.ClusterDNS,
+		Refused: func(a netip.Addr) bool { return keys.Refused(a, keys.Internal(state.Snapshot().Trust)) },
+	})
+	allocator := commit.New(commit.Config{
+		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
+	})
+	metrics := observability.NewServer(observability.ServerConfig{
+		Cluster: local, Federation: core, Listen: cluster.ListenMetrics, ObserveListen: c.ObserveListen, Dir: c.Dir, Keeper: settings.Keeper, Log: c.Log,
+	})
+	proxies, telemetry := local.Proxies, local.Telemetry
+	federation := adminapi.NewFederation(adminapi.Config{
+		State: state, Peers: core, SPIRE: proxies.SPIRE, Gateways: cluster.Gateways, DefaultNamespaces: settings.DefaultNamespaces, Progress: proxies.Follower.Progress,
+		Pulse: local.Pulse, WorkloadSocket: c.socket(workloadSocket), MetricsAddress: settings.MetricsAddress, PrometheusURL: c.Prometheus.URL, Log: c.Log,
+	})
+	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
+	api := admin.New(admin.Config{
+		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: state.Folded,
+		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
+		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: proxies.Inspector.Ask, Plan: proxies.XDS.Plan, Secrets: secrets,
+		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
+		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: allChecks(cluster, local, allocator, core),
+	})
+	return platform.Run(ctx, platform.Elected{}, append(
+		cluster.Parts(platform.ControlPlane{ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject}),
+		platform.AnyReplica(state.Run), platform.AnyReplica(issuers.Run), platform.AnyReplica(telemetry.Run),
+		platform.AnyReplica(func(ctx context.Context) error {
+			if err := secrets.Load(ctx); err != nil {
+				return err
+			}
+			return cluster.Watch(ctx)
+		}),
+		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
+		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run),
+		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
+	)...)
+}
+
+// newLocal builds the parts that concern only this cluster: the telemetry stores and the server for proxies.
+func newLocal(c Config, state *world.Owner, cluster platform.Cluster, m *membership.Membership) (*observability.Cluster, error) {
+	telemetry, err := observability.New(observability.Config{
+		Name: func() mesh.ClusterName { name, _ := m.Self(); return name }, AllowTap: c.AllowTap, Prometheus: c.Prometheus, OTLP: c.OTLP, Log: c.Log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if c.Counts != nil {
+		c.Counts(telemetry.Metrics)
+	}
+	proxies, err := proxyserver.New(proxyserver.Config{
+		Dir: c.Dir, Socket: c.socket(workloadSocket), Listen: c.Listen, AgentReturn: c.AgentReturn, State: state, Membership: m, Platform: cluster.Settings(),
+		VerifyGateway: cluster.VerifyGateway, Metrics: telemetry.Metrics, Spans: telemetry.AddSpans, Logs: telemetry.AddLogs, Tap: telemetry.Tap, Log: c.Log,
+	})
+	return &observability.Cluster{State: state, Membership: m, Proxies: proxies, Telemetry: telemetry}, err
+}
+
+// newPeers builds the part that connects to other clusters.
+func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *observability.Cluster) (*peers.Core, error) {
+	state, telemetry, settings := local.State, local.Telemetry, cluster.Settings()
+	return peers.New(peers.Config{
+		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
+		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer,
+		View: func() (catalog.View, bool) {
+			s := state.Snapshot()
+			return catalog.View{Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules}, s.Ready
+		},
+		Accepted: func(of mesh.ClusterName) []rule.Acceptance { return analyze.Accepted(state.Snapshot(), of) },
+		Progress: local.Proxies.Progress, Progressed: local.Proxies.Follower.Watch,
+		Calls: peers.Calls{
+			Served: telemetry.Metrics.Served, Observers: func() []*mesh.Observers { return state.Snapshot().Observers() }, Pulse: local.Pulse,
+			Told: telemetry.AddRemote, Tap: telemetry.LocalTap(), Record: c.RecordFederation, Spans: telemetry.Traces.Get,
+		},
+	})
+}
+
+// allChecks lists the checks that follow the admin server's own.
+func allChecks(cluster platform.Cluster, local *observability.Cluster, allocator *commit.Committer, core *peers.Core) func(context.Context) []*adminpb.Check {
+	return func(ctx context.Context) []*adminpb.Check {
+		s, p, now := local.State.Snapshot(), local.Proxies, time.Now()
+		return adminrpc.Checks(slices.Concat([]health.Check{
+			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Intake.Lost()), checks.Logs(p.Signals.Unwritten(), now),
+			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Credentials, now),
+		}, checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(), cluster.Checks(ctx)))
+	}
 }

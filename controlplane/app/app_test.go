@@ -6,10 +6,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/standalone"
+	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -26,7 +29,7 @@ func TestEnds(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- Run(ctx, config) }()
 		answers(t, config.socket(adminSocket), ended)
-		answers(t, config.socket(metricsSocket), ended)
+		answers(t, config.socket(standalone.MetricsSocket), ended)
 		cancel()
 		select {
 		case err := <-ended:
@@ -88,5 +91,20 @@ func TestAgentReturn(t *testing.T) {
 	config.AgentReturn = 0
 	if err := config.Validate(); err != nil {
 		t.Errorf("none, which means the default: %v", err)
+	}
+}
+
+func TestNewerDirectoryIsLeftUntouched(t *testing.T) {
+	config := Config{Dir: t.TempDir(), Run: filepath.Join(t.TempDir(), "r"), Log: slog.New(slog.DiscardHandler)}
+	if err := os.WriteFile(filepath.Join(config.Dir, dataformat.Name), []byte(strconv.Itoa(dataformat.Current+1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // a control plane that did start would end at once
+	if err := Run(ctx, config); hint.CodeOf(err) != "format_too_new" {
+		t.Errorf("got %v, want the code format_too_new", err)
+	}
+	if entries, _ := os.ReadDir(config.Dir); len(entries) != 1 {
+		t.Errorf("the directory now holds %v", entries)
 	}
 }

@@ -19,6 +19,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -31,14 +33,14 @@ func (c *Client) Prerequisites(ctx context.Context, documents []byte) ([]*admin.
 	if err != nil {
 		return nil, err
 	}
-	var out []*admin.Check
-	for _, look := range []func() (*admin.Check, error){
-		func() (*admin.Check, error) { return c.lookVersion(ctx) },
-		func() (*admin.Check, error) { return c.lookRights(ctx, all) },
-		func() (*admin.Check, error) { return c.lookInjectors(ctx, all) },
-		func() (*admin.Check, error) { return c.lookAddresses(ctx) },
-		func() (*admin.Check, error) { return c.lookGateway(ctx, all) },
-		func() (*admin.Check, error) { return c.lookSecurity(ctx, all) },
+	var out []health.Check
+	for _, look := range []func() (health.Check, error){
+		func() (health.Check, error) { return c.lookVersion(ctx) },
+		func() (health.Check, error) { return c.lookRights(ctx, all) },
+		func() (health.Check, error) { return c.lookInjectors(ctx, all) },
+		func() (health.Check, error) { return c.lookAddresses(ctx) },
+		func() (health.Check, error) { return c.lookGateway(ctx, all) },
+		func() (health.Check, error) { return c.lookSecurity(ctx, all) },
 	} {
 		check, err := look()
 		if err != nil {
@@ -46,29 +48,29 @@ func (c *Client) Prerequisites(ctx context.Context, documents []byte) ([]*admin.
 		}
 		out = append(out, check)
 	}
-	return out, nil
+	return adminrpc.Checks(out), nil
 }
 
-func (c *Client) lookVersion(ctx context.Context) (*admin.Check, error) {
+func (c *Client) lookVersion(ctx context.Context) (health.Check, error) {
 	text, err := c.core().Get().AbsPath("/version").SetHeader("Accept", "application/json").DoRaw(ctx)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "get the server version")
+		return health.Check{}, explain(err, c.connection.Host, "get the server version")
 	}
 	var is struct{ Major, Minor, GitVersion string }
 	if err := json.Unmarshal(text, &is); err != nil {
-		return nil, fmt.Errorf("read the version of %s: %w", c.connection.Host, err)
+		return health.Check{}, fmt.Errorf("read the version of %s: %w", c.connection.Host, err)
 	}
 	minor, err := strconv.Atoi(strings.TrimRight(is.Minor, "+")) // so clouds say that it is theirs
-	out := &admin.Check{Id: "version", Status: "ok", Message: "Kubernetes " + is.GitVersion}
+	out := health.Check{ID: "version", Status: health.OK, Message: "Kubernetes " + is.GitVersion}
 	if is.Major != "1" || err != nil || minor < oldest {
-		out.Status, out.Message = "fail", fmt.Sprintf("Kubernetes %s is not supported; 1.%d or newer is required", is.GitVersion, oldest)
+		out.Status, out.Message = health.Fail, fmt.Sprintf("Kubernetes %s is not supported; 1.%d or newer is required", is.GitVersion, oldest)
 		out.Hint = "upgrade the cluster"
 	}
 	return out, nil
 }
 
 // lookRights asks whether whoever installs may make each kind of object where it is made.
-func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
+func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructured) (health.Check, error) {
 	reviews := c.dynamic.Resource(schema.GroupVersionResource{Group: "authorization.k8s.io", Version: "v1", Resource: "selfsubjectaccessreviews"})
 	asked, missing := map[string]bool{}, []string{}
 	for _, u := range all {
@@ -88,7 +90,7 @@ func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructure
 				}},
 			}}, metav1.CreateOptions{})
 			if err != nil {
-				return nil, explain(err, c.connection.Host, "check your RBAC permissions")
+				return health.Check{}, explain(err, c.connection.Host, "check your RBAC permissions")
 			}
 			if allowed, _, _ := unstructured.NestedBool(answer.Object, "status", "allowed"); !allowed {
 				missing = append(missing, what)
@@ -96,9 +98,9 @@ func (c *Client) lookRights(ctx context.Context, all []*unstructured.Unstructure
 		}
 	}
 	if len(missing) == 0 {
-		return &admin.Check{Id: "rights", Status: "ok", Message: "you have the RBAC permissions to install Isthmus"}, nil
+		return health.Check{ID: "rights", Status: health.OK, Message: "you have the RBAC permissions to install Isthmus"}, nil
 	}
-	return &admin.Check{Id: "rights", Status: "fail", Message: "missing RBAC permissions: " + strings.Join(missing, ", "), Hint: "ask a cluster administrator to install Isthmus; 'isthmus install -o yaml' prints the manifests"}, nil
+	return health.Check{ID: "rights", Status: health.Fail, Message: "missing RBAC permissions: " + strings.Join(missing, ", "), Hint: "ask a cluster administrator to install Isthmus; 'isthmus install -o yaml' prints the manifests"}, nil
 }
 
 // hooksOf is what documents say of webhooks.
@@ -132,18 +134,18 @@ func byIstio(config *admissionregistrationv1.MutatingWebhookConfiguration) bool 
 }
 
 // lookInjectors looks for others that would put their sidecars into the same pods.
-func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
-	out := &admin.Check{Id: "injectors", Status: "ok", Message: "no other sidecar injector selects the same pods"}
+func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstructured) (health.Check, error) {
+	out := health.Check{ID: "injectors", Status: health.OK, Message: "no other sidecar injector selects the same pods"}
 	own, err := hooksOf(all)
 	if err != nil {
-		return nil, err
+		return health.Check{}, err
 	}
 	if !byIstio(own) {
 		return out, nil
 	}
 	var there admissionregistrationv1.MutatingWebhookConfigurationList
 	if err := c.apis[admissionregistrationv1.SchemeGroupVersion].Get().Resource("mutatingwebhookconfigurations").Do(ctx).Into(&there); err != nil {
-		return nil, explain(err, c.connection.Host, "list webhooks")
+		return health.Check{}, explain(err, c.connection.Host, "list webhooks")
 	}
 	var others []string
 	for i := range there.Items {
@@ -152,36 +154,36 @@ func (c *Client) lookInjectors(ctx context.Context, all []*unstructured.Unstruct
 		}
 	}
 	if len(others) > 0 {
-		out.Status, out.Message = "fail", "another injector already uses the labels istio-injection and istio.io/rev: MutatingWebhookConfiguration "+strings.Join(others, ", ")
+		out.Status, out.Message = health.Fail, "another injector already uses the labels istio-injection and istio.io/rev: MutatingWebhookConfiguration "+strings.Join(others, ", ")
 		out.Hint = "install with --set injection.istioLabel=false, and label namespaces with isthmus.dev/inject=enabled"
 	}
 	return out, nil
 }
 
 // lookAddresses looks whether pods have addresses that the mesh can redirect.
-func (c *Client) lookAddresses(ctx context.Context) (*admin.Check, error) {
+func (c *Client) lookAddresses(ctx context.Context) (health.Check, error) {
 	var s corev1.Service
 	if err := c.core().Get().Namespace("default").Resource("services").Name("kubernetes").Do(ctx).Into(&s); err != nil {
-		return nil, explain(err, c.connection.Host, "get Service default/kubernetes")
+		return health.Check{}, explain(err, c.connection.Host, "get Service default/kubernetes")
 	}
 	if a, err := netip.ParseAddr(s.Spec.ClusterIP); err == nil && !a.Is4() {
-		return &admin.Check{Id: "addresses", Status: "fail", Message: "the cluster's primary IP family is IPv6, but the mesh redirects only IPv4", Hint: "use an IPv4 cluster, or a dual-stack cluster with IPv4 as the primary family"}, nil
+		return health.Check{ID: "addresses", Status: health.Fail, Message: "the cluster's primary IP family is IPv6, but the mesh redirects only IPv4", Hint: "use an IPv4 cluster, or a dual-stack cluster with IPv4 as the primary family"}, nil
 	}
 	var nodes corev1.NodeList
 	if err := c.core().Get().Resource("nodes").Do(ctx).Into(&nodes); err != nil {
-		return nil, explain(err, c.connection.Host, "list nodes")
+		return health.Check{}, explain(err, c.connection.Host, "list nodes")
 	}
 	for _, n := range nodes.Items {
 		if slices.ContainsFunc(n.Spec.PodCIDRs, func(s string) bool { return strings.Contains(s, ":") }) {
-			return &admin.Check{Id: "addresses", Status: "warn", Message: "pods also have IPv6 addresses, but pods with a sidecar cannot send or receive IPv6 traffic", Hint: "use DNS names or IPv4 addresses"}, nil
+			return health.Check{ID: "addresses", Status: health.Warn, Message: "pods also have IPv6 addresses, but pods with a sidecar cannot send or receive IPv6 traffic", Hint: "use DNS names or IPv4 addresses"}, nil
 		}
 	}
-	return &admin.Check{Id: "addresses", Status: "ok", Message: "pods have IPv4 addresses"}, nil
+	return health.Check{ID: "addresses", Status: health.OK, Message: "pods have IPv4 addresses"}, nil
 }
 
 // lookGateway looks whether a load balancer would get an address, by those that are there.
-func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
-	out := &admin.Check{Id: "gateway", Status: "ok", Message: "the east-west gateway does not need a load balancer"}
+func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructured) (health.Check, error) {
+	out := health.Check{ID: "gateway", Status: health.OK, Message: "the east-west gateway does not need a load balancer"}
 	if !slices.ContainsFunc(all, func(u *unstructured.Unstructured) bool {
 		kind, _, _ := unstructured.NestedString(u.Object, "spec", "type")
 		return u.GetKind() == "Service" && kind == string(corev1.ServiceTypeLoadBalancer)
@@ -190,7 +192,7 @@ func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructur
 	}
 	var there corev1.ServiceList
 	if err := c.core().Get().Resource("services").Do(ctx).Into(&there); err != nil {
-		return nil, explain(err, c.connection.Host, "list services")
+		return health.Check{}, explain(err, c.connection.Host, "list services")
 	}
 	waits := ""
 	for _, s := range there.Items {
@@ -204,29 +206,29 @@ func (c *Client) lookGateway(ctx context.Context, all []*unstructured.Unstructur
 		}
 	}
 	if out.Message = "cannot tell whether LoadBalancer Services get addresses: the cluster has no Service of that type"; waits != "" {
-		out.Status, out.Message = "warn", "LoadBalancer Service "+waits+" has no address; the cluster may have no load balancer controller"
+		out.Status, out.Message = health.Warn, "LoadBalancer Service "+waits+" has no address; the cluster may have no load balancer controller"
 		out.Hint = "if the cluster has no load balancer controller, install with --gateway-type nodeport"
 	}
 	return out, nil
 }
 
 // lookSecurity looks for namespaces whose pods are to have sidecars and may not have the redirect.
-func (c *Client) lookSecurity(ctx context.Context, all []*unstructured.Unstructured) (*admin.Check, error) {
+func (c *Client) lookSecurity(ctx context.Context, all []*unstructured.Unstructured) (health.Check, error) {
 	own, err := hooksOf(all)
 	if err != nil {
-		return nil, err
+		return health.Check{}, err
 	}
 	asked, err := selectorsOf(own)
 	if err != nil {
-		return nil, err
+		return health.Check{}, err
 	}
 	return c.lookLevels(ctx, asked)
 }
 
-func (c *Client) lookLevels(ctx context.Context, asked selectors) (*admin.Check, error) {
+func (c *Client) lookLevels(ctx context.Context, asked selectors) (health.Check, error) {
 	var namespaces corev1.NamespaceList
 	if err := c.core().Get().Resource("namespaces").Do(ctx).Into(&namespaces); err != nil {
-		return nil, explain(err, c.connection.Host, "list namespaces")
+		return health.Check{}, explain(err, c.connection.Host, "list namespaces")
 	}
 	var strict []string
 	for _, n := range namespaces.Items {
@@ -236,8 +238,8 @@ func (c *Client) lookLevels(ctx context.Context, asked selectors) (*admin.Check,
 		}
 	}
 	if len(strict) == 0 {
-		return &admin.Check{Id: "pod-security", Status: "ok", Message: "Pod Security admission allows sidecars in all injected namespaces"}, nil
+		return health.Check{ID: "pod-security", Status: health.OK, Message: "Pod Security admission allows sidecars in all injected namespaces"}, nil
 	}
-	return &admin.Check{Id: "pod-security", Status: "warn", Message: "Pod Security admission forbids NET_ADMIN, so injected pods cannot start in: " + strings.Join(strict, ", "),
+	return health.Check{ID: "pod-security", Status: health.Warn, Message: "Pod Security admission forbids NET_ADMIN, so injected pods cannot start in: " + strings.Join(strict, ", "),
 		Hint: "label these namespaces pod-security.kubernetes.io/enforce=privileged, or isthmus.dev/inject=disabled"}, nil
 }

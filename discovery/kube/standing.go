@@ -7,34 +7,39 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/several"
 )
 
-// Standing checks what an installation rests on, and somebody may have changed since.
-func (c *Client) Standing(ctx context.Context) []*admin.Check {
-	look := func(id string, at func(context.Context) (*admin.Check, error)) *admin.Check {
+// Standing returns Checks as API messages.
+func (c *Client) Standing(ctx context.Context) []*admin.Check { return adminrpc.Checks(c.Checks(ctx)) }
+
+// Checks verifies the prerequisites that may have changed since the installation.
+func (c *Client) Checks(ctx context.Context) []health.Check {
+	look := func(id string, at func(context.Context) (health.Check, error)) health.Check {
 		check, err := at(ctx)
 		if err != nil {
-			return &admin.Check{Id: id, Status: "warn", Message: "cannot run this check: " + err.Error(), Hint: hint.Of(err)}
+			return health.Check{ID: id, Status: health.Warn, Message: "cannot run this check: " + err.Error(), Hint: hint.Of(err)}
 		}
 		return check
 	}
-	return []*admin.Check{look("crds", c.lookDefinitions), look("pod-security", func(ctx context.Context) (*admin.Check, error) {
+	return []health.Check{look("crds", c.lookDefinitions), look("pod-security", func(ctx context.Context) (health.Check, error) {
 		asked, err := c.selectors(ctx)
 		if err != nil {
-			return nil, err
+			return health.Check{}, err
 		}
 		return c.lookLevels(ctx, asked)
 	})}
 }
 
 // lookDefinitions looks for kinds that are understood here and that the cluster does not know.
-func (c *Client) lookDefinitions(ctx context.Context) (*admin.Check, error) {
+func (c *Client) lookDefinitions(ctx context.Context) (health.Check, error) {
 	served, err := resources(ctx, c.connection)
 	if err != nil {
-		return nil, explain(err, c.connection.Host, "list API resources")
+		return health.Check{}, explain(err, c.connection.Host, "list API resources")
 	}
 	var missing []string
 	for _, k := range config.Kinds() {
@@ -43,7 +48,7 @@ func (c *Client) lookDefinitions(ctx context.Context) (*admin.Check, error) {
 		}
 	}
 	if len(missing) > 0 {
-		return &admin.Check{Id: "crds", Status: "warn", Message: "CRDs are missing for " + several.Of(missing, 3), Hint: "isthmus install --crds-only"}, nil
+		return health.Check{ID: "crds", Status: health.Warn, Message: "CRDs are missing for " + several.Of(missing, 3), Hint: "isthmus install --crds-only"}, nil
 	}
-	return &admin.Check{Id: "crds", Status: "ok", Message: "all CRDs are installed"}, nil
+	return health.Check{ID: "crds", Status: health.OK, Message: "all CRDs are installed"}, nil
 }

@@ -19,7 +19,7 @@ var Pure = []string{
 // side and know nothing of each other. A room in no line may not be imported and may import nothing: give it its place.
 var Rooms = [][]string{
 	{"cmd", "test", "hack"},
-	{"demo", "internal/meshtest"},
+	{"demo", "test/meshtest"},
 	{"controlplane", "dashboard"},
 	{"federation", "discovery", "proxy", "internal/cli"},
 	{"trust", "config", "xds", "deploy"},
@@ -119,7 +119,7 @@ var Rules = []Rule{
 		Name:      "wiring is the last to know",
 		Reason:    "controlplane/app connects packages; one that imports it would depend on all of them",
 		Subjects:  []string{"..."},
-		Except:    []string{"cmd/...", "controlplane/app/...", "internal/meshtest/...", "test/..."},
+		Except:    []string{"cmd/...", "controlplane/app/...", "test/meshtest/...", "test/..."},
 		Reach:     Direct,
 		Forbidden: own("controlplane/app/..."),
 	},
@@ -127,7 +127,7 @@ var Rules = []Rule{
 		Name:      "registries are known to the wiring alone",
 		Reason:    "etcd and Kubernetes are two of them; who writes objects says what it needs of either in an interface of its own",
 		Subjects:  []string{"..."},
-		Except:    []string{"cmd/...", "controlplane/app/...", "discovery/...", "internal/meshtest/...", "test/..."},
+		Except:    []string{"cmd/...", "controlplane/app/...", "discovery/...", "test/meshtest/...", "test/..."},
 		Reach:     Direct,
 		Forbidden: own("discovery/..."),
 	},
@@ -135,9 +135,9 @@ var Rules = []Rule{
 		Name:      "the test mesh is for tests",
 		Reason:    "it runs whole control planes in one process, or stands in for SPIRE, and ends tests; no program may link it",
 		Subjects:  []string{"..."},
-		Except:    []string{"internal/meshtest/..."},
+		Except:    []string{"test/meshtest/..."},
 		Reach:     Direct,
-		Forbidden: own("internal/meshtest/...", "trust/spire/spiretest"),
+		Forbidden: own("test/meshtest/...", "trust/spire/spiretest"),
 	},
 	{
 		Name:      "Kubernetes types stop at the edge",

@@ -11,8 +11,8 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/golden"
-	"isthmus.dev/isthmus/internal/meshtest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 

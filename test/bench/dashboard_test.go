@@ -14,7 +14,7 @@ import (
 	"time"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/meshtest/crowd"
+	"isthmus.dev/isthmus/test/meshtest/crowd"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/meshtest"
+	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 

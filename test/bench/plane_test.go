@@ -18,8 +18,8 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/discovery/etcd"
-	"isthmus.dev/isthmus/internal/meshtest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/meshtest"
 )
 
 // Sizes of the benchmarks of the core; the defaults are those of the figures in docs/performance.md. A small run:

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/meshtest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 

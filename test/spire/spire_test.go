@@ -13,9 +13,9 @@ import (
 	"github.com/spiffe/go-spiffe/v2/workloadapi"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/meshtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/agent"
+	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/trust/spire/spiretest"
 )
 

@@ -3,6 +3,7 @@ package adminrpc
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -12,16 +13,62 @@ import (
 )
 
 // A control plane in Kubernetes writes no objects: it decides what is to be written, and its caller writes it, so that the API server judges
-// whoever gave the command. Callers that do so say it with each call; what they are to write is in the call's trailer.
+// whoever gave the command. A caller that does so sets writesKey on each request, and finds the objects in the response's field "writes".
+// Clients of release 24c33dad set it to "1" and read them from the trailer, which is also where a control plane of that release puts them.
 const (
-	writesKey = "isthmus-writes"
-	writeKey  = "isthmus-write-bin"
+	writesKey  = "isthmus-writes"
+	inResponse = "response"
+	writeKey   = "isthmus-write-bin"
 )
+
+// handedKey is the context key of the writes that a handler has handed over.
+type handedKey struct{}
+
+// HandingOver makes a server put the writes of HandOver into its responses.
+func HandingOver() grpc.ServerOption {
+	return grpc.ChainUnaryInterceptor(func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if !slices.Contains(metadata.ValueFromIncomingContext(ctx, writesKey), inResponse) {
+			return handle(ctx, request)
+		}
+		var writes []*admin.Write
+		response, err := handle(context.WithValue(ctx, handedKey{}, &writes), request)
+		if err != nil || len(writes) == 0 {
+			return response, err
+		}
+		field := writesOf(response)
+		if field == nil {
+			return nil, fmt.Errorf("%T has no field for the objects to write", response)
+		}
+		*field = writes
+		return response, nil
+	})
+}
+
+// writesOf returns the field "writes" of a response, or nil if it has none.
+func writesOf(response any) *[]*admin.Write {
+	switch r := response.(type) {
+	case *admin.ApplyResponse:
+		return &r.Writes
+	case *admin.DeleteResponse:
+		return &r.Writes
+	case *admin.ExportServiceResponse:
+		return &r.Writes
+	case *admin.RegisterWorkloadResponse:
+		return &r.Writes
+	case *admin.DeregisterWorkloadResponse:
+		return &r.Writes
+	}
+	return nil
+}
 
 // HandOver has the caller of a call write some objects, in this order, once the call has succeeded; false: this caller writes none.
 func HandOver(ctx context.Context, writes ...*admin.Write) (bool, error) {
 	if len(metadata.ValueFromIncomingContext(ctx, writesKey)) == 0 {
 		return false, nil
+	}
+	if handed, ok := ctx.Value(handedKey{}).(*[]*admin.Write); ok {
+		*handed = append(*handed, writes...)
+		return true, nil
 	}
 	trailer := metadata.MD{}
 	for _, w := range writes {
@@ -38,11 +85,14 @@ func HandOver(ctx context.Context, writes ...*admin.Write) (bool, error) {
 func TakingOver(write func(context.Context, []*admin.Write) error) grpc.DialOption {
 	return grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 		var trailer metadata.MD
-		ctx = metadata.AppendToOutgoingContext(ctx, writesKey, "1")
+		ctx = metadata.AppendToOutgoingContext(ctx, writesKey, inResponse)
 		if err := invoke(ctx, method, request, response, conn, append(options, grpc.Trailer(&trailer))...); err != nil {
 			return err
 		}
 		var writes []*admin.Write
+		if field := writesOf(response); field != nil {
+			writes, *field = *field, nil
+		}
 		for _, text := range trailer.Get(writeKey) {
 			w := &admin.Write{}
 			if err := proto.Unmarshal([]byte(text), w); err != nil {

@@ -19,6 +19,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/httpserver"
 )
 
 // Path is where the API server asks.
@@ -42,20 +43,11 @@ type Config struct {
 
 // Serve answers the API server until ctx ends; its error is then nil.
 func Serve(ctx context.Context, l net.Listener, c Config) error {
-	server := &http.Server{
-		Handler: c.routes(), ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
-		TLSConfig: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Certificate(), nil }, MinVersion: tls.VersionTLS13},
-		ErrorLog:  slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
-	}
-	stop := context.AfterFunc(ctx, func() {
-		late, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		if server.Shutdown(late) != nil {
-			server.Close()
-		}
+	err := httpserver.Serve(ctx, l, httpserver.Config{
+		Handler: c.routes(), ReadTimeout: 10 * time.Second, Grace: time.Second, Log: c.Log,
+		TLS: &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.Certificate(), nil }, MinVersion: tls.VersionTLS13},
 	})
-	defer stop()
-	if err := server.ServeTLS(l, "", ""); ctx.Err() == nil {
+	if err != nil {
 		return fmt.Errorf("serve the admission webhook: %w", err)
 	}
 	return nil

@@ -8,7 +8,6 @@ package door
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/trust/observer"
 )
@@ -65,26 +65,22 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 	s := &server{Config: c, clients: map[string]*client{}, open: map[*tls.Conn]string{}}
 	c.Book.OnRevoked(s.end)
 	guard := transport.NewGuard(c.Bounds, c.Log)
-	h := &http.Server{
-		Handler: s, ReadTimeout: 10 * time.Second, WriteTimeout: patience, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10,
-		ErrorLog:    slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connection{}, c) },
-		ConnState: func(c net.Conn, state http.ConnState) {
+	track := func(h *http.Server) {
+		h.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connection{}, c) }
+		h.ConnState = func(c net.Conn, state http.ConnState) {
 			if conn, ok := c.(*tls.Conn); ok && state == http.StateClosed {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				delete(s.open, conn)
 			}
-		},
+		}
 	}
-	stop := context.AfterFunc(ctx, func() { h.Close() })
-	defer stop()
-	err := h.Serve(tls.NewListener(guard.Listener(l), &tls.Config{
+	err := httpserver.Serve(ctx, tls.NewListener(guard.Listener(l), &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, SessionTicketsDisabled: true,
 		// Whatever is shown is looked at by the book: TLS itself could only say that something is wrong with it.
 		ClientAuth: tls.RequestClientCert, GetCertificate: c.Book.Server(func() []string { return Hosts(c.Host) }),
-	}))
-	if !errors.Is(err, http.ErrServerClosed) {
+	}), httpserver.Config{Handler: s, ReadTimeout: 10 * time.Second, WriteTimeout: patience, IdleTimeout: time.Minute, Log: c.Log, Tune: track})
+	if err != nil {
 		return fmt.Errorf("serve observers: %w", err)
 	}
 	return nil

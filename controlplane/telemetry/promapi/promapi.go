@@ -21,6 +21,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/version"
 )
 
@@ -47,13 +48,11 @@ type server struct {
 
 // Serve answers on a listener until ctx ends. Own are the metrics of the control plane itself.
 func Serve(ctx context.Context, l net.Listener, queries *telemetry.Queries, own prometheus.Gatherer, log *slog.Logger, other ...http.Handler) error {
-	s := &http.Server{
+	err := httpserver.Serve(ctx, netutil.LimitListener(l, maxConnections), httpserver.Config{
 		Handler: Handler(queries, own, log, other...), ReadTimeout: 10 * time.Second, WriteTimeout: 2 * telemetry.QueryTimeout, IdleTimeout: time.Minute,
-		MaxHeaderBytes: 2 * maxForm, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-	}
-	stop := context.AfterFunc(ctx, func() { s.Close() })
-	defer stop()
-	if err := s.Serve(netutil.LimitListener(l, maxConnections)); !errors.Is(err, http.ErrServerClosed) {
+		MaxHeaderBytes: 2 * maxForm, Log: log,
+	})
+	if err != nil {
 		return fmt.Errorf("serve the Prometheus API: %w", err)
 	}
 	return nil

@@ -22,7 +22,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/older"
-	real "isthmus.dev/isthmus/internal/meshtest/prometheus"
+	real "isthmus.dev/isthmus/internal/promtest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )

@@ -1,0 +1,122 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/inject"
+	"isthmus.dev/isthmus/controlplane/internal/standalone"
+	"isthmus.dev/isthmus/controlplane/otlp"
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/telemetry/older"
+	"isthmus.dev/isthmus/discovery/etcd"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/transport"
+)
+
+// Config of a control plane.
+type Config struct {
+	// Dir keeps everything that must survive: registry, keys, documents, catalogues. 0700.
+	Dir string
+	// Run is a folder for sockets; its path is short, for a socket's address has 107 bytes at most. 0700.
+	Run string
+	// Listen is a host:port on which proxies are served too, beside the socket below Run; empty: nowhere else.
+	Listen string
+	// ObserveListen is a host:port at which programs elsewhere read telemetry, with certificates of their own; empty: nowhere.
+	ObserveListen string
+	// Etcd is an outside registry; without endpoints it is embedded in this process, below Dir.
+	Etcd etcd.ExternalConfig
+	// Kubernetes is set for a control plane that runs in a cluster of it: then that is the registry, and has what must not be lost.
+	Kubernetes *Kubernetes
+	// AgentReturn is how long instances known from before a start count as they were, until their agents come back; 0
+	// means 15 s. Longer sends calls to what died meanwhile for longer, shorter takes down what is only slow to return.
+	AgentReturn time.Duration
+	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
+	AllowTap bool
+	// Prometheus is asked about calls that were too long ago to be remembered here.
+	Prometheus older.Config
+	// RecordFederation keeps the history of calls in all clusters also if there are more than 50 others: they tell all the time, each up
+	// to once a minute.
+	RecordFederation bool
+	// OTLP is where traces and logs are sent on to; without an endpoint nowhere.
+	OTLP otlp.Config
+	// Now is the clock by which the stored federation state is judged; nil: time.Now. Tests set it to open old data.
+	Now func() time.Time
+	// Counts, if not nil, is given the counts of calls before anything runs: tests add to them, and look.
+	Counts func(*telemetry.Store)
+	Log    *slog.Logger
+}
+
+// Kubernetes is the cluster that a control plane runs in, and serves.
+type Kubernetes struct {
+	// Pod and Address are those that the control plane runs in.
+	Pod     string
+	Address netip.Addr
+	// Service leads pods to the replica that speaks for the cluster, Webhook the API server to any.
+	Service, Webhook string
+	// Sidecar is what pods get.
+	Sidecar inject.Config
+	// WebhookListen is a host:port at which the API server asks what becomes of new pods.
+	WebhookListen string
+	// RequireAdminPermission denies privileged admin requests from users who may only forward a port.
+	RequireAdminPermission bool
+}
+
+// longestSocket is the longest name of a socket below Config.Run.
+const longestSocket = "/" + standalone.FederationSocket
+
+// Validate names the field that is wrong.
+func (c Config) Validate() error {
+	switch {
+	case c.Dir == "":
+		return errors.New("--dir is required: the control plane's data directory")
+	case c.Run == "":
+		return errors.New("--run is required: a directory with a short path, for sockets")
+	case len(c.Run)+len(longestSocket) > 107:
+		return hint.Wrap(fmt.Errorf("--run %s is %d bytes long, so socket paths in it would exceed the limit of 107 bytes", c.Run, len(c.Run)),
+			"choose a directory with a shorter path, for example under /run")
+	case c.AgentReturn < 0:
+		return fmt.Errorf("--agent-return %s is negative", c.AgentReturn)
+	case c.Log == nil:
+		return errors.New("no logger")
+	}
+	if c.Listen != "" {
+		if err := transport.CheckListen(c.Listen); err != nil {
+			return fmt.Errorf("--listen: %w", err)
+		}
+	}
+	if c.ObserveListen != "" {
+		if err := transport.CheckListen(c.ObserveListen); err != nil {
+			return fmt.Errorf("--observe-listen: %w", err)
+		}
+	}
+	if len(c.Etcd.Endpoints) > 0 {
+		return c.Etcd.Validate()
+	}
+	return nil
+}
+
+// socket is the path of a socket of this control plane.
+func (c Config) socket(name string) string { return filepath.Join(c.Run, name) }
+
+// makeFolder makes a folder where it is missing, and refuses one that others may write to: they could put their own
+// sockets and keys in the place of this process's.
+func makeFolder(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("create the directory %s: %w", dir, err)
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return fmt.Errorf("check directory %s: %w", dir, err)
+	}
+	if mode := info.Mode().Perm(); mode&0o022 != 0 {
+		err := hint.Code(fmt.Errorf("directory %s has mode %04o, so other users can write to it", dir, mode), "folder_open")
+		return hint.Wrapf(err, "inspect its contents and run chmod 0700 %s, or choose a private directory", dir)
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/succession"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// ports of a control plane in its pod, by their names in its Service.
+var servedPorts = []kube.Port{{Name: "grpc-proxies", Number: 15012}}
+
+// federationPort is where gateways forward other control planes. Who reaches it may do what anybody may who reaches a gateway.
+const federationPort = 15013
+
+// cluster implements platform.Cluster.
+type cluster struct {
+	Config
+	gateways
+	reviewer
+	client    *kube.Client
+	log       *slog.Logger
+	dir       string
+	loading   *atomic.Bool
+	state     platform.State
+	secrets   *kube.State
+	revision  uint64
+	copies    *succession.Copies
+	allocated *succession.Allocated
+}
+
+// Open implements platform.Platform. It fences the previous leader's writes before it reads the rest of the state.
+func (p *Platform) Open(_ context.Context, state platform.State) (platform.Cluster, error) {
+	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, loading: &p.probes.loading, state: state, secrets: p.client.State(p.dir)}
+	leaders, err := store.OpenKept(filepath.Join(p.dir, "leader"), c.secrets)
+	if err == nil {
+		err = claimSecrets(leaders)
+	}
+	if err == nil {
+		c.revision, err = succession.Succeed(leaders)
+	}
+	if err == nil {
+		err = c.secrets.Fence(leaders.Path(succession.RevisionFile))
+	}
+	if err == nil {
+		c.copies, err = succession.RestoreCopies(p.dir, c.secrets)
+	}
+	if err == nil {
+		c.allocated, err = succession.OpenAllocated(p.dir, c.secrets)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.gateways, c.reviewer = gateways{find: p.client.Gateways, leaders: leaders, state: state, log: p.log}, newReviewer(p.client, state)
+	return c, nil
+}
+
+// claimSecrets marks the state Secrets, of which leaders is a part, with this release's format. It fails if a newer release has marked them.
+func claimSecrets(leaders *store.Dir) error {
+	marker, err := leaders.Read(dataformat.Name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if outdated, err := dataformat.Check("the state in the Secrets of namespace "+mesh.SystemNamespace, marker); err != nil || !outdated {
+		return err
+	}
+	return leaders.Write(dataformat.Name, dataformat.Marker())
+}
+
+func (c *cluster) Settings() platform.Settings {
+	return platform.Settings{
+		Objects: handing{c.client.Registry()}, Allocations: c.allocated, Leap: succession.Leap, Keeper: c.secrets, InheritedLedger: true,
+		Revision: c.revision, Advanced: func(to uint64) error { return succession.Advance(c.leaders, to) },
+		ReviewToken: c.review, ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort),
+		Gateway:     translate.Options{Federation: netip.AddrPortFrom(c.Address, federationPort).String(), GatewayPort: translate.GatewayPort},
+		AdminAccess: admin.Access{Review: c.client.ReviewAdmin, Required: c.RequireAdminPermission},
+		// The kubelet decides which pods are ready.
+		SendHealth: func(context.Context, ...mesh.Update) error { return nil },
+		// Namespaces belong to many teams, so a new member exports none unless its token names them.
+		DefaultNamespaces: nil,
+	}
+}
+
+func (c *cluster) Watch(ctx context.Context) error {
+	return c.client.NewSource(kube.SourceConfig{Logger: levels.Of(c.log, "registry"), Send: c.state.Send, Keeper: c.secrets, Dir: filepath.Join(c.dir, "valid")}).Run(ctx)
+}
+
+func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
+	log := levels.Of(c.log, "registry")
+	return []platform.Part{
+		platform.LeaderOnly(func(ctx context.Context) error { c.copies.Run(ctx, log); return nil }),
+		platform.LeaderOnly(func(ctx context.Context) error { c.allocated.Run(ctx, log); return nil }),
+		platform.LeaderOnly(c.secrets.Watch),
+		platform.LeaderOnly(c.publishRoots),
+		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp.MoveGateways) }),
+		platform.LeaderOnly(newStatusWriter(c.client, c.state.Snapshot, cp.Findings, c.log).Run),
+		platform.LeaderOnly(c.announce),
+		platform.LeaderOnly(func(ctx context.Context) error {
+			listener, err := listenForwarded(kube.AdminPort)
+			if err != nil {
+				return err
+			}
+			return cp.ServeAdmin(ctx, listener)
+		}),
+	}
+}
+
+func (c *cluster) ListenFederation(ctx context.Context) (net.Listener, error) {
+	return transport.ListenTCP(ctx, fmt.Sprintf(":%d", federationPort))
+}
+
+func (c *cluster) ListenMetrics(context.Context) (net.Listener, error) {
+	return listenForwarded(kube.MetricsPort)
+}
+
+func (c *cluster) Close() error { return nil }
+
+// forwarded is the address of a port on the pod's loopback, which only port forwarding reaches.
+func forwarded(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+
+// listenForwarded listens on the pod's loopback.
+func listenForwarded(port int) (net.Listener, error) {
+	listener, err := net.Listen("tcp", forwarded(port))
+	if err != nil {
+		return nil, fmt.Errorf("listen for port-forward connections: %w", err)
+	}
+	return listener, nil
+}
+
+// announce has the Service lead here as soon as the state is loaded.
+func (c *cluster) announce(ctx context.Context) error {
+	c.loading.Store(true)
+	for range c.state.Watch(ctx) {
+		if c.state.Snapshot().Ready {
+			c.loading.Store(false)
+			break
+		}
+	}
+	for ctx.Err() == nil {
+		err := c.client.Serve(ctx, c.Service, c.Pod, c.Address, servedPorts)
+		if err == nil {
+			break
+		}
+		c.log.Warn("cannot add this control plane to its Service yet, so proxies cannot reach it", "err", err)
+		backoff.Sleep(ctx, time.Second)
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// movedEvery is how often it is looked whether the gateways are reached elsewhere: where a load balancer is made anew, it has another address.
+const movedEvery = 10 * time.Second
+
+// gatewaysFile is there when a person has said where the gateways are: then they are there.
+const gatewaysFile = "gateways"
+
+// gateways finds the addresses of this cluster's east-west gateways.
+type gateways struct {
+	// find reads them from the gateways' Service. pending explains why it has none yet.
+	find    func(context.Context) (addresses []string, pending string, err error)
+	leaders *store.Dir // state that one leader leaves for the next
+	state   platform.State
+	log     *slog.Logger
+}
+
+// Gateways are where other clusters reach this one: as a person says, or else as the Service of the gateways has it, which may take a while to
+// get its address.
+func (g gateways) Gateways(ctx context.Context, said []string) ([]string, error) {
+	if len(said) > 0 {
+		return said, g.leaders.Write(gatewaysFile, []byte("said\n"))
+	}
+	if err := g.leaders.Remove(gatewaysFile); err != nil {
+		return nil, err
+	}
+	for {
+		found, pending, err := g.find(ctx)
+		if err == nil && pending == "" {
+			return found, nil
+		}
+		if !backoff.Sleep(ctx, 200*time.Millisecond) {
+			if err != nil {
+				return nil, err
+			}
+			return nil, hint.Wrap(hint.Code(errors.New(pending), "no_gateway_address"),
+				"if the cluster has no load balancer controller, install with --gateway-type nodeport, or set the address with --gateway HOST:PORT")
+		}
+	}
+}
+
+// follow has the federation know where the Service of the gateways is reached, until ctx ends.
+func (g gateways) follow(ctx context.Context, move func(context.Context, []string) error) error {
+	said := ""
+	for backoff.Sleep(ctx, movedEvery) {
+		if g.state.Snapshot().Trust == nil {
+			continue
+		}
+		if _, err := g.leaders.Read(gatewaysFile); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		found, pending, err := g.find(ctx)
+		if err == nil && (pending != "" || len(found) == 0) {
+			continue // it may be back in a moment, with the address that it had
+		} else if err == nil {
+			err = move(ctx, found)
+		}
+		switch {
+		case err == nil:
+			said = ""
+		case err.Error() != said && ctx.Err() == nil:
+			said = err.Error()
+			g.log.Warn("cannot publish the east-west gateway address to other clusters yet", "err", err)
+		}
+	}
+	return nil
+}

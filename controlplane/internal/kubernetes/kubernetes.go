@@ -1,0 +1,95 @@
+// Package kubernetes is the platform of a control plane in a pod: the API server is its registry, Secrets hold its state,
+// and a Lease elects its leader.
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+
+	"isthmus.dev/isthmus/controlplane/inject"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/httpserver"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// Config of a Platform. The fields are documented at app.Kubernetes.
+type Config struct {
+	Pod                    string
+	Address                netip.Addr
+	Service, Webhook       string
+	Sidecar                inject.Config
+	WebhookListen          string
+	RequireAdminPermission bool
+}
+
+// healthPort is where the kubelet asks whether the process does what it should: serve, or stand by for who does.
+const healthPort = 15014
+
+// Platform implements platform.Platform.
+type Platform struct {
+	config Config
+	dir    string // a working copy of the state Secrets
+	log    *slog.Logger
+	client *kube.Client
+	probes probes
+}
+
+// New connects to the API server with the pod's service account. dir is the data directory.
+func New(c Config, dir string, log *slog.Logger) (*Platform, error) {
+	kube.LogTo(levels.Of(log, "kubernetes"))
+	client, err := kube.Open(kube.Config{Inside: true})
+	if err != nil {
+		return nil, err
+	}
+	return &Platform{config: c, dir: dir, log: log, client: client}, nil
+}
+
+// Lead implements platform.Elector. A replica that loses the Lease exits, and stands by after its restart.
+func (p *Platform) Lead(ctx context.Context, lead func(context.Context) error) error {
+	return p.client.Lead(ctx, p.config.Pod, p.log, func(ctx context.Context) error { return inSecrets(p.dir, lead(ctx)) })
+}
+
+// Parts implements platform.Platform.
+func (p *Platform) Parts() []platform.Part {
+	return []platform.Part{platform.AnyReplica(p.probes.serve), platform.AnyReplica(p.serveWebhook)}
+}
+
+// inSecrets has an error that sends a person to the folder of the state say where that is kept.
+func inSecrets(dir string, err error) error {
+	if way := hint.Of(err); strings.Contains(way, dir) {
+		return hint.Wrapf(err, "%s; on Kubernetes the state is in the Secrets labelled isthmus.dev/state in namespace %s", way, mesh.SystemNamespace)
+	}
+	return err
+}
+
+// probes answers the kubelet's readiness probe.
+type probes struct {
+	webhook atomic.Bool // the webhook is listening
+	loading atomic.Bool // this replica is the leader and has not loaded the state yet
+}
+
+func (p *probes) serve(ctx context.Context) error {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
+		if !p.webhook.Load() || p.loading.Load() {
+			http.Error(w, "the control plane is starting", http.StatusServiceUnavailable)
+		}
+	})
+	l, err := net.Listen("tcp", fmt.Sprintf(":%d", healthPort))
+	if err == nil {
+		err = httpserver.Serve(ctx, l, httpserver.Config{Handler: mux})
+	}
+	if err != nil {
+		return fmt.Errorf("serve kubelet probes: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,62 @@
+package kubernetes
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/inject/webhook"
+	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// serveWebhook puts sidecars into new pods, until ctx ends. Every replica does: pods start while another one takes over.
+func (p *Platform) serveWebhook(ctx context.Context) error {
+	log := levels.Of(p.log, "webhook")
+	certificate, err := p.webhookCertificate(ctx)
+	if err != nil {
+		return err
+	}
+	var listen net.ListenConfig
+	listener, err := listen.Listen(ctx, "tcp", p.config.WebhookListen)
+	if err != nil {
+		return fmt.Errorf("listen for the API server: %w", err)
+	}
+	p.probes.webhook.Store(true)
+	renewal := &webhook.Renewal{Shared: p.webhookCertificate, Trust: p.client.TrustWebhook, Log: log}
+	renewal.Shown.Store(certificate)
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	renewing.Go(func() { renewal.Run(ctx) })
+	return webhook.Serve(ctx, listener, webhook.Config{Certificate: renewal.Shown.Load, Sidecar: p.config.Sidecar, Log: log, Alone: p.client.Alone, Level: p.client.Level})
+}
+
+// webhookCertificate is the one that all replicas show. Whoever is first makes it.
+func (p *Platform) webhookCertificate(ctx context.Context) (*tls.Certificate, error) {
+	for {
+		dir, err := store.OpenKept(filepath.Join(p.dir, "webhook"), p.client.State(p.dir))
+		if err == nil {
+			var c *tls.Certificate
+			c, err = webhook.Certificate(dir, p.config.Webhook+"."+mesh.SystemNamespace+".svc", time.Now())
+			if err == nil {
+				return c, nil
+			}
+		}
+		if !errors.Is(err, kube.ErrOvertaken) {
+			return nil, err
+		}
+		if !backoff.Sleep(ctx, 100*time.Millisecond) {
+			return nil, ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package observability
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"golang.org/x/sync/errgroup"
+
+	"isthmus.dev/isthmus/controlplane/metric"
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
+	"isthmus.dev/isthmus/controlplane/trace/jaegerapi"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/trust/observer"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// ServerConfig of a Server.
+type ServerConfig struct {
+	Cluster    *Cluster
+	Federation Federation
+	// Listen opens the local listener, which needs no client certificate.
+	Listen func(context.Context) (net.Listener, error)
+	// ObserveListen is a host:port for remote clients with certificates; empty: none.
+	ObserveListen string
+	// Dir and Keeper store the credentials of those clients.
+	Dir    string
+	Keeper store.Keeper
+	Log    *slog.Logger
+}
+
+// Server serves the Prometheus and Jaeger APIs and the control plane's own metrics.
+type Server struct {
+	config    ServerConfig
+	telemetry *Telemetry
+	// observers opens the credentials of programs elsewhere. Their authority is made the first time.
+	observers func() (*observer.Book, error)
+}
+
+// NewServer returns a Server; call Run next.
+func NewServer(c ServerConfig) *Server {
+	return &Server{config: c, telemetry: c.Cluster.Telemetry, observers: sync.OnceValues(func() (*observer.Book, error) {
+		dir, err := store.OpenKept(filepath.Join(c.Dir, "observers"), c.Keeper)
+		if err != nil {
+			return nil, err
+		}
+		return observer.Open(dir, time.Now)
+	})}
+}
+
+// Traces searches this cluster's spans and completes them with those of other clusters.
+func (s *Server) Traces() Traces {
+	return Traces{Local: s.telemetry.Traces, Federation: s.config.Federation}
+}
+
+// Run serves until ctx ends.
+func (s *Server) Run(ctx context.Context) error {
+	listener, err := s.config.Listen(ctx)
+	if err != nil {
+		return err
+	}
+	log, own := levels.Of(s.config.Log, "telemetry"), s.own()
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { s.note(ctx, own); return nil })
+	group.Go(func() error { return s.serveObservers(ctx) })
+	group.Go(func() error {
+		return promapi.Serve(ctx, listener, s.telemetry.Queries(), own, log, jaegerapi.Handler(s.Traces(), log))
+	})
+	return group.Wait()
+}
+
+// note keeps what the control plane says of itself beside what is counted about calls, until ctx ends.
+func (s *Server) note(ctx context.Context, own prometheus.Gatherer) {
+	tick, before := time.NewTicker(telemetry.Interval), 0
+	defer tick.Stop()
+	for {
+		families, err := own.Gather()
+		if err != nil {
+			s.config.Log.Warn("some of the control plane's own metrics are missing", "err", err)
+		}
+		refused := s.telemetry.Metrics.Note(time.Now(), families)
+		if refused > 0 && before == 0 {
+			s.config.Log.Warn("the control plane's own metrics exceed the series limit; scrape /metrics to get all of them", "series", refused)
+		}
+		before = refused
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// own are the control plane's own metrics.
+func (s *Server) own() prometheus.Gatherer {
+	page := func() *metric.Facts { return s.config.Cluster.page(s.config.Federation) }
+	return metric.New(s.telemetry.config.Name, page, s.config.Cluster.Proxies.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+}

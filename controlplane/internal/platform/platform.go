@@ -1,0 +1,94 @@
+// Package platform defines what a control plane needs from the place where it runs.
+// The packages kubernetes and standalone implement it.
+package platform
+
+import (
+	"context"
+	"net"
+
+	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/allocate/commit"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/identity"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// Platform is where a control plane runs, and how its replicas choose a leader.
+type Platform interface {
+	Elector
+	// Parts are the platform's parts that need no stored state.
+	Parts() []Part
+	// Open opens the registry and the stored state. Only the leader may call it.
+	Open(ctx context.Context, state State) (Cluster, error)
+}
+
+// State is the mesh state that a cluster's registry feeds.
+type State interface {
+	Snapshot() *world.Snapshot
+	Watch(ctx context.Context) <-chan struct{}
+	Send(ctx context.Context, updates ...mesh.Update) error
+}
+
+// Cluster is an opened platform.
+type Cluster interface {
+	Settings() Settings
+	// Watch sends the registry's contents and every later change to the state, until ctx ends.
+	Watch(ctx context.Context) error
+	// Parts are the platform's parts that need the stored state.
+	Parts(ControlPlane) []Part
+	// Gateways returns the addresses at which other clusters reach this one. Addresses that the user gave take precedence.
+	Gateways(ctx context.Context, given []string) ([]string, error)
+	// VerifyGateway returns a gRPC error unless the east-west gateway is still registered.
+	VerifyGateway(ctx context.Context, gateway identity.Record) error
+	// ListenFederation opens the listener to which east-west gateways forward other control planes.
+	ListenFederation(ctx context.Context) (net.Listener, error)
+	// ListenMetrics opens the listener of the Prometheus API.
+	ListenMetrics(ctx context.Context) (net.Listener, error)
+	// CheckStorage reports whether the stored state is intact and writable. Checks are the platform's other checks.
+	CheckStorage(ctx context.Context) health.Check
+	Checks(ctx context.Context) []health.Check
+	Close() error
+}
+
+// Settings are the stores and defaults that differ between platforms.
+type Settings struct {
+	// Objects are the cluster's services and configuration.
+	Objects admin.Registry
+	// Allocations stores VIPs and slots. Leap is commit.Config.Leap.
+	Allocations commit.Store
+	Leap        uint32
+	// Keeper stores keys and documents outside the data directory; nil if the directory is durable.
+	Keeper store.Keeper
+	// Revision and Advanced are the fields of peers.Config with the same names.
+	Revision uint64
+	Advanced func(revision uint64) error
+	// InheritedLedger is true if the record of issued certificates starts as a copy of another leader's, which may be incomplete.
+	InheritedLedger bool
+	// ReviewToken identifies a proxy by a token that the platform issued; nil if it issues none.
+	ReviewToken func(ctx context.Context, token string) (identity.Record, error)
+	// SendHealth receives the readiness that proxies report.
+	SendHealth func(ctx context.Context, updates ...mesh.Update) error
+	// Gateway says where east-west gateways listen and where they forward other control planes.
+	Gateway translate.Options
+	// MetricsAddress is where clients find the listener of ListenMetrics.
+	MetricsAddress string
+	// DefaultNamespaces are those that a new member may export when its join token names none.
+	DefaultNamespaces []string
+	// ClusterDNS is true if this process can resolve the names of Services.
+	ClusterDNS bool
+	// AdminAccess authorizes privileged admin requests that arrive over TCP.
+	AdminAccess admin.Access
+}
+
+// ControlPlane is what a platform's parts may ask of the rest of the control plane.
+type ControlPlane struct {
+	// ServeAdmin serves the admin API on one more listener.
+	ServeAdmin func(context.Context, net.Listener) error
+	// MoveGateways publishes new addresses of the east-west gateways to the federation.
+	MoveGateways func(ctx context.Context, addresses []string) error
+	// Findings analyzes a snapshot. The result is shared and must not be modified.
+	Findings func(*world.Snapshot) map[mesh.ObjectName][]mesh.Finding
+}

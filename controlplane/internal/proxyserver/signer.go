@@ -1,0 +1,74 @@
+package proxyserver
+
+import (
+	"context"
+	"crypto/x509"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/identity"
+	"isthmus.dev/isthmus/trust/spire"
+)
+
+// spireFolder is what a SPIRE server reads that signs for this cluster's workloads.
+const spireFolder = "spire"
+
+// Signer chooses the CA that signs workload certificates: the cluster's intermediate CA, or a SPIRE server below it.
+type Signer struct {
+	// SPIRE is idle unless the cluster delegates signing to a SPIRE server.
+	SPIRE      *spire.Authority
+	membership *membership.Membership
+	reissue    *bell.Bell // rung when certificates of proxies may rest on something else
+}
+
+func newSigner(m *membership.Membership, dir string, log *slog.Logger) (Signer, error) {
+	reissue := &bell.Bell{}
+	authority, err := spire.New(spire.Config{
+		Dir: filepath.Join(dir, spireFolder), Log: log, Changed: reissue.Watch, Turned: reissue.Ring, Grace: time.Minute,
+		Place: func() *spire.Place {
+			d := m.Delegation()
+			if d == nil {
+				return nil
+			}
+			return &spire.Place{TrustDomain: mesh.TrustDomain(d.Issuer.Certificate.PermittedURIDomains[0]), Issuer: d.Issuer, Roots: d.Roots, Tainted: d.Tainted}
+		},
+		Under: func(c *x509.Certificate) (identity.Basis, []*x509.Certificate) {
+			issuing, above := m.Under(c)
+			return identity.Basis(issuing), above
+		},
+	})
+	return Signer{SPIRE: authority, membership: m, reissue: reissue}, err
+}
+
+// basis is what certificates of this cluster's proxies rest on that are issued now.
+func (s Signer) basis() identity.Basis {
+	if s.membership.Delegation() != nil {
+		return s.SPIRE.Basis()
+	}
+	return identity.Basis(s.membership.Issuing())
+}
+
+// signer is who signs for proxies in place of this cluster's intermediate; nil: nobody.
+func (s Signer) signer() identity.Signer {
+	if s.membership.Delegation() != nil {
+		return s.SPIRE
+	}
+	return nil
+}
+
+// watchBasis rings reissue: certificates rest on the intermediate, and on what the document says of the root above it.
+func (s Signer) watchBasis(ctx context.Context) error {
+	renewed, changed := s.membership.Renewed(ctx), s.membership.Roster().Watch(ctx)
+	for ctx.Err() == nil {
+		select {
+		case <-renewed:
+		case <-changed:
+		}
+		s.reissue.Ring()
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package proxyserver
+
+import (
+	"slices"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/xdsserver"
+	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/peers"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// Proxies shows what each proxy has taken. One that is away is missed as long as its workload is registered.
+func (s *Server) Proxies() []*adminpb.Proxy {
+	var out []*adminpb.Proxy
+	workloads := s.config.State.Snapshot().Workloads
+	for _, status := range s.XDS.Status() {
+		id := status.ID
+		if _, registered := workloads.Get(id.Workload()); status.Connected || registered || id.Kind == mesh.EastWest {
+			facts, speaks := s.Tracker.Facts(id.Workload())
+			out = append(out, proxyView(&status, func(typeURL string) bool { return speaks && !slices.Contains(facts.Behind, typeURL) }))
+		}
+	}
+	return out
+}
+
+// proxyView shows one proxy. What its agent has acknowledged, its Envoy has only if the agent says so too (taken): one that
+// has just been started has less.
+func proxyView(status *xdsserver.ProxyStatus, taken func(typeURL string) bool) *adminpb.Proxy {
+	view := func(typeURL string) *adminpb.ProxyType {
+		t := status.Type(typeURL)
+		return &adminpb.ProxyType{Synced: t.Synced && taken(typeURL), Version: t.Acked}
+	}
+	p := &adminpb.Proxy{
+		Instance: status.ID.Namespace + "/" + status.ID.Instance, Kind: string(status.ID.Kind), Version: status.Version, Connected: status.Connected,
+		Clusters: view(xds.ClusterType), Listeners: view(xds.ListenerType), Routes: view(xds.RouteType),
+		Endpoints: view(xds.EndpointType), Secrets: view(xds.SecretType),
+	}
+	for _, t := range status.Types {
+		if t.Nack != "" && p.Nack == "" {
+			p.Nack = t.Nack
+		}
+	}
+	return p
+}
+
+// Progress is how far this cluster's proxies have followed the roots. What it is about is read first: the follower's answer is
+// about that or about something later.
+func (s *Server) Progress() peers.Progress {
+	p, basis := peers.Progress{}, s.basis()
+	if t := s.membership.Trust(); t != nil {
+		p.Document = document.Version{Term: t.Term, Seq: t.Seq}
+	}
+	p.Root, p.Epoch = basis.Root, basis.Epoch
+	p.Proxies = s.Follower.Progress()
+	return p
+}

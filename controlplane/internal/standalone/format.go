@@ -1,0 +1,37 @@
+package standalone
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// claimDirectory marks the data directory with this release's format. It fails if a newer release has marked it.
+// The directory itself may be readable by others, so it is not a store.Dir.
+func claimDirectory(dir string) error {
+	path := filepath.Join(dir, dataformat.Name)
+	marker, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read the data format: %w", err)
+	}
+	if outdated, err := dataformat.Check("the data directory (file "+path+")", marker); err != nil || !outdated {
+		return err
+	}
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
+	if err == nil {
+		_, err = f.Write(dataformat.Marker())
+		err = errors.Join(err, f.Close())
+	}
+	if err == nil {
+		err = os.Rename(path+".new", path)
+	}
+	if err != nil {
+		return store.WriteError(path, err)
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+// Package standalone is the platform of plain machines: one control plane with a data directory, and etcd as its registry.
+package standalone
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"path/filepath"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/discovery/etcd"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/identity"
+)
+
+// Names of sockets in Config.Run.
+const (
+	// FederationSocket, the longest name, is where gateways forward other control planes.
+	FederationSocket = "federation.sock"
+	// MetricsSocket serves the Prometheus API.
+	MetricsSocket = "metrics.sock"
+)
+
+// Config of a Platform.
+type Config struct {
+	// Dir is the data directory, Run the directory for sockets.
+	Dir, Run string
+	// Etcd is an external registry; without endpoints, etcd is embedded in this process, below Dir.
+	Etcd etcd.ExternalConfig
+	Log  *slog.Logger
+}
+
+// Platform implements platform.Platform. Its single replica is always the leader.
+type Platform struct {
+	platform.Elected
+	config Config
+}
+
+// New returns the platform of a plain machine.
+func New(c Config) Platform { return Platform{config: c} }
+
+// Parts implements platform.Platform.
+func (Platform) Parts() []platform.Part { return nil }
+
+// Open implements platform.Platform.
+func (p Platform) Open(ctx context.Context, state platform.State) (platform.Cluster, error) {
+	if err := claimDirectory(p.config.Dir); err != nil {
+		return nil, err
+	}
+	c := &cluster{Config: p.config, state: state}
+	if err := c.connect(ctx); err != nil {
+		return nil, err
+	}
+	if err := c.objects.ClaimFormat(ctx); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+type cluster struct {
+	Config
+	io.Closer
+	state    platform.State
+	objects  *etcd.Store
+	embedded *etcd.Server // nil if etcd is external
+}
+
+func (c *cluster) connect(ctx context.Context) error {
+	if len(c.Etcd.Endpoints) > 0 {
+		client, err := etcd.External(ctx, c.Etcd)
+		if err != nil {
+			return err
+		}
+		if err := c.Etcd.CheckKeyMode(); err != nil {
+			c.Log.Warn("the etcd client key is not private", "err", err, "hint", hint.Of(err))
+		}
+		c.Closer, c.objects = client, etcd.NewStore(client)
+		return nil
+	}
+	server, err := etcd.Embedded(ctx, etcd.EmbeddedConfig{Dir: filepath.Join(c.Dir, "etcd"), RunDir: c.socket("etcd"), Logger: levels.Of(c.Log, "registry")})
+	if err != nil {
+		return err
+	}
+	c.Closer, c.objects, c.embedded = server, server.Store(), server
+	return nil
+}
+
+func (c *cluster) socket(name string) string { return filepath.Join(c.Run, name) }
+
+func (c *cluster) Settings() platform.Settings {
+	return platform.Settings{
+		Objects: c.objects, Allocations: c.objects, SendHealth: c.state.Send, DefaultNamespaces: []string{"*"},
+		Gateway: translate.Options{Federation: c.socket(FederationSocket)}, MetricsAddress: c.socket(MetricsSocket),
+	}
+}
+
+func (c *cluster) Watch(ctx context.Context) error {
+	return etcd.NewSource(etcd.SourceConfig{Store: c.objects, Logger: levels.Of(c.Log, "registry"), Send: c.state.Send}).Run(ctx)
+}
+
+// Parts stops the control plane when the embedded etcd fails: only a restart recovers it.
+func (c *cluster) Parts(platform.ControlPlane) []platform.Part {
+	if c.embedded == nil {
+		return nil
+	}
+	return []platform.Part{platform.AnyReplica(func(ctx context.Context) error {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-c.embedded.Failed():
+			return c.embedded.Err()
+		}
+	})}
+}
+
+func (c *cluster) Gateways(_ context.Context, given []string) ([]string, error) { return given, nil }
+
+// VerifyGateway reads the registry, because a gateway's WorkloadEntry is not part of the mesh state.
+func (c *cluster) VerifyGateway(ctx context.Context, r identity.Record) error {
+	_, err := c.objects.Get(ctx, mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: r.Namespace, Name: r.Instance})
+	switch {
+	case errors.Is(err, config.ErrNotFound):
+		return status.Errorf(codes.PermissionDenied, "cannot renew the certificate of %s: it is not registered any more", r)
+	case err != nil:
+		return status.Errorf(codes.Unavailable, "look up %s: %v", r, err)
+	}
+	return nil
+}
+
+func (c *cluster) ListenFederation(ctx context.Context) (net.Listener, error) {
+	return admin.Listen(ctx, c.socket(FederationSocket))
+}
+
+func (c *cluster) ListenMetrics(ctx context.Context) (net.Listener, error) {
+	return admin.Listen(ctx, c.socket(MetricsSocket))
+}
+
+func (c *cluster) CheckStorage(context.Context) health.Check {
+	if c.embedded == nil {
+		return health.Check{ID: "disk", Status: health.OK, Message: "the registry is an external etcd"}
+	}
+	return health.Unless(c.embedded.Space(), "disk", health.Fail, "the registry has free space")
+}
+
+// Checks warns while other users can access the client key of an external etcd.
+func (c *cluster) Checks(context.Context) []health.Check {
+	if err := c.Etcd.CheckKeyMode(); c.embedded == nil && err != nil {
+		return []health.Check{health.Unless(err, "etcd-key", health.Warn, "")}
+	}
+	return nil
+}
