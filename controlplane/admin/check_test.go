@@ -53,17 +53,17 @@ func TestCheckAndHealth(t *testing.T) {
 	}
 	var got []string
 	for _, c := range response.GetChecks() {
-		got = append(got, c.ID+" "+c.Status)
-		if c.Status != health.OK && c.Hint == "" {
-			t.Errorf("%s says no hint", c.ID)
+		got = append(got, c.GetId()+" "+c.GetStatus())
+		if c.GetStatus() != "ok" && c.GetHint() == "" {
+			t.Errorf("%s says no hint", c.GetId())
 		}
 	}
 	if diff := cmp.Diff([]string{"registry ok", "state ok", "federation ok", "peers warn", "services ok"}, got); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}
-	health, err := healthpb.NewHealthClient(l.conn).Check(t.Context(), &healthpb.HealthCheckRequest{})
-	if err != nil || health.GetStatus() != healthpb.HealthCheckResponse_SERVING {
-		t.Errorf("health: %v, %v", health, err)
+	served, err := healthpb.NewHealthClient(l.conn).Check(t.Context(), &healthpb.HealthCheckRequest{})
+	if err != nil || served.GetStatus() != healthpb.HealthCheckResponse_SERVING {
+		t.Errorf("health: %v, %v", served, err)
 	}
 	_, err = adminrpc.NewFederationClient(l.conn).Status(t.Context(), &admin.StatusRequest{})
 	if status.Code(err) != codes.Unimplemented {
@@ -79,7 +79,7 @@ func TestCheckAndHealth(t *testing.T) {
 	for why, test := range map[string]struct {
 		registered int
 		proxies    []*admin.Proxy
-		want       string
+		want       health.Status
 	}{
 		"none is connected":               {2, []*admin.Proxy{{Instance: "shop/a"}}, health.Fail},
 		"none was since the start":        {2, nil, health.Fail},

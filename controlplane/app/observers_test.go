@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
-	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -60,10 +59,8 @@ func TestObservers(t *testing.T) {
 	store.Add(time.Now(), "", series, traffic.Counts{Requests: 7})
 
 	folder := filepath.Join(t.TempDir(), "credential")
-	var out, errs bytes.Buffer
-	env := func(string) string { return "" }
-	if code := cli.Run(ctx, cli.Config{Out: &out, Err: &errs, Env: env}, []string{"--admin", config.socket(adminSocket), "observe", "credential", "prometheus", "--out", folder}); code != 0 {
-		t.Fatalf("exit %d: %s", code, &errs)
+	if out, err := exec.Command("../../bin/isthmus", "--admin", config.socket(adminSocket), "observe", "credential", "prometheus", "--out", folder).CombinedOutput(); err != nil {
+		t.Fatalf("isthmus observe credential (run make build first): %v: %s", err, out)
 	}
 	job := filepath.Join(folder, "prometheus.yaml")
 	text, err := os.ReadFile(job)

@@ -51,6 +51,8 @@ type Config struct {
 	Dir string
 	// Keeper has what must not be lost of it where it outlives the disk; nil: nobody does.
 	Keeper store.Keeper
+	// State is the stored state, if the caller has opened it; nil: New opens it.
+	State *State
 	// Revision is the least one of what this cluster publishes: higher than that of any process that published before. 0: the disk says where to go on.
 	Revision uint64
 	// Advanced writes down that a higher one had to be used; nil: the disk has it.
@@ -132,21 +134,15 @@ func New(config Config) (*Core, error) {
 	if config.Log == nil {
 		config.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Core{config: config, log: config.Log}
-	records, err := authority.Open(membership.Config{
-		Dir: config.Dir, Keeper: config.Keeper, Now: config.Now, Log: config.Log, OnLoopback: func() bool { return c.gateways.OnLoopback() },
-	})
-	if err != nil {
-		return nil, err
+	var err error
+	if config.State == nil {
+		if config.State, err = Open(StateConfig{Dir: config.Dir, Keeper: config.Keeper, Now: config.Now, Log: config.Log}); err != nil {
+			return nil, err
+		}
 	}
-	m := records.Membership
-	c.records, c.membership = records, m
+	records, m := config.State.records, config.State.Membership()
+	c := &Core{config: config, log: config.Log, records: records, membership: m, gateways: config.State.gateways}
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
-	found, err := store.Open(filepath.Join(config.Dir, "federation", "gateways"))
-	if err != nil {
-		return nil, err
-	}
-	c.gateways = resolve.Open(resolve.Config{Dir: found, Trust: m.Trust, Watch: m.Roster().Watch, Log: c.log})
 	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate}
 	c.client = &authority.Client{Membership: m, Dial: dialer.Dial}
 	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: dialer, Document: c.document, Take: c.takeDocuments, Log: c.log})

@@ -6,16 +6,18 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 )
 
 // Config describes a server. Only Handler is required.
 type Config struct {
 	Handler http.Handler
-	// Log receives connection errors at debug level; nil discards them.
+	// Log receives panics as errors, and connection errors at debug level; nil discards them.
 	Log *slog.Logger
 	// TLS makes the server terminate TLS.
 	TLS *tls.Config
@@ -37,12 +39,24 @@ func New(c Config) *http.Server {
 	s := &http.Server{
 		Handler: c.Handler, TLSConfig: c.TLS, MaxHeaderBytes: cmp.Or(c.MaxHeaderBytes, 64<<10),
 		ReadHeaderTimeout: cmp.Or(c.ReadTimeout, 5*time.Second), ReadTimeout: c.ReadTimeout, WriteTimeout: c.WriteTimeout, IdleTimeout: cmp.Or(c.IdleTimeout, 2*time.Minute),
-		ErrorLog: slog.NewLogLogger(cmp.Or(c.Log, slog.New(slog.DiscardHandler)).Handler(), slog.LevelDebug),
+		ErrorLog: log.New(errorLog{cmp.Or(c.Log, slog.New(slog.DiscardHandler))}, "", 0),
 	}
 	if c.Tune != nil {
 		c.Tune(s)
 	}
 	return s
+}
+
+// errorLog sorts the lines of net/http. Any client can cause a connection error, but a panic is a bug.
+type errorLog struct{ log *slog.Logger }
+
+func (e errorLog) Write(line []byte) (int, error) {
+	text, level := strings.TrimSpace(string(line)), slog.LevelDebug
+	if strings.HasPrefix(text, "http: panic") || strings.HasPrefix(text, "http2: panic") {
+		level = slog.LevelError
+	}
+	e.log.Log(context.Background(), level, text)
+	return len(line), nil
 }
 
 // Serve serves l until ctx ends, and then returns nil.

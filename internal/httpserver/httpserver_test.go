@@ -3,8 +3,11 @@ package httpserver
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 )
@@ -53,5 +56,19 @@ func TestListenerFailureIsReturned(t *testing.T) {
 	l.Close()
 	if Serve(t.Context(), l, Config{Handler: http.NotFoundHandler()}) == nil {
 		t.Error("Serve returned nil for a closed listener")
+	}
+}
+
+func TestPanicIsLoggedAsAnError(t *testing.T) {
+	var logged strings.Builder
+	server := httptest.NewUnstartedServer(nil)
+	server.Config = New(Config{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("a bug") }), Log: slog.New(slog.NewTextHandler(&logged, nil))})
+	server.Start()
+	if _, err := http.Get(server.URL); err == nil {
+		t.Error("the request succeeded")
+	}
+	server.Close()
+	if !strings.Contains(logged.String(), "level=ERROR") || !strings.Contains(logged.String(), "a bug") {
+		t.Errorf("logged %q", &logged)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/federation/observe/stream"
 	"isthmus.dev/isthmus/federation/peers"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/version"
@@ -23,7 +24,6 @@ import (
 	"isthmus.dev/isthmus/trust/spire"
 )
 
-// import stream federation/observe/stream
 // Config of a Federation.
 type Config struct {
 	State platform.State

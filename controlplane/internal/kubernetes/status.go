@@ -19,7 +19,6 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// import status controlplane/status
 const (
 	// analyzeEvery is how often the objects are analyzed while they change.
 	analyzeEvery = 5 * time.Second
@@ -92,9 +91,9 @@ func (w *statusWriter) Run(ctx context.Context) error {
 // write updates the status of each queued object, and retries those that fail.
 func (w *statusWriter) write(ctx context.Context, queue workqueue.TypedDelayingInterface[mesh.ObjectName]) {
 	logged := ""
-	for limit := rate.NewLimiter(writesPerSecond, 1); limit.Wait(ctx) == nil; {
+	for limit := rate.NewLimiter(writesPerSecond, 1); ; {
 		name, shutDown := queue.Get()
-		if shutDown {
+		if shutDown || limit.Wait(ctx) != nil {
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, analyzeEvery)

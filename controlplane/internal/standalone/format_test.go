@@ -8,9 +8,9 @@ import (
 
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/internal/dataformat/formattest"
 )
 
-// import formattest internal/dataformat/formattest
 func inDirectory(t *testing.T, marker string) (string, error) {
 	path := filepath.Join(t.TempDir(), dataformat.Name)
 	if marker != "" {

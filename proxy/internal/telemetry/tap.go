@@ -44,6 +44,7 @@ func (t *Pipeline) Tap(ctx context.Context, conn *grpc.ClientConn) error {
 			select {
 			case wishes <- next:
 			case <-ctx.Done():
+				ended <- ctx.Err()
 				return
 			}
 		}

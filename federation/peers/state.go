@@ -1,0 +1,47 @@
+package peers
+
+import (
+	"cmp"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/resolve"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// StateConfig locates a State. Its fields are those of [Config].
+type StateConfig struct {
+	Dir    string
+	Keeper store.Keeper
+	Now    func() time.Time
+	Log    *slog.Logger
+}
+
+// State is what a cluster has stored about its federation. Open it before the Core if the functions in Config need the membership.
+type State struct {
+	records  *authority.Records
+	gateways *resolve.Book
+}
+
+// Open reads the membership, the audit logs and the last known addresses of other clusters' gateways.
+func Open(c StateConfig) (*State, error) {
+	s, log := &State{}, cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	var err error
+	s.records, err = authority.Open(membership.Config{Dir: c.Dir, Keeper: c.Keeper, Now: c.Now, Log: log, OnLoopback: func() bool { return s.gateways.OnLoopback() }})
+	if err != nil {
+		return nil, err
+	}
+	found, err := store.Open(filepath.Join(c.Dir, "federation", "gateways"))
+	if err != nil {
+		return nil, err
+	}
+	m := s.Membership()
+	s.gateways = resolve.Open(resolve.Config{Dir: found, Trust: m.Trust, Watch: m.Roster().Watch, Log: log})
+	return s, nil
+}
+
+// Membership returns this cluster's membership.
+func (s *State) Membership() *membership.Membership { return s.records.Membership }
