@@ -42,6 +42,7 @@ func says(t *testing.T, what string, r result, words ...string) {
 
 // TestControlPlaneRefuses starts control planes on folders that cannot work.
 func TestControlPlaneRefuses(t *testing.T) {
+	t.Parallel()
 	dir, run := t.TempDir(), shortTemp(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	first := exec.CommandContext(ctx, bin("isthmus-controlplane"), "--dir", dir, "--run", run)
@@ -101,6 +102,7 @@ func TestEnvoyMissing(t *testing.T) {
 
 // TestApplyRefuses applies what is wrong: all of it is refused, and each finding says where and how to fix it.
 func TestApplyRefuses(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--clusters", "1", "--no-app")
 	good := "apiVersion: v1\nkind: Service\nmetadata: {name: fine, namespace: shop}\nspec: {ports: [{port: 80}], selector: {app: fine}}\n---\n"
 	service := "apiVersion: networking.istio.io/v1\nkind: VirtualService\nmetadata: {name: x, namespace: shop}\nspec:\n  hosts: [fine]\n"

@@ -168,6 +168,7 @@ func (i intermediate) leaf(t *testing.T, uris, dns []string) string {
 // TestHostile holds up forged server names and forged leaves to a live gateway and a
 // live sidecar. Each has a counterpart that must be answered, so that a refusal proves something.
 func TestHostile(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--clusters", "2")
 	fed := d.doc.Federation
 	east := steal(t, d, "east")

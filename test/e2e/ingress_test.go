@@ -88,6 +88,7 @@ spec: {selector: {istio: ingressgateway}, ports: [{name: https, port: 443}, {nam
 
 // TestIngress: callers from outside of any cluster get to services of every cluster, as unchanged files say.
 func TestIngress(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--clusters", "2")
 	o := &outsider{t: t, d: d, at: map[string]string{"80": d.cluster(t, "east").Ingress.HTTP, "443": d.cluster(t, "east").Ingress.HTTPS}, roots: x509.NewCertPool()}
 	d.myapp(t, "east", "v1")

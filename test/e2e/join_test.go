@@ -46,6 +46,7 @@ func refused(t *testing.T, what string, r result, code string) {
 
 // TestJoin joins by hand with the public commands, with every wrong token first.
 func TestJoin(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--no-join", "--no-app")
 	good := token(t, d, "west")
 	refused(t, "a token cut short", d.join(t, "west", good[:len(good)/2]), "token_truncated")

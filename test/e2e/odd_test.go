@@ -102,6 +102,7 @@ func exchange(address, request string) []string {
 
 // TestOddRequests: what few clients send reaches the server as it was sent, from its own cluster and from another.
 func TestOddRequests(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--clusters", "2", "--no-app")
 	self, err := os.Executable()
 	if err != nil {

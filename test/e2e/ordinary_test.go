@@ -16,6 +16,7 @@ const nobody = 65534
 // TestOrdinaryUser brings the demo up, calls across and takes it down as an ordinary
 // user. As root, that user is nobody, with programs and folders nobody else prepared for.
 func TestOrdinaryUser(t *testing.T) {
+	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Log("not root: every other test of this package runs as an ordinary user already")
 	}

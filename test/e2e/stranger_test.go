@@ -129,6 +129,7 @@ metadata: {name: web-raw, namespace: strangers}
 // TestStranger runs programs nobody prepared for a mesh in two clusters and lets
 // them call across.
 func TestStranger(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--clusters", "2", "--no-app")
 	page := t.TempDir()
 	if err := os.WriteFile(page+"/hello.txt", []byte("hello from west\n"), 0o644); err != nil {

@@ -426,6 +426,7 @@ func callsAs(t *testing.T, d *demo) {
 // TestWorkloadNeedsMembership: in a cluster that is alone nobody has an identity, and a member exports what it was
 // granted.
 func TestWorkloadNeedsMembership(t *testing.T) {
+	t.Parallel()
 	d := up(t, "--clusters", "2", "--no-app", "--no-join")
 	r := d.once(t, "west", "early", "", "true")
 	if r.code != 1 || !strings.Contains(r.stderr, "has not joined") || !strings.Contains(r.stderr, "cluster join") {
