@@ -12,6 +12,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 
+	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -36,7 +37,7 @@ func judge(rules *rbacv3.RBAC, c caller, so ruling) (ruling, error) {
 				verb = "allows"
 			}
 			so.policy, so.reason = name, fmt.Sprintf("policy %s %s %s", name, verb, c.name())
-			if name == "callers" { // the check that every sidecar has, not an AuthorizationPolicy
+			if name == translate.CallersPolicy {
 				so.reason = fmt.Sprintf("the built-in check of the client's cluster %s %s", verb, c.name())
 			}
 			return so, nil

@@ -86,6 +86,9 @@ func (v *view) callerIdentities(c callers) []string {
 	return out
 }
 
+// CallersPolicy names the RBAC policy that every sidecar has, which enforces a ServiceExport's list of allowed clusters.
+const CallersPolicy = "callers"
+
 // rbac allows the callers' workloads and nobody else.
 func (v *view) rbac(c callers) *rbacv3.RBAC {
 	principal := peer(v.callerRegex(c))
@@ -97,7 +100,7 @@ func (v *view) rbac(c callers) *rbacv3.RBAC {
 	}
 	return &rbacv3.RBAC{
 		Action: rbacv3.RBAC_ALLOW,
-		Policies: map[string]*rbacv3.Policy{"callers": {
+		Policies: map[string]*rbacv3.Policy{CallersPolicy: {
 			Permissions: []*rbacv3.Permission{{Rule: &rbacv3.Permission_Any{Any: true}}},
 			Principals:  []*rbacv3.Principal{principal},
 		}},
