@@ -5,8 +5,8 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/dashboard/view"
-	"isthmus.dev/isthmus/internal/cli/draft"
 )
 
 func readRoutes(ctx context.Context, c clients, _ ask) (any, error) {

@@ -7,8 +7,8 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/dashboard/view"
-	"isthmus.dev/isthmus/internal/cli/draft"
 	"isthmus.dev/isthmus/internal/exit"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/draft"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/mesh"
 )
 

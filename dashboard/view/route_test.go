@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/cli/draft"
+	"isthmus.dev/isthmus/config/draft"
 )
 
 func object(version int64, kind, spec string) *admin.Object {

@@ -12,8 +12,8 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/draft"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/output"
 )

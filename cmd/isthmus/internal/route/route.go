@@ -11,8 +11,8 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/draft"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/output"
 )

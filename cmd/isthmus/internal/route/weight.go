@@ -8,8 +8,8 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/internal/cli"
-	"isthmus.dev/isthmus/internal/cli/draft"
 	"isthmus.dev/isthmus/internal/output"
 )
 
