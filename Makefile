@@ -18,7 +18,7 @@ LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isth
 # What runs concurrently with shared state; these are tested under the race detector as well.
 RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... ./controlplane/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/peers/... \
 	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... ./dashboard/... ./test/meshtest/... \
-	./federation/resolve/... ./controlplane/succession/...
+	./controlplane/internal/... ./federation/internal/... ./proxy/internal/... ./federation/resolve/... ./controlplane/succession/...
 # The part of RACE that continuous integration runs.
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
@@ -86,7 +86,7 @@ prometheus:
 	@hack/prometheus.sh
 
 .PHONY: unit
-unit: ratelimit prometheus ## unit tests only
+unit: binaries ratelimit prometheus ## unit tests only
 	go test -vet=off -timeout 20m $(UNIT)
 
 .PHONY: check
@@ -128,14 +128,14 @@ soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 10
 
 .PHONY: figures-trust
 figures-trust: build ## measure root CA rotation, eviction, rejoin and authority restore
-	@go test ./federation/document ./federation/peers ./controlplane/app ./test/e2e -p 1 -count=1 -v -timeout 30m \
+	@go test ./federation/document ./federation/peers ./controlplane/internal/proxyserver ./test/e2e -p 1 -count=1 -v -timeout 30m \
 		-run '^(TestRotationOfThousand|TestSleeper|TestRestore|TestReissue|TestRotation|TestEvict)$$' | \
 		awk '/figure: / { sub(/.*figure: /, ""); print; fflush() } /^(FAIL|--- FAIL)/ { print; bad = 1 } END { exit bad }'
 
 .PHONY: test-spire
 test-spire: envoy ## a cluster with a real SPIRE server, which is built first (needs a C compiler)
 	@hack/spire/spire.sh
-	ISTHMUS_SPIRE_SERVER=$(CURDIR)/.tools/spire-server go test ./controlplane/app ./test/spire -run '^TestSPIRE|^TestRotation' -count=1 -v
+	ISTHMUS_SPIRE_SERVER=$(CURDIR)/.tools/spire-server go test ./controlplane/app ./controlplane/internal/proxyserver ./test/spire -run '^TestSPIRE|^TestRotation' -count=1 -v
 
 .PHONY: bench
 bench: build ## measure the figures that the documentation quotes

@@ -97,8 +97,13 @@ func TestRulesBite(t *testing.T) {
 		{"wiring is the last to know", "a package", archtest.Graph{m + "internal/cli": {m + "controlplane/app"}}, false},
 		{"wiring is the last to know", "a program", archtest.Graph{m + "cmd/isthmus-controlplane": {m + "controlplane/app"}}, true},
 
-		{"registries are known to the wiring alone", "who writes objects", archtest.Graph{m + "controlplane/admin": {m + "discovery/etcd"}}, false},
-		{"registries are known to the wiring alone", "the wiring", archtest.Graph{m + "controlplane/app": {m + "discovery/etcd"}}, true},
+		{"only the platforms know a registry", "who writes objects", archtest.Graph{m + "controlplane/admin": {m + "discovery/etcd"}}, false},
+		{"only the platforms know a registry", "the wiring", archtest.Graph{m + "controlplane/app": {m + "discovery/etcd"}}, true},
+
+		{"only the wiring chooses a platform", "a part", archtest.Graph{m + "controlplane/internal/adminapi": {m + "controlplane/internal/kubernetes"}}, false},
+		{"only the wiring chooses a platform", "the wiring", archtest.Graph{m + "controlplane/app": {m + "controlplane/internal/kubernetes"}}, true},
+		{"parts do not know their parent", "a part", archtest.Graph{m + "proxy/internal/health": {m + "proxy/agent"}}, false},
+		{"parts do not know their parent", "another part", archtest.Graph{m + "proxy/internal/health": {m + "proxy/internal/envoy"}}, true},
 
 		{"the test mesh is for tests", "a package", archtest.Graph{m + "demo": {m + "test/meshtest"}}, false},
 		{"the test mesh is for tests", "it is made of control planes", archtest.Graph{m + "test/meshtest": {m + "controlplane/app"}}, true},
@@ -113,11 +118,11 @@ func TestRulesBite(t *testing.T) {
 		{"programs are not libraries", "a package", archtest.Graph{m + "demo": {m + "cmd/isthmus"}}, false},
 		{"no import runs up", "to the room above", archtest.Graph{m + "proxy/agent": {m + "controlplane/xdsserver"}}, false},
 		{"no import runs up", "to the room beside", archtest.Graph{m + "federation/streams": {m + "discovery/etcd"}}, false},
-		{"no import runs up", "out of the ground floor", archtest.Graph{m + "internal/bell": {m + "internal/cli/exit"}}, false},
+		{"no import runs up", "out of the ground floor", archtest.Graph{m + "internal/cli": {m + "mesh"}}, false},
 		{"no import runs up", "a room without a place", archtest.Graph{m + "nowhere/chart": {m + "mesh"}}, false},
 		{"no import runs up", "into a room without a place", archtest.Graph{m + "controlplane/app": {m + "nowhere/chart"}}, false},
-		{"no import runs up", "down, past rooms between", archtest.Graph{m + "demo/host": {m + "internal/cli/exit", m + "internal/hint"}}, true},
-		{"no import runs up", "in its own room", archtest.Graph{m + "internal/cli": {m + "internal/cli/output"}}, true},
+		{"no import runs up", "down, past rooms between", archtest.Graph{m + "demo/host": {m + "internal/exit", m + "internal/hint"}}, true},
+		{"no import runs up", "in its own room", archtest.Graph{m + "internal/cli": {m + "internal/output"}}, true},
 		{"no import runs up", "the standard library and other modules", archtest.Graph{m + "nowhere/chart": {"fmt", "example.com/x"}}, true},
 
 		{"programs are not libraries", "a package of the module", archtest.Graph{m + "demo": {m + "internal/cli"}}, true},

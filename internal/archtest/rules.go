@@ -12,16 +12,16 @@ var Pure = []string{
 	"mesh", "internal/pmap", "federation/document", "federation/catalog", "federation/clusterset", "federation/report", "federation/observe", "config", "rule/...", "controlplane/translate",
 	"controlplane/translate/build", "controlplane/explain", "controlplane/allocate", "controlplane/analyze", "controlplane/stat", "controlplane/forecast", "controlplane/inject",
 	"controlplane/metric", "controlplane/telemetry", "proxy/bootstrap", "proxy/metrics", "trust/anchor", "trust/bundle", "trust/rotation", "xds", "demo/topology", "demo/story/meter",
-	"dashboard/view", "internal/cli/draft", "proxy/entry", "controlplane/trace", "controlplane/event",
+	"dashboard/view", "config/draft", "proxy/entry", "controlplane/trace", "controlplane/event",
 }
 
-// Rooms are the top-level folders, and what stands apart in internal, from the top down. Rooms in one line stand side by
+// Rooms are the top-level folders, from the top down. Rooms in one line stand side by
 // side and know nothing of each other. A room in no line may not be imported and may import nothing: give it its place.
 var Rooms = [][]string{
 	{"cmd", "test", "hack"},
-	{"demo", "test/meshtest"},
+	{"demo"},
 	{"controlplane", "dashboard"},
-	{"federation", "discovery", "proxy", "internal/cli"},
+	{"federation", "discovery", "proxy"},
 	{"trust", "config", "xds", "deploy"},
 	{"rule"},
 	{"mesh", "api"},
@@ -96,7 +96,7 @@ var Rules = []Rule{
 		Subjects: []string{"trust/..."},
 		Reach:    Own,
 		Forbidden: func(_, path string) bool {
-			return isOwn(path) && !matchesAny(relative(path), []string{"mesh/...", "api/...", "trust/...", "internal/hint"})
+			return isOwn(path) && !matchesAny(relative(path), []string{"mesh/...", "api/...", "trust/...", "internal/hint", "internal/backoff"})
 		},
 	},
 	{
@@ -119,17 +119,32 @@ var Rules = []Rule{
 		Name:      "wiring is the last to know",
 		Reason:    "controlplane/app connects packages; one that imports it would depend on all of them",
 		Subjects:  []string{"..."},
-		Except:    []string{"cmd/...", "controlplane/app/...", "test/meshtest/...", "test/..."},
+		Except:    []string{"cmd/...", "controlplane/app/...", "test/..."},
 		Reach:     Direct,
 		Forbidden: own("controlplane/app/..."),
 	},
 	{
-		Name:      "registries are known to the wiring alone",
+		Name:      "only the platforms know a registry",
 		Reason:    "etcd and Kubernetes are two of them; who writes objects says what it needs of either in an interface of its own",
 		Subjects:  []string{"..."},
-		Except:    []string{"cmd/...", "controlplane/app/...", "discovery/...", "test/meshtest/...", "test/..."},
+		Except:    []string{"cmd/...", "controlplane/app", "controlplane/internal/kubernetes", "controlplane/internal/standalone", "discovery/...", "test/..."},
 		Reach:     Direct,
 		Forbidden: own("discovery/..."),
+	},
+	{
+		Name:      "only the wiring chooses a platform",
+		Reason:    "shared code uses the interface in controlplane/internal/platform, and never asks where it runs",
+		Subjects:  []string{"..."},
+		Except:    []string{"controlplane/app"},
+		Reach:     Direct,
+		Forbidden: own("controlplane/internal/kubernetes", "controlplane/internal/standalone"),
+	},
+	{
+		Name:      "parts do not know their parent",
+		Reason:    "a part gets what it needs through its Config, so that it can be read and tested alone",
+		Subjects:  []string{"federation/internal/...", "proxy/internal/...", "cmd/isthmus/internal/..."},
+		Reach:     Own,
+		Forbidden: own("federation/peers", "proxy/agent", "cmd/isthmus/internal/root"),
 	},
 	{
 		Name:      "the test mesh is for tests",
@@ -137,13 +152,13 @@ var Rules = []Rule{
 		Subjects:  []string{"..."},
 		Except:    []string{"test/meshtest/..."},
 		Reach:     Direct,
-		Forbidden: own("test/meshtest/...", "trust/spire/spiretest"),
+		Forbidden: own("test/meshtest/...", "trust/spire/spiretest", "proxy/internal/proxytest", "federation/internal/testca", "cmd/isthmus/internal/clitest"),
 	},
 	{
 		Name:      "Kubernetes types stop at the edge",
 		Reason:    "inside, a route is a mesh.Route whoever wrote it; one more API then touches one package",
 		Subjects:  []string{"..."},
-		Except:    []string{"config/...", "controlplane/status/...", "controlplane/inject/...", "discovery/kube/..."},
+		Except:    []string{"config/...", "controlplane/status/...", "controlplane/inject/...", "controlplane/internal/kubernetes", "discovery/kube/..."},
 		Reach:     Direct,
 		Forbidden: func(_, path string) bool { return matchesAny(path, kubernetesTypes) },
 	},
@@ -161,7 +176,7 @@ var Rules = []Rule{
 		Name:      "programs are not libraries",
 		Reason:    "what two programs share belongs in a package of its own",
 		Subjects:  []string{"..."},
-		Except:    []string{"cmd/...", "hack/..."},
+		Except:    []string{"cmd/...", "hack/...", "test/..."},
 		Reach:     Direct,
 		Forbidden: own("cmd/...", "test/..."),
 	},
@@ -186,17 +201,12 @@ func up(subject, path string) bool {
 // nowhere is the room of a package that has none.
 const nowhere = ""
 
-// roomOf is the room that a package is in: that with the longest name, so that internal/cli is not in internal.
+// roomOf is the room that a package is in.
 func roomOf(pkg string) string {
-	found := nowhere
-	for _, side := range Rooms {
-		for _, room := range side {
-			if matches(pkg, room+"/...") && len(room) > len(found) {
-				found = room
-			}
-		}
+	if top, _, _ := strings.Cut(pkg, "/"); levelOf(top) >= 0 {
+		return top
 	}
-	return found
+	return nowhere
 }
 
 // levelOf counts from the top.
