@@ -124,7 +124,7 @@ func TestCheckTraffic(t *testing.T) {
 		why       string
 		connected bool
 		heard     time.Time
-		status    string
+		status    health.Status
 		says      string
 	}{
 		{"nobody is there", false, time.Time{}, health.OK, "proxies are reporting"},

@@ -25,8 +25,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
 	"isthmus.dev/isthmus/controlplane/internal/standalone"
 	"isthmus.dev/isthmus/controlplane/keys"
-	"isthmus.dev/isthmus/controlplane/proxies"
-	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/membership"
