@@ -118,29 +118,49 @@ func reproduces(t *testing.T, socket, file string) {
 	}
 }
 
+// releases lists the released commits whose data format matches a regular expression.
+func releases(t *testing.T, format string) (commits []string) {
+	for _, m := range regexp.MustCompile(`(?m)^([0-9a-f]{8,}) `+format+`$`).FindAllSubmatch(read(t, "../../hack/compat/releases"), -1) {
+		commits = append(commits, string(m[1]))
+	}
+	if len(commits) == 0 {
+		t.Fatal("no release is listed")
+	}
+	return commits
+}
+
+// unpack extracts a fixture, and returns its directory and the time at which it was recorded.
+func unpack(t *testing.T, name string) (string, time.Time) {
+	dir := t.TempDir()
+	if out, err := exec.Command("tar", "-C", dir, "-xzf", "testdata/"+name+".tar.gz").CombinedOutput(); err != nil {
+		t.Fatalf("unpack the fixture (the scripts in test/compat write it): %v\n%s", err, out)
+	}
+	recorded, err := time.Parse(time.RFC3339, strings.TrimSpace(string(read(t, filepath.Join(dir, "time")))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir, recorded
+}
+
+// opensWhole starts a control plane on dir/data, and compares its responses with those in dir/output.
+func opensWhole(t *testing.T, dir string, recorded time.Time) {
+	files, _ := filepath.Glob(filepath.Join(dir, "output", "*"))
+	if len(files) == 0 {
+		t.Fatalf("%s has no recorded output", dir)
+	}
+	socket := start(t, filepath.Join(dir, "data"), recorded)
+	for _, file := range files {
+		reproduces(t, socket, file)
+	}
+}
+
 func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
-	for _, release := range regexp.MustCompile(`(?m)^[0-9a-f]{8,}`).FindAllString(string(read(t, "../../hack/compat/releases")), -1) {
-		dir := t.TempDir()
-		if out, err := exec.Command("tar", "-C", dir, "-xzf", "testdata/"+release+".tar.gz").CombinedOutput(); err != nil {
-			t.Fatalf("unpack the fixture (test/compat/record.sh %s writes it): %v\n%s", release, err, out)
-		}
-		recorded, err := time.Parse(time.RFC3339, strings.TrimSpace(string(read(t, filepath.Join(dir, "time")))))
-		if err != nil {
-			t.Fatal(err)
-		}
+	for _, release := range releases(t, `\d+`) {
+		dir, recorded := unpack(t, release)
 		for _, cluster := range []string{"east", "west"} {
-			files, _ := filepath.Glob(filepath.Join(dir, cluster, "output", "*"))
-			if len(files) == 0 {
-				t.Fatalf("%s has no recorded output of %s", release, cluster)
-			}
 			// The second start reads what the first one has migrated.
 			for _, which := range []string{"first start", "second start"} {
-				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) {
-					socket := start(t, filepath.Join(dir, cluster, "data"), recorded)
-					for _, file := range files {
-						reproduces(t, socket, file)
-					}
-				})
+				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded) })
 			}
 		}
 	}
