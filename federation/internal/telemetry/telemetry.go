@@ -36,7 +36,7 @@ type Calls struct {
 	Tap func(ctx context.Context, filter *tap.Filter, most uint32, take func(*tap.Told) error) error
 	// Record has others tell all the time, however many there are: for the history.
 	Record bool
-	// Spans are what this cluster's proxies have seen of a request.
+	// Spans are what this cluster's proxies have seen of a request; nil: no spans are shared.
 	Spans func(traffic.TraceID) []traffic.Span
 }
 

@@ -57,6 +57,9 @@ func (s *Service) Traces(ctx context.Context, r *pb.TracesRequest) (*pb.TracesRe
 	if copy(id[:], r.GetId()) != len(r.GetId()) || exporter == nil {
 		return nil, status.Error(codes.FailedPrecondition, "the trace ID is invalid, or this cluster has not joined a federation")
 	}
+	if s.config.Calls.Spans == nil {
+		return &pb.TracesResponse{}, nil
+	}
 	return exporter.Trace(peer, s.config.Calls.Spans(id)), nil
 }
 
