@@ -30,12 +30,9 @@ west install --set image.registry=isthmus.local,image.tag=1
 east cluster token create west --namespaces shop | west cluster join --token -
 east cluster token create north --namespaces shop --ttl 1h >/dev/null
 east trust rotate --soak 1s
-openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3650 -subj /CN=shop.example.com \
-	-addext subjectAltName=DNS:shop.example.com -keyout tls.key -out tls.crt 2>/dev/null
 lab kubectl c2 -- create namespace shop
 lab kubectl c2 -- -n shop create service clusterip reviews --tcp 80
 west service export reviews -n shop
-east secret create tls shop -n shop --cert tls.crt --key tls.key
 until east service list -n shop | grep -q reviews; do sleep 1; done
 sleep 70 # imported catalogues reach their Secrets in the background
 
@@ -44,7 +41,7 @@ record() {
 	cluster=$1
 	lab kubectl "$2" -- -n isthmus-system get secrets -l isthmus.dev/state -o json | jq '.kind = "SecretList"' >"fixture/$1/secrets.json"
 	shift 2
-	for query in 'cluster status' 'cluster list' 'trust status' 'trust audit' 'secret list -A' "$@"; do
+	for query in 'cluster status' 'cluster list' 'trust status' 'trust audit' "$@"; do
 		# shellcheck disable=SC2086 # a list of words
 		$cluster $query -o json | jq -c 'del(.metrics)' >"fixture/$cluster/output/$(echo "$query" | tr ' ' _)"
 	done

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/vishvananda/netlink"
+
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/trust/store"
@@ -26,6 +28,7 @@ func must[T any](value T, err error) func(*testing.T) T {
 
 // serveSecrets returns a client of an API server that lists the recorded Secrets.
 func serveSecrets(t *testing.T, list []byte) *kube.Client {
+	must(0, netlink.LinkSetUp(must(netlink.LinkByName("lo"))(t)))(t) // it is down in the test's own network namespace
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet {
 			t.Errorf("reading the state sent %s %s", r.Method, r.URL)
