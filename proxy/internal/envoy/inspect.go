@@ -68,7 +68,10 @@ func (e Inspector) Serve(ctx context.Context, conn *grpc.ClientConn) error {
 		if err != nil {
 			return err
 		}
-		if err := e.answer(ctx, question, stream.Send); err != nil {
+		limited, cancel := context.WithTimeout(ctx, answerLate)
+		err = e.answer(limited, question, stream.Send)
+		cancel()
+		if err != nil {
 			return err
 		}
 	}
@@ -76,8 +79,6 @@ func (e Inspector) Serve(ctx context.Context, conn *grpc.ClientConn) error {
 
 // answer sends the answer to one question in parts. Its error is one of send; every other one is the answer.
 func (e Inspector) answer(ctx context.Context, question *workload.Question, send func(*workload.Answer) error) error {
-	ctx, cancel := context.WithTimeout(ctx, answerLate)
-	defer cancel()
 	parts := bufio.NewWriterSize(writer(func(p []byte) error {
 		return send(&workload.Answer{Id: question.GetId(), Part: p})
 	}), partSize)
