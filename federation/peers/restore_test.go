@@ -40,7 +40,7 @@ func keep(all []*cluster) {
 }
 
 func (c *cluster) restore(r RestoreRequest) (*Restored, error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute) // scrypt alone can take 20 s under the race detector
+	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
 	return c.core.Restore(ctx, r)
 }
