@@ -2585,14 +2585,16 @@ func (x *ListServicesResponse) GetServices() []*Service {
 }
 
 type Service struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Host          string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
-	Vip           string                 `protobuf:"bytes,4,opt,name=vip,proto3" json:"vip,omitempty"`
-	Ports         []*ServicePort         `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty"`
-	Exported      bool                   `protobuf:"varint,6,opt,name=exported,proto3" json:"exported,omitempty"`
-	Clusters      []*ServiceCluster      `protobuf:"bytes,7,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Host      string                 `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	Vip       string                 `protobuf:"bytes,4,opt,name=vip,proto3" json:"vip,omitempty"`
+	Ports     []*ServicePort         `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty"`
+	Exported  bool                   `protobuf:"varint,6,opt,name=exported,proto3" json:"exported,omitempty"`
+	Clusters  []*ServiceCluster      `protobuf:"bytes,7,rep,name=clusters,proto3" json:"clusters,omitempty"`
+	// The exporting cluster whose routes and protocols apply. Empty if no cluster exports the service.
+	Owner         string `protobuf:"bytes,8,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2676,6 +2678,13 @@ func (x *Service) GetClusters() []*ServiceCluster {
 	return nil
 }
 
+func (x *Service) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 type ServicePort struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2743,8 +2752,13 @@ type ServiceCluster struct {
 	Total   uint32                 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	Slots   uint32                 `protobuf:"varint,4,opt,name=slots,proto3" json:"slots,omitempty"`
 	// "region/zone" → healthy
-	Localities    map[string]uint32 `protobuf:"bytes,5,rep,name=localities,proto3" json:"localities,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	AgeSeconds    float64           `protobuf:"fixed64,6,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	Localities map[string]uint32 `protobuf:"bytes,5,rep,name=localities,proto3" json:"localities,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	AgeSeconds float64           `protobuf:"fixed64,6,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	// "suspect" or "dead" while the cluster's control plane is unreachable, else empty. The counts are then the last known
+	// ones, and age_seconds is the time since the last contact.
+	Unreachable string `protobuf:"bytes,7,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// How proxies treat the endpoints of an unreachable cluster: "served", "demoted" or "withdrawn". Empty with unreachable.
+	Routing       string `protobuf:"bytes,8,opt,name=routing,proto3" json:"routing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2819,6 +2833,20 @@ func (x *ServiceCluster) GetAgeSeconds() float64 {
 		return x.AgeSeconds
 	}
 	return 0
+}
+
+func (x *ServiceCluster) GetUnreachable() string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return ""
+}
+
+func (x *ServiceCluster) GetRouting() string {
+	if x != nil {
+		return x.Routing
+	}
+	return ""
 }
 
 type ExportServiceRequest struct {
@@ -5887,7 +5915,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\n" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"M\n" +
 	"\x14ListServicesResponse\x125\n" +
-	"\bservices\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ServiceR\bservices\"\xf0\x01\n" +
+	"\bservices\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ServiceR\bservices\"\x86\x02\n" +
 	"\aService\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -5895,11 +5923,12 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x03vip\x18\x04 \x01(\tR\x03vip\x123\n" +
 	"\x05ports\x18\x05 \x03(\v2\x1d.isthmus.admin.v1.ServicePortR\x05ports\x12\x1a\n" +
 	"\bexported\x18\x06 \x01(\bR\bexported\x12<\n" +
-	"\bclusters\x18\a \x03(\v2 .isthmus.admin.v1.ServiceClusterR\bclusters\"Q\n" +
+	"\bclusters\x18\a \x03(\v2 .isthmus.admin.v1.ServiceClusterR\bclusters\x12\x14\n" +
+	"\x05owner\x18\b \x01(\tR\x05owner\"Q\n" +
 	"\vServicePort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x1a\n" +
-	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\x9c\x02\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xd8\x02\n" +
 	"\x0eServiceCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\rR\ahealthy\x12\x14\n" +
@@ -5909,7 +5938,9 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"localities\x18\x05 \x03(\v20.isthmus.admin.v1.ServiceCluster.LocalitiesEntryR\n" +
 	"localities\x12\x1f\n" +
 	"\vage_seconds\x18\x06 \x01(\x01R\n" +
-	"ageSeconds\x1a=\n" +
+	"ageSeconds\x12 \n" +
+	"\vunreachable\x18\a \x01(\tR\vunreachable\x12\x18\n" +
+	"\arouting\x18\b \x01(\tR\arouting\x1a=\n" +
 	"\x0fLocalitiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"t\n" +
