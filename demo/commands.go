@@ -365,6 +365,7 @@ func faultCommand() *cobra.Command {
 	for _, v := range []struct{ action, use, short, long string }{
 		{control.Kill, "CLUSTER[/COMPONENT]", "Kill processes to simulate a crash; they stay down until restored", component},
 		{control.Freeze, "CLUSTER[/COMPONENT]", "Suspend processes to simulate a hang; connections stay open", component},
+		{control.Restart, "CLUSTER[/COMPONENT]", "Stop processes gracefully, one at a time, and wait until each is ready again", component},
 		{control.Cut, "CLUSTER", "Drop all packets between a cluster and the others", ""},
 		{control.Restore, "CLUSTER[/COMPONENT]", "Undo all faults and wait until everything is ready", component},
 	} {

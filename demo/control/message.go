@@ -53,7 +53,7 @@ type StatusRequest struct{}
 
 // FaultRequest breaks or mends something.
 type FaultRequest struct {
-	// Action is kill, freeze, cut or restore.
+	// Action is kill, freeze, restart, cut or restore.
 	Action string `json:"action"`
 	// Target is CLUSTER or CLUSTER/COMPONENT.
 	Target string `json:"target"`
@@ -63,6 +63,7 @@ type FaultRequest struct {
 const (
 	Kill    = "kill"
 	Freeze  = "freeze"
+	Restart = "restart"
 	Cut     = "cut"
 	Restore = "restore"
 )

@@ -33,6 +33,8 @@ func (s *Supervisor) fault(ctx context.Context, r control.FaultRequest) error {
 		return all(list, func(co *component) error { return c.kill(co) })
 	case control.Freeze:
 		return all(list, func(co *component) error { return c.freeze(co) })
+	case control.Restart:
+		return s.restart(ctx, c, list)
 	case control.Cut:
 		if target.Component != "" {
 			return exit.Usagef("cut %s: only whole clusters can be cut off", r.Target)
@@ -46,7 +48,7 @@ func (s *Supervisor) fault(ctx context.Context, r control.FaultRequest) error {
 		}
 		return s.restore(ctx, c, list)
 	}
-	return exit.Usagef("fault %q: want kill, freeze, cut or restore", r.Action)
+	return exit.Usagef("fault %q: want kill, freeze, restart, cut or restore", r.Action)
 }
 
 // all does the same to every component at once: a cluster dies as a whole, not
