@@ -102,7 +102,9 @@ type Service struct {
 	// The service has had an endpoint since it was exported. Set once, cleared only by unexport.
 	Served bool `protobuf:"varint,9,opt,name=served,proto3" json:"served,omitempty"`
 	// The exporter's services multiply beyond its budget: of this one it announces one slot a port and subset.
-	Reduced       bool `protobuf:"varint,10,opt,name=reduced,proto3" json:"reduced,omitempty"`
+	Reduced bool `protobuf:"varint,10,opt,name=reduced,proto3" json:"reduced,omitempty"`
+	// The exporter's last east-west gateway is shutting down. Importers prefer any other exporter.
+	Draining      bool `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -203,6 +205,13 @@ func (x *Service) GetServed() bool {
 func (x *Service) GetReduced() bool {
 	if x != nil {
 		return x.Reduced
+	}
+	return false
+}
+
+func (x *Service) GetDraining() bool {
+	if x != nil {
+		return x.Draining
 	}
 	return false
 }
@@ -1890,7 +1899,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\aVersion\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xd9\x02\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xf5\x02\n" +
 	"\aService\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x120\n" +
@@ -1904,7 +1913,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x11destination_rules\x18\b \x03(\fR\x10destinationRules\x12\x16\n" +
 	"\x06served\x18\t \x01(\bR\x06served\x12\x18\n" +
 	"\areduced\x18\n" +
-	" \x01(\bR\areduced\"x\n" +
+	" \x01(\bR\areduced\x12\x1a\n" +
+	"\bdraining\x18\v \x01(\bR\bdraining\"x\n" +
 	"\x04Port\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +

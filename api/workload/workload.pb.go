@@ -662,8 +662,10 @@ type HealthReport struct {
 	Ports []*PortHealth `protobuf:"bytes,3,rep,name=ports,proto3" json:"ports,omitempty"`
 	// Type URLs of which this proxy's Envoy may have less than was acknowledged on the stream of configuration: it has just
 	// been started, or does not run.
-	Behind        []string `protobuf:"bytes,4,rep,name=behind,proto3" json:"behind,omitempty"`
-	Secrets       *Secrets `protobuf:"bytes,5,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	Behind  []string `protobuf:"bytes,4,rep,name=behind,proto3" json:"behind,omitempty"`
+	Secrets *Secrets `protobuf:"bytes,5,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	// Set by an east-west gateway that drains. It increases each time the gateway needs other clusters to reconnect.
+	DrainRound    uint32 `protobuf:"varint,6,opt,name=drain_round,json=drainRound,proto3" json:"drain_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -731,6 +733,13 @@ func (x *HealthReport) GetSecrets() *Secrets {
 		return x.Secrets
 	}
 	return nil
+}
+
+func (x *HealthReport) GetDrainRound() uint32 {
+	if x != nil {
+		return x.DrainRound
+	}
+	return 0
 }
 
 // Secrets are what Envoy shows and verifies by: what it has acknowledged, not what it was sent.
@@ -888,7 +897,9 @@ type HealthAck struct {
 	RootId   []byte `protobuf:"bytes,4,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"`
 	// The serial number of a certificate of the proxy that is renewed in the same way, whatever it rests on: the control plane has no record
 	// of it, or of the application's that goes with it.
-	Unrecorded    string `protobuf:"bytes,5,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
+	Unrecorded string `protobuf:"bytes,5,opt,name=unrecorded,proto3" json:"unrecorded,omitempty"`
+	// To an east-west gateway that drains: close the listener, so that clients try another of the cluster's gateway addresses.
+	StopAccepting bool `protobuf:"varint,6,opt,name=stop_accepting,json=stopAccepting,proto3" json:"stop_accepting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -956,6 +967,13 @@ func (x *HealthAck) GetUnrecorded() string {
 		return x.Unrecorded
 	}
 	return ""
+}
+
+func (x *HealthAck) GetStopAccepting() bool {
+	if x != nil {
+		return x.StopAccepting
+	}
+	return false
 }
 
 // Question is what a control plane asks an agent about its Envoy: one at a time on a stream, the next one when the last
@@ -1147,13 +1165,15 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xc5\x01\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xe6\x01\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
 	"\x05ports\x18\x03 \x03(\v2\x1f.isthmus.workload.v1.PortHealthR\x05ports\x12\x16\n" +
 	"\x06behind\x18\x04 \x03(\tR\x06behind\x126\n" +
-	"\asecrets\x18\x05 \x01(\v2\x1c.isthmus.workload.v1.SecretsR\asecrets\"\x8b\x01\n" +
+	"\asecrets\x18\x05 \x01(\v2\x1c.isthmus.workload.v1.SecretsR\asecrets\x12\x1f\n" +
+	"\vdrain_round\x18\x06 \x01(\rR\n" +
+	"drainRound\"\x8b\x01\n" +
 	"\aSecrets\x12\x18\n" +
 	"\aanchors\x18\x01 \x01(\fR\aanchors\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x12\n" +
@@ -1171,7 +1191,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\n" +
 	"STATE_DOWN\x10\x02\x12\x0e\n" +
 	"\n" +
-	"STATE_BUSY\x10\x03\"\x8d\x01\n" +
+	"STATE_BUSY\x10\x03\"\xb4\x01\n" +
 	"\tHealthAck\x12\x14\n" +
 	"\x05drain\x18\x01 \x01(\bR\x05drain\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1b\n" +
@@ -1179,7 +1199,8 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\aroot_id\x18\x04 \x01(\fR\x06rootId\x12\x1e\n" +
 	"\n" +
 	"unrecorded\x18\x05 \x01(\tR\n" +
-	"unrecorded\"\xd0\x01\n" +
+	"unrecorded\x12%\n" +
+	"\x0estop_accepting\x18\x06 \x01(\bR\rstopAccepting\"\xd0\x01\n" +
 	"\bQuestion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\asubject\x18\x02 \x01(\x0e2\x1c.isthmus.workload.v1.SubjectR\asubject\x12A\n" +
