@@ -56,7 +56,7 @@ var policyFields = slices.Concat(poolFields, []field{
 
 // lowerDestinationRule makes the policy of one DestinationRule.
 func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
-	p := &rule.Policy{Origin: m.origin(), Since: m.item.Created, Source: m.whole}
+	p := &rule.Policy{Origin: m.origin(), Since: m.item.Created, FailureDetection: m.failureDetection(), Source: m.whole}
 	p.Host, _ = m.ruleHost(spec.Host, "spec", "host")
 	m.forOutside(spec)
 	p.Selector = m.callers(spec)

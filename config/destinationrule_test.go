@@ -128,8 +128,12 @@ func TestPolicyValues(t *testing.T) {
 			return httpOptions(t, c).CommonHttpProtocolOptions.IdleTimeout.AsDuration()
 		}, 90 * time.Second},
 		{pool, `{"http2KeepAlive":{"interval":"10s","timeout":"2s"}}`, pings, "10s 2s"},
-		{pool, `{"http2KeepAlive":{"interval":"1ms","timeout":"1ms"}}`, pings, "900ms 800ms"}, // a hidden connect time-out
-		{pool, `{"http2KeepAlive":{"interval":"1h","timeout":"2s"}}`, pings, "45s 2s"},        // a gateway ends it after a minute
+		{pool, `{"http2KeepAlive":{"interval":"1ms","timeout":"1ms"}}`, pings, "1s 800ms"},
+		{pool, `{"http2KeepAlive":{"interval":"1h","timeout":"2s"}}`, pings, "45s 2s"}, // a gateway ends it after a minute
+		{pool, `{}`, pings, "1s 8s"},
+		{tcp, `{"connectTimeout":"30s"}`, pings, "22.2s 8s"}, // an earlier PING would cut the connect timeout short
+		{tcp, `{}`, func(c *clusterv3.Cluster) any { return c.ConnectTimeout.AsDuration() }, resilience.GiveUpTimeout},
+		{tcp, `{"tcpKeepalive":{"probes":3}}`, func(c *clusterv3.Cluster) any { return c.UpstreamConnectionOptions.TcpKeepalive.KeepaliveTime.Value }, uint32(20)},
 		{tcp, `{"maxConnectionDuration":"1m"}`, life, time.Minute},
 		{tcp, `{"maxConnectionDuration":"2h"}`, life, resilience.ConnectionLife},
 		{tcp, `{"tcpKeepalive":{"time":"90s","interval":"500ms","probes":3}}`, func(c *clusterv3.Cluster) any {
@@ -171,9 +175,9 @@ spec:
 		want          []string
 		why           string
 	}{
-		{"1s", "0.5s", nil, "up to a second a frozen gateway is left within 2 s"},
-		{"1.5s", "1s", []string{"info 6 " + host}, "beyond, it takes longer"},
-		{"1s", "10s", []string{"info 12 " + subset}, "a subset's policy counts for the subset"},
+		{"10s", "0.5s", nil, "Istio's default is not worth a finding"},
+		{"11s", "1s", []string{"info 6 " + host}, "beyond, it takes longer"},
+		{"1s", "30s", []string{"info 12 " + subset}, "a subset's policy counts for the subset"},
 	} {
 		objects, findings := Decode([]File{{Name: "r.yaml", Data: []byte(rule(c.whole, c.subset))}}, "")
 		var got []string

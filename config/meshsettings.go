@@ -77,7 +77,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		m.invalid([]any{"spec", "rootNamespace"}, "namespace %q is not a DNS-1123 label", spec.RootNamespace)
 	}
 	m.tenancy(spec, out)
-	out.Protocols = m.protocolSettings(spec)
+	out.Protocols, out.FailureDetection = m.protocolSettings(spec), m.failureDetection()
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,12 +24,11 @@ import (
 	"isthmus.dev/isthmus/rule/resilience"
 )
 
-// A peer that stands still is left within quickFailover where the connect time-out is at most quickConnect; a longer
-// one lengthens that by as much.
-const (
-	quickConnect  = time.Second
-	quickFailover = 2 * time.Second
-)
+// usualConnect is Istio's default connect timeout. Only a longer one gets a finding.
+const usualConnect = 10 * time.Second
+
+// minPingTimeout is the keepalive timeout of the Fast profile. Busy proxies miss a shorter one.
+const minPingTimeout = 800 * time.Millisecond
 
 // manyRetries is how many requests are under way at a gateway that stands still before that is found, at 1,000 a second.
 const manyRetries = 1300
@@ -36,21 +36,21 @@ const manyRetries = 1300
 // poolFields bound connections and what is under way on them.
 var poolFields = []field{
 	{path: "connectionPool.tcp.maxConnections", standard: "2^32-1", producer: allow, note: "Circuit breaking. Also limits concurrent requests, unless `h2UpgradePolicy` is UPGRADE or `maxConcurrentStreams` is set. When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
-	{path: "connectionPool.tcp.connectTimeout", standard: "10s", ours: "0.7s", producer: allow, note: "Importing clusters clamp it to 50 ms–5 s.", test: "config TestSlowConnectTimeout"},
-	{path: "connectionPool.tcp.maxConnectionDuration", standard: "none", ours: "45 min for HTTP", producer: allow, note: "A connection to another cluster lasts at most 1 h. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
-	{path: "connectionPool.tcp.idleTimeout", standard: "1h", producer: allow, note: "Applies to TCP ports. `0s` disables it. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
-	{path: "connectionPool.tcp.tcpKeepalive.probes", standard: "9", producer: leave, test: "config TestPolicyValues"},
-	{path: "connectionPool.tcp.tcpKeepalive.time", standard: "2h", producer: leave, note: "Whole seconds. Effective only within the cluster, because connections to other clusters end at a gateway.", test: "config TestPolicyValues"},
-	{path: "connectionPool.tcp.tcpKeepalive.interval", standard: "75s", producer: leave, test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.connectTimeout", standard: "10s", ours: "8s", producer: allow, note: "Includes the TLS handshake. The default is 0.7 s with the [Fast profile](timeouts.md#failure-detection-profiles). Importing clusters clamp it to 50 ms–8 s.", test: "config TestSlowConnectTimeout"},
+	{path: "connectionPool.tcp.maxConnectionDuration", standard: "none", ours: "45 min for HTTP", producer: allow, note: "An HTTP connection is replaced at this age, or after 45 min, and its requests complete. A TCP connection is closed. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.idleTimeout", standard: "1h", ours: "none; 1h at ingress gateways", producer: allow, note: "Applies to TCP ports. `0s` disables it. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.tcpKeepalive.probes", standard: "9", ours: "11", producer: leave, test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.tcpKeepalive.time", standard: "2h", ours: "20s", producer: leave, note: "Whole seconds. Applies to endpoints in the cluster and to external services. Connections through an east-west gateway always use the defaults, on both legs.", test: "config TestPolicyValues"},
+	{path: "connectionPool.tcp.tcpKeepalive.interval", standard: "75s", ours: "10s", producer: leave, test: "config TestPolicyValues"},
 	{path: "connectionPool.http.http1MaxPendingRequests", standard: "2^32-1", producer: allow, note: "When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.http2MaxRequests", standard: "2^32-1", producer: allow, note: "When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.maxRequestsPerConnection", standard: "2^29", producer: allow, note: "When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.maxConcurrentStreams", standard: "2^31-1", producer: allow, note: "Per connection. When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.maxRetries", standard: "2^32-1", producer: allow,
 		note: "Concurrent retries, including those of failed connections. The built-in [retry budget](virtualservice.md) also applies. When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.idleTimeout", standard: "1h", producer: allow, note: "Regardless of this timeout, a connection lasts at most 45 min. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.http2KeepAlive.interval", standard: "none", ours: "0.9s", producer: leave, note: "The minimum is the connect timeout plus 0.2 s. The maximum is 45 s, because gateways close silent connections. Other values are clamped to this range.", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.http2KeepAlive.timeout", standard: "none", ours: "0.8s", producer: leave, note: "A value below 0.8 s is raised to 0.8 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.idleTimeout", standard: "1h", producer: allow, note: "Also applies from the server's sidecar to its application, where the default for HTTP/1.1 is 1 s. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.http2KeepAlive.interval", standard: "none", ours: "1s", producer: leave, note: "Clamped to 1–45 s, because gateways close silent connections. It is raised if the first PING would time out before `connectTimeout`.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.http2KeepAlive.timeout", standard: "none", ours: "8s", producer: leave, note: "The default is 0.8 s with the Fast profile. A value below 0.8 s is raised to 0.8 s.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.h2UpgradePolicy", values: []string{"DEFAULT", "DO_NOT_UPGRADE", "UPGRADE"}, standard: "DEFAULT", producer: allow, note: "Affects only external services, where UPGRADE selects HTTP/2. Sidecars always use HTTP/2 with each other, and HTTP/1.1 to an application's HTTP port.",
 		test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.useClientProtocol", standard: "false", producer: leave, note: "Only for traffic without mesh mTLS. Takes precedence over `h2UpgradePolicy`.", test: "translate testdata/outside-tls.txtar"},
@@ -81,21 +81,29 @@ func limitsOf(p, below *istio.TrafficPolicy) limits {
 	return l
 }
 
-// pool bounds connections. Between sidecars one HTTP/2 connection would carry any number of requests, so where a rule counts
+// pool compiles a connection pool under both failure detection profiles, because the mesh's profile is not known yet.
+func (m *maker) pool(p limits, at []any) *rule.Part {
+	out := m.poolUnder(resilience.Patient, p, at)
+	quiet := *m
+	quiet.r = &report{file: m.r.file}
+	out.Fast = quiet.poolUnder(resilience.Fast, p, at)
+	return out
+}
+
+// poolUnder bounds connections. Between sidecars one HTTP/2 connection would carry any number of requests, so where a rule counts
 // connections each carries one request at a time: maxConnections then bounds what the application sees, as it does with
 // HTTP/1.1. h2UpgradePolicy UPGRADE asks for the other meaning.
-func (m *maker) pool(p limits, at []any) *rule.Part {
+func (m *maker) poolUnder(profile resilience.Profile, p limits, at []any) *rule.Part {
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	tcp, http := p.GetTcp(), p.GetHttp()
-	connect := m.duration(tcp.GetConnectTimeout(), steps("tcp", "connectTimeout")...)
+	ownConnect := m.duration(tcp.GetConnectTimeout(), steps("tcp", "connectTimeout")...)
+	connect := cmp.Or(ownConnect, profile.ConnectTimeout())
 	if p.own {
 		m.slower(connect, http.GetMaxRetries(), steps)
 	}
-	if connect == 0 {
-		connect = resilience.ConnectTimeout
-	}
-	options, http2 := resilience.HTTP2(connect)
-	if idle := m.duration(http.GetIdleTimeout(), steps("http", "idleTimeout")...); idle > 0 {
+	options, http2 := profile.HTTP2(connect)
+	idle := m.duration(http.GetIdleTimeout(), steps("http", "idleTimeout")...)
+	if idle > 0 {
 		options.CommonHttpProtocolOptions.IdleTimeout = durationpb.New(idle)
 	}
 	if n := m.count(http.GetMaxRequestsPerConnection(), steps("http", "maxRequestsPerConnection")); n.Value != resilience.Unlimited {
@@ -107,7 +115,7 @@ func (m *maker) pool(p limits, at []any) *rule.Part {
 		http2.MaxConcurrentStreams = wrapperspb.UInt32(1)
 	}
 	if k := http.GetHttp2KeepAlive(); k != nil {
-		http2.ConnectionKeepalive = m.keepalive(k, http2.ConnectionKeepalive, steps("http", "http2KeepAlive"))
+		http2.ConnectionKeepalive = m.keepalive(k, http2.ConnectionKeepalive, ownConnect, steps("http", "http2KeepAlive"))
 	}
 	proxy := &tcpproxyv3.TcpProxy{}
 	if idle := tcp.GetIdleTimeout(); idle != nil {
@@ -136,7 +144,7 @@ func (m *maker) pool(p limits, at []any) *rule.Part {
 			c.UpstreamConnectionOptions = &clusterv3.UpstreamConnectionOptions{TcpKeepalive: m.probes(k, steps("tcp", "tcpKeepalive"))}
 		}
 	}
-	out := &rule.Part{Origin: m.origin(at...), HTTP: rule.Encode(forHTTP), TCP: rule.Encode(forTCP), Proxy: rule.Encode(proxy)}
+	out := &rule.Part{Origin: m.origin(at...), HTTP: rule.Encode(forHTTP), TCP: rule.Encode(forTCP), Proxy: rule.Encode(proxy), Idle: idle}
 	switch {
 	case http.GetUseClientProtocol():
 		out.Speech = rule.AsCalled
@@ -159,10 +167,10 @@ func (m *maker) count(n int32, at []any) *wrapperspb.UInt32Value {
 
 // slower says what a pool costs when a gateway or peer stands still.
 func (m *maker) slower(connect time.Duration, retries int32, steps func(...any) []any) {
-	if connect > quickConnect {
+	if connect > usualConnect {
 		m.info(mesh.CodeSlowFailover, steps("tcp", "connectTimeout"),
-			"failover from an unresponsive gateway or endpoint takes up to %v instead of %v, because only the connect timeout aborts a pending connection",
-			quickFailover+connect-quickConnect, quickFailover)("keep connectTimeout at %v or below, unless connections need longer", quickConnect)
+			"a request that waits for a connection to an unresponsive gateway or endpoint is retried elsewhere after %v instead of %v",
+			connect, resilience.GiveUpTimeout)("remove connectTimeout, unless connections need that long")
 	}
 	if retries > 0 && retries < manyRetries {
 		m.info(mesh.CodeSharedKnob, steps("http", "maxRetries"), "Envoy has one retry limit for error responses and connection failures: if many connections fail at once, for "+
@@ -170,17 +178,18 @@ func (m *maker) slower(connect time.Duration, retries int32, steps func(...any) 
 	}
 }
 
-// keepalive is how often a quiet connection is tried; standard is how often without a rule, and the least there is.
-func (m *maker) keepalive(k *istio.ConnectionPoolSettings_HTTPSettings_ConnectionKeepalive, standard *corev3.KeepaliveSettings, at []any) *corev3.KeepaliveSettings {
+// keepalive returns the PINGs that a rule sets, in place of those of the profile, standard.
+func (m *maker) keepalive(k *istio.ConnectionPoolSettings_HTTPSettings_ConnectionKeepalive, standard *corev3.KeepaliveSettings, connect time.Duration, at []any) *corev3.KeepaliveSettings {
 	steps := func(s string) []any { return append(slices.Clone(at), s) }
 	interval, timeout := m.duration(k.Interval, steps("interval")...), m.duration(k.Timeout, steps("timeout")...)
 	if interval == 0 || timeout == 0 {
 		m.invalid(at, "http2KeepAlive needs an interval and a timeout")("for example interval: 10s, timeout: 2s")
 		return standard
 	}
-	out := &corev3.KeepaliveSettings{
-		Interval: durationpb.New(min(max(interval, standard.Interval.AsDuration()), resilience.MaxKeepalive)), Timeout: durationpb.New(max(timeout, standard.Timeout.AsDuration())),
-	}
+	// Envoy starts the interval when it begins to connect, so the first PING must not time out before the rule's connect timeout.
+	timeout = max(timeout, minPingTimeout)
+	interval = min(max(interval, resilience.PingInterval, connect-timeout), resilience.MaxKeepalive)
+	out := &corev3.KeepaliveSettings{Interval: durationpb.New(interval), Timeout: durationpb.New(timeout)}
 	if found, usual := out.Interval.AsDuration()+out.Timeout.AsDuration(), standard.Interval.AsDuration()+standard.Timeout.AsDuration(); found > usual {
 		m.info(mesh.CodeSlowFailover, at, "requests in flight to an unresponsive gateway or endpoint are retried elsewhere after up to %v instead of %v", found, usual)("remove http2KeepAlive, unless frequent pings are too costly")
 	}
@@ -196,7 +205,9 @@ func (m *maker) probes(k *istio.ConnectionPoolSettings_TCPSettings_TcpKeepalive,
 		}
 		return wrapperspb.UInt32(uint32(max(v, time.Second) / time.Second))
 	}
-	out := &corev3.TcpKeepalive{KeepaliveTime: seconds(k.Time, "time"), KeepaliveInterval: seconds(k.Interval, "interval")}
+	out := resilience.TCPKeepalive()
+	out.KeepaliveTime = cmp.Or(seconds(k.Time, "time"), out.KeepaliveTime)
+	out.KeepaliveInterval = cmp.Or(seconds(k.Interval, "interval"), out.KeepaliveInterval)
 	if k.Probes > 127 { // TCP_KEEPCNT, tcp(7)
 		m.invalid(append(slices.Clone(at), "probes"), "%d probes exceed the limit of 127", k.Probes)
 	} else if k.Probes > 0 {

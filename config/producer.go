@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // What a producer may decide is bounded: its rules run in other clusters' proxies. A time-out or a limit below its floor
@@ -25,7 +26,7 @@ const (
 	minProducerPause     = 5 * time.Millisecond
 	maxProducerPause     = 10 * time.Second
 	minProducerConnect   = 50 * time.Millisecond
-	maxProducerConnect   = 5 * time.Second
+	maxProducerConnect   = resilience.GiveUpTimeout
 	minProducerIdle      = time.Second
 	minProducerLimit     = 8 // of connections, requests and retries
 	maxProducerEjection  = 5 * time.Minute

@@ -1,6 +1,9 @@
 package rule
 
-import "isthmus.dev/isthmus/mesh"
+import (
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
+)
 
 // Mesh is what counts for the whole mesh of a cluster.
 type Mesh struct {
@@ -27,6 +30,8 @@ type Mesh struct {
 	Paths Paths
 	// Protocols are the settings for protocol detection and HTTP/1.1.
 	Protocols Protocols
+	// FailureDetection applies to hosts for which no DestinationRule selects a profile.
+	FailureDetection resilience.Profile
 	// Sinks of access logs, by name; beside them there is [StandardSink], unless it is among them.
 	Sinks map[string]*Sink
 	// Logged is where the calls of workloads are logged of which no object says anything; nil: nowhere.

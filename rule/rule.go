@@ -15,10 +15,12 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // Fragment is an encoded part of an Envoy message. Fragments of one message, one behind the other, are the message that
@@ -232,6 +234,8 @@ type Policy struct {
 	Audience
 	// Selector picks the workloads of the object's namespace whose calls it is for; nil: all that the object is for.
 	Selector map[string]string
+	// FailureDetection applies to every port and subset; empty means the mesh's profile.
+	FailureDetection resilience.Profile
 	// Settings of all endpoints; subsets override them part by part.
 	Settings
 	Subsets []Subset
@@ -347,6 +351,10 @@ type Part struct {
 	Route, Proxy Fragment
 	// Speech is of a pool.
 	Speech Speech
+	// Idle is a pool's idle timeout for HTTP connections; 0 if it sets none.
+	Idle time.Duration
+	// Fast is the same pool under [resilience.Fast].
+	Fast *Part
 }
 
 // Same tells whether two parts say the same, wherever they were written.
@@ -354,5 +362,5 @@ func (p *Part) Same(o *Part) bool {
 	if p == nil || o == nil {
 		return p == o
 	}
-	return bytes.Equal(p.HTTP, o.HTTP) && bytes.Equal(p.TCP, o.TCP) && bytes.Equal(p.Route, o.Route) && bytes.Equal(p.Proxy, o.Proxy)
+	return bytes.Equal(p.HTTP, o.HTTP) && bytes.Equal(p.TCP, o.TCP) && bytes.Equal(p.Route, o.Route) && bytes.Equal(p.Proxy, o.Proxy) && p.Fast.Same(o.Fast)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // Set are this cluster's rules that may govern one host: those that name it, and for the clusterset name of a service also
@@ -237,6 +238,16 @@ func (e *Effective) Settings(port uint32, subset string, of mesh.ClusterName) Se
 		}
 	}
 	return out
+}
+
+// FailureDetection returns the profile that this cluster's DestinationRules select, if any. An exporter cannot select one.
+func (e *Effective) FailureDetection() resilience.Profile {
+	for _, p := range e.own {
+		if p.FailureDetection != "" {
+			return p.FailureDetection
+		}
+	}
+	return ""
 }
 
 func settings(policies []*Policy, port uint32, subset string) Settings {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"time"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
@@ -35,6 +36,8 @@ type appPort struct {
 	grpcWeb bool
 	// endpoint is where the application listens, as in [rule.Ingress].
 	endpoint netip.AddrPort
+	// idle is the idle timeout that a DestinationRule sets for connections to the application; 0 if none does.
+	idle time.Duration
 }
 
 // appPorts returns the target ports of a workload's Services, sorted.
@@ -205,7 +208,7 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol, settings r
 		Name:                 name,
 		AltStatName:          mesh.InboundStatName(p.number),
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
-		ConnectTimeout:       duration(resilience.ConnectTimeout),
+		ConnectTimeout:       duration(resilience.GiveUpTimeout),
 		CircuitBreakers:      resilience.Breakers(),
 		UpstreamBindConfig:   inboundBind(port),
 		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{
@@ -222,13 +225,20 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol, settings r
 		if protocol == mesh.GRPC {
 			v = http2Only
 		}
-		c.TypedExtensionProtocolOptions = appOptions(v, settings)
+		c.TypedExtensionProtocolOptions = appOptions(v, settings, p.idle)
 	}
 	return c
 }
 
-func appOptions(v httpVersions, settings rule.Protocols) map[string]*anypb.Any {
+// appOptions are the HTTP settings of connections to the application. An idle timeout of 0 means the default.
+func appOptions(v httpVersions, settings rule.Protocols, idle time.Duration) map[string]*anypb.Any {
 	options := &httpv3.HttpProtocolOptions{CommonHttpProtocolOptions: resilience.Application()}
+	if v != http2Only { // an HTTP/2 server announces that it closes a connection
+		idle = cmp.Or(idle, resilience.ApplicationIdle)
+	}
+	if idle > 0 {
+		options.CommonHttpProtocolOptions.IdleTimeout = duration(idle)
+	}
 	v.set(options, &corev3.Http1ProtocolOptions{EnableTrailers: true, HeaderKeyFormat: headerCase(settings)}, &corev3.Http2ProtocolOptions{})
 	return map[string]*anypb.Any{resilience.HTTPOptions: pack(options)}
 }

@@ -32,21 +32,18 @@ func Clusters(h *Host, p mesh.Port, subset string, rules rule.Effective) []xds.R
 	}
 	parts := h.Parts(rules, p, subset)
 	if parts == nil {
-		return []xds.Resource{h.cluster(p, subset, name, stat, h.servers(), h.Settings(rules, p, subset), atGateway(rules))}
+		return []xds.Resource{h.cluster(p, subset, name, stat, h.servers(), h.Settings(rules, p, subset), rules)}
 	}
 	out := []xds.Resource{aggregate(h, p, subset, name, stat, parts)}
 	for _, c := range parts {
-		out = append(out, h.cluster(p, subset, PartName(name, c), mesh.PartStatName(stat, c), []mesh.ClusterName{c}, rules.Settings(p.Number, subset, c), atGateway(rules)))
+		out = append(out, h.cluster(p, subset, PartName(name, c), mesh.PartStatName(stat, c), []mesh.ClusterName{c}, rules.Settings(p.Number, subset, c), rules))
 	}
 	return out
 }
 
 // cluster is an Envoy cluster whose endpoints are those that some clusters have of a host.
-func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.ClusterName, said rule.Settings, gateway bool) xds.Resource {
-	pool, ejection := defaultPool, defaultEjection
-	if said.Pool != nil {
-		pool = said.Pool
-	}
+func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.ClusterName, said rule.Settings, rules rule.Effective) xds.Resource {
+	pool, ejection := h.pool(said.Pool, rules), defaultEjection
 	if said.Ejection != nil {
 		ejection = said.Ejection
 	}
@@ -58,7 +55,7 @@ func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.Cluster
 		connections, ejections, offer := pool.TCP, ejection.TCP, offerTCP
 		if p.Protocol.IsHTTP() {
 			ejections = ejection.HTTP
-			connections, offer = h.meshPool(p, pool, bare, gateway)
+			connections, offer = h.meshPool(p, pool, bare, atGateway(rules))
 		}
 		l.fragment(connections)
 		l.fragment(ejections)
@@ -119,7 +116,7 @@ func (h *Host) Parts(rules rule.Effective, p mesh.Port, subset string) []mesh.Cl
 	if lb.Mixes() {
 		return nil
 	}
-	first, differ := rules.Settings(p.Number, subset, h.Exporters[0].Cluster), p.Protocol == mesh.HTTP && h.Bare()
+	first, differ := rules.Settings(p.Number, subset, h.Exporters[0].Cluster), p.Protocol.IsHTTP() && h.Bare()
 	for i := range h.Exporters {
 		s := rules.Settings(p.Number, subset, h.Exporters[i].Cluster)
 		differ = differ || !s.Pool.Same(first.Pool) || !s.Ejection.Same(first.Ejection)
@@ -186,12 +183,6 @@ var (
 	sharedByPlace = rule.Encode(&clusterv3.Cluster{CommonLbConfig: &clusterv3.Cluster_CommonLbConfig{
 		LocalityConfigSpecifier: &clusterv3.Cluster_CommonLbConfig_LocalityWeightedLbConfig_{LocalityWeightedLbConfig: &clusterv3.Cluster_CommonLbConfig_LocalityWeightedLbConfig{}},
 	}})
-	defaultPool = func() *rule.Part {
-		options, _ := resilience.HTTP2(resilience.ConnectTimeout)
-		return &rule.Part{
-			HTTP: rule.Encode(resilience.Pool(resilience.ConnectTimeout, options)), TCP: rule.Encode(resilience.Pool(resilience.ConnectTimeout, nil)),
-		}
-	}()
 	defaultEjection = &rule.Part{
 		HTTP: rule.Encode(&clusterv3.Cluster{OutlierDetection: resilience.Ejection(true), CommonLbConfig: resilience.LastResort()}),
 		TCP:  rule.Encode(&clusterv3.Cluster{OutlierDetection: resilience.Ejection(false), CommonLbConfig: resilience.LastResort()}),
@@ -217,11 +208,12 @@ func (h *Host) writeFacts(l *linker, subset string) {
 // originalDestination sends traffic that is not the mesh's where it was going.
 func originalDestination() *clusterv3.Cluster {
 	return &clusterv3.Cluster{
-		Name:                 Passthrough,
-		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_ORIGINAL_DST},
-		LbPolicy:             clusterv3.Cluster_CLUSTER_PROVIDED,
-		ConnectTimeout:       duration(passthroughTimeout),
-		CircuitBreakers:      resilience.Breakers(),
+		Name:                      Passthrough,
+		ClusterDiscoveryType:      &clusterv3.Cluster_Type{Type: clusterv3.Cluster_ORIGINAL_DST},
+		LbPolicy:                  clusterv3.Cluster_CLUSTER_PROVIDED,
+		ConnectTimeout:            duration(passthroughTimeout),
+		UpstreamConnectionOptions: resilience.KeptAlive(),
+		CircuitBreakers:           resilience.Breakers(),
 	}
 }
 

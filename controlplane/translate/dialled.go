@@ -44,12 +44,13 @@ func DialledCluster(self mesh.TrustDomain) xds.Resource {
 	own := uriMatcher(regex(`spiffe://` + regexp.QuoteMeta(string(self)) + workloadPath))
 	common.ValidationContextType = combined(AnchorSecret, []*tlsv3.SubjectAltNameMatcher{own})
 	return resource(Dialled, &clusterv3.Cluster{
-		Name:                 Dialled,
-		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_ORIGINAL_DST},
-		LbPolicy:             clusterv3.Cluster_CLUSTER_PROVIDED,
-		ConnectTimeout:       duration(resilience.ConnectTimeout),
-		CircuitBreakers:      resilience.Breakers(),
-		TransportSocket:      transportSocket(&tlsv3.UpstreamTlsContext{CommonTlsContext: common, MaxSessionKeys: u32(0)}),
+		Name:                      Dialled,
+		ClusterDiscoveryType:      &clusterv3.Cluster_Type{Type: clusterv3.Cluster_ORIGINAL_DST},
+		LbPolicy:                  clusterv3.Cluster_CLUSTER_PROVIDED,
+		ConnectTimeout:            duration(resilience.GiveUpTimeout),
+		UpstreamConnectionOptions: resilience.KeptAlive(),
+		CircuitBreakers:           resilience.Breakers(),
+		TransportSocket:           transportSocket(&tlsv3.UpstreamTlsContext{CommonTlsContext: common, MaxSessionKeys: u32(0)}),
 	})
 }
 

@@ -174,7 +174,7 @@ func (v *view) connections(w *Way, labels map[string]string, guard rule.Guard, f
 		}
 		c := &listenerv3.FilterChain{
 			Name:    fmt.Sprintf("%s/%d", w.Name, len(out)),
-			Filters: append(v.accessOfConnections(guard, stat), connections(stat, ResolveAll(outside, port, r.rule.Targets, r.rules, find), gatewayCalls[mesh.TCP].connections, reported(guard, connectionLine)...)...),
+			Filters: append(v.accessOfConnections(guard, stat), connections(stat, withIdleLimit(ResolveAll(outside, port, r.rule.Targets, r.rules, find)), gatewayCalls[mesh.TCP].connections, reported(guard, connectionLine)...)...),
 		}
 		w.end(c, names)
 		out = append(out, c)
@@ -289,7 +289,7 @@ func insideCluster(port uint32) *clusterv3.Cluster {
 	return &clusterv3.Cluster{
 		Name:                 name,
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
-		ConnectTimeout:       duration(resilience.ConnectTimeout),
+		ConnectTimeout:       duration(resilience.GiveUpTimeout),
 		CircuitBreakers:      resilience.Breakers(),
 		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{
 			LbEndpoints: []*endpointv3.LbEndpoint{{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: internalAddress(name, "")}}}},

@@ -25,30 +25,37 @@ func (v *view) egress(out Resources) {
 			FilterChains:      []*listenerv3.FilterChain{{Name: "gateway", Filters: []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", proxy)}}},
 		})
 		out.add(xds.ClusterType, GatewayClusterName(m.Name), gateways(m))
+		out.add(xds.EndpointType, GatewayClusterName(m.Name), gatewayEndpoints(m))
 	}
 }
 
-// gateways is the cluster of a member's gateways. One that fails is left out for a while, unless it is the only one.
+// gateways is the Envoy cluster of a member's gateways. It uses EDS, where the agent marks the addresses that it suspects.
+// An address that fails is ejected for a while, unless it is the only one.
 func gateways(m mesh.Member) *clusterv3.Cluster {
-	name := GatewayClusterName(m.Name)
-	group := &endpointv3.LocalityLbEndpoints{}
-	for _, g := range m.Gateways {
-		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{
-			Endpoint: &endpointv3.Endpoint{Address: socketAddress(g.Address.Addr().String(), uint32(g.Address.Port()))},
-		}})
-	}
 	c := &clusterv3.Cluster{
-		Name:                 name,
-		AltStatName:          mesh.GatewayStatName(m.Name),
-		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
-		ConnectTimeout:       duration(resilience.ConnectTimeout),
-		LbPolicy:             clusterv3.Cluster_ROUND_ROBIN,
-		CircuitBreakers:      resilience.Breakers(),
-		LoadAssignment:       &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{group}},
+		Name:                      GatewayClusterName(m.Name),
+		AltStatName:               mesh.GatewayStatName(m.Name),
+		ClusterDiscoveryType:      &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS},
+		EdsClusterConfig:          &clusterv3.Cluster_EdsClusterConfig{EdsConfig: ads()},
+		ConnectTimeout:            duration(resilience.GiveUpTimeout),
+		LbPolicy:                  clusterv3.Cluster_ROUND_ROBIN,
+		CircuitBreakers:           resilience.Breakers(),
+		UpstreamConnectionOptions: resilience.KeptAlive(),
 	}
 	if len(m.Gateways) > 1 {
-		c.OutlierDetection, c.ConnectTimeout = resilience.Ejection(false), duration(resilience.GatewayTimeout)
+		c.OutlierDetection, c.ConnectTimeout = resilience.Ejection(false), duration(resilience.GatewayAddressTimeout)
 		c.CommonLbConfig = resilience.LastResort() // else Envoy takes the dead ones back where they are more than half
 	}
 	return c
+}
+
+func gatewayEndpoints(m mesh.Member) *endpointv3.ClusterLoadAssignment {
+	group := &endpointv3.LocalityLbEndpoints{}
+	for _, g := range m.Gateways {
+		group.LbEndpoints = append(group.LbEndpoints, lbEndpoint(socketAddress(g.Address.Addr().String(), uint32(g.Address.Port())), "", nil, 1))
+	}
+	return &endpointv3.ClusterLoadAssignment{
+		ClusterName: GatewayClusterName(m.Name), Endpoints: []*endpointv3.LocalityLbEndpoints{group},
+		Policy: &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: u32(noSpill)},
+	}
 }

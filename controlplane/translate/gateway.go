@@ -4,7 +4,6 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
-	"time"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -58,6 +57,7 @@ func (v *view) gatewayListener(m *mesh.Member, ports []uint32, tcp, http1 bool) 
 		Address:          socketAddress("0.0.0.0", ports[0]),
 		TrafficDirection: corev3.TrafficDirection_INBOUND,
 		ListenerFilters:  []*listenerv3.ListenerFilter{tlsInspector()},
+		TcpKeepalive:     resilience.TCPKeepalive(),
 		// Until the server name is known. From then on the handshake is the sidecar's, or the control plane's, which bounds
 		// it and with it the connection here.
 		ListenerFiltersTimeout: duration(HandshakeTimeout),
@@ -102,14 +102,9 @@ func slotsChain(name string, protocols []string, proxy *tcpproxyv3.TcpProxy) *li
 	}
 }
 
-// gatewayConnectionLife bounds connections through a gateway; sidecars end theirs before (resilience.ConnectionLife).
-const gatewayConnectionLife = time.Hour
-
 func slotProxy() *tcpproxyv3.TcpProxy {
 	t := tcpTo("slots", BlackHole)
 	t.MaxConnectAttempts = u32(2)
-	t.MaxDownstreamConnectionDuration = duration(gatewayConnectionLife)
-	t.MaxDownstreamConnectionDurationJitterPercentage = &typev3.Percent{Value: 10}
 	counting(t, passed)
 	return t
 }
@@ -125,7 +120,7 @@ func tlsInspector() *listenerv3.ListenerFilter {
 // federationCluster is the control plane's own endpoint on the gateway port.
 func federationCluster(at string) *clusterv3.Cluster {
 	c := emptyCluster(federation)
-	c.CircuitBreakers = resilience.Breakers()
+	c.CircuitBreakers, c.ConnectTimeout = resilience.Breakers(), duration(resilience.GiveUpTimeout)
 	if at == "" {
 		return c
 	}
@@ -143,12 +138,13 @@ func federationCluster(at string) *clusterv3.Cluster {
 // slots. It is named as the server is that the clients ask for.
 func SlotCluster(name string) xds.Resource {
 	return resource(name, &clusterv3.Cluster{
-		Name:                 name,
-		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS},
-		EdsClusterConfig:     &clusterv3.Cluster_EdsClusterConfig{EdsConfig: ads()},
-		ConnectTimeout:       duration(resilience.ConnectTimeout),
-		CircuitBreakers:      resilience.Breakers(),
-		CommonLbConfig:       &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{}},
+		Name:                      name,
+		ClusterDiscoveryType:      &clusterv3.Cluster_Type{Type: clusterv3.Cluster_EDS},
+		EdsClusterConfig:          &clusterv3.Cluster_EdsClusterConfig{EdsConfig: ads()},
+		ConnectTimeout:            duration(resilience.GatewayAddressTimeout),
+		UpstreamConnectionOptions: resilience.KeptAlive(),
+		CircuitBreakers:           resilience.Breakers(),
+		CommonLbConfig:            &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{}},
 	})
 }
 

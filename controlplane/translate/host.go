@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // Self is this cluster as hosts see it.
@@ -25,6 +26,8 @@ type Self struct {
 	Paths rule.Paths
 	// Protocols are the mesh's settings for protocol detection and HTTP/1.1.
 	Protocols rule.Protocols
+	// FailureDetection is the mesh's profile.
+	FailureDetection resilience.Profile
 }
 
 // SelfOf reads it from the federation document; the others are the fields of their names.

@@ -54,7 +54,7 @@ spec:
 			nil, []string{ClusterName(7000, "v2", host), name("v2"), ClusterName(9090, "v2", host)}},
 		{"the labels of a subset change: its endpoints do", route, strings.Replace(policy, "version: v1", "version: v9", 1), nil, nil},
 		{"fail-over to another region: the order of endpoints", route, with("{loadBalancer: {localityLbSetting: {failover: [{from: eu, to: us}]}}}"), nil, nil},
-		{"a pool that says what is the default", route, with("{connectionPool: {tcp: {connectTimeout: " + resilience.ConnectTimeout.String() + "}}}"), nil, nil},
+		{"a pool that says what is the default", route, with("{connectionPool: {tcp: {connectTimeout: " + resilience.GiveUpTimeout.String() + "}}}"), nil, nil},
 		{"the pool of one subset", route, strings.Replace(policy, "version: v1}", "version: v1}, trafficPolicy: {connectionPool: {http: {http2MaxRequests: 7}}}", 1),
 			[]string{ClusterName(7000, "v1", host), name("v1"), ClusterName(9090, "v1", host)}, nil},
 	} {

@@ -46,6 +46,7 @@ func RestWith(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh
 		Address:            socketAddress("127.0.0.1", OutboundPort),
 		TrafficDirection:   corev3.TrafficDirection_OUTBOUND,
 		UseOriginalDst:     yes(),
+		TcpKeepalive:       resilience.TCPKeepalive(),
 		ListenerFilters:    []*listenerv3.ListenerFilter{originalDst()},
 		FilterChainMatcher: chosen(d),
 		FilterChains:       []*listenerv3.FilterChain{{Name: BlackHole, Filters: []*listenerv3.Filter{unserved(BlackHole)}}},
@@ -182,8 +183,9 @@ var budgetFilters = []*hcmv3.HttpFilter{
 
 func router() *routerv3.Router { return &routerv3.Router{SuppressEnvoyHeaders: true} }
 
+// tcpTo has no idle timeout, whereas Envoy's default is an hour. TCP keepalive finds the peers that are gone.
 func tcpTo(stat, cluster string) *tcpproxyv3.TcpProxy {
-	return &tcpproxyv3.TcpProxy{StatPrefix: stat, ClusterSpecifier: &tcpproxyv3.TcpProxy_Cluster{Cluster: cluster}}
+	return &tcpproxyv3.TcpProxy{StatPrefix: stat, ClusterSpecifier: &tcpproxyv3.TcpProxy_Cluster{Cluster: cluster}, IdleTimeout: duration(0)}
 }
 
 func originalDst() *listenerv3.ListenerFilter {

@@ -66,10 +66,10 @@ func (in *inbound) open() *choice {
 		Name:                          inboundPassthrough,
 		ClusterDiscoveryType:          &clusterv3.Cluster_Type{Type: clusterv3.Cluster_ORIGINAL_DST},
 		LbPolicy:                      clusterv3.Cluster_CLUSTER_PROVIDED,
-		ConnectTimeout:                duration(resilience.ConnectTimeout),
+		ConnectTimeout:                duration(resilience.GiveUpTimeout),
 		CircuitBreakers:               resilience.Breakers(),
 		UpstreamBindConfig:            inboundBind(0),
-		TypedExtensionProtocolOptions: appOptions(asClient, in.guard.Protocols),
+		TypedExtensionProtocolOptions: appOptions(asClient, in.guard.Protocols, 0),
 	})
 	if usual, _ := in.guard.Mode(0); usual != rule.Permissive {
 		return closed

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -63,12 +64,9 @@ func (h *Host) plainCluster(p mesh.Port, subset, name, stat string, rules rule.E
 	said, pool, ejection := h.Settings(rules, p, subset), plainPool, &plainEjection
 	resolution := mesh.Static
 	if h.Plain() {
-		resolution = h.Outside.Resolution
+		resolution, pool = h.Outside.Resolution, cmp.Or(said.Pool, pool)
 	} else {
-		pool, ejection = defaultPool, defaultEjection
-	}
-	if said.Pool != nil {
-		pool = said.Pool
+		pool, ejection = h.pool(said.Pool, rules), defaultEjection
 	}
 	if said.Ejection != nil {
 		ejection = said.Ejection
@@ -114,10 +112,7 @@ func (h *Host) plainCluster(p mesh.Port, subset, name, stat string, rules rule.E
 
 var (
 	// plainPool has a connect time-out for what may be far away.
-	plainPool = func() *rule.Part {
-		options, _ := resilience.HTTP2(passthroughTimeout)
-		return &rule.Part{HTTP: rule.Encode(resilience.Pool(passthroughTimeout, options)), TCP: rule.Encode(resilience.Pool(passthroughTimeout, nil))}
-	}()
+	plainPool = profilePool(resilience.Patient, passthroughTimeout)
 	// plainEjection leaves out nobody: what is outside has its own way of staying there.
 	plainEjection = func() rule.Part {
 		f := rule.Encode(&clusterv3.Cluster{CommonLbConfig: resilience.LastResort()})

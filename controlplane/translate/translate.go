@@ -72,13 +72,16 @@ func Common(t *mesh.Trust) Resources {
 // Inbound are the resources of the server side of one sidecar: those of the services that its workload is behind, and of who
 // may call it.
 func Inbound(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, guard rule.Guard) Resources {
-	return InboundWith(t, w, services, nil, guard)
+	return InboundWith(t, w, services, nil, nil, guard)
 }
 
-// InboundWith is [Inbound] for a workload whose Sidecar has ingress listeners.
-func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, listeners []rule.Ingress, guard rule.Guard) Resources {
-	out := Resources{}
-	newView(t).inbound(out, w, withListeners(appPorts(w, services), listeners), guard)
+// InboundWith is [Inbound] for a workload whose Sidecar has ingress listeners, or whose Services have idle timeouts.
+func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, listeners []rule.Ingress, idle ApplicationIdle, guard rule.Guard) Resources {
+	out, ports := Resources{}, withListeners(appPorts(w, services), listeners)
+	for _, p := range ports {
+		p.idle = idle[p.number]
+	}
+	newView(t).inbound(out, w, ports, guard)
 	return out
 }
 

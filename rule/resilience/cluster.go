@@ -11,14 +11,14 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// Defaults of the passive health checks, measured with a gateway killed, frozen and cut off under load: with these
-// no request of 1,000 fails and none takes longer than 1.7 s (docs/design/routing.md#failure-detection).
+// Timeouts of the [Fast] profile, and the outlier detection of both profiles (docs/design/routing.md#failure-detection).
 const (
 	// ConnectTimeout bounds TCP and TLS handshake together, so it also finds a gateway that is frozen: the kernel still
 	// completes the TCP handshake for it. Both are a round trip: clusters on opposite sides of the earth are 0.3 s apart.
 	ConnectTimeout = 700 * time.Millisecond
-	// GatewayTimeout bounds the first of the two, at one of several gateways. With the whole time the connection above would end first: a dead
-	// gateway would never count as failed, and the next never be tried.
+	// GatewayTimeout is too short for a TCP handshake with a distant gateway.
+	//
+	// Deprecated: proxies use [GatewayAddressTimeout].
 	GatewayTimeout = 400 * time.Millisecond
 	// keepaliveMargin: Envoy starts the interval when it begins a connection, so it is the connect time-out and this. A shorter one would
 	// be a hidden connect time-out, which ends every connection of a busy machine at once.
@@ -40,7 +40,8 @@ const (
 	ejectionInterval = time.Second
 	baseEjection     = time.Second
 	maxEjection      = 2 * time.Second
-	// ConnectionLife of a sidecar's connection: it ends its own gracefully before the gateway would reset it.
+	// ConnectionLife is the age at which a sidecar stops sending new requests on an HTTP connection; those in flight complete.
+	// East-west gateways of release 24c33dad reset connections after an hour.
 	ConnectionLife = 45 * time.Minute
 	// Unlimited is what Envoy takes for no limit; its own defaults (1024, and 3 concurrent retries) fail a fail-over.
 	Unlimited = math.MaxUint32
@@ -71,7 +72,7 @@ func Breakers() *clusterv3.CircuitBreakers {
 // Pool has the fields of a cluster that say how connections are made: to a sidecar, by HTTP/2 where requests are routed
 // one by one. Options says more of the HTTP.
 func Pool(connect time.Duration, options *httpv3.HttpProtocolOptions) *clusterv3.Cluster {
-	c := &clusterv3.Cluster{ConnectTimeout: duration(connect), CircuitBreakers: Breakers()}
+	c := &clusterv3.Cluster{ConnectTimeout: duration(connect), CircuitBreakers: Breakers(), UpstreamConnectionOptions: KeptAlive()}
 	if options != nil {
 		c.TypedExtensionProtocolOptions = map[string]*anypb.Any{HTTPOptions: pack(options)}
 	}
@@ -81,8 +82,8 @@ func Pool(connect time.Duration, options *httpv3.HttpProtocolOptions) *clusterv3
 // HTTPOptions is the key under which a cluster carries its HTTP settings.
 const HTTPOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 
-// HTTP2 is HTTP/2 to another sidecar, with the keepalive that finds a frozen peer. Connections end before the gateway's
-// bound on their life would reset them. The second result is the part of the first that HTTP/2 has to itself.
+// HTTP2 is HTTP/2 to another sidecar, with the keepalive of the [Fast] profile.
+// The second result is the part of the first that HTTP/2 has to itself.
 func HTTP2(connect time.Duration) (*httpv3.HttpProtocolOptions, *corev3.Http2ProtocolOptions) {
 	http2 := &corev3.Http2ProtocolOptions{
 		AllowConnect:        true, // upgrades (WebSocket) travel as extended CONNECT, RFC 8441

@@ -32,6 +32,7 @@ import (
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/xds/stream"
@@ -111,7 +112,8 @@ func New(c Config) (*Server, error) {
 	}
 	s.Tracker = proxies.New(tracking)
 	s.Follower = proxies.NewFollower(proxies.FollowerConfig{
-		Tracker: s.Tracker, Ledger: ledger, Inherited: c.Platform.InheritedLedger, Trust: m.Trust, Registered: auth.registered, Handshake: translate.HandshakeTimeout,
+		Tracker: s.Tracker, Ledger: ledger, Inherited: c.Platform.InheritedLedger, Trust: m.Trust, Registered: auth.registered,
+		Handshake: max(translate.HandshakeTimeout, resilience.GiveUpTimeout),
 	})
 	s.Inspector = proxies.NewInspector(callers.id)
 	s.Intake = intake.New(intake.Config{Store: c.Metrics, Caller: callers.counter, Called: s.XDS.Called, Party: auth.party, Log: levels.Of(c.Log, "telemetry")})

@@ -24,6 +24,7 @@ type Own struct {
 	serving  *mesh.Serving
 	// listeners are the ingress listeners of the workload's Sidecar.
 	listeners []rule.Ingress
+	idle      translate.ApplicationIdle
 	// gates are what the workload's namespace and the root namespace say, guard what of it is for the workload.
 	gates      rule.Levels[rule.Gate]
 	guard      rule.Guard
@@ -51,7 +52,8 @@ func (p Plan) own(name mesh.WorkloadName, had Own) Own {
 	if scope != nil && scope.Object.Namespace == name.Namespace { // a mesh-wide Sidecar cannot know a workload's ports
 		next.listeners = scope.Ingress
 	}
-	if slices.Equal(next.listeners, had.listeners) && next.trust == had.trust && next.serving == had.serving && next.guard.Same(had.guard) && sameServer(next.workload, had.workload) {
+	next.idle = p.applicationIdle(next.workload, next.serving, next.view)
+	if slices.Equal(next.listeners, had.listeners) && maps.Equal(next.idle, had.idle) && next.trust == had.trust && next.serving == had.serving && next.guard.Same(had.guard) && sameServer(next.workload, had.workload) {
 		next.state = had.state
 		return next
 	}
@@ -61,11 +63,27 @@ func (p Plan) own(name mesh.WorkloadName, had Own) Own {
 	}
 	if next.workload != nil && (next.serving != nil || len(next.listeners) > 0 || translate.Open(next.guard)) {
 		next.made++
-		for t, resources := range translate.InboundWith(next.trust, next.workload, services, next.listeners, next.guard) {
+		for t, resources := range translate.InboundWith(next.trust, next.workload, services, next.listeners, next.idle, next.guard) {
 			next.state = next.state.Apply(t, resources, nil)
 		}
 	}
 	return next
+}
+
+// applicationIdle returns the idle timeouts of the DestinationRules that the workload would use to call its own Services.
+func (p Plan) applicationIdle(w *mesh.Workload, serving *mesh.Serving, view string) translate.ApplicationIdle {
+	if w == nil || serving == nil {
+		return nil
+	}
+	idle := translate.ApplicationIdle{}
+	for _, service := range serving.Services {
+		for _, name := range []mesh.Host{service.Name.LocalHost(), service.Name.ClusterSetHost()} {
+			if b := p.hosts.At(name); b != nil && b.host.Rules != nil {
+				idle.Add(b.host, b.host.ForWorkload(view, w.Labels), service, w)
+			}
+		}
+	}
+	return idle
 }
 
 // catchAll is what the listener for connections depends on that have none of their own.

@@ -338,6 +338,9 @@ func selfOf(s *world.Snapshot) translate.Self {
 		self.SecondRoot = roots[1]
 	}
 	self.Paths, self.Protocols = s.Mesh.PathNormalization(), s.Mesh.ProtocolSettings()
+	if s.Mesh != nil {
+		self.FailureDetection = s.Mesh.FailureDetection
+	}
 	return self
 }
 
