@@ -2,7 +2,7 @@
 // and Envoy can restart during that time.
 //
 // This package only wires the parts together. They are below proxy/internal: identity, envoy, xdsproxy, health, telemetry,
-// revocation and sourcelimit.
+// revocation, suspect and sourcelimit.
 package agent
 
 import (
@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -31,6 +32,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/proxy/internal/revocation"
 	"isthmus.dev/isthmus/proxy/internal/sourcelimit"
+	"isthmus.dev/isthmus/proxy/internal/suspect"
 	"isthmus.dev/isthmus/proxy/internal/telemetry"
 	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
 	"isthmus.dev/isthmus/proxy/spiffe"
@@ -48,6 +50,7 @@ type Agent struct {
 	application *identity.Application
 	envoy       *envoy.Supervisor
 	telemetry   *telemetry.Pipeline
+	suspects    *suspect.Detector
 	xds         *xdsproxy.Proxy
 	health      *health.Monitor
 	reporter    health.Reporter
@@ -117,8 +120,9 @@ func (a *Agent) wire() error {
 		return err
 	}
 	a.telemetry = telemetry.New(telemetry.Config{Instance: cfg.Instance, Party: a.identity.Party, Runtime: a.envoy.Runtime, Log: cfg.Log})
+	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
 	a.xds = xdsproxy.New(xdsproxy.Config{
-		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Log: cfg.Log,
+		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Log: cfg.Log,
 		Names: cfg.Names, Subscribers: []func(xds.State){a.application.SetBundles, a.telemetry.Apply},
 	})
 	a.health = health.New(health.Config{
@@ -132,7 +136,7 @@ func (a *Agent) wire() error {
 	a.kubelet = health.KubeletServer{Address: cfg.Kubelet, Probes: cfg.Probes, Ready: a.health.Ready, Log: cfg.Log}
 	a.metrics = &telemetry.MetricsServer{
 		Address: cfg.Metrics, Application: cfg.Application, Envoy: a.envoy.Admin, Traffic: a.telemetry.Families, Log: cfg.Log,
-		Started: time.Now(), Connected: a.xds.Connected, Expiry: a.identity.Expiry, Configured: a.xds.PublishedAt,
+		Started: time.Now(), Connected: a.xds.Connected, Expiry: a.identity.Expiry, Configured: a.xds.PublishedAt, Suspects: a.suspects.Suspects,
 	}
 	return nil
 }
@@ -151,7 +155,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return fmt.Errorf("get an identity for %s: %w", a.cfg.Instance, err)
 	}
 	parts := []func(context.Context) error{
-		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources,
+		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources, a.findSuspects,
 		func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
 	}
 	for _, server := range []struct {
@@ -205,7 +209,9 @@ func (a *Agent) Run(ctx context.Context) error {
 func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 	server := grpc.NewServer(append(wire.ServerOptions(a.cfg.Log), stream.ServerOptions()...)...)
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, a.xds)
-	a.telemetry.Register(server, revocation.New(a.xds.State, a.cfg.Log).Check)
+	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
+		revocation.LogName: revocation.New(a.xds.State, a.cfg.Log).Check, suspect.LogName: a.suspects.Connected,
+	})
 	context.AfterFunc(ctx, server.Stop)
 	if err := server.Serve(l); ctx.Err() == nil {
 		return fmt.Errorf("serve envoy: %w", err)
@@ -230,6 +236,14 @@ func (a *Agent) limitSources(ctx context.Context) error {
 		return nil
 	}
 	return sourcelimit.Run(ctx, sourcelimit.Config{Ports: a.xds.ListenerPorts, Capacity: int(a.envoy.Limits.Connections), Log: a.cfg.Log})
+}
+
+// findSuspects steers requests away from silent peers, until ctx ends. An east-west gateway chooses no peers: its clients do.
+func (a *Agent) findSuspects(ctx context.Context) error {
+	if a.cfg.Kind == mesh.EastWest {
+		return nil
+	}
+	return a.suspects.Run(ctx)
 }
 
 // errStopped is of a proxy that was ended before it had an identity: it has served nobody.

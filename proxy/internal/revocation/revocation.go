@@ -23,6 +23,9 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
+// LogName is the access log in which Envoy reports the connections that clients have open.
+const LogName = "connections"
+
 // memberSecret is the secret whose anchors say which trust domains may have connections here: those of members and of links.
 const memberSecret = "ROOTCA"
 

@@ -18,9 +18,9 @@ import (
 // accesslogv3.AccessLogServiceServer.
 type accessLogs struct {
 	accesslogv3.UnimplementedAccessLogServiceServer
-	connections func(*accesslogv3.StreamAccessLogsMessage)
-	calls       *entries
-	bytes       *collector.Collector
+	others map[string]func(*accesslogv3.StreamAccessLogsMessage) // by the log's name
+	calls  *entries
+	bytes  *collector.Collector
 }
 
 // StreamAccessLogs takes what one logger says.
@@ -41,7 +41,9 @@ func (l *accessLogs) StreamAccessLogs(stream accesslogv3.AccessLogService_Stream
 		case traffic.GatewayScope:
 			l.bytes.CountConnections(name, message.GetTcpLogs().GetLogEntry())
 		default:
-			l.connections(message)
+			if take := l.others[name]; take != nil {
+				take(message)
+			}
 		}
 	}
 }

@@ -43,6 +43,7 @@ type MetricsServer struct {
 	Connected   func() bool      // to the control plane
 	Expiry      func() time.Time // of the proxy's certificate
 	Configured  func() time.Time // when Envoy received its configuration; zero if it has none
+	Suspects    func() int       // peers that the agent steers requests away from
 	Log         *slog.Logger
 }
 
@@ -102,6 +103,7 @@ func (s *MetricsServer) families() []*dto.MetricFamily {
 	out := append(s.Traffic(),
 		metrics.Gauge("isthmus_agent_start_time_seconds", "Start time of the agent, in Unix seconds. Counters start from this time.", seconds(s.Started)),
 		metrics.Gauge("isthmus_agent_connected", "1 if the agent is connected to the control plane, otherwise 0.", connected),
+		metrics.Gauge("isthmus_agent_suspected_peers", "Number of unresponsive endpoints and east-west gateway addresses that the proxy avoids.", float64(s.Suspects())),
 		metrics.Gauge("isthmus_agent_certificate_expiry_time_seconds", "Expiry time of the proxy's certificate, in Unix seconds.", seconds(s.Expiry())),
 	)
 	if at := s.Configured(); !at.IsZero() {

@@ -73,10 +73,10 @@ func New(cfg Config) *Pipeline {
 	}
 }
 
-// Register adds the services to which Envoy sends telemetry. The access log service also carries reports of open
-// connections, which it passes to connections.
-func (t *Pipeline) Register(server *grpc.Server, connections func(*accesslogv3.StreamAccessLogsMessage)) {
-	accesslogv3.RegisterAccessLogServiceServer(server, &accessLogs{connections: connections, calls: t.entries, bytes: t.collector})
+// Register adds the services to which Envoy sends telemetry. The access log service also carries logs that are not
+// telemetry, which it passes to others by their names.
+func (t *Pipeline) Register(server *grpc.Server, others map[string]func(*accesslogv3.StreamAccessLogsMessage)) {
+	accesslogv3.RegisterAccessLogServiceServer(server, &accessLogs{others: others, calls: t.entries, bytes: t.collector})
 	collectorpb.RegisterMetricsServiceServer(server, t.collector)
 	t.signals.Register(server)
 }

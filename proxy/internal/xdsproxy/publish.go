@@ -70,7 +70,9 @@ func (p *publisher) publish(state xds.State) {
 		p.own.of, p.own.secret = own, secret
 	}
 	state = state.With(xds.NameTableType, nil).With(xds.BundleType, nil).With(xds.TelemetryType, nil).Apply(xds.SecretType, append([]xds.Resource{p.own.secret}, p.system...), nil)
-	state = p.files.apply(state)
+	if state = p.files.apply(state); p.cfg.Overlay != nil {
+		state = p.cfg.Overlay.Apply(state)
+	}
 	next := &publication{sequence: 1, at: time.Now(), state: state, secretIDs: secretIDs{anchors: p.hashAnchors(state), serial: proxyid.Serial(own.Chain[0])}}
 	if before := p.published.Load(); before != nil {
 		next.sequence = before.sequence + 1

@@ -48,12 +48,19 @@ type Envoy interface {
 	CheckVersion(*corev3.BuildVersion) error
 }
 
+// Overlay changes the configuration on its way to Envoy. *suspect.Detector implements and documents it.
+type Overlay interface {
+	Apply(xds.State) xds.State
+	Watch(context.Context) <-chan struct{}
+}
+
 // Config configures a Proxy.
 type Config struct {
 	Kind     mesh.ProxyKind
 	StateDir string // holds the cache
 	Identity Identity
 	Envoy    Envoy
+	Overlay  Overlay // may be nil
 	// Names receives the DNS name table. It may be nil.
 	Names interface{ SetTable(map[string]netip.Addr) }
 	// Subscribers receive each complete configuration before Envoy does, from one goroutine. They must not block.
@@ -171,6 +178,10 @@ func (h *Proxy) run(ctx context.Context) error {
 	defer h.link.close()
 	var passed <-chan time.Time // nil: nothing waits for time to pass
 	var poll <-chan time.Time   // nil: no certificate file is in use
+	var overlaid <-chan struct{}
+	if h.cfg.Overlay != nil {
+		overlaid = h.cfg.Overlay.Watch(ctx)
+	}
 	for {
 		if poll == nil && len(h.files.secrets) > 0 {
 			poll = time.After(h.files.interval)
@@ -188,6 +199,8 @@ func (h *Proxy) run(ctx context.Context) error {
 		case <-h.cfg.Identity.Rotated():
 			h.publishKnown()
 			h.link.renew()
+		case <-overlaid:
+			h.publishKnown()
 		case r := <-h.reports:
 			if err := h.observe(r); err != nil {
 				return err

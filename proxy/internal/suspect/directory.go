@@ -1,0 +1,189 @@
+package suspect
+
+import (
+	"bytes"
+	"iter"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// Names that controlplane/translate gives its resources. Control planes of every release use them.
+const (
+	egressPrefix  = "egress_"  // the internal listener for a cluster's gateways
+	gatewayPrefix = "gateway|" // their Envoy cluster
+	partSeparator = "@"        // in the name of one part of an aggregate cluster
+	anchorSecret  = "ANCHOR"   // verifies other sidecars
+	socketMatch   = "envoy.transport_socket_match"
+	plaintextKey  = "clear" // in socketMatch: the endpoint has no sidecar
+)
+
+const (
+	// maxProbedGateways limits the connections of one probe.
+	maxProbedGateways = 8
+	// maxRemembered limits the cache of a directory.
+	maxRemembered = 4096
+)
+
+// directory implements peers on the control plane's configuration. Few lookups are needed, so it searches the encoded
+// resources instead of holding an index of all endpoints.
+type directory struct {
+	slots   *slotTable
+	state   xds.State
+	version string
+	found   map[peer]*target // nil values: not configured
+}
+
+func (d *directory) use(state xds.State) {
+	if version := state.Version(xds.EndpointType) + state.Version(xds.ClusterType); version != d.version {
+		d.state, d.version, d.found = state, version, nil
+	}
+}
+
+func (d *directory) behind(at ends) []target {
+	first, ok := d.find(peer{address: at.remote})
+	if !ok {
+		return nil
+	}
+	if id := d.slots.of(at); id != "" && first.peer.isGateway() {
+		if slot, ok := d.find(peer{cluster: first.peer.cluster, slot: id}); ok {
+			return []target{first, slot}
+		}
+	}
+	return []target{first}
+}
+
+// find also finds a gateway by its address alone.
+func (d *directory) find(p peer) (target, bool) {
+	t, known := d.found[p]
+	if !known {
+		if d.found == nil || len(d.found) >= maxRemembered {
+			d.found = map[peer]*target{}
+		}
+		t = d.search(p)
+		d.found[p] = t
+	}
+	if t == nil {
+		return target{}, false
+	}
+	return *t, true
+}
+
+// search combines what all Envoy clusters with this peer say about it.
+func (d *directory) search(p peer) (t *target) {
+	for r := range d.state.All(xds.EndpointType) {
+		if !p.mayBeIn(r) {
+			continue
+		}
+		for is, e := range endpoints(decodeAssignment(r)) {
+			if is != p && (p.cluster != "" || is.address != p.address) {
+				continue
+			}
+			if is.isGateway() {
+				return &target{peer: is, addresses: []netip.AddrPort{is.address}, serverName: gatewayServerName}
+			}
+			if t == nil {
+				t = &target{peer: is, addresses: d.addresses(is)}
+			}
+			d.describe(t, r.Name, e)
+		}
+	}
+	return t
+}
+
+// describe adds what one Envoy cluster says about an endpoint. It changes nothing for one without a sidecar.
+func (d *directory) describe(t *target, cluster string, e *endpointv3.LbEndpoint) {
+	r, _ := d.state.Get(xds.ClusterType, cluster)
+	c, context := &clusterv3.Cluster{}, &tlsv3.UpstreamTlsContext{}
+	if r.Body.UnmarshalTo(c) != nil || c.GetTransportSocket().GetTypedConfig().UnmarshalTo(context) != nil {
+		return
+	}
+	verifier := context.GetCommonTlsContext().GetCombinedValidationContext().GetValidationContextSdsSecretConfig().GetName()
+	if verifier != anchorSecret || e.GetMetadata().GetFilterMetadata()[socketMatch].GetFields()[plaintextKey] != nil {
+		return
+	}
+	t.pooled = t.pooled || len(c.TypedExtensionProtocolOptions) > 0
+	if t.serverName = e.GetEndpoint().GetHostname(); t.serverName == "" {
+		t.serverName = localServerName(cluster)
+	}
+}
+
+// localServerName is the SNI name for the Envoy cluster outbound|PORT|SUBSET|HOST.
+func localServerName(cluster string) string {
+	name, _, _ := strings.Cut(cluster, partSeparator)
+	_, name, _ = strings.Cut(name, "|")
+	port, _, _ := strings.Cut(name, "|")
+	number, _ := strconv.ParseUint(port, 10, 16)
+	return mesh.SNI(uint32(number), "", mesh.Host(name[strings.LastIndex(name, "|")+1:]))
+}
+
+// addresses returns where a probe of an endpoint or a slot connects to.
+func (d *directory) addresses(p peer) []netip.AddrPort {
+	if p.slot == "" {
+		return []netip.AddrPort{p.address}
+	}
+	all := gatewaysOf(d.state, p.cluster)
+	return all[:min(len(all), maxProbedGateways)]
+}
+
+func gatewaysOf(state xds.State, cluster string) (all []netip.AddrPort) {
+	r, _ := state.Get(xds.EndpointType, gatewayPrefix+cluster)
+	for gateway := range endpoints(decodeAssignment(r)) {
+		all = append(all, gateway.address)
+	}
+	return all
+}
+
+// mayBeIn rules out most load assignments without decoding them.
+func (p peer) mayBeIn(r xds.Resource) bool {
+	text := p.slot
+	if text == "" {
+		text = p.address.Addr().String()
+	}
+	return bytes.Contains(r.Body.GetValue(), []byte(text))
+}
+
+// decodeAssignment returns an empty assignment for a resource that is missing or invalid; Envoy reports the latter.
+func decodeAssignment(r xds.Resource) *endpointv3.ClusterLoadAssignment {
+	a := &endpointv3.ClusterLoadAssignment{}
+	if r.Body.UnmarshalTo(a) != nil {
+		return &endpointv3.ClusterLoadAssignment{}
+	}
+	return a
+}
+
+// endpoints yields the endpoints of a load assignment, each with the peer that it stands for.
+func endpoints(a *endpointv3.ClusterLoadAssignment) iter.Seq2[peer, *endpointv3.LbEndpoint] {
+	return func(yield func(peer, *endpointv3.LbEndpoint) bool) {
+		for _, group := range a.Endpoints {
+			for _, e := range group.LbEndpoints {
+				p := peer{address: addressOf(e.GetEndpoint().GetAddress())}
+				if internal := e.GetEndpoint().GetAddress().GetEnvoyInternalAddress(); internal != nil {
+					p = peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: internal.EndpointId}
+				} else if cluster, ok := strings.CutPrefix(a.ClusterName, gatewayPrefix); ok {
+					p.cluster = cluster
+				}
+				if !yield(p, e) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// addressOf returns the zero value for anything but an IP address and a port.
+func addressOf(a *corev3.Address) netip.AddrPort {
+	ip, err := netip.ParseAddr(a.GetSocketAddress().GetAddress())
+	if err != nil {
+		return netip.AddrPort{}
+	}
+	return netip.AddrPortFrom(ip, uint16(a.GetSocketAddress().GetPortValue()))
+}

@@ -1,0 +1,281 @@
+package suspect
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// Times of the detection. Each of the first three grows with the connection's round trip.
+const (
+	// probeAfter is how long a connection waits before its peer is probed: two scans in a row.
+	probeAfter = 200 * time.Millisecond
+	// suspectAfter is how long both the connection and the probe then stay unanswered: two more scans.
+	suspectAfter = 450 * time.Millisecond
+	probeTimeout = 3 * time.Second
+	// probeSpacing is the least time between the starts of two probes of a peer.
+	probeSpacing = time.Second
+	// trustFor is how long established connections cause no probe of a peer that answered one while they stayed silent.
+	// They probably carry a slow TCP protocol.
+	trustFor = 10 * time.Second
+	// reconnectFor is how long a slot keeps the ID that made Envoy reconnect. Going back to its own reconnects once more.
+	reconnectFor = 10 * time.Minute
+	// quietBeforeSend is Envoy's connection_idle_interval. After that silence it sends a PING ahead of a request, and a live
+	// sidecar answers at once however slow its application is.
+	quietBeforeSend = 100 * time.Millisecond
+	// pingBytes is more than an idle connection sends between two scans.
+	pingBytes = 100
+)
+
+// target describes how to test a peer.
+type target struct {
+	peer       peer
+	addresses  []netip.AddrPort
+	serverName string
+	// pooled is set if the peer's connections may be HTTP/2. On the others, silence is normal after the handshake.
+	pooled bool
+}
+
+// peers finds peers in Envoy's configuration.
+type peers interface {
+	// behind returns an endpoint, or a gateway and then the slot if it is known, or nothing if Envoy has no alternative to
+	// choose by address.
+	behind(ends) []target
+	// find reports false for a peer that is no longer configured.
+	find(peer) (target, bool)
+}
+
+// marks are the verdicts that Envoy is to act on. They are immutable.
+type marks struct {
+	suspects map[peer]bool
+	// reconnects count how often each slot's connection was replaced.
+	reconnects map[peer]int
+}
+
+// machine decides which peers to probe and which to suspect. It reads no clock and opens no socket.
+type machine struct {
+	peers     peers
+	waits     map[ends]*wait
+	watched   map[peer]*watch
+	moves     map[peer]move
+	sent      uint64 // by all sockets at the last scan
+	inUse     bool   // they sent more than PINGs
+	unchanged bool   // since the last call of marks
+}
+
+// wait is a connection that has received nothing since it was first seen waiting.
+type wait struct {
+	since      time.Time
+	received   uint64
+	connecting bool
+	rtt        time.Duration
+	// probed is when the probes of targets began; zero before.
+	probed  time.Time
+	targets []target
+	// settled is set once the wait has been judged or found uninteresting.
+	settled bool
+}
+
+// watch is what is known about a peer that was probed recently or is suspected.
+type watch struct {
+	probed    time.Time // when the last probe began
+	probing   bool
+	answered  bool // the last probe
+	suspected bool
+	trusted   time.Time // see trustFor
+	rtt       time.Duration
+}
+
+type move struct {
+	count int
+	at    time.Time
+}
+
+func newMachine(p peers) *machine {
+	return &machine{peers: p, waits: map[ends]*wait{}, watched: map[peer]*watch{}, moves: map[peer]move{}, unchanged: true}
+}
+
+// waiting reports whether a live sidecar would reply on the connection within a round trip.
+func (s *socket) waiting() bool {
+	return s.received == 0 || s.sinceReceived-s.sinceSent >= quietBeforeSend || s.queued && s.sinceReceived >= quietBeforeSend
+}
+
+// scan takes the current connections and returns the probes to start.
+func (m *machine) scan(now time.Time, sockets []socket) (probes []probe) {
+	open, sent := make(map[ends]bool, len(m.waits)), uint64(0)
+	for _, s := range sockets {
+		sent += s.sent
+		w := m.waits[s.ends]
+		if w != nil && (w.received != s.received || w.connecting != s.connecting) {
+			delete(m.waits, s.ends)
+			w = nil
+		}
+		if w == nil && s.waiting() {
+			w = &wait{since: now, received: s.received, connecting: s.connecting, rtt: s.rtt}
+			m.waits[s.ends] = w
+		}
+		if w != nil {
+			open[s.ends] = true
+		}
+	}
+	m.inUse, m.sent = sent-m.sent > pingBytes*uint64(len(sockets)), sent // a decrease wraps around: connections came and went
+	for at, w := range m.waits {
+		switch {
+		case w.settled || w.probed.IsZero():
+			if !open[at] {
+				delete(m.waits, at)
+			} else if !w.settled && now.Sub(w.since) >= probeAfter+2*w.rtt {
+				probes = append(probes, m.question(now, at, w)...)
+			}
+		case now.Sub(w.probed) >= suspectAfter+3*w.rtt: // also if Envoy has given up on the connection
+			m.judge(now, w, sockets)
+		}
+	}
+	return append(probes, m.revisit(now)...)
+}
+
+// question probes the peers of a waiting connection.
+func (m *machine) question(now time.Time, at ends, w *wait) (probes []probe) {
+	targets := m.peers.behind(at)
+	if len(targets) == 0 {
+		w.settled = true
+		return nil
+	}
+	server := targets[len(targets)-1]
+	if server.serverName == "" && !w.connecting || w.received > 0 && !server.pooled {
+		w.settled = true
+		return nil
+	}
+	if known := m.watched[server.peer]; known != nil && w.received > 0 && now.Before(known.trusted) {
+		return nil
+	}
+	if slices.ContainsFunc(targets, func(t target) bool {
+		known := m.watched[t.peer]
+		return known != nil && !known.suspected && !known.probing && known.probed.Before(w.since) && now.Sub(known.probed) < probeSpacing
+	}) {
+		return nil // the last answer predates this wait, and it is too early to ask again
+	}
+	w.probed, w.targets = now, targets
+	for _, t := range targets {
+		known := m.watched[t.peer]
+		if known == nil {
+			known = &watch{}
+			m.watched[t.peer] = known
+		}
+		known.rtt = max(known.rtt, w.rtt)
+		if !known.probing && now.Sub(known.probed) >= probeSpacing {
+			probes = append(probes, known.start(now, t))
+		}
+	}
+	return probes
+}
+
+func (w *watch) start(now time.Time, t target) probe {
+	w.probed, w.probing, w.answered = now, true, false
+	return probe{peer: t.peer, addresses: t.addresses, serverName: t.serverName, timeout: probeTimeout + 3*w.rtt}
+}
+
+// judge handles a connection that has stayed silent while its peers were probed.
+func (m *machine) judge(now time.Time, w *wait, sockets []socket) {
+	w.settled = true
+	for _, t := range w.targets {
+		known := m.watched[t.peer]
+		switch {
+		case known == nil || known.suspected:
+			return
+		case !known.answered:
+			known.suspected, m.unchanged = true, false
+			if t.peer.isGateway() {
+				m.leave(now, t.peer, sockets)
+			}
+			return // a slot cannot be judged through a silent gateway
+		}
+	}
+	// Everything answers, but not on this connection. One of several gateways behind a load balancer, or one of a slot's
+	// pods, may hang; a new connection can get another.
+	server := w.targets[len(w.targets)-1]
+	if w.received > 0 {
+		m.watched[server.peer].trusted = now.Add(trustFor)
+	}
+	m.reconnect(now, server)
+}
+
+// leave moves the slots that are connected through a gateway to its cluster's other addresses.
+func (m *machine) leave(now time.Time, gateway peer, sockets []socket) {
+	for _, s := range sockets {
+		if s.remote != gateway.address {
+			continue
+		}
+		for _, t := range m.peers.behind(s.ends) {
+			if len(t.addresses) > 1 {
+				m.reconnect(now, t)
+			}
+		}
+	}
+}
+
+func (m *machine) reconnect(now time.Time, t target) {
+	if t.peer.slot != "" && t.pooled {
+		m.moves[t.peer], m.unchanged = move{m.moves[t.peer].count + 1, now}, false
+	}
+}
+
+// revisit probes the suspects again, and forgets what is out of date.
+func (m *machine) revisit(now time.Time) (probes []probe) {
+	for p, known := range m.watched {
+		switch {
+		case known.probing || now.Sub(known.probed) < probeSpacing:
+		case !known.suspected:
+			if now.Sub(known.probed) > 2*trustFor {
+				delete(m.watched, p)
+			}
+		default:
+			if t, ok := m.peers.find(p); ok {
+				probes = append(probes, known.start(now, t))
+			} else {
+				delete(m.watched, p)
+				m.unchanged = false
+			}
+		}
+	}
+	for p, moved := range m.moves {
+		if now.Sub(moved.at) > reconnectFor {
+			delete(m.moves, p)
+			m.unchanged = false
+		}
+	}
+	return probes
+}
+
+// probed takes the outcome of a probe. Only an answer ends a suspicion.
+func (m *machine) probed(r result) {
+	known := m.watched[r.peer]
+	known.probing, known.answered = false, r.answered
+	if known.suspected && r.answered {
+		known.suspected, m.unchanged = false, false
+	}
+}
+
+// busy reports whether the next scan should come soon.
+func (m *machine) busy() bool {
+	return m.inUse || slices.ContainsFunc(slices.Collect(maps.Values(m.waits)), func(w *wait) bool { return !w.settled })
+}
+
+// marks returns the verdicts if they have changed since the last call.
+func (m *machine) marks() (_ *marks, changed bool) {
+	if m.unchanged {
+		return nil, false
+	}
+	m.unchanged = true
+	out := &marks{suspects: map[peer]bool{}, reconnects: map[peer]int{}}
+	for p, known := range m.watched {
+		if known.suspected {
+			out.suspects[p] = true
+		}
+	}
+	for p, moved := range m.moves {
+		out.reconnects[p] = moved.count
+	}
+	return out, true
+}

@@ -1,0 +1,90 @@
+package suspect
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"syscall"
+	"time"
+
+	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/proxy/bootstrap"
+)
+
+// probe is one test of whether a peer's proxy runs.
+//
+// It sends a ClientHello that offers only TLS 1.2, which sidecars reject with an alert. That takes a working Envoy, but no
+// signature, and it never reaches the application.
+type probe struct {
+	peer peer
+	// addresses are dialled at once, and one answer is enough. A slot has those of its cluster's gateways.
+	addresses []netip.AddrPort
+	// serverName is empty for a server without a sidecar, whose kernel only has to accept the connection.
+	serverName string
+	timeout    time.Duration
+}
+
+// result is the outcome of a probe.
+type result struct {
+	peer     peer
+	answered bool
+}
+
+// gatewayServerName matches no filter chain, so a gateway closes the connection at once.
+const gatewayServerName = "probe.invalid"
+
+func (p probe) run(ctx context.Context, marked bool) (answered bool) {
+	ctx, cancel := context.WithTimeout(ctx, p.timeout)
+	defer cancel()
+	answers := make(chan bool)
+	for _, address := range p.addresses {
+		go func() { answers <- p.try(ctx, address, marked) }()
+	}
+	for range p.addresses {
+		if <-answers {
+			answered = true
+			cancel()
+		}
+	}
+	return answered
+}
+
+func (p probe) try(ctx context.Context, address netip.AddrPort, marked bool) bool {
+	at, err := transport.Parse(address.String())
+	if err != nil {
+		return false
+	}
+	if marked {
+		at = at.Marked(bootstrap.Mark)
+	}
+	conn, err := at.Dial(ctx)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	if p.serverName == "" {
+		return true
+	}
+	server := &replyWatcher{Conn: conn}
+	// The protocols make the server treat this as a sidecar's connection, and choose the HTTP filter chain if it has one.
+	config := &tls.Config{ServerName: p.serverName, NextProtos: []string{"isthmus", "h2"}, MaxVersion: tls.VersionTLS12}
+	err = tls.Client(server, config).HandshakeContext(ctx)
+	// A close shows that the process at the address runs. For a slot that is the gateway, which has not reached the pod.
+	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+	return server.replied || closed && p.peer.slot == ""
+}
+
+// replyWatcher notes whether the server has sent anything.
+type replyWatcher struct {
+	net.Conn
+	replied bool
+}
+
+func (w *replyWatcher) Read(b []byte) (int, error) {
+	n, err := w.Conn.Read(b)
+	w.replied = w.replied || n > 0
+	return n, err
+}

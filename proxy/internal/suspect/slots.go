@@ -1,0 +1,110 @@
+package suspect
+
+import (
+	"strings"
+	"sync"
+	"time"
+
+	accesslogconfigv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	dataaccesslogv3 "github.com/envoyproxy/go-control-plane/envoy/data/accesslog/v3"
+	grpclogv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/grpc/v3"
+	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// LogName is the access log in which Envoy reports each connection to a gateway, and the slot that it is for.
+const LogName = "slots"
+
+// reconnectMark separates a slot's endpoint ID from the number of its reconnects.
+const reconnectMark = "~"
+
+// slotTable maps connections to slots. The kernel knows only the gateway that they lead to.
+type slotTable struct {
+	mu sync.Mutex // guards both maps
+	// open were open at the last scan; recent have been reported since.
+	open, recent map[ends]string
+}
+
+func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.recent == nil {
+		t.recent = map[ends]string{}
+	}
+	for _, entry := range message.GetTcpLogs().GetLogEntry() {
+		c := entry.GetCommonProperties()
+		id, _, _ := strings.Cut(c.GetDownstreamLocalAddress().GetEnvoyInternalAddress().GetEndpointId(), reconnectMark)
+		t.recent[ends{addressOf(c.GetUpstreamLocalAddress()), addressOf(c.GetUpstreamRemoteAddress())}] = id
+	}
+}
+
+// retain forgets the connections that have closed. It keeps the recent ones, which may be newer than the list.
+func (t *slotTable) retain(sockets []socket) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.open) == 0 && len(t.recent) == 0 {
+		return
+	}
+	next := t.recent
+	if next == nil {
+		next = make(map[ends]string, len(t.open))
+	}
+	for _, s := range sockets {
+		if id, ok := t.open[s.ends]; ok && next[s.ends] == "" {
+			next[s.ends] = id
+		}
+	}
+	t.open, t.recent = next, nil
+}
+
+func (t *slotTable) of(at ends) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.open[at]
+}
+
+// withSlotLog adds the access log [LogName] to the internal listener for a cluster's gateways. The agent adds it, not the
+// control plane, because agents of earlier releases would not understand the entries.
+func withSlotLog(r xds.Resource) (xds.Resource, error) {
+	l := &listenerv3.Listener{}
+	if err := r.Body.UnmarshalTo(l); err != nil {
+		return r, err
+	}
+	config, err := anypb.New(&grpclogv3.TcpGrpcAccessLogConfig{CommonConfig: &grpclogv3.CommonGrpcAccessLogConfig{
+		LogName: LogName, TransportApiVersion: corev3.ApiVersion_V3,
+		GrpcService: &corev3.GrpcService{TargetSpecifier: &corev3.GrpcService_EnvoyGrpc_{
+			EnvoyGrpc: &corev3.GrpcService_EnvoyGrpc{ClusterName: mesh.AgentCluster},
+		}},
+		BufferSizeBytes: wrapperspb.UInt32(0), BufferFlushInterval: durationpb.New(time.Minute), // each entry is sent at once
+	}})
+	if err != nil {
+		return r, err
+	}
+	for _, chain := range l.FilterChains {
+		for _, f := range chain.Filters {
+			proxy := &tcpproxyv3.TcpProxy{}
+			if f.GetTypedConfig().UnmarshalTo(proxy) != nil {
+				continue // another filter
+			}
+			proxy.AccessLogOptions = &tcpproxyv3.TcpProxy_TcpAccessLogOptions{FlushAccessLogOnConnected: true}
+			proxy.AccessLog = append(proxy.AccessLog, &accesslogconfigv3.AccessLog{
+				Name: "isthmus.slots", ConfigType: &accesslogconfigv3.AccessLog_TypedConfig{TypedConfig: config},
+				Filter: &accesslogconfigv3.AccessLogFilter{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_LogTypeFilter{
+					LogTypeFilter: &accesslogconfigv3.LogTypeFilter{Types: []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_TcpUpstreamConnected}},
+				}},
+			})
+			if err := f.GetTypedConfig().MarshalFrom(proxy); err != nil {
+				return r, err
+			}
+		}
+	}
+	return xds.New(r.Name, l)
+}

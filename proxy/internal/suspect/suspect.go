@@ -1,0 +1,154 @@
+// Package suspect steers a proxy's new requests away from peers that have gone silent, without ending those in flight.
+//
+// A [Detector] asks the kernel which of Envoy's connections wait for a reply (sockets.go), and probes their peers on
+// connections of its own (probe.go). A peer that answers neither is a suspect until a later probe succeeds (machine.go).
+// Envoy learns of suspects through the endpoints that the agent serves to it (overlay.go), so no control plane is involved.
+// docs/design/routing.md#failure-detection gives the reasons.
+package suspect
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
+	"golang.org/x/time/rate"
+
+	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/xds"
+)
+
+// The kernel walks its whole connection table for each scan, so the interval depends on the need and on the cost.
+const (
+	scanInterval     = 250 * time.Millisecond
+	idleScanInterval = time.Second
+	// scanTimePerSocket lengthens the interval beyond 2,500 sockets, which keeps scans at a few percent of a CPU.
+	scanTimePerSocket = 100 * time.Microsecond
+)
+
+// Config configures a Detector.
+type Config struct {
+	// Marked is set if probes need Envoy's packet mark to bypass the traffic redirection.
+	Marked bool
+	Log    *slog.Logger
+}
+
+// Detector finds the silent peers of one Envoy, which must run in the agent's network namespace.
+type Detector struct {
+	cfg     Config
+	config  atomic.Pointer[xds.State] // as the control plane sent it; nil before the first
+	marks   atomic.Pointer[marks]
+	changed bell.Bell
+	slots   slotTable
+	overlay overlay // owned by the caller of Apply
+}
+
+// New returns a Detector that suspects no peer.
+func New(cfg Config) *Detector {
+	d := &Detector{cfg: cfg}
+	d.marks.Store(&marks{})
+	return d
+}
+
+// Apply returns the configuration that Envoy should get in place of state. Only one goroutine may call it.
+func (d *Detector) Apply(state xds.State) xds.State {
+	d.config.Store(&state)
+	return d.overlay.apply(state, d.marks.Load())
+}
+
+// Watch signals when Apply would give another result, as bell.Bell.Watch does.
+func (d *Detector) Watch(ctx context.Context) <-chan struct{} { return d.changed.Watch(ctx) }
+
+// Suspects returns the number of endpoints and gateway addresses that are suspected.
+func (d *Detector) Suspects() int { return len(d.marks.Load().suspects) }
+
+// Connected takes a message of the access log [LogName].
+func (d *Detector) Connected(message *accesslogv3.StreamAccessLogsMessage) { d.slots.add(message) }
+
+// Run detects until ctx ends.
+func (d *Detector) Run(ctx context.Context) error {
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	lister, peers := newLister(), &directory{slots: &d.slots}
+	defer lister.close()
+	m, results := newMachine(peers), make(chan result)
+	failures := rate.Sometimes{Interval: time.Hour}
+	timer := time.NewTimer(idleScanInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case r := <-results:
+			m.probed(r)
+		case <-timer.C:
+			if state := d.config.Load(); state != nil {
+				peers.use(*state)
+			}
+			sockets, err := lister.list()
+			if err != nil {
+				failures.Do(func() {
+					d.cfg.Log.Warn("cannot watch connections; requests avoid an unresponsive peer only after its connections time out", "err", err)
+				})
+			}
+			d.slots.retain(sockets)
+			for _, p := range m.scan(time.Now(), sockets) {
+				probes.Go(func() {
+					select {
+					case results <- result{p.peer, p.run(ctx, d.cfg.Marked)}:
+					case <-ctx.Done():
+					}
+				})
+			}
+			interval := idleScanInterval
+			if m.busy() {
+				interval = scanInterval
+			}
+			timer.Reset(max(interval, time.Duration(len(sockets))*scanTimePerSocket))
+		}
+		if next, changed := m.marks(); changed {
+			d.publish(next)
+		}
+	}
+}
+
+func (d *Detector) publish(next *marks) {
+	before := d.marks.Swap(next)
+	d.changed.Ring()
+	for p := range next.suspects {
+		if !before.suspects[p] {
+			d.cfg.Log.Warn("peer is unresponsive, sending new requests to other endpoints", "peer", p)
+		}
+	}
+	for p := range before.suspects {
+		if !next.suspects[p] {
+			d.cfg.Log.Info("peer is no longer suspected", "peer", p)
+		}
+	}
+}
+
+// peer is something that Envoy can be steered away from.
+type peer struct {
+	// cluster is set for a gateway address and for a slot: it names the other cluster.
+	cluster string
+	// address is that of a gateway, or of an endpoint that Envoy dials directly.
+	address netip.AddrPort
+	// slot is the endpoint ID that the control plane gave a slot.
+	slot string
+}
+
+func (p peer) isGateway() bool { return p.cluster != "" && p.slot == "" }
+
+// String names the peer in logs.
+func (p peer) String() string {
+	switch {
+	case p.slot != "":
+		return "slot " + p.slot + " of cluster " + p.cluster
+	case p.isGateway():
+		return "gateway " + p.address.String() + " of cluster " + p.cluster
+	}
+	return "endpoint " + p.address.String()
+}
