@@ -1,7 +1,6 @@
 package suspect
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -259,7 +258,17 @@ func (m *machine) probed(r result) {
 
 // busy reports whether the next scan should come soon.
 func (m *machine) busy() bool {
-	return m.inUse || slices.ContainsFunc(slices.Collect(maps.Values(m.waits)), func(w *wait) bool { return !w.settled })
+	for _, w := range m.waits {
+		if !w.settled {
+			return true
+		}
+	}
+	for _, known := range m.watched {
+		if known.suspected {
+			return true
+		}
+	}
+	return m.inUse
 }
 
 // marks returns the verdicts if they have changed since the last call.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"strconv"
+	"strings"
 	"time"
 	"unsafe"
 
@@ -90,6 +92,20 @@ func (l *lister) list() (sockets []socket, err error) {
 		}
 	}
 	return sockets, nil
+}
+
+// packetsSent counts the packets that have left the network namespace, or returns 0 if that is unknown.
+func packetsSent() (total uint64) {
+	const transmittedPackets = 9 // the column of /proc/net/dev, after the interface's name
+	text, _ := os.ReadFile("/proc/net/dev")
+	for line := range strings.Lines(string(text)) {
+		name, rest, _ := strings.Cut(line, ":")
+		if columns := strings.Fields(rest); len(columns) > transmittedPackets && strings.TrimSpace(name) != "lo" {
+			n, _ := strconv.ParseUint(columns[transmittedPackets], 10, 64)
+			total += n
+		}
+	}
+	return total
 }
 
 // decodeSocket reads a struct inet_diag_msg and the struct tcp_info among its attributes.

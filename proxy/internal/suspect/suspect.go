@@ -25,6 +25,8 @@ import (
 const (
 	scanInterval     = 250 * time.Millisecond
 	idleScanInterval = time.Second
+	// silentScanInterval applies while no packet leaves the network namespace.
+	silentScanInterval = 5 * time.Second
 	// scanTimePerSocket lengthens the interval beyond 2,500 sockets, which keeps scans at a few percent of a CPU.
 	scanTimePerSocket = 100 * time.Microsecond
 )
@@ -78,6 +80,7 @@ func (d *Detector) Run(ctx context.Context) error {
 	failures := rate.Sometimes{Interval: time.Hour}
 	timer := time.NewTimer(idleScanInterval)
 	defer timer.Stop()
+	packets, scanned := uint64(0), time.Time{} // at the last scan
 	for {
 		select {
 		case <-ctx.Done():
@@ -85,6 +88,12 @@ func (d *Detector) Run(ctx context.Context) error {
 		case r := <-results:
 			m.probed(r)
 		case <-timer.C:
+			if sent := packetsSent(); m.busy() || sent != packets || time.Since(scanned) >= silentScanInterval {
+				packets, scanned = sent, time.Now()
+			} else {
+				timer.Reset(idleScanInterval)
+				continue
+			}
 			if state := d.config.Load(); state != nil {
 				peers.use(*state)
 			}
