@@ -18,12 +18,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"isthmus.dev/isthmus/test/internal/testbed"
 )
 
 // roleEnv makes this test binary play another program: what a stranger would bring.
 const roleEnv = "ISTHMUS_E2E_ROLE"
 
 func TestMain(m *testing.M) {
+	testbed.Main()
 	if role := os.Getenv(roleEnv); role != "" {
 		if err := play(role, os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
