@@ -24,7 +24,7 @@ func TestDistance(t *testing.T) {
 		t.Fatal(err)
 	}
 	members := slices.Clone(l.members)
-	members[1].Gateways = []mesh.Gateway{{Address: l.distant(members[1].Gateways[0].Address, 280*time.Millisecond)}}
+	members[1].Gateways = []mesh.Gateway{{Address: l.distant(members[1].Gateways[0].Address, 600*time.Millisecond)}}
 	east.Trust.Members = members
 	l.server(west, 0)
 	l.gateway(west)

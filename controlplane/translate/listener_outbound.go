@@ -170,6 +170,7 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 		UpgradeConfigs:    upgrades(),
 		// A client that never completes its headers would hold a connection and 64 KiB for ever.
 		RequestHeadersTimeout: duration(resilience.HeaderTimeout),
+		DelayedCloseTimeout:   duration(resilience.FlushTimeout),
 	}
 }
 

@@ -23,6 +23,7 @@ func TestLive(t *testing.T) {
 	west, north := l.cluster("west", podIP(1), podIP(2)), l.cluster("north", podIP(3))
 	east := l.cluster("east")
 	east.Remote["west"], east.Remote["north"] = exported(west), exported(north)
+	east.Config.Rules = compiled(t, meshWithProfile("Fast")) // there is no agent here that would steer requests away from a frozen gateway
 	var err error
 	if east.VIPs, err = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()}); err != nil {
 		t.Fatal(err)

@@ -57,6 +57,7 @@ var portTables = []struct {
 		{"isthmus.dev/accept-routes-from", "[ServiceExport](serviceexport.md)", "Comma-separated clusters. If one of them owns the service, this cluster follows its [exported routes](../tasks/traffic.md#shift-traffic-between-clusters) although it has endpoints of its own."},
 		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
+		{"isthmus.dev/failure-detection", "[MeshSettings](meshsettings.md), [DestinationRule](destinationrule.md)", "`Patient` (default) or `Fast`: the [failure detection profile](timeouts.md#failure-detection-profiles)."},
 		{"isthmus.dev/protocol-detection", "[MeshSettings](meshsettings.md)", "`disabled` switches [protocol detection](protocols.md#protocol-detection) off in this cluster."},
 		{"isthmus.dev/gateway-max-headers", "[MeshSettings](meshsettings.md)", "The most headers that an [ingress gateway](http.md#ingress-gateways) accepts in a request."},
 		{"isthmus.dev/gateway-max-headers-kb", "[MeshSettings](meshsettings.md)", "The largest total size of those headers, in KiB."},

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
@@ -237,7 +238,7 @@ func anyRemote(t *rapid.T, service mesh.ServiceName, ports []mesh.Port) mesh.Upd
 	if rapid.Bool().Draw(t, "rules") {
 		e.Producer = &rule.Producer{Cluster: c,
 			Policies: []*rule.Policy{{Host: service.LocalHost(), Subsets: []rule.Subset{{Subset: mesh.Subset{Name: "p", Labels: map[string]string{"version": "x"}}}},
-				Settings: rule.Settings{Pool: &rule.Part{HTTP: pool(rapid.Uint32Range(1, 2).Draw(t, "pool"))}}}},
+				Settings: rule.Settings{Pool: &rule.Part{HTTP: pool(rapid.Uint32Range(1, 2).Draw(t, "pool")), Idle: time.Duration(rapid.IntRange(0, 2).Draw(t, "idle")) * time.Minute}}}},
 			Traffic: []*rule.Traffic{{Hosts: []mesh.Host{service.LocalHost()}, HTTP: httpTo(rule.Target{Host: service.LocalHost(), Subset: "p"})}},
 		}
 	}
@@ -263,7 +264,7 @@ func anyRule(t *rapid.T, service mesh.ServiceName) mesh.Update {
 		object.Kind = "DestinationRule"
 		return mesh.SetObject{Name: object, Value: &rule.Object{Name: object, Policy: &rule.Policy{
 			Origin: rule.Origin{Object: object}, Host: host, Selector: rapid.SampledFrom([]map[string]string{nil, {"version": "x"}, {"app": "y"}}).Draw(t, "selector of callers"), Subsets: []rule.Subset{{Subset: mesh.Subset{Name: "v", Labels: map[string]string{"version": "x"}}}},
-			Settings: rule.Settings{Pool: &rule.Part{HTTP: pool(rapid.Uint32Range(1, 2).Draw(t, "pool"))}, Balance: rapid.SampledFrom([]*rule.Part{nil, hashed}).Draw(t, "balance"),
+			Settings: rule.Settings{Pool: &rule.Part{HTTP: pool(rapid.Uint32Range(1, 2).Draw(t, "pool")), Idle: time.Duration(rapid.IntRange(0, 2).Draw(t, "idle")) * time.Minute}, Balance: rapid.SampledFrom([]*rule.Part{nil, hashed}).Draw(t, "balance"),
 				Locality: rapid.SampledFrom([]*rule.Locality{nil, distributed}).Draw(t, "locality"), Ports: rapid.SampledFrom([]*rule.PortSettings{nil, {81: {Balance: hashed}}}).Draw(t, "ports")},
 		}}}
 	}

@@ -26,7 +26,7 @@ func settings(m *rule.Mesh) mesh.Update {
 
 func anyMesh(t *rapid.T) mesh.Update {
 	return settings(rapid.SampledFrom([]*rule.Mesh{nil, {Closed: true}, {Paths: rule.Paths{MergeSlashes: true}}, {Protocols: rule.Protocols{PreserveHeaderCase: true}}, {Protocols: rule.Protocols{NoDetection: true}},
-		{Root: "third"}, {Root: "bank", Closed: true}}).Draw(t, "mesh"))
+		{FailureDetection: "Fast"}, {Root: "third"}, {Root: "bank", Closed: true}}).Draw(t, "mesh"))
 }
 
 // TestMeshSettings: what no service names passes or is reset, and the root namespace is the one that is named.

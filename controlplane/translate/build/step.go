@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/internal/parallel"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -74,7 +75,8 @@ func (st *step) mark() {
 	st.endpoints, st.whole = map[mesh.Host]bool{}, map[mesh.Host]bool{}
 	behind := st.behind.Edit()
 	changed := func(host mesh.Host) { behind.Put(host, present) }
-	if !sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
+	if failureDetection(st.old) != failureDetection(st.new) ||
+		!sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
 		!slices.Equal(st.old.Mesh.Defaults().Services, st.new.Mesh.Defaults().Services) { // regions, gateways and grants are everywhere
 		for name := range st.new.Services.Keys() {
@@ -338,10 +340,15 @@ func selfOf(s *world.Snapshot) translate.Self {
 		self.SecondRoot = roots[1]
 	}
 	self.Paths, self.Protocols = s.Mesh.PathNormalization(), s.Mesh.ProtocolSettings()
-	if s.Mesh != nil {
-		self.FailureDetection = s.Mesh.FailureDetection
-	}
+	self.FailureDetection = failureDetection(s)
 	return self
+}
+
+func failureDetection(s *world.Snapshot) resilience.Profile {
+	if s.Mesh == nil {
+		return ""
+	}
+	return s.Mesh.FailureDetection
 }
 
 func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.Host {

@@ -1,0 +1,132 @@
+package translate_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+
+	"isthmus.dev/isthmus/controlplane/allocate"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds"
+)
+
+func meshWithProfile(profile string) string {
+	return fmt.Sprintf("{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, spec: {}, metadata: {name: default, namespace: isthmus-system, annotations: {isthmus.dev/failure-detection: %q}}}\n---\n", profile)
+}
+
+func reviewsRule(profile, rest string) string {
+	return fmt.Sprintf("{apiVersion: networking.istio.io/v1, kind: DestinationRule, metadata: {name: r, annotations: {isthmus.dev/failure-detection: %q}}, spec: {host: reviews, %s}}\n", profile, rest)
+}
+
+// clusterUnder returns an Envoy cluster of pod east-0 of reviews, with its HTTP options.
+func clusterUnder(t *testing.T, rules, name string) (*clusterv3.Cluster, *httpv3.HttpProtocolOptions) {
+	t.Helper()
+	s := (&lab{t: t, members: []mesh.Member{{Name: "east", Namespaces: []string{"shop"}}}}).cluster("east", "10.0.0.1")
+	s.Config.Rules = compiled(t, rules)
+	r, _ := Generate(s, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "east-0"}, translate.Options{}).Get(xds.ClusterType, name)
+	c, options := &clusterv3.Cluster{}, &httpv3.HttpProtocolOptions{}
+	if err := r.Body.UnmarshalTo(c); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	if err := c.TypedExtensionProtocolOptions[resilience.HTTPOptions].UnmarshalTo(options); err != nil {
+		t.Fatalf("%s: %v", name, err)
+	}
+	return c, options
+}
+
+func TestFailureDetectionProfiles(t *testing.T) {
+	const patient, fast = "8s 1s 8s", "700ms 900ms 800ms"
+	const limited = "trafficPolicy: {connectionPool: {http: {http2MaxRequests: 7}}}"
+	for _, c := range []struct{ why, rules, want string }{
+		{"default", meshWithProfile(""), patient},
+		{"the mesh's", meshWithProfile("Fast"), fast},
+		{"a host's, in any letter case", reviewsRule("fast", ""), fast},
+		{"a host's over the mesh's", meshWithProfile("Fast") + reviewsRule("Patient", ""), patient},
+		{"a pool follows the mesh", meshWithProfile("Fast") + reviewsRule("", limited), fast},
+		{"a pool's own timeout", reviewsRule("Fast", "trafficPolicy: {connectionPool: {tcp: {connectTimeout: 2s}}}"), "2s 2.2s 800ms"},
+	} {
+		cluster, options := clusterUnder(t, c.rules, translate.ClusterName(8080, "", reviews.ClusterSetHost()))
+		pings := options.GetExplicitHttpConfig().GetHttp2ProtocolOptions().GetConnectionKeepalive()
+		if got := fmt.Sprint(cluster.ConnectTimeout.AsDuration(), pings.Interval.AsDuration(), pings.Timeout.AsDuration()); got != c.want {
+			t.Errorf("%s: connect timeout, PING interval and timeout are %s, want %s", c.why, got, c.want)
+		}
+	}
+}
+
+func TestIdleTimeoutReachesTheApplication(t *testing.T) {
+	idle := func(d string) string { return "connectionPool: {http: {idleTimeout: " + d + "}}" }
+	for _, c := range []struct {
+		why, rule string
+		port      uint32
+		want      time.Duration
+	}{
+		{"HTTP/1.1 by default", "", httpPort, resilience.ApplicationIdle},
+		{"HTTP/2 has Envoy's default", "", grpcPort, 0},
+		{"the host's", "trafficPolicy: {" + idle("50ms") + "}", httpPort, 50 * time.Millisecond},
+		{"not for another Service's port", "trafficPolicy: {" + idle("50ms") + "}", bossPort, resilience.ApplicationIdle},
+		{"a port's", "trafficPolicy: {portLevelSettings: [{port: {number: 9090}, " + idle("30s") + "}]}", grpcPort, 30 * time.Second},
+		{"the pod's subset", "subsets: [{name: a, labels: {app: reviews}, trafficPolicy: {" + idle("3s") + "}}]", httpPort, 3 * time.Second},
+		{"not another subset", "subsets: [{name: a, labels: {app: other}, trafficPolicy: {" + idle("3s") + "}}]", httpPort, resilience.ApplicationIdle},
+	} {
+		_, options := clusterUnder(t, reviewsRule("", c.rule), translate.InboundName(c.port))
+		if got := options.CommonHttpProtocolOptions.IdleTimeout.AsDuration(); got != c.want {
+			t.Errorf("%s: %v, want %v", c.why, got, c.want)
+		}
+	}
+}
+
+// Envoy holds the end of a response when it closes a connection, and by default discards it if the client reads nothing for 1 s.
+func TestSlowReaderGetsTheWholeResponse(t *testing.T) {
+	l := newLab(t)
+	const size = 12 << 20 // more than the kernel buffers
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) }))
+	defer app.Close()
+	l.apps = map[uint32]string{httpPort: app.Listener.Addr().String()}
+	east := l.cluster("east", podIP(1))
+	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
+	l.server(east, 0)
+	web := l.client(east)[translate.RouteName(reviews.LocalHost(), 8080)]
+
+	// The pause matters only where the kernel's buffers are full and the rest fits into Envoy's, so each client pauses elsewhere.
+	const clients = 16
+	results := make(chan error)
+	for i := range int64(clients) {
+		go func() { results <- readWithPause(web, size, size-(i+1)*(400<<10)) }()
+	}
+	for range clients {
+		if err := <-results; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func readWithPause(address string, size, pauseAt int64) error {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+		if err == nil {
+			err = conn.(*net.TCPConn).SetReadBuffer(256 << 10)
+		}
+		return conn, err
+	}}}
+	response, err := client.Get("http://" + address)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	first, _ := io.CopyN(io.Discard, response.Body, pauseAt)
+	time.Sleep(3 * time.Second) // the fault under test
+	if rest, err := io.Copy(io.Discard, response.Body); err != nil || first+rest != size {
+		return fmt.Errorf("pause after %d bytes: got %d of %d bytes, %v", pauseAt, first+rest, size, err)
+	}
+	return nil
+}
