@@ -26,6 +26,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/host"
+	"isthmus.dev/isthmus/test/internal/testbed"
 )
 
 const domain = ".shop.svc.clusterset.local"
@@ -34,6 +35,7 @@ const domain = ".shop.svc.clusterset.local"
 const watcherEnv = "ISTHMUS_BENCH_WATCH"
 
 func TestMain(m *testing.M) {
+	testbed.Main()
 	if url := os.Getenv(watcherEnv); url != "" {
 		watch(url)
 		return

@@ -1,86 +1,143 @@
 package bench
 
 import (
-	"fmt"
-	"strconv"
+	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/demo/call"
+	"isthmus.dev/isthmus/test/internal/testbed"
+	"isthmus.dev/isthmus/test/internal/traffic"
 )
 
-const (
-	faultRounds = 3
-	faultRate   = 200 // requests a second
-	faultLoad   = 5   // seconds of load, with the fault in the midst of it
-)
+// settling is how long new requests may still go to a silent peer. The percentiles "after" start then.
+const settling = 1500 * time.Millisecond
 
-// failover breaks the cluster that answers, in every way, under load from east. Slowest is the slowest request of all,
-// counted from when it was due; back is the time from the end of `fault restore` to the first answer of north. The first
-// row breaks nothing: a command that only asks takes its place.
-func failover(b *testing.B, d *demo) {
-	for _, f := range []struct{ verb, target string }{
-		{"none", ""},
-		{"kill", "north"},
-		{"kill", "north/gateway"},
-		{"freeze", "north/gateway"},
-		{"freeze", "north/reviews-v1-1/sidecar"},
-		{"kill", "north/apps"},
-		{"cut", "north"},
-		{"kill", "north/controlplane"},
+// BenchmarkFaults injects one fault per row under the mixed load. Select rows by name:
+//
+//	ISTHMUS_FAULT=10s go test ./test/bench -run '^$' -benchtime 1x -bench 'Faults/frozen/gateway'
+//
+// A pause lasts 5 s, a frozen peer or a cut link 1 min, and every other lasting fault 15 s. ISTHMUS_FAULT sets the
+// length of all but the pauses. The slow-link rows need root or `unshare -Ur`. Each row reports:
+//
+//	failed-GET, failed-POST  requests without a complete 200 response, from the baseline to the end
+//	cut                      sessions that broke, of 4; all of them cross the faulty component
+//	before-pN-ms             latency of the requests that finished in the 2 s before the fault
+//	after-pN-ms              latency of the requests due from 1.5 s into the fault until its end
+//	slowest-ms               the highest latency of all requests; slowest-GET-ms, of the GETs
+//	elsewhere-s              when the last request that tried the faulty peer was due, from the start of the fault
+//	tried-after              requests that tried it from 1.5 s into the fault until its end
+//	back-s                   from the start of the repair until the peer responds to a new request
+//
+// The rows of frozen and killed peers, which requests must avoid, are the only ones with elsewhere-s and tried-after.
+// Latency is counted from when a request was due, less the 500 ms that the server spends on a slow POST.
+func BenchmarkFaults(b *testing.B) {
+	long, short := time.Minute, 15*time.Second
+	if text := os.Getenv("ISTHMUS_FAULT"); text != "" {
+		length, err := time.ParseDuration(text)
+		if err != nil || length <= settling {
+			b.Fatalf("ISTHMUS_FAULT=%s: want a duration above %v", text, settling)
+		}
+		long, short = length, length
+	}
+	d, _ := up(b, "--clusters", "3", "--no-app")
+	m := testbed.NewMesh(b, d.dir)
+	silent := append(m.Freezes(), m.Partition())
+	for _, group := range []struct {
+		name      string
+		scenarios []testbed.Scenario
+		length    time.Duration
+		avoid     bool // requests must go elsewhere
+		fast      bool
+	}{
+		{name: "baseline", scenarios: []testbed.Scenario{m.NoFault()}, length: 5 * time.Second},
+		{name: "paused", scenarios: append(m.Pauses(), m.AgentPauses()...), length: 5 * time.Second},
+		{name: "throttled", scenarios: m.Throttles(), length: short},
+		{name: "slow-link", scenarios: m.SlowLinks(), length: short},
+		{name: "frozen", scenarios: silent, length: long, avoid: true},
+		{name: "killed", scenarios: m.Kills(), length: short, avoid: true},
+		{name: "restarted", scenarios: m.Restarts()},
+		{name: "fast-profile", scenarios: silent, length: long, avoid: true, fast: true}, // last, because the profile stays
 	} {
-		b.Run(strings.TrimSpace(f.verb+" "+strings.ReplaceAll(f.target, "/", " ")), func(b *testing.B) {
-			before, figures := load(), figures{}
-			for range faultRounds {
-				d.failOnce(b, f.verb, f.target, figures)
+		b.Run(group.name, func(b *testing.B) {
+			if group.fast {
+				d.useFastProfile(b, m)
 			}
-			figures.report(b, before)
+			for _, s := range group.scenarios {
+				b.Run(s.Name, func(b *testing.B) { measureFault(b, s, group.length, group.avoid) })
+			}
 		})
 	}
 }
 
-func (d *demo) failOnce(b *testing.B, verb, target string, f figures) {
-	b.Helper()
-	eventually(b, func() string { return d.answeredBy(b, "north", 20) })
-	done := make(chan call.Result, 1)
-	go func() {
-		done <- d.call(b, "--rps", strconv.Itoa(faultRate), "--count", strconv.Itoa(faultRate*faultLoad))
-	}()
-	time.Sleep(1500 * time.Millisecond) // the load is running
-	if target == "" {
-		isthmus(b, "", "demo", "status", "--dir", d.dir)
-	} else {
-		isthmus(b, "", "demo", "fault", verb, target, "--dir", d.dir)
-	}
-	got := <-done
-	f.add("slowest ms", got.MaxMs)
-	f.add("p99 ms", got.P99Ms)
-	f.add("failed", float64(got.Failed))
-	if target == "" {
-		return
-	}
-	isthmus(b, "", "demo", "fault", "restore", target, "--dir", d.dir)
-	start := time.Now()
-	eventually(b, func() string { return d.answeredBy(b, "north", 1) })
-	f.add("back s", time.Since(start).Seconds())
-}
+const fastProfile = `
+apiVersion: isthmus.dev/v1alpha1
+kind: MeshSettings
+metadata: {name: default, namespace: isthmus-system, annotations: {isthmus.dev/failure-detection: Fast}}
+spec: {}
+`
 
-// call is `demo call` from east to reviews.
-func (d *demo) call(b *testing.B, args ...string) call.Result {
+// useFastProfile selects the Fast profile in every cluster and waits until the client's Envoy has its PING timeout.
+func (d *demo) useFastProfile(b *testing.B, m *testbed.Mesh) {
 	b.Helper()
-	out, _ := isthmus(b, "", append([]string{"demo", "call", "--dir", d.dir, "--from", "east", "--to", "reviews" + domain, "-o", "json"}, args...)...)
-	var r call.Result
-	decode(b, out, &r)
-	return r
-}
-
-// answeredBy tells why not all of some requests are answered by a cluster.
-func (d *demo) answeredBy(b *testing.B, cluster string, count int) string {
-	b.Helper()
-	r := d.call(b, "--count", strconv.Itoa(count))
-	if r.ByCluster[cluster] == count {
+	for _, cluster := range []string{"west", "north", "east"} {
+		isthmus(b, fastProfile, "--dir", d.dir, "--cluster", cluster, "apply", "-f", "-")
+	}
+	trial := m.NoFault().Begin(b, testbed.Rate/5) // a sidecar loads only the hosts that it uses
+	defer trial.Stop(b)
+	eventually(b, func() string {
+		if !strings.Contains(m.Client.Envoy(b, "/config_dump?resource=dynamic_active_clusters"), `"timeout": "0.800s"`) {
+			return "the client's sidecar does not have the Fast profile"
+		}
 		return ""
-	}
-	return fmt.Sprintf("%d failed, answers of %v", r.Failed, r.ByCluster)
+	})
 }
+
+func measureFault(b *testing.B, s testbed.Scenario, length time.Duration, avoid bool) {
+	busy, f := load(), figures{}
+	trial := s.Begin(b, 2*testbed.Rate)
+	trial.Inject(b)
+	time.Sleep(length)
+	trial.Restore()
+	report := trial.Finish(b)
+	all := report.Requests
+	if len(all.Failed()) > 0 || len(report.Cut()) > 0 {
+		b.Log(report)
+	}
+
+	f.add("fault s", trial.Restored.Sub(trial.Injected).Seconds())
+	f.add("requests", float64(len(all)))
+	f.add("failed GET", float64(len(all.Method(http.MethodGet).Failed())))
+	f.add("failed POST", float64(len(all.Method(http.MethodPost).Failed())))
+	f.add("cut", float64(len(report.Cut())))
+	f.ms("slowest ms", all.Percentile(100))
+	f.ms("slowest GET ms", all.Method(http.MethodGet).Percentile(100))
+	before := all.Where(func(r traffic.Request) bool { return finished(r).Before(trial.Injected) })
+	during := all.Since(trial.Injected).Before(trial.Restored)
+	after := during.Since(trial.Injected.Add(settling))
+	for name, rs := range map[string]traffic.Requests{"before": before, "after": after} {
+		f.ms(name+" p50 ms", rs.Percentile(50))
+		f.ms(name+" p90 ms", rs.Percentile(90))
+		f.ms(name+" p99 ms", rs.Percentile(99))
+	}
+
+	// A request that was due just before the repair may have been sent after it.
+	tried := during.Before(trial.Restored.Add(-50 * time.Millisecond)).Where(func(r traffic.Request) bool { return !trial.Avoided(r) })
+	var elsewhere time.Duration
+	for _, r := range tried {
+		elsewhere = max(elsewhere, r.Due.Sub(trial.Injected))
+	}
+	if avoid {
+		f.add("elsewhere s", elsewhere.Seconds())
+		f.add("tried after", float64(len(tried.Since(trial.Injected.Add(settling)))))
+	}
+	back := time.Since(trial.Restored)
+	for _, r := range all.Since(trial.Restored).Where(trial.ServedByVictim) {
+		back = min(back, finished(r).Sub(trial.Restored))
+	}
+	f.add("back s", back.Seconds())
+	f.report(b, busy)
+}
+
+func finished(r traffic.Request) time.Time { return r.Due.Add(r.Delay + r.Latency) }

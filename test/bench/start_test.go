@@ -76,5 +76,4 @@ func BenchmarkRunning(b *testing.B) {
 	b.Run("seen", func(b *testing.B) { seen(b, d) })
 	b.Run("rule", func(b *testing.B) { rule(b, d) })
 	b.Run("call", func(b *testing.B) { calls(b, d) })
-	b.Run("failover", func(b *testing.B) { failover(b, d) })
 }
