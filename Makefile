@@ -22,7 +22,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 # The part of RACE that continuous integration runs.
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases)$$
+LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|SessionsSurviveIdleLimit)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release)
 
 .PHONY: help
@@ -120,11 +120,15 @@ e2e: build ratelimit ## end-to-end tests: whole clusters with real Envoy
 
 .PHONY: e2e-long
 e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgrades from every release
-	go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run '$(LONG)'
+	ISTHMUS_SOAK=90s go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run '$(LONG)'
 
 .PHONY: soak-trust
 soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 100,000 requests; takes 20 minutes
 	ISTHMUS_TRUST_ROUNDS=$${ISTHMUS_TRUST_ROUNDS:-60} go test ./test/e2e -run 'TestRotation$$' -count=1 -v -timeout 2h
+
+.PHONY: soak-idle
+soak-idle: build ## hold idle and busy sessions between clusters for 2 hours behind a 60 s idle limit (root)
+	go test ./test/e2e -run 'TestSessionsSurviveIdleLimit$$' -count=1 -v -timeout 2h15m
 
 .PHONY: figures-trust
 figures-trust: build ## measure root CA rotation, eviction, rejoin and authority restore
