@@ -55,7 +55,7 @@ func TestPolicies(t *testing.T) {
 		idempotent, other []any
 	}{
 		{"by default what was not sent is, and a safe request again; no answer of the application is retried", nil,
-			[]any{unsent + ",reset", uint32(6), time.Duration(0), []uint32(nil), both}, []any{unsent, uint32(6), time.Duration(0), []uint32(nil), one}},
+			[]any{unsent + ",reset", uint32(12), time.Duration(0), []uint32(nil), both}, []any{unsent, uint32(12), time.Duration(0), []uint32(nil), one}},
 		{"0 attempts are none", &Retries{On: "5xx"}, nil, nil},
 		{"a rule without conditions has the API's too", &Retries{Attempts: 2, PerTry: time.Second},
 			[]any{unsent + ",reset,unavailable,cancelled", uint32(2), time.Second, []uint32(nil), both}, []any{unsent + ",unavailable,cancelled", uint32(2), time.Second, []uint32(nil), one}},
@@ -84,7 +84,7 @@ func TestWhereRetriesGo(t *testing.T) {
 		away, other bool // from the endpoint that was tried, and from its zone
 		base, most  time.Duration
 	}{
-		{"unasked", nil, true, true, retryPause, longRetryPause},
+		{"unasked", nil, true, true, retryPause, longDefaultPause},
 		{"asked", &Retries{Attempts: 2}, true, true, retryPause, longRetryPause},
 		{"in the zone", &Retries{Attempts: 2, Stay: true}, true, false, retryPause, longRetryPause},
 		{"also where it failed", &Retries{Attempts: 2, Again: true}, false, true, retryPause, longRetryPause},
@@ -128,6 +128,15 @@ func TestConditionsAreAnswersOrNot(t *testing.T) {
 	for _, c := range Conditions() {
 		if _, answer := answered[c]; answer == slices.Contains(connections, c) {
 			t.Errorf("condition %q is to be of answers or of connections", c)
+		}
+	}
+}
+
+// TestTriesInPriority: a request stays longer in a priority only where it still reaches as many priorities.
+func TestTriesInPriority(t *testing.T) {
+	for attempts, want := range map[uint32]int32{1: 2, 2: 2, 3: 3, 4: 2, 5: 2, 11: 2, defaultAttempts: 4, 100: 4} {
+		if got := (&Retries{Attempts: attempts}).triesInPriority(); got != want {
+			t.Errorf("%d retries: %d attempts in each priority, want %d", attempts, got, want)
 		}
 	}
 }

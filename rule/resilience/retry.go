@@ -31,15 +31,23 @@ const (
 	askedRetryOn = ",unavailable,cancelled"
 	// IdempotentMethods are those repeated though they may have reached the application, as a regular expression.
 	IdempotentMethods = "GET|HEAD|OPTIONS|TRACE"
-	// TriesInPriority of a request before it leaves a priority: where one endpoint does not answer, another of the same
-	// zone is tried before another zone or cluster. Envoy works out anew what is left only at multiples of it; a
-	// request whose next priority is ejected in between gets "no healthy upstream", so LocalFailures is a multiple.
+	// TriesInPriority is the fewest attempts that a request makes before it leaves a priority; see [Retries.triesInPriority].
+	// Envoy chooses the next priority only at multiples of that number, and a request gets "no healthy upstream" if the
+	// chosen priority is ejected in between. LocalFailures is therefore a multiple.
 	TriesInPriority = 2
+	// defaultTries lets a request pass three dead endpoints without leaving their priority.
+	defaultTries = LocalFailures
 	// Own zone, own cluster, nearest cluster, next cluster: a request survives that all of the first three are dead.
-	defaultAttempts = 3 * TriesInPriority
+	defaultAttempts = 3 * defaultTries
 	// Pauses between tries: what failed is another endpoint than what is tried next.
 	retryPause     = 5 * time.Millisecond
 	longRetryPause = 50 * time.Millisecond
+	// longDefaultPause keeps the time short for which a request is bound to a chosen priority.
+	longDefaultPause = 10 * time.Millisecond
+	// reselections is how often Envoy picks again to find an endpoint that the request has not tried. LEAST_REQUEST favours
+	// dead endpoints, which have no active requests, so it needs many. With the first pick they make a prime number, so that
+	// round robin still advances when all endpoints have been tried.
+	reselections = 100
 )
 
 // conditions are Envoy's (x-envoy-retry-on and x-envoy-retry-grpc-on).
@@ -86,6 +94,7 @@ func Policies(r *Retries) (idempotent, other *routev3.RetryPolicy) {
 	case r == nil:
 		unasked := &Retries{Attempts: defaultAttempts}
 		idempotent, other = unasked.policy(safeRetryOn), unasked.policy(unsentRetryOn)
+		idempotent.RetryBackOff.MaxInterval, other.RetryBackOff.MaxInterval = duration(longDefaultPause), duration(longDefaultPause)
 	case r.Attempts == 0:
 		return nil, nil
 	case r.On != "":
@@ -102,11 +111,19 @@ func present(header string) *routev3.HeaderMatcher {
 	return &routev3.HeaderMatcher{Name: header, HeaderMatchSpecifier: &routev3.HeaderMatcher_PresentMatch{PresentMatch: true}}
 }
 
-// A retry goes to another endpoint, and every second one to another priority.
-var (
-	previousHosts      = pack(&previoushostsv3.PreviousHostsPredicate{})
-	previousPriorities = pack(&previousprioritiesv3.PreviousPrioritiesConfig{UpdateFrequency: TriesInPriority})
-)
+var previousHosts = pack(&previoushostsv3.PreviousHostsPredicate{})
+
+// triesInPriority returns how many attempts a request makes before it moves to the next priority. Envoy cannot move on only
+// when all endpoints have been tried, so this is as many as the retries allow without reaching fewer priorities.
+func (r *Retries) triesInPriority() int32 {
+	switch {
+	case r.Attempts >= defaultAttempts:
+		return defaultTries
+	case r.Attempts == 3:
+		return 3
+	}
+	return TriesInPriority
+}
 
 // policy makes a policy of comma-separated conditions; a number among them is a status code.
 func (r *Retries) policy(on string) *routev3.RetryPolicy {
@@ -119,13 +136,14 @@ func (r *Retries) policy(on string) *routev3.RetryPolicy {
 		p.RetryBackOff = &routev3.RetryPolicy_RetryBackOff{BaseInterval: duration(r.Pause)}
 	}
 	if !r.Again {
-		p.HostSelectionRetryMaxAttempts = 5
+		p.HostSelectionRetryMaxAttempts = reselections
 		p.RetryHostPredicate = []*routev3.RetryPolicy_RetryHostPredicate{{
 			Name:       "envoy.retry_host_predicates.previous_hosts",
 			ConfigType: &routev3.RetryPolicy_RetryHostPredicate_TypedConfig{TypedConfig: previousHosts},
 		}}
 	}
 	if !r.Stay {
+		previousPriorities := pack(&previousprioritiesv3.PreviousPrioritiesConfig{UpdateFrequency: r.triesInPriority()})
 		p.RetryPriority = &routev3.RetryPolicy_RetryPriority{
 			Name:       "envoy.retry_priorities.previous_priorities",
 			ConfigType: &routev3.RetryPolicy_RetryPriority_TypedConfig{TypedConfig: previousPriorities},
