@@ -194,14 +194,14 @@ func (m *maker) istioAnnotations() {
 	annotations := child(child(m.root, "metadata"), "annotations")
 	for i := 0; i < elements(annotations); i += 2 {
 		name := annotations.Content[i].Value
-		if domain, _, _ := strings.Cut(name, "/"); !strings.HasSuffix("."+domain, ".istio.io") || name == annotationNamespaces {
+		if domain, _, _ := strings.Cut(name, "/"); !strings.HasSuffix("."+domain, ".istio.io") || name == annotationNamespaces || name == annotationDistribution {
 			continue
 		}
 		at, all := []any{"metadata", "annotations", name}, annotation.AllResourceAnnotations()
 		known := slices.IndexFunc(all, func(a *annotation.Instance) bool { return a.Name == name })
 		switch {
 		case known < 0:
-			m.warning(mesh.CodeAnnotation, at, "unknown annotation %s is ignored", name)("correct the name, or remove it; Isthmus reads only %s", annotationNamespaces)
+			m.warning(mesh.CodeAnnotation, at, "unknown annotation %s is ignored", name)("correct the name, or remove it; Isthmus reads only %s and %s", annotationNamespaces, annotationDistribution)
 		case slices.Contains(all[known].Resources, annotation.Any):
 			continue // Istio's tools write these
 		case slices.Contains(all[known].Resources, annotation.Service):

@@ -43,18 +43,19 @@ var balanceFields = []field{
 	{path: "loadBalancer.warmup.minimumPercent", standard: "10", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.warmup.aggression", standard: "1", producer: leave, test: "config TestBalance"},
 	{path: "loadBalancer.warmupDurationSecs", producer: leave, note: "`warmup` takes precedence.", test: "config TestBalance"},
-	{path: "loadBalancer.localityLbSetting.enabled", standard: "true", producer: leave, test: "translate testdata/priorities.txtar"},
+	{path: "loadBalancer.localityLbSetting.enabled", standard: "true", producer: leave,
+		note: "`true` makes clients prefer their own zone, also without `outlierDetection`. `false` spreads requests over all zones and clusters.", test: "translate testdata/priorities.txtar"},
 	{path: "loadBalancer.localityLbSetting.failover.from", producer: leave, test: "translate testdata/priorities.txtar"},
 	{path: "loadBalancer.localityLbSetting.failover.to", producer: leave, test: "translate testdata/priorities.txtar"},
 	{path: "loadBalancer.localityLbSetting.distribute.from", producer: leave, note: "`REGION`, `REGION/ZONE` or `*`. The keys of `to` have the same form.", test: "translate testdata/distribute.txtar"},
 	{path: "loadBalancer.localityLbSetting.distribute.to", producer: leave, note: "Percentages that add up to 100. They replace the default locality order. Unlisted localities receive no traffic.", test: "translate testdata/distribute.txtar"},
 	{path: "loadBalancer.localityLbSetting.failoverPriority", producer: leave, test: "translate testdata/distribute.txtar",
 		note: "Replaces the default locality order. Accepts `topology.kubernetes.io/region`, `topology.kubernetes.io/zone`, `topology.istio.io/cluster` and `topology.istio.io/network`. An entry `LABEL=VALUE` prefers endpoints whose label has that value, instead of the client's value. Other labels are ignored with a warning."},
-	{path: "loadBalancer.zoneAwareLbSetting", refused: "requests already stay in the client's zone while it has a healthy endpoint, then in its cluster and region",
-		instead: "remove it; use localityLbSetting.distribute to spread requests over zones, or localityLbSetting.failover to order regions"},
+	{path: "loadBalancer.zoneAwareLbSetting", refused: "sidecars do not know how a service's clients are distributed over zones",
+		instead: "use localityLbSetting to prefer the client's zone, or localityLbSetting.distribute to set each zone's share"},
 }
 
-const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. If `localityLbSetting` is set, the hash chooses only among the nearest endpoints."
+const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. If this rule sets `localityLbSetting` or the Service sets `trafficDistribution`, the hash chooses only among the nearest endpoints."
 
 // balance is how requests are shared; nil where only localities are spoken of.
 func (m *maker) balance(lb *istio.LoadBalancerSettings, at []any) *rule.Part {

@@ -13,6 +13,17 @@ import (
 
 const maxAreas = 64
 
+// meshLocalityFields are the default for hosts whose DestinationRule and Service set no locality order.
+var meshLocalityFields = beneath([]string{"spec.localityLbSetting"}, []field{
+	{path: "enabled", standard: "true", ours: "no zone preference on Kubernetes", test: "translate TestZoneOrder",
+		note: "`true` makes clients prefer their own zone, also without `outlierDetection`. `false` spreads requests over all zones; other clusters remain a fallback. A DestinationRule's `localityLbSetting` and a Service's `trafficDistribution` take precedence."},
+	{path: "failover.from", test: "translate TestZoneOrder"},
+	{path: "failover.to", test: "translate TestZoneOrder"},
+	{path: "distribute.from", note: "As in a [DestinationRule](destinationrule.md).", test: "translate TestZoneOrder"},
+	{path: "distribute.to", note: "Does not apply to a host that has no endpoint in the listed localities, or that uses `consistentHash`.", test: "translate TestZoneOrder"},
+	{path: "failoverPriority", note: "As in a [DestinationRule](destinationrule.md).", test: "translate TestZoneOrder"},
+})
+
 func (m *maker) locality(lb *istio.LocalityLoadBalancerSetting, at []any) *rule.Locality {
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
 	out := &rule.Locality{Origin: m.origin(at...), Disabled: lb.Enabled != nil && !lb.Enabled.Value, Failover: m.failover(lb.Failover, steps)}

@@ -28,7 +28,7 @@ const MeshSettingsName = "default"
 const patterns = "Header names. `x*` matches a prefix and `*x` a suffix."
 
 // meshSettingsFields says what is done with each field of isthmus.dev MeshSettings, which are those of Istio's MeshConfig.
-var meshSettingsFields = fieldTable(sinkFields, protocolFields, gatewaySettingsFields, []field{
+var meshSettingsFields = fieldTable(sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, []field{
 	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. If you set this field, that namespace replaces both default root namespaces.", test: "explain TestIstioSystemIsARootNamespace"},
 	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. Adding an alias does not make proxies trust another CA.", test: "explain TestTrustDomainAliases"},
 	{path: "spec.defaultServiceExportTo", standard: "*", note: "Applies to imported services, ServiceEntries without `exportTo`, and Services without the annotation " + annotationNamespaces + ". Accepts " + exportNote, test: "explain TestDefaultExportTo"},
@@ -95,7 +95,10 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		m.invalid([]any{"spec", "defaultConfig", "gatewayTopology", "numTrustedProxies"}, "%d trusted proxies exceed the limit of %d", out.Proxies, maxProxies)(
 			"count only proxies that all ingress traffic passes through: clients can forge the other addresses in x-forwarded-for")
 	}
-	out.Gateway = m.gatewaySettings(spec.GetDefaultConfig())
+	out.Gateway, out.Unreachable = m.gatewaySettings(spec.GetDefaultConfig()), m.unreachablePolicy()
+	if lb := spec.LocalityLbSetting; lb != nil {
+		out.Localities.Setting = m.locality(lb, []any{"spec", "localityLbSetting"})
+	}
 	if len(spec.ExtensionProviders) > maxAuthorizers {
 		m.invalid([]any{"spec", "extensionProviders"}, "%d providers exceed the limit of %d", len(spec.ExtensionProviders), maxAuthorizers)
 		return nil

@@ -63,7 +63,7 @@ func lowerServiceEntry(m *maker) any {
 		m.invalid([]any{"spec", "hosts"}, "%d hosts are listed, expected 1 to %d", len(spec.Hosts), maxHosts)
 		return nil
 	}
-	out := []*mesh.Service{}
+	out, zonePreference := []*mesh.Service{}, m.annotatedZonePreference()
 	for i, host := range spec.Hosts {
 		if slices.Contains(spec.Hosts[:i], host) {
 			m.invalid([]any{"spec", "hosts", i}, "host %q is listed twice", host)("remove one of the two")
@@ -87,7 +87,7 @@ func lowerServiceEntry(m *maker) any {
 				of.Resolution = mesh.ByName
 			}
 		}
-		out = append(out, &mesh.Service{Name: mesh.OutsideName(mesh.Host(host)), Ports: ports, Selector: selector, Outside: &of})
+		out = append(out, &mesh.Service{Name: mesh.OutsideName(mesh.Host(host)), Ports: ports, Selector: selector, Outside: &of, ZonePreference: zonePreference})
 	}
 	if len(ports) == 0 { // a virtual IP without listeners would reset connections that outboundTrafficPolicy allows
 		m.warning(mesh.CodeNoEffect, []any{"spec", "hosts"}, "the ServiceEntry has no TCP port, so it has no effect and outboundTrafficPolicy applies to its hosts")(

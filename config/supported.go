@@ -47,6 +47,7 @@ var serviceFields = fieldTable([]field{
 	{path: "spec.clusterIPs", note: "See `clusterIP`.", test: "config testdata/kubectl.txtar"},
 	{path: "spec.sessionAffinity", values: []string{"None"}, standard: "None", note: leftToKubeProxy, test: "config testdata/kubectl.txtar"},
 	{path: "spec.internalTrafficPolicy", values: []string{"Cluster"}, standard: "Cluster", note: leftToKubeProxy, test: "config testdata/kubectl.txtar"},
+	{path: "spec.trafficDistribution", note: "`PreferSameZone`, `PreferClose` and `PreferSameNode` all make clients prefer their own zone. So do the annotations `" + annotationDistribution + "` and `service.kubernetes.io/topology-mode: Auto`. See [Zones](../tasks/traffic.md#keep-requests-in-a-zone).", test: "config TestZonePreference"},
 	{path: "spec.externalTrafficPolicy", values: []string{"Cluster", "Local"}, standard: "Cluster", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.allocateLoadBalancerNodePorts", standard: "true", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.healthCheckNodePort", note: outside, test: "config testdata/kubectl.txtar"},

@@ -24,8 +24,11 @@ type Exporter struct {
 	Remote  *ExportedService
 	// Ports are the numbers of the import's ports that this exporter serves.
 	Ports []uint32
-	// Lost is [Catalogue.Lost]: the exporter's endpoints are used only when no others respond.
+	// Lost is [Catalogue.Lost], unless MeshSettings keeps such exporters at their priority: the exporter's endpoints are
+	// used only when no others respond.
 	Lost bool
+	// Withdrawn is set if MeshSettings removes the endpoints of the lost exporter. Its ports and rules still apply.
+	Withdrawn bool
 }
 
 // Conflict is a port of which a cluster and the owner say different protocols.

@@ -63,6 +63,8 @@ type Service struct {
 	Listed bool `json:",omitempty"`
 	// Headless says that it has no address: clients call its workloads by theirs, see [Dialled]. No other cluster can call it yet.
 	Headless bool `json:",omitempty"`
+	// ZonePreference is the path of the field or annotation by which the object asks clients to prefer their own zone; empty if it does not.
+	ZonePreference string `json:",omitempty"`
 }
 
 // Port gives the port of that number.

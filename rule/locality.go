@@ -14,6 +14,10 @@ type Locality struct {
 	Distribute []Distribution
 	// Priority ranks endpoints by where they are: the first rank has all of these, the next all but the last, and so on.
 	Priority []Near
+	// SpreadZones puts all endpoints of the client's cluster in one rank, where Distribute and Priority do not apply.
+	SpreadZones bool
+	// Inherited is set if the order is a default, and neither the host's localityLbSetting nor its Service's request.
+	Inherited bool
 }
 
 // Area is a region, or a zone of it; what is empty is any.

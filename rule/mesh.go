@@ -20,6 +20,10 @@ type Mesh struct {
 	// Open says that calls come encrypted or in clear text where no object says in which form: so in Kubernetes, where callers without
 	// a sidecar were there before.
 	Open bool
+	// Localities order the endpoints of hosts without a localityLbSetting of their own.
+	Localities LocalityDefaults
+	// Unreachable applies to exporters whose control plane is unreachable; see [Mesh.UnreachablePolicy].
+	Unreachable UnreachablePolicy
 	// Authorizers by name.
 	Authorizers map[string]*Authorizer
 	// Proxies is how many there are before ingress gateways that say rightly, in x-forwarded-for, from where they were called.

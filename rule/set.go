@@ -68,6 +68,10 @@ type Host struct {
 	// Yields says that this cluster exports the host as well, without pods behind it, and that another owns it: its rules
 	// speak for what it would serve, so that only those of the caller's namespace come before the owner's.
 	Yields bool
+	// Localities are the mesh's defaults for the order of endpoints.
+	Localities LocalityDefaults
+	// ZonePreference is where this cluster's Service or ServiceEntry requests zone preference; nil if it does not.
+	ZonePreference *Origin
 }
 
 // Namespaces are those whose callers may be governed otherwise than all others, sorted.
@@ -93,6 +97,9 @@ type Effective struct {
 	// them; nil if none's do.
 	produced []produced
 	routed   *produced
+	// localities and zonePreference are those of the [Host].
+	localities     LocalityDefaults
+	zonePreference *Origin
 }
 
 type produced struct {
@@ -116,7 +123,7 @@ func (h *Host) For(namespace string) Effective { return h.ForCaller(Caller{Names
 
 // ForCaller is For a caller whose labels are known.
 func (h *Host) ForCaller(c Caller) Effective {
-	e, namespace := Effective{Caller: c}, c.Namespace
+	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference}, c.Namespace
 	names := h.names()
 	e.own, e.shadowed = h.policies(c, names)
 	for _, p := range h.Producers {
@@ -232,6 +239,7 @@ func (e *Effective) subsets() []*Subset {
 // it says nothing what that cluster does. A subset's come before its host's.
 func (e *Effective) Settings(port uint32, subset string, of mesh.ClusterName) Settings {
 	out := settings(e.own, port, subset)
+	out.Locality = e.localities.resolve(out, e.zonePreference)
 	for _, p := range e.produced {
 		if p.by == of {
 			out = out.Over(settings(p.policies, port, subset))

@@ -35,7 +35,7 @@ type meshServer struct {
 }
 
 // ListServices shows every service of this cluster and every import.
-func (s *meshServer) ListServices(_ context.Context, r *admin.ListServicesRequest) (*admin.ListServicesResponse, error) {
+func (s *meshServer) ListServices(ctx context.Context, r *admin.ListServicesRequest) (*admin.ListServicesResponse, error) {
 	m, err := s.config.moment(r)
 	if err != nil {
 		return nil, err
@@ -51,6 +51,11 @@ func (s *meshServer) ListServices(_ context.Context, r *admin.ListServicesReques
 				r.GetIn() != "" && !slices.ContainsFunc(one.GetClusters(), func(c *admin.ServiceCluster) bool { return c.GetName() == r.GetIn() })
 		})
 	}
+	members, err := s.config.members(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	describeExporters(all, m.snapshot, members)
 	return &admin.ListServicesResponse{Services: all}, nil
 }
 

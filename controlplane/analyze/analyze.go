@@ -88,6 +88,9 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Policy != nil {
 		a.policy(o.Policy)
 	}
+	if o.Mesh != nil {
+		a.unknownRegions(rule.Settings{Locality: o.Mesh.Localities.Setting})
+	}
 	if o.Access != nil {
 		a.access(o.Access)
 	}

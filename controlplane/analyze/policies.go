@@ -156,6 +156,15 @@ func placesOf(e *translate.Exporter) func(func(mesh.Locality, map[string]string)
 
 // regions finds fail-over between regions that no member of the federation is in.
 func (a *analysis) regions(p *rule.Policy) {
+	settings := p.All()
+	for i := range p.Subsets {
+		settings = append(settings, p.Subsets[i].All()...)
+	}
+	a.unknownRegions(settings...)
+}
+
+// unknownRegions reports the regions in localityLbSettings that no member of the federation is in.
+func (a *analysis) unknownRegions(settings ...rule.Settings) {
 	if a.snapshot.Trust == nil {
 		return
 	}
@@ -167,10 +176,6 @@ func (a *analysis) regions(p *rule.Policy) {
 	}
 	slices.Sort(known)
 	known = slices.Compact(known)
-	settings := p.All()
-	for i := range p.Subsets {
-		settings = append(settings, p.Subsets[i].All()...)
-	}
 	for _, s := range settings {
 		if s.Locality == nil {
 			continue

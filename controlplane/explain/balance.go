@@ -313,7 +313,9 @@ func (q *question) locality(t target, all []picked, loads []priorityLoad, a *end
 	decision := "none"
 	for i, l := range loads {
 		text := fmt.Sprintf("priority %d: %s, %d of %d healthy, %s", i, strings.Join(rows[i], " and "), l.healthy, l.total, percent(l.load/100))
-		if l.panics {
+		if l.total == 0 {
+			text = fmt.Sprintf("priority %d: the client's zone has no healthy endpoint", i)
+		} else if l.panics {
 			text += ", in panic mode: health is ignored"
 		}
 		if l.load > 0 && l.total > 0 && (l.healthy > 0 || l.panics) {
@@ -329,5 +331,6 @@ func (q *question) locality(t target, all []picked, loads []priorityLoad, a *end
 		reasons = []string{t.String() + " has no healthy endpoint"}
 	}
 	here := mesh.Locality{Region: q.region(q.Snapshot.Identity.Self), Zone: q.caller.Zone}
-	q.step(Locality, Origin{}, q.passedOver(t, told), decision, fmt.Sprintf("the client is in %s; %s", place(here, ""), strings.Join(reasons, "; ")))
+	origin, effect := q.zoneOrder(t)
+	q.step(Locality, origin, q.passedOver(t, told), decision, fmt.Sprintf("the client is in %s%s; %s", place(here, ""), effect, strings.Join(reasons, "; ")))
 }

@@ -212,6 +212,8 @@ func (q *question) left(host mesh.Host, port uint32) []leftOut {
 		reason := ""
 		if m, ok := q.Snapshot.Identity.Member(e.Cluster); !ok || len(m.Gateways) == 0 {
 			reason = fmt.Sprintf("cluster %s has no east-west gateway", e.Cluster)
+		} else if e.Withdrawn {
+			reason = fmt.Sprintf("cluster %s is unreachable, and MeshSettings withdraws its endpoints", e.Cluster)
 		} else if !slices.Contains(e.Ports, port) {
 			reason = fmt.Sprintf("cluster %s does not serve port %d with this protocol", e.Cluster, port)
 		}

@@ -1,6 +1,8 @@
 package explain
 
 import (
+	"slices"
+
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
@@ -146,7 +148,7 @@ func (q *question) policy(host mesh.Host, port uint32, subset string, of mesh.Cl
 			return originOf(part.Origin), lost
 		}
 	}
-	if said.Locality != nil {
+	if said.Locality != nil && slices.ContainsFunc(rules.Own(), func(p *rule.Policy) bool { return p.Object == said.Locality.Object }) {
 		return originOf(said.Locality.Origin), lost
 	}
 	if s, _ := rules.Subset(subset); s != nil {
@@ -163,4 +165,22 @@ func (q *question) inSubset(host mesh.Host, subset string, of mesh.ClusterName, 
 	_, rules := q.governed(host)
 	s, ok := rules.Subset(subset)
 	return ok && (s == nil || s.Selects(of, at, labels))
+}
+
+// zoneOrder returns the object that decides the order of a target's localities, and what that means for the client's zone.
+func (q *question) zoneOrder(t target) (Origin, string) {
+	port, subset, host, _ := t.parts()
+	h, rules := q.governed(host)
+	if h == nil {
+		return Origin{}, ""
+	}
+	p, _ := h.Port(port)
+	lb := rules.Settings(port, subset, q.Snapshot.Identity.Self).Order(p.ForRequests().Protocol.IsHTTP())
+	if lb == nil {
+		return Origin{}, ""
+	}
+	if lb.SpreadZones && len(lb.Distribute) == 0 {
+		return originOf(lb.Origin), ", without zone preference"
+	}
+	return originOf(lb.Origin), ""
 }

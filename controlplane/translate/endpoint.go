@@ -32,9 +32,9 @@ type candidate struct {
 }
 
 // rank orders endpoints by preference; equal ranks share a priority. The order is by distance, then by region, then
-// by name: within the cluster the client's zone, then the rest; then other clusters, the client's region (or the
+// by name: within the cluster the client's zone if it is preferred, then the rest; then other clusters, the client's region (or the
 // one a rule names for fail-over) first, one priority each. Clusters that the control plane has lost follow all others,
-// in the same order. They are not withdrawn, because only their control plane may be down.
+// in the same order. By default they are not withdrawn, because only their control plane may be down.
 type rank struct {
 	lost     bool
 	distance int
@@ -73,7 +73,7 @@ func (h *Host) distanceOf(e *Exporter, zone, from string, lb *rule.Locality) ran
 		return rank{}
 	case lb != nil && len(lb.Priority) > 0:
 		return rank{distance: lb.Behind(self.Cluster, mesh.Locality{Region: self.Region, Zone: from}, e.Cluster, mesh.Locality{Region: e.Region, Zone: zone})}
-	case e.Cluster == self.Cluster && zone == from && zone != "":
+	case e.Cluster == self.Cluster && zone == from && zone != "" && lb.PrefersZone():
 		return rank{distance: sameZone}
 	case e.Cluster == self.Cluster:
 		return rank{distance: sameCluster}
@@ -101,31 +101,57 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 	}
 	parts := h.Parts(rules, p, subset)
 	if parts == nil {
-		return h.assignments(name, all, lb, zones)
+		return h.assignments(name, all, lb, zones, h.failsOver())
 	}
 	out := make([][]xds.Resource, len(zones))
 	for _, c := range parts {
 		of := slices.DeleteFunc(slices.Clone(all), func(e candidate) bool { return e.cluster != c })
-		for i, r := range h.assignments(PartName(name, c), of, lb, zones) {
+		for i, r := range h.assignments(PartName(name, c), of, lb, zones, c == h.Self.Cluster) {
 			out[i] = append(out[i], r...)
 		}
 	}
 	return out
 }
 
+// failsOver reports whether both this cluster and another one export the host.
+func (h *Host) failsOver() bool {
+	return len(h.Exporters) > 1 && slices.ContainsFunc(h.Exporters, func(e Exporter) bool { return e.Local != nil })
+}
+
 // assignments is one assignment of these endpoints for each zone.
-func (h *Host) assignments(name string, all []candidate, lb *rule.Locality, zones []string) [][]xds.Resource {
-	out, ordered := make([][]xds.Resource, 0, len(zones)), make([][]candidate, 0, len(zones))
+//
+// With reserve, a preferred zone keeps priority 0 while it has no endpoint. Envoy remembers the priorities that a request
+// has tried by number. If the rest of the cluster moved up to 0 when the zone's last endpoint is removed, a request that
+// had just failed there would skip the rest of the cluster.
+func (h *Host) assignments(name string, all []candidate, lb *rule.Locality, zones []string, reserve bool) [][]xds.Resource {
+	type layout struct {
+		ranked    []candidate
+		emptyZone bool
+	}
+	out, layouts := make([][]xds.Resource, 0, len(zones)), make([]layout, 0, len(zones))
 	for _, zone := range zones {
-		ranked := h.ranked(all, lb, zone)
-		if i := slices.IndexFunc(ordered, func(o []candidate) bool { return sameOrder(o, ranked) }); i >= 0 {
+		l := layout{ranked: h.ranked(all, lb, zone)}
+		l.emptyZone = reserve && zone != "" && lb.PrefersZone() && len(l.ranked) > 0 && l.ranked[0].rank.distance != sameZone
+		if i := slices.IndexFunc(layouts, func(o layout) bool { return o.emptyZone == l.emptyZone && sameOrder(o.ranked, l.ranked) }); i >= 0 {
 			out = append(out, out[i])
 		} else {
-			out = append(out, []xds.Resource{resource(name, assignment(name, ranked))})
+			cla := assignment(name, l.ranked)
+			if l.emptyZone {
+				prependEmptyPriority(cla)
+			}
+			out = append(out, []xds.Resource{resource(name, cla)})
 		}
-		ordered = append(ordered, ranked)
+		layouts = append(layouts, l)
 	}
 	return out
+}
+
+// prependEmptyPriority moves all endpoints down by one priority.
+func prependEmptyPriority(cla *endpointv3.ClusterLoadAssignment) {
+	for _, group := range cla.Endpoints {
+		group.Priority++
+	}
+	cla.Endpoints = slices.Insert(cla.Endpoints, 0, &endpointv3.LocalityLbEndpoints{})
 }
 
 // ranked are endpoints as clients in a zone prefer them.
@@ -135,7 +161,10 @@ func (h *Host) ranked(all []candidate, lb *rule.Locality, zone string) []candida
 		out[i].rank = h.rankOf(out[i].from, out[i].locality.Zone, zone, lb)
 	}
 	if to := lb.Shares(mesh.Locality{Region: h.Self.Region, Zone: zone}); to != nil {
-		out = distributed(out, to)
+		// A mesh-wide distribution also covers hosts that have no endpoint in its localities. They keep the default order.
+		if shared := distributed(out, to); len(shared) > 0 || !lb.Inherited {
+			out = shared
+		}
 	}
 	order(out)
 	return out
@@ -173,7 +202,7 @@ func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []can
 		}
 		if e.Local != nil {
 			all = append(all, localEndpoints(h, e, p, part)...)
-		} else if e.Reachable {
+		} else if e.Reachable && !e.Withdrawn {
 			all = append(all, slotEndpoints(h, e, p, part)...)
 		}
 	}

@@ -20,6 +20,8 @@ type Self struct {
 	Root string
 	// SecondRoot is a further root namespace, over which Root takes precedence; empty if there is only one.
 	SecondRoot string
+	// Localities are the mesh's defaults for the order of endpoints.
+	Localities rule.LocalityDefaults
 	// Scopes say which callers know which hosts.
 	Scopes *rule.Scopes
 	// Paths is the mesh's path normalization.
@@ -91,6 +93,7 @@ func LocalHost(self Self, service *mesh.Service, backends *mesh.Backends, linger
 		VIP:  vip, Ports: self.ports(service.Ports), Exporters: []Exporter{e}, Self: self, Outside: service.Outside,
 	}
 	h.Entered = service.Outside != nil
+	h.Localities, h.ZonePreference = self.Localities, zonePreference(service)
 	if lingering != nil {
 		if accounts, ok := (*lingering)[self.Cluster]; ok {
 			h.Lingering = mesh.Lingering{self.Cluster: accounts}
@@ -105,13 +108,14 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 		Host:       rule.Host{Name: i.Service.ClusterSetHost(), Service: i.Service, Rules: rules, Root: self.Root, SecondRoot: self.SecondRoot, Owner: i.Owner},
 		ClusterSet: true, VIP: vip, Ports: self.ports(i.Ports), Self: self,
 	}
+	h.Localities = self.Localities
 	if lingering != nil {
 		h.Lingering = *lingering
 	}
 	for _, from := range i.Exporters {
 		e := Exporter{Exporter: from}
 		if from.Local != nil {
-			e.Backends, e.Reachable = backends, true
+			e.Backends, e.Reachable, h.ZonePreference = backends, true, zonePreference(from.Local)
 			served := backends != nil && (backends.Served || len(backends.Instances) > 0)
 			follows := i.Owner != self.Cluster && from.Local.Export.AcceptsRoutes(i.Owner)
 			h.OwnPods, h.Yields = served && !follows, !served && i.Owner != self.Cluster
@@ -126,6 +130,18 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 		h.Exporters = append(h.Exporters, e)
 	}
 	return h
+}
+
+// zonePreference returns where a Service or ServiceEntry requests zone preference, or nil.
+func zonePreference(s *mesh.Service) *rule.Origin {
+	if s.ZonePreference == "" {
+		return nil
+	}
+	object := mesh.ObjectName{Kind: "Service", Namespace: s.Name.Namespace, Name: s.Name.Name}
+	if s.Outside != nil {
+		object = s.Outside.Object
+	}
+	return &rule.Origin{Object: object, Path: s.ZonePreference}
 }
 
 // For is what governs the host for callers with a view (rule.Scopes), which is a namespace or a part of one.

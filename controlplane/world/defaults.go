@@ -28,6 +28,9 @@ func (f *folding) setMesh(m *rule.Mesh) {
 			}
 		}
 	}
+	if old.UnreachablePolicy() != m.UnreachablePolicy() {
+		f.remergeLost()
+	}
 	if reflect.DeepEqual(old.Defaults(), m.Defaults()) {
 		return
 	}
@@ -40,6 +43,17 @@ func (f *folding) setMesh(m *rule.Mesh) {
 		case []*mesh.Service:
 			if !slices.Equal(old.Defaults().Services, m.Defaults().Services) {
 				f.setEntry(v, v)
+			}
+		}
+	}
+}
+
+// remergeLost marks the services of all lost exporters for merging.
+func (f *folding) remergeLost() {
+	for _, c := range f.state.Remote.All() {
+		if c.Lost {
+			for name := range c.Services {
+				f.imported[name] = true
 			}
 		}
 	}

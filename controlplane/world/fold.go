@@ -273,7 +273,7 @@ func (f *folding) setRemote(u mesh.SetRemote) {
 	}
 	f.state.Remote = remote.Map()
 	before, after := exportsOf(old), exportsOf(u.Catalogue)
-	reranked := old != nil && u.Catalogue != nil && old.Lost != u.Catalogue.Lost
+	reranked := old != nil && u.Catalogue != nil && (old.Lost != u.Catalogue.Lost || old.Stale != u.Catalogue.Stale)
 	for name, service := range after {
 		if was := before[name]; reranked || was != service && !reflect.DeepEqual(was, service) {
 			f.imported[name] = true

@@ -81,7 +81,8 @@ func (s *state) exporters(name mesh.ServiceName) []clusterset.Part {
 		}
 		if c := s.Remote.At(m.Name); c != nil {
 			if service := c.Services[name]; service != nil && mesh.Admits(service.To, s.Identity.Self) {
-				parts = append(parts, clusterset.Part{Cluster: m.Name, Region: m.Region, Remote: service, Served: service.Served, Lost: c.Lost})
+				demoted, withdrawn := s.Mesh.UnreachablePolicy().Apply(c)
+				parts = append(parts, clusterset.Part{Cluster: m.Name, Region: m.Region, Remote: service, Served: service.Served, Lost: demoted, Withdrawn: withdrawn})
 			}
 		}
 	}

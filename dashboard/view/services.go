@@ -50,6 +50,10 @@ type Place struct {
 	Health     Health            `json:"health"`
 	DownSince  *time.Time        `json:"downSince,omitempty"` // on the page of one service: since when no instance answers, if the last hours' events say it
 	AgeSeconds float64           `json:"ageSeconds"`          // of what is oldest here
+	// Unreachable is suspect or dead while the cluster's control plane is unreachable. Healthy is then the last known count,
+	// AgeSeconds is the time since the last contact, and Routing is served, demoted or withdrawn.
+	Unreachable string `json:"unreachable,omitempty"`
+	Routing     string `json:"routing,omitempty"`
 	Calls
 }
 
@@ -84,6 +88,9 @@ func serviceOf(s *admin.Service, called []*admin.Stat) Service {
 		if i := slices.IndexFunc(rest, func(s *admin.Stat) bool { return s.GetCluster() == c.GetName() }); i >= 0 {
 			p.take(rest[i], &all)
 			rest = slices.Delete(rest, i, i+1)
+		}
+		if c.GetUnreachable() != "" {
+			p.Unreachable, p.Routing, p.AgeSeconds, p.Health = c.GetUnreachable(), c.GetRouting(), c.GetAgeSeconds(), Stale
 		}
 		out.Places = append(out.Places, p.judged())
 	}
@@ -141,9 +148,9 @@ func (p Place) judged() Place {
 	}
 	switch {
 	case p.Healthy == nil:
-	case *p.Healthy == 0:
+	case *p.Healthy == 0 || p.Routing == "withdrawn":
 		all = append(all, Down)
-	case *p.Healthy < *p.Total:
+	case *p.Healthy < *p.Total && p.Unreachable == "":
 		all = append(all, Degraded)
 	}
 	p.Health = worst(all...)

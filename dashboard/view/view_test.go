@@ -38,6 +38,9 @@ func TestHealth(t *testing.T) {
 		{"one cluster is silent, and another answers", []*admin.ServiceCluster{place("west", 2, 2), place("north", 2, 2)}, []*admin.Stat{stat("west", "stale", calls(1, 0))}, Degraded},
 		{"the only cluster is silent", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "stale", calls(1, 0))}, Stale},
 		{"the only cluster has never told", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("west", "unknown", nil)}, Unknown},
+		{"the only cluster is suspect", []*admin.ServiceCluster{{Name: "west", Healthy: 1, Total: 2, Unreachable: "suspect", Routing: "demoted"}}, []*admin.Stat{stat("west", "fresh", calls(1, 0))}, Stale},
+		{"the only cluster is withdrawn", []*admin.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "withdrawn"}}, nil, Down},
+		{"one cluster is dead, and another is healthy", []*admin.ServiceCluster{{Name: "west", Healthy: 2, Total: 2, Unreachable: "dead", Routing: "demoted"}, place("north", 2, 2)}, nil, Degraded},
 		{"calls find nobody", []*admin.ServiceCluster{place("west", 2, 2)}, []*admin.Stat{stat("", "fresh", calls(10, 10))}, Failing},
 	} {
 		list := &admin.ListServicesResponse{Services: []*admin.Service{{Namespace: "shop", Name: "reviews", Clusters: test.places}}}

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 func from[T any](t *testing.T, text string) *T {
@@ -119,5 +120,22 @@ func TestServices(t *testing.T) {
 		if got := compiled(&config.Compiler{}, all[0]); (got.Value != nil) != meshed || (len(got.Findings) == 0) != meshed || config.HasError(got.Findings) {
 			t.Errorf("%s: %v with %v; want in the mesh: %v, and else a warning", field, got.Value, got.Findings, meshed)
 		}
+	}
+}
+
+func TestRequestsSpreadOverZonesUnlessRequested(t *testing.T) {
+	all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], trafficDistribution: PreferClose}\n---\n" +
+		"apiVersion: isthmus.dev/v1alpha1\nkind: MeshSettings\nmetadata: {name: default, namespace: isthmus-system}\nspec: {localityLbSetting: {enabled: true}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := compiled(&config.Compiler{}, all[0]).Value.(*mesh.Service); got.ZonePreference == "" {
+		t.Errorf("trafficDistribution is lost: %+v", got)
+	}
+	if got := compiled(&config.Compiler{}, all[1]).Value.(*rule.Object).Mesh.Localities; !got.SpreadZones || got.Setting == nil {
+		t.Errorf("with MeshSettings: got %+v, want the platform's default and the setting", got)
+	}
+	if got := settings(nil).Value.(*rule.Object).Mesh.Localities; !got.SpreadZones {
+		t.Errorf("without MeshSettings: got %+v, want requests spread over zones", got)
 	}
 }

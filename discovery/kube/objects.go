@@ -65,7 +65,7 @@ func eachOf(ctx context.Context, of dynamic.ResourceInterface, each func(*unstru
 
 // ofService are the fields of a Service that say something to a mesh. All others are Kubernetes' affair, also those that are still to be invented:
 // addresses, load balancers, which endpoints are ready.
-var ofService = append([]string{"selector", "ports", "type"}, ofKubeProxy...)
+var ofService = append([]string{"selector", "ports", "type", "trafficDistribution"}, ofKubeProxy...)
 
 // ofKubeProxy are promises that only kube-proxy keeps: a Service that makes one is left to it.
 var ofKubeProxy = []string{"sessionAffinity", "internalTrafficPolicy"}

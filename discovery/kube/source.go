@@ -257,13 +257,13 @@ func isSettings(name mesh.ObjectName) bool {
 	return name == mesh.ObjectName{Kind: config.KindMeshSettings, Namespace: mesh.SystemNamespace, Name: config.MeshSettingsName}
 }
 
-// settings are what counts for the whole mesh, which in Kubernetes is open; nil where nothing is said.
+// settings are what counts for the whole mesh, which in Kubernetes is open and spreads requests over zones; nil where nothing is said.
 func settings(said *rule.Object) mesh.SetObject {
 	name := mesh.ObjectName{Kind: config.KindMeshSettings, Namespace: mesh.SystemNamespace, Name: config.MeshSettingsName}
 	if said == nil || said.Mesh == nil {
-		return mesh.SetObject{Name: name, Value: &rule.Object{Name: name, Mesh: &rule.Mesh{Open: true}}}
+		said = &rule.Object{Name: name, Mesh: &rule.Mesh{}}
 	}
-	said.Mesh.Open = true
+	said.Mesh.Open, said.Mesh.Localities.SpreadZones = true, true
 	return mesh.SetObject{Name: name, Value: said}
 }
 

@@ -20,8 +20,8 @@ type Part struct {
 	Remote  *mesh.ExportedService
 	// Served says that the service has ever had endpoints in that cluster.
 	Served bool
-	// Lost is [mesh.Catalogue.Lost].
-	Lost bool
+	// Lost and Withdrawn are those of [mesh.Exporter].
+	Lost, Withdrawn bool
 }
 
 func (p *Part) ports() []mesh.Port {
@@ -55,7 +55,7 @@ func Merge(name mesh.ServiceName, parts []Part) *mesh.Import {
 	slices.SortFunc(out.Ports, func(a, b mesh.Port) int { return cmp.Compare(a.Number, b.Number) })
 	for i := range parts {
 		p := &parts[i]
-		e := mesh.Exporter{Cluster: p.Cluster, Region: p.Region, Local: p.Local, Remote: p.Remote, Lost: p.Lost}
+		e := mesh.Exporter{Cluster: p.Cluster, Region: p.Region, Local: p.Local, Remote: p.Remote, Lost: p.Lost, Withdrawn: p.Withdrawn}
 		for _, port := range p.ports() {
 			merged, ok := find(out.Ports, port.Number)
 			switch {

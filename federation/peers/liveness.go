@@ -2,11 +2,15 @@ package peers
 
 import (
 	"context"
+	"time"
 
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/mesh"
 )
+
+// staleAfter is the silence after which MeshSettings may withdraw an exporter's endpoints. It outlasts a leader failover.
+const staleAfter = 30 * time.Second
 
 // Members gives the other members in the document's order, with what gossip and streams say of them.
 func (c *Core) Members() []gossip.Peer { return c.gossip.Members() }

@@ -210,7 +210,8 @@ func (c *Core) newStreams(folder string) (err error) {
 	c.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
 		Document: c.document, Documents: c.takeDocuments, Report: c.reporter.ReportTo, Marks: m.Roster().Marks, Log: c.log,
-		Keep: &streams.Keep{Recovery: c.records.TakeRecovery, Head: c.records.Audit.Head, Entries: c.records.TakeEntries},
+		Keep:       &streams.Keep{Recovery: c.records.TakeRecovery, Head: c.records.Audit.Head, Entries: c.records.TakeEntries},
+		StaleAfter: staleAfter,
 		// What a stream has found out outranks gossip.
 		Reachable: func(member mesh.ClusterName, reachable bool) {
 			c.gossip.Report(member, reachable)

@@ -50,6 +50,18 @@ func TestEvents(t *testing.T) {
 	await(east, "Warning NoEndpoints Service shop/reviews west")
 	west.Stop()
 	await(east, "Warning Lost Cluster west east")
+	listed := func(unreachable, routing string) func() bool {
+		return func() bool {
+			list, err := east.Mesh().ListServices(ctx, &admin.ListServicesRequest{Name: "reviews", In: "west"})
+			if err != nil || len(list.GetServices()) != 1 {
+				return false
+			}
+			c := list.GetServices()[0].GetClusters()[0]
+			return c.GetUnreachable() == unreachable && c.GetRouting() == routing
+		}
+	}
+	until(t, "east lists west's endpoints as dead and demoted", listed("dead", "demoted"))
 	west.Start()
 	await(east, "Normal Back Cluster west east")
+	until(t, "east lists west as reachable", listed("", ""))
 }

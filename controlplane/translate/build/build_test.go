@@ -174,7 +174,8 @@ func anyUpdate(t *rapid.T) mesh.Update {
 	})
 	switch rapid.IntRange(0, 20).Draw(t, "kind") {
 	case 0, 1:
-		return mesh.SetObject{Name: object("Service", service.Name), Value: &mesh.Service{Name: service, Selector: map[string]string{"app": label.Draw(t, "selector")}, Ports: ports.Draw(t, "ports"), Headless: rapid.Bool().Draw(t, "headless")}}
+		return mesh.SetObject{Name: object("Service", service.Name), Value: &mesh.Service{Name: service, Selector: map[string]string{"app": label.Draw(t, "selector")}, Ports: ports.Draw(t, "ports"), Headless: rapid.Bool().Draw(t, "headless"),
+			ZonePreference: rapid.SampledFrom([]string{"", "spec.trafficDistribution"}).Draw(t, "zones")}}
 	case 2:
 		return mesh.SetObject{Name: object("Service", service.Name)}
 	case 3:
@@ -242,7 +243,7 @@ func anyRemote(t *rapid.T, service mesh.ServiceName, ports []mesh.Port) mesh.Upd
 			Traffic: []*rule.Traffic{{Hosts: []mesh.Host{service.LocalHost()}, HTTP: httpTo(rule.Target{Host: service.LocalHost(), Subset: "p"})}},
 		}
 	}
-	return mesh.SetRemote{Cluster: c, Catalogue: &mesh.Catalogue{Cluster: c, Lost: rapid.Bool().Draw(t, "lost"), Services: map[mesh.ServiceName]*mesh.ExportedService{service: e}}}
+	return mesh.SetRemote{Cluster: c, Catalogue: &mesh.Catalogue{Cluster: c, Lost: rapid.Bool().Draw(t, "lost"), Stale: rapid.Bool().Draw(t, "stale"), Services: map[mesh.ServiceName]*mesh.ExportedService{service: e}}}
 }
 
 // What rules say of where requests go.

@@ -26,6 +26,7 @@ func settings(m *rule.Mesh) mesh.Update {
 
 func anyMesh(t *rapid.T) mesh.Update {
 	return settings(rapid.SampledFrom([]*rule.Mesh{nil, {Closed: true}, {Paths: rule.Paths{MergeSlashes: true}}, {Protocols: rule.Protocols{PreserveHeaderCase: true}}, {Protocols: rule.Protocols{NoDetection: true}},
+		{Localities: rule.LocalityDefaults{SpreadZones: true}}, {Localities: rule.LocalityDefaults{Setting: distributed}}, {Unreachable: rule.UnreachableServe}, {Unreachable: rule.UnreachableWithdraw},
 		{FailureDetection: "Fast"}, {Root: "third"}, {Root: "bank", Closed: true}}).Draw(t, "mesh"))
 }
 

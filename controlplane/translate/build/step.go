@@ -78,6 +78,7 @@ func (st *step) mark() {
 	if failureDetection(st.old) != failureDetection(st.new) ||
 		!sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
+		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
 		!slices.Equal(st.old.Mesh.Defaults().Services, st.new.Mesh.Defaults().Services) { // regions, gateways and grants are everywhere
 		for name := range st.new.Services.Keys() {
 			changed(name.LocalHost())
@@ -336,6 +337,7 @@ func selfOf(s *world.Snapshot) translate.Self {
 	if s.Identity != nil {
 		self = translate.SelfOf(s.Identity, s.Root(), s.Scopes)
 	}
+	self.Localities = s.Mesh.LocalityDefaults()
 	if roots := s.Roots(); len(roots) > 1 {
 		self.SecondRoot = roots[1]
 	}
@@ -391,7 +393,7 @@ func sameShape(a, b *translate.Host) bool {
 		!slices.Equal(a.Ports, b.Ports) || a.Rules != b.Rules || !slices.Equal(a.Producers, b.Producers) || !reflect.DeepEqual(a.Lingering, b.Lingering) {
 		return false
 	}
-	if !slices.Equal(a.Audience, b.Audience) || !slices.EqualFunc(a.Rivals, b.Rivals, sameShape) {
+	if !slices.Equal(a.Audience, b.Audience) || (a.ZonePreference == nil) != (b.ZonePreference == nil) || !slices.EqualFunc(a.Rivals, b.Rivals, sameShape) {
 		return false
 	}
 	for i := range a.Exporters {

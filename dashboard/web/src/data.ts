@@ -17,6 +17,8 @@ export interface Place extends Calls {
   total: number | null
   localities: Record<string, number> // on the page of one service
   downSince?: string // there, too, if it is known
+  unreachable?: 'suspect' | 'dead' // healthy is then the last known count
+  routing?: 'served' | 'demoted' | 'withdrawn' // set with unreachable
   health: Health
   ageSeconds: number
 }

@@ -311,11 +311,12 @@ func (f *fake) GrantNamespaces(_ context.Context, request *admin.GrantNamespaces
 func (f *fake) ListServices(context.Context, *admin.ListServicesRequest) (*admin.ListServicesResponse, error) {
 	return &admin.ListServicesResponse{Services: []*admin.Service{
 		{Name: "payroll", Namespace: "hr", Host: "payroll.hr.svc.cluster.local", Vip: "240.240.0.9", Ports: []*admin.ServicePort{{Name: "http", Port: 8080, Protocol: "http"}}},
-		{Name: "reviews", Namespace: "shop", Host: "reviews.shop.svc.clusterset.local", Vip: "240.240.0.10", Exported: true,
+		{Name: "reviews", Namespace: "shop", Host: "reviews.shop.svc.clusterset.local", Vip: "240.240.0.10", Exported: true, Owner: "west",
 			Ports: []*admin.ServicePort{{Name: "http", Port: 8080, Protocol: "http"}, {Name: "admin", Port: 9000, Protocol: "tcp"}},
 			Clusters: []*admin.ServiceCluster{
 				{Name: "north", Healthy: 2, Total: 2, Slots: 2, Localities: map[string]uint32{"eu/eu-c": 2}, AgeSeconds: 1.5},
 				{Name: "west", Healthy: 3, Total: 4, Slots: 3, Localities: map[string]uint32{"us/us-a": 3}, AgeSeconds: 0.5},
+				{Name: "south", Healthy: 1, Total: 1, Slots: 1, Localities: map[string]uint32{"ap/ap-a": 1}, AgeSeconds: 42, Unreachable: "dead", Routing: "demoted"},
 			}},
 	}}, nil
 }

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sort"
@@ -32,6 +33,7 @@ type serviceDoc struct {
 	Ports     []servicePortDoc    `json:"ports"`
 	Exported  bool                `json:"exported"`
 	Clusters  []serviceClusterDoc `json:"clusters"`
+	Owner     *string             `json:"owner"` // null if no cluster exports the service
 }
 
 type servicePortDoc struct {
@@ -48,6 +50,20 @@ type serviceClusterDoc struct {
 	Slots      uint32            `json:"slots"`
 	Localities map[string]uint32 `json:"localities"` // "region/zone" → healthy
 	AgeSeconds float64           `json:"ageSeconds"` // since this was heard; 0 for this cluster
+	// State is ready, suspect or dead. Unless it is ready, the counts are the last known ones.
+	State string `json:"state"`
+	// Routing is served, demoted or withdrawn.
+	Routing string `json:"routing"`
+}
+
+const stateReady = "ready"
+
+// summary is the cluster's entry in the table. An unreachable cluster's healthy endpoints are unknown.
+func (c serviceClusterDoc) summary() string {
+	if c.State == stateReady {
+		return fmt.Sprintf("%s %d/%d", c.Name, c.Healthy, c.Total)
+	}
+	return fmt.Sprintf("%s ?/%d (%s, last seen %s ago, %s)", c.Name, c.Total, c.State, output.Ago(c.AgeSeconds), c.Routing)
 }
 
 func newServiceList(g *cli.Globals) *cobra.Command {
@@ -55,7 +71,11 @@ func newServiceList(g *cli.Globals) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List services and their endpoints in each cluster",
-		Long:    `Lists local and imported services. -n limits the list to one namespace.`,
+		Long: `Lists local and imported services. -n limits the list to one namespace.
+
+A cluster whose control plane is unreachable is marked suspect or dead, as in cluster list. Its entry
+shows the time since the last contact, and whether its endpoints are still served, are demoted behind
+all others, or are withdrawn. -o wide adds the owner: the exporting cluster whose routes apply.`,
 		Example: "  isthmus --context east service list -n shop",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -80,7 +100,7 @@ func newServiceList(g *cli.Globals) *cobra.Command {
 }
 
 func docOfService(s *admin.Service) serviceDoc {
-	doc := serviceDoc{Name: s.GetName(), Namespace: s.GetNamespace(), Host: s.GetHost(), VIP: s.GetVip(), Ports: []servicePortDoc{}, Exported: s.GetExported(), Clusters: []serviceClusterDoc{}}
+	doc := serviceDoc{Name: s.GetName(), Namespace: s.GetNamespace(), Host: s.GetHost(), VIP: s.GetVip(), Ports: []servicePortDoc{}, Exported: s.GetExported(), Clusters: []serviceClusterDoc{}, Owner: output.Optional(s.GetOwner())}
 	for _, p := range s.GetPorts() {
 		doc.Ports = append(doc.Ports, servicePortDoc{p.GetName(), p.GetPort(), p.GetProtocol()})
 	}
@@ -89,7 +109,10 @@ func docOfService(s *admin.Service) serviceDoc {
 		if localities == nil {
 			localities = map[string]uint32{}
 		}
-		doc.Clusters = append(doc.Clusters, serviceClusterDoc{c.GetName(), c.GetHealthy(), c.GetTotal(), c.GetSlots(), localities, c.GetAgeSeconds()})
+		doc.Clusters = append(doc.Clusters, serviceClusterDoc{
+			Name: c.GetName(), Healthy: c.GetHealthy(), Total: c.GetTotal(), Slots: c.GetSlots(), Localities: localities, AgeSeconds: c.GetAgeSeconds(),
+			State: cmp.Or(c.GetUnreachable(), stateReady), Routing: cmp.Or(c.GetRouting(), "served"),
+		})
 	}
 	return doc
 }
@@ -97,7 +120,7 @@ func docOfService(s *admin.Service) serviceDoc {
 func printServices(p *output.Printer, services []serviceDoc) {
 	header := []string{"NAMESPACE", "NAME", "PORTS", "EXPORTED", "CLUSTERS (HEALTHY/TOTAL)"}
 	if p.Format == output.Wide {
-		header = append(header, "VIP", "HOST", "LOCALITIES")
+		header = append(header, "VIP", "HOST", "LOCALITIES", "OWNER")
 	}
 	grid := output.NewGrid(header...)
 	for _, s := range services {
@@ -107,15 +130,19 @@ func printServices(p *output.Printer, services []serviceDoc) {
 			ports = append(ports, fmt.Sprintf("%d/%s", port.Port, port.Protocol))
 		}
 		for _, c := range s.Clusters {
-			clusters = append(clusters, fmt.Sprintf("%s %d/%d", c.Name, c.Healthy, c.Total))
+			clusters = append(clusters, c.summary())
 			switch {
-			case c.Healthy == 0 && c.Total > 0:
+			case c.State == "dead" || c.Healthy == 0 && c.Total > 0:
 				color = output.Red
-			case c.Healthy < c.Total && color == output.Plain:
+			case (c.State != stateReady || c.Healthy < c.Total) && color == output.Plain:
 				color = output.Yellow
 			}
 			for locality, healthy := range c.Localities {
-				localities = append(localities, fmt.Sprintf("%s %d", locality, healthy))
+				if c.State == stateReady {
+					localities = append(localities, fmt.Sprintf("%s %d", locality, healthy))
+				} else {
+					localities = append(localities, locality+" ?")
+				}
 			}
 		}
 		sort.Strings(localities)
@@ -125,7 +152,11 @@ func printServices(p *output.Printer, services []serviceDoc) {
 		}
 		row := []output.Cell{{Text: s.Namespace}, {Text: s.Name}, {Text: strings.Join(ports, ",")}, {Text: exported}, {Text: strings.Join(clusters, ", "), Color: color}}
 		if p.Format == output.Wide {
-			row = append(row, output.Cell{Text: s.VIP}, output.Cell{Text: s.Host}, output.Cell{Text: strings.Join(localities, ", ")})
+			owner := "-"
+			if s.Owner != nil {
+				owner = *s.Owner
+			}
+			row = append(row, output.Cell{Text: s.VIP}, output.Cell{Text: s.Host}, output.Cell{Text: strings.Join(localities, ", ")}, output.Cell{Text: owner})
 		}
 		grid.Cells(row...)
 	}

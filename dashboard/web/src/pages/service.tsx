@@ -6,17 +6,18 @@ import { Chip, Command, Link } from '../parts'
 import { route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
-import { callColumns, worstFirst } from './services'
+import { callColumns, routingText, worstFirst } from './services'
 import { Shares } from './shares'
 
 export function ServicePage({ data: s }: { data: Detail }) {
   const l = language.value
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
-    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <><Chip health={p.health} />{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}</> },
-    { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${whole(p.healthy, l)} / ${whole(p.total, l)}` },
+    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <><Chip health={p.health} />{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
+      {p.unreachable && p.routing && <> {t('unreachableExporter', { state: t(p.unreachable), age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
+    { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
     ...callColumns<Place>(),
-    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} ${n}`).join(', ') },
+    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} ${p.unreachable ? '?' : n}`).join(', ') },
   ]
   if (seconds(route.value.query['at']) === null) { // how old it was earlier nobody remembers
     places.push({ key: 'age', title: t('age'), number: true, minor: true, value: (p) => p.ageSeconds, cell: (p) => duration(p.ageSeconds, l) })

@@ -1,5 +1,5 @@
-import type { Calls, Health, Pages, Service } from '../data'
-import { milliseconds, percent, rate } from '../format'
+import type { Calls, Health, Pages, Place, Service } from '../data'
+import { duration, milliseconds, percent, rate } from '../format'
 import { Chip, Command, Empty, Link } from '../parts'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
@@ -29,11 +29,20 @@ export function Services({ data }: { data: Pages['services'] }) {
   return (
     <>
       <Table name="services" rows={data.items} columns={columns} id={(s) => s.host} order="health"
-        text={(s) => [s.namespace, s.name, s.host, t(s.health), ...s.places.map((p) => p.cluster)].join(' ')}
+        text={(s) => [s.namespace, s.name, s.host, t(s.health), ...s.places.map((p) => p.unreachable ? `${p.cluster} ${t(p.unreachable)}` : p.cluster)].join(' ')}
         empty={<Empty text={t('noServices')} command="isthmus apply -f service.yaml" />} />
       <Command text="isthmus stat service" />
     </>
   )
+}
+
+export const routingText = { served: 'endpointsServed', demoted: 'endpointsDemoted', withdrawn: 'endpointsWithdrawn' } as const
+
+/** placeText hides an unreachable cluster's count of healthy endpoints. The list has ages in whole minutes. */
+function placeText(p: Place): string {
+  if (p.total === null) return p.cluster
+  if (!p.unreachable) return `${p.cluster} ${p.healthy}/${p.total}`
+  return `${p.cluster} ?/${p.total} ${t(p.unreachable)}` + (p.ageSeconds > 0 ? ` ${duration(p.ageSeconds, language.value)}` : '')
 }
 
 const mostPlaces = 8 // that are named in a row
@@ -41,5 +50,5 @@ const mostPlaces = 8 // that are named in a row
 function Places({ of }: { of: Service }) {
   const rest = of.places.length - mostPlaces
   const shown = rest > 0 ? [...of.places].sort((a, b) => worstFirst(a.health) - worstFirst(b.health)).slice(0, mostPlaces) : of.places
-  return <>{shown.map((p) => <span key={p.cluster} class={'place ' + p.health} title={t(p.health)}>{p.cluster}{p.total !== null && ` ${p.healthy}/${p.total}`}</span>)}{rest > 0 && <span class="quiet">+{rest}</span>}</>
+  return <>{shown.map((p) => <span key={p.cluster} class={'place ' + p.health} title={t(p.routing ? routingText[p.routing] : p.health)}>{placeText(p)}</span>)}{rest > 0 && <span class="quiet">+{rest}</span>}</>
 }
