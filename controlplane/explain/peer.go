@@ -105,8 +105,12 @@ func (q *question) gateways(listener string) ([]string, error) {
 	if err != nil || !ok {
 		return nil, err
 	}
+	_, assignment, err := q.assignmentOf(c)
+	if err != nil {
+		return nil, err
+	}
 	var out []string
-	for _, g := range c.GetLoadAssignment().GetEndpoints() {
+	for _, g := range assignment.GetEndpoints() {
 		for _, e := range g.GetLbEndpoints() {
 			a := e.GetEndpoint().GetAddress().GetSocketAddress()
 			out = append(out, fmt.Sprintf("%s:%d", a.GetAddress(), a.GetPortValue()))
