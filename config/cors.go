@@ -7,21 +7,14 @@ import (
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	corsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/cors/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
-	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	istio "istio.io/api/networking/v1alpha3"
 
 	"isthmus.dev/isthmus/rule"
 )
-
-// corsFilter is Envoy's HTTP filter that answers preflights and says to browsers what they may
-// (https://www.envoyproxy.io/docs/envoy/latest/configuration/http/http_filters/cors_filter).
-const corsFilter = "envoy.filters.http.cors"
 
 const (
 	maxOrigins = 64
@@ -82,15 +75,8 @@ func (m *maker) cors(c *istio.CorsPolicy, at []any) *rule.Filter {
 		}
 		out.MaxAge = strconv.FormatInt(age.GetSeconds(), 10)
 	}
-	return &rule.Filter{
-		Place: rule.CORSPlace,
-		HTTP:  idleCORS,
-		Route: rule.Encode(&routev3.Route{TypedPerFilterConfig: map[string]*anypb.Any{corsFilter: packed(out)}}),
-	}
+	return rule.CORSFilter().Configured(out)
 }
-
-// idleCORS says nothing to anybody.
-var idleCORS = &hcmv3.HttpFilter{Name: corsFilter, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: packed(&corsv3.Cors{})}}
 
 var corsMethods = []string{"*", "CONNECT", "DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"}
 

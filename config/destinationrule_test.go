@@ -278,7 +278,7 @@ func TestFaults(t *testing.T) {
 			if err := proto.Unmarshal(filters[0].Route, route); err != nil {
 				t.Fatal(err)
 			}
-			if err := route.TypedPerFilterConfig[faultFilter].UnmarshalTo(config); err != nil {
+			if err := route.TypedPerFilterConfig[rule.FaultFilter().HTTP.Name].UnmarshalTo(config); err != nil {
 				t.Fatal(err)
 			}
 			if d := config.Delay; d != nil {

@@ -3,10 +3,8 @@ package config
 import (
 	"slices"
 
-	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	faultcommonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/fault/v3"
 	faultv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/fault/v3"
-	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -15,10 +13,6 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
-
-// faultFilter is Envoy's HTTP filter that delays and aborts
-// (https://www.envoyproxy.io/docs/envoy/latest/configuration/http/http_filters/fault_filter).
-const faultFilter = "envoy.filters.http.fault"
 
 // faultFields are the fields of a VirtualService's fault injection. A producer has none of them: no cluster fails another's
 // calls on purpose.
@@ -79,15 +73,8 @@ func (m *maker) fault(f *istio.HTTPFaultInjection, at []any) *rule.Filter {
 		m.invalid(at, "a fault needs a delay or an abort")
 		return nil
 	}
-	return &rule.Filter{
-		Place: rule.FaultPlace,
-		HTTP:  idleFault,
-		Route: rule.Encode(&routev3.Route{TypedPerFilterConfig: map[string]*anypb.Any{faultFilter: packed(out)}}),
-	}
+	return rule.FaultFilter().Configured(out)
 }
-
-// idleFault injects nothing.
-var idleFault = &hcmv3.HttpFilter{Name: faultFilter, ConfigType: &hcmv3.HttpFilter_TypedConfig{TypedConfig: packed(&faultv3.HTTPFault{})}}
 
 // packed encodes a message of ours deterministically.
 func packed(msg proto.Message) *anypb.Any {

@@ -28,7 +28,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.selector", standard: "all", note: "Selects gateway workloads by label, regardless of the Gateway object's namespace. `istio: ingressgateway` and `istio: ingress` select the same gateways, as do `istio: egressgateway` and `istio: egress`.", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.name", note: "Informational.", test: "config TestGateway"},
 	{path: "spec.servers.port.number", note: "The port that the gateway listens on. A port serves either plaintext or TLS.", test: "translate testdata/ingress.txtar"},
-	{path: "spec.servers.port.name", note: "Informational.", test: "config TestGateway"},
+	{path: "spec.servers.port.name", note: "Identifies a TLS server. Renaming it closes the server's connections.", test: "config TestGateway"},
 	{path: "spec.servers.port.protocol", note: "Routed per request: HTTP, HTTP2, GRPC, GRPC-WEB (all plaintext) and HTTPS. HTTPS also serves HTTP/3 if a Service exposes the port over UDP. GRPC-WEB translates gRPC-Web requests to gRPC. Routed per connection: TCP, MONGO, MYSQL, REDIS and TLS.", test: "config TestGateway"},
 	{path: "spec.servers.port.targetPort", refused: "Istio ignores it too; the gateway listens on port.number", instead: "set only port.number"},
 	{path: "spec.servers.bind", standard: "all addresses", note: "An IPv4 address of the gateway's host.", test: "translate TestWays"},
@@ -73,7 +73,7 @@ func lowerGateway(m *maker, spec *istio.Gateway) *rule.Object {
 
 func (m *maker) entrance(s *istio.Server, i int) rule.Server {
 	at := func(steps ...any) []any { return append([]any{"spec", "servers", i}, steps...) }
-	out := rule.Server{Origin: m.origin(at()...), Port: s.GetPort().GetNumber(), Redirect: s.GetTls().GetHttpsRedirect()}
+	out := rule.Server{Origin: m.origin(at()...), Port: s.GetPort().GetNumber(), PortName: s.GetPort().GetName(), Redirect: s.GetTls().GetHttpsRedirect()}
 	if out.Port == 0 || out.Port > 65535 {
 		m.invalid(at("port", "number"), "port %d is not in 1..65535", out.Port)
 	}

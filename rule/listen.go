@@ -20,9 +20,11 @@ type Listen struct {
 type Server struct {
 	Origin
 	// Bind is the address of the gateway's machine that it listens on; empty: all of them.
-	Bind  string
-	Port  uint32
-	Hosts []Pattern
+	Bind string
+	Port uint32
+	// PortName identifies a TLS server in the names of Envoy's resources. It need not be unique.
+	PortName string
+	Hosts    []Pattern
 	// TLS is nil where callers come in clear text.
 	TLS *Terminate
 	// Passes lets TLS through to where the server name leads.

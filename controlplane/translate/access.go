@@ -2,6 +2,7 @@ package translate
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
@@ -117,7 +118,8 @@ func perRoute(enforced, shadow rule.Fragment) *anypb.Any {
 	return encoded(&httprbacv3.RBACPerRoute{}, l.out)
 }
 
-// accessOfConnections ask for the policies of a port whose connections are judged as a whole.
+// accessOfConnections returns the filters that apply policies to whole connections. g is narrowed to the chain's ports, see
+// [connectionGuard].
 func (v *view) accessOfConnections(g rule.Guard, stat string) []*listenerv3.Filter {
 	var out []*listenerv3.Filter
 	for _, e := range effects {
@@ -143,14 +145,21 @@ func (v *view) accessOfConnections(g rule.Guard, stat string) []*listenerv3.Filt
 	return out
 }
 
-// reported writes the calls that policies report to the log of the sidecar's Envoy, one a line; nil where none does.
-func reported(g rule.Guard, what string) []*accesslogv3.AccessLog {
-	out := dryRunLogs(g, what)
-	if len(g.Of(rule.Report)) > 0 {
-		hinted := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_BoolMatch{BoolMatch: true}}
-		out = append(out, policyLog("isthmus.audit", "audit", what, "envoy.common", "access_log_hint", hinted))
+// requestPolicyLogs log the requests that AUDIT and dry-run policies match. Every connection manager with policies has them, so
+// that the first such policy changes only routes.
+var requestPolicyLogs = policyLogs(requestLine)
+
+// connectionPolicyLogs returns the same logs for connections, or nil if no policy needs them.
+func connectionPolicyLogs(g rule.Guard) []*accesslogv3.AccessLog {
+	if !slices.ContainsFunc(g.Said, onlyLogs) {
+		return nil
 	}
-	return out
+	return policyLogs(connectionLine)
+}
+
+func policyLogs(what string) []*accesslogv3.AccessLog {
+	hinted := &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_BoolMatch{BoolMatch: true}}
+	return append(dryRunLogs(what), policyLog("isthmus.audit", "audit", what, "envoy.common", "access_log_hint", hinted))
 }
 
 // policyLog logs the requests or connections for which a filter has set a metadata key to a value.

@@ -17,6 +17,7 @@ import (
 	grpcmeta "google.golang.org/grpc/metadata"
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	luav3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/lua/v3"
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
@@ -212,7 +213,7 @@ func TestManyInFlight(t *testing.T) {
 	}
 }
 
-// TestBudgetWhereAsked: what counts retries of answers is in listeners whose routes ask for such retries, and in no other.
+// TestBudgetWhereAsked: the budget's filter is disabled, and only routes that retry responses enable it.
 func TestBudgetWhereAsked(t *testing.T) {
 	const rules = `
 apiVersion: networking.istio.io/v1
@@ -243,11 +244,15 @@ spec:
 		if err := l.DefaultFilterChain.Filters[0].GetTypedConfig().UnmarshalTo(&m); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.HttpFilters[0].GetTypedConfig().UnmarshalTo(&r); err != nil {
+		if err := m.HttpFilters[len(m.HttpFilters)-1].GetTypedConfig().UnmarshalTo(&r); err != nil {
 			t.Fatal(err)
 		}
-		if got := len(r.UpstreamHttpFilters) > 0 && r.UpstreamHttpFilters[0].GetTypedConfig().MessageIs(&luav3.Lua{}); got != c.want {
-			t.Errorf("%s: the budget is there: %v, want %v", c.why, got, c.want)
+		if f := r.UpstreamHttpFilters[0]; !f.Disabled || !f.GetTypedConfig().MessageIs(&luav3.Lua{}) {
+			t.Errorf("%s: the first upstream filter is %v, want the budget, disabled", c.why, f)
+		}
+		routes := resourceOf[*routev3.RouteConfiguration](t, s, "shop", xds.RouteType, RouteName(reviews.ClusterSetHost(), 8080))
+		if got := routes.VirtualHosts[0].Routes[0].TypedPerFilterConfig[resilience.BudgetName] != nil; got != c.want {
+			t.Errorf("%s: the route enables the budget: %v, want %v", c.why, got, c.want)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package translate
 
 import (
+	"slices"
+
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 
@@ -36,22 +38,31 @@ func (in *inbound) plaintext(p *appPort) *choice {
 	if p.declaresHTTP() {
 		return http()
 	}
-	tcp, at := &listenerv3.FilterChain{Name: p.name(mesh.TCP) + "clear"}, in.at(p.number)
-	switch {
-	case p.inspects(in.guard, at):
-		tcp.Filters = toInspector(p.number)
-	case admitsPlaintext(in.guard, at):
-		tcp.Filters = in.plaintextTCP(mesh.InboundStatName(p.number), p.name(mesh.TCP), atServer(p.asked(mesh.TCP)).unnamed())
-	}
-	if tcp.Filters != nil {
-		in.listener.ListenerFiltersTimeout = duration(in.guard.Protocols.DetectionTimeout())
-	}
-	opaque := in.chain(tcp)
+	opaque := in.plaintextOpaque(p)
 	if p.declares(mesh.TCP) || in.guard.Protocols.NoDetection {
 		return opaque
 	}
-	in.httpPorts = append(in.httpPorts, p.number)
 	return nested(firstOf(opaque, when(isTLS(), opaque), when(isHTTP(), http())))
+}
+
+// plaintextOpaque adds the filter chains for a port's plaintext connections that are not HTTP.
+func (in *inbound) plaintextOpaque(p *appPort) *choice {
+	at, name := in.at(p.number), p.name(mesh.TCP)+"clear"
+	inspects, admits := p.inspects(in.guard, at), admitsPlaintext(in.guard, at)
+	if inspects || admits {
+		in.listener.ListenerFiltersTimeout = duration(in.guard.Protocols.DetectionTimeout())
+	}
+	to := in.withPolicies(p.number, name, func(name string, g rule.Guard) *choice {
+		c := &listenerv3.FilterChain{Name: name}
+		if admits && !(inspects && httpGuardAt(in.guard, at).closes) {
+			c.Filters = in.plaintextTCP(g, mesh.InboundStatName(p.number), p.name(mesh.TCP), atServer(p.asked(mesh.TCP)).unnamed())
+		}
+		return in.chain(c)
+	})
+	if inspects {
+		return in.chain(&listenerv3.FilterChain{Name: name + inspectSuffix, Filters: toInspector(p.number)})
+	}
+	return to
 }
 
 // admitsPlaintext reports whether the policies can allow a TCP connection without an identity.
@@ -60,11 +71,11 @@ func admitsPlaintext(guard rule.Guard, at place) bool {
 }
 
 // plaintextTCP returns the filters that apply the policies to a connection and pass it to an Envoy cluster.
-func (in *inbound) plaintextTCP(stat, cluster string, calls side) []*listenerv3.Filter {
+func (in *inbound) plaintextTCP(g rule.Guard, stat, cluster string, calls side) []*listenerv3.Filter {
 	proxy := tcpTo(stat, cluster)
-	proxy.AccessLog = reported(in.guard, connectionLine)
+	proxy.AccessLog = connectionPolicyLogs(g)
 	counting(proxy, calls.connections())
-	return append(in.accessOfConnections(in.guard, stat), filter("envoy.filters.network.tcp_proxy", proxy))
+	return append(in.accessOfConnections(g, stat), filter("envoy.filters.network.tcp_proxy", proxy))
 }
 
 // plaintextManager applies the policies of the routes to requests that no sidecar has sanitized.
@@ -73,7 +84,7 @@ func (in *inbound) plaintextManager(p *appPort, calls side, routes string) *hcmv
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(append(fromApplication(), p.keepVersion(versionFromClient)...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE
-	m.AccessLog, m.Tracing = append(reported(in.guard, requestLine), calls.requests(p.carriesGRPC())...), calls.traced()
+	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(p.carriesGRPC())), calls.traced()
 	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())})...)
 	return m
 }

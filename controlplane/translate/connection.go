@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -87,26 +86,61 @@ func Encrypted(p mesh.Port) bool {
 	return p.TLS || name == "tls" || name == "https"
 }
 
-// encryptedChains are those of connections that a rule tells apart by their server name.
-func encryptedChains(h *Host, p mesh.Port, rules rule.Effective, find Lookup) []*listenerv3.FilterChain {
-	var out []*listenerv3.FilterChain
-	for i, r := range TLSRules(h, p, rules) {
-		to := connections(mesh.StatName(p.Number, "", h.Name), ResolveAll(h, p, r.Targets, rules, find), hostCalls[mesh.TCP].connections)
-		chain := func(part string, names []string) {
-			out = append(out, &listenerv3.FilterChain{
-				Name:             fmt.Sprintf("%s/%s%d", RouteName(h.Name, p.Number), part, i),
-				FilterChainMatch: &listenerv3.FilterChainMatch{TransportProtocol: "tls", ServerNames: names}, Filters: to,
-			})
+// routeOpaque gives a listener the filter chains for a port that is not declared as HTTP. The default chain leads to the host
+// itself and depends on no rule, so a new rule leaves its connections open.
+func routeOpaque(l *listenerv3.Listener, h *Host, p mesh.Port, rules rule.Effective, find Lookup) {
+	name, set := RouteName(h.Name, p.Number), &chainSet{}
+	filtersTo := func(to []Resolved) []*listenerv3.Filter {
+		return connections(mesh.StatName(p.Number, "", h.Name), to, hostCalls[mesh.TCP].connections)
+	}
+	var own, plain []Resolved
+	if !h.Dynamic() { // a connection without SNI names no host
+		own, plain = itself(h, p, rules), itself(h, p, rules)
+		plain[0].Said = rule.Settings{}
+	}
+	l.DefaultFilterChain = &listenerv3.FilterChain{Name: name, Filters: filtersTo(plain)}
+	chainTo := func(one []Resolved) *choice {
+		filters := filtersTo(one)
+		if slices.EqualFunc(filters, l.DefaultFilterChain.Filters, func(a, b *listenerv3.Filter) bool { return proto.Equal(a, b) }) {
+			return take(name)
 		}
-		named := slices.DeleteFunc(slices.Clone(r.Names), func(name string) bool { return name == "*" })
-		if len(named) > 0 {
-			chain("tls", named)
-		}
-		if len(named) < len(r.Names) {
-			chain("any", nil) // to Envoy, any name is none
+		return set.addByContent(name, &listenerv3.FilterChain{Filters: filters})
+	}
+	resolve := func(targets []rule.Target) []Resolved { return ResolveAll(h, p, targets, rules, find) }
+	var to *choice
+	if len(own) > 0 && hasProxySettings(own[0]) {
+		to = splitByWeight(own, chainTo)
+	}
+	if !p.Detect && !h.Dynamic() { // connections to a subset outlast the route that chose it
+		for _, subset := range rules.Subsets()[1:] {
+			splitByWeight(resolve([]rule.Target{{Host: h.Name, Subset: subset}}), chainTo)
 		}
 	}
-	return out
+	if r := TCPRule(h, p, rules); r != nil {
+		to = routeConnections(r.Targets, resolve, chainTo)
+	}
+	for _, r := range TLSRules(h, p, rules) {
+		set.route(r.Names, routeConnections(r.Targets, resolve, chainTo))
+	}
+	if len(set.bySNI) > 0 {
+		l.ListenerFilters = []*listenerv3.ListenerFilter{tlsInspector()}
+		l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = duration(firstBytes), true
+	}
+	if to.GetAction().GetName() == name {
+		to = nil
+	}
+	if p.Detect {
+		to = detectHTTP(l, set, to, h, p, rules)
+	}
+	if selects(nested(set.matcher(to)), name) { // a matcher cannot name the default chain, so it needs a copy
+		set.add(l.DefaultFilterChain)
+	}
+	set.install(l, to)
+}
+
+// hasProxySettings reports whether a DestinationRule can affect the filters that lead to a destination.
+func hasProxySettings(r Resolved) bool {
+	return r.Said.Pool != nil || r.Said.Balance != nil || r.Said.Tunnel != nil || r.Said.TLS != nil
 }
 
 // connectTo shares connections among Envoy clusters; there are none where all of a rule's targets have weight 0. Envoy has one setting of

@@ -142,7 +142,10 @@ func (in *inbound) inspectPort(p *appPort, c callers) {
 			opaque = []*branch{when(inputMatches(identity, admitted), take(tcpChain)), when(inputContains(identity, "spiffe://"), take(closedChain))}
 		}
 	}
-	tcp := in.plaintextTCP(mesh.InboundStatName(p.number), p.name(mesh.TCP), inspected(askedFor(mesh.TCP, host)).unsaid())
+	var tcp []*listenerv3.Filter
+	if !guard.closes {
+		tcp = in.plaintextTCP(connectionGuard(in.guard, []uint32{p.number}), mesh.InboundStatName(p.number), p.name(mesh.TCP), inspected(askedFor(mesh.TCP, host)).unsaid())
+	}
 	in.inspector(p.number, guard.timeout(in.guard.Protocols), managed(m), tcp, otherwise, opaque...)
 }
 

@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -34,26 +35,28 @@ func (s Self) ports(all []mesh.Port) []mesh.Port {
 }
 
 // detectHTTP adds the filter chain for HTTP to the listener of a port whose protocol is detected. It adds nothing if the rules
-// treat the port only as TCP, because HTTP requests would bypass those rules.
-func detectHTTP(l *listenerv3.Listener, h *Host, p mesh.Port, rules rule.Effective) {
+// treat the port only as TCP, because HTTP requests would bypass those rules. opaque is the choice for other connections, nil
+// for the default chain; the result replaces it.
+func detectHTTP(l *listenerv3.Listener, set *chainSet, opaque *choice, h *Host, p mesh.Port, rules rule.Effective) *choice {
 	routed, named := routesPort(h, p, rules)
 	if !routed && (TCPRule(h, p, rules) != nil || rules.Settings(p.Number, "", h.Self.Cluster).Tunnel != nil) {
-		return
+		return opaque
 	}
 	wait := h.Self.Protocols.DetectionTimeout()
 	switch {
 	case named:
 		wait = untilFirstBytes
-	case routed || len(l.FilterChains) > 0:
+	case routed || len(set.bySNI) > 0:
 		wait = max(wait, firstBytes)
 	}
 	l.ListenerFilters = append(l.ListenerFilters, httpInspector())
 	l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = duration(wait), true
-	l.FilterChains = append(l.FilterChains, &listenerv3.FilterChain{
-		Name:             RouteName(h.Name, p.Number) + "/http",
-		FilterChainMatch: &listenerv3.FilterChainMatch{TransportProtocol: "raw_buffer", ApplicationProtocols: []string{"http/1.0", "http/1.1", "h2c"}},
-		Filters:          []*listenerv3.Filter{filter("envoy.filters.network.http_connection_manager", outboundHTTP(h, p.ForRequests(), rules))},
-	})
+	name := RouteName(h.Name, p.Number)
+	branches := []*branch{when(isHTTP(), set.add(&listenerv3.FilterChain{Name: name + "/http", Filters: managed(outboundHTTP(h, p.ForRequests()))}))}
+	if len(set.bySNI) > 0 { // the application's own TLS can offer HTTP by ALPN
+		branches = slices.Insert(branches, 0, when(isTLS(), cmp.Or(opaque, take(name))))
+	}
+	return nested(firstOf(opaque, branches...))
 }
 
 // routesPort reports whether an HTTP route applies to a port, and whether it can only be meant for that port: it has the

@@ -14,9 +14,7 @@ import (
 	setfilterstatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/set_filter_state/v3"
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
-	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	internalv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/internal_upstream/v3"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -68,58 +66,81 @@ func Doors(w *mesh.Workload, services []*mesh.Service, ways []*Way) []*Door {
 // of its own: one that changes ends no connection of the others.
 func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Guard, find Lookup) Resources {
 	v, out := newView(t), Resources{}
-	var strangers, all []*listenerv3.FilterChain
-	taken := map[mesh.Host]bool{} // server names: each is reserved for the server that lists it
-	for _, way := range d.Ways {
-		way.reserve(taken, true)
-	}
-	for _, way := range d.Ways {
-		way.reserve(taken, false)
-		var external, inner []*listenerv3.FilterChain
-		if way.Whole {
-			external = v.connections(way, labels, guard, find, taken)
-			inner = external
-		} else if external = way.requests(guard, externalClient); len(d.Services) > 0 {
-			inner = way.requests(guard, meshClient)
-		}
-		way.reserve(taken, true)
-		if all = append(all, inner...); !way.Mesh {
-			strangers = append(strangers, external...)
-		}
-	}
+	strangers, strangersPlain := d.chains(v, labels, guard, find, externalClient)
 	encrypted := d.Ways[0].Encrypted()
 	address := cmp.Or(d.Bind, "0.0.0.0")
 	l := &listenerv3.Listener{
 		Name:    DoorName(d.Bind, d.Port),
 		Address: socketAddress(address, d.Port), TrafficDirection: corev3.TrafficDirection_INBOUND,
-		PerConnectionBufferLimitBytes: gatewayBuffer(guard.Gateway, externalClient), FilterChains: strangers,
+		PerConnectionBufferLimitBytes: gatewayBuffer(guard.Gateway, externalClient),
 		// People choose the port: one that another process has is refused, and not shared with it.
 		EnableReusePort: no(),
 	}
 	inspect(l, encrypted)
-	if len(d.Services) > 0 && len(all) > 0 {
-		l.FilterChains = append([]*listenerv3.FilterChain{v.fromMesh(d)}, l.FilterChains...)
-		if inspect(l, true); !encrypted && d.Ways[0].Whole && len(strangers) > 0 {
+	if len(d.Services) > 0 {
+		strangers.route(sidecarNames(d.Services), strangers.add(v.fromMesh(d)))
+		if inspect(l, true); !encrypted && d.Ways[0].Whole && !d.Ways[0].Mesh {
 			l.ContinueOnListenerFiltersTimeout, l.ListenerFiltersTimeout = true, duration(silence)
 		}
 		inside := &listenerv3.Listener{
-			Name: InsideName(d.Port), TrafficDirection: corev3.TrafficDirection_INBOUND, FilterChains: all,
+			Name: InsideName(d.Port), TrafficDirection: corev3.TrafficDirection_INBOUND,
 			ListenerSpecifier:             &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
 			PerConnectionBufferLimitBytes: gatewayBuffer(guard.Gateway, meshClient),
 		}
+		all, plain := d.chains(v, labels, guard, find, meshClient)
+		d.install(inside, all, plain)
 		inspect(inside, encrypted)
 		inside.ListenerFilters = append([]*listenerv3.ListenerFilter{originalDst()}, inside.ListenerFilters...) // see kept
 		out.add(xds.ListenerType, inside.Name, inside)
 		out.add(xds.ClusterType, inside.Name, insideCluster(d.Port))
 	}
-	if len(l.FilterChains) == 0 { // Envoy wants one
-		l.FilterChains = []*listenerv3.FilterChain{{Name: "closed", Filters: []*listenerv3.Filter{connectTo(mesh.IngressStatName(d.Port), nil, gatewayCalls[mesh.TCP].connections)}}}
-	}
+	d.install(l, strangers, strangersPlain)
 	out.add(xds.ListenerType, l.Name, l)
 	if udp := d.http3(guard); udp != nil {
 		out.add(xds.ListenerType, udp.Name, udp)
 	}
 	return out
+}
+
+// chains returns the filter chains of the port for one kind of client, and the choice for plaintext connections, which may be nil.
+func (d *Door) chains(v *view, labels map[string]string, guard rule.Guard, find Lookup, client clientKind) (set *chainSet, plaintext *choice) {
+	set = &chainSet{}
+	taken := map[mesh.Host]bool{} // server names: each is reserved for the server that lists it
+	for _, way := range d.Ways {
+		way.reserve(taken, true)
+	}
+	for _, way := range d.Ways {
+		if way.Mesh && client == externalClient {
+			continue
+		}
+		route := func(names []string, to *choice) {
+			if way.Encrypted() {
+				set.route(names, to)
+			} else {
+				plaintext = to
+			}
+		}
+		if !way.Whole {
+			route(way.Names, set.add(way.filterChain(way.Name, managed(way.manager(guard, client)))))
+			continue
+		}
+		way.reserve(taken, false)
+		for r := range way.connectionRoutes(labels) {
+			if names, met := untaken(r.asked, r.host, taken); met {
+				route(names, v.connections(set, way, r, guard, find))
+			}
+		}
+		way.reserve(taken, true)
+	}
+	return set, plaintext
+}
+
+// install gives a listener its filter chains. Without any, it counts and closes every connection.
+func (d *Door) install(l *listenerv3.Listener, set *chainSet, plaintext *choice) {
+	if len(set.chains) == 0 {
+		plaintext = set.add(&listenerv3.FilterChain{Name: closedChain, Filters: connections(mesh.IngressStatName(d.Port), nil, gatewayCalls[mesh.TCP].connections)})
+	}
+	set.install(l, plaintext)
 }
 
 // DoorName is the listener of a port, in Istio's form.
@@ -141,45 +162,26 @@ func (w *Way) reserve(taken map[mesh.Host]bool, is bool) {
 	}
 }
 
-// requests are the chains of a way that routes requests.
-func (w *Way) requests(guard rule.Guard, client clientKind) []*listenerv3.FilterChain {
-	c := &listenerv3.FilterChain{
-		Name:    w.Name,
-		Filters: []*listenerv3.Filter{filter("envoy.filters.network.http_connection_manager", w.manager(guard, client))},
-	}
-	w.end(c, w.Names)
-	return []*listenerv3.FilterChain{c}
-}
-
-// end has a chain take the connections that ask for one of some server names, and end their TLS if the way does.
-func (w *Way) end(c *listenerv3.FilterChain, names []string) {
-	if w.Encrypted() {
-		c.FilterChainMatch = &listenerv3.FilterChainMatch{ServerNames: names, TransportProtocol: "tls"}
-	}
+// filterChain returns a chain that terminates TLS if the way does.
+func (w *Way) filterChain(name string, filters []*listenerv3.Filter) *listenerv3.FilterChain {
+	c := &listenerv3.FilterChain{Name: name, Filters: filters}
 	if w.TLS != nil {
 		c.TransportSocket, c.TransportSocketConnectTimeout = transportSocket(w.context()), duration(HandshakeTimeout)
 	}
+	return c
 }
 
-// connections are the chains of a way whose connections are routed as a whole. Where clients encrypt for somebody behind the gateway
-// there is one for each rule of TLS, by the server name that they ask for; a name that no rule has is closed. Elsewhere the first rule of
-// TCP counts, for each host that the gateway ends TLS for. Policies for the gateway judge a connection as a whole.
-func (v *view) connections(w *Way, labels map[string]string, guard rule.Guard, find Lookup, taken map[mesh.Host]bool) []*listenerv3.FilterChain {
-	var out []*listenerv3.FilterChain
+// connections adds the filter chains for a TCP or TLS route of a way. The gateway's policies apply to each connection as a whole.
+func (v *view) connections(set *chainSet, w *Way, r connectionRoute, guard rule.Guard, find Lookup) *choice {
 	port, stat := mesh.Port{Number: w.Port, Protocol: mesh.TCP}, mesh.IngressStatName(w.Port)
-	for r := range w.connectionRoutes(labels) {
-		names, met := untaken(r.asked, r.host, taken)
-		if !met {
-			continue
-		}
-		c := &listenerv3.FilterChain{
-			Name:    fmt.Sprintf("%s/%d", w.Name, len(out)),
-			Filters: append(v.accessOfConnections(guard, stat), connections(stat, withIdleLimit(ResolveAll(outside, port, r.rule.Targets, r.rules, find)), gatewayCalls[mesh.TCP].connections, reported(guard, connectionLine)...)...),
-		}
-		w.end(c, names)
-		out = append(out, c)
-	}
-	return out
+	resolve := func(targets []rule.Target) []Resolved { return ResolveAll(outside, port, targets, r.rules, find) }
+	return withLogging(connectionGuard(guard, []uint32{w.Port}), w.Name, func(name string, g rule.Guard) *choice {
+		policies := slices.Clip(v.accessOfConnections(g, stat))
+		return routeConnections(r.rule.Targets, resolve, func(one []Resolved) *choice {
+			proxy := connections(stat, withIdleLimit(one), gatewayCalls[mesh.TCP].connections, connectionPolicyLogs(g)...)
+			return set.addByContent(name, w.filterChain("", append(policies, proxy...)))
+		})
+	})
 }
 
 // connectionRoute is a TCP or TLS route of a way, for the server names that both asked and host match.
@@ -250,18 +252,17 @@ func untaken(asked []string, host mesh.Host, taken map[mesh.Host]bool) (names []
 // InsideName is the internal listener behind a port, and the Envoy cluster that leads there.
 func InsideName(port uint32) string { return fmt.Sprintf("inside_%d", port) }
 
+// meshChain is the filter chain of a gateway's port that terminates the mTLS of sidecars.
+const meshChain = "mesh"
+
 // fromMesh takes the connections of sidecars, which ask for a name that nobody else does, from those whom the lists of exports let in.
 // Who calls is known behind it too, where policies ask.
 func (v *view) fromMesh(d *Door) *listenerv3.FilterChain {
 	callers, stat := v.callers(d.Services, nil), mesh.IngressStatName(d.Port)
-	proxy := tcpTo(stat, InsideName(d.Port))
-	// Before the handshake nobody knows who calls.
-	proxy.UpstreamConnectMode, proxy.MaxEarlyDataBytes = tcpproxyv3.UpstreamConnectMode_ON_DOWNSTREAM_TLS_HANDSHAKE, wrapperspb.UInt32(0)
-	reportTCP(proxy)
+	proxy := proxyAfterHandshake(stat, InsideName(d.Port))
 	return &listenerv3.FilterChain{
-		Name:             "mesh",
-		FilterChainMatch: &listenerv3.FilterChainMatch{TransportProtocol: "tls", ServerNames: sidecarNames(d.Services)},
-		TransportSocket:  transportSocket(v.inboundTCPContext(callers, regex(v.callerRegex(callers)))), TransportSocketConnectTimeout: duration(HandshakeTimeout),
+		Name:            meshChain,
+		TransportSocket: transportSocket(v.inboundTCPContext(callers, regex(v.callerRegex(callers)))), TransportSocketConnectTimeout: duration(HandshakeTimeout),
 		Filters: []*listenerv3.Filter{
 			filter("envoy.filters.network.set_filter_state", &statev3.Config{OnDownstreamTlsHandshake: kept()}),
 			filter("envoy.filters.network.rbac", &rbacv3.RBAC{StatPrefix: stat, Rules: v.rbac(callers)}),

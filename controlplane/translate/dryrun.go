@@ -25,7 +25,7 @@ func dryRunOf(g rule.Guard, effect rule.Effect) []*rule.Access {
 }
 
 // dryRunLogs write a line to the sidecar's log for each request or connection that a dry-run policy would deny.
-func dryRunLogs(g rule.Guard, what string) []*accesslogv3.AccessLog {
+func dryRunLogs(what string) []*accesslogv3.AccessLog {
 	filter := rbacFilter
 	if what == connectionLine {
 		filter = networkRBACFilter
@@ -37,11 +37,7 @@ func dryRunLogs(g rule.Guard, what string) []*accesslogv3.AccessLog {
 		}}
 		out = append(out, policyLog("isthmus."+prefix+"log", "dry-run: would deny ("+why+")", what, filter, prefix+"shadow_engine_result", denied))
 	}
-	if len(g.Of(rule.DryRunRefuse)) > 0 {
-		log(dryRunDenyPrefix, "%DYNAMIC_METADATA("+filter+":"+dryRunDenyPrefix+"shadow_effective_policy_id)%")
-	}
-	if len(g.Of(rule.DryRunAdmit)) > 0 {
-		log(dryRunAllowPrefix, "no dry-run ALLOW rule matches")
-	}
+	log(dryRunDenyPrefix, "%DYNAMIC_METADATA("+filter+":"+dryRunDenyPrefix+"shadow_effective_policy_id)%")
+	log(dryRunAllowPrefix, "no dry-run ALLOW rule matches")
 	return out
 }

@@ -85,6 +85,9 @@ type static struct {
 	secrets   []object
 	// clustersFile is where clusters come from that change; empty for none.
 	clustersFile string
+	// listenersFile is the same for listeners, and needs clustersFile.
+	listenersFile string
+	args          []string // more arguments for Envoy
 }
 
 func (b *static) encode(t testing.TB) []byte {
@@ -111,6 +114,9 @@ func (b *static) encode(t testing.TB) []byte {
 	}
 	if b.clustersFile != "" {
 		root["dynamic_resources"] = object{"cds_config": object{"resource_api_version": "V3", "path_config_source": object{"path": b.clustersFile}}}
+	}
+	if b.listenersFile != "" {
+		root["dynamic_resources"].(object)["lds_config"] = object{"resource_api_version": "V3", "path_config_source": object{"path": b.listenersFile}}
 	}
 	if b.admin != "" {
 		root["admin"] = object{"address": object{"pipe": object{"path": b.admin}}}

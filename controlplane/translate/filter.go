@@ -36,13 +36,7 @@ func stateValue(key, format string) *setfilterstatev3.FilterStateValue {
 	}
 }
 
-// filtersOf are the filters that the routes of a port ask for.
-func filtersOf(t *rule.Traffic) []rule.Filter {
-	var out []rule.Filter
-	if t != nil {
-		for i := range t.HTTP {
-			out = append(out, t.HTTP[i].Filters...)
-		}
-	}
-	return out
-}
+// routeFilters are the filters that VirtualServices can enable. See docs/design/xds.md#rule-changes-and-open-connections.
+var routeFilters = []rule.Filter{corsFilter, rule.FaultFilter()}
+
+var corsFilter = rule.CORSFilter()

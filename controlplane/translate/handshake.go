@@ -148,6 +148,9 @@ func (p place) permitted(x *rbacv3.Permission, unknown string) string {
 	case *rbacv3.Permission_DestinationPort:
 		return known(r.DestinationPort == p.port)
 	case *rbacv3.Permission_DestinationIp:
+		if !p.address.IsValid() {
+			return unknown
+		}
 		network, err := netip.ParseAddr(r.DestinationIp.GetAddressPrefix())
 		return known(err == nil && netip.PrefixFrom(network, int(r.DestinationIp.GetPrefixLen().GetValue())).Contains(p.address))
 	}

@@ -57,17 +57,23 @@ func (d *Door) http3(guard rule.Guard) *listenerv3.Listener {
 		EnableReusePort: yes(),
 	}
 	l.Address.GetSocketAddress().Protocol = corev3.SocketAddress_UDP
+	set := &chainSet{}
+	var anyName *choice
 	for _, way := range d.Ways {
-		if way.HTTP3 != 0 {
-			l.FilterChains = append(l.FilterChains, &listenerv3.FilterChain{
-				Name: way.Name, FilterChainMatch: &listenerv3.FilterChainMatch{ServerNames: way.Names}, TransportSocket: way.quic(),
-				Filters: []*listenerv3.Filter{filter("envoy.filters.network.http_connection_manager", way.managerHTTP3(guard))},
-			})
+		if way.HTTP3 == 0 {
+			continue
+		}
+		to := set.add(&listenerv3.FilterChain{Name: way.Name, TransportSocket: way.quic(), Filters: managed(way.managerHTTP3(guard))})
+		if len(way.Names) == 0 {
+			anyName = to
+		} else {
+			set.route(way.Names, to)
 		}
 	}
-	if len(l.FilterChains) == 0 {
+	if len(set.chains) == 0 {
 		return nil
 	}
+	set.install(l, anyName)
 	return l
 }
 

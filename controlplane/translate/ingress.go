@@ -107,34 +107,35 @@ func (w *Way) context() *tlsv3.DownstreamTlsContext {
 func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.IngressStatName(w.Port), w.Name, guard.Paths, guard.Protocols)
 	limitClients(m, guard, client)
-	last, port := router(), mesh.Port{Number: w.Port, Protocol: mesh.HTTP}
-	calls := gatewayCalls[mesh.HTTP]
-	m.AccessLog, last.UpstreamLog, m.Tracing = append(reported(guard, requestLine), calls.requests...), calls.attempts, calls.traced
-	filters := accessFilters()
-	for i := range w.Sites {
-		for _, b := range w.Sites[i].Routes {
-			filters = append(filters, filtersOf(&b.Rules.Traffic)...)
-			if b.grpcWeb {
-				filters = append(filters, gatewayGRPCWeb)
-			}
-			if retriesAnswers(port, rule.Effective{Traffic: &b.Rules.Traffic}) {
-				last.UpstreamHttpFilters = budgetFilters
-			}
-		}
-	}
-	m.HttpFilters = chain(append(filters, rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, last)})...)
+	last, calls := router(), gatewayCalls[mesh.HTTP]
+	last.UpstreamHttpFilters = budgetFilters
+	m.AccessLog, last.UpstreamLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests), calls.attempts, calls.traced
+	m.HttpFilters = chain(slices.Concat(accessFilters(), routeFilters, []rule.Filter{gatewayGRPCWeb})...)
 	// A JWT or an external authorizer can select another route than the CORS filter saw, so the filter runs again after them.
-	if at := slices.IndexFunc(filters, func(f rule.Filter) bool { return f.Place == rule.CORSPlace }); at >= 0 {
-		m.HttpFilters = slices.Insert(m.HttpFilters, len(m.HttpFilters)-1, filters[at].HTTP)
-	}
+	m.HttpFilters = append(m.HttpFilters, corsFilter.HTTP, httpFilter(routerFilter, last))
 	return m
 }
+
+// gatewayPolicies is the per-filter configuration of a gateway's route configuration. Envoy decides by a request's first route
+// which filters run. If a policy can select another route, the filters of VirtualServices must therefore run for all routes.
+func (v *view) gatewayPolicies(guard rule.Guard) map[string]*anypb.Any {
+	out := v.accessOfRoute(guard, nil, true)
+	if out[tokensFilter] != nil || out[askFilter] != nil {
+		for _, f := range routeFilters {
+			out[f.HTTP.Name] = filterEnabled
+		}
+	}
+	return out
+}
+
+// filterEnabled enables a filter without configuring it.
+var filterEnabled = pack(&routev3.FilterConfig{Config: &anypb.Any{}})
 
 // gatewayGRPCWeb is enabled route by route, because the Gateways of several namespaces share a plaintext port.
 var gatewayGRPCWeb = func() rule.Filter {
 	f := httpFilter("envoy.filters.http.grpc_web", &grpcwebv3.GrpcWeb{})
 	f.Disabled = true
-	enabled := map[string]*anypb.Any{f.Name: pack(&routev3.FilterConfig{Config: &anypb.Any{}})}
+	enabled := map[string]*anypb.Any{f.Name: filterEnabled}
 	return rule.Filter{Place: rule.ResolvePlace, HTTP: f, Route: rule.Encode(&routev3.Route{TypedPerFilterConfig: enabled})}
 }()
 
@@ -204,6 +205,7 @@ func VirtualHost(w *Way, s *Site, routes []Linked) rule.Fragment {
 	l.text(domains, string(s.Host))
 	l.fragment(siteOfAll)
 	introduce(l, routes, gatewayIntroduction)
+	writeBudgetScript(l, routes)
 	var last rule.Fragment
 	if asksClaims(routes) {
 		last = unrouted
@@ -227,7 +229,7 @@ func IngressRoutes(t *mesh.Trust, w *Way, hosts []rule.Fragment, guard rule.Guar
 		if w.HTTP3 != 0 {
 			l.fragment(offered(w.HTTP3))
 		}
-		l.fragment(rule.Encode(&routev3.RouteConfiguration{TypedPerFilterConfig: newView(t).accessOfRoute(guard, nil, true)}))
+		l.fragment(rule.Encode(&routev3.RouteConfiguration{TypedPerFilterConfig: newView(t).gatewayPolicies(guard)}))
 	})
 }
 

@@ -37,9 +37,9 @@ func TestWays(t *testing.T) {
 	const simple = ", tls: {mode: SIMPLE, credentialName: c}"
 	for _, test := range []struct{ why, servers, want string }{
 		{"two hosts on a port", server(443, "HTTPS", "a.com", simple) + "," + server(443, "HTTPS", `b.com, "*.b.com"`, simple),
-			"https.443.0.g.shop [a.com]: a.com; https.443.1.g.shop [b.com *.b.com]: b.com *.b.com"},
+			"https.443.p.g.shop [a.com]: a.com; https.443.p.g.shop#2 [b.com *.b.com]: b.com *.b.com"},
 		{"a host twice", server(443, "HTTPS", "a.com", simple) + "," + server(443, "HTTPS", "a.com, b.com", simple),
-			"https.443.0.g.shop [a.com]: a.com; https.443.1.g.shop [b.com]: b.com; refused spec.servers[1]: host a.com on port 443 is already served by spec.servers[0]"},
+			"https.443.p.g.shop [a.com]: a.com; https.443.p.g.shop#2 [b.com]: b.com; refused spec.servers[1]: host a.com on port 443 is already served by spec.servers[0]"},
 		{"TLS and clear text", server(80, "HTTP", "a.com", "") + "," + server(80, "HTTPS", "a.com", simple),
 			"http.80 []: a.com; refused spec.servers[1]: port 80 already serves plaintext requests, as set by spec.servers[0], and cannot also serve TLS"},
 		{"requests and connections", server(80, "HTTP", "a.com", "") + "," + server(80, "TCP", "a.com", ""),
@@ -49,7 +49,7 @@ func TestWays(t *testing.T) {
 		{"what the mesh alone gets to", server(443, "HTTPS", "a.com", ", tls: {mode: ISTIO_MUTUAL}") + "," + server(443, "HTTPS", "a.com", simple),
 			"http.443 []: a.com; refused spec.servers[1]: port 443 already serves mesh mTLS requests, as set by spec.servers[0], and cannot also serve TLS"},
 		{"TLS that passes beside one that ends", server(443, "TLS", "a.com", ", tls: {mode: PASSTHROUGH}") + "," + server(443, "HTTPS", "a.com, b.com", simple),
-			"https.443.0.g.shop [a.com]: a.com; https.443.1.g.shop [b.com]: b.com; refused spec.servers[1]: host a.com on port 443 is already served by spec.servers[0]"},
+			"https.443.p.g.shop [a.com]: a.com; https.443.p.g.shop#2 [b.com]: b.com; refused spec.servers[1]: host a.com on port 443 is already served by spec.servers[0]"},
 		{"clear text is one", server(80, "HTTP", "a.com", "") + "," + server(80, "HTTP", "b.com", ", tls: {httpsRedirect: true}"),
 			"http.80 []: a.com b.com(redirect)"},
 		{"hosts of another namespace", server(80, "HTTP", `other/a.com, "./b.com", "*/*.b.com"`, ""), "http.80 []: b.com *.b.com"},

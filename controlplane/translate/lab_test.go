@@ -215,6 +215,7 @@ func (l *lab) envoy(name string, b *static) (stop func(), signal func(os.Signal)
 	}
 	defer log.Close() // Envoy has its own
 	cmd := exec.Command(envoyBinary(l.t), "-c", file, "--concurrency", "1", "--disable-hot-restart", "--log-level", "error")
+	cmd.Args = append(cmd.Args, b.args...)
 	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, []string{traffic.PeerVariable + "=" + self.Name()}
 	if err := cmd.Start(); err != nil {
 		l.t.Fatal(err)

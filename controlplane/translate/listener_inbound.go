@@ -13,14 +13,10 @@ import (
 	httprbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
 	httpstatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/set_filter_state/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
-	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
-	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
-	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -42,8 +38,10 @@ type inbound struct {
 	listener *listenerv3.Listener
 	// ports choose a filter chain by destination port, in decimal.
 	ports map[string]*choice
-	// tlsPorts and httpPorts need the TLS and the HTTP inspector.
-	tlsPorts, httpPorts []uint32
+	// httpPorts need the HTTP inspector.
+	httpPorts []uint32
+	// needsClientHello is set if a filter chain or a policy depends on the ALPN or SNI of an mTLS connection.
+	needsClientHello bool
 }
 
 // inbound adds the server side of a sidecar: a chain for each port the workload serves. Any other port is closed, unless clear
@@ -73,16 +71,26 @@ func (v *view) inbound(out Resources, w *mesh.Workload, ports []*appPort, guard 
 		otherPorts = in.open()
 	}
 	l.FilterChainMatcher = byPort(otherPorts, in.ports)
-	if len(in.tlsPorts) > 0 {
-		l.ListenerFilters = append(l.ListenerFilters, onPorts(tlsInspector(), in.tlsPorts))
-	}
-	if open && !guard.Protocols.NoDetection {
-		l.ListenerFilters = append(l.ListenerFilters, in.httpInspectorForAll(ports))
-		l.ContinueOnListenerFiltersTimeout, l.ListenerFiltersTimeout = true, duration(guard.Protocols.DetectionTimeout())
-	} else if len(in.httpPorts) > 0 {
-		l.ListenerFilters = append(l.ListenerFilters, onPorts(httpInspector(), in.httpPorts))
-	}
+	in.addInspectors(ports, open)
 	out.add(xds.ListenerType, inboundListener, l)
+}
+
+// addInspectors adds the listener filters. Envoy closes all connections of a listener when they or their timeout change, so
+// they are the same in every mTLS mode where that is safe. It is not safe where a STRICT workload needs the ClientHello: with
+// the short timeout of protocol detection, a slow client would get the wrong filter chain.
+func (in *inbound) addInspectors(ports []*appPort, open bool) {
+	l := in.listener
+	var numbers []uint32
+	for _, p := range ports {
+		numbers = append(numbers, p.number)
+	}
+	if len(numbers) > 0 {
+		l.ListenerFilters = append(l.ListenerFilters, onPorts(tlsInspector(), numbers))
+	}
+	if !in.guard.Protocols.NoDetection && (open || !in.needsClientHello) {
+		l.ListenerFilters = append(l.ListenerFilters, in.httpInspectorForAll(ports))
+		l.ContinueOnListenerFiltersTimeout, l.ListenerFiltersTimeout = true, duration(in.guard.Protocols.DetectionTimeout())
+	}
 }
 
 func (in *inbound) at(port uint32) place { return place{in.workload.Address, port} }
@@ -112,13 +120,13 @@ func (in *inbound) serve(p *appPort) {
 	if http != nil && tcp != nil {
 		to = nested(firstOf(tcp, when(isHTTP(), http)))
 	}
-	mode, _ := in.guard.Mode(p.number)
-	if mode == rule.Permissive {
-		to = nested(firstOf(in.plaintext(p), when(isSidecar(), to)))
-	}
 	// Metrics and policies need the SNI even where the choice of a chain does not.
-	if to.GetMatcher() != nil || len(p.tcp()) > 1 || in.guard.AsksSNI() {
-		in.tlsPorts = append(in.tlsPorts, p.number)
+	in.needsClientHello = in.needsClientHello || http != nil && tcp != nil || len(p.tcp()) > 1 || in.guard.AsksSNI()
+	if !p.declaresHTTP() && !p.declares(mesh.TCP) {
+		in.httpPorts = append(in.httpPorts, p.number)
+	}
+	if mode, _ := in.guard.Mode(p.number); mode == rule.Permissive {
+		to = nested(firstOf(in.plaintext(p), when(isSidecar(), to)))
 	}
 	in.ports[fmt.Sprint(p.number)] = to
 }
@@ -177,7 +185,7 @@ func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 	m.EarlyHeaderMutationExtensions = sanitize(append(p.keepVersion(versionFromSidecar), fromSidecar()...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET
 	reportHTTP(m)
-	m.AccessLog = append(m.AccessLog, reported(guard, requestLine)...)
+	m.AccessLog = append(m.AccessLog, requestPolicyLogs...)
 	calls := atServer(p.asked(p.httpProtocol()))
 	m.AccessLog, m.Tracing = append(m.AccessLog, calls.requests(p.carriesGRPC())...), calls.traced()
 	m.SetCurrentClientCertDetails = &hcmv3.HttpConnectionManager_SetCurrentClientCertDetails{Uri: true}
@@ -264,26 +272,4 @@ func (in *inbound) appRoutes(p *appPort, name string, policies map[string]*anypb
 		Name: name, RequestHeadersToRemove: remove,
 		VirtualHosts: []*routev3.VirtualHost{{Name: name, Domains: []string{"*"}, TypedPerFilterConfig: policies, Routes: routes}},
 	}
-}
-
-// inboundTCP adds the mTLS filter chain for opaque connections. Policies apply here, or at the port's internal listener.
-func (in *inbound) inboundTCP(p *appPort) *choice {
-	c, at, stat := in.callers(p.tcp(), nil), in.at(p.number), mesh.InboundStatName(p.number)
-	proxy := tcpTo(stat, p.name(mesh.TCP))
-	// The application is not bothered by clients that fail the handshake.
-	proxy.UpstreamConnectMode = tcpproxyv3.UpstreamConnectMode_ON_DOWNSTREAM_TLS_HANDSHAKE
-	proxy.MaxEarlyDataBytes = wrapperspb.UInt32(0)
-	reportTCP(proxy)
-	exported := filter("envoy.filters.network.rbac", &rbacv3.RBAC{StatPrefix: stat, Rules: in.rbac(c)})
-	if p.inspects(in.guard, at) {
-		in.inspectPort(p, c)
-		proxy.StatPrefix, proxy.ClusterSpecifier = InsideName(p.number), &tcpproxyv3.TcpProxy_Cluster{Cluster: InsideName(p.number)}
-		filters := []*listenerv3.Filter{keepConnection(true), exported, filter("envoy.filters.network.tcp_proxy", proxy)}
-		return in.mtlsChain(p.name(mesh.TCP), in.inboundTCPContext(c, regex(in.callerRegex(c))), filters)
-	}
-	proxy.AccessLog = append(proxy.AccessLog, reported(in.guard, connectionLine)...)
-	counting(proxy, atServer(p.asked(mesh.TCP)).unsaid().connections())
-	filters := []*listenerv3.Filter{filter("envoy.filters.network.set_filter_state", &statev3.Config{OnDownstreamTlsHandshake: setPeer()}), exported}
-	filters = append(append(filters, in.accessOfConnections(in.guard, stat)...), filter("envoy.filters.network.tcp_proxy", proxy))
-	return in.mtlsChain(p.name(mesh.TCP), in.inboundTCPContext(c, in.admitted(c, in.guard, at)), filters)
 }

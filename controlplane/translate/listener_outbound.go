@@ -7,7 +7,6 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
-	codecv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/upstream_codec/v3"
 	originaldstv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/original_dst/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
@@ -72,8 +71,7 @@ func unserved(cluster string) *listenerv3.Filter {
 }
 
 // Listener is that of one virtual address and port. It inspects a connection's first bytes only if the port declares no protocol, or if
-// a route matches on SNI. HTTP routes come by RDS, so they change the listener only through their filters, their retries of responses
-// and the detection timeout.
+// a route matches on SNI. HTTP routes come by RDS, so they change the listener only through the detection timeout.
 func Listener(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resource {
 	name := ListenerName(h.VIP, p.Number)
 	l := &listenerv3.Listener{
@@ -83,38 +81,27 @@ func Listener(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resou
 		BindToPort:       no(),
 		TrafficDirection: corev3.TrafficDirection_OUTBOUND,
 	}
-	var f []*listenerv3.Filter
 	if p.Protocol.IsHTTP() {
-		f = managed(outboundHTTP(h, p, rules))
+		// Envoy makes no table of matches for a default chain, which saves 2 kB.
+		l.DefaultFilterChain = &listenerv3.FilterChain{Name: RouteName(h.Name, p.Number), Filters: managed(outboundHTTP(h, p))}
 	} else {
-		f = outboundTCP(h, p, rules, find)
-		if l.FilterChains = encryptedChains(h, p, rules, find); len(l.FilterChains) > 0 {
-			l.ListenerFilters = []*listenerv3.ListenerFilter{tlsInspector()}
-			l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = duration(firstBytes), true
-		}
+		routeOpaque(l, h, p, rules, find)
 	}
-	if p.Detect {
-		detectHTTP(l, h, p, rules)
-	}
-	// Nearly everywhere this is the only chain: Envoy makes no table of matches for a default one, 2 kB of its memory.
-	l.DefaultFilterChain = &listenerv3.FilterChain{Name: RouteName(h.Name, p.Number), Filters: f}
 	return resource(name, l)
 }
 
-func outboundHTTP(h *Host, p mesh.Port, rules rule.Effective) *hcmv3.HttpConnectionManager {
+func outboundHTTP(h *Host, p mesh.Port) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.StatName(p.Number, "", h.Name), RouteName(h.Name, p.Number), h.Self.Paths, h.Self.Protocols)
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostHeader(h.Name, p.Number)
 	m.EarlyHeaderMutationExtensions = sanitize(fromApplication())
 	last := router()
-	if retriesAnswers(p, rules) {
-		last.UpstreamHttpFilters = budgetFilters
-	}
+	last.UpstreamHttpFilters = budgetFilters
 	calls := hostCalls[p.Protocol]
 	if p.Detect {
 		calls = detectedCalls
 	}
 	m.AccessLog, last.UpstreamLog, m.Tracing = calls.requests, calls.attempts, calls.traced
-	filters := append(filtersOf(rules.Traffic), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, last)})
+	filters := append(slices.Clone(routeFilters), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, last)})
 	if h.Dynamic() {
 		filters = append(filters, dynamicHTTP(m, p)...)
 	}
@@ -123,13 +110,6 @@ func outboundHTTP(h *Host, p mesh.Port, rules rule.Effective) *hcmv3.HttpConnect
 	}
 	m.HttpFilters = chain(filters...)
 	return m
-}
-
-// retriesAnswers tells whether a route of the port asks for retries of what an application answered.
-func retriesAnswers(p mesh.Port, rules rule.Effective) bool {
-	return rules.Traffic != nil && slices.ContainsFunc(rules.Traffic.HTTP, func(r rule.HTTP) bool {
-		return r.Answers != nil && slices.ContainsFunc(r.Matches, func(m rule.Match) bool { return m.Port == 0 || m.Port == p.Number })
-	})
 }
 
 // hostHeader is what a client of HTTP/1.1 would have named; one of HTTP/1.0 need not name any.
@@ -175,12 +155,6 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 }
 
 const routerFilter = "envoy.filters.http.router"
-
-// budgetFilters are the router's own where a rule asks for retries of answers: they look at every try.
-var budgetFilters = []*hcmv3.HttpFilter{
-	httpFilter(resilience.BudgetName, resilience.Budget()),
-	httpFilter("envoy.filters.http.upstream_codec", &codecv3.UpstreamCodec{}),
-}
 
 func router() *routerv3.Router { return &routerv3.Router{SuppressEnvoyHeaders: true} }
 

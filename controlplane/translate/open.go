@@ -38,11 +38,16 @@ func Open(guard rule.Guard) bool {
 // Policies apply there too.
 func (in *inbound) open() *choice {
 	closed := in.chain(&listenerv3.FilterChain{Name: closedChain})
-	tcp := in.plaintextTCP(inboundPassthrough, inboundPassthrough, atServer(askedFor(mesh.TCP, inboundPassthrough)).unnamed())
-	opaque := in.chain(&listenerv3.FilterChain{Name: inboundPassthrough, Filters: tcp})
+	guard := connectionGuard(in.guard, in.otherPorts())
+	filters := func(g rule.Guard) []*listenerv3.Filter {
+		return in.plaintextTCP(g, inboundPassthrough, inboundPassthrough, atServer(askedFor(mesh.TCP, inboundPassthrough)).unnamed())
+	}
+	opaque := withLogging(guard, inboundPassthrough, func(name string, g rule.Guard) *choice {
+		return in.chain(&listenerv3.FilterChain{Name: name, Filters: filters(g)})
+	})
 	detected := opaque
 	if !in.guard.Protocols.NoDetection {
-		detected = in.detectOtherPorts(tcp, opaque)
+		detected = in.detectOtherPorts(filters(guard), opaque)
 	}
 	pass := func(to *choice) *choice {
 		if in.workload.Address.IsLoopback() {
@@ -108,7 +113,7 @@ func (in *inbound) detectOtherPorts(tcp []*listenerv3.Filter, opaque *choice) *c
 	}
 	if guard.applies {
 		in.inspector(0, guard.timeout(in.guard.Protocols), managed(m), tcp, take(tcpChain))
-		opaque = in.chain(&listenerv3.FilterChain{Name: inboundPassthrough + "|inspect", Filters: toInspector(0)})
+		opaque = in.chain(&listenerv3.FilterChain{Name: inboundPassthrough + inspectSuffix, Filters: toInspector(0)})
 	}
 	return nested(firstOf(opaque, when(isHTTP(), in.chain(&listenerv3.FilterChain{Name: inboundPassthrough + "|http", Filters: managed(m)}))))
 }

@@ -96,7 +96,7 @@ func rangeChain(h *Host, p mesh.Port, view string, find Lookup) *listenerv3.Filt
 		counting(proxy, hostCalls[mesh.TCP].connections)
 		c.Filters = []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", proxy)}
 	case p.Protocol.IsHTTP():
-		c.Filters = managed(outboundHTTP(h, p, h.For(view)))
+		c.Filters = managed(outboundHTTP(h, p))
 	default:
 		c.Filters = outboundTCP(h, p, h.For(view), find)
 	}

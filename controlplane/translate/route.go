@@ -31,6 +31,7 @@ func Routes(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resourc
 		l.fragment(h.domains())
 		all := Link(h, p, rules, find)
 		introduce(l, all, introductionAt(p))
+		writeBudgetScript(l, all)
 		var tunnels []Linked
 		if p.Protocol == mesh.HTTP {
 			tunnels = connect(all)

@@ -15,6 +15,8 @@
 //	connection.go             where whole connections go, encrypted by the application or not
 //	egress.go                 internal listeners towards the gateways of other clusters
 //	detect_*.go, versions.go  protocol detection, and the HTTP version of each hop
+//	chainset.go               filter chains that a matcher selects by SNI or weight
+//	inbound_tcp.go            the inbound filter chains of TCP ports
 //	listener_inbound.go       the inbound listener and the clusters of the application
 //	rbac.go, access.go        who may call: by the lists of exports, and by the policies of this cluster
 //	gateway.go                the whole of an east-west gateway

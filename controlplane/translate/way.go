@@ -74,10 +74,10 @@ type Refused struct {
 // Ways puts the servers of all gateway objects together that one gateway is chosen by, in the order given: the first that
 // takes a port or a host on it has it.
 func Ways(fronts []*rule.Front) (ways []*Way, refused []Refused) {
-	a := assembly{taken: map[taken]rule.Origin{}, sites: map[siteOf]int{}, serving: map[mesh.Host][]*Way{}, bound: map[boundAt]int{}}
+	a := assembly{taken: map[taken]rule.Origin{}, sites: map[siteOf]int{}, serving: map[mesh.Host][]*Way{}, bound: map[boundAt]int{}, names: map[string]int{}}
 	for _, front := range fronts {
 		for i := range front.Listen.Servers {
-			a.server(front, &front.Listen.Servers[i], i)
+			a.server(front, &front.Listen.Servers[i])
 		}
 	}
 	a.settleRedirects()
@@ -101,6 +101,7 @@ type assembly struct {
 	sites   map[siteOf]int
 	serving map[mesh.Host][]*Way // the ways that have a site for a host
 	bound   map[boundAt]int      // indexes into the Routes of sites
+	names   map[string]int       // how many TLS servers have a name
 	// redirects are granted once all routes are known.
 	redirects []redirect
 	// hosts are those of the front that was looked at last.
@@ -116,7 +117,7 @@ type port struct {
 	wildcards map[*Way]bool
 }
 
-func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
+func (a *assembly) server(front *rule.Front, s *rule.Server) {
 	at := slices.IndexFunc(a.ports, func(p *port) bool {
 		return p.first.Port == s.Port && (p.first.Bind == s.Bind || p.first.Bind == "" || s.Bind == "")
 	})
@@ -146,7 +147,7 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	var hosts []rule.Pattern
 	port := portName(s.Bind, s.Port)
 	way := &Way{
-		Bind: s.Bind, Port: s.Port, Name: fmt.Sprintf("https.%s.%d.%s.%s", port, i, s.Object.Name, s.Object.Namespace),
+		Bind: s.Bind, Port: s.Port, Name: a.tlsName(port, s),
 		Server: s, TLS: s.TLS, Passes: s.Passes, Whole: s.Whole,
 	}
 	for _, scope := range s.Hosts {
@@ -176,6 +177,16 @@ func (a *assembly) server(front *rule.Front, s *rule.Server, i int) {
 	}
 	a.ways = append(a.ways, way)
 	a.bind(way, front, s, hosts)
+}
+
+// tlsName returns a unique name for a TLS server, in Istio's form. The name is part of the server's filter chain, so it must
+// not depend on the server's position in its Gateway.
+func (a *assembly) tlsName(port string, s *rule.Server) string {
+	name := fmt.Sprintf("https.%s.%s.%s.%s", port, s.PortName, s.Object.Name, s.Object.Namespace)
+	if a.names[name]++; a.names[name] > 1 {
+		return fmt.Sprintf("%s#%d", name, a.names[name])
+	}
+	return name
 }
 
 // portName is that of a port on an address, or on all of them.
