@@ -77,6 +77,7 @@ const (
 	CodeShadowedRoute      = "ISM0225"
 	CodeUndeclaredPort     = "ISM0226"
 	CodeNoNamespace        = "ISM0227"
+	CodeClosesConnections  = "ISM0228"
 	CodeJWTOnTCP           = "ISM0244"
 	CodeSubsetBypassed     = "ISM0267"
 	CodeStrictConflict     = "ISM0274"
@@ -230,6 +231,7 @@ func analyzerCodes() []Code {
 		{CodeAnnotation, "Istio annotation has no effect", "IST0107, IST0108, IST0135, IST0136", "A Service has an `istio.io` annotation that is unknown, belongs on another kind, or is not read by Isthmus. The annotation is ignored.", "Correct the name, move the annotation to the kind that the finding names, or remove it."},
 		{CodeUndeclaredPort, "Policy closes an undeclared port to other protocols", "IST0118", "A port declares no protocol, so proxies detect HTTP on each connection. An AuthorizationPolicy with HTTP conditions, a CUSTOM policy, or a RequestAuthentication that copies claims to headers denies the connections that are not HTTP. HTTP traffic is unaffected.", "If the port serves only HTTP, name it `http-…` or set `appProtocol`. Otherwise name it `tcp-…`, and limit the policy to the HTTP ports."},
 		{CodeNoNamespace, "Source namespace not found", "IST0101", "An AuthorizationPolicy lists a source namespace that has no workload or Service in this cluster. The source matches no client here. The finding is a warning if the name looks like a typo.", "Correct the name. No change is needed if the namespace's workloads start later."},
+		{CodeClosesConnections, "Change closes open connections", "", "The change replaces a filter chain or a listener of Envoy, which closes the connections that use it after 30 s. HTTP requests that finish in that time succeed, and clients can reconnect at once. `isthmus apply`, `analyze` and `delete` report this for a change, whether or not such connections are open. See [the list of such changes](http.md#rule-changes-and-open-connections).", "Make the change when the named clients can reconnect."},
 		{CodeJWTOnTCP, "RequestAuthentication selects a TCP workload", "", "All ports of a selected workload are TCP. JWTs are verified only in HTTP requests, so the RequestAuthentication has no effect on that workload.", "If a port serves HTTP, name it `http-…` or set `appProtocol`. Otherwise protect it with an AuthorizationPolicy on client identities."},
 		{CodeSubsetBypassed, "Gateway route bypasses subset routing", "IST0140", "A gateway route sends requests to a whole service, while another VirtualService routes that service to subsets. As in Istio, the other VirtualService applies only to sidecars, so the gateway's requests go to all endpoints.", "To split the gateway's requests too, add the subsets and weights to the gateway's route."},
 		{CodeStrictConflict, "TLS mode conflicts with STRICT mTLS", "IST0113", "A DestinationRule sets the TLS mode DISABLE, SIMPLE or MUTUAL for endpoints that require mTLS. Clients then connect without their mesh certificate, and the server's sidecar closes the connection.", "Remove `tls` or set `mode: ISTIO_MUTUAL`. Or make the server's port PERMISSIVE in a PeerAuthentication."},

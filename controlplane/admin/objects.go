@@ -71,8 +71,12 @@ func (s *objects) Apply(ctx context.Context, request *admin.ApplyRequest) (*admi
 		return response, nil
 	}
 	changes, err := s.plan(request.GetExpect(), read, have, response)
-	if err != nil || request.GetDryRun() {
+	if err != nil {
 		return response, err
+	}
+	response.Findings = append(response.Findings, wireFindings(s.drained(changed(read, have, changes)))...)
+	if request.GetDryRun() {
+		return response, nil
 	}
 	versions, err := s.commit(ctx, changes)
 	if err != nil {
@@ -299,7 +303,7 @@ func (s *objects) Delete(ctx context.Context, request *admin.DeleteRequest) (*ad
 	if v := request.GetVersion(); v != 0 {
 		expect = v
 	}
-	found := analyze.Planned(s.config.state(), nil, name)
+	found := append(analyze.Planned(s.config.state(), nil, name), s.drained(nil, name)...)
 	if err := s.config.Registry.Delete(ctx, name, expect); errors.Is(err, config.ErrNotFound) {
 		return nil, missing(name)
 	} else if err != nil {

@@ -15,16 +15,22 @@ func Planned(state world.Folded, set []config.Object, gone ...mesh.ObjectName) [
 	return planned(state, coverage{}, set, gone)
 }
 
-func planned(state world.Folded, c coverage, set []config.Object, gone []mesh.ObjectName) []mesh.Finding {
-	updates, names, places := updatesOf(set), slices.Clone(gone), map[string]*config.Object{}
-	for i := range set {
-		names, places[set[i].ID().String()] = append(names, set[i].ID()), &set[i]
-	}
+// Applied returns the state with some objects set and others deleted.
+func Applied(state world.Folded, set []config.Object, gone ...mesh.ObjectName) world.Folded {
+	updates := updatesOf(set)
 	for _, name := range gone {
 		updates = append(updates, mesh.SetObject{Name: name})
 	}
+	return state.Apply(updates...)
+}
+
+func planned(state world.Folded, c coverage, set []config.Object, gone []mesh.ObjectName) []mesh.Finding {
+	names, places := slices.Clone(gone), map[string]*config.Object{}
+	for i := range set {
+		names, places[set[i].ID().String()] = append(names, set[i].ID()), &set[i]
+	}
 	before := &Analyzer{snapshot: state.Snapshot(), coverage: c}
-	after := &Analyzer{snapshot: state.Apply(updates...).Snapshot(), coverage: c}
+	after := &Analyzer{snapshot: Applied(state, set, gone...).Snapshot(), coverage: c}
 	var out []mesh.Finding
 	seen := map[mesh.Finding]bool{} // a delegate's findings come from its own analysis and from that of each delegator
 	fresh := func(f mesh.Finding) bool {

@@ -6,6 +6,7 @@ import (
 	"io"
 	. "isthmus.dev/isthmus/controlplane/translate"
 	"net/http"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -251,7 +252,7 @@ spec:
 			t.Errorf("%s: the first upstream filter is %v, want the budget, disabled", c.why, f)
 		}
 		routes := resourceOf[*routev3.RouteConfiguration](t, s, "shop", xds.RouteType, RouteName(reviews.ClusterSetHost(), 8080))
-		if got := routes.VirtualHosts[0].Routes[0].TypedPerFilterConfig[resilience.BudgetName] != nil; got != c.want {
+		if got := strings.Contains(routes.String(), "LuaPerRoute"); got != c.want {
 			t.Errorf("%s: the route enables the budget: %v, want %v", c.why, got, c.want)
 		}
 	}

@@ -97,15 +97,7 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 		}
 	}
 	if rewired {
-		all, _ := translate.Ways(Fronts(p.seen, w.Labels))
-		translate.SeparateHosts(all, Credential(p.seen))
-		ways, secrets := translate.Credentials(all, Credential(p.seen))
-		for _, way := range ways {
-			way.Settings = next.guard.Gateway
-		}
-		translate.OfferHTTP3(w, next.services(), ways)
-		next.ways = ways
-		next.show(c, had, secrets)
+		next.show(c, had, p.wire(&next))
 	}
 	if rewired || len(reshaped) > 0 && slices.ContainsFunc(next.ways, func(w *translate.Way) bool { return w.Whole }) {
 		p.listen(&next, had, c)
@@ -126,6 +118,18 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.routing = c.apply(next.routing)
 	next.state = xds.Union(next.routing, p.secrets(w, next.selected))
 	return &next
+}
+
+// wire sets the servers of a gateway, and returns their secrets.
+func (p Plan) wire(next *ingress) (secrets []resource) {
+	all, _ := translate.Ways(Fronts(p.seen, next.workload.Labels))
+	translate.SeparateHosts(all, Credential(p.seen))
+	next.ways, secrets = translate.Credentials(all, Credential(p.seen))
+	for _, way := range next.ways {
+		way.Settings = next.guard.Gateway
+	}
+	translate.OfferHTTP3(next.workload, next.services(), next.ways)
+	return secrets
 }
 
 // moved are the hosts of the routes that changed since, and those of them that changed in more than their endpoints.

@@ -37,37 +37,59 @@ type Own struct {
 }
 
 func (p Plan) own(name mesh.WorkloadName, had Own) Own {
+	next := p.inputs(name, had)
+	p.clientSide(&next, name.Namespace, had)
+	next.idle = p.applicationIdle(next.workload, next.serving, next.view) // only Envoy clusters depend on it
+	next.serverSide(had)
+	return next
+}
+
+// inputs looks up what a sidecar's own listeners depend on. It translates nothing.
+func (p Plan) inputs(name mesh.WorkloadName, had Own) Own {
 	next := Own{made: had.made, trust: p.seen.Identity, workload: p.seen.Workloads.At(name), serving: p.seen.Serving.At(name), principals: p.seen.Principals()}
 	next.gates = gates(p.seen, name.Namespace)
 	next.view = p.seen.Scopes.View(name.Namespace, nil)
 	if next.workload != nil {
 		next.zone, next.view = next.workload.Zone, p.seen.Scopes.View(name.Namespace, next.workload.Labels)
-		next.chosen = p.choose(next.workload, next.view, had)
 		if next.guard = had.guard; next.gates != had.gates || next.principals != had.principals || had.workload == nil || !maps.Equal(next.workload.Labels, had.workload.Labels) {
 			next.guard = Guard(p.seen, next.workload)
 		}
 	}
-	scope := p.self.Scope(next.view)
-	next.confine(p.seen, scope, p.rangesFor(next.view), name.Namespace, had)
-	if scope != nil && scope.Object.Namespace == name.Namespace { // a mesh-wide Sidecar cannot know a workload's ports
+	if scope := p.self.Scope(next.view); scope != nil && scope.Object.Namespace == name.Namespace { // a mesh-wide Sidecar cannot know a workload's ports
 		next.listeners = scope.Ingress
 	}
-	next.idle = p.applicationIdle(next.workload, next.serving, next.view)
-	if slices.Equal(next.listeners, had.listeners) && maps.Equal(next.idle, had.idle) && next.trust == had.trust && next.serving == had.serving && next.guard.Same(had.guard) && sameServer(next.workload, had.workload) {
-		next.state = had.state
-		return next
+	return next
+}
+
+// clientSide translates the outbound resources that a sidecar does not share with others.
+func (p Plan) clientSide(next *Own, namespace string, had Own) {
+	if next.workload != nil {
+		next.chosen = p.choose(next.workload, next.view, had)
+	}
+	next.confine(p.seen, p.self.Scope(next.view), p.rangesFor(next.view), namespace, had)
+}
+
+// sameServerSide reports whether two sidecars' inbound resources have the same inputs.
+func (o *Own) sameServerSide(had Own) bool {
+	return slices.Equal(o.listeners, had.listeners) && maps.Equal(o.idle, had.idle) && o.trust == had.trust && o.serving == had.serving && o.guard.Same(had.guard) && sameServer(o.workload, had.workload)
+}
+
+// serverSide translates a sidecar's inbound resources, unless those of had are current.
+func (o *Own) serverSide(had Own) {
+	if o.sameServerSide(had) {
+		o.state = had.state
+		return
 	}
 	var services []*mesh.Service
-	if next.serving != nil {
-		services = next.serving.Services
+	if o.serving != nil {
+		services = o.serving.Services
 	}
-	if next.workload != nil && (next.serving != nil || len(next.listeners) > 0 || translate.Open(next.guard)) {
-		next.made++
-		for t, resources := range translate.InboundWith(next.trust, next.workload, services, next.listeners, next.idle, next.guard) {
-			next.state = next.state.Apply(t, resources, nil)
+	if o.workload != nil && (o.serving != nil || len(o.listeners) > 0 || translate.Open(o.guard)) {
+		o.made++
+		for t, resources := range translate.InboundWith(o.trust, o.workload, services, o.listeners, o.idle, o.guard) {
+			o.state = o.state.Apply(t, resources, nil)
 		}
 	}
-	return next
 }
 
 // applicationIdle returns the idle timeouts of the DestinationRules that the workload would use to call its own Services.

@@ -23,6 +23,9 @@ is applied (exit code 79). Warnings are printed and do not block the change. FIL
 (*.yaml, *.yml, *.json), a glob pattern or - for stdin. A change that is too large for one etcd
 transaction is validated as a whole and written in several.
 
+Most changes leave open connections alone. If a change closes some, warning ISM0228 names them. Use
+--dry-run to see that warning first.
+
 Output from kubectl and Helm is accepted. Lists are expanded and server-set fields are dropped.
 Kinds that do not configure the mesh, such as Deployments, are skipped with a warning.
 

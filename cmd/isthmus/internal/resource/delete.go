@@ -32,8 +32,8 @@ func newDelete(g *cli.Globals) *cobra.Command {
 		Short: "Delete a resource by name, or the resources in files",
 		Long: `Deletes one resource, or all resources in the files. Resources are deleted in the reverse of the
 order in which 'isthmus apply' creates them. Dangling references, such as a route to a deleted
-subset, are reported as warnings. A missing resource does not stop the other deletions, but the exit
-code is 1.`,
+subset, are reported as warnings, and so are the open connections that a deletion closes. A missing
+resource does not stop the other deletions, but the exit code is 1.`,
 		Example: `  isthmus --context west delete virtualservice reviews -n shop
   isthmus --context west delete -f canary.yaml`,
 		ValidArgsFunction: completeKinds,
@@ -97,13 +97,21 @@ func deleteFiles(ctx context.Context, g *cli.Globals, request *admin.ApplyReques
 	return client.With(ctx, g, func(ctx context.Context, cp client.Client) error {
 		deleted, findings := []deletedDoc{}, []report.Finding{}
 		var failed error
+		var closes []report.Finding // unlike other findings, these hold whatever is deleted later
 		failures := 0
 		for _, o := range objects {
 			one := deletedDoc{Kind: o.Kind, Name: o.Name, Namespace: o.Namespace}
 			left, err := deleteOne(ctx, cp, one)
 			switch {
 			case err == nil:
-				deleted, findings = append(deleted, one), left // those of the last are about what is left of all
+				deleted, findings = append(deleted, one), findings[:0] // those of the last are about what is left of all
+				for _, f := range left {
+					if f.Code == mesh.CodeClosesConnections {
+						closes = append(closes, f)
+					} else {
+						findings = append(findings, f)
+					}
+				}
 				continue
 			case failed == nil:
 				failed = err
@@ -120,6 +128,7 @@ func deleteFiles(ctx context.Context, g *cli.Globals, request *admin.ApplyReques
 		findings = slices.DeleteFunc(findings, func(f report.Finding) bool { // of what went a moment ago
 			return slices.ContainsFunc(deleted, func(d deletedDoc) bool { return f.Object == d.Kind+" "+d.Namespace+"/"+d.Name })
 		})
+		findings = append(findings, closes...)
 		return errors.Join(printDeleted(&g.Printer, map[string]any{"objects": deleted, "findings": findings}, deleted, findings), failed)
 	})
 }

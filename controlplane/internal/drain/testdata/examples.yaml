@@ -1,0 +1,447 @@
+# Objects that together use every supported field. An example replaces the object of the same name in mesh.yaml.
+#
+# By default, no change that involves an example may close a connection. Exceptions are regular expressions for the losses:
+# `adds` when the example is applied, and `changes` when it is reverted or one of its fields is added or removed.
+# docs/reference/http.md lists the exceptions for users.
+
+- about: HTTP routes
+  kind: VirtualService
+  spec:
+    hosts: [web, api.example.com]
+    gateways: [mesh, public]
+    exportTo: ["*"]
+    http:
+    - name: everything
+      match:
+      - name: m
+        uri: {prefix: /a}
+        ignoreUriCase: true
+        scheme: {exact: http}
+        method: {exact: GET}
+        authority: {regex: "web.*"}
+        headers: {x-a: {exact: a}}
+        withoutHeaders: {x-b: {exact: b}}
+        queryParams: {q: {exact: c}}
+        statPrefix: a
+      - {port: 8080, gateways: [mesh], sourceNamespace: shop, sourceLabels: {app: db}}
+      route:
+      - destination: {host: web, subset: v1, port: {number: 8080}}
+        weight: 90
+        headers: &headers
+          request: {set: {x-c: c}, add: {x-d: d}, remove: [x-e]}
+          response: {set: {x-c: c}, add: {x-d: d}, remove: [x-e]}
+      - {destination: {host: db, port: {number: 9187}}, weight: 10}
+      headers: *headers
+      mirror: {host: web, subset: v1, port: {number: 8080}}
+      mirrorPercentage: {value: 5}
+      timeout: 3s
+      retries: {attempts: 2, perTryTimeout: 1s, retryOn: 5xx, retryRemoteLocalities: true, retryIgnorePreviousHosts: true, backoff: 10ms}
+      rewrite: {uri: /b, authority: other}
+      corsPolicy:
+        allowOrigins: [{exact: "https://example.com"}]
+        allowMethods: [GET]
+        allowHeaders: [x-a]
+        exposeHeaders: [x-c]
+        maxAge: 60s
+        allowCredentials: true
+        unmatchedPreflights: IGNORE
+      fault: {delay: {fixedDelay: 1s, percentage: {value: 1}}, abort: {httpStatus: 503, percentage: {value: 1}}}
+    - match: [{uri: {prefix: /old}}]
+      route: [{destination: {host: web}}]
+      mirror: {host: web}
+      mirrorPercent: 5
+      rewrite: {uriRegexRewrite: {match: old, rewrite: new}}
+      corsPolicy: {allowOrigin: ["https://example.com"]}
+      fault: {delay: {fixedDelay: 1s, percent: 1}, abort: {grpcStatus: UNAVAILABLE}}
+    - match: [{uri: {prefix: /copy}}]
+      route: [{destination: {host: web}}]
+      mirrors: [{destination: {host: web, subset: v1, port: {number: 8080}}, percentage: {value: 5}}]
+    - {match: [{uri: {prefix: /r1}}], redirect: {uri: /, authority: example.com, port: 8443, scheme: https, redirectCode: 308}}
+    - {match: [{uri: {prefix: /r2}}], redirect: {prefixRewrite: /r3, derivePort: FROM_REQUEST_PORT}}
+    - {match: [{uri: {prefix: /d1}}], directResponse: {status: 200, body: {string: ok}}}
+    - {match: [{uri: {prefix: /d2}}], directResponse: {status: 200, body: {bytes: b2s=}}}
+    - {match: [{uri: {prefix: /team}}], delegate: {name: delegate, namespace: shop}}
+
+- about: an HTTP route changes how long the client's sidecar waits to detect HTTP
+  adds: &undeclared outbound .* to misc.shop.svc.cluster.local:7000
+  changes: *undeclared
+  kind: VirtualService
+  spec: {hosts: [misc], http: [{route: [{destination: {host: misc}}]}]}
+
+- about: TCP routes
+  changes: &db outbound TCP connections to db.shop.svc.cluster.local:5432
+  kind: VirtualService
+  spec:
+    hosts: [db]
+    tcp:
+    - match: [{port: 5432, sourceSubnet: 10.0.0.0/8, destinationSubnets: [0.0.0.0/0], gateways: [mesh], sourceNamespace: shop, sourceLabels: {app: web}}]
+      route: &shift
+      - {destination: {host: db, subset: v1, port: {number: 5432}}, weight: 90}
+      - {destination: {host: db, subset: v2, port: {number: 5432}}, weight: 10}
+
+- about: the first TLS route of a port adds the TLS inspector
+  adds: *db
+  changes: *db
+  kind: VirtualService
+  spec:
+    hosts: [db]
+    tls:
+    - match: [{sniHosts: [db.shop.svc.cluster.local], port: 5432, destinationSubnets: [0.0.0.0/0], gateways: [mesh], sourceNamespace: shop, sourceLabels: {app: web}}]
+      route: *shift
+
+- about: a gateway's TLS route for another host
+  changes: gateway TCP connections to a.tls.example.com on port 443
+  kind: VirtualService
+  spec:
+    hosts: [a.tls.example.com]
+    gateways: [public]
+    tls: [{match: [{sniHosts: [a.tls.example.com]}], route: *shift}]
+
+- about: the scope of a DestinationRule
+  kind: DestinationRule
+  name: web
+  spec: {host: web, exportTo: [.], workloadSelector: {matchLabels: {app: db}}, subsets: [{name: v2, labels: {version: v2}}]}
+
+# The test repeats each `policy` for an HTTP and a TCP port, at every place where a DestinationRule may have it.
+- about: connection pools
+  policy:
+    connectionPool:
+      tcp: {maxConnections: 9, connectTimeout: 3s, tcpKeepalive: {probes: 3, time: 30s, interval: 10s}}
+      http:
+        http1MaxPendingRequests: 9
+        http2MaxRequests: 9
+        maxRequestsPerConnection: 9
+        maxConcurrentStreams: 9
+        maxRetries: 9
+        idleTimeout: 30s
+        http2KeepAlive: {interval: 20s, timeout: 10s}
+        h2UpgradePolicy: UPGRADE
+        useClientProtocol: true
+    outlierDetection:
+      consecutive5xxErrors: 3
+      consecutiveGatewayErrors: 2
+      outlierDetectionHttpErrorCodes: [500]
+      consecutiveLocalOriginFailures: 3
+      splitExternalLocalOriginErrors: true
+      interval: 5s
+      baseEjectionTime: 5s
+      maxEjectionPercent: 50
+      minHealthPercent: 10
+    loadBalancer:
+      simple: ROUND_ROBIN
+      warmup: {duration: 10s, minimumPercent: 10, aggression: 1}
+      localityLbSetting: {enabled: true, failover: [{from: eu, to: us}]}
+- about: deprecated fields and distribution
+  policy:
+    outlierDetection: {consecutiveErrors: 3}
+    loadBalancer: {warmupDurationSecs: 10s, localityLbSetting: {distribute: [{from: eu/*, to: {eu/*: 100}}]}}
+- about: hashing by header
+  policy:
+    loadBalancer: {consistentHash: {httpHeaderName: x-user, ringHash: {minimumRingSize: 1024}}, localityLbSetting: {failoverPriority: [topology.kubernetes.io/region]}}
+- about: hashing by cookie
+  policy:
+    loadBalancer: {consistentHash: {httpCookie: {name: c, path: /, ttl: 1s, attributes: [{name: SameSite, value: Lax}]}, maglev: {tableSize: 251}}}
+- about: hashing by query
+  policy:
+    loadBalancer: {consistentHash: {httpQueryParameterName: user, minimumRingSize: 1024}}
+- about: TLS origination with files
+  policy:
+    tls: {mode: MUTUAL, sni: example.com, subjectAltNames: [example.com], caCertificates: /etc/certs/ca.pem, clientCertificate: /etc/certs/c.pem, privateKey: /etc/certs/k.pem}
+- about: TLS origination with a secret
+  policy:
+    tls: {mode: SIMPLE, credentialName: cert, insecureSkipVerify: true}
+- about: retry budget and PROXY protocol
+  policy:
+    retryBudget: {percent: 20, minRetryConcurrency: 3, budgetInterval: 10s}
+    proxyProtocol: {version: V2}
+- about: settings of the TCP proxy
+  changes: &settings (outbound|gateway) TCP connections to (db.shop.svc.cluster.local:5432|db.tls.example.com on port 443|port 5432)
+  policy:
+    connectionPool: {tcp: {idleTimeout: 60s, maxConnectionDuration: 600s}}
+    loadBalancer: {consistentHash: {useSourceIp: true}}
+- about: a tunnel
+  changes: *settings
+  policy:
+    tunnel: {protocol: CONNECT, targetHost: example.com, targetPort: 443}
+
+- about: another TLS server on a gateway's port
+  changes: gateway WebSockets and HTTP streams to (new|two).example.org on port 443
+  kind: Gateway
+  spec:
+    selector: {istio: ingressgateway}
+    servers:
+    - name: new
+      port: {number: 443, name: https, protocol: HTTPS}
+      hosts: [new.example.org]
+      tls:
+        mode: MUTUAL
+        credentialName: cert
+        caCertCredentialName: cert
+        subjectAltNames: [client.example.org]
+        verifyCertificateSpki: [AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=]
+        verifyCertificateHash: [aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa]
+        minProtocolVersion: TLSV1_2
+        maxProtocolVersion: TLSV1_3
+        cipherSuites: [ECDHE-ECDSA-AES128-GCM-SHA256]
+    - {port: {number: 443, name: two, protocol: HTTPS}, hosts: [two.example.org], tls: {mode: SIMPLE, credentialNames: [cert]}}
+- about: more plaintext servers on a gateway's port
+  kind: Gateway
+  spec:
+    selector: {istio: ingressgateway}
+    servers:
+    - {port: {number: 80, name: http, protocol: HTTP}, hosts: [new.example.org], tls: {httpsRedirect: true}}
+    - {port: {number: 80, name: grpc-web, protocol: GRPC-WEB}, hosts: [api.example.com]}
+- about: another port of a gateway
+  changes: gateway WebSockets and HTTP streams to port 81
+  kind: Gateway
+  spec: {selector: {istio: ingressgateway}, servers: [{port: {number: 81, name: http, protocol: HTTP}, bind: 10.0.0.4, hosts: ["*"]}]}
+- about: a server in front of the others in a Gateway
+  changes: gateway .* to (first.example.org on port 443)
+  keep: true
+  kind: Gateway
+  name: public
+  spec:
+    selector: {istio: ingressgateway}
+    servers:
+    - {port: {number: 443, name: first, protocol: HTTPS}, hosts: [first.example.org], tls: {mode: SIMPLE, credentialName: cert}}
+    - {port: {number: 80, name: http, protocol: HTTP}, hosts: ["*.example.com"]}
+    - {port: {number: 443, name: https, protocol: HTTPS}, hosts: [chat.example.com, api.example.com], tls: {mode: SIMPLE, credentialName: cert}}
+    - {port: {number: 443, name: tls, protocol: TLS}, hosts: ["*.tls.example.com"], tls: {mode: PASSTHROUGH}}
+    - {port: {number: 5432, name: tcp, protocol: TCP}, hosts: ["*"]}
+
+- about: an external service
+  changes: outbound .* to external.example.org:8[01]
+  kind: ServiceEntry
+  spec:
+    hosts: [external.example.org]
+    addresses: [192.0.2.1, 198.51.100.0/24]
+    ports: [{number: 80, name: http, protocol: HTTP, targetPort: 8080}, {number: 81, name: tcp, protocol: TCP}]
+    location: MESH_EXTERNAL
+    resolution: STATIC
+    endpoints: [{address: 192.0.2.2, ports: {http: 8081}, labels: {a: b}, locality: eu/a, weight: 2, network: east, serviceAccount: a}]
+    subjectAltNames: [external.example.org]
+    exportTo: [.]
+- about: a ServiceEntry for a port that a workload already serves changes the port's metric labels
+  adds: inbound (plaintext )?WebSockets and HTTP streams to port 8080
+  changes: outbound .* to external.example.org:80|inbound .*
+  kind: ServiceEntry
+  spec: {hosts: [external.example.org], ports: [{number: 80, name: http, protocol: HTTP, targetPort: 8080}], resolution: STATIC, workloadSelector: {labels: {app: web}}}
+
+- about: a Sidecar that hides nothing
+  changes: outbound .*
+  kind: Sidecar
+  spec:
+    workloadSelector: {labels: {app: web}}
+    egress:
+    - {hosts: [./*], port: {number: 8080, protocol: HTTP, name: http, targetPort: 8080}, bind: 0.0.0.0, captureMode: DEFAULT}
+    - {hosts: ["*/*"]}
+    ingress: [{port: {number: 8080, protocol: HTTP, name: http}, defaultEndpoint: "127.0.0.1:8081"}]
+  keep: true
+- about: REGISTRY_ONLY denies unknown destinations
+  adds: &unknown outbound TCP connections to addresses outside the mesh
+  changes: *unknown
+  kind: Sidecar
+  spec: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}}
+
+- about: a policy for an HTTP workload, which also covers the ports without a Service under PERMISSIVE
+  adds: &other inbound plaintext TCP connections to ports without a Service
+  changes: &inspected inbound (plaintext )?(TCP connections|WebSockets and HTTP streams) to (port 7000.*|ports without a Service)
+  kind: AuthorizationPolicy
+  keep: true
+  spec:
+    selector: {matchLabels: {app: web}}
+    rules: &rules
+    - from:
+      - source: {principals: [cluster.local/ns/shop/sa/a], notPrincipals: [cluster.local/ns/shop/sa/b], namespaces: [shop], notNamespaces: [other]}
+      - source: {requestPrincipals: [a/b], notRequestPrincipals: [a/c], serviceAccounts: [shop/a], notServiceAccounts: [shop/b]}
+      - source: {trustDomains: [a.example], notTrustDomains: [b.example], ipBlocks: [10.0.0.0/8], notIpBlocks: [10.1.0.0/16]}
+      - source: {remoteIpBlocks: [10.0.0.0/8], notRemoteIpBlocks: [10.1.0.0/16]}
+      to:
+      - operation: {hosts: [a], notHosts: [b], ports: ["80", "8080", "9187"], notPorts: ["81"], methods: [GET], notMethods: [PUT], paths: [/a], notPaths: [/b]}
+      when: [{key: "request.headers[x-a]", values: [a], notValues: [b]}]
+- about: a mesh-wide DENY for HTTP ports
+  adds: *other
+  changes: *inspected
+  kind: AuthorizationPolicy
+  namespace: isthmus-system
+  keep: true
+  spec: {action: DENY, rules: *rules}
+- about: a mesh-wide CUSTOM policy for HTTP ports
+  adds: *other
+  changes: *inspected
+  kind: AuthorizationPolicy
+  namespace: isthmus-system
+  keep: true
+  spec: {action: CUSTOM, provider: {name: authz}, rules: [{to: [{operation: {ports: ["80", "8080", "9187"]}}]}]}
+- about: a policy for a TCP port ends the connections that it may deny
+  adds: &policy inbound (plaintext )?TCP connections to (port 5432.*|ports without a Service)
+  changes: *policy
+  kind: AuthorizationPolicy
+  keep: true
+  spec: {action: DENY, rules: [{from: [{source: {namespaces: [other]}}], to: [{operation: {ports: ["5432"]}}]}]}
+- about: AUDIT
+  changes: &tcp inbound (plaintext )?TCP connections to .*
+  kind: AuthorizationPolicy
+  keep: true
+  spec: {action: AUDIT, rules: [{}]}
+- about: AUDIT at a gateway
+  kind: AuthorizationPolicy
+  namespace: isthmus-system
+  keep: true
+  spec: {selector: {matchLabels: {istio: ingressgateway}}, action: AUDIT, rules: [{to: [{operation: {ports: ["80"]}}]}]}
+- about: a dry run
+  changes: *tcp
+  kind: AuthorizationPolicy
+  annotations: {istio.io/dry-run: "true"}
+  spec: {rules: [{from: [{source: {namespaces: [other]}}]}]}
+- about: a policy for a waypoint
+  kind: AuthorizationPolicy
+  keep: true
+  spec: {targetRef: &target {group: "", kind: Service, name: web, namespace: shop}, action: AUDIT, rules: [{}]}
+- {about: a policy for waypoints, kind: AuthorizationPolicy, keep: true, spec: {targetRefs: [*target], action: AUDIT, rules: [{}]}}
+
+- about: mTLS modes of a workload with declared ports
+  adds: inbound plaintext TCP connections to port 5432
+  changes: inbound plaintext .*
+  kind: PeerAuthentication
+  spec: {selector: {matchLabels: {app: db}}, mtls: {mode: PERMISSIVE}, portLevelMtls: {5432: {mode: STRICT}}}
+  keep: true
+- about: STRICT denies plaintext
+  adds: inbound plaintext .*
+  kind: PeerAuthentication
+  spec: {selector: {matchLabels: {app: db}}, mtls: {mode: STRICT}}
+  keep: true
+
+- about: JWT verification
+  changes: *inspected
+  kind: RequestAuthentication
+  spec:
+    selector: {matchLabels: {app: web}}
+    jwtRules:
+    - issuer: a
+      audiences: [shop]
+      jwksUri: https://login.example.com/jwks.json
+      timeout: 3s
+      fromHeaders: [{name: x-token, prefix: "Token "}]
+      fromParams: [token]
+      fromCookies: [token]
+      forwardOriginalToken: true
+      outputPayloadToHeader: x-payload
+      outputClaimToHeaders: [{header: x-user, claim: sub}]
+      spaceDelimitedClaims: [roles]
+    - {issuer: b, jwks: '{"keys":[{"kty":"EC","crv":"P-256","x":"axfR8uEsQkf4vOblY6RA8ncDfYEt6zOg9KE5RdiYwpY","y":"T-NC4v4af5uO5-tKfA-eFivOM1drMV7Oy7ZAaDe_UfU"}]}'}
+- about: JWT verification at a gateway
+  kind: RequestAuthentication
+  namespace: isthmus-system
+  keep: true
+  spec: {selector: {matchLabels: {istio: ingressgateway}}, jwtRules: [&issuer {issuer: a, jwksUri: "https://login.example.com/jwks.json"}]}
+- {about: JWT verification at a waypoint, kind: RequestAuthentication, keep: true, spec: {targetRef: *target, jwtRules: [*issuer]}}
+- {about: JWT verification at waypoints, kind: RequestAuthentication, keep: true, spec: {targetRefs: [*target], jwtRules: [*issuer]}}
+
+- about: rate limits
+  changes: *inspected
+  kind: RateLimit
+  spec:
+    selector: {matchLabels: {app: misc}}
+    limits:
+    - requests: 10
+      unit: MINUTE
+      match: {methods: [GET], paths: [/a], headers: {x-a: a}}
+      per: [{header: x-user}, {claim: sub}, {peerCluster: true}]
+    shared: {server: "web.shop.svc.cluster.local:9090", timeout: 100ms, onFailure: allow}
+
+- about: telemetry
+  kind: Telemetry
+  spec:
+    selector: {matchLabels: {app: db}}
+    tracing:
+    - {randomSamplingPercentage: 10}
+    - match: {mode: CLIENT}
+      providers: [{name: isthmus}]
+      disableSpanReporting: true
+      customTags: {a: {literal: {value: a}}, b: {environment: {name: B, defaultValue: b}}}
+    metrics:
+    - providers: [{name: prometheus}]
+      overrides: [{match: {metric: REQUEST_COUNT, mode: CLIENT}, disabled: true, tagOverrides: {response_code: {operation: REMOVE}}}]
+    accessLogging: [{match: {mode: SERVER}, providers: [{name: envoy}], disabled: false, filter: {expression: response.code >= 500}}]
+- {about: telemetry at a waypoint, kind: Telemetry, spec: {targetRef: *target}}
+- {about: telemetry at waypoints, kind: Telemetry, spec: {targetRefs: [*target]}}
+
+- about: an export leaves local clients alone
+  adds: &exported inbound TCP connections to port 5432 by its clusterset name
+  changes: *exported
+  kind: ServiceExport
+  name: db
+  annotations: {isthmus.dev/export-to: west}
+  spec: {}
+
+- about: providers and defaults
+  kind: MeshSettings
+  spec:
+    accessLogFile: /dev/stdout
+    accessLogEncoding: TEXT
+    accessLogFormat: "%RESPONSE_CODE%\n"
+    defaultProviders: {accessLogging: [file], metrics: [prometheus], tracing: [traces]}
+    rootNamespace: isthmus-system
+    trustDomainAliases: [old.example]
+    defaultServiceExportTo: ["*"]
+    defaultVirtualServiceExportTo: ["*"]
+    defaultDestinationRuleExportTo: ["*"]
+    extensionProviders:
+    - {name: file, envoyFileAccessLog: {path: /dev/stdout, logFormat: {text: "%RESPONSE_CODE%\n"}, omitEmptyValues: true}}
+    - {name: json, envoyFileAccessLog: {logFormat: {labels: {code: "%RESPONSE_CODE%"}}}}
+    - {name: otel, envoyOtelAls: {logName: a, logFormat: {text: "%RESPONSE_CODE%", labels: {code: "%RESPONSE_CODE%"}}}}
+    - {name: traces, opentelemetry: {}}
+    - {name: metrics, prometheus: {}}
+    - name: authz
+      envoyExtAuthzGrpc: &authz
+        service: web.shop.svc.cluster.local
+        port: 9090
+        timeout: 1s
+        failOpen: true
+        clearRouteCache: true
+        statusOnError: "503"
+        includeRequestBodyInCheck: {maxRequestBytes: 100, allowPartialMessage: true, packAsBytes: true}
+    - name: login
+      envoyExtAuthzHttp:
+        <<: *authz
+        pathPrefix: /check
+        includeHeadersInCheck: [x-a]
+        includeRequestHeadersInCheck: [x-b]
+        includeAdditionalHeadersInCheck: {x-c: c}
+        headersToUpstreamOnAllow: [x-d]
+        headersToDownstreamOnDeny: [x-e]
+        headersToDownstreamOnAllow: [x-f]
+- about: REGISTRY_ONLY for the mesh
+  adds: *unknown
+  changes: *unknown
+  kind: MeshSettings
+  spec: {outboundTrafficPolicy: {mode: REGISTRY_ONLY}}
+- about: settings of the gateways' listeners
+  adds: gateway .*
+  changes: gateway .*
+  kind: MeshSettings
+  spec:
+    defaultConfig:
+      gatewayTopology: {numTrustedProxies: 1, forwardClientCertDetails: SANITIZE}
+      connectionSettings:
+        profile: EDGE
+        listenerPerConnectionBufferLimitBytes: 65536
+        httpIdleTimeout: 60s
+        httpMaxConnectionDuration: 60s
+        httpDrainTimeout: 6s
+        httpRequestTimeout: 60s
+        httpRequestHeadersTimeout: 60s
+        httpStreamIdleTimeout: 60s
+        httpMaxStreamDuration: 60s
+        httpMaxConcurrentStreams: 10
+        http2InitialStreamWindowSize: 131072
+        http2InitialConnectionWindowSize: 131072
+        httpHeadersWithUnderscoresAction: HEADERS_WITH_UNDERSCORES_REJECT_REQUEST
+        httpMergeSlashes: true
+        httpPathWithEscapedSlashesAction: REJECT_REQUEST
+- about: settings of every listener
+  adds: .*
+  changes: .*
+  kind: MeshSettings
+  spec: {protocolDetectionTimeout: 1s, pathNormalization: {normalization: MERGE_SLASHES}, defaultConfig: {proxyHeaders: {preserveHttp1HeaderCase: true}}}

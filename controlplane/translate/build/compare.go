@@ -1,0 +1,94 @@
+package build
+
+import (
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// Comparison compares the listeners of proxies under two plans. It translates only what a proxy does not share with others, and
+// only where the inputs of that differ. Use [Compare].
+type Comparison struct {
+	before, after Plan
+	// outbound is false if no sidecar's outbound listeners can differ.
+	outbound bool
+}
+
+// Compare returns the comparison of two plans that serve proxies. It is cheap if after is a step from before.
+func Compare(before, after Plan) Comparison {
+	outbound := !before.layers.sameListeners(after.layers) || !before.addressLayers.sameListeners(after.addressLayers) ||
+		!before.labelled.Same(after.labelled) || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes
+	return Comparison{before, after, outbound}
+}
+
+func (l layers) sameListeners(o layers) bool {
+	same := func(a, b xds.State) bool {
+		changed, removed := xds.Diff(a, b, xds.ListenerType)
+		return len(changed)+len(removed) == 0
+	}
+	for _, of := range []layers{l, o} {
+		for view := range of.namespaces {
+			if !same(xds.Union(l.common, l.namespaces[view]), xds.Union(o.common, o.namespaces[view])) {
+				return false
+			}
+		}
+	}
+	return same(l.common, o.common)
+}
+
+// OutboundDiffers reports whether the outbound listeners of any sidecar can differ.
+func (c Comparison) OutboundDiffers() bool { return c.outbound }
+
+// Outbound returns two states with the outbound listeners of a sidecar.
+func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
+	var own Own
+	of := func(p Plan) xds.State {
+		had := own
+		own = p.inputs(name, had)
+		p.clientSide(&own, name.Namespace, had)
+		return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.namespaces[own.view], own.chosen.state, own.outbound)
+	}
+	return of(c.before), of(c.after)
+}
+
+// InboundDiffers reports whether the inbound listeners of a sidecar can differ.
+func (c Comparison) InboundDiffers(name mesh.WorkloadName) bool {
+	a, b := c.before.seen, c.after.seen
+	if a.Mesh == b.Mesh && a.Scopes == b.Scopes && a.Principals() == b.Principals() && a.Identity == b.Identity && a.Serving.At(name) == b.Serving.At(name) &&
+		a.Workloads.At(name) == b.Workloads.At(name) && gates(a, name.Namespace) == gates(b, name.Namespace) {
+		return false
+	}
+	next := c.after.inputs(name, Own{})
+	return !next.sameServerSide(c.before.inputs(name, Own{}))
+}
+
+// Inbound returns two states with the inbound listeners of a sidecar.
+func (c Comparison) Inbound(name mesh.WorkloadName) (before, after xds.State) {
+	of := func(p Plan) xds.State {
+		own := p.inputs(name, Own{})
+		own.serverSide(Own{})
+		return own.state
+	}
+	return of(c.before), of(c.after)
+}
+
+// GatewayDiffers reports whether the listeners of an ingress or egress gateway can differ.
+func (c Comparison) GatewayDiffers(name mesh.WorkloadName) bool {
+	a, b := c.before.seen, c.after.seen
+	return !a.Fronts.Same(b.Fronts) || !a.Credentials.Same(b.Credentials) || !a.Rules.Same(b.Rules) || !a.Services.Same(b.Services) ||
+		!a.Imports.Same(b.Imports) || a.Mesh != b.Mesh || c.InboundDiffers(name)
+}
+
+// Gateway returns two states with the listeners of an ingress or egress gateway. It links no routes.
+func (c Comparison) Gateway(name mesh.WorkloadName) (before, after xds.State) {
+	of := func(p Plan) xds.State {
+		w, edits := p.seen.Workloads.At(name), newChange()
+		if w == nil {
+			return xds.State{}
+		}
+		next := &ingress{trust: p.seen.Identity, workload: w, serving: p.seen.Serving.At(name), guard: Guard(p.seen, w)}
+		p.wire(next)
+		p.listen(next, &ingress{}, edits)
+		return edits.apply(xds.State{})
+	}
+	return of(c.before), of(c.after)
+}
