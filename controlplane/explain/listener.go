@@ -95,6 +95,9 @@ func chainFor(l *listenerv3.Listener, to netip.AddrPort, protocols ...string) *l
 
 // chainOf is chainFor a connection that asks for a server name; it is empty of clear text.
 func chainOf(l *listenerv3.Listener, to netip.AddrPort, sni string, protocols ...string) *listenerv3.FilterChain {
+	if l.GetFilterChainMatcher() != nil {
+		return selectedChain(l, sni, protocols)
+	}
 	best, bestScore := l.GetDefaultFilterChain(), -1
 	for _, c := range l.GetFilterChains() {
 		m, score := c.GetFilterChainMatch(), 0
