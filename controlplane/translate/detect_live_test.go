@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -140,7 +141,6 @@ func TestHTTPPoliciesHoldForConnectionsThatClaimToBeTCP(t *testing.T) {
 		{"other path", func() net.Conn { return l.opaqueMTLS(dialTCP(t, pod), "caller") }, rawGet("/admin"), "HTTP/1.1 403 Forbidden"},
 		{"other path, allowed identity", func() net.Conn { return l.opaqueMTLS(dialTCP(t, pod), "admin") }, rawGet("/admin"), "HTTP/1.1 200 OK"},
 		{"denied address", func() net.Conn { return l.opaqueMTLS(dialFrom(t, "127.0.0.2", pod), "admin") }, rawGet("/open"), "HTTP/1.1 403 Forbidden"},
-		{"denied address, not HTTP", func() net.Conn { return l.opaqueMTLS(dialFrom(t, "127.0.0.2", pod), "admin") }, notHTTP, "closed"},
 		{"not HTTP", func() net.Conn { return l.opaqueMTLS(dialTCP(t, pod), "caller") }, notHTTP, "closed"},
 		{"silent", func() net.Conn { return l.opaqueMTLS(dialTCP(t, pod), "caller") }, "", "closed"},
 		{"silent, allowed identity", func() net.Conn { return l.opaqueMTLS(dialTCP(t, pod), "admin") }, "", "hello from east-0"},
@@ -150,6 +150,14 @@ func TestHTTPPoliciesHoldForConnectionsThatClaimToBeTCP(t *testing.T) {
 		if got := firstLine(c.conn(), c.send); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.why, got, c.want)
 		}
+	}
+	// Envoy checks the address with the client's first bytes, which race with the server's greeting. The server echoes.
+	denied := l.opaqueMTLS(dialFrom(t, "127.0.0.2", pod), "admin")
+	defer denied.Close()
+	_ = denied.SetDeadline(time.Now().Add(30 * time.Second))
+	_, _ = io.WriteString(denied, notHTTP)
+	if got, err := io.ReadAll(denied); os.IsTimeout(err) || strings.TrimPrefix(string(got), "hello from east-0\n") != "" {
+		t.Errorf("denied address, not HTTP: got %q (%v), want a closed connection and no echo", got, err)
 	}
 }
 

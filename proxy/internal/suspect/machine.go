@@ -13,6 +13,9 @@ const (
 	// suspectAfter is how long both the connection and the probe then stay unanswered: two more scans.
 	suspectAfter = 450 * time.Millisecond
 	probeTimeout = 3 * time.Second
+	// abandonAfter is how long a peer is suspected before requests fail at once instead of using it as a last resort. Each of
+	// their retries would wait for the connect timeout. Requests that were in flight have been given up by then.
+	abandonAfter = 15 * time.Second
 	// probeSpacing is the least time between the starts of two probes of a peer.
 	probeSpacing = time.Second
 	// trustFor is how long established connections cause no probe of a peer that answered one while they stayed silent.
@@ -45,9 +48,18 @@ type peers interface {
 	find(peer) (target, bool)
 }
 
+// verdict is how far a peer has fallen. Later verdicts are greater.
+type verdict int
+
+const (
+	cleared verdict = iota
+	suspected
+	abandoned
+)
+
 // marks are the verdicts that Envoy is to act on. They are immutable.
 type marks struct {
-	suspects map[peer]bool
+	suspects map[peer]verdict
 	// reconnects count how often each slot's connection was replaced.
 	reconnects map[peer]int
 }
@@ -78,12 +90,13 @@ type wait struct {
 
 // watch is what is known about a peer that was probed recently or is suspected.
 type watch struct {
-	probed    time.Time // when the last probe began
-	probing   bool
-	answered  bool // the last probe
-	suspected bool
-	trusted   time.Time // see trustFor
-	rtt       time.Duration
+	probed   time.Time // when the last probe began
+	probing  bool
+	answered bool // the last probe
+	verdict  verdict
+	since    time.Time // when it became a suspect
+	trusted  time.Time // see trustFor
+	rtt      time.Duration
 }
 
 type move struct {
@@ -151,7 +164,7 @@ func (m *machine) question(now time.Time, at ends, w *wait) (probes []probe) {
 	}
 	if slices.ContainsFunc(targets, func(t target) bool {
 		known := m.watched[t.peer]
-		return known != nil && !known.suspected && !known.probing && known.probed.Before(w.since) && now.Sub(known.probed) < probeSpacing
+		return known != nil && known.verdict == cleared && !known.probing && known.probed.Before(w.since) && now.Sub(known.probed) < probeSpacing
 	}) {
 		return nil // the last answer predates this wait, and it is too early to ask again
 	}
@@ -181,10 +194,10 @@ func (m *machine) judge(now time.Time, w *wait, sockets []socket) {
 	for _, t := range w.targets {
 		known := m.watched[t.peer]
 		switch {
-		case known == nil || known.suspected:
+		case known == nil || known.verdict != cleared:
 			return
 		case !known.answered:
-			known.suspected, m.unchanged = true, false
+			known.verdict, known.since, m.unchanged = suspected, now, false
 			if t.peer.isGateway() {
 				m.leave(now, t.peer, sockets)
 			}
@@ -223,9 +236,12 @@ func (m *machine) reconnect(now time.Time, t target) {
 // revisit probes the suspects again, and forgets what is out of date.
 func (m *machine) revisit(now time.Time) (probes []probe) {
 	for p, known := range m.watched {
+		if known.verdict == suspected && now.Sub(known.since) >= abandonAfter {
+			known.verdict, m.unchanged = abandoned, false
+		}
 		switch {
 		case known.probing || now.Sub(known.probed) < probeSpacing:
-		case !known.suspected:
+		case known.verdict == cleared:
 			if now.Sub(known.probed) > 2*trustFor {
 				delete(m.watched, p)
 			}
@@ -251,8 +267,8 @@ func (m *machine) revisit(now time.Time) (probes []probe) {
 func (m *machine) probed(r result) {
 	known := m.watched[r.peer]
 	known.probing, known.answered = false, r.answered
-	if known.suspected && r.answered {
-		known.suspected, m.unchanged = false, false
+	if known.verdict != cleared && r.answered {
+		known.verdict, m.unchanged = cleared, false
 	}
 }
 
@@ -264,7 +280,7 @@ func (m *machine) busy() bool {
 		}
 	}
 	for _, known := range m.watched {
-		if known.suspected {
+		if known.verdict != cleared {
 			return true
 		}
 	}
@@ -277,10 +293,10 @@ func (m *machine) marks() (_ *marks, changed bool) {
 		return nil, false
 	}
 	m.unchanged = true
-	out := &marks{suspects: map[peer]bool{}, reconnects: map[peer]int{}}
+	out := &marks{suspects: map[peer]verdict{}, reconnects: map[peer]int{}}
 	for p, known := range m.watched {
-		if known.suspected {
-			out.suspects[p] = true
+		if known.verdict != cleared {
+			out.suspects[p] = known.verdict
 		}
 	}
 	for p, moved := range m.moves {

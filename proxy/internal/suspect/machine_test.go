@@ -78,8 +78,8 @@ func (r *run) reply() { r.socket.received, r.socket.sinceReceived = r.socket.rec
 func (r *run) want(t *testing.T, want string) {
 	t.Helper()
 	var got []string
-	for p := range r.latest.suspects {
-		got = append(got, "suspect "+strings.Fields(p.String())[0])
+	for p, v := range r.latest.suspects {
+		got = append(got, map[verdict]string{suspected: "suspect ", abandoned: "abandon "}[v]+strings.Fields(p.String())[0])
 	}
 	for p := range r.latest.reconnects {
 		got = append(got, "reconnect "+strings.Fields(p.String())[0])
@@ -94,7 +94,8 @@ func TestSuspectReturnsOnlyAfterAProbe(t *testing.T) {
 	r.pass(3*scanInterval).want(t, "")
 	r.pass(scanInterval).want(t, "suspect endpoint")
 	r.closed = true
-	r.pass(time.Minute).want(t, "suspect endpoint")
+	r.pass(abandonAfter-scanInterval).want(t, "suspect endpoint")
+	r.pass(time.Minute-abandonAfter).want(t, "abandon endpoint")
 	if r.probes > 21 {
 		t.Errorf("%d probes in a minute, want one for each timeout", r.probes)
 	}

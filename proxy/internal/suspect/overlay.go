@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 
 	"isthmus.dev/isthmus/xds"
 )
@@ -19,8 +20,8 @@ type overlay struct {
 	listeners       []xds.Resource
 
 	marks *marks
-	// unreachable are the clusters whose gateway addresses are all suspected.
-	unreachable []string
+	// unreachable are the clusters whose gateway addresses are all suspected, with the mildest of their verdicts.
+	unreachable map[string]verdict
 	// assignments are the marked load assignments, by the version of the original. Body is nil if none is needed.
 	assignments map[string]xds.Resource
 }
@@ -47,15 +48,16 @@ func (o *overlay) marked(state xds.State, m *marks) (out []xds.Resource) {
 		return nil
 	}
 	before := o.assignments
-	if unreachable := m.unreachable(state); m != o.marks || !slices.Equal(unreachable, o.unreachable) {
+	if unreachable := m.unreachable(state); m != o.marks || !maps.Equal(unreachable, o.unreachable) {
 		o.marks, o.unreachable, before = m, unreachable, nil
 	}
 	o.assignments = make(map[string]xds.Resource, len(before))
 	affected := slices.AppendSeq(slices.Collect(maps.Keys(m.suspects)), maps.Keys(m.reconnects))
+	clusters := slices.Collect(maps.Keys(o.unreachable))
 	for r := range state.All(xds.EndpointType) {
 		marked, known := before[r.Version]
 		if !known && (slices.ContainsFunc(affected, func(p peer) bool { return p.mayBeIn(r) }) ||
-			slices.ContainsFunc(o.unreachable, func(c string) bool { return bytes.Contains(r.Body.GetValue(), []byte(egressPrefix+c)) })) {
+			slices.ContainsFunc(clusters, func(c string) bool { return bytes.Contains(r.Body.GetValue(), []byte(egressPrefix+c)) })) {
 			marked = o.mark(r)
 		}
 		if o.assignments[r.Version] = marked; marked.Body != nil {
@@ -65,38 +67,45 @@ func (o *overlay) marked(state xds.State, m *marks) (out []xds.Resource) {
 	return out
 }
 
-func (m *marks) unreachable(state xds.State) (clusters []string) {
-	for p := range m.suspects {
+func (m *marks) unreachable(state xds.State) map[string]verdict {
+	clusters := map[string]verdict{}
+	for p, mildest := range m.suspects {
 		if !p.isGateway() {
 			continue
 		}
-		all := true
 		for _, address := range gatewaysOf(state, p.cluster) {
-			all = all && m.suspects[peer{cluster: p.cluster, address: address}]
+			mildest = min(mildest, m.suspects[peer{cluster: p.cluster, address: address}])
 		}
-		if all {
-			clusters = append(clusters, p.cluster)
+		if mildest != cleared {
+			clusters[p.cluster] = mildest
 		}
 	}
-	slices.Sort(clusters)
-	return slices.Compact(clusters)
+	return clusters
 }
 
-// mark degrades the suspects of one load assignment. Envoy keeps their connections, and uses them only when no priority has a
-// healthy endpoint. A slot that must reconnect gets a new endpoint ID: Envoy drains the old endpoint's connection.
+func (o *overlay) verdict(p peer) verdict {
+	if p.slot == "" {
+		return o.marks.suspects[p]
+	}
+	return max(o.marks.suspects[p], o.unreachable[p.cluster])
+}
+
+// mark degrades the suspects of one load assignment and removes the abandoned endpoints. Envoy keeps a degraded endpoint's
+// connections, and uses it only when no priority has a healthy one. A slot that must reconnect gets a new endpoint ID, so that
+// Envoy drains the old endpoint's connection.
 func (o *overlay) mark(r xds.Resource) xds.Resource {
 	a := decodeAssignment(r)
-	suspected := func(p peer) bool {
-		return o.marks.suspects[p] || p.slot != "" && slices.Contains(o.unreachable, p.cluster)
-	}
 	// Consistent hashing does not fall back to degraded endpoints, so there must be another one, or another part.
 	alternative := strings.Contains(r.Name, partSeparator)
 	for p := range endpoints(a) {
-		alternative = alternative || !suspected(p)
+		alternative = alternative || o.verdict(p) == cleared
 	}
-	changed := false
+	changed, removed := false, map[*endpointv3.LbEndpoint]bool{}
 	for p, e := range endpoints(a) {
-		if alternative && suspected(p) {
+		switch v := o.verdict(p); {
+		case v == abandoned:
+			removed[e], changed = true, true
+		case v == suspected && alternative:
 			e.HealthStatus, changed = corev3.HealthStatus_DEGRADED, true
 		}
 		if n := o.marks.reconnects[p]; n > 0 {
@@ -106,6 +115,9 @@ func (o *overlay) mark(r xds.Resource) xds.Resource {
 	}
 	if !changed {
 		return xds.Resource{}
+	}
+	for _, group := range a.Endpoints { // empty groups stay, because retries remember priorities by number
+		group.LbEndpoints = slices.DeleteFunc(group.LbEndpoints, func(e *endpointv3.LbEndpoint) bool { return removed[e] })
 	}
 	marked, _ := xds.New(r.Name, a) // what was decoded can be encoded
 	return marked

@@ -54,7 +54,8 @@ func TestOverlayMarksEndpoints(t *testing.T) {
 	state = assign(t, assign(t, state, "only", "10.0.0.1:80"), "only@east", "10.0.0.1:80")
 	one := assign(t, state, "gateway|west", "192.0.2.1:15443")
 	two := assign(t, state, "gateway|west", "192.0.2.1:15443", "192.0.2.2:15443")
-	suspect := func(t target) *marks { return &marks{suspects: map[peer]bool{t.peer: true}} }
+	suspect := func(t target) *marks { return &marks{suspects: map[peer]verdict{t.peer: suspected}} }
+	abandon := func(t target) *marks { return &marks{suspects: map[peer]verdict{t.peer: abandoned}} }
 	ofPod, ofGateway := suspect(pod), suspect(gateway)
 	var o overlay // shared, so that a stale cache shows
 	for _, c := range []struct {
@@ -71,6 +72,8 @@ func TestOverlayMarksEndpoints(t *testing.T) {
 		{"every slot behind the only gateway", one, ofGateway, "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west/s0! west/s1! west-2/s0"},
 		{"no slot if there is another gateway", two, ofGateway, "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west/s0 west/s1 west-2/s0"},
 		{"but that gateway", two, ofGateway, "gateway|west", "192.0.2.1:15443! 192.0.2.2:15443"},
+		{"an abandoned endpoint is no last resort", one, abandon(pod), "only", ""},
+		{"nor are the slots behind an abandoned gateway", one, abandon(gateway), "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west-2/s0"},
 		{"a slot that reconnects", one, &marks{reconnects: map[peer]int{slot.peer: 2}}, "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west/s0~2 west/s1 west-2/s0"},
 		{"nothing", one, &marks{}, "all", "10.0.0.1:80 10.0.0.1:81 10.0.0.11:80 west/s0 west/s1 west-2/s0"},
 	} {

@@ -128,12 +128,12 @@ func (d *Detector) publish(next *marks) {
 	before := d.marks.Swap(next)
 	d.changed.Ring()
 	for p := range next.suspects {
-		if !before.suspects[p] {
+		if before.suspects[p] == cleared {
 			d.cfg.Log.Warn("peer is unresponsive, sending new requests to other endpoints", "peer", p)
 		}
 	}
 	for p := range before.suspects {
-		if !next.suspects[p] {
+		if next.suspects[p] == cleared {
 			d.cfg.Log.Info("peer is no longer suspected", "peer", p)
 		}
 	}
