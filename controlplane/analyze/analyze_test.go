@@ -204,7 +204,7 @@ func TestFindings(t *testing.T) {
 			[]string{"warning ISM0212 DestinationRule shop/a spec.subsets[0]"}, "endpoints have version=v1|v2"},
 		{"a subset of a cluster that there is", object("DestinationRule", "shop", "a", "{host: ratings.shop.svc.clusterset.local, subsets: [{name: west, labels: {topology.istio.io/cluster: west, topology.kubernetes.io/zone: us-a}}]}"), nil, ""},
 		{"a host without endpoints selects nothing, and nobody can tell", object("DestinationRule", "shop", "a", "{host: ledger, subsets: [{name: v3, labels: {version: v3}}]}"), nil, ""},
-		{"mesh-wide failover to an unknown region", "{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: {localityLbSetting: {failover: [{from: eu, to: uss}]}}}",
+		{"mesh-wide failover to an unknown region", "---\n{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: {localityLbSetting: {failover: [{from: eu, to: uss}]}}}\n",
 			[]string{"warning ISM0213 MeshSettings isthmus-system/default spec.localityLbSetting"}, "did you mean us?"},
 		{"fail-over to a region that no cluster is in", object("DestinationRule", "shop", "a", "{host: reviews, trafficPolicy: {loadBalancer: {localityLbSetting: {failover: [{from: eu, to: uss}]}}}}"),
 			[]string{"warning ISM0213 DestinationRule shop/a spec.trafficPolicy.loadBalancer.localityLbSetting"}, "did you mean us?"},
