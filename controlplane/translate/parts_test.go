@@ -20,6 +20,7 @@ func TestParts(t *testing.T) {
 	service.DestinationRules = [][]byte{[]byte(`{"apiVersion":"networking.istio.io/v1","kind":"DestinationRule","metadata":{"name":"r","namespace":"shop"},
 		"spec":{"host":"reviews","trafficPolicy":{"connectionPool":{"tcp":{"maxConnections":8},"http":{"http1MaxPendingRequests":8}}}}}`)}
 	service.Producer = config.Producer("west", service)
+	east.Config.Rules = compiled(t, meshWithProfile("Fast")) // as in TestLive
 	var err error
 	if east.VIPs, err = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()}); err != nil {
 		t.Fatal(err)
