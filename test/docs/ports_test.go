@@ -57,10 +57,12 @@ var (
 
 // kubernetesKeys are the constants of Kubernetes' packages that the source uses in place of literals.
 var kubernetesKeys = map[string]string{
-	"corev1.LabelTopologyZone":           "topology.kubernetes.io/zone",
-	"corev1.LastAppliedConfigAnnotation": "kubectl.kubernetes.io/last-applied-configuration",
-	"discoveryv1.LabelServiceName":       "kubernetes.io/service-name",
-	"discoveryv1.LabelManagedBy":         "endpointslice.kubernetes.io/managed-by",
+	"corev1.LabelTopologyZone":                      "topology.kubernetes.io/zone",
+	"corev1.LastAppliedConfigAnnotation":            "kubectl.kubernetes.io/last-applied-configuration",
+	"corev1.AnnotationTopologyMode":                 "service.kubernetes.io/topology-mode",
+	"corev1.DeprecatedAnnotationTopologyAwareHints": "service.kubernetes.io/topology-aware-hints",
+	"discoveryv1.LabelServiceName":                  "kubernetes.io/service-name",
+	"discoveryv1.LabelManagedBy":                    "endpointslice.kubernetes.io/managed-by",
 }
 
 // namesInSource maps each literal of the product's Go source, and each port and key of the chart, to a file that has it.
