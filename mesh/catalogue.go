@@ -54,6 +54,8 @@ type ExportedService struct {
 	// Reduced says that the exporter announces one slot a port and subset only, because its services multiply to more
 	// than one exporter may have (see federation/catalog.Products).
 	Reduced bool
+	// Draining is set while the exporter's last east-west gateway shuts down. Importers prefer any other exporter.
+	Draining bool
 	// VirtualServices and DestinationRules are the producer's routes (JSON of
 	// the whole objects), not yet parsed or restricted.
 	VirtualServices  [][]byte
@@ -77,7 +79,7 @@ type Producer interface {
 type Slot struct {
 	// Index is stable while the pods behind it live.
 	Index uint32
-	// Generation grows when the pods behind the index change: clients then
+	// Generation changes when the pods behind the index change, or when an east-west gateway drains: clients then
 	// open a new connection and drain the old one.
 	Generation uint32
 	Zone       string

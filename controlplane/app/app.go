@@ -164,11 +164,14 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
 		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer,
 		View: func() (catalog.View, bool) {
-			s := state.Snapshot()
-			return catalog.View{Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules}, s.Ready
+			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
+			return catalog.View{
+				Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules, Reconnects: gateways.Reconnects, Draining: gateways.Draining,
+			}, s.Ready
 		},
-		Accepted: func(of mesh.ClusterName) []rule.Acceptance { return analyze.Accepted(state.Snapshot(), of) },
-		Progress: local.Proxies.Progress, Progressed: local.Proxies.Follower.Watch,
+		WatchGateways: local.Proxies.Tracker.WatchGateways,
+		Accepted:      func(of mesh.ClusterName) []rule.Acceptance { return analyze.Accepted(state.Snapshot(), of) },
+		Progress:      local.Proxies.Progress, Progressed: local.Proxies.Follower.Watch,
 		Calls: peers.Calls{
 			Served: telemetry.Metrics.Served, Observers: func() []*mesh.Observers { return state.Snapshot().Observers() }, Pulse: local.Pulse,
 			Told: telemetry.AddRemote, Tap: telemetry.LocalTap(), Record: c.RecordFederation, Spans: telemetry.Traces.Get,

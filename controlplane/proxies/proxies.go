@@ -36,6 +36,8 @@ type Config struct {
 	Logger *slog.Logger // nil: nothing is logged
 	// Identify gives the workload at the other end of a call, from its certificate.
 	Identify func(context.Context) (mesh.WorkloadName, error)
+	// IsGateway reports whether the caller is an east-west gateway. Nil: none is.
+	IsGateway func(context.Context) bool
 	// Snapshot and Watch are the owner's.
 	Snapshot func() *world.Snapshot
 	Watch    func(context.Context) <-chan struct{}
@@ -60,11 +62,12 @@ type Config struct {
 // Tracker serves workloadrpc.Health. Use New.
 type Tracker struct {
 	workloadrpc.UnimplementedHealthServer
-	config  Config
-	events  chan event
-	stopped chan struct{}
-	streams atomic.Uint64
-	facts   ledger
+	config   Config
+	events   chan event
+	stopped  chan struct{}
+	streams  atomic.Uint64
+	facts    ledger
+	gateways gateways
 }
 
 // event is what a stream tells Run.
@@ -178,7 +181,12 @@ func (t *Tracker) Report(stream workloadrpc.Health_ReportServer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var ordering sync.WaitGroup
 	unrecorded, doubted := make(chan string, 1), t.config.Recorded != nil // once a stream: later ones are issued here
-	ordering.Go(func() { t.order(ctx, stream, unrecorded) })
+	var gatewaysChanged <-chan struct{}                                   // nil unless the agent is a gateway's
+	if t.config.IsGateway != nil && t.config.IsGateway(ctx) {
+		gatewaysChanged = t.WatchGateways(ctx)
+		defer t.gateways.set(id, gatewayReport{})
+	}
+	ordering.Go(func() { t.order(ctx, stream, id, unrecorded, gatewaysChanged) })
 	defer func() { cancel(); ordering.Wait() }()
 	// Recv ends with the stream, the stream with the agent's connection or the server.
 	for {
@@ -190,6 +198,9 @@ func (t *Tracker) Report(stream workloadrpc.Health_ReportServer) error {
 		}
 		if err := checkReport(report); err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
+		}
+		if gatewaysChanged != nil {
+			t.gateways.set(id, gatewayReportOf(report))
 		}
 		if s := report.GetSecrets(); doubted && s.GetSerial() != "" && !t.config.Recorded(name, secretsOf(s)) {
 			unrecorded <- s.GetSerial()
@@ -211,9 +222,10 @@ const spreadEach = 40 * time.Millisecond
 const leastSpread = 3 * time.Second
 
 // order tells an agent what certificates rest on, at the start and whenever that is something else, until ctx ends: it renews
-// one that does not, and one whose serial number comes by unrecorded.
-func (t *Tracker) order(ctx context.Context, stream workloadrpc.Health_ReportServer, unrecorded <-chan string) {
+// one that does not, and one whose serial number comes by unrecorded. It also tells a gateway that drains when to stop accepting.
+func (t *Tracker) order(ctx context.Context, stream workloadrpc.Health_ReportServer, id uint64, unrecorded <-chan string, gatewaysChanged <-chan struct{}) {
 	var told identity.Basis
+	var stopAccepting bool
 	reissue, serial := t.config.Reissue(ctx), ""
 	for news := true; ; news = false {
 		select {
@@ -223,13 +235,18 @@ func (t *Tracker) order(ctx context.Context, stream workloadrpc.Health_ReportSer
 			}
 		case serial = <-unrecorded:
 			news = true
+		case <-gatewaysChanged:
+			if !stopAccepting && t.stopsAccepting(id) {
+				stopAccepting, news = true, true
+			}
 		}
 		now := t.config.Basis()
 		if now == told && !news {
 			continue
 		}
 		within := max(time.Duration(t.facts.connected())*spreadEach, leastSpread)
-		if err := stream.Send(&workload.HealthAck{Epoch: now.Epoch, RootId: now.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: serial}); err != nil {
+		ack := &workload.HealthAck{Epoch: now.Epoch, RootId: now.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: serial, StopAccepting: stopAccepting}
+		if err := stream.Send(ack); err != nil {
 			return // Recv says so, too
 		}
 		told = now

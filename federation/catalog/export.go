@@ -20,6 +20,10 @@ type View struct {
 	Rules    pmap.Map[mesh.Host, rule.Set]
 	// Known is what was announced before; see [Exports.Known].
 	Known pmap.Map[mesh.ServiceName, Known]
+	// Reconnects is added to the generation of every slot, so a change makes all clients replace their connections.
+	Reconnects uint32
+	// Draining is [mesh.ExportedService].Draining.
+	Draining bool
 }
 
 // Known is what an exporter has to remember of a service.
@@ -70,7 +74,7 @@ type made struct {
 func From(v View) Exports { return Exports{}.Step(View{}, v) }
 
 // Step makes the exports of a view out of those of an older one. It looks only at services whose service, backends,
-// rules or memory are other pointers than before, unless the grants of this cluster changed; and encodes only those
+// rules or memory are other pointers than before, unless the grants or gateways of this cluster changed; and encodes only those
 // that are to be announced otherwise. Step(From(a), a, b) equals From(b).
 func (e Exports) Step(old, new View) Exports {
 	self := selfOf(new.Trust)
@@ -157,7 +161,8 @@ func selfOf(t *mesh.Trust) *mesh.Member {
 func changes(old, new View, offers []*offer) map[mesh.ServiceName]bool {
 	changed := map[mesh.ServiceName]bool{}
 	before, now := selfOf(old.Trust), selfOf(new.Trust)
-	if before == nil || before.Name != now.Name || !slices.Equal(before.Namespaces, now.Namespaces) {
+	gateways := old.Reconnects != new.Reconnects || old.Draining != new.Draining
+	if gateways || before == nil || before.Name != now.Name || !slices.Equal(before.Namespaces, now.Namespaces) {
 		for name := range new.Services.Keys() {
 			changed[name] = true
 		}

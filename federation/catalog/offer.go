@@ -9,6 +9,10 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
+// reconnectStride is what one of View.Reconnects adds to a generation. That count restarts with the control plane. The
+// stride is large, so that a slot's own generation cannot then repeat a value that meant other pods.
+const reconnectStride = 1 << 20
+
 // offerOf is one service as it would be announced; nil if it has no export. It is pure: all it reads of v is what
 // belongs to that name.
 func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
@@ -24,6 +28,10 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 		}}
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))
+	e.Draining = v.Draining
+	for i := range e.Slots {
+		e.Slots[i].Generation += v.Reconnects * reconnectStride
+	}
 	traffic, policies := rulesOf(name, v)
 	for _, t := range traffic {
 		e.VirtualServices = append(e.VirtualServices, t.Source)

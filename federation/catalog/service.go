@@ -20,7 +20,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	}
 	m := &pb.Service{
 		Namespace: s.Name.Namespace, Name: s.Name.Name, Identities: s.Identities,
-		VirtualServices: s.VirtualServices, DestinationRules: s.DestinationRules, Served: s.Served, Reduced: s.Reduced,
+		VirtualServices: s.VirtualServices, DestinationRules: s.DestinationRules, Served: s.Served, Reduced: s.Reduced, Draining: s.Draining,
 	}
 	for _, p := range s.Ports {
 		m.Ports = append(m.Ports, &pb.Port{Name: p.Name, Number: p.Number, Protocol: string(p.Protocol), Detect: p.Detect, Tls: p.TLS})
@@ -51,7 +51,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 	s := &mesh.ExportedService{
 		Name:       mesh.ServiceName{Namespace: m.Namespace, Name: m.Name},
 		Identities: m.Identities, VirtualServices: m.VirtualServices, DestinationRules: m.DestinationRules,
-		Served: m.Served, Reduced: m.Reduced,
+		Served: m.Served, Reduced: m.Reduced, Draining: m.Draining,
 	}
 	for _, p := range m.Ports {
 		s.Ports = append(s.Ports, mesh.Port{Name: p.GetName(), Number: p.GetNumber(), Protocol: mesh.Protocol(p.GetProtocol()), Detect: p.GetDetect(), TLS: p.GetTls()})

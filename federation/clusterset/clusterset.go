@@ -56,6 +56,9 @@ func Merge(name mesh.ServiceName, parts []Part) *mesh.Import {
 	for i := range parts {
 		p := &parts[i]
 		e := mesh.Exporter{Cluster: p.Cluster, Region: p.Region, Local: p.Local, Remote: p.Remote, Lost: p.Lost, Withdrawn: p.Withdrawn}
+		if p.Remote != nil && p.Remote.Draining {
+			e.Lost = true // it is about to be
+		}
 		for _, port := range p.ports() {
 			merged, ok := find(out.Ports, port.Number)
 			switch {

@@ -21,8 +21,10 @@ const resignEvery = time.Minute
 type exporter struct {
 	view    func() (catalog.View, bool)
 	publish func(catalog.Exports) error
-	moved   func() // called when findings may be others
-	log     *slog.Logger
+	// watchGateways is Config.WatchGateways.
+	watchGateways func(context.Context) <-chan struct{}
+	moved         func() // called when findings may be others
+	log           *slog.Logger
 	// last is what was made last; nil before the state was complete for the first time. Written by run only.
 	last atomic.Pointer[exported]
 }
@@ -40,6 +42,10 @@ type exported struct {
 func (x *exporter) run(ctx context.Context, changes, renewed <-chan struct{}, known pmap.Map[mesh.ServiceName, catalog.Known]) error {
 	tick := time.NewTicker(resignEvery)
 	defer tick.Stop()
+	var gateways <-chan struct{}
+	if x.watchGateways != nil {
+		gateways = x.watchGateways(ctx)
+	}
 	for {
 		select {
 		case _, ok := <-changes:
@@ -50,6 +56,7 @@ func (x *exporter) run(ctx context.Context, changes, renewed <-chan struct{}, kn
 			if !ok {
 				return nil
 			}
+		case <-gateways:
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil

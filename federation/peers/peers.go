@@ -64,6 +64,8 @@ type Config struct {
 	// View is what there is to export now; [catalog.View].Known is not looked at. False: the state is not complete yet,
 	// and an export of it would withdraw what is only not loaded.
 	View func() (catalog.View, bool)
+	// WatchGateways signals when the part of View that concerns gateways may have changed. Nil: it never changes.
+	WatchGateways func(context.Context) <-chan struct{}
 	// Watch gives a value at the start and after each change of View, until ctx ends.
 	Watch func(ctx context.Context) <-chan struct{}
 	// Send hands updates to the owner of the state: trust, the catalogues of others, and that each source has delivered
@@ -170,7 +172,7 @@ func New(config Config) (*Core, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.exporter = &exporter{view: config.View, publish: c.publisher.Publish, moved: c.moved.Ring, log: c.log}
+	c.exporter = &exporter{view: config.View, watchGateways: config.WatchGateways, publish: c.publisher.Publish, moved: c.moved.Ring, log: c.log}
 	c.telemetry = telemetry.New(telemetry.Config{
 		Calls: config.Calls, Trust: m.Trust, View: config.View, Published: c.publisher.Published, Held: c.subscriber.Held, Log: c.log,
 	})

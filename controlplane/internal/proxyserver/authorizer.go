@@ -123,6 +123,12 @@ func (c callers) workload(ctx context.Context) (mesh.WorkloadName, error) {
 	return record.Workload(), err
 }
 
+// isGateway reports whether the caller is an east-west gateway.
+func (c callers) isGateway(ctx context.Context) bool {
+	record, err := c.proxy(ctx)
+	return err == nil && record.Kind == mesh.EastWest
+}
+
 func (c callers) id(ctx context.Context) (mesh.ProxyID, error) {
 	record, err := c.proxy(ctx)
 	return record.ProxyID, err

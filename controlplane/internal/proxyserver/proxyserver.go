@@ -104,7 +104,7 @@ func New(c Config) (*Server, error) {
 	}
 	callers := callers{authorizer: auth, issuer: s.issuer}
 	tracking := proxies.Config{
-		Send: c.Platform.SendHealth, Identify: callers.workload, Snapshot: state.Snapshot, Watch: state.Watch, Reconnect: c.AgentReturn,
+		Send: c.Platform.SendHealth, Identify: callers.workload, IsGateway: callers.isGateway, Snapshot: state.Snapshot, Watch: state.Watch, Reconnect: c.AgentReturn,
 		CertificateEnds: ledger.End, Basis: signer.basis, Reissue: signer.reissue.Watch, Logger: levels.Of(c.Log, "proxies"),
 	}
 	if c.Platform.InheritedLedger {
