@@ -15,7 +15,6 @@ import (
 	"runtime"
 	"strconv"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
@@ -110,7 +109,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	}
 	f.StringVar(&o.agent.Metrics, "metrics", listen, "IP:PORT that serves /metrics, without authentication; empty disables it")
 	f.IntVar(&o.agent.Concurrency, "concurrency", 1, "number of Envoy worker threads")
-	f.DurationVar(&o.agent.Drain, "drain", 5*time.Second, "how long a graceful shutdown waits for connections to finish")
+	f.DurationVar(&o.agent.Drain, "drain", agent.DefaultDrain, "how long a graceful shutdown waits for requests in flight and open TCP connections")
 	f.IntVar(&o.tokenFD, "token-fd", -1, "file descriptor to read the identity token from (default: reuse the identity in --dir)")
 	f.TextVar(&o.level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error; change it at run time with 'isthmus proxy log'")
 	for _, name := range []string{"run", "dir", "name"} {

@@ -2,7 +2,7 @@
 // and Envoy can restart during that time.
 //
 // This package only wires the parts together. They are below proxy/internal: identity, envoy, xdsproxy, health, telemetry,
-// revocation, suspect and sourcelimit.
+// drain, revocation, suspect and sourcelimit.
 package agent
 
 import (
@@ -21,7 +21,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
-	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/levels"
@@ -74,7 +73,7 @@ func New(cfg Config) (*Agent, error) {
 		*dir = abs
 	}
 	if cfg.Drain <= 0 {
-		cfg.Drain = 5 * time.Second
+		cfg.Drain = DefaultDrain
 	}
 	if cfg.EnvoyLog == nil {
 		cfg.EnvoyLog = os.Stderr
@@ -126,7 +125,7 @@ func (a *Agent) wire() error {
 		Names: cfg.Names, Subscribers: []func(xds.State){a.application.SetBundles, a.telemetry.Apply},
 	})
 	a.health = health.New(health.Config{
-		Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, InUse: a.application.InUse, Log: cfg.Log,
+		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, InUse: a.application.InUse, Log: cfg.Log,
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
@@ -223,6 +222,7 @@ func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 func (a *Agent) serveAdmin(ctx context.Context, l net.Listener) error {
 	mux := http.NewServeMux()
 	a.health.Register(mux)
+	mux.HandleFunc("GET /drained", a.serveDrained)
 	a.envoy.Admin.Register(mux)
 	if err := httpserver.Serve(ctx, l, httpserver.Config{Handler: mux, IdleTimeout: time.Minute, Log: a.cfg.Log}); err != nil {
 		return fmt.Errorf("serve %s: %w", a.sockets.agent, err)
@@ -269,25 +269,3 @@ func (a *Agent) obtain(ctx context.Context) error {
 
 // Ready tells why the proxy does not serve; nil when it does.
 func (a *Agent) Ready(ctx context.Context) error { return a.health.Ready(ctx) }
-
-// Stop ends the proxy in order: it fails its health, lets connections finish for Config.Drain, and ends Envoy; Run then
-// returns. It returns at once and may be called often.
-func (a *Agent) Stop() { a.stopOnce.Do(func() { close(a.stop) }) }
-
-// leastDrain is how long an orderly end takes even without connections: others learn only now that they should not
-// make new ones.
-const leastDrain = time.Second
-
-// finish drains and waits for the connections to end.
-func (a *Agent) finish(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, a.cfg.Drain)
-	defer cancel()
-	a.health.Drain(ctx)
-	for pause := leastDrain; backoff.Sleep(ctx, pause); pause = leastDrain / 4 {
-		if n, err := a.envoy.Admin.Connections(ctx); err != nil || n == 0 {
-			a.envoy.Admin.Flush(ctx)
-			a.telemetry.Settle(ctx)
-			return
-		}
-	}
-}

@@ -70,7 +70,7 @@ type Config struct {
 	EnvoyLog io.Writer
 	// Concurrency is the number of Envoy's worker threads; 0 means 1.
 	Concurrency int
-	// Drain is how long an orderly end waits for connections to finish; 0 means 5 s.
+	// Drain is how long a graceful shutdown waits for traffic in flight; 0 means DefaultDrain.
 	Drain time.Duration
 	// Kubelet is the address at which the kubelet asks about the proxy and, by Probes, the application; empty: nowhere.
 	Kubelet string

@@ -37,6 +37,8 @@ var (
 		`cluster\.` + mesh.AnyStat + `\.membership_(total|healthy|change)`,
 		`cluster\.` + mesh.AnyStat + `\.outlier_detection\.ejections_(active|enforced_total)`,
 		`cluster\.` + mesh.AnyStat + `\.ssl\.(handshake|connection_error|fail_verify_[a-z_]+)`,
+		// A shutdown waits for these. The admin listener and Envoy's own gRPC streams are left out.
+		`http\.(inbound_|outbound_|ingress_|InboundPassthrough)[^.]*\.downstream_(rq_active|cx_(active|tx_bytes_buffered))`,
 		`.*\.rbac\.(allowed|denied)`,
 		`.*\.rbac\.istio_dry_run_(allow|deny)_\.?shadow_(allowed|denied)`,
 		`vhost\..*\.route\.[^.]+\.upstream_rq_(total|completed|retry|time|timeout|[1-5]xx)`, // where a rule asks by statPrefix

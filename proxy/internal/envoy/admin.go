@@ -3,14 +3,12 @@ package envoy
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"time"
 
-	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 )
 
@@ -114,25 +112,4 @@ func (e *Admin) Flush(ctx context.Context) {
 func (e *Admin) Ready(ctx context.Context) error {
 	_, err := e.Text(ctx, http.MethodGet, "/ready")
 	return err
-}
-
-// Connections counts what clients have open.
-func (e *Admin) Connections(ctx context.Context) (int, error) {
-	text, err := e.Text(ctx, http.MethodGet, "/stats?format=json&filter=^"+mesh.ClientConnections+"$")
-	if err != nil {
-		return 0, err
-	}
-	var stats struct {
-		Stats []struct {
-			Value int `json:"value"`
-		} `json:"stats"`
-	}
-	if err := json.Unmarshal([]byte(text), &stats); err != nil {
-		return 0, fmt.Errorf("envoy's statistics: %w", err)
-	}
-	n := 0
-	for _, s := range stats.Stats {
-		n += s.Value
-	}
-	return n, nil
 }

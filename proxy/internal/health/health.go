@@ -26,6 +26,9 @@ import (
 // besideKubelet is how many times rarer looks are where the kubelet says who is ready: what they find is only for people then.
 const besideKubelet = 30
 
+// silencesDown is how many checks in a row the Envoy of a gateway may miss before it is withdrawn: about 9 s.
+const silencesDown = 5
+
 // XDS is the state of Envoy's configuration. *xdsproxy.Proxy implements and documents it.
 type XDS interface {
 	State() xds.State
@@ -37,6 +40,7 @@ type XDS interface {
 
 // Config configures a Monitor.
 type Config struct {
+	Kind    mesh.ProxyKind
 	Probe   mesh.Probe // how the application's ports are checked
 	Kubelet bool       // the kubelet decides readiness, so checks run less often
 	Envoy   *envoy.Admin
@@ -52,6 +56,8 @@ type Monitor struct {
 	prober    *prober
 	drainOnce sync.Once
 	draining  chan struct{}                         // closed by Drain
+	round     atomic.Uint32                         // see NextDrainRound
+	rounds    bell.Bell                             // rung when round changes
 	report    atomic.Pointer[workload.HealthReport] // nil: not looked yet
 	changed   bell.Bell                             // rung when report changes
 
@@ -71,7 +77,7 @@ func New(cfg Config) *Monitor {
 // Run looks until ctx ends.
 func (h *Monitor) Run(ctx context.Context) error {
 	doubted := h.cfg.XDS.Watch(ctx)
-	draining := h.draining
+	draining, rounds := h.draining, h.rounds.Watch(ctx)
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	why := errors.New("the proxy is starting")
@@ -90,6 +96,7 @@ func (h *Monitor) Run(ctx context.Context) error {
 			timer.Reset(pause)
 		case <-draining:
 			draining, why = nil, errDraining // said once, at once
+		case <-rounds:
 		case _, open := <-doubted:
 			if !open {
 				return ctx.Err()
@@ -114,7 +121,7 @@ func (h *Monitor) look(ctx context.Context) error {
 	case err == nil:
 		h.silences = 0
 	case errors.Is(err, context.DeadlineExceeded):
-		h.silences = min(h.silences+1, missesDown)
+		h.silences = min(h.silences+1, silencesDown)
 	default:
 		return err
 	}
@@ -173,6 +180,9 @@ func (h *Monitor) compose(why error) *workload.HealthReport {
 	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets()}
 	if why != nil {
 		report.Message = why.Error()
+		if errors.Is(why, errDraining) {
+			report.DrainRound = h.round.Load()
+		}
 		return report
 	}
 	stuck := h.silences >= missesDown
@@ -196,8 +206,8 @@ func (h *Monitor) compose(why error) *workload.HealthReport {
 	case len(busy) > 0:
 		report.Message = "the application is busy on port " + strings.Join(busy, ", ")
 	}
-	// A proxy without an application speaks for itself.
-	report.Ready = len(report.Ports) > len(down) || len(report.Ports) == 0 && !stuck
+	// A proxy without an application speaks for itself. It has no busy state, so it is withdrawn later.
+	report.Ready = len(report.Ports) > len(down) || len(report.Ports) == 0 && h.silences < silencesDown
 	return report
 }
 
@@ -226,10 +236,34 @@ func (h *Monitor) configured() error {
 func (h *Monitor) Drain(ctx context.Context) {
 	h.drainOnce.Do(func() {
 		close(h.draining)
-		if err := h.cfg.Envoy.Post(ctx, "/drain_listeners?graceful"); err != nil {
+		// Envoy asks HTTP clients to reconnect. With skip_exit its listeners stay open, however long the drain takes.
+		query := "graceful&skip_exit"
+		switch h.cfg.Kind {
+		case mesh.EastWest:
+			return // it does not see HTTP
+		case mesh.Sidecar:
+			query += "&inboundonly" // the application still sends requests
+		}
+		if err := h.cfg.Envoy.Post(ctx, "/drain_listeners?"+query); err != nil {
 			h.cfg.Log.Warn("cannot drain envoy", "err", err)
 		}
 	})
+}
+
+// NextDrainRound asks the control plane to make other clusters reconnect. It is for an east-west gateway that drains.
+func (h *Monitor) NextDrainRound() {
+	h.round.Add(1)
+	h.rounds.Ring()
+}
+
+// stopAccepting closes the listeners of a proxy that drains. Open connections continue.
+func (h *Monitor) stopAccepting(ctx context.Context) {
+	if !errors.Is(h.configured(), errDraining) {
+		return
+	}
+	if err := h.cfg.Envoy.Post(ctx, "/drain_listeners"); err != nil {
+		h.cfg.Log.Warn("cannot close envoy's listeners", "err", err)
+	}
 }
 
 // Register adds the health routes of the agent's socket:

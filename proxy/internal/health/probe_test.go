@@ -161,7 +161,7 @@ func TestCompose(t *testing.T) {
 	}{
 		{"a proxy that does not serve says nothing of ports", map[uint16]outcome{8000: lookHit}, false, 0, errDraining, false, "draining", ""},
 		{"no application", nil, false, 0, nil, true, "", ""},
-		{"no application, and Envoy stands still", nil, false, missesDown, nil, false, "envoy is not responding", ""},
+		{"no application, and Envoy stands still", nil, false, silencesDown, nil, false, "envoy is not responding", ""},
 		{"Envoy is late", nil, false, missesDown - 1, nil, true, "", ""},
 		{"all answer", map[uint16]outcome{8000: lookHit, 9000: lookHit}, false, 0, nil, true, "", "8000 up, 9000 up"},
 		{"a port of somebody's mistake takes no other out", map[uint16]outcome{8000: lookHit, 9999: lookRefused}, false, 0, nil, true, "the application is not responding on port 9999", "8000 up, 9999 down"},

@@ -100,6 +100,9 @@ func (h Reporter) answers(ctx context.Context, stream grpc.BidiStreamingClient[w
 		if ack.Drain {
 			h.Monitor.Drain(ctx)
 		}
+		if ack.StopAccepting {
+			h.Monitor.stopAccepting(ctx)
+		}
 		h.OnAck(ack)
 	}
 }
