@@ -82,6 +82,7 @@ func (l lent) Health(ctx context.Context) ([]workload.PortHealth, error) {
 	return l.client.Health(ctx, l.cluster, l.held.Pod)
 }
 
+func (l lent) Drain(limit time.Duration) error { return l.held.Drain(limit) }
 func (l lent) Leave(limit time.Duration) error { return l.held.Leave(limit) }
 func (l lent) Release() error                  { return l.held.Release() }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -144,6 +145,7 @@ type Workload struct {
 	// WorkloadAPI is the socket of its SPIFFE workload API; empty: it has none.
 	WorkloadAPI string
 	conn        Conn
+	reading     sync.Mutex // held while a reply is awaited
 }
 
 // NewWorkload makes a workload and returns when its sidecar is ready. ctx bounds
@@ -174,7 +176,18 @@ func (c Client) NewWorkload(ctx context.Context, r workload.Request) (*Workload,
 // Leave deregisters the workload and returns when its connections have ended, or
 // the limit is reached. It goes on running.
 func (w *Workload) Leave(limit time.Duration) error {
-	if err := w.conn.Send(Leave{LimitMs: int(limit.Milliseconds())}); err != nil {
+	return w.leave(Leave{LimitMs: int(limit.Milliseconds())})
+}
+
+// Drain is Leave, except that the workload stays registered. Release interrupts it.
+func (w *Workload) Drain(limit time.Duration) error {
+	return w.leave(Leave{LimitMs: int(limit.Milliseconds()), KeepRegistered: true})
+}
+
+func (w *Workload) leave(order Leave) error {
+	w.reading.Lock()
+	defer w.reading.Unlock()
+	if err := w.conn.Send(order); err != nil {
 		return err
 	}
 	_, _, err := answer(context.Background(), w.conn)
@@ -186,6 +199,8 @@ func (w *Workload) Release() error {
 	if err := w.conn.CloseWrite(); err != nil {
 		return errors.Join(err, w.conn.Close())
 	}
+	w.reading.Lock()
+	defer w.reading.Unlock()
 	// The other side closes when all has ended; what went wrong comes before.
 	_, _, err := answer(context.Background(), w.conn)
 	if hint.CodeOf(err) == CodeNotRunning {

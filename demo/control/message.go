@@ -95,6 +95,8 @@ type HealthRequest struct {
 type Leave struct {
 	// LimitMs is how long connections may take to end, in milliseconds.
 	LimitMs int `json:"limitMs"`
+	// KeepRegistered omits the deregistration, so that the sidecar keeps its configuration.
+	KeepRegistered bool `json:"keepRegistered,omitempty"`
 }
 
 // CallerRequest makes sure that the demo's caller runs in a zone.

@@ -2,7 +2,6 @@ package supervisor
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,6 +14,7 @@ import (
 	workloadpb "isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/demo/topology"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -25,8 +25,6 @@ const (
 	// leastDrain is how long leaving takes even without connections: others learn
 	// only now that they should make no new ones.
 	leastDrain = time.Second
-	// mostDrain bounds what a caller may ask for.
-	mostDrain = time.Minute
 	// forgetPause is the time between two tries to deregister what is gone.
 	forgetPause = time.Second
 )
@@ -124,14 +122,18 @@ func (s *Supervisor) hold(ctx context.Context, conn control.Conn, c *cluster, p 
 	if err := conn.Send(made); err != nil {
 		return nil
 	}
-	for {
+	for withdrawn := p.workload.Service == ""; ; withdrawn = true {
 		select {
 		case <-ctx.Done():
 			return nil
 		case order := <-leave:
 			var reply control.Reply
-			if err := s.leave(ctx, c, p, time.Duration(order.LimitMs)*time.Millisecond); err != nil {
-				reply.Error = control.ErrorOf(err)
+			drain(ctx, c.agent(p.instance.Name), time.Duration(order.LimitMs)*time.Millisecond, withdrawn)
+			// Not before the drain, or the control plane would take the sidecar's listeners away.
+			if !order.KeepRegistered {
+				if err := s.deregister(ctx, c, p); err != nil {
+					reply.Error = control.ErrorOf(err)
+				}
 			}
 			if err := conn.Send(reply); err != nil {
 				return nil
@@ -140,57 +142,16 @@ func (s *Supervisor) hold(ctx context.Context, conn control.Conn, c *cluster, p 
 	}
 }
 
-// leave withdraws a workload: its sidecar fails its health, so that nobody sends
-// more, and goes on serving what is under way until limit; then it is deregistered.
-// Not before, or its control plane would take its listeners away.
-func (s *Supervisor) leave(ctx context.Context, c *cluster, p *pod, limit time.Duration) error {
-	limited, cancel := context.WithTimeout(ctx, min(limit, mostDrain))
+// drain withdraws a workload and waits up to limit for its requests. withdrawn is set if no client can still choose it.
+func drain(ctx context.Context, agent string, limit time.Duration, withdrawn bool) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	// A sidecar that does not answer has no connections to wait for.
-	if _, err := askAgent(limited, c.agent(p.instance.Name), http.MethodPost, "/drain"); err == nil {
-		least := time.Now()
-		if p.workload.Service != "" {
-			least = least.Add(leastDrain)
-		}
-		awaitNoConnections(limited, c.agent(p.instance.Name), least)
+	if _, err := askAgent(ctx, agent, http.MethodPost, "/drain"); err != nil {
+		return // a sidecar that is not running has no requests
 	}
-	return s.deregister(ctx, c, p)
-}
-
-// awaitNoConnections returns when a sidecar has no client, neither the application
-// nor others, but not before least; with ctx's end in any case.
-func awaitNoConnections(ctx context.Context, agent string, least time.Time) {
-	for {
-		if n, err := connections(ctx, agent); (err != nil || n == 0) && !time.Now().Before(least) {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(20 * time.Millisecond):
-		}
+	if withdrawn || backoff.Sleep(ctx, leastDrain) {
+		_, _ = askAgent(ctx, agent, http.MethodGet, "/drained") // it fails at the limit, which also ends the wait
 	}
-}
-
-// connections counts what clients of a sidecar have open.
-func connections(ctx context.Context, agent string) (int, error) {
-	text, err := askAgent(ctx, agent, http.MethodGet, "/stats?format=json&filter=^"+mesh.ClientConnections+"$")
-	if err != nil {
-		return 0, err
-	}
-	var stats struct {
-		Stats []struct {
-			Value int `json:"value"`
-		} `json:"stats"`
-	}
-	if err := json.Unmarshal(text, &stats); err != nil {
-		return 0, fmt.Errorf("read Envoy's statistics: %w", err)
-	}
-	n := 0
-	for _, s := range stats.Stats {
-		n += s.Value
-	}
-	return n, nil
 }
 
 // health asks a workload's sidecar which ports of the program answer.

@@ -19,6 +19,7 @@ func TestShop(t *testing.T) {
 	t.Run("ratings stay near", func(t *testing.T) { ratingsStayNear(t, d) })
 	t.Run("losses are foreseen", func(t *testing.T) { lossesForeseen(t, d) })
 	t.Run("a lost cluster gets no requests", func(t *testing.T) { lostClusterGetsNoRequests(t, d) })
+	t.Run("a rolling restart fails nothing", func(t *testing.T) { rollingRestartFailsNothing(t, d) })
 	t.Run("faults cost nothing", func(t *testing.T) { faultsCostNothing(t, d) })
 }
 

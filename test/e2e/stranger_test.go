@@ -67,6 +67,12 @@ func play(role string, args []string) error {
 			fmt.Println(r.Status)
 		}
 		return err
+	case "poster":
+		return playPoster(args[0])
+	case "slow-server":
+		return playSlowServer(args[0], args[1])
+	case "idle-client":
+		return playIdleClient(args[0])
 	case "mirror", "self", "load":
 		return playHTTP(role, args)
 	case "spiffe-server", "spiffe-client":

@@ -162,6 +162,7 @@ func TestWorkload(t *testing.T) {
 	t.Run("killed without a word", func(t *testing.T) { leavesNothing(t, d) })
 	t.Run("a pod may call itself", func(t *testing.T) { callsItself(t, d) })
 	t.Run("one service in two clusters", func(t *testing.T) { movesOver(t, d) })
+	t.Run("shutdown waits for requests", func(t *testing.T) { shutdownWaitsForRequests(t, d) })
 	t.Run("a call as another account", func(t *testing.T) { callsAs(t, d) })
 }
 

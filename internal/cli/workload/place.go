@@ -70,7 +70,10 @@ type Workload interface {
 	Start(ctx context.Context, argv []string, files ...*os.File) (Program, error)
 	// Health gives what its sidecar finds of the program's ports.
 	Health(ctx context.Context) ([]PortHealth, error)
-	// Leave deregisters it and returns when its connections have ended, or the limit is reached. It goes on running.
+	// Drain withdraws it and returns when its requests have finished, or the limit is reached. It stays registered, so
+	// the program can still send requests. Release interrupts it.
+	Drain(limit time.Duration) error
+	// Leave is Drain, and then deregisters it. It goes on running.
 	Leave(limit time.Duration) error
 	// Release ends it and returns when it is gone.
 	Release() error

@@ -47,8 +47,9 @@ application that handles mTLS itself can get its certificate from the SPIFFE Wor
 SPIFFE_ENDPOINT_SOCKET.
 
 The command exits with the exit code of CMD, or with 128 + n if signal n killed CMD. SIGINT, SIGHUP,
-SIGQUIT and SIGWINCH are forwarded to CMD. SIGTERM drains requests and then stops CMD; a second
-SIGTERM stops it immediately.`,
+SIGQUIT and SIGWINCH are forwarded to CMD. SIGTERM withdraws the instance, waits up to --drain for
+requests in flight and then stops CMD; a second SIGTERM stops it immediately. CMD can send requests
+until it exits, and is killed if that takes more than 10 s.`,
 		Example: `  isthmus --cluster west workload run --name web-1 -n me --service web --port http:8000 --export -- python3 -m http.server 8000
   isthmus --cluster east workload run --name curl-1 -n me -- curl http://web.me.svc.clusterset.local:8000/`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -71,6 +72,7 @@ SIGTERM stops it immediately.`,
 	set.Uint16Var(&f.metricsPort, "metrics-port", 0, "port with application metrics, which the sidecar merges into its own metrics on port 15020")
 	set.StringVar(&f.metricsPath, "metrics-path", "", "path of the application's metrics (default /metrics)")
 	set.BoolVar(&f.noWorkloadAPI, "no-workload-api", false, "do not serve the SPIFFE Workload API or set SPIFFE_ENDPOINT_SOCKET")
+	set.DurationVar(&f.drain, "drain", defaultDrain, "how long to wait after SIGTERM for requests in flight and inbound TCP connections")
 	set.StringVar(&f.zone, "zone", "", "zone to run in (default: the cluster's first zone)")
 	return c
 }
@@ -112,7 +114,7 @@ func run(ctx context.Context, g *cli.Globals, locate func(dir string) (workload.
 	}
 	announce(g.Printer, request, w.Address())
 	said := func(err error) { warn(g.Printer, err) }
-	code, err := watched(ctx, request, w, said, life{workload: w, program: program, signals: signals, warn: said}.run)
+	code, err := watched(ctx, request, w, said, life{workload: w, program: program, signals: signals, drain: f.drain, warn: said}.run)
 	if err != nil {
 		return fmt.Errorf("run %s in %s: %w", request.Name, request.Cluster, err)
 	}

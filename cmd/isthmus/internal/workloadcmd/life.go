@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// drainLimit is how long requests under way may take after TERM.
-	drainLimit = 5 * time.Second
+	// defaultDrain is the default of --drain.
+	defaultDrain = 30 * time.Second
 	// endedLimit is how long those may take whose program has ended: the sidecar answers them.
 	endedLimit = time.Second
 	// stopLimit is how long the program may take to end by TERM before it is killed.
@@ -22,6 +22,8 @@ type life struct {
 	workload workload.Workload
 	program  workload.Program
 	signals  <-chan os.Signal
+	// drain is how long requests in flight may take after SIGTERM.
+	drain time.Duration
 	// warn is told what goes wrong without keeping the program from running or ending.
 	warn func(error)
 }
@@ -39,21 +41,24 @@ func (l life) run() (int, error) {
 		code, err := l.program.Wait()
 		done <- ended{code, err}
 	}()
-	end, left := l.await(done)
-	if end.err == nil && !left {
-		l.leave(endedLimit)
+	end, draining := l.await(done)
+	if draining != nil {
+		defer func() { <-draining }() // Release interrupts the drain
+		select {
+		case <-draining:
+		case <-time.After(endedLimit):
+		}
+	} else if end.err == nil {
+		l.report(l.workload.Leave(endedLimit))
 	}
-	if err := l.workload.Release(); err != nil {
-		l.warn(err)
-	}
+	l.report(l.workload.Release())
 	return end.code, end.err
 }
 
-// await passes signals on until the program has ended. The first TERM makes the workload leave before the program
-// gets it; left tells whether it has left.
-func (l life) await(done <-chan ended) (end ended, left bool) {
-	var leaving chan struct{} // closed when it has left; nil while nobody asked
-	var gone <-chan struct{}  // leaving, until that was seen
+// await forwards signals until the program has exited. The first SIGTERM drains the workload before the program gets
+// it. If that drain is still running, draining is not nil and is closed when it returns.
+func (l life) await(done <-chan ended) (end ended, draining <-chan struct{}) {
+	terminating := false
 	var overdue <-chan time.Time
 	stop := func() {
 		l.signal(syscall.SIGTERM)
@@ -64,26 +69,23 @@ func (l life) await(done <-chan ended) (end ended, left bool) {
 	for {
 		select {
 		case end = <-done:
-			if leaving != nil {
-				<-leaving
-			}
-			return end, leaving != nil
+			return end, draining
 		case s := <-l.signals:
 			switch {
 			case s != syscall.SIGTERM:
 				l.signal(s.(syscall.Signal))
-			case leaving != nil:
+			case terminating:
 				stop() // asked again: at once
 			default:
-				leaving = make(chan struct{})
-				gone = leaving
+				drained := make(chan struct{})
+				terminating, draining = true, drained
 				go func() {
-					defer close(leaving)
-					l.leave(drainLimit)
+					defer close(drained)
+					l.report(l.workload.Drain(l.drain))
 				}()
 			}
-		case <-gone:
-			gone = nil
+		case <-draining:
+			draining = nil
 			stop()
 		case <-overdue:
 			l.signal(syscall.SIGKILL)
@@ -91,8 +93,8 @@ func (l life) await(done <-chan ended) (end ended, left bool) {
 	}
 }
 
-func (l life) leave(limit time.Duration) {
-	if err := l.workload.Leave(limit); err != nil {
+func (l life) report(err error) {
+	if err != nil {
 		l.warn(err)
 	}
 }

@@ -28,13 +28,14 @@ type fake struct {
 	drain    time.Duration
 	leaveErr error
 
-	mu     sync.Mutex // guards events
-	events []string
-	end    chan ended
+	mu       sync.Mutex // guards events
+	events   []string
+	end      chan ended
+	released chan struct{}
 }
 
 func newFake() *fake {
-	return &fake{begin: time.Now(), deaf: map[syscall.Signal]bool{syscall.SIGWINCH: true}, end: make(chan ended, 1)}
+	return &fake{begin: time.Now(), deaf: map[syscall.Signal]bool{syscall.SIGWINCH: true}, end: make(chan ended, 1), released: make(chan struct{})}
 }
 
 func (f *fake) note(format string, args ...any) {
@@ -50,7 +51,17 @@ func (f *fake) Leave(limit time.Duration) error {
 	return f.leaveErr
 }
 
-func (f *fake) Release() error { f.note("release"); return nil }
+func (f *fake) Drain(limit time.Duration) error {
+	f.note("drain within %v", limit)
+	select {
+	case <-time.After(min(f.drain, limit)):
+		f.note("drained")
+	case <-f.released:
+	}
+	return nil
+}
+
+func (f *fake) Release() error { f.note("release"); close(f.released); return nil }
 
 func (f *fake) Signal(s syscall.Signal) error {
 	f.note("%v", s)
@@ -80,35 +91,35 @@ func TestLife(t *testing.T) {
 			f.end <- ended{code: 7}
 		}, 7, "0s leave within 1s; 300ms left; 300ms release"},
 		{"TERM stops it when it has left", func(f *fake, signals chan<- os.Signal) {
-			f.drain = 2 * time.Second
+			f.drain = 20 * time.Second
 			signals <- syscall.SIGTERM
-		}, 143, "0s leave within 5s; 2s left; 2s terminated; 2s release"},
+		}, 143, "0s drain within 30s; 20s drained; 20s terminated; 20s leave within 1s; 21s left; 21s release"},
 		{"a second TERM does not wait", func(f *fake, signals chan<- os.Signal) {
-			f.drain = 2 * time.Second
+			f.drain = 20 * time.Second
 			signals <- syscall.SIGTERM
 			time.Sleep(time.Second)
 			signals <- syscall.SIGTERM
-		}, 143, "0s leave within 5s; 1s terminated; 2s left; 2s release"},
+		}, 143, "0s drain within 30s; 1s terminated; 2s release"},
 		{"who does not hear TERM is killed", func(f *fake, signals chan<- os.Signal) {
 			f.deaf[syscall.SIGTERM] = true
 			signals <- syscall.SIGTERM
-		}, 137, "0s leave within 5s; 0s left; 0s terminated; 10s killed; 10s release"},
+		}, 137, "0s drain within 30s; 0s drained; 0s terminated; 10s killed; 10s leave within 1s; 10s left; 10s release"},
 		{"other signals are the program's", func(f *fake, signals chan<- os.Signal) {
 			signals <- syscall.SIGWINCH
 			signals <- syscall.SIGINT
 		}, 130, "0s window changed; 0s interrupt; 0s leave within 1s; 0s left; 0s release"},
 		{"it ends while it leaves", func(f *fake, signals chan<- os.Signal) {
-			f.drain = 2 * time.Second
+			f.drain = 20 * time.Second
 			signals <- syscall.SIGTERM
 			time.Sleep(time.Second)
 			f.end <- ended{code: 3}
-		}, 3, "0s leave within 5s; 2s left; 2s release"},
+		}, 3, "0s drain within 30s; 2s release"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f, signals := newFake(), make(chan os.Signal)
 				go tc.do(f, signals)
-				code, err := life{workload: f, program: f, signals: signals, warn: func(err error) { t.Error(err) }}.run()
+				code, err := life{workload: f, program: f, signals: signals, drain: defaultDrain, warn: func(err error) { t.Error(err) }}.run()
 				if err != nil || code != tc.code {
 					t.Errorf("exit code %d, %v; want %d", code, err, tc.code)
 				}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/cli/workload"
@@ -20,6 +21,7 @@ type flags struct {
 	export, noWorkloadAPI               bool
 	metricsPort                         uint16
 	metricsPath                         string
+	drain                               time.Duration
 }
 
 // request is what the flags ask for, in a namespace ("" is default). What cannot be is wrong usage.
@@ -29,6 +31,8 @@ func (f flags) request(namespace string) (workload.Request, error) {
 		Service: f.service, Export: f.export, WorkloadAPI: !f.noWorkloadAPI,
 	}
 	switch {
+	case f.drain < 0:
+		return r, exit.Usagef("--drain %s: the duration must not be negative", f.drain)
 	case f.name == "":
 		return r, hint.Wrap(exit.Usagef("--name is required"), "name the instance: --name web-1")
 	case !mesh.IsLabel(r.Name):
