@@ -12,6 +12,18 @@ const (
 	ControlPlaneKey = "control-plane"
 )
 
+// Source preservation shows an application the addresses of its TCP clients instead of [ApplicationSource].
+const (
+	// PreserveSourceAnnotation enables it for a pod, with the value "true".
+	PreserveSourceAnnotation = "isthmus.dev/preserve-source"
+	// InitContainer installs a pod's nftables rules. With PreserveSourceFlag they include those for source preservation.
+	InitContainer      = "isthmus-init"
+	PreserveSourceFlag = "--preserve-source"
+	// PreserveSourcePriority is the SO_PRIORITY by which those rules recognize Envoy's sockets. Values up to 6 need no
+	// capability, and the kernel derives only even ones from IP_TOS.
+	PreserveSourcePriority = 5
+)
+
 // ApplicationSource is the address from which a sidecar calls its application, as Istio's does. The redirect tells such connections by it from the
 // sidecar's other ones: of those, the ones to the pod's own address come back to the inbound listener, because a sidecar that picks its own pod
 // is its own peer.

@@ -125,6 +125,8 @@ type Workload struct {
 	UID string `json:",omitempty"`
 	// Bare says that it has no sidecar: what it gets and sends is as the application has it.
 	Bare bool `json:",omitempty"`
+	// PreserveSource is set if the pod has the nftables rules for source preservation.
+	PreserveSource bool `json:",omitempty"`
 	// Ingress says that it is no application but a gateway: for callers from outside, or for workloads that call what is outside.
 	Ingress        bool `json:",omitempty"`
 	ServiceAccount string

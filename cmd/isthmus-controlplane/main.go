@@ -82,6 +82,11 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&inside.Pod, "pod", "", "with --kubernetes, the name of this pod")
 	f.TextVar(&inside.Address, "pod-ip", netip.Addr{}, "with --kubernetes, the IP address at which gateways reach this pod")
 	f.StringVar(&inside.Sidecar.Image, "proxy-image", "", "with --kubernetes, the image of injected sidecars")
+	f.Func("proxy-drain", "`duration` for which injected sidecars wait for requests in flight at shutdown (default 30s)", func(text string) error {
+		inside.Sidecar.Drain = text
+		_, err := inject.ParseDrain(text)
+		return err
+	})
 	f.StringVar(&inside.Sidecar.PullPolicy, "proxy-pull-policy", "", "imagePullPolicy of injected sidecars: Always, IfNotPresent or Never (default: the Kubernetes default)")
 	f.StringSliceVar(&config.Etcd.Endpoints, "etcd-endpoints", nil, "https://HOST:PORT of an external etcd (default: an embedded etcd in --dir)")
 	f.StringVar(&config.Etcd.Cert, "etcd-cert", "", "client certificate for --etcd-endpoints, PEM")

@@ -45,6 +45,7 @@ func (o *options) inPod() (err error) {
 func redirectCommand() *cobra.Command {
 	var config redirect.Config
 	var inbound, outbound []uint
+	var preserveSource bool
 	c := &cobra.Command{
 		Use: "redirect --user UID", Args: cobra.NoArgs,
 		Short:   "Install the nftables rules that redirect this network namespace's traffic to the sidecar",
@@ -60,6 +61,11 @@ func redirectCommand() *cobra.Command {
 			if err := errors.Join(redirect.Apply(plan), redirect.CloseIPv6Except(config.ExcludeInterfaces)); err != nil {
 				return err
 			}
+			if preserveSource {
+				if err := redirect.PreserveSource(config); err != nil {
+					return err
+				}
+			}
 			// The mesh works without these rules, and the sidecar logs an error for each connection that it cannot close.
 			if err := redirect.AllowRevoke(config); err != nil {
 				fmt.Fprintf(c.ErrOrStderr(), "isthmus-proxy: warning: evicting a cluster will not close its open connections: %v\nisthmus-proxy: hint: %s\n", err, hint.Of(err))
@@ -71,6 +77,7 @@ func redirectCommand() *cobra.Command {
 	c.Flags().UintSliceVar(&outbound, "exclude-outbound", nil, "outbound ports that bypass the sidecar")
 	c.Flags().UintSliceVar(&inbound, "exclude-inbound", nil, "inbound ports that bypass the sidecar")
 	c.Flags().StringSliceVar(&config.ExcludeInterfaces, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
+	c.Flags().BoolVar(&preserveSource, "preserve-source", false, "also install the rules that show the application the addresses of its TCP clients")
 	_ = c.MarkFlagRequired("user")
 	return c
 }

@@ -12,6 +12,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/mesh"
 )
 
 // excludedOf are the arguments of the redirect for ports that pass by the sidecar. Annotations are Istio's
@@ -53,25 +55,47 @@ const excludeInterfaces = "traffic.sidecar.istio.io/excludeInterfaces"
 
 var interfaceName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,15}$`)
 
+// preserveSourceOf is the redirect's argument for source preservation, if the pod enables it.
+func preserveSourceOf(annotations map[string]string) ([]string, error) {
+	switch value := annotations[mesh.PreserveSourceAnnotation]; value {
+	case "true":
+		return []string{mesh.PreserveSourceFlag}, nil
+	case "", "false":
+		return nil, nil
+	default:
+		return nil, fmt.Errorf(`annotation %s: %q is not "true" or "false"`, mesh.PreserveSourceAnnotation, value)
+	}
+}
+
 // proxyConfig is the annotation with Istio's ProxyConfig, of which terminationDrainDuration counts.
 const proxyConfig = "proxy.istio.io/config"
 
-// drainOf is the sidecar's argument for how long it waits for connections at its end; none where nothing is said.
-func drainOf(annotations map[string]string) ([]string, error) {
+// drainOf is the sidecar's argument for how long it waits for traffic at shutdown: the pod's setting, else the cluster's, else none.
+func drainOf(annotations map[string]string, cluster string) ([]string, error) {
 	var said struct {
 		Drain string `json:"terminationDrainDuration"`
 	}
 	if err := yaml.Unmarshal([]byte(annotations[proxyConfig]), &said); err != nil {
 		return nil, fmt.Errorf("annotation %s: %w", proxyConfig, err)
 	}
-	if said.Drain == "" {
+	text := cmp.Or(said.Drain, cluster)
+	if text == "" {
 		return nil, nil
 	}
-	d, err := time.ParseDuration(said.Drain)
-	if err != nil || d < 0 {
-		return nil, fmt.Errorf("annotation %s: terminationDrainDuration %q is not a duration such as 30s", proxyConfig, said.Drain)
+	d, err := ParseDrain(text)
+	if err != nil {
+		return nil, fmt.Errorf("annotation %s: terminationDrainDuration %w", proxyConfig, err)
 	}
 	return []string{"--drain=" + max(d, time.Millisecond).String()}, nil // 0 is the default to the sidecar
+}
+
+// ParseDrain parses a terminationDrainDuration.
+func ParseDrain(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil || d < 0 {
+		return 0, fmt.Errorf("%q is not a duration such as 30s", text)
+	}
+	return d, nil
 }
 
 // resourcesOf are those that Istio's annotations say; without any the sidecar asks for little and has no limit.

@@ -30,7 +30,7 @@ const (
 )
 
 const (
-	initContainer = "isthmus-init"
+	initContainer = mesh.InitContainer
 	identityDir   = "/var/run/secrets/isthmus"
 	runDir        = "/run/isthmus"
 	// longestName is how long a pod's name may be: its sidecar's sockets have it in their paths.
@@ -44,6 +44,8 @@ type Config struct {
 	PullPolicy string
 	// ControlPlane is HOST:PORT.
 	ControlPlane string
+	// Drain is terminationDrainDuration for pods that do not set it; empty: the sidecar's default. See [ParseDrain].
+	Drain string
 }
 
 // Operation changes a JSON document (RFC 6902).
@@ -88,7 +90,11 @@ func Pod(p *corev1.Pod, c Config) ([]Operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	drain, err := drainOf(p.Annotations)
+	preserve, err := preserveSourceOf(p.Annotations)
+	if err != nil {
+		return nil, err
+	}
+	drain, err := drainOf(p.Annotations, c.Drain)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +133,7 @@ func Pod(p *corev1.Pod, c Config) ([]Operation, error) {
 		empty bool
 		add   []any // in this order, before what is there
 	}{
-		{"/spec/initContainers", len(p.Spec.InitContainers) == 0, []any{c.redirect(excluded), sidecar}},
+		{"/spec/initContainers", len(p.Spec.InitContainers) == 0, []any{c.redirect(append(excluded, preserve...)), sidecar}},
 		{"/spec/volumes", len(p.Spec.Volumes) == 0, added},
 	} {
 		if list.empty {
@@ -159,10 +165,10 @@ func check(p *corev1.Pod) error {
 func ref[T any](v T) *T { return &v }
 
 // redirect is the container that sends the pod's traffic through its sidecar, and ends. It is the one that needs a capability.
-func (c Config) redirect(excluded []string) corev1.Container {
+func (c Config) redirect(args []string) corev1.Container {
 	return corev1.Container{
 		Name: initContainer, Image: c.Image, ImagePullPolicy: corev1.PullPolicy(c.PullPolicy),
-		Args: append([]string{"redirect", fmt.Sprintf("--user=%d", User)}, excluded...),
+		Args: append([]string{"redirect", fmt.Sprintf("--user=%d", User)}, args...),
 		SecurityContext: &corev1.SecurityContext{
 			RunAsUser: ref(int64(0)), RunAsGroup: ref(int64(0)), RunAsNonRoot: ref(false), ReadOnlyRootFilesystem: ref(true), AllowPrivilegeEscalation: ref(false),
 			Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}, Add: []corev1.Capability{"NET_ADMIN"}},

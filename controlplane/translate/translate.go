@@ -84,6 +84,7 @@ func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, list
 		p.idle = idle[p.number]
 	}
 	newView(t).inbound(out, w, ports, guard)
+	preserveSource(out, w, ports)
 	return out
 }
 

@@ -36,6 +36,9 @@ injection:
   # Set it to false if Istio runs in the same cluster. With false, Isthmus rejects invalid Istio objects only in isthmus-system and in namespaces
   # labelled `isthmus.dev/inject=enabled`.
   istioLabel: true
+  # How long a sidecar waits for requests in flight at shutdown, such as `45s`. Empty means 30s. A pod's `proxy.istio.io/config` annotation takes precedence.
+  # The pod's `terminationGracePeriodSeconds` limits it.
+  terminationDrainDuration: ""
 
 # The validating webhook for mesh configuration.
 validation:
@@ -52,6 +55,10 @@ gateway:
   addresses: []
   # Turn off the connection limit per source address. Set it if the load balancer hides client addresses.
   noSourceLimit: false
+  # How long a terminating gateway pod keeps serving before it drains. Set it to the time that your load balancer needs to stop sending it new connections.
+  deregistrationDelay: 10s
+  # How long the pod then waits for other clusters to move their connections. The pods' grace period is the sum of both durations plus 10 s.
+  terminationDrainDuration: 30s
   # Annotations for the Service, for example to configure a cloud load balancer.
   annotations: {}
   # The container's resource requests and limits.

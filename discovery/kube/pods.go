@@ -3,6 +3,7 @@ package kube
 import (
 	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -20,7 +21,7 @@ func workloadOf(p *corev1.Pod, zone string) *mesh.Workload {
 		return nil
 	}
 	w := &mesh.Workload{
-		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !hasSidecar(p),
+		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !hasSidecar(p), PreserveSource: preservesSource(p),
 		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: ready(p),
 	}
 	if owner := ownerOf(p); owner != "" && w.Labels[labelWorkload] == "" {
@@ -46,6 +47,13 @@ func hasSidecar(p *corev1.Pod) bool {
 		}
 	}
 	return false
+}
+
+// preservesSource reads the init container and not the annotation, which can be added to a running pod that lacks the rules.
+func preservesSource(p *corev1.Pod) bool {
+	return slices.ContainsFunc(p.Spec.InitContainers, func(c corev1.Container) bool {
+		return c.Name == mesh.InitContainer && slices.Contains(c.Args, mesh.PreserveSourceFlag)
+	})
 }
 
 // ownerOf is the name of what people have made the pod with: of a Deployment, not of its ReplicaSet.

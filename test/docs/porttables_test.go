@@ -47,9 +47,10 @@ var portTables = []struct {
 		{"sidecar.istio.io/proxyCPULimit sidecar.istio.io/proxyMemoryLimit", "no limit", "The sidecar's CPU and memory limits."},
 		{"traffic.sidecar.istio.io/excludeInboundPorts traffic.sidecar.istio.io/excludeOutboundPorts", "none", "Comma-separated ports that bypass the sidecar."},
 		{"traffic.sidecar.istio.io/excludeInterfaces", "none", "Comma-separated network interfaces that bypass the sidecar."},
-		{"proxy.istio.io/config", "none", "Only `terminationDrainDuration` is read: how long the sidecar waits for open connections at shutdown."},
+		{"proxy.istio.io/config", "none", "Only `terminationDrainDuration` is read: how long the sidecar waits for requests in flight at shutdown. The default is 30s."},
 		{"sidecar.istio.io/userVolume", "none", "Volumes to add to the pod, as a JSON array or as an object keyed by name."},
 		{"sidecar.istio.io/userVolumeMount", "none", "Volume mounts for the sidecar, in the same forms. Use them for [certificate files](../tasks/gateways.md#use-certificate-files)."},
+		{"isthmus.dev/preserve-source", "`false`", "`true` shows the application the [addresses of its TCP clients](../operations/troubleshooting.md#servers-see-every-client-as-127006) instead of 127.0.0.6."},
 		{"isthmus.dev/workload-api", "enabled", "`disabled` omits the [SPIFFE Workload API](workload-api.md) socket from the pod."},
 	}},
 	{"## Annotations on other objects", "Annotation | On | Effect", [][3]string{

@@ -97,6 +97,8 @@ func sidecarOf(rendered []byte) (inject.Config, error) {
 					out.Image = v
 				} else if v, ok := strings.CutPrefix(arg, "--proxy-pull-policy="); ok {
 					out.PullPolicy = v
+				} else if v, ok := strings.CutPrefix(arg, "--proxy-drain="); ok {
+					out.Drain = v
 				}
 			}
 		}

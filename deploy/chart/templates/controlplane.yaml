@@ -74,6 +74,9 @@ spec:
         {{- with .Values.image.pullPolicy }}
         - --proxy-pull-policy={{ . }}
         {{- end }}
+        {{- with include "isthmus.seconds" (list "injection.terminationDrainDuration" .Values.injection.terminationDrainDuration "") }}
+        - --proxy-drain={{ . }}s
+        {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if .Values.controlPlane.requireAdminPermission }}
         - --require-admin-permission
@@ -94,6 +97,7 @@ spec:
         readinessProbe:
           httpGet: {path: /ready, port: health}
           periodSeconds: 1
+          timeoutSeconds: 3 # three failures take 9 s, so a pause does not withdraw the pod
         terminationMessagePolicy: FallbackToLogsOnError # isthmus check reports why it exited
         resources: {{- toYaml .Values.controlPlane.resources | nindent 10 }}
         securityContext:

@@ -67,7 +67,9 @@ spec:
     spec:
       serviceAccountName: isthmus-gateway
       priorityClassName: system-cluster-critical
-      terminationGracePeriodSeconds: 40
+      {{- $delay := include "isthmus.seconds" (list "gateway.deregistrationDelay" .Values.gateway.deregistrationDelay "10s") | int }}
+      {{- $drain := include "isthmus.seconds" (list "gateway.terminationDrainDuration" .Values.gateway.terminationDrainDuration "30s") | int | max 1 }}
+      terminationGracePeriodSeconds: {{ add $delay $drain 10 }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -93,7 +95,7 @@ spec:
         - --run=/run/isthmus
         - --dir=/run/isthmus/state
         - --name=$(POD_NAME)
-        - --drain=30s
+        - --drain={{ $drain }}s
         {{- if .Values.gateway.noSourceLimit }}
         - --no-source-limit
         {{- end }}
@@ -105,6 +107,12 @@ spec:
         readinessProbe:
           httpGet: {path: /healthz/ready, port: health}
           periodSeconds: 1
+          timeoutSeconds: 3 # three failures take 9 s, so a pause does not withdraw the pod
+        {{- if $delay }}
+        lifecycle:
+          preStop: # the load balancer withdraws the pod before clients are told to reconnect
+            sleep: {seconds: {{ $delay }}}
+        {{- end }}
         resources: {{- toYaml .Values.gateway.resources | nindent 10 }}
         securityContext:
           allowPrivilegeEscalation: false
