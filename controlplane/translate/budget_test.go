@@ -195,12 +195,12 @@ func (l *lab) failingCalls(t *testing.T, rpc string) {
 }
 
 // TestManyInFlight: each request on a connection that dies is retried, however many there are at once: about 250 here, as a
-// frozen gateway is found after a second (docs/design/routing.md#retry-budget). A busy machine cannot carry four times as many
+// frozen gateway is given up after a second with the Fast profile (docs/design/routing.md#retry-budget). A busy machine cannot carry four times as many
 // beside other tests.
 func TestManyInFlight(t *testing.T) {
 	for _, c := range []struct{ name, rules string }{{"by default", ""}, {"with a rule", askYAML}} {
 		t.Run(c.name, func(t *testing.T) {
-			l, ports, _ := asking(t, c.rules)
+			l, ports, _ := asking(t, meshWithProfile("Fast")+c.rules)
 			web, gateway := ports[RouteName(reviews.ClusterSetHost(), 8080)], l.proxies["gateway-north"]
 			l.load(web, "GET", 20)
 			if came := l.rush(web, always("/"), 500, 250, func() { gateway.signal(syscall.SIGSTOP) }); came["200 OK"] != 500 {

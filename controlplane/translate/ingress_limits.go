@@ -57,7 +57,7 @@ func limitClients(m *hcmv3.HttpConnectionManager, guard rule.Guard, client clien
 		m.Http2ProtocolOptions, m.CommonHttpProtocolOptions = resilience.StrangerHTTP2(), resilience.Stranger()
 		setSize(&m.CommonHttpProtocolOptions.MaxHeadersCount, s.MaxHeaders)
 		m.MaxRequestHeadersKb, m.RequestHeadersTimeout = u32(s.MaxHeadersKB.Or(resilience.StrangerHeaderKB)), duration(resilience.StrangerHeaderTimeout)
-		m.StreamIdleTimeout, m.DelayedCloseTimeout = duration(resilience.StrangerStreamIdle), duration(resilience.GiveUpTimeout)
+		m.StreamIdleTimeout = duration(resilience.StrangerStreamIdle)
 	}
 	common, http2 := m.CommonHttpProtocolOptions, m.Http2ProtocolOptions
 	setTimeout(&common.IdleTimeout, s.IdleTimeout)

@@ -150,7 +150,9 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 		UpgradeConfigs:    upgrades(),
 		// A client that never completes its headers would hold a connection and 64 KiB for ever.
 		RequestHeadersTimeout: duration(resilience.HeaderTimeout),
-		DelayedCloseTimeout:   duration(resilience.FlushTimeout),
+		// Envoy discards the end of a response if the client reads nothing for this long while the connection closes, by default
+		// 1 s. It also waits this long for a client to close after a rejection.
+		DelayedCloseTimeout: duration(resilience.GiveUpTimeout),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -75,27 +76,26 @@ func TestNoUpgradeBypassesHTTPPolicies(t *testing.T) {
 		"h2c listed after websocket": upgrade("websocket, h2c"),
 		"SPDY":                       upgrade("SPDY/3.1"),
 	}
-	for path, addr := range paths {
+	var responses []io.Reader
+	for _, addr := range paths {
 		for name, opener := range openers {
-			for _, pipelined := range []bool{false, true} {
-				t.Run(fmt.Sprintf("%s/%s/pipelined=%v", path, name, pipelined), func(t *testing.T) {
-					client := dial(t, addr)
-					if pipelined {
-						_, _ = io.WriteString(client, opener+smuggled)
-					} else {
-						_, _ = io.WriteString(client, opener)
-						client.hears(t, "\r\n\r\n")
-						_, _ = io.WriteString(client, smuggled)
-					}
-					_, _ = io.Copy(io.Discard, client.r) // Envoy or the application closes the connection after the second request
-					if served := app.take(); slices.ContainsFunc(served, func(s string) bool {
-						return strings.Contains(s, "/admin") || strings.Contains(s, "forged") || strings.HasPrefix(s, "CONNECT")
-					}) {
-						t.Errorf("the application served %q", served)
-					}
-				})
-			}
+			request := strings.Replace(smuggled, "/admin", "/admin/"+url.PathEscape(name), 1)
+			pipelined, waiting := dial(t, addr), dial(t, addr)
+			_, _ = io.WriteString(pipelined, opener+request)
+			_, _ = io.WriteString(waiting, opener)
+			waiting.hears(t, "\r\n\r\n")
+			_, _ = io.WriteString(waiting, request)
+			responses = append(responses, pipelined.r, waiting.r)
 		}
+	}
+	// Envoy or the application closes each connection after the second request. Envoy delays that, so the waits overlap.
+	for _, r := range responses {
+		_, _ = io.Copy(io.Discard, r)
+	}
+	if served := app.take(); slices.ContainsFunc(served, func(s string) bool {
+		return strings.Contains(s, "/admin") || strings.Contains(s, "forged") || strings.HasPrefix(s, "CONNECT")
+	}) {
+		t.Errorf("the application served %q", served)
 	}
 }
 

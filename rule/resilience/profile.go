@@ -30,9 +30,6 @@ const (
 	GatewayAddressTimeout = 2500 * time.Millisecond
 	// PingInterval is how often a quiet HTTP/2 connection between sidecars is tested under the Patient profile.
 	PingInterval = time.Second
-	// FlushTimeout is how long a client may stop reading a connection that its sidecar is closing. Envoy then discards the rest
-	// of the response, by default after 1 s.
-	FlushTimeout = time.Minute
 	// ApplicationIdle is how long a sidecar keeps an idle HTTP/1.1 connection to its application. Servers close such
 	// connections after as little as 2 s (Gunicorn), and a request that is sent at that instant fails.
 	ApplicationIdle = time.Second

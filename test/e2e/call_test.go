@@ -145,14 +145,12 @@ func instanceIn(t *testing.T, d *demo, from, service string) string {
 	return instance
 }
 
-// faultsCostNothing breaks the cluster that answers in every way, under load.
+// faultsCostNothing breaks the cluster that answers under load. TestSilentPeerIsAvoidedButNotCut freezes its proxies.
 func faultsCostNothing(t *testing.T, d *demo) {
 	const load = "200"
 	for _, f := range []struct{ verb, target string }{
 		{"kill", "north"},
 		{"kill", "north/gateway"},
-		{"freeze", "north/gateway"},
-		{"freeze", "north/reviews-v1-1/sidecar"},
 		{"kill", "north/apps"},
 		{"cut", "north"},
 		{"kill", "north/controlplane"},
@@ -161,12 +159,12 @@ func faultsCostNothing(t *testing.T, d *demo) {
 			northAnswers(t, d)
 			done := make(chan calls, 1)
 			d.afterRequests(t, 100, "reviews", []string{"east"}, func() {
-				go func() { done <- d.call(t, "east", "reviews"+domain, "--rps", load, "--count", "1000") }()
+				go func() { done <- d.call(t, "east", "reviews"+domain, "--rps", load, "--count", "1000", "--timeout", "30s") }()
 			})
 			d.fault(t, f.verb, f.target)
 			got := <-done
 			d.fault(t, "restore", f.target)
-			// The fault outlasts the requests, so one that waited for north has failed. BenchmarkRunning/failover has the latency.
+			// The fault outlasts the requests, so one that waited for north has failed. BenchmarkFaults has the latency.
 			if got.Failed != 0 {
 				t.Errorf("%s %s: %v", f.verb, f.target, got)
 			}
