@@ -34,6 +34,7 @@ func load(args []string) error {
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
 	rps := flags.Int("rps", 200, "requests a second")
 	lasting := flags.Duration("for", 10*time.Second, "how long")
+	method := flags.String("method", http.MethodGet, "HTTP method")
 	input := flags.Bool("while-input", false, "end sooner, when standard input does")
 	if err := flags.Parse(args); err != nil {
 		return err
@@ -59,7 +60,7 @@ func load(args []string) error {
 			fmt.Fprintln(os.Stderr, "load is running")
 		}
 		sent.Go(func() {
-			by, err := ask(&client, flags.Arg(0))
+			by, err := ask(&client, *method, flags.Arg(0))
 			seconds := time.Since(start).Seconds()
 			mu.Lock()
 			defer mu.Unlock()
@@ -84,8 +85,12 @@ func load(args []string) error {
 	return json.NewEncoder(os.Stdout).Encode(out)
 }
 
-func ask(client *http.Client, url string) (by string, err error) {
-	response, err := client.Get(url)
+func ask(client *http.Client, method, url string) (by string, err error) {
+	request, err := http.NewRequest(method, url, nil)
+	if err != nil {
+		return "", err
+	}
+	response, err := client.Do(request)
 	if err != nil {
 		return "", err
 	}

@@ -191,6 +191,9 @@ func TestInstall(t *testing.T) {
 			}
 		}
 	})
+	t.Run("source preserved", func(t *testing.T) { sourcePreserved(t, north) })
+	t.Run("gateways restarted behind node ports", func(t *testing.T) { gatewaysRestarted(t, east, west, "reviews") })
+	t.Run("gateways restarted behind a load balancer", func(t *testing.T) { gatewaysRestarted(t, west, east, "ratings") })
 	t.Run("without rights", func(t *testing.T) { withoutRights(t, east) })
 	t.Run("control plane gone", func(t *testing.T) { controlPlaneGone(t, east) })
 	t.Run("stored invalid", func(t *testing.T) { storedInvalid(t, east) })

@@ -40,10 +40,10 @@ type onWrite func()
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
 // load has a pod of a deployment of shop call a URL 200 times a second, until the function that it returns is called.
-func (c *cluster) load(t testing.TB, deployment, url string) (end func() load) {
+func (c *cluster) load(t testing.TB, deployment, method, url string) (end func() load) {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), "kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/"+deployment, "-c", "echo", "--",
-		"/echo", "load", "--for", "15m", "--while-input", "--rps", fmt.Sprint(rps), url)
+		"/echo", "load", "--for", "15m", "--while-input", "--rps", fmt.Sprint(rps), "--method", method, url)
 	var out, problems bytes.Buffer
 	started := make(chan struct{})
 	command.Stdout, command.Stderr = &out, io.MultiWriter(&problems, onWrite(sync.OnceFunc(func() { close(started) })))
@@ -75,7 +75,7 @@ func (c *cluster) load(t testing.TB, deployment, url string) (end func() load) {
 // calling is a load on reviews of all clusters, of which no call may fail.
 func (c *cluster) calling(t testing.TB) (end func() load) {
 	t.Helper()
-	ended := c.load(t, "reviews", "http://reviews.shop.svc.clusterset.local/")
+	ended := c.load(t, "reviews", "GET", "http://reviews.shop.svc.clusterset.local/")
 	return func() load {
 		t.Helper()
 		l := ended()

@@ -412,6 +412,16 @@
         headersToUpstreamOnAllow: [x-d]
         headersToDownstreamOnDeny: [x-e]
         headersToDownstreamOnAllow: [x-f]
+- about: the mesh's failover region and failure detection profile
+  kind: MeshSettings
+  annotations: {isthmus.dev/failure-detection: Fast}
+  spec: {localityLbSetting: {enabled: true, failover: [{from: eu, to: us}]}}
+- about: the mesh's distribution over localities
+  kind: MeshSettings
+  spec: {localityLbSetting: {distribute: [{from: "*", to: {"*": 100}}]}}
+- about: the mesh's order of localities
+  kind: MeshSettings
+  spec: {localityLbSetting: {failoverPriority: [topology.kubernetes.io/region]}}
 - about: REGISTRY_ONLY for the mesh
   adds: *unknown
   changes: *unknown
