@@ -11,6 +11,8 @@ import (
 	"isthmus.dev/isthmus/test/internal/traffic"
 )
 
+const faultRate = 200 // requests per second
+
 // settling is how long new requests may still go to a silent peer. The percentiles "after" start then.
 const settling = 1500 * time.Millisecond
 
@@ -42,7 +44,7 @@ func BenchmarkFaults(b *testing.B) {
 		long, short = length, length
 	}
 	d, _ := up(b, "--clusters", "3", "--no-app")
-	m := testbed.NewMesh(b, d.dir)
+	m := testbed.NewMesh(b, d.dir, faultRate)
 	silent := append(m.Freezes(), m.Partition())
 	for _, group := range []struct {
 		name      string
@@ -84,7 +86,7 @@ func (d *demo) useFastProfile(b *testing.B, m *testbed.Mesh) {
 	for _, cluster := range []string{"west", "north", "east"} {
 		isthmus(b, fastProfile, "--dir", d.dir, "--cluster", cluster, "apply", "-f", "-")
 	}
-	trial := m.NoFault().Begin(b, testbed.Rate/5) // a sidecar loads only the hosts that it uses
+	trial := m.NoFault().Begin(b, faultRate/5) // a sidecar loads only the hosts that it uses
 	defer trial.Stop(b)
 	eventually(b, func() string {
 		if !strings.Contains(m.Client.Envoy(b, "/config_dump?resource=dynamic_active_clusters"), `"timeout": "0.800s"`) {
@@ -96,7 +98,7 @@ func (d *demo) useFastProfile(b *testing.B, m *testbed.Mesh) {
 
 func measureFault(b *testing.B, s testbed.Scenario, length time.Duration, avoid bool) {
 	busy, f := load(), figures{}
-	trial := s.Begin(b, 2*testbed.Rate)
+	trial := s.Begin(b, 2*faultRate)
 	trial.Inject(b)
 	time.Sleep(length)
 	trial.Restore()

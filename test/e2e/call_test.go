@@ -159,7 +159,9 @@ func faultsCostNothing(t *testing.T, d *demo) {
 			northAnswers(t, d)
 			done := make(chan calls, 1)
 			d.afterRequests(t, 100, "reviews", []string{"east"}, func() {
-				go func() { done <- d.call(t, "east", "reviews"+domain, "--rps", load, "--count", "1000", "--timeout", "30s") }()
+				go func() {
+					done <- d.call(t, "east", "reviews"+domain, "--rps", load, "--count", "1000", "--timeout", "30s")
+				}()
 			})
 			d.fault(t, f.verb, f.target)
 			got := <-done

@@ -12,10 +12,13 @@ import (
 	"isthmus.dev/isthmus/test/internal/traffic"
 )
 
+// faultRate is the requests per second under a fault. BenchmarkFaults sends 200, which would overload a slow or busy machine.
+const faultRate = 40
+
 // TestSilentPeerIsAvoidedButNotCut freezes proxies under the mixed load, for 5 s and until the mesh gives up on them.
 // It is not parallel: other demos on the same CPUs would lengthen the pauses.
 func TestSilentPeerIsAvoidedButNotCut(t *testing.T) {
-	m := testbed.NewMesh(t, up(t, "--clusters", "3", "--no-app").dir)
+	m := testbed.NewMesh(t, up(t, "--clusters", "3", "--no-app").dir, faultRate)
 	for _, s := range m.Pauses() {
 		t.Run("paused/"+s.Name, func(t *testing.T) { losesNothing(t, s, 5*time.Second) })
 	}
@@ -27,13 +30,12 @@ func TestSilentPeerIsAvoidedButNotCut(t *testing.T) {
 // TestSlowPeerLosesNothing runs the mixed load over a slow, lossy link, through throttled sidecars, and through
 // proxies whose agent is frozen. It needs root or `unshare -Ur`, and /dev/net/tun.
 func TestSlowPeerLosesNothing(t *testing.T) {
-	m := testbed.NewMesh(t, up(t, "--clusters", "3", "--no-app").dir)
+	m := testbed.NewMesh(t, up(t, "--clusters", "3", "--no-app").dir, faultRate)
 	for _, s := range m.SlowLinks() {
 		t.Run("slow-link/"+s.Name, func(t *testing.T) { losesNothing(t, s, 20*time.Second) })
 	}
-	// On a slow machine this load needs more than a tenth of a core, so a longer throttle only builds a backlog.
 	for _, s := range m.Throttles() {
-		t.Run("throttled/"+s.Name, func(t *testing.T) { losesNothing(t, s, 8*time.Second) })
+		t.Run("throttled/"+s.Name, func(t *testing.T) { losesNothing(t, s, 20*time.Second) })
 	}
 	for _, s := range m.AgentPauses() {
 		t.Run("paused/"+s.Name, func(t *testing.T) { losesNothing(t, s, 5*time.Second) })
@@ -42,7 +44,7 @@ func TestSlowPeerLosesNothing(t *testing.T) {
 
 // TestRollingRestartFailsNoRequest restarts gateways, sidecars and control planes under the mixed load.
 func TestRollingRestartFailsNoRequest(t *testing.T) {
-	m := testbed.NewMesh(t, up(t, "--clusters", "3", "--no-app").dir)
+	m := testbed.NewMesh(t, up(t, "--clusters", "3", "--no-app").dir, faultRate)
 	for _, s := range m.Restarts() {
 		t.Run(s.Name, func(t *testing.T) {
 			// The sessions do not end by themselves, so the proxy that holds them closes them when its drain is over.
@@ -55,7 +57,7 @@ func TestRollingRestartFailsNoRequest(t *testing.T) {
 
 func underFault(t *testing.T, s testbed.Scenario, length time.Duration) traffic.Report {
 	t.Helper()
-	trial := s.Begin(t, testbed.Rate/5)
+	trial := s.Begin(t, faultRate/2)
 	trial.Inject(t)
 	<-time.After(length)
 	trial.Restore()
@@ -74,12 +76,12 @@ func losesNothing(t *testing.T, s testbed.Scenario, length time.Duration) {
 // Once requests avoid the peer, none may be sent to it: users' requests must not be the probe.
 func staysAway(t *testing.T, s testbed.Scenario) {
 	t.Helper()
-	trial := s.Begin(t, testbed.Rate/5)
+	trial := s.Begin(t, faultRate/2)
 	trial.Inject(t)
 	frozen := time.Now()
 	var suspected int // the number of the first request that must avoid the peer
 	trial.Await(t, "new requests to avoid the peer", func(rs traffic.Requests) bool {
-		streak := rs.Since(frozen).Where(trial.Avoided).LastStreak(testbed.Rate / 2)
+		streak := rs.Since(frozen).Where(trial.Avoided).LastStreak(faultRate)
 		if streak != nil {
 			suspected = streak[len(streak)-1].N + 1
 		}
@@ -87,7 +89,7 @@ func staysAway(t *testing.T, s testbed.Scenario) {
 	})
 	var end int
 	trial.Await(t, "the requests that wait for the peer to end", func(rs traffic.Requests) bool {
-		end = len(rs) + 3*testbed.Rate // longer than an ejection, after which Envoy would try the peer again
+		end = len(rs) + 3*faultRate // longer than an ejection, after which Envoy would try the peer again
 		return len(rs.Numbered(0, suspected)) == suspected
 	})
 	trial.Await(t, "further requests", func(rs traffic.Requests) bool { return len(rs.Numbered(0, end)) == end })

@@ -9,6 +9,7 @@ import (
 // Scenario is a fault and the load that meets it.
 type Scenario struct {
 	Name    string
+	Rate    int // requests per second
 	Client  *Pod
 	Service Service
 	// Victims are the replicas that the fault makes unreachable or slow. The first one holds the sessions.
@@ -26,6 +27,7 @@ type Service struct {
 // Mesh is a client in east and three services, in a demo started with `--clusters 3 --no-app`.
 type Mesh struct {
 	bed    *Bed
+	rate   int
 	Client *Pod
 	// Local has two replicas in east. Single has one, in north.
 	// Remote has two in north, which is in the client's region, and a fallback in west.
@@ -36,8 +38,8 @@ type Mesh struct {
 // gateway is the east-west gateway in front of the preferred remote replicas.
 const gateway = "north/gateway"
 
-// NewMesh adds the pods to the demo in dir.
-func NewMesh(tb testing.TB, dir string) *Mesh {
+// NewMesh adds the pods to the demo in dir. Its scenarios send rate requests per second.
+func NewMesh(tb testing.TB, dir string, rate int) *Mesh {
 	tb.Helper()
 	b := New(tb, dir)
 	service := func(name, cluster string, replicas ...string) Service {
@@ -49,6 +51,7 @@ func NewMesh(tb testing.TB, dir string) *Mesh {
 	}
 	return &Mesh{
 		bed:      b,
+		rate:     rate,
 		Local:    service("local", "east", "local-1", "local-2"),
 		Single:   service("single", "north", "single-1"),
 		Remote:   service("remote", "north", "remote-1", "remote-2"),
@@ -59,12 +62,12 @@ func NewMesh(tb testing.TB, dir string) *Mesh {
 
 // all is a fault that affects every preferred replica of a service.
 func (m *Mesh) all(name string, s Service, f Fault) Scenario {
-	return Scenario{Name: name, Client: m.Client, Service: s, Victims: s.Preferred, Fault: f}
+	return Scenario{Name: name, Rate: m.rate, Client: m.Client, Service: s, Victims: s.Preferred, Fault: f}
 }
 
 // one is a fault of the sidecar of a service's first replica.
 func (m *Mesh) one(name string, s Service, f func(target string) Fault) Scenario {
-	return Scenario{Name: name, Client: m.Client, Service: s, Victims: s.Preferred[:1], Fault: f(s.Preferred[0].Sidecar())}
+	return Scenario{Name: name, Rate: m.rate, Client: m.Client, Service: s, Victims: s.Preferred[:1], Fault: f(s.Preferred[0].Sidecar())}
 }
 
 func (m *Mesh) freeze(target string) Fault { return m.bed.demoFault(control.Freeze, target) }

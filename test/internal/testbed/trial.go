@@ -9,9 +9,6 @@ import (
 	"isthmus.dev/isthmus/test/internal/traffic"
 )
 
-// Rate is the number of requests per second in a trial.
-const Rate = 200
-
 // Trial is one run of a scenario. Call Inject, Restore and Finish in this order.
 type Trial struct {
 	*Run
@@ -28,11 +25,11 @@ type Trial struct {
 func (s Scenario) Begin(tb testing.TB, baseline int) *Trial {
 	tb.Helper()
 	t := &Trial{scenario: s}
-	t.Run = s.Client.Start(tb, traffic.Config{Host: Host(s.Service.Name), Rate: Rate, Sessions: traffic.Busy(), Via: s.Victims[0].String()})
+	t.Run = s.Client.Start(tb, traffic.Config{Host: Host(s.Service.Name), Rate: s.Rate, Sessions: traffic.Busy(), Via: s.Victims[0].String()})
 	t.Await(tb, "a steady load on the preferred replicas", func(rs traffic.Requests) bool {
 		// The first requests wait for connections, which would distort the baseline.
 		rs = rs.Where(func(r traffic.Request) bool {
-			return r.N >= Rate/2 && r.Attempts == 1 && servedBy(r, s.Service.Preferred)
+			return r.N >= s.Rate/2 && r.Attempts == 1 && servedBy(r, s.Service.Preferred)
 		})
 		streak := rs.LastStreak(baseline)
 		if !usesAll(streak, s.Service.Preferred) {
@@ -65,7 +62,7 @@ func (t *Trial) Finish(tb testing.TB) traffic.Report {
 	removed := time.Now()
 	t.Await(tb, "the replicas to be in use again", func(rs traffic.Requests) bool {
 		rs = rs.Since(removed)
-		return len(rs) >= Rate && usesAll(rs, t.scenario.Victims)
+		return len(rs) >= t.scenario.Rate && usesAll(rs, t.scenario.Victims)
 	})
 	report := t.Stop(tb)
 	report.Requests = report.Requests.Since(t.steady)
