@@ -42,14 +42,8 @@ kind: RateLimit
 metadata: {name: killed, namespace: shop}
 spec:
   selector: {matchLabels: {app: counted}}
-  shared: {server: "ratelimit.shop.svc.clusterset.local:8081"}
+  shared: {server: "ratelimit.shop.svc.clusterset.local:8081", timeout: 1s}
   limits: [{requests: 40, unit: DAY, match: {paths: [/killed]}}]
----
-# A busy machine answers late: callers are not to take their own server for frozen, which would be another test's.
-apiVersion: networking.istio.io/v1
-kind: DestinationRule
-metadata: {name: counted, namespace: shop}
-spec: {host: counted, trafficPolicy: {connectionPool: {tcp: {connectTimeout: 10s}}}}
 `)
 	}
 	const host = "counted.shop.svc.cluster.local:8000"
@@ -85,11 +79,13 @@ spec: {host: counted, trafficPolicy: {connectionPool: {tcp: {connectTimeout: 10s
 
 	const day = 24 * 60 * 60
 	first := time.Now().Unix() / day
+	// On a busy machine the kill can precede the whole load, so the server counts some requests first.
+	counted := d.call(t, "east", host+"/killed", "--count", "10", "--timeout", "60s").ByCode["200"]
 	killing := time.AfterFunc(time.Second, func() { run(t, "", "demo", "fault", "kill", "west", "--dir", d.dir) })
 	defer killing.Stop()
 	got := d.call(t, "east", host+"/killed", "--count", "800", "--rps", "200", "--concurrency", "50", "--timeout", "60s") // a busy machine is late, but answers
 	windows := int(time.Now().Unix()/day - first + 1)
-	if passed := got.ByCode["200"]; got.Failed > 0 || passed+got.ByCode["429"] != got.Requests || passed <= 40 || passed > 40*windows+40 {
+	if passed := counted + got.ByCode["200"]; got.Failed > 0 || got.ByCode["200"]+got.ByCode["429"] != got.Requests || passed <= 40 || passed > 40*windows+40 {
 		t.Errorf("west is killed: %v, want 40 that it counts, 40 that the sidecar counts, and all others refused", got)
 	}
 	t.Logf("figure: west is killed at 200 requests/s: the slowest of %d took %.0f ms, half of them %.1f ms", got.Requests, got.MaxMs, got.P50Ms)
