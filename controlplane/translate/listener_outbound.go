@@ -45,7 +45,6 @@ func RestWith(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh
 		Address:            socketAddress("127.0.0.1", OutboundPort),
 		TrafficDirection:   corev3.TrafficDirection_OUTBOUND,
 		UseOriginalDst:     yes(),
-		TcpKeepalive:       resilience.TCPKeepalive(),
 		ListenerFilters:    []*listenerv3.ListenerFilter{originalDst()},
 		FilterChainMatcher: chosen(d),
 		FilterChains:       []*listenerv3.FilterChain{{Name: BlackHole, Filters: []*listenerv3.Filter{unserved(BlackHole)}}},
