@@ -40,7 +40,7 @@ type onWrite func()
 func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 
 // load has a pod of a deployment of shop call a URL 200 times a second, until the function that it returns is called.
-func (c *cluster) load(t testing.TB, deployment, method, url string) (end func() load) {
+func (c *cluster) load(t testing.TB, deployment, method, url string, rps int) (end func() load) {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), "kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/"+deployment, "-c", "echo", "--",
 		"/echo", "load", "--for", "15m", "--while-input", "--rps", fmt.Sprint(rps), "--method", method, url)
@@ -63,7 +63,7 @@ func (c *cluster) load(t testing.TB, deployment, method, url string) (end func()
 	begun := time.Now()
 	return func() (l load) {
 		t.Helper()
-		due := int(rps * time.Since(begun).Seconds())
+		due := int(float64(rps) * time.Since(begun).Seconds())
 		if err := errors.Join(input.Close(), command.Wait(), json.Unmarshal(out.Bytes(), &l)); err != nil || l.Sent < due*9/10 {
 			t.Fatalf("%d calls were due: %s%s %v", due, &out, &problems, err)
 		}
@@ -75,7 +75,7 @@ func (c *cluster) load(t testing.TB, deployment, method, url string) (end func()
 // calling is a load on reviews of all clusters, of which no call may fail.
 func (c *cluster) calling(t testing.TB) (end func() load) {
 	t.Helper()
-	ended := c.load(t, "reviews", "GET", "http://reviews.shop.svc.clusterset.local/")
+	ended := c.load(t, "reviews", "GET", "http://reviews.shop.svc.clusterset.local/", rps)
 	return func() load {
 		t.Helper()
 		l := ended()

@@ -78,7 +78,7 @@ func BenchmarkRestart(b *testing.B) {
 // restartAll restarts a deployment of shop while its namesake in another cluster calls it. Writes are those of Secrets, a second.
 func restartAll(b *testing.B, from, to *cluster, name, url string) (failed int, writes float64) {
 	const secrets = `resource="secrets"`
-	ended, before, start := from.load(b, name, "GET", url), to.written(b, secrets), time.Now()
+	ended, before, start := from.load(b, name, "GET", url, rps), to.written(b, secrets), time.Now()
 	to.kubectl(b, "-n", "shop", "rollout", "restart", "deployment", name)
 	to.rolledOut(b, name, restarted)
 	took := time.Since(start).Seconds()
