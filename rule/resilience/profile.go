@@ -18,7 +18,7 @@ type Profile string
 const (
 	// Patient lets requests survive a peer that is only slow.
 	Patient Profile = "Patient"
-	// Fast retries elsewhere within 2 s, and fails the requests that cannot be retried.
+	// Fast retries elsewhere after about a second, and fails the requests that cannot be retried.
 	Fast Profile = "Fast"
 )
 
