@@ -145,12 +145,14 @@ func instanceIn(t *testing.T, d *demo, from, service string) string {
 	return instance
 }
 
-// faultsCostNothing breaks the cluster that answers under load. TestSilentPeerIsAvoidedButNotCut freezes its proxies.
+// faultsCostNothing breaks the cluster that answers in every way, under load.
 func faultsCostNothing(t *testing.T, d *demo) {
 	const load = "200"
 	for _, f := range []struct{ verb, target string }{
 		{"kill", "north"},
 		{"kill", "north/gateway"},
+		{"freeze", "north/gateway"},
+		{"freeze", "north/reviews-v1-1/sidecar"},
 		{"kill", "north/apps"},
 		{"cut", "north"},
 		{"kill", "north/controlplane"},
