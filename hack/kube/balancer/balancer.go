@@ -1,15 +1,17 @@
 // Package balancer stands in for the load balancer of a cloud: it gives every Service of type LoadBalancer an address
 // on the shared link and lets one ready node of the cluster answer for it. kube-proxy on that node does the rest. When
-// the node is lost the address moves. A Service whose externalTrafficPolicy is Local is answered for by a node with a
-// ready endpoint of it, as the health checks of a cloud see to
+// the node is lost the address moves. With externalTrafficPolicy Local, new connections go only to a node with a ready
+// endpoint, and open connections stay on their node, as behind a cloud's load balancer
 // (https://kubernetes.io/docs/tasks/access-application-cluster/create-external-load-balancer/).
 package balancer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"time"
 
 	core "k8s.io/api/core/v1"
@@ -38,6 +40,10 @@ type Config struct {
 	// Nodes are the namespaces of the nodes by name, Iface the interface on the link in each.
 	Nodes map[string]*netns.Namespace
 	Iface string
+	// Links are the nodes' addresses on that interface.
+	Links map[string]netip.Addr
+	// Nft loads nftables rules in a node.
+	Nft func(ctx context.Context, node *netns.Namespace, rules string) error
 	// Delays makes the balancer slow; nil: it acts at once.
 	Delays *Delays
 	Log    *slog.Logger
@@ -47,7 +53,7 @@ type Config struct {
 func Run(ctx context.Context, c Config) error {
 	factory := informers.NewSharedInformerFactory(c.Client, 0)
 	defer factory.Shutdown()
-	services, nodes, slices := factory.Core().V1().Services(), factory.Core().V1().Nodes(), factory.Discovery().V1().EndpointSlices()
+	services, nodes, endpoints := factory.Core().V1().Services(), factory.Core().V1().Nodes(), factory.Discovery().V1().EndpointSlices()
 	changed := make(chan struct{}, 1)
 	signal := func() {
 		select {
@@ -58,15 +64,15 @@ func Run(ctx context.Context, c Config) error {
 	handler := cache.ResourceEventHandlerFuncs{
 		AddFunc: func(any) { signal() }, UpdateFunc: func(any, any) { signal() }, DeleteFunc: func(any) { signal() },
 	}
-	for _, informer := range []cache.SharedIndexInformer{services.Informer(), nodes.Informer(), slices.Informer()} {
+	for _, informer := range []cache.SharedIndexInformer{services.Informer(), nodes.Informer(), endpoints.Informer()} {
 		if _, err := informer.AddEventHandler(handler); err != nil {
 			return fmt.Errorf("balancer of cluster %s: %w", c.Cluster, err)
 		}
 	}
 	factory.Start(ctx.Done())
 	factory.WaitForCacheSync(ctx.Done())
-	b := &balancer{Config: c, services: services.Lister(), nodes: nodes.Lister(), slices: slices.Lister(), placed: map[netip.Addr]string{},
-		progress: map[types.UID]Progress{}}
+	b := &balancer{Config: c, services: services.Lister(), nodes: nodes.Lister(), slices: endpoints.Lister(), placed: map[netip.Addr]string{},
+		progress: map[types.UID]Progress{}, forwarded: map[string]string{}}
 	ticker := time.NewTicker(resync)
 	defer ticker.Stop()
 	for {
@@ -90,6 +96,8 @@ type balancer struct {
 	slices   slicelisters.EndpointSliceLister
 	placed   map[netip.Addr]string // the node that answers for an address
 	progress map[types.UID]Progress
+	// forwarded holds the forwarding rules that each node has loaded.
+	forwarded map[string]string
 }
 
 func (b *balancer) reconcile(ctx context.Context) error {
@@ -106,22 +114,28 @@ func (b *balancer) reconcile(ctx context.Context) error {
 		wanted = append(wanted, Service{Key: s.Namespace + "/" + s.Name, Current: address(s), Asked: asked})
 	}
 	given := Assign(b.First, b.Last, wanted)
-	able, progress := map[netip.Addr][]string{}, map[types.UID]Progress{}
+	ready, err := b.ready()
+	if err != nil {
+		return err
+	}
+	frontends, progress := map[netip.Addr]frontend{}, map[types.UID]Progress{}
 	for _, s := range all {
 		if addr, ok := given[s.Namespace+"/"+s.Name]; ok {
-			if able[addr], err = b.able(s); err != nil {
+			targets, err := b.able(s, ready)
+			if err != nil {
 				return err
 			}
 			if b.Delays != nil {
-				progress[s.UID] = b.Delays.Step(b.progress[s.UID], time.Now(), able[addr])
-				if able[addr] = progress[s.UID].Targets; !progress[s.UID].Published {
+				progress[s.UID] = b.Delays.Step(b.progress[s.UID], time.Now(), targets)
+				if targets = progress[s.UID].Targets; !progress[s.UID].Published {
 					delete(given, s.Namespace+"/"+s.Name)
 				}
 			}
+			frontends[addr] = frontend{ports: s.Spec.Ports, targets: targets}
 		}
 	}
 	b.progress = progress
-	if err := b.place(able); err != nil {
+	if err := errors.Join(b.place(frontends, ready), b.forward(ctx, frontends, ready)); err != nil {
 		return err
 	}
 	for _, s := range all {
@@ -137,11 +151,14 @@ func (b *balancer) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// place puts every address on one of the nodes that are able to answer for it and takes all others away.
-func (b *balancer) place(able map[netip.Addr][]string) error {
-	for addr, nodes := range able {
+// place puts every new address on one of its targets, moves it only when that node is lost, and takes all others away.
+func (b *balancer) place(frontends map[netip.Addr]frontend, ready []string) error {
+	for addr, f := range frontends {
 		from := b.placed[addr]
-		node := Choose(from, nodes)
+		if slices.Contains(ready, from) {
+			continue
+		}
+		node := Choose(from, f.targets)
 		if node == from {
 			continue
 		}
@@ -159,7 +176,7 @@ func (b *balancer) place(able map[netip.Addr][]string) error {
 		b.placed[addr] = node
 	}
 	for addr, at := range b.placed {
-		if _, keep := able[addr]; keep {
+		if _, keep := frontends[addr]; keep {
 			continue
 		}
 		if err := b.Nodes[at].RemoveAddr(b.Iface, addr); err != nil {
@@ -170,33 +187,32 @@ func (b *balancer) place(able map[netip.Addr][]string) error {
 	return nil
 }
 
-// able returns the nodes that can answer for a service: ready ones, and with a ready endpoint where only those of the node get its calls.
-func (b *balancer) able(s *core.Service) (out []string, err error) {
+// ready returns the names of the ready nodes.
+func (b *balancer) ready() (names []string, err error) {
 	nodes, err := b.nodes.List(labels.Everything())
-	if err != nil {
-		return nil, err
-	}
-	var local map[string]bool // the nodes with a ready endpoint, nil: any will do
-	if s.Spec.ExternalTrafficPolicy == core.ServiceExternalTrafficPolicyLocal {
-		all, err := b.slices.EndpointSlices(s.Namespace).List(labels.SelectorFromSet(labels.Set{discovery.LabelServiceName: s.Name}))
-		if err != nil {
-			return nil, err
+	for _, n := range nodes {
+		if b.Nodes[n.Name] != nil && isReady(n) {
+			names = append(names, n.Name)
 		}
-		local = map[string]bool{}
-		for _, slice := range all {
-			for _, e := range slice.Endpoints {
-				if e.NodeName != nil && (e.Conditions.Ready == nil || *e.Conditions.Ready) {
-					local[*e.NodeName] = true
-				}
+	}
+	return names, err
+}
+
+// able returns the ready nodes that can serve a Service. With externalTrafficPolicy Local, they need a ready endpoint.
+func (b *balancer) able(s *core.Service, ready []string) ([]string, error) {
+	if s.Spec.ExternalTrafficPolicy != core.ServiceExternalTrafficPolicyLocal {
+		return ready, nil
+	}
+	all, err := b.slices.EndpointSlices(s.Namespace).List(labels.SelectorFromSet(labels.Set{discovery.LabelServiceName: s.Name}))
+	local := map[string]bool{}
+	for _, slice := range all {
+		for _, e := range slice.Endpoints {
+			if e.NodeName != nil && (e.Conditions.Ready == nil || *e.Conditions.Ready) {
+				local[*e.NodeName] = true
 			}
 		}
 	}
-	for _, n := range nodes {
-		if b.Nodes[n.Name] != nil && isReady(n) && (local == nil || local[n.Name]) {
-			out = append(out, n.Name)
-		}
-	}
-	return out, nil
+	return slices.DeleteFunc(slices.Clone(ready), func(node string) bool { return !local[node] }), err
 }
 
 func isReady(n *core.Node) bool {

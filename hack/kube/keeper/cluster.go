@@ -261,12 +261,12 @@ func (c *cluster) waitAPI(ctx context.Context) error {
 
 // balance starts the load balancer's stand-in.
 func (c *cluster) balance(ctx context.Context) {
-	spaces := map[string]*netns.Namespace{}
+	spaces, links := map[string]*netns.Namespace{}, map[string]netip.Addr{}
 	for _, m := range c.nodes {
-		spaces[m.plan.Name] = m.ns
+		spaces[m.plan.Name], links[m.plan.Name] = m.ns, m.plan.LinkAddr
 	}
 	go func() {
-		err := balancer.Run(ctx, balancer.Config{Cluster: c.plan.Name, Client: c.typed, Nodes: spaces, Iface: node.LinkIface,
+		err := balancer.Run(ctx, balancer.Config{Cluster: c.plan.Name, Client: c.typed, Nodes: spaces, Iface: node.LinkIface, Links: links, Nft: c.nft,
 			First: c.plan.BalancerFirst, Last: c.plan.BalancerLast, Delays: c.balancerDelays(), Log: c.keeper.log})
 		if ctx.Err() == nil {
 			c.keeper.log.Error("balancer ended", "cluster", c.plan.Name, "err", err)

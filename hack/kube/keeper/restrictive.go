@@ -115,9 +115,5 @@ func (c *cluster) requireLimits(ctx context.Context, namespace string) {
 }
 
 func (c *cluster) nft(ctx context.Context, in *netns.Namespace, rules string) error {
-	path := filepath.Join(c.dir, "rules.nft")
-	if err := write(path, []byte(rules)); err != nil {
-		return err
-	}
-	return c.keeper.reaper.Do(ctx, process.Spec{Name: "nft", Path: "/usr/bin/env", Args: []string{"nft", "-f", path}, Log: filepath.Join(c.dir, "log", "nft.log"), Inside: in})
+	return c.keeper.reaper.Do(ctx, process.Spec{Name: "nft", Path: "/usr/bin/env", Args: []string{"nft", rules}, Log: filepath.Join(c.dir, "log", "nft.log"), Inside: in})
 }
