@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/incluster"
 	"isthmus.dev/isthmus/internal/secretwatch"
 )
 
@@ -38,7 +39,7 @@ func New(t testing.TB, namespace string) *Server {
 	mux.HandleFunc("GET /api/v1/namespaces/"+namespace+"/secrets", s.serve)
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
-	s.API = secretwatch.API{Client: server.Client(), Server: server.URL, Namespace: namespace, Token: func() (string, error) { return "token", nil }}
+	s.API = secretwatch.API{Namespace: namespace, Client: incluster.Client{HTTP: server.Client(), Server: server.URL, Token: func() (string, error) { return "token", nil }}}
 	return s
 }
 

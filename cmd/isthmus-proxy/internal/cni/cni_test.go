@@ -219,7 +219,7 @@ func TestAgentRestoresWhatThePrimaryCNIRemoves(t *testing.T) {
 
 func TestAgentReportsAContestedConfiguration(t *testing.T) {
 	n := newNode(t, "1.0.0")
-	n.installer.Binary = n.api.tokenFile // never run, and quicker to copy
+	n.installer.Binary = filepath.Join(n.installer.BinDir, "primary") // never run, and quicker to copy
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	undo := func() { must(t, os.WriteFile(n.config, fmt.Appendf(nil, primaryConfig, "1.0.0"), 0o644)) }
@@ -245,7 +245,7 @@ func TestTerminationRemovesThePluginOnlyWithoutSuccessor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, "1.0.0")
-			n.installer.Binary = n.api.tokenFile // never run, and quicker to copy
+			n.installer.Binary = filepath.Join(n.installer.BinDir, "primary") // never run, and quicker to copy
 			stop := n.start()
 			test.change(n)
 			stop()

@@ -15,6 +15,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/netconf"
+	"isthmus.dev/isthmus/internal/incluster"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/dns"
@@ -44,9 +45,10 @@ func agentCommand() *cobra.Command {
 			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			a.log = levels.New(c.ErrOrStderr(), slog.LevelInfo).Logger("cni")
-			if a.api, err = inCluster(); err != nil {
-				return err
+			if os.Getenv("KUBERNETES_SERVICE_HOST") == "" {
+				return errors.New("KUBERNETES_SERVICE_HOST is not set; the node agent runs only in a pod")
 			}
+			a.api = &apiClient{incluster.New()}
 			if a.host, err = netns.Get(); err != nil {
 				return fmt.Errorf("open the node's network namespace: %w", err)
 			}

@@ -24,6 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/netconf"
+	"isthmus.dev/isthmus/internal/incluster"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/redirect"
 )
@@ -143,7 +144,7 @@ func newNode(t *testing.T, cniVersion string) *node {
 	n.agent = &agent{
 		node: "n1", namespace: "kube-system", netnsDir: filepath.Join(dir, "netns"), statusFile: filepath.Join(dir, "status"), interval: 10 * time.Millisecond,
 		installer: &netconf.Installer{ConfDir: filepath.Join(dir, "conf"), BinDir: filepath.Join(dir, "bin"), Binary: "/proc/self/exe"},
-		api:       &apiClient{server: server.URL, tokenFile: filepath.Join(dir, "token"), http: server.Client()},
+		api:       &apiClient{incluster.Client{Server: server.URL, HTTP: server.Client(), Token: func() (string, error) { return "token", nil }}},
 		log:       slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 	n.host, err = netns.Get()
@@ -151,7 +152,7 @@ func newNode(t *testing.T, cniVersion string) *node {
 	t.Cleanup(func() { n.host.Close() })
 	primary := "#!/bin/sh\ncat >/dev/null\necho '" + fmt.Sprintf(primaryResult, cniVersion) + "'\n"
 	must(t, errors.Join(os.Mkdir(n.netnsDir, 0o755), os.Mkdir(n.installer.ConfDir, 0o755), os.Mkdir(n.installer.BinDir, 0o755),
-		os.WriteFile(n.api.tokenFile, []byte("token\n"), 0o600), os.WriteFile(filepath.Join(dir, "bin", "primary"), []byte(primary), 0o755),
+		os.WriteFile(filepath.Join(dir, "bin", "primary"), []byte(primary), 0o755),
 		os.WriteFile(n.config, fmt.Appendf(nil, primaryConfig, cniVersion), 0o644)))
 	n.setDaemonSet("", "--conf-dir="+n.installer.ConfDir, "--bin-dir="+n.installer.BinDir)
 	return n
