@@ -173,7 +173,7 @@ func (m *machine) missing(now time.Time) (names []mesh.WorkloadName) {
 		return nil
 	}
 	for name := range m.before.Keys() {
-		if m.entries[name] == nil && m.state.Workloads.At(name) != nil {
+		if w := m.state.Workloads.At(name); m.entries[name] == nil && w != nil && !w.Bare {
 			m.entries[name] = &entry{said: true}
 			names = append(names, name)
 		}
@@ -190,8 +190,8 @@ func (m *machine) published(now time.Time, s *world.Snapshot) []mesh.Update {
 	m.state = s
 	if !m.started {
 		m.started, m.before, m.late = true, s.Workloads, now.Add(m.reconnect+identity.RetryLate)
-		for name := range s.Workloads.Keys() {
-			if m.entries[name] == nil && onlyConnects(now, m.certificateEnds(name), m.reconnect) {
+		for name, w := range s.Workloads.All() {
+			if m.entries[name] == nil && !w.Bare && onlyConnects(now, m.certificateEnds(name), m.reconnect) {
 				e := &entry{}
 				m.entries[name] = e
 				m.wait(name, e, now.Add(m.reconnect))

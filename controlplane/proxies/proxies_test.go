@@ -55,6 +55,7 @@ func TestMachine(t *testing.T) {
 		step   step
 	}
 	good := time.Unix(3600, 0)
+	bare := world.Folded{}.Apply(mesh.SetWorkload{Workload: &mesh.Workload{Name: ratings, Ready: true, Bare: true}}).Snapshot()
 	tests := []struct {
 		why   string
 		steps []at
@@ -64,6 +65,7 @@ func TestMachine(t *testing.T) {
 	}{
 		{"from disk and back in time: nothing is said of its absence", []at{{0, see(has(true))}, {14, open(1)}, {14.5, say(1, true)}}, 60, []string{"14.5 true"}, good},
 		{"from disk and never back", []at{{0, see(has(true))}}, 60, []string{"15 false"}, good},
+		{"a pod without a sidecar never reports", []at{{0, see(bare)}}, 60, nil, time.Time{}},
 		{"its certificate has ended: it may have to renew it first", []at{{0, see(has(true))}, {44, open(1)}, {44.5, say(1, true)}}, 60, []string{"44.5 true"}, time.Unix(-1, 0)},
 		{"and never back", []at{{0, see(has(true))}}, 60, []string{"45 false"}, time.Unix(-1, 0)},
 		{"nobody knows its certificate", []at{{0, see(has(true))}}, 60, []string{"45 false"}, time.Time{}},
