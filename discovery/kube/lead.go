@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-logr/logr"
 	coordination "k8s.io/client-go/kubernetes/typed/coordination/v1"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
@@ -63,7 +64,9 @@ func (c *Client) Lead(ctx context.Context, name string, log *slog.Logger, lead f
 	if err := errors.Join(errStandby, errHolder); err != nil {
 		return fmt.Errorf("join the leader election: %w", err)
 	}
-	if standby.Run(standing); standby.IsLeader() {
+	// Winning cancels the standby's first renewal, which client-go would log as an error.
+	quiet := logr.FromSlogHandler(untilDone{log.Handler(), standing.Done()})
+	if standby.Run(logr.NewContext(standing, quiet)); standby.IsLeader() {
 		defer lock.release(context.WithoutCancel(ctx), log)
 	}
 	if ctx.Err() != nil {
@@ -96,6 +99,21 @@ func (c *Client) Lead(ctx context.Context, name string, log *slog.Logger, lead f
 	case <-succeeded:
 		cancel()
 		return errors.Join(ErrSucceeded, <-done)
+	}
+}
+
+// untilDone is a log handler that drops records once done is closed.
+type untilDone struct {
+	slog.Handler
+	done <-chan struct{}
+}
+
+func (h untilDone) Handle(ctx context.Context, r slog.Record) error {
+	select {
+	case <-h.done:
+		return nil
+	default:
+		return h.Handler.Handle(ctx, r)
 	}
 }
 
