@@ -123,6 +123,7 @@ func TestPods(t *testing.T) {
 	t.Run("waiting-sidecar", l.waitingSidecar)
 	t.Run("root-map", l.rootMap)
 	t.Run("jobs", l.jobs)
+	t.Run("sentinel", l.sentinel)
 	t.Run("control-plane-outage", l.outage)
 	t.Run("pre-stop", l.preStop)
 }
