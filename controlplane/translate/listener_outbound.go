@@ -49,6 +49,9 @@ func RestWith(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh
 		FilterChainMatcher: chosen(d),
 		FilterChains:       []*listenerv3.FilterChain{{Name: BlackHole, Filters: []*listenerv3.Filter{unserved(BlackHole)}}},
 		DefaultFilterChain: &listenerv3.FilterChain{Name: Passthrough, Filters: []*listenerv3.Filter{unserved(rest)}},
+
+		// An overloaded sidecar serves its open connections between accepts.
+		MaxConnectionsToAcceptPerSocketEvent: u32(1),
 	}
 	if d != nil {
 		for i := range d.Ports {
