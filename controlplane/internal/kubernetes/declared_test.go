@@ -96,6 +96,7 @@ func (l *declaredLab) putToken(cluster string, id byte) {
 func (l *declaredLab) expect(cluster mesh.ClusterName, check string) {
 	l.t.Helper()
 	time.Sleep(5 * declaredEvery)
+	synctest.Wait() // the leader wakes at the same instant, and must finish before the test changes its inputs
 	var got mesh.ClusterName
 	if trust := l.leader.control.Trust(); trust != nil {
 		got = trust.Self
