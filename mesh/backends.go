@@ -19,11 +19,16 @@ type Backends struct {
 	Slots []SlotPods
 	// Served says that the service has had an endpoint since it was exported (ExportedService.Served).
 	Served bool
+	// Edge is set if the service is exported and a ready edge proxy serves its instances without a sidecar.
+	Edge bool
+	// Pods are the records of an exported headless Service, by hostname. OmittedPods counts those beyond [MaxPodRecords].
+	Pods        []PodRecord
+	OmittedPods int
 }
 
-// Callable are the instances that other clusters may call: those with a sidecar, which ends their connections.
+// Callable are the instances that other clusters may call: those for which a sidecar or the edge proxy terminates mTLS.
 func (b *Backends) Callable() []*Workload {
-	if !b.Bare {
+	if !b.Bare || b.Edge {
 		return b.Instances
 	}
 	return slices.DeleteFunc(slices.Clone(b.Instances), func(w *Workload) bool { return w.Bare })
@@ -52,4 +57,6 @@ type Listed struct {
 	Ready bool
 	// Terminating is set for an endpoint that is shutting down but still serves.
 	Terminating bool
+	// Hostname and Node are those of the EndpointSlice, or empty.
+	Hostname, Node string
 }

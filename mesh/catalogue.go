@@ -1,7 +1,7 @@
 package mesh
 
 // Catalogue is what one cluster exports, as a receiver has verified it. It is
-// O(services), never O(endpoints).
+// O(services): slots and pod records are limited per service.
 type Catalogue struct {
 	Cluster ClusterName
 	Version CatalogueVersion
@@ -63,6 +63,11 @@ type ExportedService struct {
 	// Producer is made from the two by the importer before the catalogue is
 	// published in a snapshot; nil means that the export carries no rules.
 	Producer Producer
+	// Traits are nil unless the exporter is a Kubernetes cluster whose release sends them.
+	Traits *Traits
+	// Pods are those of a headless Service, by hostname.
+	Pods    []PodRecord
+	Clients Clients
 }
 
 // Producer is what an importer made of the rules that came along with an export. Package rule has the one
@@ -93,6 +98,8 @@ type Slot struct {
 	// Down are the ports of the service, by number and sorted, on which no pod behind the slot answers though it is
 	// healthy: clients of that port leave the slot out.
 	Down []uint32
+	// Edge is set if the exporter's edge proxy serves some of the pods.
+	Edge bool `json:",omitempty"`
 }
 
 // SlotPods ties a slot of a local service to the workloads behind it.

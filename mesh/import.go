@@ -14,6 +14,8 @@ type Import struct {
 	Owner ClusterName
 	// Conflicts are the ports that an exporter has and gets no requests for.
 	Conflicts []Conflict
+	// Resolution is what the ServiceImport specifies.
+	Resolution Resolution
 }
 
 // Exporter is one cluster's part of an import; exactly one of Local and Remote is set.

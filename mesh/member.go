@@ -13,6 +13,8 @@ type Member struct {
 	Namespaces []string
 	// Authority is true for the cluster that holds the root.
 	Authority bool
+	// Admitted is when the cluster joined, in seconds since 1970; 0 if the authority cluster's release did not record it.
+	Admitted int64
 }
 
 // Grants tells whether the member may export services of namespace ns.

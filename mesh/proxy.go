@@ -12,6 +12,8 @@ const (
 	EastWest ProxyKind = "gateway"
 	// Ingress is a gateway for callers that are in no cluster.
 	Ingress ProxyKind = "ingress"
+	// Edge carries traffic between clusters for pods without a sidecar.
+	Edge ProxyKind = "edge"
 )
 
 // InboundListener is the name of the listener by which others reach a sidecar's workload. The bootstrap bounds the
@@ -20,8 +22,8 @@ const InboundListener = "inbound"
 
 // Validate says why k is no role.
 func (k ProxyKind) Validate() error {
-	if k != Sidecar && k != EastWest && k != Ingress {
-		return fmt.Errorf("unknown proxy role %q: expected %s, %s or %s", string(k), Sidecar, EastWest, Ingress)
+	if k != Sidecar && k != EastWest && k != Ingress && k != Edge {
+		return fmt.Errorf("unknown proxy role %q: expected %s, %s, %s or %s", string(k), Sidecar, EastWest, Ingress, Edge)
 	}
 	return nil
 }
@@ -45,6 +47,8 @@ func (p ProxyID) Validate() error {
 		return fmt.Errorf("instance %q is not a DNS-1123 subdomain (a-z, 0-9, '-' and '.')", p.Instance)
 	case !IsLabel(p.Namespace):
 		return fmt.Errorf("namespace %q is not a DNS-1123 label (a-z, 0-9 and '-')", p.Namespace)
+	case p.Kind == Edge && p.Namespace != SystemNamespace:
+		return fmt.Errorf("%s: edge proxies must run in namespace %s", p, SystemNamespace)
 	case p.Kind != Ingress && (p.Kind == Sidecar) == (p.Namespace == SystemNamespace):
 		return fmt.Errorf("%s: east-west gateways must run in namespace %s, and sidecars must not", p, SystemNamespace)
 	}

@@ -61,10 +61,14 @@ type Service struct {
 	Address netip.Addr `json:",omitzero"`
 	// Listed says that its endpoints are told ([SetEndpoints]). Selector then says only which workloads expect its calls.
 	Listed bool `json:",omitempty"`
-	// Headless says that it has no address: clients call its workloads by theirs, see [Dialled]. No other cluster can call it yet.
+	// Headless says that it has no address: clients call its workloads by theirs, see [Dialled].
 	Headless bool `json:",omitempty"`
 	// ZonePreference is the path of the field or annotation by which the object asks clients to prefer their own zone; empty if it does not.
 	ZonePreference string `json:",omitempty"`
+	// Traits are set for a Kubernetes Service.
+	Traits *Traits `json:",omitempty"`
+	// KubeProxy is set if only the clusterset name is in the mesh; see [Bypassed].
+	KubeProxy bool `json:",omitempty"`
 }
 
 // Port gives the port of that number.
@@ -85,6 +89,13 @@ type Export struct {
 	// RoutesFrom lists the clusters whose exported routes this cluster follows although it has endpoints of its own, sorted.
 	// Only the cluster that owns the service is ever followed. The list is not sent to other clusters.
 	RoutesFrom []ClusterName `json:",omitempty"`
+	// RequireSidecar is set by [AnnotationRequireSidecar].
+	RequireSidecar bool `json:",omitempty"`
+	// Created is the creation time of a Kubernetes ServiceExport, in seconds since 1970.
+	Created int64 `json:",omitempty"`
+	// Labels and Annotations are exported to the ServiceImports.
+	Labels      map[string]string `json:",omitempty"`
+	Annotations map[string]string `json:",omitempty"`
 }
 
 // AnnotationAcceptRoutes sets [Export.RoutesFrom] on a ServiceExport, as names separated by commas.
@@ -129,6 +140,8 @@ type Workload struct {
 	PreserveSource bool `json:",omitempty"`
 	// Ingress says that it is no application but a gateway: for callers from outside, or for workloads that call what is outside.
 	Ingress bool `json:",omitempty"`
+	// Edge is set for a pod of the edge proxy.
+	Edge bool `json:",omitempty"`
 	// SecretReader reads a gateway's Kubernetes Secrets: the gateway itself or [ControlPlaneReader]. It is zero for a workload
 	// whose credentials the control plane stores.
 	SecretReader   WorkloadName `json:",omitzero"`
