@@ -25,6 +25,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Service_Clients int32
+
+const (
+	Service_CLIENTS_UNSPECIFIED Service_Clients = 0
+	Service_ALL                 Service_Clients = 1
+	Service_SIDECARS            Service_Clients = 2 // edge proxies are denied
+)
+
+// Enum value maps for Service_Clients.
+var (
+	Service_Clients_name = map[int32]string{
+		0: "CLIENTS_UNSPECIFIED",
+		1: "ALL",
+		2: "SIDECARS",
+	}
+	Service_Clients_value = map[string]int32{
+		"CLIENTS_UNSPECIFIED": 0,
+		"ALL":                 1,
+		"SIDECARS":            2,
+	}
+)
+
+func (x Service_Clients) Enum() *Service_Clients {
+	p := new(Service_Clients)
+	*p = x
+	return p
+}
+
+func (x Service_Clients) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Service_Clients) Descriptor() protoreflect.EnumDescriptor {
+	return file_api_catalogue_catalogue_proto_enumTypes[0].Descriptor()
+}
+
+func (Service_Clients) Type() protoreflect.EnumType {
+	return &file_api_catalogue_catalogue_proto_enumTypes[0]
+}
+
+func (x Service_Clients) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Service_Clients.Descriptor instead.
+func (Service_Clients) EnumDescriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{1, 0}
+}
+
 // Version orders the catalogues of one cluster.
 type Version struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -104,7 +153,14 @@ type Service struct {
 	// The exporter's services multiply beyond its budget: of this one it announces one slot a port and subset.
 	Reduced bool `protobuf:"varint,10,opt,name=reduced,proto3" json:"reduced,omitempty"`
 	// The exporter's last east-west gateway is shutting down. Importers prefer any other exporter.
-	Draining      bool `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
+	Draining bool `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
+	// Absent unless the exporter is a Kubernetes cluster.
+	Traits *Traits `protobuf:"bytes,12,opt,name=traits,proto3" json:"traits,omitempty"`
+	// The endpoints of a headless Service, sorted by hostname; 256 at most.
+	Pods []*Pod `protobuf:"bytes,13,rep,name=pods,proto3" json:"pods,omitempty"`
+	// Slots that the exporter's edge proxy serves. They are not in slots, because earlier releases reject the edge's identity.
+	EdgeSlots     []*Slot         `protobuf:"bytes,14,rep,name=edge_slots,json=edgeSlots,proto3" json:"edge_slots,omitempty"`
+	Clients       Service_Clients `protobuf:"varint,15,opt,name=clients,proto3,enum=isthmus.catalogue.v1.Service_Clients" json:"clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -216,6 +272,279 @@ func (x *Service) GetDraining() bool {
 	return false
 }
 
+func (x *Service) GetTraits() *Traits {
+	if x != nil {
+		return x.Traits
+	}
+	return nil
+}
+
+func (x *Service) GetPods() []*Pod {
+	if x != nil {
+		return x.Pods
+	}
+	return nil
+}
+
+func (x *Service) GetEdgeSlots() []*Slot {
+	if x != nil {
+		return x.EdgeSlots
+	}
+	return nil
+}
+
+func (x *Service) GetClients() Service_Clients {
+	if x != nil {
+		return x.Clients
+	}
+	return Service_CLIENTS_UNSPECIFIED
+}
+
+// Traits are what a ServiceImport carries (KEP-1645).
+type Traits struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Headless        bool                   `protobuf:"varint,1,opt,name=headless,proto3" json:"headless,omitempty"`
+	Ports           []*DeclaredPort        `protobuf:"bytes,2,rep,name=ports,proto3" json:"ports,omitempty"`
+	AffinitySeconds uint32                 `protobuf:"varint,3,opt,name=affinity_seconds,json=affinitySeconds,proto3" json:"affinity_seconds,omitempty"` // 0: no session affinity
+	NodeLocal       bool                   `protobuf:"varint,4,opt,name=node_local,json=nodeLocal,proto3" json:"node_local,omitempty"`                   // internalTrafficPolicy: Local
+	Distribution    string                 `protobuf:"bytes,5,opt,name=distribution,proto3" json:"distribution,omitempty"`
+	CreatedUnix     int64                  `protobuf:"varint,6,opt,name=created_unix,json=createdUnix,proto3" json:"created_unix,omitempty"` // of the ServiceExport
+	Labels          map[string]string      `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Annotations     map[string]string      `protobuf:"bytes,8,rep,name=annotations,proto3" json:"annotations,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Traits) Reset() {
+	*x = Traits{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traits) ProtoMessage() {}
+
+func (x *Traits) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traits.ProtoReflect.Descriptor instead.
+func (*Traits) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Traits) GetHeadless() bool {
+	if x != nil {
+		return x.Headless
+	}
+	return false
+}
+
+func (x *Traits) GetPorts() []*DeclaredPort {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *Traits) GetAffinitySeconds() uint32 {
+	if x != nil {
+		return x.AffinitySeconds
+	}
+	return 0
+}
+
+func (x *Traits) GetNodeLocal() bool {
+	if x != nil {
+		return x.NodeLocal
+	}
+	return false
+}
+
+func (x *Traits) GetDistribution() string {
+	if x != nil {
+		return x.Distribution
+	}
+	return ""
+}
+
+func (x *Traits) GetCreatedUnix() int64 {
+	if x != nil {
+		return x.CreatedUnix
+	}
+	return 0
+}
+
+func (x *Traits) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *Traits) GetAnnotations() map[string]string {
+	if x != nil {
+		return x.Annotations
+	}
+	return nil
+}
+
+type DeclaredPort struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Number        uint32                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Transport     string                 `protobuf:"bytes,3,opt,name=transport,proto3" json:"transport,omitempty"` // TCP, UDP, SCTP
+	AppProtocol   string                 `protobuf:"bytes,4,opt,name=app_protocol,json=appProtocol,proto3" json:"app_protocol,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclaredPort) Reset() {
+	*x = DeclaredPort{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclaredPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclaredPort) ProtoMessage() {}
+
+func (x *DeclaredPort) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclaredPort.ProtoReflect.Descriptor instead.
+func (*DeclaredPort) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DeclaredPort) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeclaredPort) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *DeclaredPort) GetTransport() string {
+	if x != nil {
+		return x.Transport
+	}
+	return ""
+}
+
+func (x *DeclaredPort) GetAppProtocol() string {
+	if x != nil {
+		return x.AppProtocol
+	}
+	return ""
+}
+
+type Pod struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hostname      string                 `protobuf:"bytes,1,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	Address       []byte                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`     // IPv4
+	Ports         []uint32               `protobuf:"varint,3,rep,packed,name=ports,proto3" json:"ports,omitempty"` // where it listens, in the order of Service.ports; 0: not served
+	Ready         bool                   `protobuf:"varint,4,opt,name=ready,proto3" json:"ready,omitempty"`
+	Edge          bool                   `protobuf:"varint,5,opt,name=edge,proto3" json:"edge,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pod) Reset() {
+	*x = Pod{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pod) ProtoMessage() {}
+
+func (x *Pod) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pod.ProtoReflect.Descriptor instead.
+func (*Pod) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Pod) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *Pod) GetAddress() []byte {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *Pod) GetPorts() []uint32 {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+func (x *Pod) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+func (x *Pod) GetEdge() bool {
+	if x != nil {
+		return x.Edge
+	}
+	return false
+}
+
 type Port struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -231,7 +560,7 @@ type Port struct {
 
 func (x *Port) Reset() {
 	*x = Port{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[2]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -243,7 +572,7 @@ func (x *Port) String() string {
 func (*Port) ProtoMessage() {}
 
 func (x *Port) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[2]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -256,7 +585,7 @@ func (x *Port) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Port.ProtoReflect.Descriptor instead.
 func (*Port) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{2}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Port) GetName() string {
@@ -312,7 +641,7 @@ type Slot struct {
 
 func (x *Slot) Reset() {
 	*x = Slot{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[3]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +653,7 @@ func (x *Slot) String() string {
 func (*Slot) ProtoMessage() {}
 
 func (x *Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[3]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +666,7 @@ func (x *Slot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Slot.ProtoReflect.Descriptor instead.
 func (*Slot) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{3}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Slot) GetIndex() uint32 {
@@ -411,7 +740,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[4]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -423,7 +752,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[4]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -436,7 +765,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{4}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Manifest) GetCluster() string {
@@ -485,7 +814,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[5]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -497,7 +826,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[5]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -510,7 +839,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{5}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Entry) GetNamespace() string {
@@ -548,7 +877,7 @@ type SignedManifest struct {
 
 func (x *SignedManifest) Reset() {
 	*x = SignedManifest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[6]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -560,7 +889,7 @@ func (x *SignedManifest) String() string {
 func (*SignedManifest) ProtoMessage() {}
 
 func (x *SignedManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[6]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -573,7 +902,7 @@ func (x *SignedManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignedManifest.ProtoReflect.Descriptor instead.
 func (*SignedManifest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{6}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SignedManifest) GetPayload() []byte {
@@ -608,7 +937,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +949,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +962,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{7}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Snapshot) GetManifest() *SignedManifest {
@@ -662,7 +991,7 @@ type Delta struct {
 
 func (x *Delta) Reset() {
 	*x = Delta{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +1003,7 @@ func (x *Delta) String() string {
 func (*Delta) ProtoMessage() {}
 
 func (x *Delta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +1016,7 @@ func (x *Delta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delta.ProtoReflect.Descriptor instead.
 func (*Delta) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{8}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Delta) GetFrom() *Version {
@@ -730,7 +1059,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +1071,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +1084,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{9}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Hello) GetHave() *Version {
@@ -808,7 +1137,7 @@ type DocumentVersion struct {
 
 func (x *DocumentVersion) Reset() {
 	*x = DocumentVersion{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -820,7 +1149,7 @@ func (x *DocumentVersion) String() string {
 func (*DocumentVersion) ProtoMessage() {}
 
 func (x *DocumentVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -833,7 +1162,7 @@ func (x *DocumentVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentVersion.ProtoReflect.Descriptor instead.
 func (*DocumentVersion) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{10}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DocumentVersion) GetTerm() uint64 {
@@ -882,7 +1211,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +1223,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +1236,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{11}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SubscribeRequest) GetKind() isSubscribeRequest_Kind {
@@ -1046,7 +1375,7 @@ type Acceptances struct {
 
 func (x *Acceptances) Reset() {
 	*x = Acceptances{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1387,7 @@ func (x *Acceptances) String() string {
 func (*Acceptances) ProtoMessage() {}
 
 func (x *Acceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1400,7 @@ func (x *Acceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acceptances.ProtoReflect.Descriptor instead.
 func (*Acceptances) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{12}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Acceptances) GetQuestion() uint64 {
@@ -1108,7 +1437,7 @@ type Acceptance struct {
 
 func (x *Acceptance) Reset() {
 	*x = Acceptance{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1449,7 @@ func (x *Acceptance) String() string {
 func (*Acceptance) ProtoMessage() {}
 
 func (x *Acceptance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1462,7 @@ func (x *Acceptance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acceptance.ProtoReflect.Descriptor instead.
 func (*Acceptance) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{13}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Acceptance) GetNamespace() string {
@@ -1185,7 +1514,7 @@ type SignedReport struct {
 
 func (x *SignedReport) Reset() {
 	*x = SignedReport{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1526,7 @@ func (x *SignedReport) String() string {
 func (*SignedReport) ProtoMessage() {}
 
 func (x *SignedReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1539,7 @@ func (x *SignedReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignedReport.ProtoReflect.Descriptor instead.
 func (*SignedReport) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{14}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SignedReport) GetPayload() []byte {
@@ -1270,7 +1599,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1611,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1624,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{15}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Report) GetCluster() string {
@@ -1430,7 +1759,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1771,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1784,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{16}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Laggard) GetProxy() string {
@@ -1495,7 +1824,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1507,7 +1836,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1520,7 +1849,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{17}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Mismatch) GetReason() string {
@@ -1548,7 +1877,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1889,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1902,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{18}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SubscribeResponse) GetKind() isSubscribeResponse_Kind {
@@ -1705,7 +2034,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1717,7 +2046,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1730,7 +2059,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{19}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Question) GetNumber() uint64 {
@@ -1750,7 +2079,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +2091,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +2104,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{20}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Recovery) GetFile() []byte {
@@ -1798,7 +2127,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1810,7 +2139,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1823,7 +2152,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{21}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Heartbeat) GetCurrent() *Version {
@@ -1856,7 +2185,7 @@ type Documents struct {
 
 func (x *Documents) Reset() {
 	*x = Documents{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1868,7 +2197,7 @@ func (x *Documents) String() string {
 func (*Documents) ProtoMessage() {}
 
 func (x *Documents) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1881,7 +2210,7 @@ func (x *Documents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Documents.ProtoReflect.Descriptor instead.
 func (*Documents) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{22}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Documents) GetChain() []*document.Signed {
@@ -1899,7 +2228,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\aVersion\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xf5\x02\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\x91\x05\n" +
 	"\aService\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x120\n" +
@@ -1914,7 +2243,43 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x06served\x18\t \x01(\bR\x06served\x12\x18\n" +
 	"\areduced\x18\n" +
 	" \x01(\bR\areduced\x12\x1a\n" +
-	"\bdraining\x18\v \x01(\bR\bdraining\"x\n" +
+	"\bdraining\x18\v \x01(\bR\bdraining\x124\n" +
+	"\x06traits\x18\f \x01(\v2\x1c.isthmus.catalogue.v1.TraitsR\x06traits\x12-\n" +
+	"\x04pods\x18\r \x03(\v2\x19.isthmus.catalogue.v1.PodR\x04pods\x129\n" +
+	"\n" +
+	"edge_slots\x18\x0e \x03(\v2\x1a.isthmus.catalogue.v1.SlotR\tedgeSlots\x12?\n" +
+	"\aclients\x18\x0f \x01(\x0e2%.isthmus.catalogue.v1.Service.ClientsR\aclients\"9\n" +
+	"\aClients\x12\x17\n" +
+	"\x13CLIENTS_UNSPECIFIED\x10\x00\x12\a\n" +
+	"\x03ALL\x10\x01\x12\f\n" +
+	"\bSIDECARS\x10\x02\"\xfd\x03\n" +
+	"\x06Traits\x12\x1a\n" +
+	"\bheadless\x18\x01 \x01(\bR\bheadless\x128\n" +
+	"\x05ports\x18\x02 \x03(\v2\".isthmus.catalogue.v1.DeclaredPortR\x05ports\x12)\n" +
+	"\x10affinity_seconds\x18\x03 \x01(\rR\x0faffinitySeconds\x12\x1d\n" +
+	"\n" +
+	"node_local\x18\x04 \x01(\bR\tnodeLocal\x12\"\n" +
+	"\fdistribution\x18\x05 \x01(\tR\fdistribution\x12!\n" +
+	"\fcreated_unix\x18\x06 \x01(\x03R\vcreatedUnix\x12@\n" +
+	"\x06labels\x18\a \x03(\v2(.isthmus.catalogue.v1.Traits.LabelsEntryR\x06labels\x12O\n" +
+	"\vannotations\x18\b \x03(\v2-.isthmus.catalogue.v1.Traits.AnnotationsEntryR\vannotations\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
+	"\x10AnnotationsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"{\n" +
+	"\fDeclaredPort\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1c\n" +
+	"\ttransport\x18\x03 \x01(\tR\ttransport\x12!\n" +
+	"\fapp_protocol\x18\x04 \x01(\tR\vappProtocol\"{\n" +
+	"\x03Pod\x12\x1a\n" +
+	"\bhostname\x18\x01 \x01(\tR\bhostname\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\fR\aaddress\x12\x14\n" +
+	"\x05ports\x18\x03 \x03(\rR\x05ports\x12\x14\n" +
+	"\x05ready\x18\x04 \x01(\bR\x05ready\x12\x12\n" +
+	"\x04edge\x18\x05 \x01(\bR\x04edge\"x\n" +
 	"\x04Port\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
@@ -2054,73 +2419,87 @@ func file_api_catalogue_catalogue_proto_rawDescGZIP() []byte {
 	return file_api_catalogue_catalogue_proto_rawDescData
 }
 
-var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_api_catalogue_catalogue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_api_catalogue_catalogue_proto_goTypes = []any{
-	(*Version)(nil),            // 0: isthmus.catalogue.v1.Version
-	(*Service)(nil),            // 1: isthmus.catalogue.v1.Service
-	(*Port)(nil),               // 2: isthmus.catalogue.v1.Port
-	(*Slot)(nil),               // 3: isthmus.catalogue.v1.Slot
-	(*Manifest)(nil),           // 4: isthmus.catalogue.v1.Manifest
-	(*Entry)(nil),              // 5: isthmus.catalogue.v1.Entry
-	(*SignedManifest)(nil),     // 6: isthmus.catalogue.v1.SignedManifest
-	(*Snapshot)(nil),           // 7: isthmus.catalogue.v1.Snapshot
-	(*Delta)(nil),              // 8: isthmus.catalogue.v1.Delta
-	(*Hello)(nil),              // 9: isthmus.catalogue.v1.Hello
-	(*DocumentVersion)(nil),    // 10: isthmus.catalogue.v1.DocumentVersion
-	(*SubscribeRequest)(nil),   // 11: isthmus.catalogue.v1.SubscribeRequest
-	(*Acceptances)(nil),        // 12: isthmus.catalogue.v1.Acceptances
-	(*Acceptance)(nil),         // 13: isthmus.catalogue.v1.Acceptance
-	(*SignedReport)(nil),       // 14: isthmus.catalogue.v1.SignedReport
-	(*Report)(nil),             // 15: isthmus.catalogue.v1.Report
-	(*Laggard)(nil),            // 16: isthmus.catalogue.v1.Laggard
-	(*Mismatch)(nil),           // 17: isthmus.catalogue.v1.Mismatch
-	(*SubscribeResponse)(nil),  // 18: isthmus.catalogue.v1.SubscribeResponse
-	(*Question)(nil),           // 19: isthmus.catalogue.v1.Question
-	(*Recovery)(nil),           // 20: isthmus.catalogue.v1.Recovery
-	(*Heartbeat)(nil),          // 21: isthmus.catalogue.v1.Heartbeat
-	(*Documents)(nil),          // 22: isthmus.catalogue.v1.Documents
-	nil,                        // 23: isthmus.catalogue.v1.Slot.LabelsEntry
-	(*audit.AuditMark)(nil),    // 24: isthmus.audit.v1.AuditMark
-	(*audit.AuditEntries)(nil), // 25: isthmus.audit.v1.AuditEntries
-	(*document.Signed)(nil),    // 26: isthmus.document.v1.Signed
+	(Service_Clients)(0),       // 0: isthmus.catalogue.v1.Service.Clients
+	(*Version)(nil),            // 1: isthmus.catalogue.v1.Version
+	(*Service)(nil),            // 2: isthmus.catalogue.v1.Service
+	(*Traits)(nil),             // 3: isthmus.catalogue.v1.Traits
+	(*DeclaredPort)(nil),       // 4: isthmus.catalogue.v1.DeclaredPort
+	(*Pod)(nil),                // 5: isthmus.catalogue.v1.Pod
+	(*Port)(nil),               // 6: isthmus.catalogue.v1.Port
+	(*Slot)(nil),               // 7: isthmus.catalogue.v1.Slot
+	(*Manifest)(nil),           // 8: isthmus.catalogue.v1.Manifest
+	(*Entry)(nil),              // 9: isthmus.catalogue.v1.Entry
+	(*SignedManifest)(nil),     // 10: isthmus.catalogue.v1.SignedManifest
+	(*Snapshot)(nil),           // 11: isthmus.catalogue.v1.Snapshot
+	(*Delta)(nil),              // 12: isthmus.catalogue.v1.Delta
+	(*Hello)(nil),              // 13: isthmus.catalogue.v1.Hello
+	(*DocumentVersion)(nil),    // 14: isthmus.catalogue.v1.DocumentVersion
+	(*SubscribeRequest)(nil),   // 15: isthmus.catalogue.v1.SubscribeRequest
+	(*Acceptances)(nil),        // 16: isthmus.catalogue.v1.Acceptances
+	(*Acceptance)(nil),         // 17: isthmus.catalogue.v1.Acceptance
+	(*SignedReport)(nil),       // 18: isthmus.catalogue.v1.SignedReport
+	(*Report)(nil),             // 19: isthmus.catalogue.v1.Report
+	(*Laggard)(nil),            // 20: isthmus.catalogue.v1.Laggard
+	(*Mismatch)(nil),           // 21: isthmus.catalogue.v1.Mismatch
+	(*SubscribeResponse)(nil),  // 22: isthmus.catalogue.v1.SubscribeResponse
+	(*Question)(nil),           // 23: isthmus.catalogue.v1.Question
+	(*Recovery)(nil),           // 24: isthmus.catalogue.v1.Recovery
+	(*Heartbeat)(nil),          // 25: isthmus.catalogue.v1.Heartbeat
+	(*Documents)(nil),          // 26: isthmus.catalogue.v1.Documents
+	nil,                        // 27: isthmus.catalogue.v1.Traits.LabelsEntry
+	nil,                        // 28: isthmus.catalogue.v1.Traits.AnnotationsEntry
+	nil,                        // 29: isthmus.catalogue.v1.Slot.LabelsEntry
+	(*audit.AuditMark)(nil),    // 30: isthmus.audit.v1.AuditMark
+	(*audit.AuditEntries)(nil), // 31: isthmus.audit.v1.AuditEntries
+	(*document.Signed)(nil),    // 32: isthmus.document.v1.Signed
 }
 var file_api_catalogue_catalogue_proto_depIdxs = []int32{
-	2,  // 0: isthmus.catalogue.v1.Service.ports:type_name -> isthmus.catalogue.v1.Port
-	3,  // 1: isthmus.catalogue.v1.Service.slots:type_name -> isthmus.catalogue.v1.Slot
-	23, // 2: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
-	0,  // 3: isthmus.catalogue.v1.Manifest.version:type_name -> isthmus.catalogue.v1.Version
-	5,  // 4: isthmus.catalogue.v1.Manifest.entries:type_name -> isthmus.catalogue.v1.Entry
-	6,  // 5: isthmus.catalogue.v1.Snapshot.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
-	0,  // 6: isthmus.catalogue.v1.Delta.from:type_name -> isthmus.catalogue.v1.Version
-	6,  // 7: isthmus.catalogue.v1.Delta.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
-	0,  // 8: isthmus.catalogue.v1.Hello.have:type_name -> isthmus.catalogue.v1.Version
-	10, // 9: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	24, // 10: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
-	9,  // 11: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
-	0,  // 12: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
-	17, // 13: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
-	6,  // 14: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
-	14, // 15: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
-	24, // 16: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
-	12, // 17: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
-	13, // 18: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
-	10, // 19: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	16, // 20: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
-	7,  // 21: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
-	8,  // 22: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
-	21, // 23: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
-	22, // 24: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
-	20, // 25: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
-	25, // 26: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
-	19, // 27: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
-	0,  // 28: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
-	10, // 29: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	26, // 30: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	6,  // 0: isthmus.catalogue.v1.Service.ports:type_name -> isthmus.catalogue.v1.Port
+	7,  // 1: isthmus.catalogue.v1.Service.slots:type_name -> isthmus.catalogue.v1.Slot
+	3,  // 2: isthmus.catalogue.v1.Service.traits:type_name -> isthmus.catalogue.v1.Traits
+	5,  // 3: isthmus.catalogue.v1.Service.pods:type_name -> isthmus.catalogue.v1.Pod
+	7,  // 4: isthmus.catalogue.v1.Service.edge_slots:type_name -> isthmus.catalogue.v1.Slot
+	0,  // 5: isthmus.catalogue.v1.Service.clients:type_name -> isthmus.catalogue.v1.Service.Clients
+	4,  // 6: isthmus.catalogue.v1.Traits.ports:type_name -> isthmus.catalogue.v1.DeclaredPort
+	27, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
+	28, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
+	29, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
+	1,  // 10: isthmus.catalogue.v1.Manifest.version:type_name -> isthmus.catalogue.v1.Version
+	9,  // 11: isthmus.catalogue.v1.Manifest.entries:type_name -> isthmus.catalogue.v1.Entry
+	10, // 12: isthmus.catalogue.v1.Snapshot.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
+	1,  // 13: isthmus.catalogue.v1.Delta.from:type_name -> isthmus.catalogue.v1.Version
+	10, // 14: isthmus.catalogue.v1.Delta.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
+	1,  // 15: isthmus.catalogue.v1.Hello.have:type_name -> isthmus.catalogue.v1.Version
+	14, // 16: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	30, // 17: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
+	13, // 18: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
+	1,  // 19: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
+	21, // 20: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
+	10, // 21: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
+	18, // 22: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
+	30, // 23: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
+	16, // 24: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
+	17, // 25: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
+	14, // 26: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	20, // 27: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
+	11, // 28: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
+	12, // 29: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
+	25, // 30: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
+	26, // 31: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
+	24, // 32: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
+	31, // 33: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
+	23, // 34: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
+	1,  // 35: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
+	14, // 36: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	32, // 37: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_api_catalogue_catalogue_proto_init() }
@@ -2128,7 +2507,7 @@ func file_api_catalogue_catalogue_proto_init() {
 	if File_api_catalogue_catalogue_proto != nil {
 		return
 	}
-	file_api_catalogue_catalogue_proto_msgTypes[11].OneofWrappers = []any{
+	file_api_catalogue_catalogue_proto_msgTypes[14].OneofWrappers = []any{
 		(*SubscribeRequest_Hello)(nil),
 		(*SubscribeRequest_Ack)(nil),
 		(*SubscribeRequest_Mismatch)(nil),
@@ -2137,7 +2516,7 @@ func file_api_catalogue_catalogue_proto_init() {
 		(*SubscribeRequest_Audit)(nil),
 		(*SubscribeRequest_Acceptances)(nil),
 	}
-	file_api_catalogue_catalogue_proto_msgTypes[18].OneofWrappers = []any{
+	file_api_catalogue_catalogue_proto_msgTypes[21].OneofWrappers = []any{
 		(*SubscribeResponse_Snapshot)(nil),
 		(*SubscribeResponse_Delta)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
@@ -2151,13 +2530,14 @@ func file_api_catalogue_catalogue_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_catalogue_catalogue_proto_rawDesc), len(file_api_catalogue_catalogue_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   24,
+			NumEnums:      1,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_api_catalogue_catalogue_proto_goTypes,
 		DependencyIndexes: file_api_catalogue_catalogue_proto_depIdxs,
+		EnumInfos:         file_api_catalogue_catalogue_proto_enumTypes,
 		MessageInfos:      file_api_catalogue_catalogue_proto_msgTypes,
 	}.Build()
 	File_api_catalogue_catalogue_proto = out.File

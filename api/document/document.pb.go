@@ -791,8 +791,10 @@ type Member struct {
 	// SHA-256 of the subject public key info that the intermediate gets in a forced rotation: from KEYS to SOAK a member may show
 	// either, then it is intermediate_key. Empty then: the member was away, and has none until it joins again.
 	NextIntermediateKey []byte `protobuf:"bytes,9,opt,name=next_intermediate_key,json=nextIntermediateKey,proto3" json:"next_intermediate_key,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// When the member was admitted, in seconds since 1970; 0: not recorded.
+	AdmittedUnix  int64 `protobuf:"varint,10,opt,name=admitted_unix,json=admittedUnix,proto3" json:"admitted_unix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Member) Reset() {
@@ -886,6 +888,13 @@ func (x *Member) GetNextIntermediateKey() []byte {
 		return x.NextIntermediateKey
 	}
 	return nil
+}
+
+func (x *Member) GetAdmittedUnix() int64 {
+	if x != nil {
+		return x.AdmittedUnix
+	}
+	return 0
 }
 
 type Gateway struct {
@@ -1092,7 +1101,7 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\n" +
 	"\x06ACTIVE\x10\x01\x12\r\n" +
 	"\tPUBLISHED\x10\x02\x12\v\n" +
-	"\aTAINTED\x10\x03\"\xcb\x02\n" +
+	"\aTAINTED\x10\x03\"\xf0\x02\n" +
 	"\x06Member\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06region\x18\x02 \x01(\tR\x06region\x12 \n" +
@@ -1104,7 +1113,9 @@ const file_api_document_document_proto_rawDesc = "" +
 	"namespaces\x12\x1c\n" +
 	"\tauthority\x18\a \x01(\bR\tauthority\x12\x1c\n" +
 	"\tdelegates\x18\b \x01(\bR\tdelegates\x122\n" +
-	"\x15next_intermediate_key\x18\t \x01(\fR\x13nextIntermediateKey\"#\n" +
+	"\x15next_intermediate_key\x18\t \x01(\fR\x13nextIntermediateKey\x12#\n" +
+	"\radmitted_unix\x18\n" +
+	" \x01(\x03R\fadmittedUnix\"#\n" +
 	"\aGateway\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"n\n" +
 	"\tBurntName\x12\x12\n" +

@@ -206,7 +206,7 @@ func (x PortHealth_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortHealth_State.Descriptor instead.
 func (PortHealth_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{8, 0}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Token is handed to a new proxy through an inherited file descriptor. One use, 60 seconds.
@@ -555,8 +555,11 @@ func (x *Names) GetSerialNumber() string {
 // NameTable is an xDS resource (type URL
 // type.googleapis.com/isthmus.workload.v1.NameTable, name "names"): what the agent's DNS answers.
 type NameTable struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Addresses     map[string]string      `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // fully qualified host → IPv4 address
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Addresses map[string]string      `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // fully qualified host → IPv4 address
+	// Names with any number of addresses. They take precedence over addresses; a name without any does not exist.
+	Records       []*AddressRecord `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
+	Services      []*ServiceRecord `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -598,6 +601,134 @@ func (x *NameTable) GetAddresses() map[string]string {
 	return nil
 }
 
+func (x *NameTable) GetRecords() []*AddressRecord {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *NameTable) GetServices() []*ServiceRecord {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+// AddressRecord is the A records of one name.
+type AddressRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`           // fully qualified, without the final dot
+	Addresses     []string               `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"` // IPv4
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddressRecord) Reset() {
+	*x = AddressRecord{}
+	mi := &file_api_workload_workload_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddressRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddressRecord) ProtoMessage() {}
+
+func (x *AddressRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_api_workload_workload_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddressRecord.ProtoReflect.Descriptor instead.
+func (*AddressRecord) Descriptor() ([]byte, []int) {
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *AddressRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *AddressRecord) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+// ServiceRecord is one SRV record.
+type ServiceRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`     // _PORT._tcp.HOST, or HOST
+	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"` // a name of the same table
+	Port          uint32                 `protobuf:"varint,3,opt,name=port,proto3" json:"port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceRecord) Reset() {
+	*x = ServiceRecord{}
+	mi := &file_api_workload_workload_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceRecord) ProtoMessage() {}
+
+func (x *ServiceRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_api_workload_workload_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceRecord.ProtoReflect.Descriptor instead.
+func (*ServiceRecord) Descriptor() ([]byte, []int) {
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ServiceRecord) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ServiceRecord) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *ServiceRecord) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
 // Bundle is an xDS resource (type URL type.googleapis.com/isthmus.workload.v1.Bundle): the roots that certify some trust
 // domains, for applications that verify their peers themselves. Envoy trusts anchors instead. Its name is the federation's.
 type Bundle struct {
@@ -610,7 +741,7 @@ type Bundle struct {
 
 func (x *Bundle) Reset() {
 	*x = Bundle{}
-	mi := &file_api_workload_workload_proto_msgTypes[5]
+	mi := &file_api_workload_workload_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +753,7 @@ func (x *Bundle) String() string {
 func (*Bundle) ProtoMessage() {}
 
 func (x *Bundle) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[5]
+	mi := &file_api_workload_workload_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +766,7 @@ func (x *Bundle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
 func (*Bundle) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{5}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Bundle) GetRoots() [][]byte {
@@ -672,7 +803,7 @@ type HealthReport struct {
 
 func (x *HealthReport) Reset() {
 	*x = HealthReport{}
-	mi := &file_api_workload_workload_proto_msgTypes[6]
+	mi := &file_api_workload_workload_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -684,7 +815,7 @@ func (x *HealthReport) String() string {
 func (*HealthReport) ProtoMessage() {}
 
 func (x *HealthReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[6]
+	mi := &file_api_workload_workload_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -697,7 +828,7 @@ func (x *HealthReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthReport.ProtoReflect.Descriptor instead.
 func (*HealthReport) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{6}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HealthReport) GetReady() bool {
@@ -762,7 +893,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_workload_workload_proto_msgTypes[7]
+	mi := &file_api_workload_workload_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +905,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[7]
+	mi := &file_api_workload_workload_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +918,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{7}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Secrets) GetAnchors() []byte {
@@ -837,7 +968,7 @@ type PortHealth struct {
 
 func (x *PortHealth) Reset() {
 	*x = PortHealth{}
-	mi := &file_api_workload_workload_proto_msgTypes[8]
+	mi := &file_api_workload_workload_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +980,7 @@ func (x *PortHealth) String() string {
 func (*PortHealth) ProtoMessage() {}
 
 func (x *PortHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[8]
+	mi := &file_api_workload_workload_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +993,7 @@ func (x *PortHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortHealth.ProtoReflect.Descriptor instead.
 func (*PortHealth) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{8}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PortHealth) GetPort() uint32 {
@@ -906,7 +1037,7 @@ type HealthAck struct {
 
 func (x *HealthAck) Reset() {
 	*x = HealthAck{}
-	mi := &file_api_workload_workload_proto_msgTypes[9]
+	mi := &file_api_workload_workload_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1049,7 @@ func (x *HealthAck) String() string {
 func (*HealthAck) ProtoMessage() {}
 
 func (x *HealthAck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[9]
+	mi := &file_api_workload_workload_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1062,7 @@ func (x *HealthAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthAck.ProtoReflect.Descriptor instead.
 func (*HealthAck) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{9}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HealthAck) GetDrain() bool {
@@ -991,7 +1122,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_workload_workload_proto_msgTypes[10]
+	mi := &file_api_workload_workload_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1134,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[10]
+	mi := &file_api_workload_workload_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1147,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{10}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Question) GetId() uint64 {
@@ -1056,7 +1187,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_api_workload_workload_proto_msgTypes[11]
+	mi := &file_api_workload_workload_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1068,7 +1199,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[11]
+	mi := &file_api_workload_workload_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1081,7 +1212,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{11}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -1157,12 +1288,21 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\vcommon_name\x18\x02 \x01(\tR\n" +
 	"commonName\x12/\n" +
 	"\x13organizational_unit\x18\x03 \x01(\tR\x12organizationalUnit\x12#\n" +
-	"\rserial_number\x18\x04 \x01(\tR\fserialNumber\"\x96\x01\n" +
+	"\rserial_number\x18\x04 \x01(\tR\fserialNumber\"\x94\x02\n" +
 	"\tNameTable\x12K\n" +
-	"\taddresses\x18\x01 \x03(\v2-.isthmus.workload.v1.NameTable.AddressesEntryR\taddresses\x1a<\n" +
+	"\taddresses\x18\x01 \x03(\v2-.isthmus.workload.v1.NameTable.AddressesEntryR\taddresses\x12<\n" +
+	"\arecords\x18\x02 \x03(\v2\".isthmus.workload.v1.AddressRecordR\arecords\x12>\n" +
+	"\bservices\x18\x03 \x03(\v2\".isthmus.workload.v1.ServiceRecordR\bservices\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
+	"\rAddressRecord\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\"O\n" +
+	"\rServiceRecord\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06target\x18\x02 \x01(\tR\x06target\x12\x12\n" +
+	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
 	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xe6\x01\n" +
@@ -1242,7 +1382,7 @@ func file_api_workload_workload_proto_rawDescGZIP() []byte {
 }
 
 var file_api_workload_workload_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_workload_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_api_workload_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_api_workload_workload_proto_goTypes = []any{
 	(Subject)(0),              // 0: isthmus.workload.v1.Subject
 	(IssueRequest_Purpose)(0), // 1: isthmus.workload.v1.IssueRequest.Purpose
@@ -1252,30 +1392,34 @@ var file_api_workload_workload_proto_goTypes = []any{
 	(*IssueResponse)(nil),     // 5: isthmus.workload.v1.IssueResponse
 	(*Names)(nil),             // 6: isthmus.workload.v1.Names
 	(*NameTable)(nil),         // 7: isthmus.workload.v1.NameTable
-	(*Bundle)(nil),            // 8: isthmus.workload.v1.Bundle
-	(*HealthReport)(nil),      // 9: isthmus.workload.v1.HealthReport
-	(*Secrets)(nil),           // 10: isthmus.workload.v1.Secrets
-	(*PortHealth)(nil),        // 11: isthmus.workload.v1.PortHealth
-	(*HealthAck)(nil),         // 12: isthmus.workload.v1.HealthAck
-	(*Question)(nil),          // 13: isthmus.workload.v1.Question
-	(*Answer)(nil),            // 14: isthmus.workload.v1.Answer
-	nil,                       // 15: isthmus.workload.v1.NameTable.AddressesEntry
-	nil,                       // 16: isthmus.workload.v1.Question.LevelsEntry
+	(*AddressRecord)(nil),     // 8: isthmus.workload.v1.AddressRecord
+	(*ServiceRecord)(nil),     // 9: isthmus.workload.v1.ServiceRecord
+	(*Bundle)(nil),            // 10: isthmus.workload.v1.Bundle
+	(*HealthReport)(nil),      // 11: isthmus.workload.v1.HealthReport
+	(*Secrets)(nil),           // 12: isthmus.workload.v1.Secrets
+	(*PortHealth)(nil),        // 13: isthmus.workload.v1.PortHealth
+	(*HealthAck)(nil),         // 14: isthmus.workload.v1.HealthAck
+	(*Question)(nil),          // 15: isthmus.workload.v1.Question
+	(*Answer)(nil),            // 16: isthmus.workload.v1.Answer
+	nil,                       // 17: isthmus.workload.v1.NameTable.AddressesEntry
+	nil,                       // 18: isthmus.workload.v1.Question.LevelsEntry
 }
 var file_api_workload_workload_proto_depIdxs = []int32{
 	1,  // 0: isthmus.workload.v1.IssueRequest.purpose:type_name -> isthmus.workload.v1.IssueRequest.Purpose
 	6,  // 1: isthmus.workload.v1.IssueResponse.names:type_name -> isthmus.workload.v1.Names
-	15, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
-	11, // 3: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
-	10, // 4: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
-	2,  // 5: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
-	0,  // 6: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
-	16, // 7: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	17, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
+	8,  // 3: isthmus.workload.v1.NameTable.records:type_name -> isthmus.workload.v1.AddressRecord
+	9,  // 4: isthmus.workload.v1.NameTable.services:type_name -> isthmus.workload.v1.ServiceRecord
+	13, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
+	12, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
+	2,  // 7: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
+	0,  // 8: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
+	18, // 9: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_api_workload_workload_proto_init() }
@@ -1289,7 +1433,7 @@ func file_api_workload_workload_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_workload_workload_proto_rawDesc), len(file_api_workload_workload_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
