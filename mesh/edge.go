@@ -39,7 +39,7 @@ func (s *ExportedService) Accounts() []string {
 	return append(slices.Clip(s.Identities), SystemNamespace+"/"+EdgeAccount)
 }
 
-// EdgePorts maps the ports of an import to those at which the edge proxy listens for them.
+// EdgePorts maps the ports of an import to those at which the edge proxy listens for them; 0 if none is free.
 type EdgePorts map[uint32]uint32
 
 // SetEdgePorts replaces the edge ports of some imports; an empty entry withdraws them.

@@ -1,5 +1,7 @@
 package mesh
 
+import "iter"
+
 // Import is one service of the clusterset as this cluster sees it: what every cluster that exports it to this one says,
 // merged once, so that clusters, endpoints, names and lists never disagree.
 type Import struct {
@@ -15,7 +17,7 @@ type Import struct {
 	// Conflicts are the ports that an exporter has and gets no requests for.
 	Conflicts []Conflict
 	// Resolution is what the ServiceImport specifies.
-	Resolution Resolution
+	Resolution ImportSpec
 }
 
 // Exporter is one cluster's part of an import; exactly one of Local and Remote is set.
@@ -49,4 +51,21 @@ func (i *Import) Exporter(c ClusterName) *Exporter {
 		}
 	}
 	return nil
+}
+
+// RemotePods yields the names of a headless import's pods in other clusters, with their clusters. Each needs a VIP, because pod
+// networks may overlap. i may be nil.
+func (i *Import) RemotePods() iter.Seq2[Host, ClusterName] {
+	return func(yield func(Host, ClusterName) bool) {
+		if i == nil || !i.Resolution.Headless {
+			return
+		}
+		for _, e := range i.Exporters {
+			for k := 0; e.Remote != nil && k < len(e.Remote.Pods); k++ {
+				if !yield(i.Service.PodHost(e.Cluster, e.Remote.Pods[k].Hostname), e.Cluster) {
+					return
+				}
+			}
+		}
+	}
 }

@@ -3,6 +3,7 @@ package mesh
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"net/netip"
 	"strings"
 )
@@ -43,6 +44,23 @@ const (
 	MaxPodRecords = 256
 )
 
+// CheckExported returns an error if exported labels and annotations exceed the limits.
+func CheckExported(labels, annotations map[string]string) error {
+	if len(labels) > MaxExportedKeys || len(annotations) > MaxExportedKeys {
+		return fmt.Errorf("exports %d labels and %d annotations (limit %d each)", len(labels), len(annotations), MaxExportedKeys)
+	}
+	size := 0
+	for _, all := range []map[string]string{labels, annotations} {
+		for key, value := range all {
+			size += len(key) + len(value)
+		}
+	}
+	if size > MaxExportedBytes {
+		return fmt.Errorf("exports %d bytes of labels and annotations (limit %d)", size, MaxExportedBytes)
+	}
+	return nil
+}
+
 // ExportedTraits returns the traits of the service with those of its export; nil if it is no Kubernetes Service.
 func (s *Service) ExportedTraits() *Traits {
 	if s.Traits == nil || s.Export == nil {
@@ -53,8 +71,8 @@ func (s *Service) ExportedTraits() *Traits {
 	return &t
 }
 
-// Resolution is what the exports of one name come to after the conflict resolution of KEP-1645.
-type Resolution struct {
+// ImportSpec is what the exports of one name come to after the conflict resolution of KEP-1645.
+type ImportSpec struct {
 	// Traits are those of the Winner, with the union of all exporters' ports.
 	Traits
 	// Winner is the cluster with the oldest export.
@@ -111,6 +129,9 @@ func (s ServiceName) Derived() ServiceName {
 // LabelImport marks the ServiceImports, derived Services and EndpointSlices that the control plane writes. Its value is the
 // import's name.
 const LabelImport = "isthmus.dev/import"
+
+// SliceManager is the managed-by label of those EndpointSlices.
+const SliceManager = "isthmus.dev"
 
 // ClusterSetIP is the value of a [SetObject] for a derived Service.
 type ClusterSetIP struct {
