@@ -84,7 +84,8 @@ func largestFirst(costs []Cost, size func(Cost) int) []int {
 func cost(s *mesh.ExportedService, of mesh.ClusterName, subsets []mesh.Subset) Cost {
 	parts := partsOf(s, of, subsets)
 	kept := keep(s, parts)
-	c := Cost{Service: s.Name}
+	records := len(s.Pods) * len(s.Ports) // each is a listener, and cannot be reduced
+	c := Cost{Service: s.Name, Full: records, Least: records}
 	for p, port := range s.Ports {
 		up := serving(s, port.Number)
 		for _, part := range parts {

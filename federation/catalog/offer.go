@@ -56,12 +56,15 @@ func invalid(name mesh.ServiceName, err error) mesh.Finding {
 // announced is a service without its rules. Ports keep no target: that is the exporter's own affair.
 func announced(service *mesh.Service, backends *mesh.Backends, known *Known) *mesh.ExportedService {
 	e := &mesh.ExportedService{Name: service.Name, To: slices.Compact(slices.Sorted(slices.Values(service.Export.To)))}
+	if e.Traits, e.Clients = service.ExportedTraits(), mesh.AllClients; service.Export.RequireSidecar {
+		e.Clients = mesh.SidecarClients
+	}
 	for _, p := range service.Ports {
 		p.TargetPort, p.TargetName, p.GRPCWeb = 0, "", false
 		e.Ports = append(e.Ports, p)
 	}
 	if backends != nil {
-		e.Identities = backends.Accounts
+		e.Identities, e.Pods = backends.Accounts, backends.Pods
 		for _, k := range backends.Slots {
 			e.Slots = append(e.Slots, k.Slot)
 			e.Served = e.Served || k.Slot.Healthy > 0

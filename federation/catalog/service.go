@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -21,12 +22,18 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	m := &pb.Service{
 		Namespace: s.Name.Namespace, Name: s.Name.Name, Identities: s.Identities,
 		VirtualServices: s.VirtualServices, DestinationRules: s.DestinationRules, Served: s.Served, Reduced: s.Reduced, Draining: s.Draining,
+		Traits: encodeTraits(s.Traits), Pods: encodePods(s.Pods), Clients: pb.Service_Clients(s.Clients),
 	}
 	for _, p := range s.Ports {
 		m.Ports = append(m.Ports, &pb.Port{Name: p.Name, Number: p.Number, Protocol: string(p.Protocol), Detect: p.Detect, Tls: p.TLS})
 	}
 	for _, k := range s.Slots {
-		m.Slots = append(m.Slots, &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload})
+		slot := &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
+		if k.Edge {
+			m.EdgeSlots = append(m.EdgeSlots, slot)
+		} else {
+			m.Slots = append(m.Slots, slot)
+		}
 	}
 	for _, c := range s.To {
 		m.To = append(m.To, string(c))
@@ -52,15 +59,20 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 		Name:       mesh.ServiceName{Namespace: m.Namespace, Name: m.Name},
 		Identities: m.Identities, VirtualServices: m.VirtualServices, DestinationRules: m.DestinationRules,
 		Served: m.Served, Reduced: m.Reduced, Draining: m.Draining,
+		Traits: decodeTraits(m.Traits), Pods: decodePods(m.Pods), Clients: mesh.Clients(min(uint32(m.Clients), uint32(mesh.SidecarClients))),
 	}
 	for _, p := range m.Ports {
 		s.Ports = append(s.Ports, mesh.Port{Name: p.GetName(), Number: p.GetNumber(), Protocol: mesh.Protocol(p.GetProtocol()), Detect: p.GetDetect(), TLS: p.GetTls()})
 	}
-	for _, k := range m.Slots {
+	for i, k := range slices.Concat(m.Slots, m.EdgeSlots) {
 		s.Slots = append(s.Slots, mesh.Slot{
 			Index: k.GetIndex(), Generation: k.GetGeneration(), Zone: k.GetZone(),
 			Labels: k.GetLabels(), Healthy: k.GetHealthy(), Total: k.GetTotal(), Down: k.GetDown(), Workload: k.GetWorkload(),
+			Edge: i >= len(m.Slots),
 		})
+	}
+	if len(m.EdgeSlots) > 0 {
+		slices.SortFunc(s.Slots, func(a, b mesh.Slot) int { return cmp.Compare(a.Index, b.Index) })
 	}
 	for _, c := range m.To {
 		s.To = append(s.To, mesh.ClusterName(c))
@@ -79,7 +91,7 @@ func validate(s *mesh.ExportedService) error {
 	if err := mesh.CheckSNI(s.Name.ClusterSetHost()); err != nil {
 		return err
 	}
-	for _, check := range []func(*mesh.ExportedService) error{validatePorts, validateIdentities, validateConsumers, validateSlots} {
+	for _, check := range []func(*mesh.ExportedService) error{validatePorts, validateIdentities, validateConsumers, validateSlots, validateTraits, validatePods} {
 		if err := check(s); err != nil {
 			return err
 		}

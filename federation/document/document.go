@@ -224,7 +224,7 @@ func (d *Document) encode() ([]byte, error) {
 	for _, m := range d.Members {
 		w := &pb.Member{
 			Name: string(m.Name), Region: m.Region, Incarnation: m.Incarnation, IntermediateKey: m.IntermediateKey[:],
-			Namespaces: m.Namespaces, Authority: m.Authority, Delegates: m.Delegates,
+			Namespaces: m.Namespaces, Authority: m.Authority, Delegates: m.Delegates, AdmittedUnix: m.Admitted,
 		}
 		if m.NextKey != [32]byte{} {
 			w.NextIntermediateKey = m.NextKey[:]
@@ -342,7 +342,7 @@ func NewRoot(cert *x509.Certificate, state RootState) (Root, error) {
 func decodeMember(m *pb.Member) (Member, error) {
 	out := Member{Member: mesh.Member{
 		Name: mesh.ClusterName(m.GetName()), Region: m.GetRegion(), Incarnation: m.GetIncarnation(),
-		Namespaces: m.GetNamespaces(), Authority: m.GetAuthority(),
+		Namespaces: m.GetNamespaces(), Authority: m.GetAuthority(), Admitted: m.GetAdmittedUnix(),
 	}, Delegates: m.GetDelegates()}
 	if copy(out.IntermediateKey[:], m.GetIntermediateKey()) != 32 || len(m.GetIntermediateKey()) != 32 {
 		return Member{}, errors.New("the hash of its intermediate CA key is not a SHA-256 hash")

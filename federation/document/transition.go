@@ -28,6 +28,7 @@ const (
 // Found makes the first document of a federation: its authority alone, which may export every namespace.
 func Found(f mesh.FederationName, key Key, authority Member, now time.Time) (*Sealed, error) {
 	authority.Authority, authority.Incarnation, authority.Namespaces = true, 1, []string{"*"}
+	authority.Admitted = now.Unix()
 	d := &Document{
 		Federation: f, Version: Version{Term: 1, Seq: 1}, Roots: []Root{key.Root}, Members: []Member{authority},
 		Issued: now.UTC().Truncate(time.Second), MinVersion: foundedWith,
@@ -58,7 +59,7 @@ func Admit(prev *Sealed, key Key, m Member, now time.Time) (*Sealed, error) {
 		return nil, err
 	}
 	d := next(prev, now)
-	m.Authority, m.Incarnation = false, d.Version.Seq
+	m.Authority, m.Incarnation, m.Admitted = false, d.Version.Seq, now.Unix()
 	m.take(m.IntermediateKey, d.Order())
 	d.Members = append(d.Members, m)
 	return sign(d, []Key{key})
