@@ -139,7 +139,8 @@ func lowerExport(m *maker) any {
 		m.r.at(m.root, m.item.ID().String()).add(mesh.CodeLongName, "", "metadata.name", "%v", err)("choose a shorter service or namespace name")
 		return nil
 	}
-	export := &mesh.Export{RoutesFrom: m.acceptedRoutes()}
+	export := &mesh.Export{RoutesFrom: m.acceptedRoutes(), RequireSidecar: m.requiresSidecar()}
+	export.Labels, export.Annotations = m.exportedMetadata()
 	for _, c := range strings.Split(m.meta.Annotations[AnnotationExportTo], ",") {
 		if c = strings.TrimSpace(c); c == "" {
 			continue

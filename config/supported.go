@@ -26,7 +26,7 @@ func opaqueMetadata(fields []string) []string {
 const outside = "No effect on the mesh: it concerns traffic from outside the cluster."
 
 // leftToKubeProxy describes a field that only kube-proxy implements.
-const leftToKubeProxy = "On Kubernetes, any other value leaves the Service to kube-proxy, with warning " + mesh.CodeSkipped
+const leftToKubeProxy = "On Kubernetes, any other value leaves traffic to the cluster-local name to kube-proxy, with warning " + mesh.CodeSkipped
 
 // oneNetwork notes the network of an endpoint.
 const oneNetwork = "No effect: the endpoint is reached at its address. Each cluster is one network, named after the cluster."
@@ -58,7 +58,9 @@ var serviceFields = fieldTable([]field{
 
 // exportFields: to whom is in an annotation, [AnnotationExportTo].
 var exportFields = fieldTable([]field{
-	{path: "spec", note: "Empty. The annotation " + AnnotationExportTo + " lists the clusters that may call the service, separated by commas. The default is every member.", test: "config testdata/kubectl.txtar"},
+	{path: "spec", note: "May be empty. The annotation " + AnnotationExportTo + " lists the clusters that may call the service, separated by commas. The default is every member.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.exportedLabels", note: "Kubernetes clusters set these on the ServiceImport. At most 64, and 32 KiB together with the annotations.", test: "config TestExportedMetadataIsValidated"},
+	{path: "spec.exportedAnnotations", note: "Like `exportedLabels`.", test: "config TestExportedMetadataIsValidated"},
 })
 
 // workloadEntryFields are those of an instance; its readiness is seen, not written.

@@ -80,6 +80,9 @@ func newClient(connection *rest.Config) (*Client, error) {
 	return out, nil
 }
 
+// Dynamic returns the client for objects of any kind.
+func (c *Client) Dynamic() dynamic.Interface { return c.dynamic }
+
 func (c *Client) core() *rest.RESTClient { return c.apis[corev1.SchemeGroupVersion] }
 
 // put makes an object as it is said to be, whatever it was, and keeps what others have written of it (server-side apply). The object has

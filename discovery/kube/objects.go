@@ -160,6 +160,9 @@ func groupResources(ctx context.Context, client *rest.RESTClient, name string) (
 			if !r.Namespaced || !slices.Contains(r.Verbs, "list") { // a subresource, such as the status
 				continue
 			}
+			if r.Kind == "ServiceImport" { // an output of the control plane
+				continue
+			}
 			found := schema.GroupVersionResource{Group: name, Version: v.Version, Resource: r.Name}
 			kind, _ := usedKind(found.GroupResource())
 			if i := slices.IndexFunc(out, func(o schema.GroupVersionResource) bool { return o.Resource == r.Name }); i < 0 {

@@ -47,6 +47,7 @@ func (s *shared) workload(w *mesh.Workload) {
 func (s *shared) endpoints(all []mesh.Listed) []mesh.Listed {
 	for i := range all {
 		all[i].Zone, all[i].Workload.Namespace = s.word(all[i].Zone), s.word(all[i].Workload.Namespace)
+		all[i].Node = s.word(all[i].Node)
 	}
 	return all
 }

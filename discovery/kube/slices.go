@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 
 	"isthmus.dev/isthmus/mesh"
@@ -14,7 +13,7 @@ import (
 
 // serviceOf is the service that a slice is of; without a name it is of none.
 func serviceOf(s *discoveryv1.EndpointSlice) mesh.ServiceName {
-	if s.AddressType != discoveryv1.AddressTypeIPv4 {
+	if s.AddressType != discoveryv1.AddressTypeIPv4 || s.Labels[mesh.LabelImport] != "" && s.Labels[discoveryv1.LabelManagedBy] == mesh.SliceManager {
 		return mesh.ServiceName{}
 	}
 	return mesh.ServiceName{Namespace: s.Namespace, Name: s.Labels[discoveryv1.LabelServiceName]}
@@ -24,7 +23,7 @@ func serviceOf(s *discoveryv1.EndpointSlice) mesh.ServiceName {
 func endpointsOf(s *discoveryv1.EndpointSlice) []mesh.Listed {
 	ports := map[string]uint32{}
 	for _, p := range s.Ports {
-		if p.Port != nil && (p.Protocol == nil || *p.Protocol == corev1.ProtocolTCP) {
+		if p.Port != nil { // names are unique across protocols
 			ports[valueOf(p.Name)] = uint32(*p.Port)
 		}
 	}
@@ -38,6 +37,7 @@ func endpointsOf(s *discoveryv1.EndpointSlice) []mesh.Listed {
 			continue
 		}
 		one := mesh.Listed{Address: address, Ports: ports, Zone: valueOf(e.Zone), Ready: e.Conditions.Ready == nil || *e.Conditions.Ready}
+		one.Hostname, one.Node = valueOf(e.Hostname), valueOf(e.NodeName)
 		if c := e.Conditions; !one.Ready && c.Terminating != nil && *c.Terminating {
 			one.Terminating = c.Serving == nil || *c.Serving
 		}

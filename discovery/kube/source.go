@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"sync"
 	"time"
 
@@ -194,28 +193,28 @@ func kindOf(u *unstructured.Unstructured) string {
 // compiled is what an object means here.
 func compiled(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject {
 	name := mesh.ObjectName{Kind: kindOf(u), Namespace: u.GetNamespace(), Name: u.GetName()}
-	ip, _, _ := unstructured.NestedString(u.Object, "spec", "clusterIP")
-	text, err := meant(u)
-	if err != nil {
-		return mesh.SetObject{Name: name}
+	if name.Kind == config.KindService {
+		return compiledService(by, u)
 	}
-	value, findings := by.Compile(config.Object{Kind: u.GetKind(), Namespace: name.Namespace, Name: name.Name, JSON: text, Created: u.GetCreationTimestamp().Unix()})
+	value, findings := compile(by, u)
 	switch v := value.(type) {
-	case *mesh.Service:
-		v.Listed, v.Headless = true, ip == corev1.ClusterIPNone
-		if v.Address, err = netip.ParseAddr(ip); !v.Headless && (err != nil || !v.Address.Is4()) {
-			value = nil // it is called by a name of somebody else
-		}
+	case *mesh.Export:
+		v.Created = u.GetCreationTimestamp().Unix()
 	case *mesh.Workload:
 		value = nil
 	}
 	if said, _ := value.(*rule.Object); isSettings(name) {
 		value = settings(said, by.ClusterDomain).Value
 	}
-	if name.Kind == config.KindService {
-		findings = passing(findings)
-	}
 	return mesh.SetObject{Name: name, Value: value, Findings: findings}
+}
+
+func compile(by *config.Compiler, u *unstructured.Unstructured) (any, []mesh.Finding) {
+	text, err := meant(u)
+	if err != nil {
+		return nil, nil
+	}
+	return by.Compile(config.Object{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName(), JSON: text, Created: u.GetCreationTimestamp().Unix()})
 }
 
 func isSettings(name mesh.ObjectName) bool {
