@@ -308,7 +308,7 @@ func (s Settings) Hashed(http bool) bool {
 // Order is the order of localities. Where one user's requests always go to one endpoint and nothing is said of localities, all
 // endpoints are in one rank: callers in other zones and clusters would take the user elsewhere (docs/design/routing.md#destinationrule-semantics).
 func (s Settings) Order(http bool) *Locality {
-	if (s.Locality == nil || s.Locality.Inherited) && s.Hashed(http) {
+	if (s.Locality == nil || s.Locality.Inherited) && s.Hashed(http) && !s.Balance.KeepsLocality {
 		return &Locality{Origin: s.Balance.Origin, Disabled: true}
 	}
 	return s.Locality
@@ -355,6 +355,8 @@ type Part struct {
 	Idle time.Duration
 	// Fast is the same pool under [resilience.Fast].
 	Fast *Part
+	// KeepsLocality is set if hashing applies within the nearest locality, instead of across all.
+	KeepsLocality bool
 }
 
 // Same tells whether two parts say the same, wherever they were written.

@@ -72,6 +72,8 @@ type Host struct {
 	Localities LocalityDefaults
 	// ZonePreference is where this cluster's Service or ServiceEntry requests zone preference; nil if it does not.
 	ZonePreference *Origin
+	// Affinity is the load balancing of an import with session affinity, unless a DestinationRule sets one.
+	Affinity *Part
 }
 
 // Namespaces are those whose callers may be governed otherwise than all others, sorted.
@@ -100,6 +102,7 @@ type Effective struct {
 	// localities and zonePreference are those of the [Host].
 	localities     LocalityDefaults
 	zonePreference *Origin
+	affinity       *Part
 }
 
 type produced struct {
@@ -123,7 +126,7 @@ func (h *Host) For(namespace string) Effective { return h.ForCaller(Caller{Names
 
 // ForCaller is For a caller whose labels are known.
 func (h *Host) ForCaller(c Caller) Effective {
-	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference}, c.Namespace
+	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference, affinity: h.Affinity}, c.Namespace
 	names := h.names()
 	e.own, e.shadowed = h.policies(c, names)
 	for _, p := range h.Producers {
@@ -245,7 +248,7 @@ func (e *Effective) Settings(port uint32, subset string, of mesh.ClusterName) Se
 			out = out.Over(settings(p.policies, port, subset))
 		}
 	}
-	return out
+	return out.Over(Settings{Balance: e.affinity})
 }
 
 // FailureDetection returns the profile that this cluster's DestinationRules select, if any. An exporter cannot select one.

@@ -216,7 +216,7 @@ func (s *meshServer) ExportService(ctx context.Context, request *admin.ExportSer
 
 func (s *meshServer) putExport(ctx context.Context, name mesh.ServiceName, to []string, expect int64) (*admin.ExportServiceResponse, error) {
 	to = slices.Compact(slices.Sorted(slices.Values(to)))
-	raw, err := exportObject(name, to, acceptedRoutes(s.config.Snapshot(), name))
+	raw, err := exportObject(name, to, presentExport(s.config.Snapshot(), name))
 	if err != nil {
 		return nil, err
 	}
@@ -295,29 +295,40 @@ func exportable(snapshot *world.Snapshot, name mesh.ServiceName) error {
 	if err := granted(snapshot, name.Namespace); err != nil {
 		return fmt.Errorf("export service %s: %w", name, err)
 	}
-	if s := snapshot.Services.At(name); s != nil && s.Headless {
-		return hint.Wrap(hint.Code(status.Errorf(codes.FailedPrecondition, "service %s is headless (clusterIP: None), and headless services cannot be exported", name), "headless"),
-			"create a second Service with the same selector and a cluster IP, and export that one")
+	if b := snapshot.Bypassed(name); b != nil && b.Service == nil {
+		return hint.Wrap(hint.Code(status.Errorf(codes.FailedPrecondition, "service %s %s, so it cannot be exported", name, b.Why), "invalid_service_type"),
+			"export a Service that has a TCP port, and an IPv4 cluster IP or none")
 	}
 	return nil
 }
 
-// acceptedRoutes returns the clusters whose routes a service's export accepts, so that a change of its consumers keeps them.
-func acceptedRoutes(snapshot *world.Snapshot, name mesh.ServiceName) []string {
-	var out []string
-	if service := snapshot.Services.At(name); service != nil && service.Export != nil {
-		for _, cluster := range service.Export.RoutesFrom {
-			out = append(out, string(cluster))
-		}
+// presentExport returns a service's export, or nil.
+func presentExport(snapshot *world.Snapshot, name mesh.ServiceName) *mesh.Export {
+	if service := snapshot.Services.At(name); service != nil {
+		return service.Export
 	}
-	return out
+	return nil
 }
 
-// exportObject is a ServiceExport, to some clusters or, with none, to all.
-func exportObject(name mesh.ServiceName, to, routesFrom []string) ([]byte, error) {
+// exportObject is a ServiceExport, to some clusters or, with none, to all. It keeps the other settings of present, which may be nil.
+func exportObject(name mesh.ServiceName, to []string, present *mesh.Export) ([]byte, error) {
 	meta, annotations := map[string]any{"name": name.Name, "namespace": name.Namespace}, map[string]string{}
-	if len(routesFrom) > 0 {
-		annotations[mesh.AnnotationAcceptRoutes] = strings.Join(routesFrom, ",")
+	object := map[string]any{"metadata": meta}
+	if present != nil {
+		var routesFrom []string
+		for _, cluster := range present.RoutesFrom {
+			routesFrom = append(routesFrom, string(cluster))
+		}
+		if len(routesFrom) > 0 {
+			annotations[mesh.AnnotationAcceptRoutes] = strings.Join(routesFrom, ",")
+		}
+		if present.RequireSidecar {
+			annotations[mesh.AnnotationRequireSidecar] = "true"
+		}
+		spec := map[string]map[string]string{"exportedLabels": present.Labels, "exportedAnnotations": present.Annotations}
+		if maps.DeleteFunc(spec, func(_ string, m map[string]string) bool { return len(m) == 0 }); len(spec) > 0 {
+			object["spec"] = spec
+		}
 	}
 	if len(to) > 0 {
 		for _, c := range to {
@@ -330,7 +341,7 @@ func exportObject(name mesh.ServiceName, to, routesFrom []string) ([]byte, error
 	if len(annotations) > 0 {
 		meta["annotations"] = annotations
 	}
-	return encode(config.KindServiceExport, map[string]any{"metadata": meta})
+	return encode(config.KindServiceExport, object)
 }
 
 // encode renders an object made here and reads it back as one that was applied:

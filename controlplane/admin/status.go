@@ -62,8 +62,8 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 		valid := condition{Type: "Valid", Status: "True", Reason: "Valid"}
 		if s := snapshot.Services.At(service); s == nil || s.Export == nil {
 			valid.Status, valid.Reason, valid.Message = "False", "NoService", "no Service with this name exists"
-			if s != nil && s.Headless {
-				valid.Reason, valid.Message = "Headless", "a headless Service cannot be exported"
+			if b := snapshot.Bypassed(service); b != nil {
+				valid.Reason, valid.Message = "InvalidServiceType", "the Service "+b.Why
 			}
 		} else if err := granted(snapshot, name.Namespace); err != nil {
 			valid.Status, valid.Reason, valid.Message = "False", mesh.CodeNotGranted, err.Error()

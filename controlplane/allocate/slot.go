@@ -349,6 +349,7 @@ func render(index uint32, members []*pod, ports []mesh.Port) mesh.SlotPods {
 		if healthy {
 			s.Slot.Healthy++
 		}
+		s.Slot.Edge = s.Slot.Edge || p.Bare
 		if p.Zone != s.Slot.Zone {
 			s.Slot.Zone = ""
 		}
@@ -393,6 +394,9 @@ func classOf(p *pod, keys []string) class {
 		b.WriteString(p.of)
 	}
 	b.WriteString("\x00" + p.Zone)
+	if p.Bare { // earlier releases use only the slots of pods with sidecars
+		b.WriteString("\x02")
+	}
 	for _, key := range keys {
 		if value, ok := p.labels[key]; ok {
 			b.WriteString("\x00" + key + "\x01" + value)

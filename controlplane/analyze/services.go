@@ -45,13 +45,13 @@ func (a *analysis) hasSidecars(s *mesh.Service) bool {
 // export finds what shows only beside the service, the grants of the cluster, and the exports of others.
 func (a *analysis) export(name mesh.ServiceName) {
 	at := rule.Origin{Path: "metadata.name"}
-	if s := a.snapshot.Services.At(name); s == nil {
+	if b := a.snapshot.Bypassed(name); b != nil && b.Service == nil {
+		a.warn(mesh.CodeExportNoService, at, "export a Service that has a TCP port, and an IPv4 cluster IP or none", "Service %s %s, so nothing is exported", name, b.Why)
+	} else if a.snapshot.Services.At(name) == nil {
 		service := mesh.ObjectName{Kind: config.KindService, Namespace: name.Namespace, Name: name.Name}
 		a.absent(a.objectAbsence(service), mesh.CodeExportNoService, at, service.String(), func() {
 			a.warn(mesh.CodeExportNoService, at, "create the Service, or delete the ServiceExport", "Service %s does not exist, so nothing is exported", name)
 		})
-	} else if s.Headless {
-		a.warn(mesh.CodeExportNoService, at, "export a Service with the same selector that has a cluster IP", "Service %s is headless, and exporting headless Services is not supported yet", name)
 	}
 	t := a.snapshot.Trust
 	if t == nil {

@@ -120,6 +120,11 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 				return address, host, nil
 			}
 		}
+		for name := range q.Snapshot.ClusterSetIPs.Keys() {
+			if q.Snapshot.VIP(name.ClusterSetHost()) == address {
+				return address, name.ClusterSetHost(), nil
+			}
+		}
 		for name, s := range q.Snapshot.Services.All() {
 			if s.Address == address {
 				return address, name.LocalHost(), nil
@@ -203,6 +208,9 @@ func named(r xds.Resource) (mesh.Host, netip.Addr, error) {
 		return "", netip.Addr{}, err
 	}
 	for host, text := range table.GetAddresses() {
+		if host != r.Name { // a pod of a headless import
+			continue
+		}
 		address, err := netip.ParseAddr(text)
 		if err != nil { // none was allocated yet
 			return "", netip.Addr{}, hint.Wrap(hint.Code(fmt.Errorf("%s has no virtual IP yet", host), CodeNoHost), "try again in a second")

@@ -150,19 +150,5 @@ func SlotCluster(name string) xds.Resource {
 
 // SlotEndpoints are the pods behind it that answer on that port.
 func SlotEndpoints(name string, p mesh.Port, pods []*mesh.Workload) xds.Resource {
-	cla := &endpointv3.ClusterLoadAssignment{ClusterName: name}
-	group := &endpointv3.LocalityLbEndpoints{}
-	for _, w := range pods {
-		port := w.TargetPort(p)
-		if !w.Serves(port) || !w.Address.IsValid() {
-			continue
-		}
-		group.LbEndpoints = append(group.LbEndpoints, &endpointv3.LbEndpoint{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{
-			Endpoint: &endpointv3.Endpoint{Address: socketAddress(w.Address.String(), port)},
-		}})
-	}
-	if len(group.LbEndpoints) > 0 {
-		cla.Endpoints = []*endpointv3.LocalityLbEndpoints{group}
-	}
-	return resource(name, cla)
+	return GatewayEndpoints(EdgeTarget{SNI: name, Port: p, Pods: pods}, nil)
 }

@@ -57,6 +57,11 @@ type Host struct {
 	ClusterSet bool
 	VIP        netip.Addr // invalid while none is allocated
 	Ports      []mesh.Port
+	// ClusterSetIP is the cluster IP of the import's derived Service, which DNS prefers to the VIP; invalid if there is none.
+	ClusterSetIP netip.Addr
+	// Headless is set for a headless import, whose endpoints are Pods.
+	Headless bool
+	Pods     []Pod
 	// Exporters are the clusters that serve it, in document order, at least one; of a local name this cluster alone.
 	Exporters []Exporter
 	// Lingering served it until a moment ago: the Envoy cluster keeps them, the endpoints do not.
@@ -108,7 +113,10 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 		Host:       rule.Host{Name: i.Service.ClusterSetHost(), Service: i.Service, Rules: rules, Root: self.Root, SecondRoot: self.SecondRoot, Owner: i.Owner},
 		ClusterSet: true, VIP: vip, Ports: self.ports(i.Ports), Self: self,
 	}
-	h.Localities = self.Localities
+	h.Localities, h.Headless = self.Localities, i.Resolution.Headless
+	if i.Resolution.AffinitySeconds > 0 {
+		h.Affinity = clientIPAffinity
+	}
 	if lingering != nil {
 		h.Lingering = *lingering
 	}
@@ -201,7 +209,7 @@ func (h *Host) identities(cluster mesh.ClusterName) []string {
 		case e.Backends != nil:
 			accounts = append(accounts, e.Backends.Accounts...)
 		case e.Remote != nil:
-			accounts = append(accounts, e.Remote.Identities...)
+			accounts = append(accounts, e.Remote.Accounts()...)
 		}
 	}
 	ids := map[string]bool{}
@@ -211,6 +219,14 @@ func (h *Host) identities(cluster mesh.ClusterName) []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(ids))
+}
+
+// AtEachAddress returns the host at its VIP, and at its clusterset IP if it has one.
+func (h *Host) AtEachAddress() []*Host {
+	if !h.ClusterSetIP.IsValid() {
+		return []*Host{h}
+	}
+	return []*Host{h, h.At(h.ClusterSetIP)}
 }
 
 // Targets are the hosts that any rule of h sends requests to, but for h itself, in no order.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
+	mutationv3 "github.com/envoyproxy/go-control-plane/envoy/config/common/mutation_rules/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	rbacconfigv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
@@ -179,28 +180,35 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 	guard := in.guard
 	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths, guard.Protocols)
+	serveSidecars(m, atServer(p.asked(p.httpProtocol())), p.carriesGRPC(), p.keepVersion(versionFromSidecar), requestPolicyLogs...)
+	m.HttpFilters = chain(append([]rule.Filter{
+		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())})},
+		{Place: rule.AuthorizationPlace, HTTP: denyByDefault()},
+		{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())},
+	}, p.httpFilters()...)...)
+	return managed(m)
+}
+
+// serveSidecars prepares a connection manager for requests that arrive over mTLS. keep copies headers before they are sanitized.
+func serveSidecars(m *hcmv3.HttpConnectionManager, calls side, grpc bool, keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
 	// A request that is malformed, for example by a rule of its caller, ends alone and not with all others of its connection.
 	m.Http2ProtocolOptions = &corev3.Http2ProtocolOptions{AllowConnect: true, OverrideStreamErrorOnInvalidHttpMessage: yes()}
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
-	m.EarlyHeaderMutationExtensions = sanitize(append(p.keepVersion(versionFromSidecar), fromSidecar()...))
+	m.EarlyHeaderMutationExtensions = sanitize(append(keep, fromSidecar()...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET
 	reportHTTP(m)
-	m.AccessLog = append(m.AccessLog, requestPolicyLogs...)
-	calls := atServer(p.asked(p.httpProtocol()))
-	m.AccessLog, m.Tracing = append(m.AccessLog, calls.requests(p.carriesGRPC())...), calls.traced()
+	m.AccessLog, m.Tracing = slices.Concat(m.AccessLog, logs, calls.requests(grpc)), calls.traced()
 	m.SetCurrentClientCertDetails = &hcmv3.HttpConnectionManager_SetCurrentClientCertDetails{Uri: true}
 	m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{
 		marked(flagged("UF"), resilience.UnreachedHeader), // could not connect
 		marked(flagged("UC"), resilience.CutHeader),       // the connection ended under the request
 		marked(refused(), resilience.UnreachedHeader),     // the caller does not know yet what is exported to it: others may serve it
 	}}
-	m.HttpFilters = chain(append([]rule.Filter{
-		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())})},
-		// Without a policy of the route nobody is admitted.
-		{Place: rule.AuthorizationPlace, HTTP: httpFilter(rbacFilter, &httprbacv3.RBAC{Rules: &rbacconfigv3.RBAC{Action: rbacconfigv3.RBAC_ALLOW}})},
-		{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())},
-	}, p.httpFilters()...)...)
-	return managed(m)
+}
+
+// denyByDefault admits no request unless its route has a policy.
+func denyByDefault() *hcmv3.HttpFilter {
+	return httpFilter(rbacFilter, &httprbacv3.RBAC{Rules: &rbacconfigv3.RBAC{Action: rbacconfigv3.RBAC_ALLOW}})
 }
 
 func managed(m *hcmv3.HttpConnectionManager) []*listenerv3.Filter {

@@ -1,12 +1,45 @@
 package translate
 
 import (
+	"cmp"
+
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
 
-// Names is what the agent's DNS answers for one host: its virtual address. Each host has a resource of its own, so that a
-// new one costs its own size.
+// Names is what the agent's DNS answers for one host. Each host has a resource of its own, so that a new one costs its own size.
+// Agents of earlier releases read only Addresses, so they resolve a headless import to its VIP.
 func Names(h *Host) xds.Resource {
-	return resource(string(h.Name), &workload.NameTable{Addresses: map[string]string{string(h.Name): h.VIP.String()}})
+	table := &workload.NameTable{Addresses: map[string]string{string(h.Name): cmp.Or(h.ClusterSetIP, h.VIP).String()}}
+	if h.Headless {
+		all := &workload.AddressRecord{Name: string(h.Name)}
+		table.Records = append(table.Records, all)
+		for _, pod := range h.Pods {
+			if !pod.Ready {
+				continue
+			}
+			name := h.Service.PodHost(pod.Cluster, pod.Hostname)
+			all.Addresses, table.Addresses[string(name)] = append(all.Addresses, pod.Address.String()), pod.Address.String()
+			table.Services = append(table.Services, h.serviceRecords(name, func(p mesh.Port) uint32 { return pod.Ports[p.Number] })...)
+		}
+	} else if h.ClusterSetIP.IsValid() {
+		table.Services = h.serviceRecords(h.Name, func(p mesh.Port) uint32 { return p.Number })
+	}
+	return resource(string(h.Name), table)
+}
+
+// serviceRecords returns the SRV records that lead to one target. at returns its port, or 0 if it does not serve p.
+func (h *Host) serviceRecords(target mesh.Host, at func(p mesh.Port) uint32) (out []*workload.ServiceRecord) {
+	for _, p := range h.Ports {
+		port := at(p)
+		if port == 0 {
+			continue
+		}
+		out = append(out, &workload.ServiceRecord{Name: string(h.Name), Target: string(target), Port: port})
+		if p.Name != "" {
+			out = append(out, &workload.ServiceRecord{Name: "_" + p.Name + "._tcp." + string(h.Name), Target: string(target), Port: port})
+		}
+	}
+	return out
 }

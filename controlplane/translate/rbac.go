@@ -27,6 +27,8 @@ type callers struct {
 	refused []mesh.ClusterName
 	// links are the trust domains of others whose workloads may call.
 	links []mesh.Link
+	// noEdge denies the edge proxies of all clusters, because every export requires a sidecar.
+	noEdge bool
 }
 
 // callers may be any member where one of the services is exported without a list, but those refused.
@@ -35,6 +37,7 @@ func (v *view) callers(services []*mesh.Service, refused []mesh.ClusterName) cal
 	self, _ := v.trust.Member(v.self)
 	exports := slices.DeleteFunc(slices.Clone(services), func(s *mesh.Service) bool { return self == nil || !self.Exports(s) })
 	c := callers{links: v.linked(exports)}
+	c.noEdge = len(exports) > 0 && !slices.ContainsFunc(exports, func(s *mesh.Service) bool { return !s.Export.RequireSidecar })
 	for _, svc := range exports {
 		if len(svc.Export.To) == 0 {
 			c.any, c.refused = true, slices.Sorted(slices.Values(refused))
@@ -92,11 +95,18 @@ const CallersPolicy = "callers"
 // rbac allows the callers' workloads and nobody else.
 func (v *view) rbac(c callers) *rbacv3.RBAC {
 	principal := peer(v.callerRegex(c))
+	ids := []*rbacv3.Principal{principal}
+	deny := func(re string) {
+		ids = append(ids, &rbacv3.Principal{Identifier: &rbacv3.Principal_NotId{NotId: peer(re)}})
+	}
 	if len(c.refused) > 0 {
-		principal = &rbacv3.Principal{Identifier: &rbacv3.Principal_AndIds{AndIds: &rbacv3.Principal_Set{Ids: []*rbacv3.Principal{
-			principal,
-			{Identifier: &rbacv3.Principal_NotId{NotId: peer(v.identityRegex(c.refused))}},
-		}}}}
+		deny(v.identityRegex(c.refused))
+	}
+	if c.noEdge {
+		deny(`spiffe://[^/]+/ns/` + mesh.SystemNamespace + `/sa/` + mesh.EdgeAccount)
+	}
+	if len(ids) > 1 {
+		principal = &rbacv3.Principal{Identifier: &rbacv3.Principal_AndIds{AndIds: &rbacv3.Principal_Set{Ids: ids}}}
 	}
 	return &rbacv3.RBAC{
 		Action: rbacv3.RBAC_ALLOW,

@@ -20,6 +20,8 @@
 //	listener_inbound.go       the inbound listener and the clusters of the application
 //	rbac.go, access.go        who may call: by the lists of exports, and by the policies of this cluster
 //	gateway.go                the whole of an east-west gateway
+//	edge_*.go                 the edge proxy, for clients and for servers without a sidecar
+//	headless.go               the pods of headless imports
 //	tls.go                    TLS contexts and secrets
 //	nametable.go              the names the agent's DNS answers
 //	bundle.go                 the roots that applications verify by
@@ -89,7 +91,7 @@ func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, list
 }
 
 // Gateway are the resources that an east-west gateway has, whatever services there are; see [SlotCluster]. tcp says that
-// one of those exported has a TCP port: its connections may be silent for long.
+// one of those exported accepts opaque connections, which may be silent for long.
 func Gateway(t *mesh.Trust, tcp bool, o Options) Resources {
 	out := Resources{}
 	newView(t).gateway(out, tcp, o)

@@ -24,9 +24,7 @@ type state struct {
 	wildcards pmap.Map[string, rule.Set]
 	// zones counts the workloads of each.
 	zones pmap.Map[string, int]
-	// listed are the endpoints that are told of services.
-	listed pmap.Map[mesh.ServiceName, []mesh.Listed]
-	// unselected are those of them that their service does not select.
+	// unselected are the Endpoints that their service does not select.
 	unselected unselected
 	// headless are the services without an address.
 	headless set[mesh.ServiceName]
@@ -104,7 +102,7 @@ func newFolding(s state) *folding {
 	return &folding{
 		old: s, state: s,
 		objects: s.Objects.Edit(), said: s.Findings.Edit(), instances: s.Workloads.Edit(), vips: s.VIPs.Edit(),
-		placements: s.Placements.Edit(), zones: s.zones.Edit(), listed: s.listed.Edit(), rules: s.written.Edit(), senders: s.Senders.Edit(), delegators: s.Delegators.Edit(), access: s.Access.Edit(), reports: s.Reports.Edit(),
+		placements: s.Placements.Edit(), zones: s.zones.Edit(), listed: s.Endpoints.Edit(), rules: s.written.Edit(), senders: s.Senders.Edit(), delegators: s.Delegators.Edit(), access: s.Access.Edit(), reports: s.Reports.Edit(),
 		entries: s.Entries.Edit(), keys: s.Keys.Edit(), fronts: s.Fronts.Edit(), credentials: s.Credentials.Edit(),
 		services: filing[mesh.ServiceName]{labels: s.services}, workloads: filing[mesh.WorkloadName]{labels: s.workloads},
 		redefined: map[mesh.ServiceName]bool{}, touched: map[mesh.ServiceName]bool{}, moved: map[mesh.WorkloadName]bool{},
@@ -147,6 +145,8 @@ func (f *folding) apply(u mesh.Update) {
 		}
 	case mesh.SetSlots:
 		f.setSlots(u)
+	case mesh.SetEdgePorts:
+		f.setEdgePorts(u)
 	case mesh.SetKeys:
 		f.setKeys(u)
 	case mesh.SetCredential:
@@ -189,6 +189,7 @@ func (f *folding) setObject(u mesh.SetObject) {
 	f.setAccess(u.Name, was, is)
 	f.setReports(u.Name, was, is)
 	f.setEntry(old, u.Value)
+	f.setClusterSetIP(old, u.Value)
 	f.setScope(u.Name, was, is)
 	f.setObservers(u.Name, was, is)
 	f.setOriginating(u.Name, is)
@@ -203,7 +204,7 @@ func (f *folding) setObject(u mesh.SetObject) {
 	f.setFronts(u.Name, was, next)
 	for _, value := range []any{old, u.Value} {
 		switch v := value.(type) {
-		case *mesh.Service, *mesh.Export:
+		case *mesh.Service, *mesh.Bypassed, *mesh.Export:
 			name := mesh.ServiceName{Namespace: u.Name.Namespace, Name: u.Name.Name}
 			f.redefined[name] = true
 			if alias, ok := gatewayAliases[name]; ok {

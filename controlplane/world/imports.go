@@ -46,6 +46,9 @@ func (f *folding) joinImports() map[mesh.ServiceName]bool {
 		}
 		done[name] = true
 		i := clusterset.Merge(name, s.exporters(name))
+		if i != nil {
+			i.Resolution = clusterset.Resolve(i, s.Identity)
+		}
 		old, had := imports.Get(name)
 		switch {
 		case i == nil:

@@ -15,7 +15,7 @@ import (
 func (f *folding) finish() (state, bool) {
 	f.joinLists()
 	s := &f.state
-	s.Objects, s.Findings, s.Workloads, s.Placements, s.listed = f.objects.Map(), f.said.Map(), f.instances.Map(), f.placements.Map(), f.listed.Map()
+	s.Objects, s.Findings, s.Workloads, s.Placements, s.Endpoints = f.objects.Map(), f.said.Map(), f.instances.Map(), f.placements.Map(), f.listed.Map()
 	s.Senders, s.Delegators, s.Access, s.Reports = f.senders.Map(), f.delegators.Map(), f.access.Map(), f.reports.Map()
 	s.Entries, s.Keys = f.entries.Map(), f.keys.Map()
 	s.Fronts, s.Credentials = f.fronts.Map(), f.credentials.Map()
@@ -25,6 +25,7 @@ func (f *folding) finish() (state, bool) {
 	f.joinRules()
 	s.VIPs = f.vips.Map()
 	s.services, s.workloads = f.services.close(), f.workloads.close()
+	f.joinEdges()
 	f.joinBackends()
 	f.joinDialled()
 	f.joinServing()
@@ -63,7 +64,8 @@ func (f *folding) changed() bool {
 	a, b := &f.old.Snapshot, &f.state.Snapshot
 	same := a.Objects.Same(b.Objects) && a.Services.Same(b.Services) && a.Workloads.Same(b.Workloads) && a.Backends.Same(b.Backends) && a.Serving.Same(b.Serving) &&
 		a.Imports.Same(b.Imports) && a.Lingering.Same(b.Lingering) && a.Rules.Same(b.Rules) && a.Findings.Same(b.Findings) && a.Keys.Same(b.Keys) && a.VIPs.Same(b.VIPs) &&
-		a.Placements.Same(b.Placements) && a.Credentials.Same(b.Credentials) && a.Secrets.Same(b.Secrets) && slices.Equal(a.Zones, b.Zones) && a.Ready == b.Ready
+		a.Placements.Same(b.Placements) && a.Credentials.Same(b.Credentials) && a.Secrets.Same(b.Secrets) && slices.Equal(a.Zones, b.Zones) && a.Ready == b.Ready &&
+		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints)
 	return !same || f.trust
 }
 
@@ -78,9 +80,7 @@ func (f *folding) define() {
 			services.Drop(name)
 		} else {
 			defined := *service
-			if defined.Export = export; service.Headless {
-				defined.Export = nil
-			}
+			defined.Export = export
 			services.Put(name, &defined)
 		}
 		f.address(name, old, service)
@@ -113,6 +113,9 @@ func (f *folding) declared(name mesh.ServiceName) (service *mesh.Service, export
 	}
 	if o := f.state.Objects.At(exportObject(name)); o != nil {
 		export, _ = (*o).(*mesh.Export)
+	}
+	if b := f.state.Bypassed(name); b != nil && export != nil {
+		service = b.Service
 	}
 	return service, export
 }
@@ -197,6 +200,10 @@ func (s *state) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Backe
 		}
 	}
 	b.Accounts = slices.Sorted(maps.Keys(accounts))
+	b.Edge = b.Bare && service.Export != nil && len(s.Edges) > 0
+	if service.Headless && service.Export != nil {
+		b.Pods, b.OmittedPods = s.podRecords(service, b)
+	}
 	if placed := s.Placements.At(service.Name); placed != nil && service.Export != nil {
 		b.Slots = allocate.Live(placed.Slots, b.Callable(), SubsetKeys(&s.Snapshot, service.Name), service.Ports)
 		b.Served = placed.Served
@@ -236,7 +243,8 @@ func SubsetKeys(s *Snapshot, name mesh.ServiceName) []string {
 }
 
 func sameBackends(a, b *mesh.Backends) bool {
-	return slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Accounts, b.Accounts) && a.Bare == b.Bare && a.Served == b.Served && reflect.DeepEqual(a.Slots, b.Slots)
+	return slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Accounts, b.Accounts) && a.Bare == b.Bare && a.Served == b.Served && reflect.DeepEqual(a.Slots, b.Slots) &&
+		a.Edge == b.Edge && a.OmittedPods == b.OmittedPods && reflect.DeepEqual(a.Pods, b.Pods)
 }
 
 // joinServing finds the services of the workloads that changed. Those that stand behind the same share what says so.

@@ -129,7 +129,7 @@ func servers(s *Snapshot, name mesh.ServiceName) map[server]bool {
 	if i := s.Imports.At(name); i != nil {
 		for _, e := range i.Exporters {
 			if e.Remote != nil {
-				add(e.Cluster, e.Remote.Identities)
+				add(e.Cluster, e.Remote.Accounts())
 			}
 		}
 	}

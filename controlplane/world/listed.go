@@ -25,7 +25,7 @@ func (f *folding) setEndpoints(u mesh.SetEndpoints) {
 // told are the instances of a service whose endpoints are told, in no order; before are those that it had. One that is as its
 // workload is that workload: few differ, as while they end.
 func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.Workload, unselected []mesh.WorkloadName) {
-	all := s.listed.At(service.Name)
+	all := s.Endpoints.At(service.Name)
 	if all == nil {
 		return nil, nil
 	}

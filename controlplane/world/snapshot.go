@@ -23,6 +23,13 @@ type Snapshot struct {
 	Dialled *mesh.Dialled
 	// Imports are the services of the clusterset, merged over their exporters.
 	Imports pmap.Map[mesh.ServiceName, mesh.Import]
+	// Endpoints are those that the EndpointSlices of each Service list.
+	Endpoints pmap.Map[mesh.ServiceName, []mesh.Listed]
+	// ClusterSetIPs are the cluster IPs of derived Services, and EdgePorts the edge proxy's ports, both by import.
+	ClusterSetIPs pmap.Map[mesh.ServiceName, netip.Addr]
+	EdgePorts     pmap.Map[mesh.ServiceName, mesh.EdgePorts]
+	// Edges are the ready edge proxies among Workloads, by name.
+	Edges []*mesh.Workload
 	// Lingering are the servers that have just gone, of each service that has any.
 	Lingering pmap.Map[mesh.ServiceName, mesh.Lingering]
 	// Rules are this cluster's, by each host they may govern: of a service's clusterset name those for its local one too.

@@ -254,6 +254,12 @@ func (c *Committer) observe(now time.Time) {
 	}
 	for name := range pmap.Diff(old.Imports, s.Imports) {
 		c.wantSet(s, name, now)
+		for host := range old.Imports.At(name).RemotePods() {
+			c.want(host, false, "", now)
+		}
+		for host, of := range s.Imports.At(name).RemotePods() {
+			c.want(host, true, of, now)
+		}
 	}
 	for name := range pmap.Diff(old.Backends, s.Backends) {
 		c.services[name] = true

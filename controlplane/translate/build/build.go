@@ -14,7 +14,7 @@
 // The law that holds it together is that a step gives what a fresh start gives: From(b) equals From(a).Step(b).
 //
 // The files: host.go makes the resources of one host, layers.go keeps the parts, own.go is what one workload has alone, chosen.go that of it which rules choose by labels, gateway.go is
-// the east-west gateway's, ingress.go those for callers from outside,
+// the east-west gateway's, edge.go the edge proxy's, ingress.go those for callers from outside,
 // told.go is how calls are counted, logged and traced.
 package build
 
@@ -62,7 +62,8 @@ type Plan struct {
 	addressLayers layers
 	ranged        *ranged
 	gateway       xds.State
-	tcp           int // exported services with a TCP port
+	tcp           int // exported services that accept opaque connections
+	edge          edge
 	// behind are hosts that changed and are not built yet; later those of them whose rules name others.
 	behind, later hostSet
 	work          Work
@@ -116,7 +117,7 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	st.translate()
 	st.zones()
 	st.layers = st.edits.apply(st.layers, zonesOf(s.Zones))
-	st.slots()
+	st.renewEdge(st.slots())
 	return st.Plan
 }
 
@@ -130,6 +131,9 @@ func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
 		return p.gateway, Own{}
 	}
 	calls := p.tell(id.Workload(), own.calls)
+	if id.Kind == mesh.Edge {
+		return xds.Union(p.edge.state, calls.state), Own{calls: calls}
+	}
 	if id.Kind == mesh.Ingress {
 		w := p.seen.Workloads.At(id.Workload())
 		if w == nil {

@@ -142,7 +142,7 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 		if !port.CarriesTCP() {
 			continue
 		}
-		for _, at := range append(p.addressesWon(&h, port.Number, view), &h) {
+		for _, at := range append(p.addressesWon(&h, port.Number, view), h.AtEachAddress()...) {
 			made.resources[xds.ListenerType] = append(made.resources[xds.ListenerType], translate.Listener(at, port, rules, find))
 		}
 	}

@@ -11,8 +11,9 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// slots renews what the east-west gateways have: of the services that changed, the slots whose pods did.
-func (st *step) slots() {
+// slots renews what the east-west gateways have: of the services that changed, the slots whose pods did. It returns
+// those services.
+func (st *step) slots() map[mesh.ServiceName]bool {
 	c := newChange()
 	names := map[mesh.ServiceName]bool{}
 	if !sameMembers(st.old.Identity, st.new.Identity) || !reflect.DeepEqual(linksOf(st.old), linksOf(st.new)) {
@@ -25,6 +26,11 @@ func (st *step) slots() {
 	}
 	for name := range pmap.Diff(st.old.Backends, st.new.Backends) {
 		names[name] = true
+	}
+	if !slices.Equal(st.old.Edges, st.new.Edges) {
+		for name := range st.edge.exports.Keys() {
+			names[name] = true
+		}
 	}
 	tcp := st.tcp
 	for name := range names {
@@ -40,6 +46,7 @@ func (st *step) slots() {
 		st.entrance(c, tcp > 0)
 	}
 	st.gateway = c.apply(st.gateway)
+	return names
 }
 
 func (st *step) gatewayOptions(s *world.Snapshot) translate.Options {
@@ -85,19 +92,14 @@ func exported(s *world.Snapshot, name mesh.ServiceName) *mesh.Service {
 	return service
 }
 
+// exportsTCP reports whether a service gets opaque connections: at a TCP port, from edge proxies, or to its headless pods.
 func exportsTCP(s *world.Snapshot, name mesh.ServiceName) bool {
 	service := exported(s, name)
-	return service != nil && slices.ContainsFunc(service.Ports, func(p mesh.Port) bool { return !p.Protocol.IsHTTP() })
-}
-
-// behindSlot is one slot and port of a service with the pods behind it.
-type behindSlot struct {
-	port mesh.Port
-	pods []*mesh.Workload
+	return service != nil && (!service.Export.RequireSidecar || service.Headless || slices.ContainsFunc(service.Ports, mesh.Port.CarriesTCP))
 }
 
 func (st *step) slotsOf(c *change, name mesh.ServiceName) {
-	before, after := slotsIn(st.old, name), slotsIn(st.new, name)
+	before, after := targetsIn(st.old, name), targetsIn(st.new, name)
 	for sni := range before {
 		if _, stays := after[sni]; !stays {
 			c.remove(xds.ClusterType, sni)
@@ -110,37 +112,45 @@ func (st *step) slotsOf(c *change, name mesh.ServiceName) {
 			c.put(xds.ClusterType, translate.SlotCluster(sni))
 			st.work.Slots++
 		}
-		if !known || was.port != is.port || !slices.Equal(was.pods, is.pods) {
-			c.put(xds.EndpointType, translate.SlotEndpoints(sni, is.port, is.pods))
+		if !known || was.Port != is.Port || !slices.Equal(was.Pods, is.Pods) || hasBare(is) && !slices.Equal(st.old.Edges, st.new.Edges) {
+			c.put(xds.EndpointType, translate.GatewayEndpoints(is, st.new.Edges))
 			st.work.Slots++
 		}
 	}
 }
 
-// slotsIn are the slots of a service that this cluster exports and may, by server name. Links know none: to them a service is one.
-func slotsIn(s *world.Snapshot, name mesh.ServiceName) map[string]behindSlot {
+// targetsIn are the slots and headless pods of a service that this cluster exports and may, by server name. Links know none: to
+// them a service is one, and they expect the identities of its sidecars.
+func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.EdgeTarget {
 	service, backends := exported(s, name), s.Backends.At(name)
 	if service == nil || backends == nil {
 		return nil
+	}
+	host, out := name.ClusterSetHost(), map[string]translate.EdgeTarget{}
+	add := func(pods []*mesh.Workload, sni func(port uint32) string) {
+		for _, p := range service.Ports {
+			target := translate.EdgeTarget{SNI: sni(p.Number), Port: p, Pods: pods}
+			out[target.SNI] = target
+		}
 	}
 	by := make(map[mesh.WorkloadName]*mesh.Workload, len(backends.Instances))
 	for _, w := range backends.Instances {
 		by[w.Name] = w
 	}
-	out := map[string]behindSlot{}
 	for _, slot := range backends.Slots {
 		var pods []*mesh.Workload
 		for _, pod := range slot.Pods {
 			pods = append(pods, by[pod])
 		}
-		for _, p := range service.Ports {
-			out[mesh.SlotSNI(slot.Slot.Index, p.Number, "", name.ClusterSetHost())] = behindSlot{p, pods}
-		}
+		add(pods, func(port uint32) string { return mesh.SlotSNI(slot.Slot.Index, port, "", host) })
+	}
+	for _, record := range backends.Pods {
+		at := slices.IndexFunc(backends.Instances, func(w *mesh.Workload) bool { return w.Address == record.Address })
+		add(backends.Instances[at:at+1], func(port uint32) string { return mesh.PodSNI(record.Hostname, port, host) })
 	}
 	if slices.ContainsFunc(s.Identity.Links, func(l mesh.Link) bool { return l.Calls(service) }) {
-		for _, p := range service.Ports {
-			out[mesh.SNI(p.Number, "", name.ClusterSetHost())] = behindSlot{p, backends.Instances}
-		}
+		meshed := slices.DeleteFunc(slices.Clone(backends.Instances), func(w *mesh.Workload) bool { return w.Bare })
+		add(meshed, func(port uint32) string { return mesh.SNI(port, "", host) })
 	}
 	return out
 }

@@ -150,8 +150,13 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 			out[xds.RouteType] = append(out[xds.RouteType], translate.Routes(h, p, rules, find))
 			st.work.Routes++
 		}
-		out[xds.ListenerType] = append(out[xds.ListenerType], translate.Listener(h, p, rules, find))
-		st.work.Listeners++
+		for _, at := range h.AtEachAddress() {
+			out[xds.ListenerType] = append(out[xds.ListenerType], translate.Listener(at, p, rules, find))
+			st.work.Listeners++
+		}
+	}
+	for t, list := range translate.RemotePods(h, rules) {
+		out[t] = append(out[t], list...)
 	}
 	if h.Named() && len(h.Ports) > 0 {
 		out[xds.NameTableType] = []resource{translate.Names(h)}

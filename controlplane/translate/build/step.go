@@ -104,7 +104,13 @@ func (st *step) mark() {
 		changed(host)
 	}
 	for host := range pmap.Diff(st.old.VIPs, st.new.VIPs) {
+		if name, ok := mesh.ServiceOfPodHost(host); ok {
+			host = name.ClusterSetHost()
+		}
 		changed(host)
+	}
+	for name := range pmap.Diff(st.old.ClusterSetIPs, st.new.ClusterSetIPs) {
+		changed(name.ClusterSetHost())
 	}
 	for name := range pmap.Diff(st.old.Lingering, st.new.Lingering) {
 		changed(name.LocalHost())
@@ -365,6 +371,11 @@ func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate
 			exported = own.Local
 		}
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, exported)
+		if h.Headless {
+			h.Pods = translate.HeadlessPods(h, s.VIP)
+		} else if address := s.ClusterSetIPs.At(name); address != nil {
+			h.ClusterSetIP = *address
+		}
 		return h
 	}
 	return nil
@@ -373,7 +384,7 @@ func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate
 // localHost makes the host of a Service, or of a ServiceEntry with its rivals; nil if there is none.
 func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *translate.Host {
 	service, host := s.Services.At(name), name.LocalHost()
-	if service == nil {
+	if service == nil || service.KubeProxy {
 		return nil
 	}
 	h := translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
@@ -396,6 +407,9 @@ func sameShape(a, b *translate.Host) bool {
 	if !slices.Equal(a.Audience, b.Audience) || (a.ZonePreference == nil) != (b.ZonePreference == nil) || !slices.EqualFunc(a.Rivals, b.Rivals, sameShape) {
 		return false
 	}
+	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
+		return false
+	}
 	for i := range a.Exporters {
 		x, y := &a.Exporters[i], &b.Exporters[i]
 		if x.Cluster != y.Cluster || x.Region != y.Region || x.Reachable != y.Reachable || x.Lost != y.Lost || !slices.Equal(x.Ports, y.Ports) || (x.Local == nil) != (y.Local == nil) {
@@ -413,7 +427,7 @@ func accounts(e *translate.Exporter) []string {
 	case e.Backends != nil:
 		return e.Backends.Accounts
 	case e.Remote != nil:
-		return e.Remote.Identities
+		return e.Remote.Accounts()
 	}
 	return nil
 }

@@ -1,0 +1,63 @@
+package translate
+
+import (
+	"fmt"
+	"slices"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds"
+)
+
+// EdgeImport returns the resources by which the edge proxy carries the connections of clients without a sidecar to the other
+// clusters that export a host. It proxies bytes on every port: an HTTP listener would cost several times the memory, and
+// kube-proxy's clients expect no HTTP processing.
+func EdgeImport(h *Host, ports mesh.EdgePorts) Resources {
+	remote := *h
+	remote.Host = rule.Host{Name: h.Name, Service: h.Service, Localities: h.Localities, Affinity: h.Affinity}
+	remote.Exporters = slices.DeleteFunc(slices.Clone(h.Exporters), func(e Exporter) bool { return e.Remote == nil || !e.Remote.AcceptsEdge() })
+	servers := slices.DeleteFunc(remote.servers(), func(c mesh.ClusterName) bool { return c == h.Self.Cluster })
+	out, rules := Resources{}, remote.For("")
+	for _, p := range h.Ports {
+		at := ports[p.Number]
+		if at == 0 || len(remote.Exporters) == 0 {
+			continue
+		}
+		opaque := mesh.Port{Number: p.Number, Protocol: mesh.TCP}
+		to := itself(&remote, opaque, rules)
+		name, stat := to[0].Cluster, mesh.StatName(p.Number, "", h.Name)
+		out[xds.ClusterType] = append(out[xds.ClusterType], link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
+			l.text(cluster.name, name)
+			l.text(cluster.stat, stat)
+			l.fragment(clusterOfAll)
+			l.fragment(remote.pool(nil, rules).TCP)
+			l.fragment(defaultEjection.TCP)
+			l.balance(to[0].Said, false)
+			remote.writeTLS(l, opaque, servers, false, opaqueOffer(p))
+		}))
+		out[xds.EndpointType] = append(out[xds.EndpointType], Endpoints(&remote, opaque, "", rules, []string{""})[0]...)
+		listener := fmt.Sprint("edge_", at)
+		out.add(xds.ListenerType, listener, &listenerv3.Listener{
+			Name: listener, StatPrefix: mesh.OutboundListeners, Address: socketAddress("0.0.0.0", at),
+			TrafficDirection: corev3.TrafficDirection_OUTBOUND, TcpKeepalive: resilience.TCPKeepalive(),
+			EnableReusePort: no(), // one descriptor per port, however many workers there are
+			DefaultFilterChain: &listenerv3.FilterChain{
+				Name: RouteName(h.Name, p.Number), Filters: connections(mesh.OutboundListeners, to, hostCalls[mesh.TCP].connections),
+			},
+		})
+	}
+	return out
+}
+
+// opaqueOffer returns the TLS settings for a connection that is proxied as bytes. The server parses it if the port declares HTTP.
+func opaqueOffer(p mesh.Port) rule.Fragment {
+	if p.Protocol.IsHTTP() {
+		return offerAnyHTTP
+	}
+	return offerTCP
+}
