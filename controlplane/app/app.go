@@ -126,7 +126,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 	})
 	return platform.Run(ctx, platform.Elected{}, append(
 		cluster.Parts(platform.ControlPlane{
-			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject,
+			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject, Omitted: core.LeftOut,
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
 		platform.AnyReplica(state.Run), platform.AnyReplica(issuers.Run), platform.AnyReplica(telemetry.Run),

@@ -73,6 +73,8 @@ type Kubernetes struct {
 	WebhookOnly bool
 	// ClusterDomain is the DNS domain of the cluster's Services.
 	ClusterDomain mesh.ClusterDomain
+	// EdgePorts is the range, FIRST-LAST, at which the edge proxy listens for imports; empty means 20000-29999.
+	EdgePorts string
 }
 
 // Declaration specifies a federation to found (Name, Cluster) or to join (JoinTokenSecret), and this cluster's Region.

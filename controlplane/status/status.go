@@ -15,7 +15,6 @@ import (
 // Types and reasons. Programs branch on them.
 const (
 	Accepted = "isthmus.dev/Accepted"
-	valid    = "Valid" // of a ServiceExport (KEP-1645)
 
 	reasonAccepted = "Accepted"
 	reasonWarnings = "AcceptedWithWarnings"
@@ -26,9 +25,6 @@ const (
 func TypeOf(kind string) string {
 	if kind == config.KindService {
 		return ""
-	}
-	if kind == config.KindServiceExport {
-		return valid
 	}
 	return Accepted
 }

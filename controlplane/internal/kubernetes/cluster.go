@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -53,6 +54,7 @@ type cluster struct {
 	allocated *succession.Allocated
 	declared  *declared
 	source    *kube.Source
+	imports   *mcs.Controller
 }
 
 // Open implements platform.Platform. It fences the previous leader's writes before it reads the rest of the state.
@@ -74,9 +76,14 @@ func (p *Platform) Open(_ context.Context, state platform.State) (platform.Clust
 	if err == nil {
 		c.allocated, err = succession.OpenAllocated(p.dir, c.secrets)
 	}
+	var ports *mcs.Ports
+	if err == nil {
+		ports, err = mcs.Load(leaders, c.EdgePorts)
+	}
 	if err != nil {
 		return nil, err
 	}
+	c.imports = mcs.New(mcs.Config{Client: p.client.Dynamic(), State: state, Ports: ports, Log: levels.Of(p.log, "registry")})
 	c.gateways, c.reviewer = gateways{find: p.client.Gateways, leaders: leaders, state: state, log: p.log}, newReviewer(p.client, state)
 	c.source = p.client.NewSource(kube.SourceConfig{ClusterDomain: c.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send, Keeper: c.secrets, Dir: filepath.Join(p.dir, "valid")})
 	c.declared = &declared{Declaration: c.Federation, secret: p.client.SystemSecret, leaders: leaders, log: levels.Of(p.log, "federation")}
@@ -109,11 +116,23 @@ func (c *cluster) Settings() platform.Settings {
 	}
 }
 
-func (c *cluster) Watch(ctx context.Context) error { return c.source.Run(ctx) }
+// Watch publishes the edge ports before the state becomes ready, so that a new leader closes no listener of an edge proxy.
+func (c *cluster) Watch(ctx context.Context) error {
+	if err := c.state.Send(ctx, c.imports.Ports.Stored()); err != nil && ctx.Err() == nil {
+		return err
+	}
+	return c.source.Run(ctx)
+}
 
 func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 	log := levels.Of(c.log, "registry")
 	c.declared.control = cp.Membership
+	c.imports.Omitted = func() []mesh.Finding {
+		if trust := c.state.Snapshot().Trust; trust != nil {
+			return cp.Omitted()[trust.Self]
+		}
+		return nil
+	}
 	return []platform.Part{
 		platform.LeaderOnly(func(ctx context.Context) error { c.copies.Run(ctx, log); return nil }),
 		platform.LeaderOnly(func(ctx context.Context) error { c.allocated.Run(ctx, log); return nil }),
@@ -124,6 +143,7 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		}),
 		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp.MoveGateways) }),
 		platform.LeaderOnly(newStatusWriter(c.client, c.state.Snapshot, cp.Findings, c.log).Run),
+		platform.LeaderOnly(c.imports.Run),
 		platform.LeaderOnly(c.announce),
 		platform.LeaderOnly(c.declared.run),
 		platform.LeaderOnly(func(ctx context.Context) error {

@@ -32,6 +32,7 @@ type Config struct {
 	Federation             Declaration
 	WebhookOnly            bool
 	ClusterDomain          mesh.ClusterDomain
+	EdgePorts              string
 }
 
 // healthPort is where the kubelet asks whether the process does what it should: serve, or stand by for who does.

@@ -102,6 +102,8 @@ type ControlPlane struct {
 	MoveGateways func(ctx context.Context, addresses []string) error
 	// Findings analyzes a snapshot. The result is shared and must not be modified.
 	Findings func(*world.Snapshot) map[mesh.ObjectName][]mesh.Finding
+	// Omitted returns the findings about services that are not exported or imported as they are, by exporting cluster.
+	Omitted func() map[mesh.ClusterName][]mesh.Finding
 	// Membership founds or joins a federation that the platform's configuration declares.
 	Membership Membership
 }

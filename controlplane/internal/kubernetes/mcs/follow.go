@@ -1,0 +1,142 @@
+package mcs
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// pollEvery is how often omitted exports are read, and the allocation of missing edge ports is retried.
+const pollEvery = time.Second
+
+type nameSet = map[mesh.ServiceName]bool
+
+// follow queues the names that each snapshot changes, after it has allocated their edge ports. It returns when ctx ends.
+func (c *Controller) follow(ctx context.Context) {
+	seen, changed, poll := &world.Snapshot{}, c.State.Watch(ctx), time.NewTicker(pollEvery)
+	defer poll.Stop()
+	for logged := ""; ; {
+		due := nameSet{}
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		case namespace := <-c.changedNamespaces:
+			for name := range c.known(c.State.Snapshot()) {
+				if name.Namespace == namespace {
+					due[name] = true
+				}
+			}
+		case <-poll.C:
+			c.readOmitted()
+		}
+		s := c.State.Snapshot()
+		c.changes(seen, s, due)
+		seen = s
+		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]uint32, bool) { return c.edgePortsOf(s, name) }, time.Now())
+		if err == nil && len(ports) > 0 {
+			err = c.State.Send(ctx, mesh.SetEdgePorts{Ports: ports})
+		}
+		if err != nil && err.Error() != logged && ctx.Err() == nil {
+			logged = err.Error()
+			c.Log.Warn("cannot store the edge proxy's ports, so new imports wait", "err", err)
+		}
+		for name := range ports {
+			due[name] = true
+		}
+		for name := range due {
+			c.queue.Add(name)
+		}
+	}
+}
+
+// known yields every name that has an import, an export or an edge port, some of them twice.
+func (c *Controller) known(s *world.Snapshot) iter.Seq[mesh.ServiceName] {
+	return slices.Values(slices.Concat(slices.Collect(s.Imports.Keys()), slices.Collect(s.EdgePorts.Keys()), c.imports.names(), c.exports.names()))
+}
+
+// changes adds the names whose objects can differ between two snapshots.
+func (c *Controller) changes(old, s *world.Snapshot, due nameSet) {
+	if old.Identity != s.Identity || old.Trust != s.Trust || old.Remote.Len() != s.Remote.Len() || !slices.Equal(old.Edges, s.Edges) {
+		for name := range c.known(s) {
+			due[name] = true
+		}
+	}
+	for name := range pmap.Diff(old.Imports, s.Imports) {
+		due[name] = true
+	}
+	exported := func(name mesh.ServiceName) {
+		if c.exports.get(name) != nil {
+			due[name] = true
+		}
+	}
+	for name := range pmap.Diff(old.Backends, s.Backends) {
+		exported(name)
+	}
+	for name := range pmap.Diff(old.Endpoints, s.Endpoints) {
+		if exported(name); c.services.get(name) != nil { // another controller has added endpoints to a derived Service
+			due[importOf(c.services.get(name))] = true
+		}
+	}
+	for name := range pmap.Diff(old.Objects, s.Objects) {
+		exported(mesh.ServiceName{Namespace: name.Namespace, Name: name.Name})
+	}
+	for name := range pmap.Diff(old.Findings, s.Findings) {
+		exported(mesh.ServiceName{Namespace: name.Namespace, Name: name.Name})
+	}
+}
+
+// edgePortsOf returns the ports of an import that need an edge port. complete is false if it may turn out to have more.
+func (c *Controller) edgePortsOf(s *world.Snapshot, name mesh.ServiceName) (ports []uint32, complete bool) {
+	if !c.hasNamespace(name.Namespace) {
+		return nil, true
+	}
+	complete = s.Identity != nil && !slices.ContainsFunc(s.Identity.Members, func(m mesh.Member) bool { return undecided(s, name, m.Name) })
+	if i := s.Imports.At(name); i != nil {
+		ports = remotePorts(i)
+	}
+	return ports, complete
+}
+
+func (c *Controller) hasNamespace(name string) bool {
+	namespace := c.namespaces.get(mesh.ServiceName{Name: name})
+	return namespace != nil && namespace.DeletionTimestamp == nil
+}
+
+// undecided reports whether another member may export a name although the snapshot's import does not list it: its catalogue
+// has not arrived, or is not merged yet.
+func undecided(s *world.Snapshot, name mesh.ServiceName, cluster mesh.ClusterName) bool {
+	member, ok := s.Identity.Member(cluster)
+	if !ok || cluster == s.Identity.Self || !member.Grants(name.Namespace) {
+		return false
+	}
+	catalogue, i := s.Remote.At(cluster), s.Imports.At(name)
+	if catalogue == nil {
+		return true
+	}
+	offered := catalogue.Services[name]
+	return offered != nil && member.Offers(offered, s.Identity.Self) && (i == nil || i.Exporter(cluster) == nil)
+}
+
+// readOmitted queues the exports that the catalogue has begun or ceased to omit.
+func (c *Controller) readOmitted() {
+	now := map[string]string{}
+	for _, f := range c.Omitted() {
+		if f.Level == mesh.LevelError {
+			now[f.Object] = describe(f)
+		}
+	}
+	before := *c.omitted.Swap(&now)
+	for _, object := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(now)) {
+		if namespace, name, _ := strings.Cut(strings.TrimPrefix(object, "Service "), "/"); before[object] != now[object] {
+			c.queue.Add(mesh.ServiceName{Namespace: namespace, Name: name})
+		}
+	}
+}

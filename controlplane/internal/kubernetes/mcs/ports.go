@@ -1,0 +1,162 @@
+package mcs
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	// DefaultRange is the default of the edge ports.
+	DefaultRange = "20000-29999"
+	// A range lies above the proxy's own ports, and below Linux's ephemeral ports.
+	lowestPort, highestPort = 16000, 32767
+	// quarantine is how long a released port stays unused, so that kube-proxy has stopped sending its old import's traffic there.
+	quarantine = 10 * time.Second
+	portsFile  = "edge-ports"
+)
+
+// Files is the leader's stored state.
+type Files interface {
+	Read(name string) ([]byte, error)
+	Write(name string, data []byte) error
+}
+
+// storedPorts is the content of portsFile.
+type storedPorts struct {
+	// Next is where the search for a free port begins, so that a port is reused as late as possible.
+	Next    uint32                    `json:"next"`
+	Imports map[string]mesh.EdgePorts `json:"imports"` // by "namespace/name"
+}
+
+// Ports allocates the edge proxy's ports, and stores them before they are used. They are not kept in the objects of an import,
+// where a namespace's users could claim those of another. After Load, only the Controller's follow uses it.
+type Ports struct {
+	files       Files
+	first, last uint32
+	next        uint32
+	// byImport has 0 for a port that could not be allocated.
+	byImport map[mesh.ServiceName]mesh.EdgePorts
+	used     map[uint32]bool
+	released map[uint32]time.Time
+	// waiting are the imports that lack a port, and unstored those that have changed since the last write.
+	waiting, unstored nameSet
+}
+
+// Load reads the stored ports. Those outside the range, "FIRST-LAST" or "" for DefaultRange, are allocated again.
+func Load(files Files, portRange string) (*Ports, error) {
+	p := &Ports{
+		files: files, byImport: map[mesh.ServiceName]mesh.EdgePorts{}, used: map[uint32]bool{}, released: map[uint32]time.Time{},
+		waiting: nameSet{}, unstored: nameSet{},
+	}
+	portRange = cmp.Or(portRange, DefaultRange)
+	_, err := fmt.Sscanf(portRange, "%d-%d", &p.first, &p.last)
+	if err != nil || portRange != fmt.Sprint(p.first, "-", p.last) || p.first < lowestPort || p.first > p.last || p.last > highestPort {
+		return nil, hint.Wrapf(fmt.Errorf("the edge ports %q are not a range within %d-%d", portRange, lowestPort, highestPort), "set the Helm value edge.ports, for example to %s", DefaultRange)
+	}
+	var stored storedPorts
+	data, err := files.Read(portsFile)
+	if err == nil {
+		err = json.Unmarshal(data, &stored)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read the stored edge ports: %w", err)
+	}
+	p.next = stored.Next
+	for key, ports := range stored.Imports {
+		maps.DeleteFunc(ports, func(_, at uint32) bool { return at < p.first || at > p.last })
+		namespace, name, _ := strings.Cut(key, "/")
+		p.byImport[mesh.ServiceName{Namespace: namespace, Name: name}] = ports
+		for _, at := range ports {
+			p.used[at] = true
+		}
+	}
+	return p, nil
+}
+
+// Stored returns the update that publishes the loaded ports.
+func (p *Ports) Stored() mesh.Update { return mesh.SetEdgePorts{Ports: maps.Clone(p.byImport)} }
+
+// assign gives some imports, and those that still lack one, the ports that they need. It returns the changes once they are stored.
+// An import keeps ports that it does not need until its needs are complete.
+func (p *Ports) assign(names nameSet, needs func(mesh.ServiceName) (ports []uint32, complete bool), now time.Time) (map[mesh.ServiceName]mesh.EdgePorts, error) {
+	maps.DeleteFunc(p.released, func(_ uint32, at time.Time) bool { return now.Sub(at) >= quarantine })
+	all := slices.AppendSeq(slices.Collect(maps.Keys(names)), maps.Keys(p.waiting))
+	slices.SortFunc(all, compareNames)
+	for _, name := range all {
+		wanted, complete := needs(name)
+		p.assignOne(name, wanted, complete, now)
+	}
+	if len(p.unstored) == 0 {
+		return nil, nil
+	}
+	stored := storedPorts{Next: p.next, Imports: make(map[string]mesh.EdgePorts, len(p.byImport))}
+	for name, ports := range p.byImport {
+		stored.Imports[name.String()] = ports
+	}
+	data, err := json.Marshal(stored)
+	if err == nil {
+		err = p.files.Write(portsFile, data)
+	}
+	if err != nil {
+		return nil, err
+	}
+	changed := map[mesh.ServiceName]mesh.EdgePorts{}
+	for name := range p.unstored {
+		changed[name] = p.byImport[name]
+	}
+	clear(p.unstored)
+	return changed, nil
+}
+
+func (p *Ports) assignOne(name mesh.ServiceName, wanted []uint32, complete bool, now time.Time) {
+	had, next := p.byImport[name], mesh.EdgePorts{}
+	for number, at := range had {
+		if at != 0 && (!complete || slices.Contains(wanted, number)) {
+			next[number] = at
+		} else if at != 0 {
+			delete(p.used, at)
+			p.released[at] = now
+		}
+	}
+	delete(p.waiting, name)
+	for _, number := range wanted {
+		if next[number] == 0 {
+			next[number] = p.take()
+		}
+		if next[number] == 0 {
+			p.waiting[name] = true
+		}
+	}
+	if !maps.Equal(had, next) {
+		p.unstored[name] = true
+	}
+	if p.byImport[name] = next; len(next) == 0 {
+		delete(p.byImport, name)
+	}
+}
+
+// take returns a free port, or 0.
+func (p *Ports) take() uint32 {
+	for uint32(len(p.used)+len(p.released)) <= p.last-p.first {
+		if p.next < p.first || p.next > p.last {
+			p.next = p.first
+		}
+		at := p.next
+		p.next++
+		if _, resting := p.released[at]; !resting && !p.used[at] {
+			p.used[at] = true
+			return at
+		}
+	}
+	return 0
+}

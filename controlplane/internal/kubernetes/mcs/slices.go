@@ -1,0 +1,168 @@
+package mcs
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
+
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// maxEndpoints is Kubernetes' limit for one EndpointSlice.
+const maxEndpoints = 1000
+
+// slice is the content of one EndpointSlice.
+type slice struct {
+	name      string
+	cluster   mesh.ClusterName
+	ports     []discoveryv1.EndpointPort
+	endpoints []discoveryv1.Endpoint
+}
+
+func (want slice) edit(s *discoveryv1.EndpointSlice, owner *mcsv1.ServiceImport) {
+	// CoreDNS needs the Service label for the PTR records of a headless import too, which has no Service.
+	adopt(s, owner, map[string]string{
+		discoveryv1.LabelServiceName: mesh.ServiceName{Name: owner.Name}.Derived().Name,
+		discoveryv1.LabelManagedBy:   mesh.SliceManager, mcsv1.LabelSourceCluster: string(want.cluster),
+	})
+	s.AddressType, s.Ports, s.Endpoints = discoveryv1.AddressTypeIPv4, want.ports, want.endpoints
+}
+
+// slicer groups one exporter's endpoints by their ports.
+type slicer struct {
+	of      *mesh.Import
+	cluster mesh.ClusterName
+	slices  []slice
+	last    map[string]int // the index of the newest slice with some ports
+}
+
+// add appends an endpoint. target returns where it serves a port of the import, or 0.
+func (s *slicer) add(e discoveryv1.Endpoint, target func(mesh.DeclaredPort) uint32) {
+	t, key := &s.of.Resolution.Traits, ""
+	var ports []discoveryv1.EndpointPort
+	for _, p := range t.Ports {
+		if at := target(p); at != 0 {
+			key += fmt.Sprint(p.Number, p.Transport, at, " ")
+			ports = append(ports, discoveryv1.EndpointPort{Name: new(portName(t, p)), Protocol: new(corev1.Protocol(p.Transport)), Port: new(int32(at))})
+		}
+	}
+	if len(ports) == 0 {
+		return
+	}
+	at, ok := s.last[key]
+	if !ok || len(s.slices[at].endpoints) == maxEndpoints {
+		at = s.open(ports)
+		s.last[key] = at
+	}
+	s.slices[at].endpoints = append(s.slices[at].endpoints, e)
+}
+
+// open begins a slice. Its name does not depend on its ports, so a change of ports takes one write.
+func (s *slicer) open(ports []discoveryv1.EndpointPort) int {
+	sum := sha256.Sum256([]byte(s.cluster))
+	name := fmt.Sprintf("%s-%x-%d", s.of.Service.Derived().Name, sum[:5], len(s.slices))
+	s.slices = append(s.slices, slice{name: name, cluster: s.cluster, ports: ports})
+	return len(s.slices) - 1
+}
+
+// slicesOf returns the EndpointSlices of an import, which may be nil. Each exporter has at least one.
+func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
+	if i == nil {
+		return nil
+	}
+	for k := range i.Exporters {
+		e := &i.Exporters[k]
+		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
+		switch {
+		case e.Local != nil:
+			s.addLocal(e.Local, snapshot.Listed(i.Service))
+		case e.Withdrawn:
+		case i.Resolution.Headless:
+			s.addPods(e.Remote)
+		case e.Remote.AcceptsEdge() && snapshot.EdgePorts.At(i.Service) != nil:
+			s.addEdges(e, snapshot.Edges, *snapshot.EdgePorts.At(i.Service))
+		}
+		if len(s.slices) == 0 {
+			s.open(nil)
+		}
+		out = append(out, s.slices...)
+	}
+	return out
+}
+
+func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed) {
+	distribution := s.of.Resolution.Distribution
+	for _, e := range endpoints {
+		out := endpoint(e.Address.String(), e.Ready, e.Terminating)
+		out.Hostname, out.NodeName, out.Zone = optional(e.Hostname), optional(e.Node), optional(e.Zone)
+		if distribution != "" && e.Zone != "" { // kube-proxy reads hints, not the Service's field
+			out.Hints = &discoveryv1.EndpointHints{ForZones: []discoveryv1.ForZone{{Name: e.Zone}}}
+			if distribution == corev1.ServiceTrafficDistributionPreferSameNode && e.Node != "" {
+				out.Hints.ForNodes = []discoveryv1.ForNode{{Name: e.Node}}
+			}
+		}
+		s.add(out, func(p mesh.DeclaredPort) uint32 {
+			for _, own := range service.Traits.Ports {
+				if own.Number == p.Number && own.Transport == p.Transport {
+					return e.Ports[own.Name]
+				}
+			}
+			return 0
+		})
+	}
+}
+
+// addPods lists the pods' own addresses, as KEP-1645 requires.
+func (s *slicer) addPods(service *mesh.ExportedService) {
+	for _, pod := range service.Pods {
+		out := endpoint(pod.Address.String(), pod.Ready, false)
+		out.Hostname = new(pod.Hostname)
+		s.add(out, func(p mesh.DeclaredPort) uint32 {
+			at := slices.IndexFunc(service.Ports, func(own mesh.Port) bool { return own.Number == p.Number })
+			if at < 0 || p.Transport != mesh.TransportTCP {
+				return 0
+			}
+			return pod.Ports[at]
+		})
+	}
+}
+
+// addEdges lists the edge proxies for the ports at which an exporter has a healthy pod. If this cluster exports the service too,
+// they are standby: kube-proxy uses terminating endpoints only while none is ready.
+func (s *slicer) addEdges(e *mesh.Exporter, edges []*mesh.Workload, ports mesh.EdgePorts) {
+	standby := slices.ContainsFunc(s.of.Exporters, func(e mesh.Exporter) bool { return e.Local != nil })
+	for _, edge := range edges {
+		s.add(endpoint(edge.Address.String(), !standby, standby), func(p mesh.DeclaredPort) uint32 {
+			serves := func(k mesh.Slot) bool { return k.Healthy > 0 && !slices.Contains(k.Down, p.Number) }
+			if p.Transport != mesh.TransportTCP || !slices.Contains(e.Ports, p.Number) || !slices.ContainsFunc(e.Remote.Slots, serves) {
+				return 0
+			}
+			return ports[p.Number]
+		})
+	}
+}
+
+func endpoint(address string, ready, terminating bool) discoveryv1.Endpoint {
+	return discoveryv1.Endpoint{
+		Addresses:  []string{address},
+		Conditions: discoveryv1.EndpointConditions{Ready: &ready, Serving: new(ready || terminating), Terminating: &terminating},
+	}
+}
+
+// remotePorts returns the ports of an import that clients without a sidecar can reach in another cluster.
+func remotePorts(i *mesh.Import) (out []uint32) {
+	for _, p := range i.Resolution.Ports {
+		serves := func(e mesh.Exporter) bool {
+			return e.Remote != nil && e.Remote.AcceptsEdge() && slices.Contains(e.Ports, p.Number)
+		}
+		if p.Transport == mesh.TransportTCP && !i.Resolution.Headless && slices.ContainsFunc(i.Exporters, serves) {
+			out = append(out, p.Number)
+		}
+	}
+	return out
+}

@@ -1,0 +1,178 @@
+package mcs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
+
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// sync writes the objects of one name. problem is why its import does not work, in a form that includes the fix.
+func (c *Controller) sync(ctx context.Context, name mesh.ServiceName) (problem string, err error) {
+	s := c.State.Snapshot()
+	if !c.hasNamespace(name.Namespace) {
+		return "", nil
+	}
+	problem, err = c.syncImport(ctx, s, name)
+	failure := (*c.omitted.Load())["Service "+name.String()]
+	if errors.Is(err, errForeign) {
+		problem = fmt.Sprintf("ServiceImport %s was not created by Isthmus, so it is left unchanged; delete it", name)
+		failure, err = problem, nil
+	}
+	if export := c.exports.get(name); export != nil {
+		_, failed := c.exports.update(ctx, export, func(e *mcsv1.ServiceExport) {
+			for _, condition := range exportConditions(s, name, failure) {
+				condition.ObservedGeneration = e.Generation
+				meta.SetStatusCondition(&e.Status.Conditions, condition)
+			}
+		}, "status")
+		if err == nil {
+			err = failed
+		}
+	}
+	return problem, err
+}
+
+func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mesh.ServiceName) (problem string, err error) {
+	i, existing := s.Imports.At(name), c.imports.get(name)
+	if existing != nil && c.owns(existing) && s.Identity != nil && slices.ContainsFunc(existing.Status.Clusters, func(of mcsv1.ClusterStatus) bool {
+		return undecided(s, name, mesh.ClusterName(of.Cluster))
+	}) {
+		// An exporter that is merely down keeps its share. Only this cluster's endpoints are known to be current.
+		return "", c.syncSlices(ctx, existing, slicesOf(s, i), func(cluster string) bool { return cluster == string(s.Identity.Self) })
+	}
+	if i == nil {
+		return "", c.removeImport(ctx, name)
+	}
+	ready, allocated := importCondition(s, i)
+	if !allocated {
+		return "", nil // follow queues the name again with its ports
+	}
+	imported, err := c.imports.ensure(ctx, name, c.owns, func(o *mcsv1.ServiceImport) { editImport(o, i) })
+	if err != nil {
+		return "", err
+	}
+	address, err := c.syncService(ctx, imported, i)
+	wanted := slicesOf(s, i)
+	switch {
+	case errors.Is(err, errForeign):
+		ready = condition("Ready", false, "DerivedServiceConflict", fmt.Sprintf("Service %s was not created by Isthmus, so the import has no IP; delete that Service", name.Derived()))
+		wanted = nil // they would add endpoints to the user's Service
+	case transient(err):
+		return "", err
+	case err != nil:
+		ready = condition("Ready", false, "Pending", err.Error())
+	}
+	if err := c.syncSlices(ctx, imported, wanted, func(string) bool { return true }); err != nil {
+		return "", err
+	}
+	if err == nil || errors.Is(err, errForeign) { // any other failure leaves the address as it is
+		if imported, err = c.imports.update(ctx, imported, func(o *mcsv1.ServiceImport) { o.Spec.IPs = address }); err != nil {
+			return "", err
+		}
+	}
+	if _, err = c.imports.update(ctx, imported, func(o *mcsv1.ServiceImport) { editImportStatus(o, i, ready) }, "status"); err != nil {
+		return "", err
+	}
+	if ready.Status != metav1.ConditionTrue {
+		problem = ready.Message
+	}
+	if address != nil && len(s.Listed(name.Derived())) > 0 {
+		err = c.removeForeignEndpoints(ctx, name.Derived())
+	}
+	return problem, err
+}
+
+// owns reports whether the controller created a ServiceImport. A user may have removed the label, but not the dependents.
+func (c *Controller) owns(o *mcsv1.ServiceImport) bool {
+	name := mesh.ServiceName{Namespace: o.Namespace, Name: o.Name}
+	return importOf(o) == name || slices.ContainsFunc(c.slices.of(name), func(s *discoveryv1.EndpointSlice) bool { return metav1.IsControlledBy(s, o) })
+}
+
+// syncService writes or removes the derived Service, and returns its IP.
+func (c *Controller) syncService(ctx context.Context, owner *mcsv1.ServiceImport, i *mesh.Import) ([]string, error) {
+	name := i.Service.Derived()
+	if existing := c.services.get(name); existing != nil && (i.Resolution.Headless || existing.Spec.ClusterIP == corev1.ClusterIPNone) {
+		if err := c.services.remove(ctx, existing); err != nil {
+			return nil, err
+		}
+	}
+	if i.Resolution.Headless {
+		return nil, nil
+	}
+	ours := func(s *corev1.Service) bool { return importOf(s) == i.Service || metav1.IsControlledBy(s, owner) }
+	service, err := c.services.ensure(ctx, name, ours, func(s *corev1.Service) { editService(s, owner, i) })
+	if err != nil {
+		return nil, err
+	}
+	return []string{service.Spec.ClusterIP}, nil
+}
+
+// syncSlices writes the wanted EndpointSlices of some source clusters, and then deletes their others.
+func (c *Controller) syncSlices(ctx context.Context, owner *mcsv1.ServiceImport, wanted []slice, of func(cluster string) bool) error {
+	name, keep := mesh.ServiceName{Namespace: owner.Namespace, Name: owner.Name}, map[string]bool{}
+	for _, want := range wanted {
+		if keep[want.name] = true; !of(string(want.cluster)) {
+			continue
+		}
+		ours := func(*discoveryv1.EndpointSlice) bool { return true }
+		if _, err := c.slices.ensure(ctx, mesh.ServiceName{Namespace: name.Namespace, Name: want.name}, ours, func(s *discoveryv1.EndpointSlice) { want.edit(s, owner) }); err != nil {
+			return err
+		}
+	}
+	for _, s := range c.slices.of(name) {
+		if !keep[s.Name] && of(s.Labels[mcsv1.LabelSourceCluster]) {
+			if err := c.slices.remove(ctx, s); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// removeImport deletes the dependents itself, because the garbage collector discovers a new CRD only after a delay.
+func (c *Controller) removeImport(ctx context.Context, name mesh.ServiceName) error {
+	var failures []error
+	if existing := c.imports.get(name); existing != nil && c.owns(existing) {
+		failures = append(failures, c.imports.remove(ctx, existing))
+	}
+	if service := c.services.get(name.Derived()); service != nil {
+		failures = append(failures, c.services.remove(ctx, service))
+	}
+	for _, s := range c.slices.of(name) {
+		if s.Labels[discoveryv1.LabelManagedBy] == mesh.SliceManager {
+			failures = append(failures, c.slices.remove(ctx, s))
+		}
+	}
+	return errors.Join(failures...)
+}
+
+// removeForeignEndpoints deletes what other controllers have added to a derived Service, because kube-proxy would use it. The
+// Endpoints object goes first, or its mirror would come back.
+func (c *Controller) removeForeignEndpoints(ctx context.Context, service mesh.ServiceName) error {
+	err := c.Client.Resource(corev1.SchemeGroupVersion.WithResource("endpoints")).Namespace(service.Namespace).Delete(ctx, service.Name, metav1.DeleteOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("delete Endpoints %s: %w", service, err)
+	}
+	selector := fmt.Sprintf("%s=%s,%s!=%s", discoveryv1.LabelServiceName, service.Name, discoveryv1.LabelManagedBy, mesh.SliceManager)
+	foreign, err := c.slices.api.Namespace(service.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector})
+	if err != nil {
+		return fmt.Errorf("list the EndpointSlices of Service %s: %w", service, err)
+	}
+	for i := range foreign.Items {
+		if err := c.slices.remove(ctx, &foreign.Items[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
