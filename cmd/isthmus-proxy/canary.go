@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"time"
 
@@ -17,15 +18,20 @@ const canaryTimeout = 10 * time.Second
 
 // canaryCommand runs in the pod that `isthmus check` creates.
 func canaryCommand() *cobra.Command {
-	var target, report string
+	var target, name, expected, report string
 	c := &cobra.Command{
-		Use: "canary --target HOST:PORT", Args: cobra.NoArgs,
-		Short:   "Verify that a request to a Service passes through this pod's sidecar",
+		Use: "canary (--target HOST:PORT | --resolve NAME)", Args: cobra.NoArgs,
+		Short:   "Verify that a request to a Service passes through this pod's sidecar, or that a name resolves",
 		Example: "  isthmus-proxy canary --target kubernetes.default.svc:443",
-		RunE: func(c *cobra.Command, _ []string) error {
+		RunE: func(c *cobra.Command, _ []string) (err error) {
 			ctx, cancel := context.WithTimeout(c.Context(), canaryTimeout)
 			defer cancel()
-			result, err := canary.Run(ctx, target, redirect.DefaultOutboundPort)
+			var result string
+			if name != "" {
+				result, err = canary.Resolve(ctx, net.DefaultResolver.LookupHost, name, expected)
+			} else {
+				result, err = canary.Run(ctx, target, redirect.DefaultOutboundPort)
+			}
 			if err != nil {
 				return err
 			}
@@ -36,8 +42,11 @@ func canaryCommand() *cobra.Command {
 			return os.WriteFile(report, []byte(result), 0o644)
 		},
 	}
-	c.Flags().StringVar(&target, "target", "", "HOST:PORT of a Service that serves TLS (required)")
+	c.Flags().StringVar(&target, "target", "", "HOST:PORT of a Service that serves TLS")
+	c.Flags().StringVar(&name, "resolve", "", "DNS name to resolve, in a pod without a sidecar")
+	c.Flags().StringVar(&expected, "expect", "", "with --resolve: IP address that the name must have")
 	c.Flags().StringVar(&report, "report", "", "file to write a successful result to, such as the container's termination log")
-	_ = c.MarkFlagRequired("target")
+	c.MarkFlagsOneRequired("target", "resolve")
+	c.MarkFlagsMutuallyExclusive("target", "resolve")
 	return c
 }

@@ -24,6 +24,8 @@ import (
 var servedKinds = map[string]string{
 	"v1":                              "Namespace:namespaces! ConfigMap:configmaps Secret:secrets Service:services ServiceAccount:serviceaccounts Pod:pods Event:events ResourceQuota:resourcequotas",
 	"apps/v1":                         "Deployment:deployments DaemonSet:daemonsets",
+	"rbac.authorization.k8s.io/v1":    "ClusterRole:clusterroles! ClusterRoleBinding:clusterrolebindings!",
+	"multicluster.x-k8s.io/v1alpha1":  "ServiceImport:serviceimports",
 	"node.k8s.io/v1":                  "RuntimeClass:runtimeclasses!",
 	"k8s.cni.cncf.io/v1":              "NetworkAttachmentDefinition:network-attachment-definitions",
 	"apiextensions.k8s.io/v1":         "CustomResourceDefinition:customresourcedefinitions!",

@@ -28,20 +28,32 @@ const (
 	slowRedirect = 10 * time.Second
 )
 
-// tryCanary runs a pod in the first namespace whose dry run got a sidecar. The pod runs `isthmus-proxy canary`.
-func (c *Client) tryCanary(ctx context.Context, runs []dryRun) health.Check {
-	reason := "no dry run of a pod got a sidecar"
+// tryCanaries runs `isthmus-proxy canary` in a pod with a sidecar, and at the same time in one without.
+func (c *Client) tryCanaries(ctx context.Context, runs []dryRun) []health.Check {
+	dns := make(chan []health.Check)
+	go func() { dns <- c.tryClusterSetDNS(ctx, runs) }()
+	run, reason := c.canaryNamespace(ctx, runs)
+	check := health.Check{ID: "canary", Status: health.OK, Message: "not tried: " + reason}
+	if reason == "" {
+		check = c.runCanary(ctx, canaryPod(run))
+	}
+	return append([]health.Check{check}, <-dns...)
+}
+
+// canaryNamespace returns the first dry run that got a sidecar in a namespace where the client can clean up, or why there is none.
+func (c *Client) canaryNamespace(ctx context.Context, runs []dryRun) (_ dryRun, reason string) {
+	reason = "no dry run of a pod got a sidecar"
 	for _, run := range runs {
 		if run.verdict != injected {
 			continue
 		}
 		missing := c.missingPodPermission(ctx, run.namespace, "get", "delete")
 		if missing == "" {
-			return c.runCanary(ctx, canaryPod(run))
+			return run, ""
 		}
 		reason = missing + " in " + run.namespace
 	}
-	return health.Check{ID: "canary", Status: health.OK, Message: "not tried: " + reason}
+	return dryRun{}, reason
 }
 
 // canaryPod uses the sidecar's image, which the namespace must be able to pull anyway.

@@ -172,8 +172,8 @@ func (c *Client) missingPodPermission(ctx context.Context, namespace string, ver
 	return ""
 }
 
-// TryInjection returns the checks "injection" and, if canary is set, "canary". It tries pods in the given namespace, or if that is
-// empty in the injected namespaces. The canary runs until ctx expires at the latest.
+// TryInjection returns the checks "injection" and, if canary is set, "canary" and "clusterset-dns". It tries pods in the given namespace,
+// or if that is empty in the injected namespaces. The canary runs until ctx expires at the latest.
 func (c *Client) TryInjection(ctx context.Context, namespace string, canary bool) []health.Check {
 	asked, err := c.selectors(ctx)
 	if err == nil && len(asked) == 0 {
@@ -198,7 +198,7 @@ func (c *Client) TryInjection(ctx context.Context, namespace string, canary bool
 	if canary && alone { // a sidecar would wait for its certificate
 		checks = append(checks, health.Check{ID: "canary", Status: health.OK, Message: "not tried: this cluster is waiting to join a federation"})
 	} else if canary {
-		checks = append(checks, c.tryCanary(ctx, runs))
+		checks = append(checks, c.tryCanaries(ctx, runs)...)
 	}
 	return checks
 }

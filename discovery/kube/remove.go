@@ -132,6 +132,13 @@ func mountsProxyToken(p *corev1.Pod) bool {
 // Purge deletes what a control plane has written by itself: its state, with the namespace that it is in, and by whom sidecars know it. The
 // definitions of APIs go as well that were installed and that nobody uses.
 func (c *Client) Purge(ctx context.Context, each func(object string)) error {
+	imports, err := c.ownImports(ctx)
+	if err != nil {
+		return err
+	}
+	if err := c.removeAll(ctx, imports, each); err != nil { // they own the derived Services, and would keep their CRD in use
+		return err
+	}
 	if err := c.undefine(ctx, each); err != nil {
 		return err
 	}

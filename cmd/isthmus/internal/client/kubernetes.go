@@ -39,6 +39,11 @@ type Platform interface {
 	// plane has written by itself.
 	Uninstall(ctx context.Context, documents []byte, each func(object string)) error
 	Purge(ctx context.Context, each func(object string)) error
+	// InspectDNS reports whether the cluster's DNS server has the clusterset zone. PatchDNS adds the zone to CoreDNS, and UnpatchDNS
+	// removes what it added; left is a warning.
+	InspectDNS(context.Context) installation.DNS
+	PatchDNS(ctx context.Context, each func(object, outcome string)) error
+	UnpatchDNS(ctx context.Context, each func(object string)) (left, err error)
 	// Sidecars returns the pods that have an injected proxy.
 	Sidecars(context.Context) ([]installation.Pod, error)
 	// HelmRelease returns the name of the Helm release that owns the installation, or "".

@@ -39,6 +39,7 @@ with every gateway address of every other member. It creates a pod as a server-s
 injected namespace (the first 20, or the one that -n names). In one of them it runs a canary pod,
 whose request must pass through its sidecar, and deletes the pod again. The canary takes a few seconds,
 and at most --timeout; --no-canary omits it. What you lack the permissions for is reported as not tried.
+If the cluster has ServiceImports, a second canary pod without a sidecar resolves the name of one.
 
 --pre checks whether a Kubernetes cluster is ready for 'isthmus install' with the values of -f and
 --set. It sends the CRDs and pods through admission control as dry runs, and changes nothing.

@@ -61,6 +61,7 @@ func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
 	var apis definitions
 	var found founding
 	var gateway gatewayFlags
+	var dns dnsMode
 	c := &cobra.Command{
 		Use:   "install [--context NAME] [--cluster NAME --federation F]",
 		Short: "Install Isthmus in a Kubernetes cluster",
@@ -73,11 +74,16 @@ With --cluster and --federation, the command also creates a federation with this
 authority cluster. The command then writes an encrypted recovery file to this machine and shows the
 file's passphrase once. You need the file and the passphrase to replace a lost authority cluster.
 The Helm values federation.name and federation.cluster have the same effect. With
-federation.joinTokenSecret, the command waits for the join if that Secret exists.`,
+federation.joinTokenSecret, the command waits for the join if that Secret exists.
+
+` + dnsHelp,
 		Example: "  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			g.Timeout = g.Patience(c, installTimeout)
+			if err := dns.validate(g.Printer.Format); err != nil {
+				return err
+			}
 			if (found.cluster == "") != (found.federation == "") {
 				return exit.Usagef("--cluster and --federation must be used together")
 			}
@@ -102,7 +108,7 @@ federation.joinTokenSecret, the command waits for the join if that Secret exists
 				_, err := g.Printer.Out.Write(slices.Concat(apis.documents(), apis.rest(documents)))
 				return err
 			}
-			return install(c.Context(), g, open, apis, documents, found)
+			return install(c.Context(), g, open, apis, documents, found, dns)
 		},
 	}
 	c.Flags().StringArrayVarP(&files, "values", "f", nil, "YAML file with Helm values; repeatable")
@@ -116,6 +122,7 @@ federation.joinTokenSecret, the command waits for the join if that Secret exists
 	c.Flags().StringVar(&found.federation, "federation", "", "create a federation with this DNS name (at least two labels)")
 	c.Flags().StringVar(&found.region, "region", "", "region of this cluster")
 	c.Flags().StringVar(&found.recovery, "recovery-file", "", "path to write the recovery file to (default: isthmus-recovery-FEDERATION.age)")
+	dns.addFlag(c)
 	return c
 }
 
@@ -188,7 +195,7 @@ func (d definitions) rest(documents []byte) []byte {
 	return documents
 }
 
-func install(ctx context.Context, g *cli.Globals, open client.Opener, apis definitions, documents []byte, found founding) error {
+func install(ctx context.Context, g *cli.Globals, open client.Opener, apis definitions, documents []byte, found founding, dns dnsMode) error {
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
 	platform, err := open(g.Kubernetes)
@@ -205,12 +212,18 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	if err := prepared(ctx, &g.Printer, platform, slices.Concat(apis.documents(), apis.rest(documents))); err != nil {
 		return err
 	}
+	if err := dns.check(ctx, &g.Printer, platform); err != nil {
+		return err
+	}
 	rejections, err := platform.InstallCRDs(ctx, apis.documents(), each)
 	if err != nil {
 		return err
 	}
 	if len(rejections) > 0 {
 		warn(&g.Printer, fmt.Sprintf("the API server rejected %s: %v", output.Count(len(rejections), "optional CRD"), rejections[0]), "Isthmus works without them")
+	}
+	if err := dns.apply(ctx, platform, each); err != nil {
+		return err
 	}
 	if apis.only {
 		return g.Printer.Print(output.View{Doc: doc, Names: doc.names(), Text: func(p *output.Printer) { p.Printf("%s\n", doc.counted()) }})
@@ -224,6 +237,9 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	}
 	if err = finish(ctx, progress, each); err != nil && doc.Passphrase == "" {
 		return err
+	}
+	if err == nil {
+		dns.advise(ctx, &g.Printer, platform)
 	}
 	return errors.Join(err, g.Printer.Print(doc.view())) // even after an error: the passphrase is known only now
 }

@@ -37,6 +37,8 @@ type platform struct {
 	sidecars   []installation.Pod
 	injection  []health.Check
 	tried      []string // the arguments of TryInjection and TryInstall
+	dns        installation.DNS
+	patched    bool
 }
 
 func (p *platform) Prerequisites(context.Context, []byte) ([]*admin.Check, error) {

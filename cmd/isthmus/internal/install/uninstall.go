@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/deploy/chart"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/installation"
 	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/several"
@@ -24,7 +25,11 @@ func newUninstall(g *cli.Globals, open client.Opener) *cobra.Command {
 resources. It also keeps the Secrets in isthmus-system that hold the cluster's keys and federation
 state, so the cluster is still a member after you reinstall Isthmus.
 
---purge also deletes the keys, the federation state, and unused CRDs that 'isthmus install' created.
+The command removes what --dns patch added to CoreDNS. It keeps the ServiceImports and their derived
+Services, but these are no longer updated and no longer lead to other clusters.
+
+--purge also deletes the keys, the federation state, the ServiceImports that Isthmus wrote with their
+derived Services, and unused CRDs that 'isthmus install' created.
 Run 'isthmus cluster leave' before you purge. Purging the authority cluster leaves the federation
 without an authority cluster.
 
@@ -75,6 +80,11 @@ func uninstall(ctx context.Context, g *cli.Globals, open client.Opener, purge, y
 		return err
 	}
 	each := func(object string) { doc.Deleted = append(doc.Deleted, object) }
+	if left, err := platform.UnpatchDNS(ctx, each); err != nil { // first: CoreDNS watches a CRD that --purge may delete
+		return err
+	} else if left != nil {
+		warn(&g.Printer, left.Error(), hint.Of(left))
+	}
 	err = platform.Uninstall(ctx, documents, each)
 	if err == nil && purge {
 		err = platform.Purge(ctx, each)

@@ -43,6 +43,7 @@ func newUpgrade(g *cli.Globals, open client.Opener) *cobra.Command {
 	var files, set []string
 	var apis definitions
 	var reset bool
+	var dns dnsMode
 	c := &cobra.Command{
 		Use:   "upgrade [--context NAME]",
 		Short: "Upgrade Isthmus in a Kubernetes cluster to this CLI's version",
@@ -54,11 +55,16 @@ If an earlier CLI installed Isthmus without storing the values, the command reco
 running objects and lists them. If Helm installed Isthmus, use 'helm upgrade' instead.
 
 If you set image.tag in an earlier install or upgrade, pass the new tag with --set image.tag=TAG.
-Pods keep their old sidecar until they restart.`,
+Pods keep their old sidecar until they restart.
+
+` + dnsHelp,
 		Example: "  isthmus upgrade --context east\n  isthmus upgrade --context east --set image.tag=2",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			g.Timeout = g.Patience(c, installTimeout)
+			if err := dns.validate(g.Printer.Format); err != nil {
+				return err
+			}
 			values := map[string]any{}
 			if !reset {
 				if values, err = valuesToUpgrade(c.Context(), g, open); err != nil {
@@ -82,13 +88,14 @@ Pods keep their old sidecar until they restart.`,
 			if declaredIn(values) != declared { // an unchanged declaration may be one that the cluster has left since
 				found = declaredIn(values)
 			}
-			return install(c.Context(), g, open, apis, documents, found)
+			return install(c.Context(), g, open, apis, documents, found, dns)
 		},
 	}
 	c.Flags().StringArrayVarP(&files, "values", "f", nil, "YAML file with Helm values; repeatable")
 	c.Flags().StringArrayVar(&set, "set", nil, "Helm value, KEY=VALUE; repeatable")
 	c.Flags().BoolVar(&reset, "reset-values", false, "start from the chart's defaults instead of the installed values")
 	c.Flags().BoolVar(&apis.skip, "skip-crds", false, "do not update the CRDs")
+	dns.addFlag(c)
 	return c
 }
 
