@@ -82,7 +82,7 @@ func finishPage(t *testing.T, command *exec.Cmd, failure error) bool {
 			continue
 		}
 		c.diagnose(t)
-		c.kubectl(t, "delete", "namespace", "shop", "--ignore-not-found", "--wait=false")
+		c.kubectl(t, "delete", "namespace", "shop", "plain", "--ignore-not-found", "--wait=false")
 		if _, err := c.tryIsthmus(t, "", "uninstall", "--purge", "--yes", "--timeout", "2m"); err != nil {
 			t.Log(err)
 		}
