@@ -168,6 +168,7 @@ func TestInstall(t *testing.T) {
 	t.Run("undefined", func(t *testing.T) { undefined(t, north) })
 	t.Run("balanced", func(t *testing.T) { balanced(t, east) })
 	t.Run("closed", func(t *testing.T) { closed(t, east, west) })
+	t.Run("without sidecars", func(t *testing.T) { withoutSidecars(t, north, west) })
 	t.Run("unusual", func(t *testing.T) { unusual(t, east) })
 	t.Run("said", func(t *testing.T) { said(t, east) })
 	t.Run("validated", func(t *testing.T) { validated(t, east) })
