@@ -12,7 +12,7 @@ import (
 // so requests use short names.
 func TestChartOptions(t *testing.T) {
 	c := clusters[0]
-	c.installed(t, "--set", "controlPlane.replicas=1,gateway.replicas=1,gateway.minReadySeconds=0,gateway.deregistrationDelay=0s",
+	c.installed(t, "--set", "controlPlane.replicas=1,gateway.replicas=1,edge.replicas=1,edge.deregistrationDelay=0s,gateway.minReadySeconds=0,gateway.deregistrationDelay=0s",
 		"--set", "controlPlane.hostNetwork=true,clusterDomain=k8s.example.com,networkPolicy.enabled=true,gateway.autoscaling.enabled=true,gateway.autoscaling.minReplicas=1")
 	podOf := func(t *testing.T, component string) (name, address string) {
 		pods, err := c.typed.CoreV1().Pods(system).List(t.Context(), metav1.ListOptions{LabelSelector: "app.kubernetes.io/component=" + component})

@@ -144,7 +144,7 @@ func TestCNI(t *testing.T) {
 	before := l.cniFiles(t)
 	l.onNode(t, "cp "+cniConfig+" /run/node/primary.conflist")
 	rewrite := func(t testing.TB) { l.onNode(t, "cat /run/node/primary.conflist >"+cniConfig) }
-	c.installed(t, "--set", "cni.enabled=true,controlPlane.replicas=1,gateway.replicas=1")
+	c.installed(t, "--set", "cni.enabled=true,controlPlane.replicas=1,gateway.replicas=1,edge.enabled=false")
 	c.kubectl(t, "label", "namespace", l.ns, "isthmus.dev/inject=enabled", "pod-security.kubernetes.io/enforce=restricted")
 	l.awaitAgents(t, 1)
 	c.apply(t, l.ns, strictServer)

@@ -84,7 +84,7 @@ func (c *cluster) installDeclared(t *testing.T, values string, args ...string) {
 		c.kubectl(t, "-n", system, "delete", "secret", "join", "--ignore-not-found")
 	})
 	c.diagnoseOnFailure(t)
-	c.isthmus(t, "", slices.Concat([]string{"install", "--set", values + ",gateway.replicas=1,gateway.deregistrationDelay=0s"}, images, args)...)
+	c.isthmus(t, "", slices.Concat([]string{"install", "--set", values + ",gateway.replicas=1,edge.replicas=1,edge.deregistrationDelay=0s,gateway.deregistrationDelay=0s"}, images, args)...)
 }
 
 func (c *cluster) putJoinToken(t *testing.T, token string) {

@@ -203,7 +203,7 @@ type edgeTest struct {
 // TestIngress serves the seed's Gateway to a client outside two clusters, then adds a team's gateway and an egress gateway.
 func TestIngress(t *testing.T) {
 	east, west := clusters[0], clusters[1]
-	const small = "controlPlane.replicas=1,gateway.replicas=1"
+	const small = "controlPlane.replicas=1,gateway.replicas=1,edge.enabled=false"
 	east.installed(t, "--set", small, "--set", "ingress.enabled=true,ingress.replicas=1,ingress.minReadySeconds=0,ingress.deregistrationDelay=3s",
 		"--set", "egress.enabled=true,egress.replicas=1,egress.deregistrationDelay=0s")
 	t.Cleanup(func() {

@@ -10,7 +10,7 @@ import (
 )
 
 // operateValues make an installation that starts and stops quickly.
-const operateValues = "image.registry=isthmus.local,image.tag=1,controlPlane.replicas=1,gateway.replicas=1,gateway.deregistrationDelay=0,gateway.terminationDrainDuration=1s"
+const operateValues = "image.registry=isthmus.local,image.tag=1,controlPlane.replicas=1,gateway.replicas=1,gateway.deregistrationDelay=0,gateway.terminationDrainDuration=1s,edge.enabled=false"
 
 // TestOperate covers what check tries, what install and upgrade report and prune, and what uninstall lists.
 func TestOperate(t *testing.T) {

@@ -106,7 +106,7 @@ type podsLab struct {
 // TestPods runs pods as people write them, in a cluster where Istio's labels belong to Istio.
 func TestPods(t *testing.T) {
 	c := clusters[0]
-	c.installed(t, "--set", "controlPlane.replicas=1,gateway.replicas=1,injection.istioLabel=false")
+	c.installed(t, "--set", "controlPlane.replicas=1,gateway.replicas=1,edge.enabled=false,injection.istioLabel=false")
 	l := podsLab{cluster: c, ns: injectedNamespace(t, c), client: "client"}
 	t.Cleanup(func() { l.kill("web") })
 	c.diagnoseOnFailure(t)

@@ -126,6 +126,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 
 	east.isthmus(t, "", "upgrade", "--set", "image.tag=1", "--timeout", "5m")
 	east.runs(t, "1")
+	east.components(t, "edge", 2)
 	west.helm(t, "upgrade", "isthmus", inRepository(t, "deploy/chart"), "--reuse-values", "--set", "image.tag=1", "--wait", "--timeout", "5m")
 	west.runs(t, "1")
 	for _, c := range both {
@@ -134,6 +135,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 
 	west.helm(t, "rollback", "isthmus", "--wait", "--timeout", "5m")
 	west.runs(t, released)
+	east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false", "--timeout", "5m") // the release's CLI deletes nothing
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
 	east.runs(t, released)
 	for i, ended := range loads {
