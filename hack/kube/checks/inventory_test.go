@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,6 +81,16 @@ func theirs(path string) bool {
 	return strings.HasPrefix(path, "/tmp/") && !strings.Contains(path, "kube") && !strings.Contains(path, "containerd")
 }
 
+// ofAnotherLab reports whether an item of the inventory belongs to a lab other than l that is still there.
+func ofAnotherLab(l *lab.Lab, kind, item string) bool {
+	labs := filepath.Dir(l.Dir)
+	entries, _ := os.ReadDir(labs) // the last `down` removes it
+	return slices.ContainsFunc(entries, func(other fs.DirEntry) bool {
+		return other.IsDir() && other.Name() != l.Name && (kind == "cgroup controller" ||
+			kind == "cgroup" && filepath.Base(item) == "isthmus-kube-"+other.Name() || kind == "file" && strings.HasPrefix(labs+"/", item+"/"))
+	})
+}
+
 // namespaces lists every namespace that a lab's processes live in and the host does not.
 func namespaces(name string) (map[string]bool, error) {
 	tree, err := cgroup.Open("isthmus-kube-" + name)
@@ -151,6 +162,10 @@ func compare(name string, before map[string][]string, owned map[string]bool, las
 	if err != nil {
 		return err
 	}
+	l, err := lab.Open(name)
+	if err != nil {
+		return err
+	}
 	var left []error
 	for kind, list := range after {
 		known := map[string]bool{}
@@ -158,7 +173,7 @@ func compare(name string, before map[string][]string, owned map[string]bool, las
 			known[item] = true
 		}
 		for _, item := range list {
-			if !known[item] && !(kind == "file" && theirs(item)) {
+			if !known[item] && !(kind == "file" && theirs(item)) && !ofAnotherLab(l, kind, item) {
 				left = append(left, fmt.Errorf("down left a %s: %s", kind, item))
 			}
 		}
@@ -178,10 +193,6 @@ func compare(name string, before map[string][]string, owned map[string]bool, las
 				left = append(left, fmt.Errorf("down left process %d in %s of the lab: %q", pid, ns, command))
 			}
 		}
-	}
-	l, err := lab.Open(name)
-	if err != nil {
-		return err
 	}
 	if _, err := os.Stat(l.Dir); !errors.Is(err, fs.ErrNotExist) {
 		left = append(left, fmt.Errorf("down left the folder %s", l.Dir))

@@ -4,6 +4,7 @@ package checks
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,8 +37,8 @@ import (
 // patience is ten times what the slowest of these takes on an idle machine.
 const patience = 2 * time.Minute
 
-// labName is that of the lab most tests share.
-const labName = "checks"
+// labName is that of the lab most tests share. With different values of KUBELAB_NAME, two runs can share a machine.
+var labName = cmp.Or(os.Getenv("KUBELAB_NAME"), "checks")
 
 // A smaller lab starts sooner. It serves when -run selects only tests that need no more.
 var (
@@ -153,7 +154,7 @@ func loadImages(lab string, clusters []*cluster) error {
 		names = append(names, "apps")
 	}
 	for _, name := range names {
-		file := filepath.Join(work, name+".tar")
+		file := filepath.Join(work, lab+"-"+name+".tar")
 		command := exec.Command("go", "run", "-C", filepath.Join("..", "..", "images"), "./cmd/images", "make", name, "-o", file, "--work", work)
 		if out, err := command.CombinedOutput(); err != nil {
 			return fmt.Errorf("make the image %s: %w: %s", name, err, out)
@@ -162,6 +163,9 @@ func loadImages(lab string, clusters []*cluster) error {
 			if _, err := kubelab("load-image", "--name", lab, c.Name, file); err != nil {
 				return err
 			}
+		}
+		if err := os.Remove(file); err != nil {
+			return err
 		}
 	}
 	return nil
