@@ -16,10 +16,10 @@ func TestOf(t *testing.T) {
 		findings []mesh.Finding
 		want     mesh.Condition
 	}{
-		"well":              {"VirtualService", nil, mesh.Condition{Type: "isthmus.dev/Accepted", True: true, Reason: "Accepted", Message: ""}},
-		"odd":               {"VirtualService", []mesh.Finding{odd}, mesh.Condition{Type: "isthmus.dev/Accepted", True: true, Reason: "AcceptedWithWarnings", Message: "ISM0103 spec: unused"}},
-		"wrong":             {"VirtualService", []mesh.Finding{odd, wrong}, mesh.Condition{Type: "isthmus.dev/Accepted", True: false, Reason: "Refused", Message: "ISM0103 spec: unused; ISM0102 spec.http[0]: no route (add one)"}},
-		"an export, by KEP": {"ServiceExport", nil, mesh.Condition{Type: "Valid", True: true, Reason: "Accepted", Message: ""}},
+		"well":      {"VirtualService", nil, mesh.Condition{Type: "isthmus.dev/Accepted", True: true, Reason: "Accepted", Message: ""}},
+		"odd":       {"VirtualService", []mesh.Finding{odd}, mesh.Condition{Type: "isthmus.dev/Accepted", True: true, Reason: "AcceptedWithWarnings", Message: "ISM0103 spec: unused"}},
+		"wrong":     {"VirtualService", []mesh.Finding{odd, wrong}, mesh.Condition{Type: "isthmus.dev/Accepted", True: false, Reason: "Refused", Message: "ISM0103 spec: unused; ISM0102 spec.http[0]: no route (add one)"}},
+		"an export": {"ServiceExport", nil, mesh.Condition{Type: "isthmus.dev/Accepted", True: true, Reason: "Accepted", Message: ""}},
 	} {
 		if got := Of(c.kind, c.findings); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

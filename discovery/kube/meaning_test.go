@@ -78,8 +78,8 @@ endpoints: [{addresses: [10.0.0.1]}, {addresses: [192.0.2.1]}]
 	}
 	got := merged(map[string][]mesh.Listed{"web-1": endpointsOf(one), "web-2": endpointsOf(two)})
 	want := []mesh.Listed{
-		{Workload: mesh.WorkloadName{Namespace: "shop", Name: "a"}, Address: netip.MustParseAddr("10.0.0.1"), Ports: map[string]uint32{"http": 8080, "admin": 9000}, Zone: "a", Ready: true},
-		{Workload: mesh.WorkloadName{Namespace: "shop", Name: "b"}, Address: netip.MustParseAddr("10.0.0.2"), Ports: map[string]uint32{"http": 8080}, Terminating: true},
+		{Workload: mesh.WorkloadName{Namespace: "shop", Name: "a"}, Address: netip.MustParseAddr("10.0.0.1"), Ports: map[string]uint32{"http": 8080, "admin": 9000, "dns": 53}, Zone: "a", Ready: true},
+		{Workload: mesh.WorkloadName{Namespace: "shop", Name: "b"}, Address: netip.MustParseAddr("10.0.0.2"), Ports: map[string]uint32{"http": 8080, "dns": 53}, Terminating: true},
 		{Address: netip.MustParseAddr("192.0.2.1"), Ports: map[string]uint32{"admin": 9000}, Ready: true},
 	}
 	if !reflect.DeepEqual(got, want) {
@@ -117,7 +117,11 @@ func TestServices(t *testing.T) {
 		if objects, found := config.DecodeForKubernetes([]config.File{{Data: text}}, ""); err != nil || len(objects) != 1 || (objects[0].Value != nil) != meshed {
 			t.Errorf("%s: analyze reads %v with %v, %v; want in the mesh: %v", field, objects, found, err, meshed)
 		}
-		if got := compiled(&config.Compiler{}, all[0]); (got.Value != nil) != meshed || (len(got.Findings) == 0) != meshed || config.HasError(got.Findings) {
+		got := compiled(&config.Compiler{}, all[0])
+		if bypassed, ok := got.Value.(*mesh.Bypassed); ok && (bypassed.Service == nil || !bypassed.Service.KubeProxy) {
+			t.Errorf("%s: %+v cannot be exported", field, bypassed)
+		}
+		if _, ok := got.Value.(*mesh.Service); ok != meshed || (len(got.Findings) == 0) != meshed || config.HasError(got.Findings) {
 			t.Errorf("%s: %v with %v; want in the mesh: %v, and else a warning", field, got.Value, got.Findings, meshed)
 		}
 	}

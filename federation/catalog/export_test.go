@@ -102,9 +102,9 @@ func TestExport(t *testing.T) {
 	e := From(v)
 	ports := []mesh.Port{{Name: "http", Number: 80, Protocol: mesh.HTTP}}
 	want := []*mesh.ExportedService{
-		{Name: named("shop", "empty"), Ports: ports, Identities: []string{"shop/last"}, Served: true},
+		{Name: named("shop", "empty"), Ports: ports, Identities: []string{"shop/last"}, Served: true, Clients: mesh.AllClients},
 		{
-			Name: reviews, Ports: ports, Identities: []string{"shop/admin", "shop/reader"}, Served: true,
+			Name: reviews, Ports: ports, Identities: []string{"shop/admin", "shop/reader"}, Served: true, Clients: mesh.AllClients,
 			Slots: []mesh.Slot{{Index: 0, Healthy: 1, Total: 1}, {Index: 1, Healthy: 1, Total: 1, Down: []uint32{80}}},
 			To:    []mesh.ClusterName{"east", "north"}, VirtualServices: [][]byte{[]byte("shop/a"), []byte("shop/both")}, DestinationRules: [][]byte{[]byte("d")},
 		},
