@@ -44,7 +44,8 @@ type (
 // ParseProbes reads Config.Probes, as injection writes them.
 func ParseProbes(text string) (map[string]Probe, error) { return health.ParseProbes(text) }
 
-// Names answers the mesh's names in the pod; proxy/dns does.
+// Names answers the mesh's names in the pod; proxy/dns does. If it has the method SetRecords of that package's Server, the agent calls
+// that instead of SetTable.
 type Names interface {
 	SetTable(addresses map[string]netip.Addr)
 }

@@ -119,8 +119,11 @@ func New(config Config) (*Server, error) {
 
 // SetTable replaces what is answered, at once and as a whole: full names, with or without the final dot and in any
 // case, and their addresses. The map is copied. It may be called at any time, by anyone.
-func (s *Server) SetTable(addresses map[string]netip.Addr) {
-	t, unusable := newTable(s.config.Namespace, s.config.zones(), addresses)
+func (s *Server) SetTable(addresses map[string]netip.Addr) { s.SetRecords(addresses, Records{}) }
+
+// SetRecords is [Server.SetTable] for a table that also has names with several addresses, and SRV records.
+func (s *Server) SetRecords(addresses map[string]netip.Addr, records Records) {
+	t, unusable := newTable(s.config.Namespace, s.config.zones(), addresses, records)
 	if s.config.ClusterDomain != "" {
 		t.cluster = wire.CanonicalName(s.config.ClusterDomain)
 	}
@@ -130,7 +133,7 @@ func (s *Server) SetTable(addresses map[string]netip.Addr) {
 	s.table.Store(t)
 }
 
-// Table is a copy of what is answered, by lower-case name with the final dot; nil if there is none yet.
+// Table is a copy of what is answered, by lower-case name with the final dot; nil if there is none yet. It omits [Records].
 func (s *Server) Table() map[string]netip.Addr { return s.table.Load().addresses() }
 
 // Listen opens the sockets, so that a caller may send traffic here only when it will be answered: questions wait in

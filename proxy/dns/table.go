@@ -3,13 +3,14 @@ package dns
 import (
 	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 
 	wire "github.com/miekg/dns"
 )
 
 // ttl is how long an answer may be kept, in seconds, positive or negative. A virtual IP does not change while its
-// service is known, so this bounds only how long a service that appears or goes is not noticed.
+// service is known, so this bounds only how long a service or a headless service's pod that appears or goes is not noticed.
 const ttl = 30
 
 // maxUDP is the largest UDP answer sent and announced, in bytes: larger ones are fragmented on common paths
@@ -30,29 +31,43 @@ type table struct {
 	zones     []string              // those that are the mesh's
 	cluster   string                // Config.ClusterDomain, with the final dot
 	names     map[string]netip.Addr // lower-case, with the final dot
+	// sets and services are those of Records, by names of that form. A name of sets is not in names.
+	sets     map[string][]netip.Addr
+	services map[string][]Service
 	// parents are the names above names, which exist although they have no address (RFC 8020, section 2).
 	parents map[string]bool
 }
 
-// newTable copies addresses. Names that cannot be asked for and addresses that are none are left out and returned.
-func newTable(namespace string, zones []string, addresses map[string]netip.Addr) (*table, []string) {
+// newTable copies addresses and records. Names that cannot be asked for and addresses that are none are left out and returned.
+func newTable(namespace string, zones []string, addresses map[string]netip.Addr, records Records) (*table, []string) {
 	t := &table{namespace: namespace, zones: zones, names: make(map[string]netip.Addr, len(addresses)), parents: map[string]bool{}}
-	var unusable []string
+	unusable := t.addRecords(records)
 	for name, address := range addresses {
-		if _, ok := wire.IsDomainName(name); !ok || name == "" || name == "." || !address.IsValid() {
+		if !isName(name) || !address.IsValid() {
 			unusable = append(unusable, name)
 			continue
 		}
 		name = wire.CanonicalName(name)
-		t.names[name] = address.Unmap()
-		if t.zone(name) == "" {
-			continue // of a host outside: others above and below it are somebody else's to answer
-		}
-		for at, end := wire.NextLabel(name, 0); !end; at, end = wire.NextLabel(name, at) {
-			t.parents[name[at:]] = true
+		if _, replaced := t.sets[name]; !replaced {
+			t.names[name] = address.Unmap()
+			t.addParents(name)
 		}
 	}
 	return t, unusable
+}
+
+func isName(name string) bool {
+	_, ok := wire.IsDomainName(name)
+	return ok && name != "" && name != "."
+}
+
+func (t *table) addParents(name string) {
+	if t.zone(name) == "" {
+		return // of a host outside: others above and below it are somebody else's to answer
+	}
+	for at, end := wire.NextLabel(name, 0); !end; at, end = wire.NextLabel(name, at) {
+		t.parents[name[at:]] = true
+	}
 }
 
 // verdict is what is to be done with a query.
@@ -92,16 +107,20 @@ func (t *table) reply(query *wire.Msg) (*wire.Msg, verdict) {
 	}
 	question := query.Question[0]
 	name := wire.CanonicalName(question.Name)
-	if address, ok := t.lookup(name); ok {
+	addresses, listed := t.addressesOf(name)
+	if services := t.services[name]; len(addresses)+len(services) > 0 {
 		reply.Authoritative = true
-		if records := record(question, address); records != nil {
-			reply.Answer = records
+		if question.Qtype == wire.TypeSRV {
+			t.answerServices(reply, question, services)
 		} else {
+			reply.Answer = addressRecords(question, addresses)
+		}
+		if len(reply.Answer) == 0 {
 			reply.Ns = t.authority(name)
 		}
 		return reply, answered
 	}
-	if t.zone(name) == "" && !t.parents[name] {
+	if t.zone(name) == "" && !t.parents[name] && !listed {
 		return withCode(reply, wire.RcodeNameError), elsewhere
 	}
 	reply.Authoritative = true
@@ -194,6 +213,10 @@ func fit(reply, query *wire.Msg, udp bool) {
 		if option := query.IsEdns0(); option != nil {
 			size = min(max(int(option.UDPSize()), wire.MinMsgSize), maxUDP)
 		}
+	}
+	if len(reply.Question) == 1 && reply.Question[0].Qtype == wire.TypeSRV && reply.Len() > size {
+		// The targets' addresses are optional, and their omission is no truncation (RFC 2181, section 9).
+		reply.Extra = slices.DeleteFunc(reply.Extra, func(r wire.RR) bool { return r.Header().Rrtype != wire.TypeOPT })
 	}
 	reply.Truncate(size)
 }

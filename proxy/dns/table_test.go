@@ -49,7 +49,7 @@ func summary(reply *wire.Msg) string {
 }
 
 func TestReply(t *testing.T) {
-	table, unusable := newTable("shop", ownZones, addresses())
+	table, unusable := newTable("shop", ownZones, addresses(), Records{})
 	if len(unusable) > 0 {
 		t.Fatalf("unusable: %q", unusable)
 	}
@@ -104,7 +104,7 @@ func TestReply(t *testing.T) {
 }
 
 func TestReplyToWhatIsNoPlainQuestion(t *testing.T) {
-	table, _ := newTable("shop", ownZones, addresses())
+	table, _ := newTable("shop", ownZones, addresses(), Records{})
 	for _, tc := range []struct {
 		reason string
 		change func(*wire.Msg)
@@ -139,7 +139,7 @@ func TestNothingIsAnsweredWithoutATable(t *testing.T) {
 			t.Errorf("%s before a table was set: %s, %d; want SERVFAIL and nobody asked", name, summary(reply), what)
 		}
 	}
-	empty, _ := newTable("shop", ownZones, nil)
+	empty, _ := newTable("shop", ownZones, nil, Records{})
 	if reply, _ := empty.reply(question("ratings.shop.svc.cluster.local", wire.TypeA)); reply.Rcode != wire.RcodeNameError {
 		t.Errorf("an empty table: %s, want NXDOMAIN", summary(reply))
 	}
@@ -149,7 +149,7 @@ func TestTableLeavesOutWhatCannotBeAsked(t *testing.T) {
 	table, unusable := newTable("shop", ownZones, map[string]netip.Addr{
 		"": netip.MustParseAddr("1.2.3.4"), "a..b": netip.MustParseAddr("1.2.3.4"), "no.address": {},
 		strings.Repeat("a", 64) + ".b": netip.MustParseAddr("1.2.3.4"), "good": netip.MustParseAddr("1.2.3.4"),
-	})
+	}, Records{})
 	if len(unusable) != 4 || len(table.names) != 1 {
 		t.Errorf("left out %q, kept %v", unusable, table.names)
 	}
@@ -201,7 +201,7 @@ func FuzzReply(f *testing.F) {
 	}
 	f.Add([]byte{})
 	f.Add(append([]byte{0, 1, 1, 0, 0, 1, 0xff, 0xff, 0, 0, 0, 0}, make([]byte, wire.MaxMsgSize-12)...))
-	full, _ := newTable("shop", ownZones, addresses())
+	full, _ := newTable("shop", ownZones, addresses(), Records{})
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		query := new(wire.Msg)
 		if query.Unpack(packet) != nil {

@@ -3,13 +3,11 @@ package xdsproxy
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"sync/atomic"
 	"time"
 
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
-	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/identity"
@@ -103,24 +101,17 @@ func (p *publisher) publishNames(state xds.State) {
 	if version == p.names && p.named || p.cfg.Names == nil {
 		return
 	}
-	table := map[string]netip.Addr{}
-	for r := range state.All(xds.NameTableType) {
-		var names workload.NameTable
-		if err := r.Body.UnmarshalTo(&names); err != nil {
-			p.cfg.Log.Warn("ignoring an invalid DNS name table", "err", err)
-			return
-		}
-		for host, text := range names.Addresses {
-			addr, err := netip.ParseAddr(text)
-			if err != nil {
-				p.cfg.Log.Warn("ignoring an invalid DNS name table entry", "host", host, "err", err)
-				continue
-			}
-			table[host] = addr
-		}
+	addresses, records, err := readNames(state, p.cfg.Log)
+	if err != nil {
+		p.cfg.Log.Warn("ignoring an invalid DNS name table", "err", err)
+		return
 	}
 	p.names, p.named = version, true
-	p.cfg.Names.SetTable(table)
+	if server, ok := p.cfg.Names.(recordServer); ok {
+		server.SetRecords(addresses, records)
+	} else {
+		p.cfg.Names.SetTable(addresses)
+	}
 }
 
 // persistSoon hands the state to the writer when it has been good for long enough: judged is false while a response waits

@@ -1,0 +1,59 @@
+package xdsproxy
+
+import (
+	"log/slog"
+	"math"
+	"net/netip"
+
+	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/proxy/dns"
+	"isthmus.dev/isthmus/xds"
+)
+
+// recordServer is a Config.Names that also serves names with several addresses, and SRV records.
+type recordServer interface {
+	SetRecords(map[string]netip.Addr, dns.Records)
+}
+
+var _ recordServer = (*dns.Server)(nil)
+
+// readNames merges the name tables of a state. It logs and ignores invalid entries.
+func readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Records, error) {
+	addresses := map[string]netip.Addr{}
+	records := dns.Records{Addresses: map[string][]netip.Addr{}, Services: map[string][]dns.Service{}}
+	parse := func(host, text string) (netip.Addr, bool) {
+		addr, err := netip.ParseAddr(text)
+		if err != nil {
+			log.Warn("ignoring an invalid DNS name table entry", "host", host, "err", err)
+		}
+		return addr, err == nil
+	}
+	for r := range state.All(xds.NameTableType) {
+		var names workload.NameTable
+		if err := r.Body.UnmarshalTo(&names); err != nil {
+			return nil, dns.Records{}, err
+		}
+		for host, text := range names.Addresses {
+			if addr, ok := parse(host, text); ok {
+				addresses[host] = addr
+			}
+		}
+		for _, record := range names.Records {
+			set := records.Addresses[record.Name]
+			for _, text := range record.Addresses {
+				if addr, ok := parse(record.Name, text); ok {
+					set = append(set, addr)
+				}
+			}
+			records.Addresses[record.Name] = set // even if it is empty: it hides the single address
+		}
+		for _, s := range names.Services {
+			if s.Port > math.MaxUint16 {
+				log.Warn("ignoring an SRV record with an invalid port", "host", s.Name, "port", s.Port)
+				continue
+			}
+			records.Services[s.Name] = append(records.Services[s.Name], dns.Service{Target: s.Target, Port: uint16(s.Port)})
+		}
+	}
+	return addresses, records, nil
+}
