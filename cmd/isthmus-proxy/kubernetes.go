@@ -39,7 +39,7 @@ func (o *options) inPod() (err error) {
 	if o.agent.Probes, err = agent.ParseProbes(os.Getenv(probesEnv)); err != nil {
 		return fmt.Errorf("%s: %w", probesEnv, err)
 	}
-	if len(o.upstreams) == 0 && o.agent.Kind != mesh.EastWest {
+	if len(o.upstreams) == 0 && resolvesNames(o.agent.Kind) {
 		o.upstreams, err = dns.SystemServers(resolvConf)
 	}
 	return err

@@ -87,6 +87,7 @@ func command() *cobra.Command {
 		role(mesh.Sidecar, "Run a sidecar: redirect a workload's traffic, serve its DNS and handle its mTLS"),
 		role(mesh.EastWest, "Run an east-west gateway: forward connections from other clusters to local workloads"),
 		role(mesh.Ingress, "Run an ingress or egress gateway: route requests as Gateway resources specify"),
+		role(mesh.Edge, "Run an edge proxy: carry traffic between clusters for pods without a sidecar"),
 		redirectCommand(), waitCommand(),
 	)
 	root.AddCommand(cni.Commands()...)
@@ -124,9 +125,9 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		_ = cmd.MarkFlagRequired(name)
 	}
 	f.StringVar(&o.kubernetes, "kubernetes", "", "run in a Kubernetes pod; the value is the directory with the service account token and root certificates")
-	if kind != mesh.EastWest {
+	if resolvesNames(kind) {
 		f.StringSliceVar(&o.upstreams, "dns-upstream", nil, "IP or IP:PORT of a DNS server for names outside the mesh (default: such names do not resolve)")
-	} else {
+	} else if kind == mesh.EastWest {
 		f.BoolVar(&o.agent.NoSourceLimit, "no-source-limit", false, "do not limit connections per source address; use this behind a load balancer that hides clients' addresses")
 	}
 	if kind != mesh.Sidecar {
@@ -144,6 +145,9 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.StringSliceVar(&o.excluded, "exclude-interface", nil, "network interfaces whose traffic bypasses the sidecar")
 	return cmd
 }
+
+// resolvesNames reports whether a role's Envoy connects to hosts outside the mesh, and so needs DNS.
+func resolvesNames(kind mesh.ProxyKind) bool { return kind == mesh.Sidecar || kind == mesh.Ingress }
 
 func run(o options) error {
 	log := levels.New(os.Stderr, o.level).Logger("agent")

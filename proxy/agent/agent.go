@@ -227,8 +227,12 @@ func (a *Agent) serve(ctx context.Context) error {
 func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 	server := grpc.NewServer(append(wire.ServerOptions(a.cfg.Log), stream.ServerOptions()...)...)
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, a.xds)
+	enforcer := revocation.New(a.xds.State, a.cfg.Log)
+	if a.cfg.Kind == mesh.Edge {
+		enforcer.WithoutPacketFilter("to close them, run kubectl -n " + mesh.SystemNamespace + " rollout restart deployment/isthmus-edge")
+	}
 	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
-		revocation.LogName: revocation.New(a.xds.State, a.cfg.Log).Check, suspect.LogName: a.suspects.Connected,
+		revocation.LogName: enforcer.Check, suspect.LogName: a.suspects.Connected,
 	})
 	context.AfterFunc(ctx, server.Stop)
 	if err := server.Serve(l); ctx.Err() == nil {

@@ -41,6 +41,7 @@ type controlPlane struct {
 	renewAfter time.Duration // of the next certificate
 	epoch      atomic.Uint64 // of certificates; each health stream is told at its start
 
+	edge    atomic.Bool // certificates are those of the edge proxy edge-1
 	state   atomic.Pointer[xds.State]
 	status  atomic.Pointer[[]xds.TypeStatus]
 	health  atomic.Pointer[workload.HealthReport]
@@ -207,6 +208,9 @@ func (f fakeIdentity) Issue(_ context.Context, req *workload.IssueRequest) (*wor
 	}
 	leaf := ca.Leaf{
 		ID: mesh.WorkloadID(proxytest.TrustDomain, "shop", "reviews"), Key: key, CommonName: "reviews-v1-1", Unit: "sidecar", Usage: ca.UsageBoth, Life: 12 * time.Hour,
+	}
+	if c.edge.Load() {
+		leaf.ID, leaf.CommonName, leaf.Unit = mesh.WorkloadID(proxytest.TrustDomain, mesh.SystemNamespace, mesh.EdgeAccount), "edge-1", string(mesh.Edge)
 	}
 	if req.Purpose == workload.IssueRequest_APPLICATION {
 		leaf.CommonName, leaf.Unit = "", ""

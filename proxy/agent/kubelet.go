@@ -21,6 +21,10 @@ func (a *Agent) startKubelet(ctx context.Context, group *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	if a.cfg.Kind == mesh.Edge {
+		// All edge proxies have the same listeners, so one that Envoy rejects would otherwise withdraw them all.
+		server.Ready = server.Serving
+	}
 	if a.cfg.Kind != mesh.Sidecar {
 		gate := &health.IdleGate{Serving: server.Ready, Log: a.cfg.Log, Joined: func(ctx context.Context) (bool, error) {
 			return unjoined.Ask(ctx, a.sockets.workload.Dial)

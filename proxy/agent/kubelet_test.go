@@ -24,7 +24,7 @@ func TestOnlyGatewaysAreReadyBeforeTheClusterJoins(t *testing.T) {
 	controlPlane.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	controlPlane.StartTLS()
 	defer controlPlane.Close()
-	for kind, want := range map[mesh.ProxyKind]int{mesh.EastWest: http.StatusOK, mesh.Ingress: http.StatusOK, mesh.Sidecar: http.StatusServiceUnavailable} {
+	for kind, want := range map[mesh.ProxyKind]int{mesh.EastWest: http.StatusOK, mesh.Ingress: http.StatusOK, mesh.Edge: http.StatusOK, mesh.Sidecar: http.StatusServiceUnavailable} {
 		t.Run(string(kind), func(t *testing.T) {
 			free := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 			free.Close()

@@ -22,7 +22,17 @@ const (
 	// ownDescriptors are for what is no connection of the mesh: libraries, logs, listeners, workers, admin, the agent. Of
 	// a small limit it is a quarter.
 	ownDescriptors = 256
+	// edgeListeners is the size of the largest range of edge ports, 16000-32767. Each takes a descriptor.
+	edgeListeners = 16_768
 )
+
+// reserved is how many descriptors a role needs for other things than connections.
+func reserved(kind mesh.ProxyKind) uint64 {
+	if kind == mesh.Edge {
+		return ownDescriptors + edgeListeners
+	}
+	return ownDescriptors
+}
 
 // most is how many connections Envoy takes before it refuses more, however many descriptors there are. Memory grows by
 // some 30 kB for each.
@@ -34,7 +44,7 @@ func most(kind mesh.ProxyKind) uint64 {
 }
 
 // WantedDescriptors is the RLIMIT_NOFILE beyond which more is of no use to a proxy of that role.
-func WantedDescriptors(kind mesh.ProxyKind) uint64 { return 2*most(kind) + ownDescriptors }
+func WantedDescriptors(kind mesh.ProxyKind) uint64 { return 2*most(kind) + reserved(kind) }
 
 // Limits bound the connections of one Envoy. An Envoy that gets no descriptor for a connection of its own ends in a
 // segmentation fault (1.40; docs/design/routing.md#connection-limits), so what others open must never use up what it needs: each connection it
@@ -53,7 +63,7 @@ func LimitsOf(kind mesh.ProxyKind, descriptors uint64) Limits {
 	if descriptors == 0 {
 		descriptors = usualDescriptors
 	}
-	l := Limits{Connections: min(most(kind), (descriptors-min(ownDescriptors, descriptors/4))/2)}
+	l := Limits{Connections: min(most(kind), (descriptors-min(reserved(kind), descriptors/4))/2)}
 	if kind == mesh.Sidecar {
 		l.Inbound = l.Connections - l.Connections/4
 	}

@@ -24,6 +24,8 @@ func TestLimits(t *testing.T) {
 		{mesh.Sidecar, 1 << 20, Limits{20_000, 15_000}, "memory sets the limit where descriptors do not"},
 		{mesh.EastWest, 1 << 20, Limits{100_000, 0}, "memory sets the limit where descriptors do not"},
 		{mesh.EastWest, math.MaxUint64, Limits{100_000, 0}, "RLIM_INFINITY"},
+		{mesh.Edge, 131_072, Limits{57_024, 0}, "a descriptor is reserved for each edge port"},
+		{mesh.Edge, WantedDescriptors(mesh.Edge), Limits{100_000, 0}, "the wanted limit includes those"},
 	}
 	for _, test := range tests {
 		if got := LimitsOf(test.kind, test.descriptors); got != test.want {

@@ -55,6 +55,13 @@ var (
 	gatewayOnly = []string{
 		`cluster\.(federation|agent)\.upstream_cx_(total|active|connect_fail)`,
 	}
+	// An edge proxy has a cluster and a listener for each imported port. Those clusters count nothing, and those listeners share
+	// the prefix mesh.OutboundListeners.
+	edgeOnly = []string{
+		`cluster\.(agent|gateway_[^.]+|` + mesh.InboundStat + `)\.upstream_cx_(total|active|connect_fail|connect_timeout)`,
+		`http\.` + mesh.InboundStat + `\.downstream_(rq_(total|active|completed|[1-5]xx)|cx_(total|active|tx_bytes_buffered))`,
+		`(http\.)?` + mesh.InboundStat + `\.rbac\.(allowed|denied)`,
+	}
 )
 
 // stats keeps the statistics of the role and makes no others.
@@ -65,6 +72,8 @@ func stats(kind mesh.ProxyKind) *metricsv3.StatsConfig {
 		patterns = slices.Concat(patterns, callers, sidecarOnly)
 	case mesh.Ingress:
 		patterns = slices.Concat(patterns, callers, ingressOnly)
+	case mesh.Edge:
+		patterns = append(patterns, edgeOnly...)
 	default:
 		patterns = append(patterns, gatewayOnly...)
 	}

@@ -24,6 +24,7 @@ func TestDrainKeepsListenersOpenUntilTold(t *testing.T) {
 	for kind, want := range map[mesh.ProxyKind][]string{
 		mesh.Sidecar:  {"/drain_listeners?graceful&skip_exit&inboundonly"},
 		mesh.Ingress:  {"/drain_listeners?graceful&skip_exit"},
+		mesh.Edge:     {"/drain_listeners?graceful&skip_exit"},
 		mesh.EastWest: {"/drain_listeners"},
 	} {
 		monitor := newMonitor(envoy.NewAdmin(socket))

@@ -70,6 +70,17 @@ func closeConnection(local, remote netip.AddrPort) error {
 	return nil
 }
 
+// WithoutPacketFilter is for a pod that has no init container, and so lacks the rules of [redirect.AllowRevoke]. fix is the hint
+// that is logged when a connection cannot be closed. Call it before Check.
+func (r *Enforcer) WithoutPacketFilter(fix string) {
+	r.close = func(local, remote netip.AddrPort) error {
+		if err := sockdiag.Close(local, remote); err != nil {
+			return hint.Wrap(err, fix)
+		}
+		return nil
+	}
+}
+
 // connection is one that a client has made to this proxy.
 type connection struct {
 	local, remote netip.AddrPort // of the proxy's socket

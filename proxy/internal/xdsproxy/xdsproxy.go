@@ -62,7 +62,7 @@ type Config struct {
 	Envoy    Envoy
 	Overlay  Overlay // may be nil
 	Secrets  Overlay // adds the keys that a gateway reads itself; may be nil
-	// Names receives the DNS name table. It may be nil.
+	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
 	Names interface{ SetTable(map[string]netip.Addr) }
 	// Subscribers receive each complete configuration before Envoy does, from one goroutine. They must not block.
 	Subscribers []func(xds.State)
@@ -297,8 +297,8 @@ func (h *Proxy) observe(r envoyReport) error {
 		return nil
 	}
 	h.envoyLive.Store(&r)
-	// An ingress gateway's ports are those that people write in Gateways: the others go on.
-	if s, _ := r.status(xds.ListenerType); strings.Contains(s.Nack, addressInUse) && h.cfg.Kind != mesh.Ingress {
+	// An ingress gateway's ports are those that people write in Gateways: the others go on. So do an edge proxy's other imports.
+	if s, _ := r.status(xds.ListenerType); strings.Contains(s.Nack, addressInUse) && h.cfg.Kind != mesh.Ingress && h.cfg.Kind != mesh.Edge {
 		err := fmt.Errorf("envoy cannot listen: %s", strings.TrimSpace(s.Nack))
 		return hint.Wrap(hint.Code(err, "port_in_use"), "stop the process that uses the port (find it with ss -ltnp), then restart the proxy")
 	}
