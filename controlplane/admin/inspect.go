@@ -64,8 +64,8 @@ func (s *meshServer) proxy(name mesh.WorkloadName) (mesh.ProxyID, error) {
 		namespace, instance, _ := strings.Cut(p.GetInstance(), "/")
 		known = append(known, instance+"."+namespace)
 	}
-	if s.config.Snapshot().Workloads.At(name) != nil { // one that this control plane has never seen
-		return mesh.ProxyID{Kind: mesh.Sidecar, Namespace: name.Namespace, Instance: name.Name}, nil
+	if w := s.config.Snapshot().Workloads.At(name); w != nil { // one that this control plane has never seen
+		return mesh.ProxyID{Kind: w.Kind(), Namespace: name.Namespace, Instance: name.Name}, nil
 	}
 	asked := name.Name + "." + name.Namespace
 	err := hint.Code(status.Errorf(codes.NotFound, "proxy %s not found in this cluster", asked), "not_found")

@@ -179,7 +179,7 @@ func clients(f *Facts, emit emit) {
 	for _, p := range f.Proxies {
 		n[p.Kind]++
 	}
-	for _, kind := range []mesh.ProxyKind{mesh.Sidecar, mesh.EastWest, mesh.Ingress} {
+	for _, kind := range []mesh.ProxyKind{mesh.Sidecar, mesh.EastWest, mesh.Ingress, mesh.Edge} {
 		emit(float64(n[kind]), string(kind))
 	}
 }

@@ -23,11 +23,7 @@ func inherit(s *world.Snapshot, now time.Time) *inheritance {
 	in := &inheritance{until: now.Add(ca.WorkloadLeafLife), sidecars: map[mesh.ProxyID]bool{}}
 	for name, w := range s.Workloads.All() {
 		if !w.Bare && w.Address.IsValid() {
-			id := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: name.Namespace, Instance: name.Name}
-			if w.Ingress {
-				id.Kind = mesh.Ingress
-			}
-			in.sidecars[id] = true
+			in.sidecars[mesh.ProxyID{Kind: w.Kind(), Namespace: name.Namespace, Instance: name.Name}] = true
 		}
 	}
 	return in
@@ -58,7 +54,7 @@ func (in *inheritance) beside(l *leaves, s *world.Snapshot, all map[mesh.Workloa
 // records tells whether all certificates are known that an agent says are in use; not if it says nothing.
 func (l leaves) records(name mesh.WorkloadName, s *Secrets) bool {
 	var known []Leaf
-	for _, kind := range []mesh.ProxyKind{mesh.Sidecar, mesh.EastWest, mesh.Ingress} {
+	for _, kind := range []mesh.ProxyKind{mesh.Sidecar, mesh.EastWest, mesh.Ingress, mesh.Edge} {
 		if of := l.of.At(mesh.ProxyID{Kind: kind, Namespace: name.Namespace, Instance: name.Name}); of != nil {
 			known = append(known, *of...)
 		}

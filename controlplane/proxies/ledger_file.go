@@ -125,7 +125,7 @@ func setAside(path string) (string, error) {
 	}
 }
 
-// ForgetDeleted makes Run drop the certificates of sidecars whose workloads have left the state, so that short-lived workloads
+// ForgetDeleted makes Run drop the certificates of sidecars and edge proxies whose workloads have left the state, so that short-lived workloads
 // cannot fill the ledger. Root CA rotation does not wait for those. Call it before Run, and only where a deleted workload cannot
 // return with its certificate, as on Kubernetes.
 func (l *Ledger) ForgetDeleted(state func() *world.Snapshot) { l.state = state }
@@ -137,7 +137,9 @@ func (l *Ledger) sweep() {
 	}
 	// A certificate is issued only after its workload is in the state, so this snapshot is no older than any entry.
 	if s := l.state(); s.Ready {
-		next := l.present.Load().without(func(id mesh.ProxyID) bool { return id.Kind == mesh.Sidecar && s.Workloads.At(id.Workload()) == nil })
+		next := l.present.Load().without(func(id mesh.ProxyID) bool {
+			return (id.Kind == mesh.Sidecar || id.Kind == mesh.Edge) && s.Workloads.At(id.Workload()) == nil
+		})
 		l.present.Store(&next)
 	}
 }

@@ -40,6 +40,7 @@ func TestShortLivedPodsDoNotFillTheLedger(t *testing.T) {
 		server, loaded := issued("server", 0).Workload(), &world.Snapshot{Ready: true}
 		loaded.Workloads = loaded.Workloads.With(map[mesh.WorkloadName]*mesh.Workload{server: {Name: server}})
 		state.Store(loaded)
+		issue("deleted-edge", mesh.Edge)
 
 		for minute := range 12 * 60 {
 			synctest.Wait() // for the sweep

@@ -31,6 +31,8 @@ type ledgerLine struct {
 	// Ingress marks a gateway outside the mesh's namespace. Its Kind is written as sidecar, because earlier releases take any
 	// other kind there for damage.
 	Ingress bool `json:"ingress,omitempty"`
+	// Edge marks an edge proxy. Its Kind is written as ingress, for the same reason.
+	Edge bool `json:"edge,omitempty"`
 
 	Unknown int64  `json:"unknownUntil,omitempty"` // leaves.unknown, seconds since 1970
 	Aside   string `json:"aside,omitempty"`        // leaves.aside
@@ -43,6 +45,9 @@ func lineOf(e Leaf) ledgerLine {
 	}
 	if e.Kind == mesh.Ingress && e.Namespace != mesh.SystemNamespace {
 		line.Kind, line.Ingress = mesh.Sidecar, true
+	}
+	if e.Kind == mesh.Edge {
+		line.Kind, line.Edge = mesh.Ingress, true
 	}
 	if e.Root != (mesh.RootID{}) {
 		line.Root = hex.EncodeToString(e.Root[:])
@@ -57,6 +62,9 @@ func (e ledgerLine) leaf() Leaf {
 	}}
 	if e.Ingress {
 		leaf.Kind = mesh.Ingress
+	}
+	if e.Edge {
+		leaf.Kind = mesh.Edge
 	}
 	if root, err := hex.DecodeString(e.Root); err == nil && len(root) == len(leaf.Root) {
 		leaf.Root = mesh.RootID(root)

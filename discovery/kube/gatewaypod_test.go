@@ -32,3 +32,21 @@ func TestGatewayPods(t *testing.T) {
 		}
 	}
 }
+
+func TestEdgePodsAreKnownByNamespaceAndAccount(t *testing.T) {
+	for name, c := range map[string]struct {
+		namespace, account string
+		workload, edge     bool
+	}{
+		"the chart's edge proxy":           {mesh.SystemNamespace, mesh.EdgeAccount, true, true},
+		"the account in another namespace": {"shop", mesh.EdgeAccount, true, false},
+		"another account":                  {mesh.SystemNamespace, "default", false, false},
+	} {
+		p := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.namespace, Name: "p"}, Spec: corev1.PodSpec{
+			ServiceAccountName: c.account, Containers: []corev1.Container{{Name: "edge", Args: []string{"edge"}}},
+		}}
+		if w := workloadOf(p, ""); isWorkload(p) != c.workload || w.Edge != c.edge || w.Bare == c.edge || w.Ingress || w.ReadsSecrets() {
+			t.Errorf("%s: is a workload: %t; got %+v", name, isWorkload(p), w)
+		}
+	}
+}

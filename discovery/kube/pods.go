@@ -24,7 +24,9 @@ func workloadOf(p *corev1.Pod, zone string) *mesh.Workload {
 		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !hasSidecar(p), PreserveSource: preservesSource(p),
 		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: ready(p),
 	}
-	if w.Bare && isGateway(p) {
+	if isEdge(p) {
+		w.Bare, w.Edge = false, true
+	} else if w.Bare && isGateway(p) {
 		w.Bare, w.Ingress, w.SecretReader = false, true, w.Name
 		if p.Namespace == mesh.SystemNamespace {
 			w.SecretReader = mesh.ControlPlaneReader()
@@ -66,8 +68,15 @@ func isGateway(p *corev1.Pod) bool {
 	})
 }
 
-// isWorkload is false for the mesh's own pods, other than its ingress and egress gateways.
-func isWorkload(p *corev1.Pod) bool { return p.Namespace != mesh.SystemNamespace || isGateway(p) }
+// isEdge reports whether a pod is an edge proxy. A pod's service account cannot change.
+func isEdge(p *corev1.Pod) bool {
+	return p.Namespace == mesh.SystemNamespace && p.Spec.ServiceAccountName == mesh.EdgeAccount
+}
+
+// isWorkload is false for the mesh's own pods, other than its ingress and egress gateways and its edge proxies.
+func isWorkload(p *corev1.Pod) bool {
+	return p.Namespace != mesh.SystemNamespace || isGateway(p) || isEdge(p)
+}
 
 // preservesSource reads the init container and not the annotation, which can be added to a running pod that lacks the rules.
 func preservesSource(p *corev1.Pod) bool {

@@ -74,12 +74,10 @@ func (w reviewer) review(ctx context.Context, token string) (identity.Record, er
 		if known.Bare {
 			return identity.Record{}, hint.Wrap(status.Errorf(codes.PermissionDenied, "pod %s has no sidecar", r.Workload()), "label its namespace isthmus.dev/inject=enabled and recreate the pod")
 		}
-		if known.Ingress {
-			r.Kind = mesh.Ingress
-		}
+		r.Kind = known.Kind()
 		return r, nil
 	}
-	if pod.Namespace == mesh.SystemNamespace { // only its ingress and egress gateways are workloads
+	if pod.Namespace == mesh.SystemNamespace { // only its ingress and egress gateways and edge proxies are workloads
 		return identity.Record{}, notGateway(pod)
 	}
 	return identity.Record{}, hint.Wrap(status.Errorf(codes.PermissionDenied, "pod %s with UID %s does not exist", r.Workload(), r.UID), "stop this proxy: its pod was deleted")

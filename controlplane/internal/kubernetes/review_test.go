@@ -49,6 +49,7 @@ func TestTokenReviewAdmitsOnlyLivePodsWithAProxy(t *testing.T) {
 			"sidecar": pod("web", "1"), "replaced": pod("web", "0"), "no sidecar": pod("bare", "2"), "deleted": pod("gone", "3"), "not seen yet": pod("late", "4"),
 			"gateway": gateway, "replaced gateway": system("gateway", "g0", gatewayAccount), "deleted gateway": system("gone", "g2", gatewayAccount), "other account": controlPlane,
 			"ingress": system("ingress", "i1", "ingress"), "replaced ingress": system("ingress", "i0", "ingress"), "team gateway": pod("edge", "5"),
+			"edge": system("edge", "e1", mesh.EdgeAccount), "replaced edge": system("edge", "e0", mesh.EdgeAccount),
 		}}
 		state := world.New(world.Config{})
 		go state.Run(t.Context())
@@ -60,8 +61,9 @@ func TestTokenReviewAdmitsOnlyLivePodsWithAProxy(t *testing.T) {
 		}
 		add("web", "1", false)
 		add("bare", "2", true)
-		for _, p := range []kube.Pod{api.tokens["ingress"], api.tokens["team gateway"]} {
-			w := &mesh.Workload{Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: p.UID, Ingress: true}
+		for _, p := range []kube.Pod{api.tokens["ingress"], api.tokens["team gateway"], api.tokens["edge"]} {
+			edge := p.Account == mesh.EdgeAccount
+			w := &mesh.Workload{Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: p.UID, Ingress: !edge, Edge: edge}
 			if err := state.Send(t.Context(), mesh.SetWorkload{Workload: w}); err != nil {
 				t.Error(err)
 			}
@@ -74,6 +76,7 @@ func TestTokenReviewAdmitsOnlyLivePodsWithAProxy(t *testing.T) {
 		}{
 			{"not seen yet", codes.OK, mesh.Sidecar}, {"sidecar", codes.OK, mesh.Sidecar}, {"gateway", codes.OK, mesh.EastWest},
 			{"ingress", codes.OK, mesh.Ingress}, {"team gateway", codes.OK, mesh.Ingress}, {"replaced ingress", codes.PermissionDenied, ""},
+			{"edge", codes.OK, mesh.Edge}, {"replaced edge", codes.PermissionDenied, ""},
 			{"forged", codes.Unauthenticated, ""}, {"outage", codes.Unavailable, ""},
 			{"replaced", codes.PermissionDenied, ""}, {"no sidecar", codes.PermissionDenied, ""}, {"deleted", codes.PermissionDenied, ""},
 			{"replaced gateway", codes.PermissionDenied, ""}, {"deleted gateway", codes.PermissionDenied, ""}, {"other account", codes.PermissionDenied, ""},
