@@ -17,7 +17,7 @@ clusterDomain: cluster.local
 # @schema {items: {type: [string, object], minLength: 1, required: [name]}}
 imagePullSecrets: []
 
-# The security context of the control plane and gateway pods. Your keys are merged into the default; set a key to null to remove it.
+# The security context of the control plane, gateway and edge proxy pods. Your keys are merged into the default; set a key to null to remove it.
 # @default {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
 podSecurityContext: {}
 
@@ -284,6 +284,66 @@ gateway:
     # The autoscaler's `behavior`.
     behavior: {}
 
+# The edge proxy, which carries traffic between clusters for pods without a sidecar.
+edge:
+  # Install it. If false, pods without a sidecar can neither call nor serve other clusters.
+  enabled: true
+  # The number of pods. It is ignored if `autoscaling.enabled` is true.
+  replicas: 2
+  # The range of pod ports for imported services, within 16000-32767. Each TCP port of an import takes one.
+  # @schema {pattern: "^[1-9][0-9]{0,4}-[1-9][0-9]{0,4}$"}
+  ports: 20000-29999
+  # The number of Envoy's worker threads in each pod.
+  # @schema {minimum: 1}
+  concurrency: 1
+  # How long a terminating pod keeps serving before it drains, while the control plane removes it from the EndpointSlices of all imports. Raise it if you have thousands of imports.
+  deregistrationDelay: 10s
+  # How long the pod then waits for open connections. The pods' grace period is the sum of both durations plus 10 s.
+  terminationDrainDuration: 30s
+  # The container's resource requests and limits.
+  resources:
+    requests: {cpu: 50m, memory: 96Mi}
+  # The pods' node selector.
+  nodeSelector: {}
+  # The pods' tolerations.
+  tolerations: []
+  # The pods' affinity. Without a `podAntiAffinity` or `topologySpreadConstraints` of your own, the pods prefer different nodes.
+  affinity: {}
+  # The pods' topology spread constraints. One without a `labelSelector` selects these pods. Empty spreads them over zones and nodes where possible.
+  topologySpreadConstraints: []
+  # The pods' priority class. Empty means none.
+  priorityClassName: system-cluster-critical
+  # Extra labels for the pods.
+  podLabels: {}
+  # Extra annotations for the pods.
+  podAnnotations: {}
+  # Extra volumes for the pods, for example a ConfigMap with CA certificates.
+  volumes: []
+  # Extra volume mounts for the container.
+  volumeMounts: []
+  # The PodDisruptionBudget. With one replica it always allows that pod's eviction.
+  podDisruptionBudget:
+    # Create it.
+    enabled: true
+    # How many pods a drain may evict at a time, as a number or a percentage.
+    maxUnavailable: 1
+    # How many pods must remain, as a number or a percentage. If set, it replaces `maxUnavailable`.
+    minAvailable:
+  # The HorizontalPodAutoscaler. It needs the metrics API, which metrics-server provides.
+  autoscaling:
+    # Create it, and leave the number of pods to it.
+    enabled: false
+    # The fewest pods.
+    minReplicas: 2
+    # The most pods.
+    maxReplicas: 5
+    # The average CPU use to aim for, as a percentage of the request.
+    targetCPUUtilizationPercentage: 80
+    # The autoscaler's `metrics`. If set, they replace the CPU target.
+    metrics: []
+    # The autoscaler's `behavior`.
+    behavior: {}
+
 # The ingress gateway, with the Service isthmus-ingressgateway. Gateways select it with `istio: ingressgateway`.
 ingress:
   # Install it.
@@ -437,7 +497,7 @@ networkPolicy:
 
 # PodMonitors for the Prometheus Operator, whose CRDs must be installed first.
 podMonitor:
-  # Create PodMonitors for the control plane and the gateways.
+  # Create PodMonitors for the control plane, the gateways and the edge proxy.
   enabled: false
   # Also create one for the proxies in all namespaces. Their metrics include those that they merge from applications.
   sidecars: true

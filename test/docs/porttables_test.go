@@ -14,7 +14,7 @@ var portTables = []struct {
 	{"## Control plane ports\n\nThese are the ports on Kubernetes. Elsewhere the control plane listens on Unix sockets by default.", "Port | Clients | Purpose", [][3]string{
 		{"15004", "the CLI, through a port-forward", "Admin API. Loopback only."},
 		{"15005", "the CLI, through a port-forward", "Prometheus and Jaeger query APIs. Loopback only."},
-		{"15012", "sidecars and gateways", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader."},
+		{"15012", "sidecars, gateways and edge proxies", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader."},
 		{"15013", "east-west gateways", "Control plane traffic from other clusters."},
 		{"15014", "kubelet, Prometheus", "Readiness probe, `/ready`, and the control plane's own metrics, `/metrics`."},
 		{"10250", "API server", "Sidecar injection and validation webhooks; `controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
@@ -24,6 +24,11 @@ var portTables = []struct {
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. On Kubernetes; elsewhere only with `--metrics`."},
 		{"15021", "kubelet", "Readiness probe, `/healthz/ready`. Only on Kubernetes."},
 		{"15443", "other clusters", "All cross-cluster traffic, routed by SNI. The Service `isthmus-gateway` exposes it."},
+	}},
+	{"## Edge proxy ports\n\nThe edge proxy also listens at one port for each imported TCP port, in the range `edge.ports` (20000-29999 by default). Clients without a sidecar reach those through kube-proxy.", "Port | Clients | Purpose", [][3]string{
+		{"15008", "east-west gateways", "mTLS traffic from other clusters to exported pods without a sidecar."},
+		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`."},
+		{"15021", "kubelet", "Readiness probe, `/healthz/ready`."},
 	}},
 	{"## Ingress and egress gateway ports\n\nOn Kubernetes, a Gateway cannot use these ports.", "Port | Clients | Purpose", [][3]string{
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`."},
@@ -77,6 +82,7 @@ var portTables = []struct {
 	{"## Annotations on other objects", "Annotation | On | Effect", [][3]string{
 		{"isthmus.dev/export-to", "[ServiceExport](serviceexport.md)", "Comma-separated clusters that may call the service. The default is every member."},
 		{"isthmus.dev/accept-routes-from", "[ServiceExport](serviceexport.md)", "Comma-separated clusters. If one of them owns the service, this cluster follows its [exported routes](../tasks/traffic.md#shift-traffic-between-clusters) although it has endpoints of its own."},
+		{"isthmus.dev/require-sidecar", "[ServiceExport](serviceexport.md)", "`true` denies the edge proxies of all clusters, so clients in other clusters need a sidecar."},
 		{"openshift.io/sa.scc.uid-range", "Namespace", "Sidecars run as the last user ID of this range instead of 1337."},
 		{"isthmus.dev/cni-namespace", "MutatingWebhookConfiguration", "Set by the chart while the [CNI plugin](../tasks/cni.md) is enabled. `isthmus check` looks for the node agents in this namespace."},
 		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
@@ -105,9 +111,10 @@ var portTables = []struct {
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
 		{"isthmus.dev/state isthmus.dev/path isthmus.dev/sha256 isthmus.dev/parts", "Secrets in `isthmus-system`", "Mark and describe the control plane's stored state."},
+		{"isthmus.dev/import", "ServiceImport, Service, EndpointSlice", "Marks the objects that the control plane writes for an imported service. The value is the import's name."},
 		{"isthmus.dev/injection-skipped", "Pod", "Why the webhook added no sidecar to a selected pod. A pod that opts out by a label does not reach the webhook."},
 		{"isthmus.dev/injection-warnings", "Pod", "The webhook's warnings, such as annotations that have no effect."},
-		{"app.kubernetes.io/component", "the chart's objects", "Selects control plane and gateway pods."},
+		{"app.kubernetes.io/component", "the chart's objects", "Selects control plane, gateway and edge proxy pods."},
 		{"app.kubernetes.io/managed-by", "CRDs, ConfigMaps", "Marks objects that Isthmus created."},
 		{"gateway.networking.k8s.io/bundle-version multicluster.x-k8s.io/release-version", "CRDs", "Record the CRD's release, so that `isthmus install` does not replace a newer CRD with an older one."},
 		{"kubernetes.io/service-name endpointslice.kubernetes.io/managed-by", "EndpointSlice", "Identify the slice's Service and the controller that manages the slice."},

@@ -78,6 +78,9 @@ spec:
         {{- if ne .Values.clusterDomain "cluster.local" }}
         - --cluster-domain={{ .Values.clusterDomain }}
         {{- end }}
+        {{- if ne .Values.edge.ports "20000-29999" }}
+        - --edge-ports={{ .Values.edge.ports }}
+        {{- end }}
         - --proxy-image={{ include "isthmus.image" (dict "root" . "name" "proxy") }}
         {{- with .Values.image.pullPolicy }}
         - --proxy-pull-policy={{ . }}

@@ -8,6 +8,7 @@
 {{- range list "ingress" "egress" }}
   {{- if (index $.Values .).enabled }}{{ $_ := set $allowed (print . "gateway") (dict "15020" $metricsFrom) }}{{ end }}
 {{- end }}
+{{- if .Values.edge.enabled }}{{ $_ := set $allowed "edge" (dict "15008" $gateways "15020" $metricsFrom) }}{{ end }}
 {{- range $name, $ports := $allowed }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -24,6 +25,10 @@ spec:
     {{- with $from }}
     from: {{ toJson . }}
     {{- end }}
+  {{- end }}
+  {{- if eq $name "edge" }}
+  {{- $range := splitList "-" $.Values.edge.ports }}
+  - ports: [{protocol: TCP, port: {{ first $range }}, endPort: {{ last $range }}}] # imported services, for every client
   {{- end }}
   {{- if has $name (list "ingressgateway" "egressgateway") }}
   - ports: # Gateway objects decide which ports are open

@@ -1,0 +1,34 @@
+# RBAC permissions with which the control plane publishes imported services; docs/security.md lists them.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: isthmus-imports
+  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
+rules:
+- apiGroups: [multicluster.x-k8s.io]
+  resources: [serviceimports]
+  verbs: [create, update, delete]
+# The admission plugin OwnerReferencesPermissionEnforcement requires finalizers for the objects that a ServiceImport owns.
+- apiGroups: [multicluster.x-k8s.io]
+  resources: [serviceimports/status, serviceimports/finalizers]
+  verbs: [update]
+# The derived Service of each import, and its endpoints.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [create, update, delete]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [create, update, delete]
+# Kubernetes would mirror an Endpoints object with a derived Service's name into an EndpointSlice.
+- apiGroups: [""]
+  resources: [endpoints]
+  verbs: [delete]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: isthmus-imports
+  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-imports}
+subjects:
+- {kind: ServiceAccount, name: isthmus-controlplane, namespace: {{ .Release.Namespace }}}
