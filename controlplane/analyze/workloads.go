@@ -48,7 +48,9 @@ func (z *Analyzer) workloadsByNamespace() map[string][]*mesh.Workload {
 			}
 		}
 		for _, w := range z.snapshot.Workloads.All() {
-			add(w)
+			if !w.Edge { // no policy applies to it
+				add(w)
+			}
 		}
 		if !z.assumesWorkloads() {
 			return by

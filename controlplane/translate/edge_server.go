@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -63,7 +64,7 @@ func EdgeServe(t *mesh.Trust, settings *rule.Mesh, service *mesh.Service, target
 			suffix := "*." + mesh.SNI(p.Number, "", service.Name.ClusterSetHost())
 			out.chains = append(out.chains, &listenerv3.FilterChain{
 				Name: name, FilterChainMatch: &listenerv3.FilterChainMatch{ServerNames: []string{suffix}, ApplicationProtocols: alpn},
-				TransportSocket: tls, TransportSocketConnectTimeout: duration(HandshakeTimeout), Filters: filters, Metadata: v.closing(),
+				TransportSocket: tls, TransportSocketConnectTimeout: duration(HandshakeTimeout), Filters: filters, Metadata: v.edgeClosing(),
 			})
 		}
 		if p.CarriesHTTP() {
@@ -78,6 +79,12 @@ func EdgeServe(t *mesh.Trust, settings *rule.Mesh, service *mesh.Service, target
 		}
 	}
 	return out
+}
+
+// edgeClosing also changes when a cluster is evicted or blocked, so that Envoy drains all connections. Unlike a sidecar's pod,
+// the edge has no packet filter by which its agent could close only that cluster's.
+func (v *view) edgeClosing() *corev3.Metadata {
+	return metadata(metadataFilter, map[string]string{"closed_epoch": fmt.Sprint(v.trust.Closed), "refused": fmt.Sprint(slices.Sorted(slices.Values(v.trust.Refused)))})
 }
 
 // EdgeListener returns the listener to which east-west gateways forward. It closes connections with any other SNI name.

@@ -91,7 +91,7 @@ func (s *state) workloadAddress(name mesh.WorkloadName) netip.Addr {
 // selects it. Gateways and other pods may share their address with the node.
 func (s *state) ownsAddress(w *mesh.Workload) bool {
 	if !w.Bare {
-		return !w.Ingress
+		return w.Kind() == mesh.Sidecar
 	}
 	if serving := s.Serving.At(w.Name); serving != nil {
 		for _, service := range serving.Services {

@@ -229,7 +229,7 @@ func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, a.xds)
 	enforcer := revocation.New(a.xds.State, a.cfg.Log)
 	if a.cfg.Kind == mesh.Edge {
-		enforcer.WithoutPacketFilter("to close them, run kubectl -n " + mesh.SystemNamespace + " rollout restart deployment/isthmus-edge")
+		enforcer.WithoutPacketFilter("Envoy closes them when it has drained; to close them at once, delete this pod")
 	}
 	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
 		revocation.LogName: enforcer.Check, suspect.LogName: a.suspects.Connected,
