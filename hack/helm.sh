@@ -10,7 +10,7 @@ if [ ! -e "$prefix/complete" ]; then
 		exit 1
 	}
 	rm -rf "$prefix"
-	micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge kubernetes-helm=4 >&2
+	micromamba create --yes --quiet --root-prefix "$root/.tools/mamba" --prefix "$prefix" --override-channels --channel conda-forge kubernetes-helm=4 >&2
 	touch "$prefix/complete"
 fi
 echo "$prefix/bin/helm"

@@ -37,5 +37,7 @@ func helmProgram(t testing.TB) string {
 // helm runs Helm in the cluster's namespace isthmus-system.
 func (c *cluster) helm(t testing.TB, args ...string) string {
 	t.Helper()
-	return output(t, exec.Command(helmProgram(t), append([]string{"--kubeconfig", c.Kubeconfig, "--namespace", system}, args...)...))
+	command := exec.Command(helmProgram(t), append([]string{"--kubeconfig", c.Kubeconfig, "--namespace", system}, args...)...)
+	command.Env = append(command.Environ(), "KUBECACHEDIR="+filepath.Join(filepath.Dir(c.Kubeconfig), "helm-cache"))
+	return output(t, command)
 }

@@ -132,12 +132,17 @@ func TestUpgradeAndRollback(t *testing.T) {
 	for _, c := range both {
 		c.green(t)
 	}
+	// These connections go to the derived Service's IP, which the release does not know as the import's.
+	late := west.load(t, "client", "GET", "http://"+east.Name+".shop.svc.clusterset.local/", rps/10)
 
 	west.helm(t, "rollback", "isthmus", "--wait", "--timeout", "5m")
 	west.runs(t, released)
 	east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false", "--timeout", "5m") // the release's CLI deletes nothing
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
 	east.runs(t, released)
+	if result := late(); result.Failed > 0 {
+		t.Errorf("requests of a client that connected after the upgrade failed: %s", result.text)
+	}
 	for i, ended := range loads {
 		result := ended()
 		if t.Logf("figure: from %s: %s", both[i].Name, result.text); result.Failed > 0 {
