@@ -166,6 +166,9 @@ func TestImportOutlastsLeadersAndAMissingCatalogue(t *testing.T) {
 		if got := l.imports.get(web); !slices.Equal(got.Spec.IPs, []string{l.services.get(web.Derived()).Spec.ClusterIP}) || len(got.Labels) != 2 {
 			t.Fatalf("the import is %+v, want the derived Service's IP and only valid labels", got)
 		}
+		if !metav1.IsControlledBy(l.services.get(web.Derived()), l.imports.get(web)) {
+			t.Error("the import does not own its derived Service")
+		}
 		l.api.ClearActions()
 		l.lead(fromWest())
 		l.lead()

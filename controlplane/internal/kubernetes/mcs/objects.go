@@ -61,7 +61,7 @@ func usable(exported map[string]string, labels bool) map[string]string {
 // editService sets the derived Service. It gets no exported metadata, which could configure load balancers or DNS.
 func editService(s *corev1.Service, owner *mcsv1.ServiceImport, i *mesh.Import) {
 	t := &i.Resolution.Traits
-	adopt(s, owner, nil)
+	adopt(s, i.Service.Name, owner, nil)
 	s.Spec.Type, s.Spec.Selector, s.Spec.ExternalIPs, s.Spec.ExternalName = corev1.ServiceTypeClusterIP, nil, nil, ""
 	s.Spec.InternalTrafficPolicy, s.Spec.Ports = trafficPolicy(t), nil
 	s.Spec.SessionAffinity, s.Spec.SessionAffinityConfig = affinity(t)
@@ -83,13 +83,17 @@ func portName(t *mesh.Traits, p mesh.DeclaredPort) string {
 	return p.Name
 }
 
-// adopt makes an object a dependent of a ServiceImport. Labels that others have added stay.
-func adopt(o metav1.Object, owner *mcsv1.ServiceImport, more map[string]string) {
+// adopt makes an object a dependent of a ServiceImport, which is nil while it does not exist. Labels that others have added stay.
+func adopt(o metav1.Object, name string, owner *mcsv1.ServiceImport, more map[string]string) {
 	labels := map[string]string{}
 	maps.Copy(labels, o.GetLabels())
 	maps.Copy(labels, more)
-	labels[mesh.LabelImport], labels[mcsv1.LabelServiceName] = owner.Name, owner.Name
+	labels[mesh.LabelImport], labels[mcsv1.LabelServiceName] = name, name
 	o.SetLabels(labels)
+	if owner == nil {
+		o.SetOwnerReferences(nil)
+		return
+	}
 	o.SetOwnerReferences([]metav1.OwnerReference{{
 		APIVersion: owner.APIVersion, Kind: mcsv1.ServiceImportKindName, Name: owner.Name, UID: owner.UID, Controller: new(true),
 	}})

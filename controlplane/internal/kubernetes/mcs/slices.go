@@ -26,7 +26,7 @@ type slice struct {
 
 func (want slice) edit(s *discoveryv1.EndpointSlice, owner *mcsv1.ServiceImport) {
 	// CoreDNS needs the Service label for the PTR records of a headless import too, which has no Service.
-	adopt(s, owner, map[string]string{
+	adopt(s, owner.Name, owner, map[string]string{
 		discoveryv1.LabelServiceName: mesh.ServiceName{Name: owner.Name}.Derived().Name,
 		discoveryv1.LabelManagedBy:   mesh.SliceManager, mcsv1.LabelSourceCluster: string(want.cluster),
 	})

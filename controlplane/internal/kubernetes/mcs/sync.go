@@ -58,28 +58,31 @@ func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mes
 	if !allocated {
 		return "", nil // follow queues the name again with its ports
 	}
-	imported, err := c.imports.ensure(ctx, name, c.owns, func(o *mcsv1.ServiceImport) { editImport(o, i) })
-	if err != nil {
-		return "", err
+	if existing != nil && !c.owns(existing) {
+		return "", errForeign
 	}
-	address, err := c.syncService(ctx, imported, i)
-	wanted := slicesOf(s, i)
+	// The Service comes first, so that DNS never sees an import without an IP. It gets its owner when the import is in the cache.
+	address, failure := c.syncService(ctx, existing, i)
+	wanted, foreign := slicesOf(s, i), errors.Is(failure, errForeign)
 	switch {
-	case errors.Is(err, errForeign):
+	case foreign:
 		ready = condition("Ready", false, "DerivedServiceConflict", fmt.Sprintf("Service %s was not created by Isthmus, so the import has no IP; delete that Service", name.Derived()))
 		wanted = nil // they would add endpoints to the user's Service
-	case transient(err):
-		return "", err
-	case err != nil:
-		ready = condition("Ready", false, "Pending", err.Error())
+	case transient(failure):
+		return "", failure
+	case failure != nil:
+		ready = condition("Ready", false, "Pending", failure.Error())
 	}
-	if err := c.syncSlices(ctx, imported, wanted, func(string) bool { return true }); err != nil {
-		return "", err
-	}
-	if err == nil || errors.Is(err, errForeign) { // any other failure leaves the address as it is
-		if imported, err = c.imports.update(ctx, imported, func(o *mcsv1.ServiceImport) { o.Spec.IPs = address }); err != nil {
-			return "", err
+	imported, err := c.imports.ensure(ctx, name, c.owns, func(o *mcsv1.ServiceImport) {
+		if editImport(o, i); failure == nil || foreign { // any other failure leaves the address as it is
+			o.Spec.IPs = address
 		}
+	})
+	if err == nil {
+		err = c.syncSlices(ctx, imported, wanted, func(string) bool { return true })
+	}
+	if err != nil {
+		return "", err
 	}
 	if _, err = c.imports.update(ctx, imported, func(o *mcsv1.ServiceImport) { editImportStatus(o, i, ready) }, "status"); err != nil {
 		return "", err
@@ -99,7 +102,7 @@ func (c *Controller) owns(o *mcsv1.ServiceImport) bool {
 	return importOf(o) == name || slices.ContainsFunc(c.slices.of(name), func(s *discoveryv1.EndpointSlice) bool { return metav1.IsControlledBy(s, o) })
 }
 
-// syncService writes or removes the derived Service, and returns its IP.
+// syncService writes or removes the derived Service, and returns its IP. owner is nil if the ServiceImport does not exist yet.
 func (c *Controller) syncService(ctx context.Context, owner *mcsv1.ServiceImport, i *mesh.Import) ([]string, error) {
 	name := i.Service.Derived()
 	if existing := c.services.get(name); existing != nil && (i.Resolution.Headless || existing.Spec.ClusterIP == corev1.ClusterIPNone) {
@@ -110,7 +113,7 @@ func (c *Controller) syncService(ctx context.Context, owner *mcsv1.ServiceImport
 	if i.Resolution.Headless {
 		return nil, nil
 	}
-	ours := func(s *corev1.Service) bool { return importOf(s) == i.Service || metav1.IsControlledBy(s, owner) }
+	ours := func(s *corev1.Service) bool { return importOf(s) == i.Service || owner != nil && metav1.IsControlledBy(s, owner) }
 	service, err := c.services.ensure(ctx, name, ours, func(s *corev1.Service) { editService(s, owner, i) })
 	if err != nil {
 		return nil, err
