@@ -113,7 +113,9 @@ func (c *Controller) syncService(ctx context.Context, owner *mcsv1.ServiceImport
 	if i.Resolution.Headless {
 		return nil, nil
 	}
-	ours := func(s *corev1.Service) bool { return importOf(s) == i.Service || owner != nil && metav1.IsControlledBy(s, owner) }
+	ours := func(s *corev1.Service) bool {
+		return importOf(s) == i.Service || owner != nil && metav1.IsControlledBy(s, owner)
+	}
 	service, err := c.services.ensure(ctx, name, ours, func(s *corev1.Service) { editService(s, owner, i) })
 	if err != nil {
 		return nil, err
