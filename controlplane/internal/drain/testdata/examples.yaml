@@ -373,7 +373,7 @@
   kind: ServiceExport
   name: db
   annotations: {isthmus.dev/export-to: west}
-  spec: {}
+  spec: {exportedLabels: {team: a}, exportedAnnotations: {note: b}}
 
 - about: providers and defaults
   kind: MeshSettings

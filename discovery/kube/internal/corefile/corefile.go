@@ -93,11 +93,11 @@ func Remove(text string) (string, error) {
 		return text, nil
 	}
 	if len(begins) != 1 || len(ends) != 1 || ends[0][0] < begins[0][0] {
-		return "", errors.New("the comments BEGIN isthmus and END isthmus do not form one pair")
+		return "", errors.New(`the comments "BEGIN isthmus" and "END isthmus" do not form one pair`)
 	}
 	before, marked, after := text[:begins[0][0]], text[begins[0][0]:ends[0][1]], text[ends[0][1]:]
 	if inside, err := Parse(marked); err != nil || len(inside.top) > 1 || len(inside.top) == 1 && !inside.ServesZone() {
-		return "", errors.New("the comments BEGIN isthmus and END isthmus enclose something other than the server block for " + Zone)
+		return "", errors.New(`the comments "BEGIN isthmus" and "END isthmus" enclose something other than the server block for ` + Zone)
 	}
 	if !strings.HasSuffix(marked, "\n") {
 		before = strings.TrimSuffix(before, "\n")
