@@ -45,7 +45,8 @@ type EdgeTarget struct {
 // EdgeExport is what the edge proxy needs to serve one exported service.
 type EdgeExport struct {
 	Resources Resources
-	chains    []*listenerv3.FilterChain
+	// Chains is its part of the listener, which does not depend on the targets.
+	Chains rule.Fragment
 }
 
 // EdgeServe translates an exported service whose targets have pods without a sidecar.
@@ -57,12 +58,12 @@ func EdgeServe(t *mesh.Trust, settings *rule.Mesh, service *mesh.Service, target
 			out.Resources.add(xds.ClusterType, target.SNI+http2Suffix, edgeCluster(target.SNI+http2Suffix, target, http2Only, settings))
 		}
 	}
-	services := []*mesh.Service{service}
+	services, l := []*mesh.Service{service}, &listenerv3.Listener{}
 	for _, p := range service.Ports {
 		name := mesh.SNI(p.Number, "", service.Name.ClusterSetHost())
 		chain := func(name string, alpn []string, tls *corev3.TransportSocket, filters []*listenerv3.Filter) {
 			suffix := "*." + mesh.SNI(p.Number, "", service.Name.ClusterSetHost())
-			out.chains = append(out.chains, &listenerv3.FilterChain{
+			l.FilterChains = append(l.FilterChains, &listenerv3.FilterChain{
 				Name: name, FilterChainMatch: &listenerv3.FilterChainMatch{ServerNames: []string{suffix}, ApplicationProtocols: alpn},
 				TransportSocket: tls, TransportSocketConnectTimeout: duration(HandshakeTimeout), Filters: filters, Metadata: v.edgeClosing(),
 			})
@@ -78,6 +79,7 @@ func EdgeServe(t *mesh.Trust, settings *rule.Mesh, service *mesh.Service, target
 			chain(name+"|tcp", nil, transportSocket(v.inboundTCPContext(c, regex(v.callerRegex(c)))), v.edgeTCP(service, c))
 		}
 	}
+	out.Chains = rule.Encode(l)
 	return out
 }
 
@@ -89,15 +91,17 @@ func (v *view) edgeClosing() *corev3.Metadata {
 
 // EdgeListener returns the listener to which east-west gateways forward. It closes connections with any other SNI name.
 func EdgeListener(exports []*EdgeExport) xds.Resource {
-	l := &listenerv3.Listener{
+	base := &listenerv3.Listener{
 		Name: inboundListener, Address: socketAddress("0.0.0.0", mesh.EdgePort), TrafficDirection: corev3.TrafficDirection_INBOUND,
 		ListenerFilters: []*listenerv3.ListenerFilter{tlsInspector()}, ListenerFiltersTimeout: duration(HandshakeTimeout),
 		TcpKeepalive: inboundKeepalive(), DefaultFilterChain: &listenerv3.FilterChain{Name: closedChain},
 	}
-	for _, e := range exports {
-		l.FilterChains = append(l.FilterChains, e.chains...)
-	}
-	return resource(inboundListener, l)
+	return link(inboundListener, (*listenerv3.Listener)(nil), func(l *linker) {
+		l.fragment(rule.Encode(base))
+		for _, e := range exports {
+			l.fragment(e.Chains)
+		}
+	})
 }
 
 func edgeCluster(name string, target EdgeTarget, v httpVersions, settings *rule.Mesh) *clusterv3.Cluster {

@@ -7,6 +7,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -74,9 +75,11 @@ func (st *step) edgeExports(c *change, services map[mesh.ServiceName]bool) {
 			services[name] = true
 		}
 	}
-	exports := st.edge.exports.Edit()
+	exports, relisten := st.edge.exports.Edit(), st.old.Identity == nil
 	for name := range services {
+		var oldChains, chains rule.Fragment
 		if before, had := exports.Get(name); had {
+			oldChains = before.Chains
 			c.swap(before.Resources, nil)
 			exports.Drop(name)
 		}
@@ -86,10 +89,12 @@ func (st *step) edgeExports(c *change, services map[mesh.ServiceName]bool) {
 			now := translate.EdgeServe(st.new.Identity, st.new.Mesh, service, targets)
 			c.swap(nil, now.Resources)
 			exports.Put(name, now)
+			chains = now.Chains
 		}
+		relisten = relisten || !slices.Equal(oldChains, chains)
 	}
-	if now := exports.Map(); !now.Same(st.edge.exports) || st.old.Identity == nil {
-		st.edge.exports = now
+	now := exports.Map()
+	if st.edge.exports = now; relisten {
 		var all []*translate.EdgeExport
 		for _, name := range slices.SortedFunc(now.Keys(), func(a, b mesh.ServiceName) int { return mesh.WorkloadName(a).Compare(mesh.WorkloadName(b)) }) {
 			all = append(all, now.At(name))
