@@ -149,6 +149,8 @@ func SlotCluster(name string) xds.Resource {
 }
 
 // SlotEndpoints are the pods behind it that answer on that port.
+//
+// Deprecated: Use [GatewayEndpoints], which also reaches pods without a sidecar.
 func SlotEndpoints(name string, p mesh.Port, pods []*mesh.Workload) xds.Resource {
 	return GatewayEndpoints(EdgeTarget{SNI: name, Port: p, Pods: pods}, nil)
 }
