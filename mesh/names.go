@@ -7,6 +7,7 @@
 package mesh
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -74,6 +75,11 @@ type ServiceName struct {
 }
 
 func (s ServiceName) String() string { return s.Namespace + "/" + s.Name }
+
+// Compare orders service names as Less does, for slices.SortFunc.
+func (s ServiceName) Compare(t ServiceName) int {
+	return cmp.Or(cmp.Compare(s.Namespace, t.Namespace), cmp.Compare(s.Name, t.Name))
+}
 
 // Less orders service names by namespace, then by name.
 func (s ServiceName) Less(t ServiceName) bool {

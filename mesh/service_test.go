@@ -1,6 +1,9 @@
 package mesh
 
-import "testing"
+import (
+	"cmp"
+	"testing"
+)
 
 func TestTargetPort(t *testing.T) {
 	w := &Workload{Ready: true, Ports: map[string]uint32{"web": 8443, "http": 9000, "": 1}}
@@ -19,6 +22,17 @@ func TestTargetPort(t *testing.T) {
 		got := w.TargetPort(tc.port)
 		if got != tc.want || w.Serves(got) != tc.serves {
 			t.Errorf("%s: port %d, served %v; want %d, %v", tc.why, got, w.Serves(got), tc.want, tc.serves)
+		}
+	}
+}
+
+func TestServiceNamesCompareByNamespaceThenName(t *testing.T) {
+	sorted := []ServiceName{{"a", "y"}, {"a", "z"}, {"a-b", "a"}, {"b", "a"}}
+	for i, s := range sorted {
+		for j, other := range sorted {
+			if got, want := s.Compare(other), cmp.Compare(i, j); got != want {
+				t.Errorf("%s.Compare(%s) = %d, want %d", s, other, got, want)
+			}
 		}
 	}
 }

@@ -96,7 +96,7 @@ func (st *step) edgeExports(c *change, services map[mesh.ServiceName]bool) {
 	now := exports.Map()
 	if st.edge.exports = now; relisten {
 		var all []*translate.EdgeExport
-		for _, name := range slices.SortedFunc(now.Keys(), func(a, b mesh.ServiceName) int { return mesh.WorkloadName(a).Compare(mesh.WorkloadName(b)) }) {
+		for _, name := range slices.SortedFunc(now.Keys(), mesh.ServiceName.Compare) {
 			all = append(all, now.At(name))
 		}
 		c.put(xds.ListenerType, translate.EdgeListener(all))

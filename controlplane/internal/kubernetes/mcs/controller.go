@@ -201,7 +201,7 @@ func (c *Controller) Checks() []health.Check {
 		return nil
 	}
 	var names []string
-	sorted := slices.SortedFunc(maps.Keys(c.problems), compareNames)
+	sorted := slices.SortedFunc(maps.Keys(c.problems), mesh.ServiceName.Compare)
 	for _, name := range sorted {
 		names = append(names, name.String())
 	}
@@ -209,8 +209,4 @@ func (c *Controller) Checks() []health.Check {
 		ID: "service-imports", Status: health.Warn, Message: "pods without a sidecar may not reach these imports: " + several.Of(names, 3),
 		Hint: names[0] + ": " + c.problems[sorted[0]],
 	}}
-}
-
-func compareNames(a, b mesh.ServiceName) int {
-	return mesh.WorkloadName(a).Compare(mesh.WorkloadName(b))
 }

@@ -91,7 +91,7 @@ func (p *Ports) Stored() mesh.Update { return mesh.SetEdgePorts{Ports: maps.Clon
 func (p *Ports) assign(names nameSet, needs func(mesh.ServiceName) (ports []uint32, complete bool), now time.Time) (map[mesh.ServiceName]mesh.EdgePorts, error) {
 	maps.DeleteFunc(p.released, func(_ uint32, at time.Time) bool { return now.Sub(at) >= quarantine })
 	all := slices.AppendSeq(slices.Collect(maps.Keys(names)), maps.Keys(p.waiting))
-	slices.SortFunc(all, compareNames)
+	slices.SortFunc(all, mesh.ServiceName.Compare)
 	for _, name := range all {
 		wanted, complete := needs(name)
 		p.assignOne(name, wanted, complete, now)
