@@ -26,7 +26,6 @@ var laterKinds = map[string][]string{
 	"networking.istio.io": {"EnvoyFilter", "WorkloadGroup", "ProxyConfig"},
 	"extensions.istio.io": {"WasmPlugin", "TrafficExtension"},
 	gatewayAPIGroup:       {"Gateway", "GatewayClass", "HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "ReferenceGrant", "BackendTLSPolicy"},
-	multiclusterGroup:     {"ServiceImport"},
 }
 
 // coreKinds are those of Kubernetes' own group that are not the mesh's affair. They are listed, because a kind of this group that
@@ -129,6 +128,9 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	case gatewayAPI && !doc.stored:
 		skip("belongs to the Gateway API, which Isthmus does not implement,")(
 			"no change is needed if another controller implements it; for the mesh, use a Gateway or VirtualService of networking.istio.io/v1")
+	case group == multiclusterGroup && o.Kind == "ServiceImport":
+		report(mesh.CodeNotSupported, "kind", "kind ServiceImport cannot be applied: on Kubernetes, the control plane writes ServiceImports")(
+			"remove the object, and create a ServiceExport in the cluster that runs the Service")
 	case slices.Contains(laterKinds[group], o.Kind) && (gatewayAPI || group != gatewayAPIGroup):
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", alternativeTo(o.Kind, doc.root))
 	case group != gatewayAPIGroup && othersKind(group, o.Kind):
