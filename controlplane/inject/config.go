@@ -26,7 +26,8 @@ type Config struct {
 	IgnoreIstioLabels bool `json:"ignoreIstioLabels,omitempty"`
 	// Resources apply to both injected containers; nil means the defaults.
 	Resources *corev1.ResourceRequirements `json:"resources,omitempty"`
-	// Concurrency is the number of Envoy's worker threads; nil means 1, and 0 derives it from the CPU limit.
+	// Concurrency is the number of Envoy's worker threads; nil leaves it to the proxy, and 0 derives it from the
+	// CPU limit in the pod's spec.
 	Concurrency *int `json:"concurrency,omitempty"`
 	// LogLevel is Envoy's initial log level; empty means warning.
 	LogLevel string `json:"logLevel,omitempty"`

@@ -81,7 +81,7 @@ func (p *patch) proxyArgs(c Config, resources corev1.ResourceRequirements) ([]st
 		return nil, err
 	}
 	threads, err := c.concurrency(annotations, resources)
-	if threads > 1 {
+	if threads > 0 {
 		args = append(args, fmt.Sprintf("--concurrency=%d", threads))
 	}
 	if level := cmp.Or(annotations[logLevel], c.LogLevel); slices.Contains(envoyLevels, strings.ToLower(level)) {
@@ -104,6 +104,7 @@ func (p *patch) proxyArgs(c Config, resources corev1.ResourceRequirements) ([]st
 var envoyLevels = []string{"trace", "debug", "info", "warning", "warn", "error", "critical", "off"}
 
 // concurrency returns the number of worker threads. A setting of 0 means one for each CPU of the limit.
+// Without a setting it returns 0, and the proxy derives the number from its cgroup.
 func (c Config) concurrency(annotations map[string]string, resources corev1.ResourceRequirements) (int, error) {
 	fields, err := proxyFieldsOf(annotations)
 	text, source := fields.scalar("concurrency"), "annotation "+proxyConfig+": concurrency"
@@ -111,7 +112,7 @@ func (c Config) concurrency(annotations map[string]string, resources corev1.Reso
 		text, source = strconv.Itoa(*c.Concurrency), "Helm value proxy.concurrency"
 	}
 	if err != nil || text == "" {
-		return 1, err
+		return 0, err
 	}
 	threads, err := strconv.Atoi(text)
 	if err != nil || threads < 0 || threads > maxConcurrency {

@@ -132,9 +132,9 @@ proxy:
   # The resource requests and limits of the sidecar and its init container. Unset requests are 20m and 64Mi.
   # Unset limits stay unset, unless the namespace's ResourceQuota requires them.
   resources: {}
-  # The number of Envoy worker threads in sidecars, injected gateways and the east-west gateway. 0 derives it from an injected proxy's CPU limit, and means 1 without a limit.
-  # @schema {minimum: 0, maximum: 256}
-  concurrency: 1
+  # The number of Envoy worker threads in sidecars, injected gateways and the east-west gateway. If it is unset, each proxy [derives it from its CPU limit](../operations/production.md#envoy-workers). 0 derives it from an injected proxy's CPU limit, and means 1 without a limit and in the east-west gateway.
+  # @schema {type: integer, minimum: 0, maximum: 256}
+  concurrency:
   # Envoy's initial log level in sidecars: trace, debug, info, warning, error, critical or off. `isthmus proxy log` changes it at run time.
   # @schema {pattern: "^(trace|debug|info|warning|warn|error|critical|off)$"}
   logLevel: warning
@@ -293,9 +293,9 @@ edge:
   # The range of pod ports for imported services, within 16000-32767. Each TCP port of an import takes one.
   # @schema {pattern: "^[1-9][0-9]{0,4}-[1-9][0-9]{0,4}$"}
   ports: 20000-29999
-  # The number of Envoy's worker threads in each pod.
-  # @schema {minimum: 1}
-  concurrency: 1
+  # The number of Envoy's worker threads in each pod. If it is unset, it follows the CPU limit, and is at most 2 without a limit.
+  # @schema {type: integer, minimum: 1}
+  concurrency:
   # How long a terminating pod keeps serving before it drains, while the control plane removes it from the EndpointSlices of all imports. Raise it if you have thousands of imports.
   deregistrationDelay: 10s
   # How long the pod then waits for open connections. The pods' grace period is the sum of both durations plus 10 s.
@@ -351,9 +351,9 @@ ingress:
   # The number of pods. It is ignored if `autoscaling.enabled` is true.
   # @optional
   replicas: 2
-  # The number of Envoy's worker threads in each pod.
-  # @schema {minimum: 1}
-  concurrency: 2
+  # The number of Envoy's worker threads in each pod. If it is unset, it follows the CPU limit, and is at most 2 without a limit.
+  # @schema {type: integer, minimum: 1}
+  concurrency:
   # Service ports in addition to 80 and 443, such as `{name: tcp-postgres, port: 5432}`. `targetPort` defaults to `port`. An entry for TCP port 80 or 443 amends it, for example with a `nodePort`.
   # @schema {items: {type: object, required: [port], additionalProperties: false, properties: {name: {type: string}, port: {type: integer, minimum: 1, maximum: 65535}, targetPort: {type: integer, minimum: 1, maximum: 65535}, nodePort: {type: integer}, protocol: {enum: [TCP, UDP]}, appProtocol: {type: string}}}}
   extraPorts: []
@@ -430,9 +430,9 @@ egress:
   # The number of pods. It is ignored if `autoscaling.enabled` is true.
   # @optional
   replicas: 2
-  # The number of Envoy's worker threads in each pod.
-  # @schema {minimum: 1}
-  concurrency: 2
+  # The number of Envoy's worker threads in each pod. If it is unset, it follows the CPU limit, and is at most 2 without a limit.
+  # @schema {type: integer, minimum: 1}
+  concurrency:
   # Service ports in addition to 80 and 443, such as `{name: tcp-postgres, port: 5432}`. `targetPort` defaults to `port`. An entry for TCP port 80 or 443 amends it, for example with a `nodePort`.
   # @schema {items: {type: object, required: [port], additionalProperties: false, properties: {name: {type: string}, port: {type: integer, minimum: 1, maximum: 65535}, targetPort: {type: integer, minimum: 1, maximum: 65535}, nodePort: {type: integer}, protocol: {enum: [TCP, UDP]}, appProtocol: {type: string}}}}
   extraPorts: []

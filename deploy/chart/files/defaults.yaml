@@ -46,7 +46,7 @@ edge.autoscaling.maxReplicas: {"default":5,"type":"integer"}
 edge.autoscaling.metrics: {"default":[],"type":"array"}
 edge.autoscaling.minReplicas: {"default":2,"type":"integer"}
 edge.autoscaling.targetCPUUtilizationPercentage: {"default":80,"type":"integer"}
-edge.concurrency: {"default":1,"type":"integer"}
+edge.concurrency: {"type":"integer"}
 edge.deregistrationDelay: {"default":"10s","type":"string"}
 edge.enabled: {"default":true,"type":"boolean"}
 edge.nodeSelector: {"default":{},"ofStrings":true,"type":"object"}
@@ -72,7 +72,7 @@ egress.autoscaling.maxReplicas: {"default":5,"type":"integer"}
 egress.autoscaling.metrics: {"default":[],"type":"array"}
 egress.autoscaling.minReplicas: {"default":2,"type":"integer"}
 egress.autoscaling.targetCPUUtilizationPercentage: {"default":80,"type":"integer"}
-egress.concurrency: {"default":2,"type":"integer"}
+egress.concurrency: {"type":"integer"}
 egress.deregistrationDelay: {"default":"5s","type":"string"}
 egress.enabled: {"default":false,"type":"boolean"}
 egress.extraPorts: {"default":[],"type":"array"}
@@ -138,7 +138,7 @@ ingress.autoscaling.maxReplicas: {"default":5,"type":"integer"}
 ingress.autoscaling.metrics: {"default":[],"type":"array"}
 ingress.autoscaling.minReplicas: {"default":2,"type":"integer"}
 ingress.autoscaling.targetCPUUtilizationPercentage: {"default":80,"type":"integer"}
-ingress.concurrency: {"default":2,"type":"integer"}
+ingress.concurrency: {"type":"integer"}
 ingress.deregistrationDelay: {"default":"10s","type":"string"}
 ingress.enabled: {"default":false,"type":"boolean"}
 ingress.externalTrafficPolicy: {"default":"Local","type":"string"}
@@ -173,7 +173,7 @@ podMonitor.labels: {"default":{},"ofStrings":true,"type":"object"}
 podMonitor.sidecars: {"default":true,"type":"boolean"}
 podSecurityContext: {"default":{"runAsGroup":65532,"runAsNonRoot":true,"runAsUser":65532,"seccompProfile":{"type":"RuntimeDefault"}},"type":"object"}
 profile: {"default":"","type":"string"}
-proxy.concurrency: {"default":1,"type":"integer"}
+proxy.concurrency: {"type":"integer"}
 proxy.excludeIPRanges: {"default":[],"type":"any"}
 proxy.excludeInboundPorts: {"default":[],"type":"any"}
 proxy.excludeOutboundPorts: {"default":[],"type":"any"}

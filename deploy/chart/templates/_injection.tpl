@@ -23,10 +23,10 @@ gives no output if all values have theirs. Any value may be missing, as after he
 {{- with $out }}{{ toJson . }}{{ end -}}
 {{- end -}}
 
-{{/* isthmus.concurrency is proxy.concurrency, or nothing if that is the default of 1. */}}
+{{/* isthmus.concurrency is proxy.concurrency, or nothing if that is unset. */}}
 {{- define "isthmus.concurrency" -}}
 {{- $value := (.Values.proxy).concurrency -}}
-{{- if not (or (kindIs "invalid" $value) (eq (toString $value) "1")) -}}
+{{- if not (kindIs "invalid" $value) -}}
 {{- if not (regexMatch "^[0-9]{1,3}$" (toString $value)) -}}
 {{- fail (printf "proxy.concurrency is %v, expected a number of threads such as 2" $value) -}}
 {{- end -}}

@@ -56,7 +56,9 @@ spec:
         - --dir=/run/isthmus/state
         - --name=$(POD_NAME)
         - --metrics=:15020
-        - --concurrency={{ .Values.edge.concurrency }}
+        {{- with .Values.edge.concurrency }}
+        - --concurrency={{ . }}
+        {{- end }}
         - --drain={{ $drain }}s
         env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

@@ -89,7 +89,9 @@ spec:
         - --dir=/run/isthmus/state
         - --name=$(POD_NAME)
         - --metrics=:15020
-        - --concurrency={{ $values.concurrency }}
+        {{- with $values.concurrency }}
+        - --concurrency={{ . }}
+        {{- end }}
         - --drain={{ $drain }}s
         env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
