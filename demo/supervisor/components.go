@@ -65,6 +65,10 @@ func (p Programs) controlPlaneArgs(f folders) []string {
 	return args
 }
 
+// oneWorker is for the proxies that route requests. The demo's processes share one cgroup, so its CPU limit is no measure
+// for one of them, and with one worker their connection pools and retry budgets are the same on every machine.
+const oneWorker = "--concurrency=1"
+
 // gatewayArgs starts one of a cluster's gateways.
 func (p Programs) gatewayArgs(f folders, c topology.Component, token bool) []string {
 	args := []string{p.Proxy, string(c.Kind), "--run", f.run, "--dir", filepath.Join(f.data, c.Name), "--name", c.Name}
@@ -74,6 +78,9 @@ func (p Programs) gatewayArgs(f folders, c topology.Component, token bool) []str
 	if p.Upstream != "" && c.Kind == topology.KindIngress {
 		args = append(args, "--dns-upstream", p.Upstream)
 	}
+	if c.Kind == topology.KindIngress {
+		args = append(args, oneWorker)
+	}
 	return p.proxyArgs(args, token)
 }
 
@@ -81,6 +88,7 @@ func (p Programs) gatewayArgs(f folders, c topology.Component, token bool) []str
 func (p Programs) sidecarArgs(f folders, w Workload, token bool) []string {
 	args := []string{
 		p.Proxy, string(mesh.Sidecar), "--run", f.run, "--dir", f.workload(w.Name), "--name", w.Name, "--namespace", w.Namespace,
+		oneWorker,
 	}
 	if p.Upstream != "" {
 		args = append(args, "--dns-upstream", p.Upstream)

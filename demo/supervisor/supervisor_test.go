@@ -27,16 +27,16 @@ func TestCommandLines(t *testing.T) {
 	reviews, _ := west.Instance("reviews-v2-1")
 	gateway := topology.Component{Name: gatewayName, Kind: topology.KindGateway}
 	for want, got := range map[string][]string{
-		"isthmus-proxy ingress --run /run/east --dir /dir/east/egress --name egress --metrics :15020 --envoy /envoy":                                           p.gatewayArgs(f(east), topology.Component{Name: topology.EgressName, Kind: topology.KindIngress}, false),
-		"isthmus-controlplane --dir /dir/west --run /run/west --allow-tap":                                                                                     p.controlPlaneArgs(f(west)),
-		"isthmus-proxy gateway --run /run/west --dir /dir/west/gateway --name gateway --metrics 10.244.0.1:15020 --token-fd 3 --envoy /envoy":                  p.gatewayArgs(f(west), gateway, true),
-		"isthmus-proxy gateway --run /run/west --dir /dir/west/gateway --name gateway --metrics 10.244.0.1:15020 --envoy /envoy":                               p.gatewayArgs(f(west), gateway, false),
-		"isthmus-proxy sidecar --run /run/west --dir /dir/west/workload/reviews-v2-1 --name reviews-v2-1 --namespace shop --token-fd 3 --envoy /envoy":         p.sidecarArgs(f(west), Workload{Namespace: "shop", Name: "reviews-v2-1"}, true),
-		"isthmus-proxy sidecar --run /run/west --dir /dir/west/workload/web-1 --name web-1 --namespace me --probe http:/healthz --workload-api --envoy /envoy": p.sidecarArgs(f(west), Workload{Namespace: "me", Name: "web-1", Probe: "http:/healthz", WorkloadAPI: true}, false),
-		"isthmus-shop --service reviews --instance reviews-v2-1 --version v2 --cluster west --zone us-a --port http:8080:http":                                 p.appArgs("west", reviews),
-		"isthmus --admin /run/east/admin.sock cluster init east --federation demo.isthmus.internal --region eu --gateway 172.30.0.11:15443 -o json":            p.initArgs(f(east), east),
-		"isthmus --admin /run/east/admin.sock cluster token create west -o json":                                                                               p.tokenArgs(f(east), "west"),
-		"isthmus --admin /run/west/admin.sock cluster join --token - --region us --gateway 172.30.0.12:15443 -o json":                                          p.joinArgs(f(west), west),
+		"isthmus-proxy ingress --run /run/east --dir /dir/east/egress --name egress --metrics :15020 --concurrency=1 --envoy /envoy":                                           p.gatewayArgs(f(east), topology.Component{Name: topology.EgressName, Kind: topology.KindIngress}, false),
+		"isthmus-controlplane --dir /dir/west --run /run/west --allow-tap":                                                                                                     p.controlPlaneArgs(f(west)),
+		"isthmus-proxy gateway --run /run/west --dir /dir/west/gateway --name gateway --metrics 10.244.0.1:15020 --token-fd 3 --envoy /envoy":                                  p.gatewayArgs(f(west), gateway, true),
+		"isthmus-proxy gateway --run /run/west --dir /dir/west/gateway --name gateway --metrics 10.244.0.1:15020 --envoy /envoy":                                               p.gatewayArgs(f(west), gateway, false),
+		"isthmus-proxy sidecar --run /run/west --dir /dir/west/workload/reviews-v2-1 --name reviews-v2-1 --namespace shop --concurrency=1 --token-fd 3 --envoy /envoy":         p.sidecarArgs(f(west), Workload{Namespace: "shop", Name: "reviews-v2-1"}, true),
+		"isthmus-proxy sidecar --run /run/west --dir /dir/west/workload/web-1 --name web-1 --namespace me --concurrency=1 --probe http:/healthz --workload-api --envoy /envoy": p.sidecarArgs(f(west), Workload{Namespace: "me", Name: "web-1", Probe: "http:/healthz", WorkloadAPI: true}, false),
+		"isthmus-shop --service reviews --instance reviews-v2-1 --version v2 --cluster west --zone us-a --port http:8080:http":                                                 p.appArgs("west", reviews),
+		"isthmus --admin /run/east/admin.sock cluster init east --federation demo.isthmus.internal --region eu --gateway 172.30.0.11:15443 -o json":                            p.initArgs(f(east), east),
+		"isthmus --admin /run/east/admin.sock cluster token create west -o json":                                                                                               p.tokenArgs(f(east), "west"),
+		"isthmus --admin /run/west/admin.sock cluster join --token - --region us --gateway 172.30.0.12:15443 -o json":                                                          p.joinArgs(f(west), west),
 	} {
 		if diff := cmp.Diff(want, strings.Join(got, " ")); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
