@@ -71,6 +71,8 @@ type options struct {
 	// kubernetes is the folder that a pod is told by who the control plane is, and proves itself with; empty: it is in none.
 	kubernetes string
 	level      slog.Level
+	// deriveWorkers reports that --concurrency is absent.
+	deriveWorkers bool
 }
 
 func command() *cobra.Command {
@@ -102,7 +104,10 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		Short:   short,
 		Example: "  isthmus-proxy " + string(kind) + " --run /run/isthmus --dir /var/lib/isthmus-proxy --name " + string(kind) + "-1 --token-fd 3",
 		Args:    cobra.NoArgs,
-		RunE:    func(*cobra.Command, []string) error { return run(o) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			o.deriveWorkers = !c.Flags().Changed("concurrency")
+			return run(o)
+		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.agent.RunDir, "run", "", "directory for Unix sockets; keep the path short (required)")
@@ -116,7 +121,8 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		listen = fmt.Sprintf(":%d", agent.MetricsPort)
 	}
 	f.StringVar(&o.agent.Metrics, "metrics", listen, "IP:PORT that serves /metrics, without authentication; empty disables it")
-	f.IntVar(&o.agent.Concurrency, "concurrency", 1, "number of Envoy worker threads")
+	f.IntVar(&o.agent.Concurrency, "concurrency", 0,
+		fmt.Sprintf("number of Envoy worker threads; 0 means 1 (default: the cgroup's CPU limit rounded up, or %d without a limit, and at most the number of CPUs)", workersWithoutLimit(kind)))
 	f.StringVar(&o.agent.EnvoyLogLevel, "envoy-log-level", "", "Envoy's log level: trace, debug, info, warning, error, critical or off (default warning)")
 	f.DurationVar(&o.agent.Drain, "drain", agent.DefaultDrain, "how long a graceful shutdown waits for requests in flight and open TCP connections")
 	f.IntVar(&o.tokenFD, "token-fd", -1, "file descriptor to read the identity token from (default: reuse the identity in --dir)")
@@ -154,6 +160,13 @@ func run(o options) error {
 	o.agent.Log = log
 	if err := o.complete(); err != nil {
 		return err
+	}
+	if o.deriveWorkers {
+		limit, err := cpuLimit()
+		if err != nil {
+			log.Warn("cannot read the CPU limit, assuming none; set --concurrency to choose the number of Envoy workers", "err", err)
+		}
+		o.agent.Concurrency = workers(o.agent.Kind, limit, runtime.NumCPU())
 	}
 	// Waking more processors than there is work for costs more than the work.
 	if os.Getenv("GOMAXPROCS") == "" {

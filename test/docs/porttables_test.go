@@ -65,7 +65,7 @@ var portTables = []struct {
 		{"traffic.sidecar.istio.io/includeOutboundIPRanges", "`*`", "The only IPv4 ranges that are redirected, in addition to the mesh's virtual IPs."},
 		{"traffic.sidecar.istio.io/includeOutboundPorts", "none", "Outbound ports that are redirected even outside those ranges."},
 		{"traffic.sidecar.istio.io/excludeInterfaces", "none", "Comma-separated network interfaces that bypass the sidecar."},
-		{"proxy.istio.io/config", "none", "`terminationDrainDuration` is how long the sidecar waits for requests in flight at shutdown; the default is 30s. `concurrency` is the number of Envoy worker threads; the default is 1, and 0 follows the CPU limit."},
+		{"proxy.istio.io/config", "none", "`terminationDrainDuration` is how long the sidecar waits for requests in flight at shutdown; the default is 30s. `concurrency` is the number of Envoy worker threads; by default, and with 0, it [follows the CPU limit](../operations/production.md#envoy-workers)."},
 		{"sidecar.istio.io/logLevel", "`warning`", "Envoy's log level."},
 		{"sidecar.istio.io/agentLogLevel", "`info`", "The agent's log level."},
 		{"sidecar.istio.io/rewriteAppHTTPProbers", "`true`", "`false` leaves probes and HTTP lifecycle hooks unchanged. TCP probes then always pass, and the others fail under STRICT mTLS."},
