@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"io/fs"
 	"math"
 	"os"
 
@@ -45,5 +47,8 @@ func cpuLimit() (limit float64, err error) {
 		return 1
 	}))
 	undo()
+	if errors.Is(err, fs.ErrNotExist) { // the kernel has no CPU quotas, or a sandbox such as the demo's hides the cgroups
+		return 0, nil
+	}
 	return limit, err
 }

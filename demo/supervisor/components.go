@@ -65,8 +65,8 @@ func (p Programs) controlPlaneArgs(f folders) []string {
 	return args
 }
 
-// oneWorker is for the proxies that route requests. The demo's processes share one cgroup, so its CPU limit is no measure
-// for one of them, and with one worker their connection pools and retry budgets are the same on every machine.
+// oneWorker is for the proxies that route requests. Each worker has its own connection pools and retry budget, and the demo
+// should behave the same on every machine.
 const oneWorker = "--concurrency=1"
 
 // gatewayArgs starts one of a cluster's gateways.
