@@ -58,6 +58,10 @@ func (v *view) gatewayListener(m *mesh.Member, ports []uint32, tcp, http1 bool) 
 		TrafficDirection: corev3.TrafficDirection_INBOUND,
 		ListenerFilters:  []*listenerv3.ListenerFilter{tlsInspector()},
 		TcpKeepalive:     resilience.TCPKeepalive(),
+		// The kernel picks a worker by hash, which spreads a few long-lived HTTP/2 connections unevenly.
+		ConnectionBalanceConfig: &listenerv3.Listener_ConnectionBalanceConfig{
+			BalanceType: &listenerv3.Listener_ConnectionBalanceConfig_ExactBalance_{ExactBalance: &listenerv3.Listener_ConnectionBalanceConfig_ExactBalance{}},
+		},
 		// Until the server name is known. From then on the handshake is the sidecar's, or the control plane's, which bounds
 		// it and with it the connection here.
 		ListenerFiltersTimeout: duration(HandshakeTimeout),
