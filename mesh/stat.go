@@ -51,3 +51,6 @@ func IngressStatName(port uint32) string { return fmt.Sprintf("ingress_%d", port
 
 // GatewayStatName is the name of another cluster's gateways.
 func GatewayStatName(c ClusterName) string { return "gateway_" + string(c) }
+
+// OnDemandStat is the statistics name of the Envoy cluster that leads connections through the agent.
+const OnDemandStat = OutboundListeners + "_on_demand"

@@ -38,6 +38,8 @@ type Mesh struct {
 	Protocols Protocols
 	// FailureDetection applies to hosts for which no DestinationRule selects a profile.
 	FailureDetection resilience.Profile
+	// LoadAllHosts turns load on demand off: every sidecar gets every host that it may see.
+	LoadAllHosts bool
 	// Sinks of access logs, by name; beside them there is [StandardSink], unless it is among them.
 	Sinks map[string]*Sink
 	// Logged is where the calls of workloads are logged of which no object says anything; nil: nowhere.

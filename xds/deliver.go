@@ -22,7 +22,7 @@ func (s *Session) next() []Response {
 		}
 		// Endpoints only follow their cluster, they do not wait for its acknowledgement: Envoy gives that when the
 		// clusters have warmed, and they warm when their endpoints have come.
-		if (ready || t == EndpointType) && sub.inFlight == nil {
+		if (ready || t == EndpointType || t == OnDemandType) && sub.inFlight == nil {
 			if r, ok := s.addition(sub); ok {
 				out = append(out, r)
 			}
@@ -269,7 +269,7 @@ func (s *Session) sendable(sub *subscription) []string {
 		if len(old) == s.cfg.MaxResources || !crowded && len(names) == s.cfg.MaxResources {
 			break
 		}
-		if sub.composite(name) && lacksParts() || s.later(sub, name) {
+		if sub.composite(name) && lacksParts() {
 			continue
 		}
 		if crowded {
@@ -286,16 +286,6 @@ func (s *Session) sendable(sub *subscription) []string {
 	names = append(old, names[:min(len(names), s.cfg.MaxResources-len(old))]...)
 	slices.Sort(names)
 	return names
-}
-
-// later tells whether a resource waits by Config.Later.
-func (s *Session) later(sub *subscription, name string) bool {
-	if s.cfg.Later == nil || sub.typeURL != EndpointType {
-		return false
-	}
-	had, _ := sub.known.get(name)
-	r, _ := sub.now.get(name)
-	return had != "" && s.cfg.Later(r)
 }
 
 // composite tells whether a resource of the State consists of others of its type.

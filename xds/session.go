@@ -24,8 +24,9 @@ type Config struct {
 	// 0 means 30 where Authoritative, which is the longest time a request without a time-out is reckoned to take;
 	// none otherwise, for what leaves a copy has waited at the original. Negative means none.
 	Linger int
-	// Later tells whether endpoints that the client has in an older version are to wait. It is asked again at each tick, and nothing else waits
-	// with them. Nil: none are.
+	// Later is ignored.
+	//
+	// Deprecated: endpoints are never delayed.
 	Later func(Resource) bool
 }
 
@@ -223,7 +224,7 @@ func (s *Session) Waiting() bool {
 		return true
 	}
 	for _, sub := range s.subs {
-		if sub.lingers() || s.cfg.Later != nil && sub.typeURL == EndpointType && len(sub.dirty) > 0 {
+		if sub.lingers() {
 			return true
 		}
 	}

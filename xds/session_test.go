@@ -380,24 +380,3 @@ func TestWhatIsInUseGoesFirst(t *testing.T) {
 		t.Errorf("sent first: %v, want used=2 among them", said(got))
 	}
 }
-
-func TestLater(t *testing.T) {
-	waits := "a"
-	p := newScript(t, Config{Later: func(r Resource) bool { return r.Name == waits }})
-	p.update("a state", stateOf("c:a=1", "e:a=1", "e:b=1"))
-	p.ask("clusters", ClusterType, nil, "Cluster a=1")
-	p.ask("what the client lacks does not wait", EndpointType, []string{"*"}, "ClusterLoadAssignment a=1 b=1")
-	p.ack("clusters", ClusterType)
-	p.ack("endpoints", EndpointType)
-	p.update("a change waits, and no other with it", stateOf("c:a=1", "e:a=2", "e:b=2"), "ClusterLoadAssignment b=2")
-	p.ack("endpoints", EndpointType)
-	p.update("a cluster that warms gets them", stateOf("c:a=2", "e:a=3", "e:b=2"), "Cluster a=2", "ClusterLoadAssignment a=3")
-	p.ack("clusters", ClusterType)
-	p.ack("endpoints", EndpointType)
-	p.update("the next change waits", stateOf("c:a=2", "e:a=4", "e:b=2"))
-	if !p.s.Waiting() || p.status(EndpointType).Synced {
-		t.Error("nothing seems to wait")
-	}
-	waits = ""
-	p.expect("its time has come", p.s.Tick(), "ClusterLoadAssignment a=4")
-}

@@ -3333,17 +3333,20 @@ func (x *ProxyStatusResponse) GetProxies() []*Proxy {
 }
 
 type Proxy struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Instance      string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"` // "<namespace>/<instance>"
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`         // sidecar, gateway
-	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Connected     bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
-	Clusters      *ProxyType             `protobuf:"bytes,5,opt,name=clusters,proto3" json:"clusters,omitempty"`
-	Listeners     *ProxyType             `protobuf:"bytes,6,opt,name=listeners,proto3" json:"listeners,omitempty"`
-	Routes        *ProxyType             `protobuf:"bytes,7,opt,name=routes,proto3" json:"routes,omitempty"`
-	Endpoints     *ProxyType             `protobuf:"bytes,8,opt,name=endpoints,proto3" json:"endpoints,omitempty"`
-	Secrets       *ProxyType             `protobuf:"bytes,9,opt,name=secrets,proto3" json:"secrets,omitempty"`
-	Nack          string                 `protobuf:"bytes,10,opt,name=nack,proto3" json:"nack,omitempty"` // empty if none
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Instance  string                 `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"` // "<namespace>/<instance>"
+	Kind      string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`         // sidecar, gateway
+	Version   string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	Connected bool                   `protobuf:"varint,4,opt,name=connected,proto3" json:"connected,omitempty"`
+	Clusters  *ProxyType             `protobuf:"bytes,5,opt,name=clusters,proto3" json:"clusters,omitempty"`
+	Listeners *ProxyType             `protobuf:"bytes,6,opt,name=listeners,proto3" json:"listeners,omitempty"`
+	Routes    *ProxyType             `protobuf:"bytes,7,opt,name=routes,proto3" json:"routes,omitempty"`
+	Endpoints *ProxyType             `protobuf:"bytes,8,opt,name=endpoints,proto3" json:"endpoints,omitempty"`
+	Secrets   *ProxyType             `protobuf:"bytes,9,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	Nack      string                 `protobuf:"bytes,10,opt,name=nack,proto3" json:"nack,omitempty"` // empty if none
+	// Set for a sidecar that loads hosts on demand, with the number of hosts that it has.
+	OnDemand      bool   `protobuf:"varint,11,opt,name=on_demand,json=onDemand,proto3" json:"on_demand,omitempty"`
+	LoadedHosts   uint32 `protobuf:"varint,12,opt,name=loaded_hosts,json=loadedHosts,proto3" json:"loaded_hosts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3446,6 +3449,20 @@ func (x *Proxy) GetNack() string {
 		return x.Nack
 	}
 	return ""
+}
+
+func (x *Proxy) GetOnDemand() bool {
+	if x != nil {
+		return x.OnDemand
+	}
+	return false
+}
+
+func (x *Proxy) GetLoadedHosts() uint32 {
+	if x != nil {
+		return x.LoadedHosts
+	}
+	return 0
 }
 
 type ProxyType struct {
@@ -5995,7 +6012,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\n" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"H\n" +
 	"\x13ProxyStatusResponse\x121\n" +
-	"\aproxies\x18\x01 \x03(\v2\x17.isthmus.admin.v1.ProxyR\aproxies\"\x9e\x03\n" +
+	"\aproxies\x18\x01 \x03(\v2\x17.isthmus.admin.v1.ProxyR\aproxies\"\xde\x03\n" +
 	"\x05Proxy\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +
@@ -6007,7 +6024,9 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\tendpoints\x18\b \x01(\v2\x1b.isthmus.admin.v1.ProxyTypeR\tendpoints\x125\n" +
 	"\asecrets\x18\t \x01(\v2\x1b.isthmus.admin.v1.ProxyTypeR\asecrets\x12\x12\n" +
 	"\x04nack\x18\n" +
-	" \x01(\tR\x04nack\"=\n" +
+	" \x01(\tR\x04nack\x12\x1b\n" +
+	"\ton_demand\x18\v \x01(\bR\bonDemand\x12!\n" +
+	"\floaded_hosts\x18\f \x01(\rR\vloadedHosts\"=\n" +
 	"\tProxyType\x12\x16\n" +
 	"\x06synced\x18\x01 \x01(\bR\x06synced\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"\xe7\x01\n" +

@@ -206,7 +206,7 @@ func (x PortHealth_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use PortHealth_State.Descriptor instead.
 func (PortHealth_State) EnumDescriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{10, 0}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{11, 0}
 }
 
 // Token is handed to a new proxy through an inherited file descriptor. One use, 60 seconds.
@@ -796,7 +796,9 @@ type HealthReport struct {
 	Behind  []string `protobuf:"bytes,4,rep,name=behind,proto3" json:"behind,omitempty"`
 	Secrets *Secrets `protobuf:"bytes,5,opt,name=secrets,proto3" json:"secrets,omitempty"`
 	// Set by an east-west gateway that drains. It increases each time the gateway needs other clusters to reconnect.
-	DrainRound    uint32 `protobuf:"varint,6,opt,name=drain_round,json=drainRound,proto3" json:"drain_round,omitempty"`
+	DrainRound uint32 `protobuf:"varint,6,opt,name=drain_round,json=drainRound,proto3" json:"drain_round,omitempty"`
+	// The latest host that a sidecar could not load on demand, if any.
+	LoadFailure   *LoadFailure `protobuf:"bytes,7,opt,name=load_failure,json=loadFailure,proto3" json:"load_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -873,6 +875,74 @@ func (x *HealthReport) GetDrainRound() uint32 {
 	return 0
 }
 
+func (x *HealthReport) GetLoadFailure() *LoadFailure {
+	if x != nil {
+		return x.LoadFailure
+	}
+	return nil
+}
+
+// LoadFailure describes a DNS query or a connection that failed because its host was not loaded in time.
+type LoadFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Target        string                 `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"` // a host, or an IPv4 address
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	TimeUnix      int64                  `protobuf:"varint,3,opt,name=time_unix,json=timeUnix,proto3" json:"time_unix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LoadFailure) Reset() {
+	*x = LoadFailure{}
+	mi := &file_api_workload_workload_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LoadFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LoadFailure) ProtoMessage() {}
+
+func (x *LoadFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_api_workload_workload_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LoadFailure.ProtoReflect.Descriptor instead.
+func (*LoadFailure) Descriptor() ([]byte, []int) {
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *LoadFailure) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *LoadFailure) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *LoadFailure) GetTimeUnix() int64 {
+	if x != nil {
+		return x.TimeUnix
+	}
+	return 0
+}
+
 // Secrets are what Envoy shows and verifies by: what it has acknowledged, not what it was sent.
 type Secrets struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -893,7 +963,7 @@ type Secrets struct {
 
 func (x *Secrets) Reset() {
 	*x = Secrets{}
-	mi := &file_api_workload_workload_proto_msgTypes[9]
+	mi := &file_api_workload_workload_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +975,7 @@ func (x *Secrets) String() string {
 func (*Secrets) ProtoMessage() {}
 
 func (x *Secrets) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[9]
+	mi := &file_api_workload_workload_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +988,7 @@ func (x *Secrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Secrets.ProtoReflect.Descriptor instead.
 func (*Secrets) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{9}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Secrets) GetAnchors() []byte {
@@ -968,7 +1038,7 @@ type PortHealth struct {
 
 func (x *PortHealth) Reset() {
 	*x = PortHealth{}
-	mi := &file_api_workload_workload_proto_msgTypes[10]
+	mi := &file_api_workload_workload_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -980,7 +1050,7 @@ func (x *PortHealth) String() string {
 func (*PortHealth) ProtoMessage() {}
 
 func (x *PortHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[10]
+	mi := &file_api_workload_workload_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -993,7 +1063,7 @@ func (x *PortHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortHealth.ProtoReflect.Descriptor instead.
 func (*PortHealth) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{10}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PortHealth) GetPort() uint32 {
@@ -1037,7 +1107,7 @@ type HealthAck struct {
 
 func (x *HealthAck) Reset() {
 	*x = HealthAck{}
-	mi := &file_api_workload_workload_proto_msgTypes[11]
+	mi := &file_api_workload_workload_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1119,7 @@ func (x *HealthAck) String() string {
 func (*HealthAck) ProtoMessage() {}
 
 func (x *HealthAck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[11]
+	mi := &file_api_workload_workload_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1132,7 @@ func (x *HealthAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthAck.ProtoReflect.Descriptor instead.
 func (*HealthAck) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{11}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HealthAck) GetDrain() bool {
@@ -1122,7 +1192,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_workload_workload_proto_msgTypes[12]
+	mi := &file_api_workload_workload_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1204,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[12]
+	mi := &file_api_workload_workload_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1217,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{12}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Question) GetId() uint64 {
@@ -1187,7 +1257,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_api_workload_workload_proto_msgTypes[13]
+	mi := &file_api_workload_workload_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1199,7 +1269,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_workload_proto_msgTypes[13]
+	mi := &file_api_workload_workload_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1212,7 +1282,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_api_workload_workload_proto_rawDescGZIP(), []int{13}
+	return file_api_workload_workload_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -1305,7 +1375,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xe6\x01\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xab\x02\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1313,7 +1383,12 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x06behind\x18\x04 \x03(\tR\x06behind\x126\n" +
 	"\asecrets\x18\x05 \x01(\v2\x1c.isthmus.workload.v1.SecretsR\asecrets\x12\x1f\n" +
 	"\vdrain_round\x18\x06 \x01(\rR\n" +
-	"drainRound\"\x8b\x01\n" +
+	"drainRound\x12C\n" +
+	"\fload_failure\x18\a \x01(\v2 .isthmus.workload.v1.LoadFailureR\vloadFailure\"Z\n" +
+	"\vLoadFailure\x12\x16\n" +
+	"\x06target\x18\x01 \x01(\tR\x06target\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +
+	"\ttime_unix\x18\x03 \x01(\x03R\btimeUnix\"\x8b\x01\n" +
 	"\aSecrets\x12\x18\n" +
 	"\aanchors\x18\x01 \x01(\fR\aanchors\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x12\n" +
@@ -1382,7 +1457,7 @@ func file_api_workload_workload_proto_rawDescGZIP() []byte {
 }
 
 var file_api_workload_workload_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_api_workload_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_api_workload_workload_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_api_workload_workload_proto_goTypes = []any{
 	(Subject)(0),              // 0: isthmus.workload.v1.Subject
 	(IssueRequest_Purpose)(0), // 1: isthmus.workload.v1.IssueRequest.Purpose
@@ -1396,30 +1471,32 @@ var file_api_workload_workload_proto_goTypes = []any{
 	(*ServiceRecord)(nil),     // 9: isthmus.workload.v1.ServiceRecord
 	(*Bundle)(nil),            // 10: isthmus.workload.v1.Bundle
 	(*HealthReport)(nil),      // 11: isthmus.workload.v1.HealthReport
-	(*Secrets)(nil),           // 12: isthmus.workload.v1.Secrets
-	(*PortHealth)(nil),        // 13: isthmus.workload.v1.PortHealth
-	(*HealthAck)(nil),         // 14: isthmus.workload.v1.HealthAck
-	(*Question)(nil),          // 15: isthmus.workload.v1.Question
-	(*Answer)(nil),            // 16: isthmus.workload.v1.Answer
-	nil,                       // 17: isthmus.workload.v1.NameTable.AddressesEntry
-	nil,                       // 18: isthmus.workload.v1.Question.LevelsEntry
+	(*LoadFailure)(nil),       // 12: isthmus.workload.v1.LoadFailure
+	(*Secrets)(nil),           // 13: isthmus.workload.v1.Secrets
+	(*PortHealth)(nil),        // 14: isthmus.workload.v1.PortHealth
+	(*HealthAck)(nil),         // 15: isthmus.workload.v1.HealthAck
+	(*Question)(nil),          // 16: isthmus.workload.v1.Question
+	(*Answer)(nil),            // 17: isthmus.workload.v1.Answer
+	nil,                       // 18: isthmus.workload.v1.NameTable.AddressesEntry
+	nil,                       // 19: isthmus.workload.v1.Question.LevelsEntry
 }
 var file_api_workload_workload_proto_depIdxs = []int32{
 	1,  // 0: isthmus.workload.v1.IssueRequest.purpose:type_name -> isthmus.workload.v1.IssueRequest.Purpose
 	6,  // 1: isthmus.workload.v1.IssueResponse.names:type_name -> isthmus.workload.v1.Names
-	17, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
+	18, // 2: isthmus.workload.v1.NameTable.addresses:type_name -> isthmus.workload.v1.NameTable.AddressesEntry
 	8,  // 3: isthmus.workload.v1.NameTable.records:type_name -> isthmus.workload.v1.AddressRecord
 	9,  // 4: isthmus.workload.v1.NameTable.services:type_name -> isthmus.workload.v1.ServiceRecord
-	13, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
-	12, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
-	2,  // 7: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
-	0,  // 8: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
-	18, // 9: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	14, // 5: isthmus.workload.v1.HealthReport.ports:type_name -> isthmus.workload.v1.PortHealth
+	13, // 6: isthmus.workload.v1.HealthReport.secrets:type_name -> isthmus.workload.v1.Secrets
+	12, // 7: isthmus.workload.v1.HealthReport.load_failure:type_name -> isthmus.workload.v1.LoadFailure
+	2,  // 8: isthmus.workload.v1.PortHealth.state:type_name -> isthmus.workload.v1.PortHealth.State
+	0,  // 9: isthmus.workload.v1.Question.subject:type_name -> isthmus.workload.v1.Subject
+	19, // 10: isthmus.workload.v1.Question.levels:type_name -> isthmus.workload.v1.Question.LevelsEntry
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_api_workload_workload_proto_init() }
@@ -1433,7 +1510,7 @@ func file_api_workload_workload_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_workload_workload_proto_rawDesc), len(file_api_workload_workload_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

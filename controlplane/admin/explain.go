@@ -51,6 +51,7 @@ func (s *meshServer) Explain(ctx context.Context, request *admin.ExplainRequest)
 		m.measure(answer, out)
 		if m.then == nil {
 			s.ejected(ctx, answer, out)
+			s.noteUnloaded(answer, out)
 		}
 	}
 	return out, nil

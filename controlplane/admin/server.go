@@ -91,6 +91,8 @@ type Config struct {
 	Secrets    Secrets
 	// WorkloadSocket is where proxies find the control plane.
 	WorkloadSocket string
+	// Lacks reports whether a sidecar that loads hosts on demand has not loaded one. It may be nil.
+	Lacks func(mesh.ProxyID, mesh.Host) bool
 	// Proxies shows what each proxy has taken.
 	Proxies func() []*admin.Proxy
 	// Inspect asks one of them about its Envoy.

@@ -11,7 +11,7 @@ import (
 // shortNames are what people call the types of xDS. Name tables have Istio's name; a bundle is the application's, not Envoy's.
 var shortNames = map[string]string{
 	xds.SecretType: "sds", xds.ClusterType: "cds", xds.EndpointType: "eds", xds.ListenerType: "lds", xds.RouteType: "rds",
-	xds.NameTableType: "nds", xds.BundleType: "bundle", xds.TelemetryType: "telemetry",
+	xds.NameTableType: "nds", xds.BundleType: "bundle", xds.TelemetryType: "telemetry", xds.OnDemandType: "on_demand",
 }
 
 // unknownType stands for whatever else a client may name.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
@@ -48,6 +49,14 @@ type Facts struct {
 	Ports  []Port // by number
 	// Secrets are nil where the agent says nothing of them.
 	Secrets *Secrets
+	// LoadFailure is the latest failure to load a host on demand; nil if there was none.
+	LoadFailure *LoadFailure
+}
+
+// LoadFailure is a DNS query or a connection that failed because a sidecar could not load its host.
+type LoadFailure struct {
+	Target, Reason string
+	Time           time.Time // by the sidecar's clock
 }
 
 // Secrets are what a proxy's Envoy has acknowledged.
@@ -68,7 +77,11 @@ func (s *Secrets) equal(o *Secrets) bool {
 }
 
 func factsOf(r *workload.HealthReport) Facts {
-	return Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets())}
+	facts := Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets())}
+	if f := r.GetLoadFailure(); f != nil {
+		facts.LoadFailure = &LoadFailure{foreign.Clip(f.GetTarget(), mesh.MaxObjectName), foreign.Clip(f.GetReason(), maxNack), time.Unix(f.GetTimeUnix(), 0)}
+	}
+	return facts
 }
 
 func secretsOf(s *workload.Secrets) *Secrets {

@@ -36,6 +36,10 @@ func Rest(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh.Dia
 
 // RestWith is [Rest] for clients that also see address ranges. ranges may be nil.
 func RestWith(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh.Dialled, ranges *Ranges) xds.Resource {
+	return resource(OutboundListener, catchAllListener(self, f, closed, d, ranges))
+}
+
+func catchAllListener(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh.Dialled, ranges *Ranges) *listenerv3.Listener {
 	rest := Passthrough
 	if closed {
 		rest = BlackHole
@@ -62,7 +66,7 @@ func RestWith(self mesh.ClusterName, f mesh.FederationName, closed bool, d *mesh
 		list := l.FilterChainMatcher.GetMatcherList()
 		l.FilterChains, list.Matchers = append(l.FilterChains, ranges.chains...), append(list.Matchers, ranges.branches...)
 	}
-	return resource(OutboundListener, l)
+	return l
 }
 
 // unserved sends connections to a cluster that is no host's.

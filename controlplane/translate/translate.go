@@ -9,6 +9,7 @@
 //	link.go, wire.go          what the targets of rules are; how fragments become resources
 //	cluster.go, endpoint.go   CDS and EDS of a sidecar's outbound side
 //	listener_outbound.go      a listener for each virtual address and port
+//	ondemand.go               connections to hosts that a sidecar has not loaded
 //	dialled.go                workloads that are called by their own addresses
 //	outside.go                hosts outside of the mesh
 //	route.go                  RDS of the outbound side

@@ -92,10 +92,12 @@ type Server struct {
 
 // proxy is one identity that is or was connected.
 type proxy struct {
-	record  record                    // guarded by Server.mu
-	streams int                       // guarded by Server.mu
-	called  map[mesh.ServiceName]bool // guarded by Server.mu
-	latest  uint64                    // number of the stream whose reports count; guarded by Server.mu
+	// Guarded by Server.mu.
+	record     record
+	streams    int
+	latest     uint64      // number of the stream whose reports count
+	replicaSet string      // see Server.replicaSet
+	used       []mesh.Host // what its workload uses; new replicas inherit them
 }
 
 // New makes a server; it starts nothing.
@@ -198,19 +200,26 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	log := s.cfg.Log.With("proxy", id.Namespace+"/"+id.Instance)
 	nacks := map[string]string{}
 	introduce := func(version string) { s.introduce(p, number, version) }
-	var own build.Own
+	var selection build.Selection
 	var course course
-	relief := relief{calls: func(service mesh.ServiceName) bool { return id.Kind != mesh.Sidecar || s.calls(p, service) }}
+	var seen *build.Plan
+	demand := demand{inherit: func() []mesh.Host { return s.inherit(p) }}
 	return stream.Serve(passing{client, introduce, s.cfg.Meter.Refused}, stream.Source{
 		State: func() (state xds.State, ok bool) {
 			plan := s.plan.Load()
-			if plan == nil || !plan.Serves() {
+			if plan == nil || !plan.Serves() || !demand.started {
 				return xds.State{}, false
 			}
-			course.changed(s.cfg.Now())
-			state, own = plan.For(id, own)
-			return state, !own.Incomplete()
+			if seen != nil && seen != plan {
+				course.changed(s.cfg.Now())
+			}
+			seen = plan
+			state, selection = plan.Select(id, demand.current, selection)
+			demand.selected(selection)
+			s.recordHosts(p, number, selection)
+			return state, !selection.Incomplete()
 		},
+		Rewrite: demand.request, Outdated: demand.takeOutdated,
 		Allowed: func() error {
 			if err := who.Still(); err != nil {
 				return status.Errorf(codes.Unauthenticated, "%s/%s is no longer a proxy of this cluster; restart it to get a new identity: %v", id.Namespace, id.Instance, err)
@@ -219,9 +228,8 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 		},
 		Changed: s.planned.Watch(ctx),
 		// Small responses, each waiting for the one before: hundreds of proxies that come at once need little memory.
-		Session: xds.Config{Authoritative: true, MaxResources: 100, Later: func(r xds.Resource) bool { return relief.later(r, s.cfg.Now()) }},
-		Sent:    func(r xds.Response) { s.cfg.Meter.Pushed(r.TypeURL); relief.sent(r, s.cfg.Now()) },
-		Asked:   func(r xds.Request) { relief.asked(r, s.cfg.Now()) },
+		Session: xds.Config{Authoritative: true, MaxResources: 100},
+		Sent:    func(r xds.Response) { s.cfg.Meter.Pushed(r.TypeURL) },
 		Observe: func(types []xds.TypeStatus) {
 			for _, t := range types {
 				if t.Nack != nacks[t.TypeURL] && t.Nack != "" {
@@ -233,6 +241,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 				s.cfg.Meter.Converged(took)
 				log.Debug("proxy is up to date", "took", took)
 			}
+			demand.observed(selection, types)
 			s.report(id, p, number, types)
 		},
 	})

@@ -23,6 +23,8 @@ type record struct {
 	since     time.Time
 	version   string
 	types     []xds.TypeStatus
+	onDemand  bool
+	hosts     []mesh.Host
 }
 
 // ProxyStatus is how far one proxy is with its configuration.
@@ -35,6 +37,9 @@ type ProxyStatus struct {
 	Version string
 	// Types in make-before-break order; those of its last moment when it is gone.
 	Types []xds.TypeStatus
+	// OnDemand is set for a sidecar that loads hosts on demand. Hosts are those that it has, sorted; they must not be changed.
+	OnDemand bool
+	Hosts    []mesh.Host
 }
 
 // Type returns the status of one type URL; zero if the proxy never asked for it.
@@ -54,7 +59,10 @@ func (s *Server) Status() []ProxyStatus {
 	s.prune()
 	out := make([]ProxyStatus, 0, len(s.proxies))
 	for id, p := range s.proxies {
-		out = append(out, ProxyStatus{ID: id, Connected: p.record.connected, Since: p.record.since, Version: p.record.version, Types: slices.Clone(p.record.types)})
+		out = append(out, ProxyStatus{
+			ID: id, Connected: p.record.connected, Since: p.record.since, Version: p.record.version, Types: slices.Clone(p.record.types),
+			OnDemand: p.record.onDemand, Hosts: p.record.hosts,
+		})
 	}
 	slices.SortFunc(out, func(a, b ProxyStatus) int {
 		return cmp.Or(cmp.Compare(a.ID.Namespace, b.ID.Namespace), cmp.Compare(a.ID.Instance, b.ID.Instance), cmp.Compare(a.ID.Kind, b.ID.Kind))
@@ -68,7 +76,7 @@ func (s *Server) connect(id mesh.ProxyID) (*proxy, uint64, error) {
 	defer s.mu.Unlock()
 	p := s.proxies[id]
 	if p == nil {
-		p = &proxy{called: map[mesh.ServiceName]bool{}}
+		p = &proxy{}
 		s.proxies[id] = p
 	}
 	if p.streams >= s.cfg.MaxStreams {
@@ -76,6 +84,7 @@ func (s *Server) connect(id mesh.ProxyID) (*proxy, uint64, error) {
 	}
 	p.streams++
 	p.latest++
+	p.replicaSet = s.replicaSet(id)
 	p.record = record{connected: true, since: s.cfg.Now()}
 	s.stand(id, func(m *mesh.Standing) { m.Connected, m.Draining = true, false })
 	return p, p.latest, nil

@@ -2,7 +2,7 @@
 // and Envoy can restart during that time.
 //
 // This package only wires the parts together. They are below proxy/internal: identity, envoy, xdsproxy, health, telemetry,
-// drain, revocation, suspect and sourcelimit.
+// drain, ondemand, revocation, suspect and sourcelimit.
 package agent
 
 import (
@@ -30,6 +30,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/proxy/internal/health"
 	"isthmus.dev/isthmus/proxy/internal/identity"
+	"isthmus.dev/isthmus/proxy/internal/ondemand"
 	"isthmus.dev/isthmus/proxy/internal/revocation"
 	"isthmus.dev/isthmus/proxy/internal/sourcelimit"
 	"isthmus.dev/isthmus/proxy/internal/suspect"
@@ -52,6 +53,8 @@ type Agent struct {
 	telemetry   *telemetry.Pipeline
 	suspects    *suspect.Detector
 	secrets     *gatewaysecrets.Store // nil unless the proxy reads Kubernetes Secrets
+	loader      *ondemand.Loader
+	onDemand    bool // loader is in use
 	xds         *xdsproxy.Proxy
 	health      *health.Monitor
 	reporter    health.Reporter
@@ -124,10 +127,10 @@ func (a *Agent) wire() error {
 	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
-		Names: cfg.Names, Subscribers: []func(xds.State){a.application.SetBundles, a.telemetry.Apply},
+		Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){a.application.SetBundles, a.telemetry.Apply},
 	})
 	a.health = health.New(health.Config{
-		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, InUse: a.application.InUse, Log: cfg.Log,
+		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
@@ -141,6 +144,7 @@ func (a *Agent) wire() error {
 	a.metrics = &telemetry.MetricsServer{
 		Address: cfg.Metrics, Application: cfg.Application, Envoy: a.envoy.Admin, Traffic: a.telemetry.Families, Log: cfg.Log,
 		Started: time.Now(), Connected: a.xds.Connected, Expiry: a.identity.Expiry, Configured: a.xds.PublishedAt, Suspects: a.suspects.Suspects,
+		Loads: a.loader.Stats,
 	}
 	return nil
 }
@@ -175,7 +179,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 	parts := []func(context.Context) error{
 		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources, a.findSuspects, a.followSecrets,
-		func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
+		a.loader.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
 	}
 	for _, server := range []struct {
 		enabled bool
@@ -183,6 +187,7 @@ func (a *Agent) serve(ctx context.Context) error {
 		serve   func(context.Context, net.Listener) error
 	}{
 		{true, a.listenADS, a.serveADS},
+		{a.onDemand, a.listenLoader, a.loader.Serve},
 		{a.cfg.WorkloadAPI, a.listenWorkloadAPI, a.application.Run},
 		{a.cfg.Metrics != "", a.metrics.Listen, a.metrics.Serve},
 	} {

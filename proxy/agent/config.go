@@ -45,7 +45,7 @@ type (
 func ParseProbes(text string) (map[string]Probe, error) { return health.ParseProbes(text) }
 
 // Names answers the mesh's names in the pod; proxy/dns does. If it has the method SetRecords of that package's Server, the agent calls
-// that instead of SetTable.
+// that instead of SetTable. If it also has SetLoader, a sidecar loads hosts on demand.
 type Names interface {
 	SetTable(addresses map[string]netip.Addr)
 }

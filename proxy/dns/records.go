@@ -16,6 +16,8 @@ type Records struct {
 	Addresses map[string][]netip.Addr
 	// Services are the SRV records of each name.
 	Services map[string][]Service
+	// Domains have hosts that the table gets only when the [Loader] has loaded them.
+	Domains []string
 }
 
 // Service is the data of an SRV record. All records of a name have the same priority and weight.
@@ -28,6 +30,12 @@ type Service struct {
 // addRecords copies records without duplicates (RFC 2181, section 5), and returns the names that it ignores in whole or in part.
 func (t *table) addRecords(records Records) (unusable []string) {
 	t.sets, t.services = map[string][]netip.Addr{}, map[string][]Service{}
+	t.domains = make(map[string]bool, len(records.Domains))
+	for _, given := range records.Domains {
+		domain := wire.CanonicalName(given)
+		t.domains[domain] = true
+		t.addParents("host." + domain)
+	}
 	for given, addresses := range records.Addresses {
 		if !isName(given) {
 			unusable = append(unusable, given)

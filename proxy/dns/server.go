@@ -83,6 +83,7 @@ func SystemServers(file string) ([]string, error) {
 type Server struct {
 	config   Config
 	table    atomic.Pointer[table]
+	loader   atomic.Pointer[Loader]
 	forwards chan struct{} // a place for each question to upstreams under way
 
 	packets  *net.UDPConn // both are set by Listen
@@ -196,10 +197,11 @@ func (s *Server) Run(ctx context.Context) error {
 	return errors.Join(udp, tcp)
 }
 
-// serveUDP answers packets in order; only questions to upstreams, which take time, leave the line.
+// serveUDP answers packets in order; only those that wait for an upstream or for a host leave the line.
 func (s *Server) serveUDP(ctx context.Context) error {
-	var forwards sync.WaitGroup
-	defer forwards.Wait()
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	places := make(chan struct{}, s.config.MaxForwards+maxWaiting)
 	packet := make([]byte, wire.MaxMsgSize)
 	for {
 		n, from, err := s.packets.ReadFromUDPAddrPort(packet)
@@ -221,18 +223,18 @@ func (s *Server) serveUDP(ctx context.Context) error {
 				_, _ = s.packets.WriteToUDPAddrPort(bytes, from) // UDP may lose it, the client asks again
 			}
 		}
-		reply, what := s.table.Load().reply(query)
-		switch {
-		case what == ignored:
-		case what == elsewhere && len(s.config.Upstreams) > 0:
-			forward, release := s.place()
-			if !forward {
-				send(withCode(reply, wire.RcodeServerFailure))
-				continue
+		reply, later := s.respond(query, true)
+		if later == nil {
+			if reply != nil {
+				send(reply)
 			}
-			forwards.Go(func() {
-				defer release()
-				send(s.forward(ctx, query, reply, true))
+			continue
+		}
+		select {
+		case places <- struct{}{}:
+			waiting.Go(func() {
+				defer func() { <-places }()
+				send(later(ctx))
 			})
 		default:
 			send(reply)
@@ -293,17 +295,12 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) {
 		if err != nil {
 			return
 		}
-		reply, what := s.table.Load().reply(query)
-		if what == ignored {
-			return
+		reply, later := s.respond(query, false)
+		if later != nil {
+			reply = later(ctx)
 		}
-		if what == elsewhere && len(s.config.Upstreams) > 0 {
-			if forward, release := s.place(); forward {
-				reply = s.forward(ctx, query, reply, false)
-				release()
-			} else {
-				reply = withCode(reply, wire.RcodeServerFailure)
-			}
+		if reply == nil {
+			return
 		}
 		bytes := pack(reply, query, false)
 		if bytes == nil || conn.SetDeadline(time.Now().Add(idleTimeout)) != nil {

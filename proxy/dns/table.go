@@ -36,6 +36,8 @@ type table struct {
 	services map[string][]Service
 	// parents are the names above names, which exist although they have no address (RFC 8020, section 2).
 	parents map[string]bool
+	// domains are those of Records, in the form of names.
+	domains map[string]bool
 }
 
 // newTable copies addresses and records. Names that cannot be asked for and addresses that are none are left out and returned.
@@ -137,18 +139,23 @@ func withCode(reply *wire.Msg, code int) *wire.Msg {
 	return reply
 }
 
-// lookup finds a full name, or a short one relative to the namespace (ratings, ratings.shop, ratings.shop.svc), or a pattern that has it.
-func (t *table) lookup(name string) (netip.Addr, bool) {
-	full := ""
+// expand returns the full form of a short name, which is relative to the namespace (ratings, ratings.shop, ratings.shop.svc). It
+// returns "" for any other name.
+func (t *table) expand(name string) string {
 	switch labels := wire.CountLabel(name); {
 	case labels == 1:
-		full = name + t.namespace + ".svc." + clusterZone
+		return name + t.namespace + ".svc." + clusterZone
 	case labels == 2:
-		full = name + "svc." + clusterZone
+		return name + "svc." + clusterZone
 	case labels == 3 && strings.HasSuffix(name, ".svc."):
-		full = name + clusterZone
+		return name + clusterZone
 	}
-	if address, ok := t.names[full]; ok {
+	return ""
+}
+
+// lookup finds a full name, a short one, or a pattern that has it.
+func (t *table) lookup(name string) (netip.Addr, bool) {
+	if address, ok := t.names[t.expand(name)]; ok {
 		return address, true
 	}
 	if address, ok := t.names[name]; ok { // after the short names, which a ServiceEntry cannot take from a Service

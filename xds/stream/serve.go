@@ -43,8 +43,13 @@ type Source struct {
 	// Sent, if set, is told of every response before it is sent.
 	Sent func(xds.Response)
 	// Asked, if set, is told of every request before the session has it.
-	Asked   func(xds.Request)
-	Session xds.Config
+	Asked func(xds.Request)
+	// Rewrite, if set, replaces every request before the session has it. Its error ends the stream.
+	Rewrite func(xds.Request) (xds.Request, error)
+	// Outdated, if set, is called after every event. It reports whether State has something new because of a call of Rewrite or
+	// Observe, and must not report the same change twice.
+	Outdated func() bool
+	Session  xds.Config
 }
 
 // Serve runs one stream until the client ends it (nil) or it fails. A client that does not read blocks this call and
@@ -93,6 +98,9 @@ func Serve(stream ServerStream, source Source) error {
 		case <-clock:
 			clock, err = nil, s.send(s.session.Tick())
 		}
+		for err == nil && source.Outdated != nil && source.Outdated() {
+			err = s.update()
+		}
 		if err != nil {
 			return err
 		}
@@ -126,6 +134,12 @@ func (s *serving) request(req xds.Request) error {
 	}
 	if s.source.Asked != nil {
 		s.source.Asked(req)
+	}
+	if s.source.Rewrite != nil {
+		var err error
+		if req, err = s.source.Rewrite(req); err != nil {
+			return err
+		}
 	}
 	responses := s.session.Request(req)
 	if s.session.Names() > maxNames {

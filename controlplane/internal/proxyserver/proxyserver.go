@@ -126,7 +126,7 @@ func New(c Config) (*Server, error) {
 		Handshake: max(translate.HandshakeTimeout, resilience.GiveUpTimeout),
 	})
 	s.Inspector = proxies.NewInspector(callers.id)
-	s.Intake = intake.New(intake.Config{Store: c.Metrics, Caller: callers.counter, Called: s.XDS.Called, Party: auth.party, Log: levels.Of(c.Log, "telemetry")})
+	s.Intake = intake.New(intake.Config{Store: c.Metrics, Caller: callers.counter, Party: auth.party, Log: levels.Of(c.Log, "telemetry")})
 	s.Signals = intake.NewSignals(intake.SignalsConfig{Caller: callers.counter, Party: auth.party, Spans: c.Spans, Logs: c.Logs, Log: c.Log})
 
 	tlsConfig := unjoined.Answer(serverTLS(m), func() bool { _, joined := m.Self(); return joined })

@@ -41,6 +41,7 @@ func proxyView(status *xdsserver.ProxyStatus, taken func(typeURL string) bool) *
 		Instance: status.ID.Namespace + "/" + status.ID.Instance, Kind: string(status.ID.Kind), Version: status.Version, Connected: status.Connected,
 		Clusters: view(xds.ClusterType), Listeners: view(xds.ListenerType), Routes: view(xds.RouteType),
 		Endpoints: view(xds.EndpointType), Secrets: view(xds.SecretType),
+		OnDemand: status.OnDemand, LoadedHosts: uint32(len(status.Hosts)),
 	}
 	for _, t := range status.Types {
 		if t.Nack != "" && p.Nack == "" {

@@ -46,7 +46,9 @@ type Config struct {
 	// Party is what its workload is called now, with the cluster that it is in. Registered is false for one that is not, any more or
 	// yet: labels are not known then.
 	Party func(identity.Record) (p traffic.Party, registered bool)
-	// Called is told of each host that a proxy reports calls to.
+	// Called is ignored.
+	//
+	// Deprecated: sidecars request the hosts that they use over xDS.
 	Called func(mesh.ProxyID, mesh.Host)
 	Log    *slog.Logger
 }
@@ -120,11 +122,6 @@ func (s *Server) Report(stream workloadrpc.Traffic_ReportServer) error {
 		// What a workload says last may come when it is not registered any more.
 		if now, registered := s.config.Party(proxy); registered {
 			self = now
-		}
-		for _, m := range moved {
-			if series := m.series.Value(); series.Reporter == traffic.Source && s.config.Called != nil {
-				s.config.Called(proxy.ProxyID, series.Service)
-			}
 		}
 		if news {
 			s.add(self, report, moved)

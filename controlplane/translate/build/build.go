@@ -11,6 +11,8 @@
 //	place        endpoints that differ for that namespace, in one zone
 //	own          the server side of one workload, what it has of rules that choose callers by its labels, and how its calls are told about
 //
+// A sidecar that loads hosts on demand gets a selection of that ([Plan.Select], selection.go and index.go).
+//
 // The law that holds it together is that a step gives what a fresh start gives: From(b) equals From(a).Step(b).
 //
 // The files: host.go makes the resources of one host, layers.go keeps the parts, own.go is what one workload has alone, chosen.go that of it which rules choose by labels, gateway.go is
@@ -64,6 +66,7 @@ type Plan struct {
 	gateway       xds.State
 	tcp           int // exported services that accept opaque connections
 	edge          edge
+	index         index
 	// behind are hosts that changed and are not built yet; later those of them whose rules name others.
 	behind, later hostSet
 	work          Work
@@ -107,7 +110,7 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 		p, most = Plan{options: p.options, seen: &world.Snapshot{}, work: p.work}, 0
 	}
 	every := slices.Compact(slices.Sorted(slices.Values(slices.Concat(zonesOf(p.seen.Zones), zonesOf(s.Zones)))))
-	st := &step{Plan: p, old: p.seen, new: s, edits: newEdits(every)}
+	st := &step{Plan: p, old: p.seen, new: s, edits: newEdits(every), entryNames: newEdits(nil)}
 	st.seen = s
 	st.retell()
 	st.membership()
@@ -117,6 +120,8 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	st.translate()
 	st.zones()
 	st.layers = st.edits.apply(st.layers, zonesOf(s.Zones))
+	st.index.entryNames = st.entryNames.apply(st.index.entryNames, nil)
+	st.reindex(p)
 	st.renewEdge(st.slots())
 	return st.Plan
 }

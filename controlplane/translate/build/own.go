@@ -124,13 +124,18 @@ func catchAllOf(s *world.Snapshot) catchAll {
 }
 
 func (c catchAll) listener() resource {
+	return translate.RestWith(c.self, c.federation, c.closed, c.visible(), c.ranges)
+}
+
+// visible returns the headless endpoints that the sidecar may reach.
+func (c catchAll) visible() *mesh.Dialled {
 	d := c.dialled
 	if c.scope != nil && d != nil {
 		d = &mesh.Dialled{Ports: slices.DeleteFunc(slices.Clone(d.Ports), func(p mesh.DialledPort) bool {
 			return !c.scope.ShowsTo(c.namespace, p.Service.Namespace, p.Service.LocalHost())
 		})}
 	}
-	return translate.RestWith(c.self, c.federation, c.closed, d, c.ranges)
+	return d
 }
 
 // confine replaces the shared catch-all listener if the workload's Sidecar sets an outbound policy, or if it sees address ranges.

@@ -21,6 +21,8 @@ type step struct {
 	Plan
 	old, new *world.Snapshot
 	edits    *edits
+	// entryNames are the changes of index.entryNames.
+	entryNames *edits
 	// endpoints are hosts of which nothing but endpoints changed; whole those to be translated, some of them new or gone.
 	endpoints map[mesh.Host]bool
 	whole     map[mesh.Host]bool
@@ -200,6 +202,9 @@ func (st *step) translate() {
 		if b == nil {
 			continue
 		}
+		if was := before.At(host); was != nil && was.host.Outside != nil {
+			st.entryNames.dropNames(was)
+		}
 		if b.host == nil {
 			st.edits.drop(b)
 			done.Drop(host)
@@ -210,6 +215,9 @@ func (st *step) translate() {
 	}
 	for i, next := range st.buildAll(changed) {
 		st.edits.replace(changed[i], next.made)
+		if next.built.host.Outside != nil {
+			st.entryNames.putNames(next.made)
+		}
 		done.Put(next.built.host.Name, next.built)
 		if next.built.chosen != nil {
 			labelled.Put(next.built.host.Name, next.built)

@@ -34,6 +34,7 @@ var statistics = "^(" + strings.Join([]string{
 	`http\.` + mesh.AnyStat + `\.downstream_(rq_(active|total)|cx_(active|tx_bytes_buffered))`,
 	`tcp\..*\.downstream_cx_[rt]x_bytes_total`,
 	`cluster\.federation\.upstream_cx_(active|total)`,
+	`cluster\.` + mesh.OnDemandStat + `\.upstream_cx_active`, // a connection through the agent reaches Envoy twice
 }, "|") + ")$"
 
 func read(ctx context.Context, envoy Admin) (Load, error) {

@@ -38,6 +38,12 @@ type XDS interface {
 	Watch(context.Context) <-chan struct{}
 }
 
+// Loads reports hosts that could not be loaded. *ondemand.Loader implements and documents it.
+type Loads interface {
+	LastFailure() *workload.LoadFailure
+	WatchFailures(context.Context) <-chan struct{}
+}
+
 // Config configures a Monitor.
 type Config struct {
 	Kind    mesh.ProxyKind
@@ -45,6 +51,7 @@ type Config struct {
 	Kubelet bool       // the kubelet decides readiness, so checks run less often
 	Envoy   *envoy.Admin
 	XDS     XDS
+	Loads   Loads // may be nil
 	// InUse returns the certificates and bundles that the application has from the Workload API.
 	InUse func() (serials, bundles []string)
 	Log   *slog.Logger
@@ -78,6 +85,10 @@ func New(cfg Config) *Monitor {
 func (h *Monitor) Run(ctx context.Context) error {
 	doubted := h.cfg.XDS.Watch(ctx)
 	draining, rounds := h.draining, h.rounds.Watch(ctx)
+	var loadFailed <-chan struct{}
+	if h.cfg.Loads != nil {
+		loadFailed = h.cfg.Loads.WatchFailures(ctx)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	why := errors.New("the proxy is starting")
@@ -97,6 +108,7 @@ func (h *Monitor) Run(ctx context.Context) error {
 		case <-draining:
 			draining, why = nil, errDraining // said once, at once
 		case <-rounds:
+		case <-loadFailed:
 		case _, open := <-doubted:
 			if !open {
 				return ctx.Err()
@@ -178,6 +190,9 @@ func (h *Monitor) secrets() *workload.Secrets {
 // compose makes a report of what was found.
 func (h *Monitor) compose(why error) *workload.HealthReport {
 	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets()}
+	if h.cfg.Loads != nil {
+		report.LoadFailure = h.cfg.Loads.LastFailure()
+	}
 	if why != nil {
 		report.Message = why.Error()
 		if errors.Is(why, errDraining) {

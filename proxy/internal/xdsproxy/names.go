@@ -28,11 +28,12 @@ func readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Re
 		}
 		return addr, err == nil
 	}
-	for r := range state.All(xds.NameTableType) {
-		var names workload.NameTable
-		if err := r.Body.UnmarshalTo(&names); err != nil {
-			return nil, dns.Records{}, err
-		}
+	tables, domains, err := nameTables(state)
+	if err != nil {
+		return nil, dns.Records{}, err
+	}
+	records.Domains = domains
+	for _, names := range tables {
 		for host, text := range names.Addresses {
 			if addr, ok := parse(host, text); ok {
 				addresses[host] = addr
@@ -56,4 +57,25 @@ func readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Re
 		}
 	}
 	return addresses, records, nil
+}
+
+// nameTables decodes the name tables of a state, including those of hosts loaded on demand, and the domains of such hosts.
+func nameTables(state xds.State) (tables []*workload.NameTable, domains []string, err error) {
+	for r := range state.All(xds.NameTableType) {
+		names := &workload.NameTable{}
+		if err := r.Body.UnmarshalTo(names); err != nil {
+			return nil, nil, err
+		}
+		tables = append(tables, names)
+	}
+	for r := range state.All(xds.OnDemandType) {
+		var m workload.OnDemand
+		if err := r.Body.UnmarshalTo(&m); err != nil {
+			return nil, nil, err
+		}
+		if domains = append(domains, m.GetIndex().GetDomains()...); m.Names != nil {
+			tables = append(tables, m.Names)
+		}
+	}
+	return tables, domains, nil
 }

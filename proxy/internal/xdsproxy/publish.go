@@ -71,6 +71,9 @@ func (p *publisher) publish(state xds.State) {
 	if state = p.files.apply(state); p.cfg.Overlay != nil {
 		state = p.cfg.Overlay.Apply(state)
 	}
+	if p.cfg.Demand != nil {
+		state = p.cfg.Demand.Apply(state)
+	}
 	if p.cfg.Secrets != nil {
 		state = p.cfg.Secrets.Apply(state)
 	}
@@ -97,7 +100,7 @@ func (p *publisher) hashAnchors(state xds.State) string {
 
 // publishNames gives a changed name table to the name server.
 func (p *publisher) publishNames(state xds.State) {
-	version := state.Version(xds.NameTableType)
+	version := state.Version(xds.NameTableType) + state.Version(xds.OnDemandType)
 	if version == p.names && p.named || p.cfg.Names == nil {
 		return
 	}

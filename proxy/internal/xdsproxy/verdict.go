@@ -18,7 +18,7 @@ const awayLimit = 10 * time.Second
 var envoyTypes = slices.DeleteFunc(slices.Clone(xds.Types[:]), func(t string) bool { return !forEnvoy(t) })
 
 func forEnvoy(typeURL string) bool {
-	return typeURL != xds.NameTableType && typeURL != xds.BundleType && typeURL != xds.TelemetryType
+	return typeURL != xds.NameTableType && typeURL != xds.BundleType && typeURL != xds.TelemetryType && typeURL != xds.OnDemandType
 }
 
 // verdict decides what the agent may acknowledge to the control plane: what its Envoy has acknowledged, however long

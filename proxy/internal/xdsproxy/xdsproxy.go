@@ -62,6 +62,7 @@ type Config struct {
 	Envoy    Envoy
 	Overlay  Overlay // may be nil
 	Secrets  Overlay // adds the keys that a gateway reads itself; may be nil
+	Demand   Demand  // nil: the proxy requests every host
 	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
 	Names interface{ SetTable(map[string]netip.Addr) }
 	// Subscribers receive each complete configuration before Envoy does, from one goroutine. They must not block.
@@ -87,6 +88,7 @@ type Proxy struct {
 	verdict  *verdict
 	uptake   uptake
 	received map[string]bool // types of which something was received, or that were on disk
+	reported int64           // counters.fromControlPlane at the last report to the Demand
 }
 
 // counters count what was transferred; for tests and people.
@@ -109,7 +111,7 @@ func New(cfg Config) *Proxy {
 		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), save: make(chan xds.State, 1)},
 		link:      newLink(cfg.Identity.Dial, cfg.Log),
 		reports:   make(chan envoyReport),
-		client:    newClient(xds.State{}),
+		client:    newClient(xds.State{}, cfg.types()),
 		verdict:   newVerdict(),
 		received:  map[string]bool{},
 	}
@@ -124,9 +126,9 @@ func New(cfg Config) *Proxy {
 }
 
 // newClient takes all of every type from the control plane.
-func newClient(state xds.State) *xds.Client {
+func newClient(state xds.State, types []string) *xds.Client {
 	c := xds.NewClient(state)
-	for _, t := range xds.Types {
+	for _, t := range types {
 		c.Subscribe(t, xds.Wildcard)
 	}
 	return c
@@ -141,7 +143,7 @@ func (h *Proxy) Load() {
 	if !ok {
 		return
 	}
-	h.client = newClient(state)
+	h.client = newClient(state, h.cfg.types())
 	for _, t := range xds.Types {
 		h.received[t] = true
 	}
@@ -152,6 +154,7 @@ func (h *Proxy) Load() {
 	for _, t := range xds.Types {
 		h.applied(t)
 	}
+	h.followDemand(false)
 }
 
 // believe verifies the control plane by the anchors of a configuration from now on, if it has any.
@@ -179,7 +182,10 @@ func (h *Proxy) run(ctx context.Context) error {
 	defer h.link.close()
 	var passed <-chan time.Time // nil: nothing waits for time to pass
 	var poll <-chan time.Time   // nil: no certificate file is in use
-	var overlaid, rekeyed <-chan struct{}
+	var overlaid, rekeyed, demanded <-chan struct{}
+	if h.cfg.Demand != nil {
+		demanded = h.cfg.Demand.Watch(ctx)
+	}
 	if h.cfg.Secrets != nil {
 		rekeyed = h.cfg.Secrets.Watch(ctx)
 	}
@@ -207,6 +213,7 @@ func (h *Proxy) run(ctx context.Context) error {
 			h.publishKnown()
 		case <-rekeyed:
 			h.publishKnown()
+		case <-demanded:
 		case r := <-h.reports:
 			if err := h.observe(r); err != nil {
 				return err
@@ -226,7 +233,9 @@ func (h *Proxy) run(ctx context.Context) error {
 
 // settle does what follows from an event.
 func (h *Proxy) settle() {
-	h.link.send(h.answers()...)
+	answers := h.answers()
+	h.followDemand(len(answers) > 0)
+	h.link.send(answers...)
 	h.tellDoubt()
 	h.tellUptake()
 }
@@ -238,7 +247,7 @@ func (h *Proxy) take(e linkEvent) {
 		h.link.opened(e.stream)
 		h.verdict.connected()
 		h.tellDoubt() // before the control plane takes anything for acknowledged
-		h.link.send(h.client.Connect()...)
+		h.link.send(h.firstRequests()...)
 	case e.message != nil:
 		h.link.heard()
 		h.receive(stream.Response(e.message))
@@ -312,7 +321,7 @@ const addressInUse = "Address already in use"
 func (h *Proxy) answers() []xds.Request {
 	var out []xds.Request
 	changed := false
-	for _, t := range xds.Types {
+	for _, t := range h.cfg.types() {
 		if !h.client.Pending(t) {
 			if refused, why := h.verdict.afterthought(t); len(refused) > 0 {
 				if req, ok := h.client.Nack(t, why); ok {

@@ -67,6 +67,12 @@ state, federation, peers, services and proxies.`,
 	return g.Dated(c)
 }
 
+// hostsWithoutControlPlane says what an unreachable control plane means for traffic.
+var hostsWithoutControlPlane = report.Check{
+	ID: "host-loads", Status: health.Warn, Message: "while the control plane is down, sidecars reach only the hosts that they have already loaded",
+	Hint: "restore the control plane; a sidecar logs each failure as \"cannot load a host\"",
+}
+
 func check(c *cobra.Command, g *cli.Globals, open client.Opener, canary bool) error {
 	doc := checksDoc{Checks: []report.Check{}}
 	trials := g.InKubernetes() && g.At.IsZero()
@@ -90,6 +96,9 @@ func check(c *cobra.Command, g *cli.Globals, open client.Opener, canary bool) er
 			err = hint.Wrap(err, cli.Advice(number, c))
 		}
 		doc.Checks = append(doc.Checks, report.Check{ID: "control-plane", Status: health.Fail, Message: err.Error(), Hint: hint.Of(err)})
+		if number == exit.Unreachable {
+			doc.Checks = append(doc.Checks, hostsWithoutControlPlane)
+		}
 	}
 	if trials {
 		checks, err := checkKubernetes(c.Context(), g, open, err == nil, canary)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
@@ -44,7 +45,7 @@ func newProxyConfig(g *cli.Globals, use string) *cobra.Command {
 		Use:   use,
 		Short: "Show a proxy's current Envoy configuration",
 		Long: `Shows the live configuration of one sidecar or gateway. Name the proxy as NAME.NAMESPACE (as in
-'isthmus proxy status') or NAMESPACE/NAME.
+'isthmus proxy status') or NAMESPACE/NAME. A sidecar has only the hosts that it has loaded on demand.
 
 -o json prints Envoy's /config_dump format, without private keys and session ticket keys. For the
 subcommands "endpoint" and "all", the output also includes "cluster_statuses" from Envoy's
@@ -82,6 +83,9 @@ func newProxyConfigKind(g *cli.Globals, kind configKind) *cobra.Command {
 					}
 				}
 				d.narrow(only)
+				if kind.use != "secret" && kind.use != "bootstrap" {
+					defer noteOnDemand(ctx, &g.Printer, cp, namespace+"/"+name)
+				}
 				return g.Printer.Print(output.View{Doc: d, Names: d.names(), Text: func(p *output.Printer) { kind.table(p, d, time.Now()) }})
 			})
 		},
@@ -97,6 +101,16 @@ func newProxyConfigKind(g *cli.Globals, kind configKind) *cobra.Command {
 		}
 	}
 	return c
+}
+
+// noteOnDemand says why a sidecar's configuration lacks hosts.
+func noteOnDemand(ctx context.Context, p *output.Printer, cp client.Client, instance string) {
+	response, _ := cp.Mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{}) // the configuration is complete without the note
+	for _, proxy := range response.GetProxies() {
+		if proxy.GetInstance() == instance && proxy.GetOnDemand() {
+			p.Progressf("this sidecar loads each host at its first use, and has loaded %d; 'isthmus explain' covers the others too", proxy.GetLoadedHosts())
+		}
+	}
 }
 
 func allTables(p *output.Printer, d *dump, now time.Time) {

@@ -41,6 +41,8 @@ type proxyDoc struct {
 	Endpoints *proxyTypeDoc `json:"endpoints"`
 	Secrets   *proxyTypeDoc `json:"secrets"`
 	Nack      *string       `json:"nack"` // what the proxy refused last and still refuses; null if nothing
+	// LoadedHosts is null unless the proxy is a sidecar that loads hosts on demand.
+	LoadedHosts *uint32 `json:"loadedHosts"`
 }
 
 // proxyTypeDoc is how far a proxy is with one type of xDS resource; null: it is not known, as of the past.
@@ -94,7 +96,11 @@ func docOfProxy(p *admin.Proxy) proxyDoc {
 		}
 		return &proxyTypeDoc{t.GetSynced(), t.GetVersion()}
 	}
-	return proxyDoc{Instance: p.GetInstance(), Kind: p.GetKind(), Version: p.GetVersion(), Connected: p.GetConnected(), Nack: output.Optional(p.GetNack()),
+	var loaded *uint32
+	if p.GetOnDemand() {
+		loaded = &p.LoadedHosts
+	}
+	return proxyDoc{LoadedHosts: loaded, Instance: p.GetInstance(), Kind: p.GetKind(), Version: p.GetVersion(), Connected: p.GetConnected(), Nack: output.Optional(p.GetNack()),
 		Clusters: of(p.GetClusters()), Listeners: of(p.GetListeners()), Routes: of(p.GetRoutes()), Endpoints: of(p.GetEndpoints()), Secrets: of(p.GetSecrets())}
 }
 

@@ -1,0 +1,22 @@
+package admin
+
+import (
+	"strings"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/explain"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// noteUnloaded adds to an explanation that the client's sidecar does not have the listener yet, which 'proxy config' would show.
+func (s *meshServer) noteUnloaded(a *explain.Answer, out *admin.ExplainResponse) {
+	client := mesh.ProxyID{Kind: mesh.Sidecar, Namespace: a.From.Namespace, Instance: a.From.Name}
+	if s.config.Lacks == nil || a.Outside != "" || !s.config.Lacks(client, a.Host) {
+		return
+	}
+	for _, step := range out.Steps {
+		if step.Step == string(explain.Listener) && strings.HasPrefix(step.Decision, "listener ") {
+			step.Reason += "; the sidecar has not loaded this host yet, and does so at the first use"
+		}
+	}
+}

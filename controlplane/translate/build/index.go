@@ -1,0 +1,212 @@
+package build
+
+import (
+	"cmp"
+	"maps"
+	"math/bits"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// index is what a plan needs to serve sidecars that load hosts on demand.
+type index struct {
+	// owners are the hosts at each address, sorted. There are several only while the registry changes.
+	owners pmap.Map[netip.Addr, []mesh.Host]
+	// ranges contain all keys of owners.
+	ranges []netip.Prefix
+	// domains counts the hosts in each domain for which the agent's DNS must ask.
+	domains pmap.Map[string, int]
+	// state has ranges and domains as a resource.
+	state xds.State
+	// eager are the ServiceEntry hosts that list addresses or ranges. Every sidecar loads them, because the addresses are not in ranges.
+	eager hostSet
+	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
+	entryNames layers
+	// base is the part of the common layer that belongs to no host.
+	base xds.State
+	// catchAlls caches an xds.State for each catchAllKey.
+	catchAlls *sync.Map
+}
+
+// reindex follows the snapshot and the rebuilt hosts. before is the plan at the start of the step.
+func (st *step) reindex(before Plan) {
+	x := &st.index
+	rangesChanged := x.trackOwners(st.old, st.new) || before.index.catchAlls == nil
+	if rangesChanged {
+		ranges := coverRanges(x.owners)
+		rangesChanged, x.ranges = !slices.Equal(ranges, x.ranges), ranges
+	}
+	if domainsChanged := x.trackHosts(before.hosts, st.hosts, st.done); domainsChanged || rangesChanged {
+		x.state = indexState(x.ranges, slices.Sorted(x.domains.Keys()))
+	}
+	catchAllChanged := st.old.Identity != st.new.Identity || catchAllOf(st.old) != catchAllOf(st.new)
+	if st.old.Identity != st.new.Identity || (st.old.Dialled == nil) != (st.new.Dialled == nil) {
+		c, id := newChange(), st.new.Identity
+		c.swap(nil, translate.Common(id))
+		if st.new.Dialled != nil {
+			c.put(xds.ClusterType, translate.DialledCluster(mesh.TrustDomainOf(id.Self, id.Federation)))
+		}
+		x.base = c.apply(xds.State{})
+	}
+	if catchAllChanged || rangesChanged || before.ranged != st.ranged || st.old.Scopes != st.new.Scopes {
+		x.catchAlls = &sync.Map{}
+	}
+}
+
+// trackOwners reports whether the ranges may have changed.
+func (x *index) trackOwners(old, new *world.Snapshot) (recompute bool) {
+	owners := x.owners.Edit()
+	move := func(host mesh.Host, from, to *netip.Addr) {
+		if from != nil {
+			had, _ := owners.Get(*from)
+			at := slices.Index(*had, host)
+			if rest := slices.Delete(slices.Clone(*had), at, at+1); len(rest) > 0 {
+				owners.Put(*from, &rest)
+			} else {
+				owners.Drop(*from)
+			}
+			recompute = recompute || !mesh.Virtual.Contains(*from)
+		}
+		if to != nil {
+			all := []mesh.Host{host}
+			if had, ok := owners.Get(*to); ok {
+				all = slices.Sorted(slices.Values(append(all, *had...)))
+			}
+			owners.Put(*to, &all)
+			recompute = recompute || !slices.ContainsFunc(x.ranges, func(r netip.Prefix) bool { return r.Contains(*to) })
+		}
+	}
+	for name := range pmap.Diff(old.VIPs, new.VIPs) {
+		host := name
+		if service, ok := mesh.ServiceOfPodHost(name); ok {
+			host = service.ClusterSetHost()
+		}
+		move(host, old.VIPs.At(name), new.VIPs.At(name))
+	}
+	for name := range pmap.Diff(old.ClusterSetIPs, new.ClusterSetIPs) {
+		move(name.ClusterSetHost(), old.ClusterSetIPs.At(name), new.ClusterSetIPs.At(name))
+	}
+	x.owners = owners.Map()
+	return recompute
+}
+
+// coverRanges returns the range of virtual IPs, and for each /16 the smallest network that contains its cluster IPs. Kubernetes
+// allocates those at random, so the result soon equals the Service CIDR and then stops changing.
+func coverRanges(owners pmap.Map[netip.Addr, []mesh.Host]) []netip.Prefix {
+	covers := map[[2]byte]netip.Prefix{}
+	for address := range owners.Keys() {
+		if !address.Is4() || mesh.Virtual.Contains(address) {
+			continue
+		}
+		a := address.As4()
+		cover, found := covers[[2]byte(a[:])]
+		if !found {
+			cover = netip.PrefixFrom(address, address.BitLen())
+		}
+		b := cover.Addr().As4()
+		shared := 16 + bits.LeadingZeros16(uint16(a[2]^b[2])<<8|uint16(a[3]^b[3]))
+		covers[[2]byte(a[:])] = netip.PrefixFrom(address, min(shared, cover.Bits())).Masked()
+	}
+	return append(slices.SortedFunc(maps.Values(covers), netip.Prefix.Compare), mesh.Virtual)
+}
+
+// trackHosts reports whether a domain has appeared or disappeared.
+func (x *index) trackHosts(before, after pmap.Map[mesh.Host, built], changed map[mesh.Host]bool) (domainsChanged bool) {
+	eager, moved := x.eager.Edit(), map[string]int{}
+	for name := range changed {
+		was, is := before.At(name), after.At(name)
+		_, domain, _ := strings.Cut(string(name), ".")
+		if was.namedOnDemand() {
+			moved[domain]--
+		}
+		if is.namedOnDemand() {
+			moved[domain]++
+		}
+		if is == nil || len(is.host.Addresses()) == 0 && !is.host.HasRanges() {
+			eager.Drop(name)
+		} else if x.eager.At(name) == nil {
+			eager.Put(name, present)
+		}
+	}
+	x.eager = eager.Map()
+	domains := x.domains.Edit()
+	for domain, by := range moved {
+		had := *cmp.Or(x.domains.At(domain), new(int))
+		if n := had + by; n == 0 {
+			domains.Drop(domain)
+		} else if by != 0 {
+			domains.Put(domain, &n)
+		}
+		domainsChanged = domainsChanged || (had == 0) != (had+by == 0)
+	}
+	x.domains = domains.Map()
+	return domainsChanged
+}
+
+// namedOnDemand reports whether the agent learns the host's name by loading it. b may be nil.
+func (b *built) namedOnDemand() bool { return b != nil && b.host.Outside == nil && b.host.Named() }
+
+func indexState(ranges []netip.Prefix, domains []string) xds.State {
+	x := &workload.OnDemandIndex{Domains: domains}
+	for _, r := range ranges {
+		x.Ranges = append(x.Ranges, r.String())
+	}
+	return xds.State{}.Apply(xds.OnDemandType, []resource{onDemandResource(xds.OnDemandIndex, &workload.OnDemand{Index: x})}, nil)
+}
+
+func onDemandResource(name string, m *workload.OnDemand) resource {
+	r, err := xds.New(name, m)
+	if err != nil {
+		panic(err) // its strings are names from a snapshot, which are valid UTF-8
+	}
+	return r
+}
+
+// dropNames removes a host's DNS names from layers that have nothing else.
+func (e *edits) dropNames(b *built) {
+	e.common.remove(xds.NameTableType, b.common[xds.NameTableType]...)
+	for ns, v := range b.namespaces {
+		at(e.namespaces, ns).remove(xds.NameTableType, v.common[xds.NameTableType]...)
+	}
+}
+
+// putNames is the reverse of dropNames.
+func (e *edits) putNames(m *made) {
+	e.common.put(xds.NameTableType, m.common[xds.NameTableType]...)
+	for ns, v := range m.namespaces {
+		at(e.namespaces, ns).put(xds.NameTableType, v.common[xds.NameTableType]...)
+	}
+}
+
+// catchAllKey is what the catch-all listener of a sidecar depends on, apart from the index.
+type catchAllKey struct {
+	catchAll
+	load bool
+}
+
+// onDemandCatchAll returns the catch-all listener and the way through the agent. load is whether the listener uses that way.
+func (p Plan) onDemandCatchAll(key catchAllKey, except []netip.Addr) xds.State {
+	if cached, ok := p.index.catchAlls.Load(key); ok && len(except) == 0 {
+		return cached.(xds.State)
+	}
+	o := translate.OnDemand{Self: key.self, Federation: key.federation, Closed: key.closed, Dialled: key.visible(), Ranges: key.ranges, Except: except}
+	if key.load {
+		o.Load = p.index.ranges
+	}
+	c := newChange()
+	c.swap(nil, o.Resources())
+	state := c.apply(xds.State{})
+	if len(except) == 0 {
+		p.index.catchAlls.Store(key, state)
+	}
+	return state
+}

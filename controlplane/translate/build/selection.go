@@ -1,0 +1,312 @@
+package build
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds"
+)
+
+// Demand is what the agent of a sidecar has requested. It is immutable, and compared by pointer.
+type Demand struct {
+	// Keys are hosts and IPv4 addresses. The value is true if the workload has used the key, and false if the sidecar only holds it.
+	Keys map[string]bool
+	// Guarded keeps sending connections without a listener to the agent, even if the sidecar is to load every host. It is for the
+	// time until the sidecar has them all.
+	Guarded bool
+}
+
+// Selection is what one sidecar has of a plan, with what that was made of. The zero value has nothing.
+type Selection struct {
+	own Own
+	// onDemand is false if the sidecar gets every host.
+	onDemand bool
+
+	from   selectedFrom
+	hosts  pmap.Map[mesh.Host, built]
+	index  index
+	scoped map[mesh.Host]bool // the hosts that the Sidecar preloads
+
+	parts        map[mesh.Host]*selected // every wanted host, even if it does not exist
+	state        xds.State               // the resources of parts
+	answers      xds.State
+	except       []netip.Addr
+	loaded, used []mesh.Host
+
+	catchAll struct {
+		key    catchAllKey
+		cache  *sync.Map
+		except []netip.Addr
+		state  xds.State
+	}
+}
+
+// selectedFrom are the inputs that can change any part of a selection.
+type selectedFrom struct {
+	demand     *Demand
+	scope      *rule.Scope
+	view, zone string
+}
+
+// selected is the part of one host.
+type selected struct {
+	built  *built
+	chosen *forSome
+	// whole is false for a host that is only the target of routes or policies. It has clusters and endpoints.
+	whole bool
+	names map[string][]string // of its resources, by type
+	// answer describes a whole host to the agent; nil if the sidecar does not see it.
+	answer *resource
+}
+
+// Incomplete is [Own.Incomplete].
+func (s Selection) Incomplete() bool { return s.own.Incomplete() }
+
+// OnDemand reports whether the sidecar gets only some hosts.
+func (s Selection) OnDemand() bool { return s.onDemand }
+
+// Loaded returns the hosts for which a sidecar that loads on demand has listeners, sorted. The caller must not change the result.
+func (s Selection) Loaded() []mesh.Host { return s.loaded }
+
+// Used returns those of Loaded that the workload has used.
+func (s Selection) Used() []mesh.Host { return s.used }
+
+// Select is [Plan.For] for a proxy whose agent may load hosts on demand; demand is nil if it cannot. had is the result of the
+// previous call for the same proxy. A change to a host that the sidecar does not have costs time in proportion to the change.
+func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State, Selection) {
+	all, own := p.For(id, had.own)
+	if demand == nil || id.Kind != mesh.Sidecar || !p.Serves() {
+		return all, Selection{own: own}
+	}
+	s, scope := had, p.self.Scope(own.view)
+	s.own, s.onDemand = own, !scope.PreloadsAll() && (p.seen.Mesh == nil || !p.seen.Mesh.LoadAllHosts)
+	if !s.onDemand && !demand.Guarded {
+		s = Selection{own: own, catchAll: had.catchAll}
+		return xds.Union(all, p.selectCatchAll(&s, false)), s
+	}
+	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
+	if s.preload(id.Namespace, had) || s.affected(had) {
+		s.reselect(all, had)
+	}
+	catchAll := p.selectCatchAll(&s, true)
+	if !s.onDemand {
+		return xds.Union(all, catchAll, p.index.state, s.answers), s
+	}
+	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.index.entryNames.common, p.index.entryNames.namespaces[own.view],
+		p.index.base, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers), s
+}
+
+func (p Plan) selectCatchAll(s *Selection, load bool) xds.State {
+	key, c := catchAllKey{s.own.rest, load}, &s.catchAll
+	if key.catchAll == (catchAll{}) {
+		key.catchAll = catchAllOf(p.seen)
+	}
+	if c.key != key || c.cache != p.index.catchAlls || !slices.Equal(c.except, s.except) {
+		c.key, c.cache, c.except, c.state = key, p.index.catchAlls, s.except, p.onDemandCatchAll(key, s.except)
+	}
+	return c.state
+}
+
+// preload updates the hosts that the Sidecar names, and reports whether they have changed.
+func (s *Selection) preload(namespace string, had Selection) (changed bool) {
+	before := had.hosts
+	if s.from.scope != had.from.scope {
+		s.scoped, before, changed = nil, pmap.Map[mesh.Host, built]{}, true
+	}
+	if !s.onDemand || !s.from.scope.PreloadsAny() {
+		return changed
+	}
+	if !had.onDemand {
+		s.scoped, before = nil, pmap.Map[mesh.Host, built]{}
+	}
+	var next map[mesh.Host]bool
+	for name := range pmap.Diff(before, s.hosts) {
+		wanted := false
+		if b := s.hosts.At(name); b != nil {
+			h := b.host.In(s.from.view)
+			wanted = s.from.scope.Preloads(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
+		}
+		if wanted == s.scoped[name] {
+			continue
+		}
+		if next == nil {
+			next = make(map[mesh.Host]bool, len(s.scoped))
+			maps.Copy(next, s.scoped)
+		}
+		if next[name] = true; !wanted {
+			delete(next, name)
+		}
+	}
+	if next != nil {
+		s.scoped = next
+	}
+	return changed || next != nil
+}
+
+// affected reports whether anything has changed that the selected hosts depend on.
+func (s *Selection) affected(had Selection) bool {
+	if s.from != had.from || s.own.workload != had.own.workload || !s.own.guard.Same(had.own.guard) || !s.index.eager.Same(had.index.eager) ||
+		!s.own.chosen.credentials.Same(had.own.chosen.credentials) {
+		return true
+	}
+	for name := range pmap.Diff(had.hosts, s.hosts) {
+		if s.parts[name] != nil {
+			return true
+		}
+	}
+	for address := range pmap.Diff(had.index.owners, s.index.owners) {
+		if _, requested := s.from.demand.Keys[address.String()]; requested {
+			return true
+		}
+	}
+	return false
+}
+
+// hostOf resolves a key of a Demand. The host is empty for an address that no host has.
+func (s *Selection) hostOf(key string) (mesh.Host, netip.Addr) {
+	address, err := netip.ParseAddr(key)
+	if err != nil {
+		return mesh.Host(key), netip.Addr{}
+	}
+	if owners := s.index.owners.At(address); owners != nil {
+		return (*owners)[0], address
+	}
+	return "", address
+}
+
+// wanted returns the hosts that the sidecar needs, and for each whether it needs the whole host.
+func (s *Selection) wanted() map[mesh.Host]bool {
+	whole := maps.Collect(maps.All(s.scoped))
+	for name := range s.index.eager.Keys() {
+		whole[name] = true
+	}
+	for key := range s.from.demand.Keys {
+		if name, _ := s.hostOf(key); name != "" {
+			whole[name] = true
+		}
+	}
+	all := map[mesh.Host]bool{}
+	for _, a := range s.own.guard.Said {
+		if a.Server != nil {
+			all[a.Server.Server.Host] = false
+		}
+		if a.Shared != nil {
+			all[a.Shared.Server.Host] = false
+		}
+	}
+	for name := range whole {
+		if b := s.hosts.At(name); b != nil && b.host.Rules != nil && b.host.In(s.from.view).Sees(s.from.view) {
+			for target := range b.host.Targets() {
+				all[target] = false
+			}
+		}
+	}
+	maps.Copy(all, whole)
+	return all
+}
+
+// reselect copies the wanted hosts' resources from all, which is everything that the sidecar may see.
+func (s *Selection) reselect(all xds.State, had Selection) {
+	samePlace := s.from.view == had.from.view && s.from.zone == had.from.zone
+	c := newChange()
+	s.parts = map[mesh.Host]*selected{}
+	for name, whole := range s.wanted() {
+		b, chosen := s.hosts.At(name), s.own.chosen.hosts[name]
+		part := had.parts[name]
+		if part == nil || !samePlace || part.built != b || part.chosen != chosen || part.whole != whole {
+			part = &selected{built: b, chosen: chosen, whole: whole}
+			part.take(all, s.from.view, c)
+		}
+		s.parts[name] = part
+	}
+	for name, part := range had.parts {
+		if s.parts[name] != part {
+			for t, names := range part.names {
+				c.remove(t, names...)
+			}
+		}
+	}
+	s.state = c.apply(s.state)
+	s.answer()
+}
+
+// take finds the part's resources and adds them to c.
+func (part *selected) take(all xds.State, view string, c *change) {
+	b := part.built
+	if b == nil {
+		return
+	}
+	candidates := []map[string][]string{b.common, b.namespaces[view].common, {xds.EndpointType: slices.Concat(b.endpoints, b.namespaces[view].endpoints)}}
+	if part.chosen != nil {
+		candidates = append(candidates, part.chosen.names)
+	}
+	types := []string{xds.ClusterType, xds.EndpointType}
+	if part.whole {
+		types = append(types, xds.ListenerType, xds.RouteType)
+	}
+	part.names = make(map[string][]string, len(types))
+	for _, t := range types {
+		var names []string
+		for _, of := range candidates {
+			names = append(names, of[t]...)
+		}
+		slices.Sort(names)
+		for _, name := range slices.Compact(names) {
+			if r, ok := all.Get(t, name); ok {
+				c.put(t, r)
+				part.names[t] = append(part.names[t], name)
+			}
+		}
+	}
+	if !part.whole || !b.host.In(view).Sees(view) {
+		return
+	}
+	answer := &workload.OnDemand{Host: string(b.host.Name), Listeners: part.names[xds.ListenerType], Routes: part.names[xds.RouteType]}
+	if table, ok := all.Get(xds.NameTableType, answer.Host); ok && b.host.Outside == nil {
+		answer.Names = &workload.NameTable{}
+		if err := table.Body.UnmarshalTo(answer.Names); err != nil {
+			panic(err) // translate.Names has encoded it
+		}
+	}
+	r := onDemandResource(answer.Host, answer)
+	part.answer = &r
+}
+
+// noHost answers a key for which the sidecar sees no host.
+var noHost = onDemandResource("", &workload.OnDemand{})
+
+// answer describes each requested key and each preloaded host to the agent.
+func (s *Selection) answer() {
+	answers, answered, used := map[string]resource{}, map[mesh.Host]bool{}, map[mesh.Host]bool{}
+	s.except, s.loaded = nil, nil
+	for key, isUsed := range s.from.demand.Keys {
+		name, address := s.hostOf(key)
+		r := noHost
+		if part := s.parts[name]; part != nil && part.answer != nil {
+			r, answered[name] = *part.answer, true
+			if isUsed {
+				used[name] = true
+			}
+		} else if name != "" && address.IsValid() && !mesh.Virtual.Contains(address) {
+			s.except = append(s.except, address) // a Service that is hidden, or left to kube-proxy
+		}
+		answers[key] = resource{Name: key, Version: r.Version, Body: r.Body}
+	}
+	for name, part := range s.parts {
+		if part.answer == nil {
+			continue
+		}
+		if s.loaded = append(s.loaded, name); !answered[name] {
+			answers[string(name)] = *part.answer
+		}
+	}
+	slices.Sort(s.loaded)
+	slices.SortFunc(s.except, netip.Addr.Compare)
+	s.used, s.answers = slices.Sorted(maps.Keys(used)), s.answers.With(xds.OnDemandType, answers)
+}

@@ -1,0 +1,118 @@
+package translate
+
+import (
+	"net/netip"
+	"slices"
+
+	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	proxyfilterv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/proxy_protocol/v3"
+	proxysocketv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/proxy_protocol/v3"
+	rawv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/raw_buffer/v3"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
+	"isthmus.dev/isthmus/xds"
+)
+
+// OnDemand describes the catch-all listener of a sidecar whose agent can load hosts. The first five fields are the arguments
+// of [RestWith].
+type OnDemand struct {
+	Self       mesh.ClusterName
+	Federation mesh.FederationName
+	Closed     bool
+	Dialled    *mesh.Dialled
+	Ranges     *Ranges
+	// Load are the networks whose connections go to the agent if they have no listener. Without any, the way through the agent
+	// still exists, so that the connections which took it stay open.
+	Load []netip.Prefix
+	// Except are addresses in those networks that are known to get no listener.
+	Except []netip.Addr
+}
+
+// Resources returns the catch-all listener, and the resources that lead to the agent and back.
+func (o OnDemand) Resources() Resources {
+	out := Resources{}
+	out.add(xds.ClusterType, xds.OnDemandCluster, agentCluster())
+
+	first := catchAllListener(o.Self, o.Federation, o.Closed, o.Dialled, o.Ranges)
+	first.FilterChains = append(first.FilterChains, agentChain())
+	if len(o.Load) > 0 {
+		// The branches for headless endpoints are more specific, and a ServiceEntry's range must not take a Service's traffic.
+		list := first.FilterChainMatcher.GetMatcherList()
+		before := len(list.Matchers)
+		if o.Ranges != nil {
+			before -= len(o.Ranges.branches)
+		}
+		list.Matchers[0] = within(take(BlackHole), loopback) // virtual IPs are in Load
+		list.Matchers = slices.Insert(list.Matchers, before, o.toAgent())
+	}
+	out.add(xds.ListenerType, OutboundListener, first)
+
+	loaded := &listenerv3.Listener{DefaultFilterChain: agentChain()}
+	out.add(xds.ListenerType, xds.LoadedListener, fromAgent(loaded, xds.LoadedListener, xds.LoadedSocket))
+	unlisted := catchAllListener(o.Self, o.Federation, o.Closed, nil, o.Ranges)
+	out.add(xds.ListenerType, xds.UnlistedListener, fromAgent(unlisted, xds.UnlistedListener, xds.UnlistedSocket))
+	return out
+}
+
+// toAgent matches the connections that the agent must look up.
+func (o OnDemand) toAgent() *branch {
+	b := within(take(xds.OnDemandCluster), o.Load...)
+	if len(o.Except) > 0 {
+		var except []netip.Prefix
+		for _, a := range o.Except {
+			except = append(except, netip.PrefixFrom(a, a.BitLen()))
+		}
+		b.Predicate = bothHold(b.Predicate, &predicate{MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: within(nil, except...).Predicate}})
+	}
+	return b
+}
+
+// agentChain counts nothing, because the listener that finally gets the connection does.
+func agentChain() *listenerv3.FilterChain {
+	proxy := tcpTo(xds.OnDemandCluster, xds.OnDemandCluster)
+	return &listenerv3.FilterChain{Name: xds.OnDemandCluster, Filters: []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", proxy)}}
+}
+
+// fromAgent makes a listener restore a connection's addresses, and hand it to the listener of its destination if there is one.
+func fromAgent(l *listenerv3.Listener, name, socket string) *listenerv3.Listener {
+	l.Name, l.StatPrefix, l.Address = name, mesh.OutboundListeners, agentSocket(socket)
+	l.Address.GetPipe().Mode = 0o600
+	l.TrafficDirection, l.UseOriginalDst = corev3.TrafficDirection_OUTBOUND, yes()
+	l.ListenerFilters = []*listenerv3.ListenerFilter{{
+		Name:       "envoy.filters.listener.proxy_protocol",
+		ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: pack(&proxyfilterv3.ProxyProtocol{})},
+	}}
+	return l
+}
+
+func agentCluster() *clusterv3.Cluster {
+	socket := &proxysocketv3.ProxyProtocolUpstreamTransport{
+		Config: &corev3.ProxyProtocolConfig{Version: corev3.ProxyProtocolConfig_V1},
+		TransportSocket: &corev3.TransportSocket{
+			Name: "envoy.transport_sockets.raw_buffer", ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: pack(&rawv3.RawBuffer{})},
+		},
+	}
+	return &clusterv3.Cluster{
+		Name:                 xds.OnDemandCluster,
+		AltStatName:          mesh.OnDemandStat,
+		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
+		ConnectTimeout:       duration(resilience.GiveUpTimeout),
+		CircuitBreakers:      resilience.Breakers(),
+		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: xds.OnDemandCluster, Endpoints: []*endpointv3.LocalityLbEndpoints{{
+			LbEndpoints: []*endpointv3.LbEndpoint{lbEndpoint(agentSocket(xds.OnDemandSocket), "", nil, 1)},
+		}}},
+		TransportSocket: &corev3.TransportSocket{
+			Name: "envoy.transport_sockets.upstream_proxy_protocol", ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: pack(socket)},
+		},
+	}
+}
+
+// agentSocket is the address of a Unix socket whose directory the agent adds.
+func agentSocket(name string) *corev3.Address {
+	return &corev3.Address{Address: &corev3.Address_Pipe{Pipe: &corev3.Pipe{Path: name}}}
+}

@@ -1,0 +1,160 @@
+package xdsserver
+
+import (
+	"maps"
+	"slices"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/xds"
+)
+
+const (
+	// maxKeys limits the hosts and addresses of one stream. An agent has more than 1,024 only with a connection open to each.
+	maxKeys = 1 << 15
+	// maxInherited limits the hosts that a new sidecar gets from the other replicas of its workload.
+	maxInherited = 256
+)
+
+// demand tracks which hosts the client of one stream has requested. It is owned by the stream.
+type demand struct {
+	// inherit returns the hosts that a sidecar without any starts with.
+	inherit func() []mesh.Host
+
+	// started is set by the first request, which shows whether the client can load hosts on demand.
+	started bool
+	// current is nil for a client that cannot.
+	current *build.Demand
+	// outdated is set if the client's state must be selected again.
+	outdated bool
+}
+
+// request takes the keys out of a request. The session sees only the wildcard, because the state has exactly the requested keys.
+func (d *demand) request(req xds.Request) (xds.Request, error) {
+	first := !d.started
+	d.started, d.outdated = true, d.outdated || first
+	if req.TypeURL != xds.OnDemandType || !first && (d.current == nil || len(req.Subscribe)+len(req.Unsubscribe) == 0) {
+		return req, nil
+	}
+	var next build.Demand
+	if first {
+		next = d.initial(req.InitialVersions)
+	} else {
+		next = build.Demand{Keys: maps.Clone(d.current.Keys), Guarded: d.current.Guarded}
+	}
+	for _, key := range req.Unsubscribe {
+		delete(next.Keys, key)
+	}
+	for _, key := range req.Subscribe {
+		if isKey(key) {
+			next.Keys[key] = true
+		}
+	}
+	if len(next.Keys) > maxKeys {
+		return req, status.Errorf(codes.ResourceExhausted, "more than %d hosts requested", maxKeys)
+	}
+	d.current, d.outdated = &next, true
+	if req.Subscribe, req.Unsubscribe = nil, nil; first {
+		req.Subscribe = []string{xds.Wildcard}
+	}
+	return req, nil
+}
+
+// initial is the demand of a client that has these resources. It keeps them until it unsubscribes.
+func (d *demand) initial(versions map[string]string) build.Demand {
+	out := build.Demand{Keys: map[string]bool{}}
+	_, out.Guarded = versions[xds.OnDemandIndex]
+	for key := range versions {
+		if isKey(key) && len(out.Keys) < maxKeys/2 {
+			out.Keys[key] = false
+		}
+	}
+	if len(versions) == 0 {
+		for _, host := range d.inherit() {
+			out.Keys[string(host)] = false
+		}
+	}
+	return out
+}
+
+func isKey(name string) bool {
+	return name != "" && name != xds.Wildcard && name != xds.OnDemandIndex && len(name) <= mesh.MaxObjectName
+}
+
+// takeOutdated is stream.Source.Outdated.
+func (d *demand) takeOutdated() bool {
+	was := d.outdated
+	d.outdated = false
+	return was
+}
+
+// selected notes what the client is being sent.
+func (d *demand) selected(s build.Selection) {
+	if s.OnDemand() && !d.current.Guarded {
+		d.current = &build.Demand{Keys: d.current.Keys, Guarded: true}
+	}
+}
+
+// observed ends the guard of a sidecar that no longer loads hosts on demand, once it has them all. Until then a connection to a
+// missing listener would pass through without mTLS.
+func (d *demand) observed(s build.Selection, types []xds.TypeStatus) {
+	if d.current == nil || !d.current.Guarded || s.OnDemand() || len(types) <= len(xds.Types) {
+		return
+	}
+	if !slices.ContainsFunc(types, func(t xds.TypeStatus) bool { return !t.Settled && t.TypeURL != xds.EndpointType }) {
+		d.current, d.outdated = &build.Demand{Keys: d.current.Keys}, true
+	}
+}
+
+// replicaSet identifies the replicas of a workload, as metrics do.
+func (s *Server) replicaSet(id mesh.ProxyID) string {
+	w := s.cfg.Snapshot().Workloads.At(id.Workload())
+	if w == nil {
+		w = &mesh.Workload{Name: id.Workload()}
+	}
+	return id.Namespace + "/" + traffic.Of("", w).Workload
+}
+
+// inherit returns the hosts that the replicas of a proxy's workload use, or used within Config.KeepGone. Those that more replicas
+// use come first.
+func (s *Server) inherit(p *proxy) []mesh.Host {
+	s.mu.Lock()
+	users := map[mesh.Host]int{}
+	for _, sibling := range s.proxies {
+		if sibling.replicaSet == p.replicaSet {
+			for _, host := range sibling.used {
+				users[host]++
+			}
+		}
+	}
+	s.mu.Unlock()
+	hosts := slices.Sorted(maps.Keys(users))
+	slices.SortStableFunc(hosts, func(a, b mesh.Host) int { return users[b] - users[a] })
+	return hosts[:min(len(hosts), maxInherited)]
+}
+
+// recordHosts keeps the hosts of a proxy's newest stream.
+func (s *Server) recordHosts(p *proxy, stream uint64, selection build.Selection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.latest == stream {
+		p.used, p.record.onDemand, p.record.hosts = selection.Used(), selection.OnDemand(), selection.Loaded()
+	}
+}
+
+// Lacks reports whether a connected sidecar loads hosts on demand and has not loaded this one.
+func (s *Server) Lacks(id mesh.ProxyID, host mesh.Host) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.proxies[id]
+	return p != nil && p.record.connected && p.record.onDemand && !slices.Contains(p.record.hosts, host)
+}
+
+// Called does nothing.
+//
+// Deprecated: a sidecar gets the endpoints of the hosts that it uses, and none of them are delayed.
+func (s *Server) Called(mesh.ProxyID, mesh.Host) {}

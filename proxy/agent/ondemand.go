@@ -1,0 +1,28 @@
+package agent
+
+import (
+	"net"
+	"path/filepath"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/dns"
+	"isthmus.dev/isthmus/proxy/internal/ondemand"
+	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
+	"isthmus.dev/isthmus/xds"
+)
+
+// wireLoader builds the part that loads a sidecar's hosts on demand. It returns nil for a gateway, and for a sidecar whose DNS
+// server must be given every name.
+func (a *Agent) wireLoader() xdsproxy.Demand {
+	a.loader = ondemand.New(ondemand.Config{Dir: a.sockets.dir, Log: a.cfg.Log})
+	names, loads := a.cfg.Names.(interface{ SetLoader(dns.Loader) })
+	if a.onDemand = a.cfg.Kind == mesh.Sidecar && loads; !a.onDemand {
+		return nil
+	}
+	names.SetLoader(a.loader)
+	return a.loader
+}
+
+func (a *Agent) listenLoader() (net.Listener, error) {
+	return listen(filepath.Join(a.sockets.dir, xds.OnDemandSocket))
+}

@@ -1,0 +1,58 @@
+package xdsproxy
+
+import (
+	"context"
+	"slices"
+
+	"isthmus.dev/isthmus/proxy/internal/ondemand"
+	"isthmus.dev/isthmus/xds"
+)
+
+// Demand chooses the hosts of a sidecar. *ondemand.Loader implements and documents it.
+type Demand interface {
+	Apply(xds.State) xds.State
+	Watch(context.Context) <-chan struct{}
+	Observe(xds.State, ondemand.Link)
+	Subscriptions(restart bool) (add, drop []string)
+}
+
+// types are the resource types that the agent requests.
+func (c *Config) types() []string {
+	if c.Demand == nil {
+		return xds.Types[:]
+	}
+	return append(xds.Types[:len(xds.Types):len(xds.Types)], xds.OnDemandType)
+}
+
+// firstRequests starts a stream. The request for hosts goes first, so that the control plane knows them before it sends anything.
+func (h *Proxy) firstRequests() []xds.Request {
+	requests := h.client.Connect()
+	at := slices.IndexFunc(requests, func(r xds.Request) bool { return r.TypeURL == xds.OnDemandType })
+	if at < 0 {
+		return requests
+	}
+	hosts := requests[at]
+	add, drop := h.cfg.Demand.Subscriptions(true)
+	hosts.Subscribe, hosts.Unsubscribe = append(hosts.Subscribe, add...), drop
+	return slices.Insert(slices.Delete(requests, at, at+1), 0, hosts)
+}
+
+// followDemand reports the stream's state to the Demand, and sends its subscriptions. advanced is whether a response has just been
+// acknowledged.
+func (h *Proxy) followDemand(advanced bool) {
+	if h.cfg.Demand == nil {
+		return
+	}
+	received := h.counters.fromControlPlane.Load()
+	h.cfg.Demand.Observe(h.client.State(), ondemand.Link{
+		Connected: h.Connected(), Advanced: advanced || received != h.reported,
+		Applying:       h.link.up != nil && slices.ContainsFunc(envoyTypes, h.client.Pending),
+		ApplyingRoutes: h.client.Pending(xds.ListenerType) || h.client.Pending(xds.RouteType),
+	})
+	if h.reported = received; h.link.up == nil {
+		return
+	}
+	if add, drop := h.cfg.Demand.Subscriptions(false); len(add)+len(drop) > 0 {
+		h.link.send(xds.Request{TypeURL: xds.OnDemandType, Subscribe: add, Unsubscribe: drop})
+	}
+}
