@@ -40,6 +40,10 @@ func TestMain(m *testing.M) {
 		watch(url)
 		return
 	}
+	if addresses := os.Getenv(firstUseEnv); addresses != "" {
+		useFirst(strings.Split(addresses, ","))
+		return
+	}
 	if dir := os.Getenv(bareEnv); dir != "" {
 		serveBare(dir)
 		return

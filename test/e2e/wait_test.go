@@ -93,6 +93,8 @@ func (d *demo) delivered(t *testing.T, from string, to ...string) {
 func (d *demo) persisted(t *testing.T, cluster string) {
 	t.Helper()
 	name, c := d.mark(t, cluster), d.cluster(t, cluster)
+	// A sidecar does not load the marker, but it gets the name of every ServiceEntry.
+	d.apply(t, cluster, fmt.Sprintf("{apiVersion: networking.istio.io/v1, kind: ServiceEntry, metadata: {name: %[1]s, namespace: shop}, spec: {hosts: [%[1]s.example], resolution: DNS, ports: [{name: http, number: 80, protocol: HTTP}]}}", name))
 	for _, instance := range c.proxies() {
 		state := filepath.Join(d.dir, cluster, "workload", instance)
 		if instance == "gateway" {

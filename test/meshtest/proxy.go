@@ -35,6 +35,8 @@ type ProxyConfig struct {
 	Keep func(typeURL, name string) bool
 	// Observe, if set, is called with each response when it has been read, from the stream's goroutine.
 	Observe func(xds.Response, time.Time)
+	// OnDemand, if not nil, are the hosts and addresses that the proxy loads. Otherwise it gets every host.
+	OnDemand []string
 }
 
 // Proxy is one proxy's client of its control plane: what it has, and how that came. It connects again by itself, with
@@ -147,7 +149,7 @@ func (p *Proxy) once(ctx context.Context, client *xds.Client) error {
 	p.note(func() {
 		p.stream, p.versions, p.live = Received{Stream: p.stream.Stream + 1}, map[string]string{}, true
 	})
-	for i, request := range client.Connect() {
+	for i, request := range p.firstRequests(client) {
 		m := stream.RequestMessage(request)
 		if i == 0 {
 			m.Node = &corev3.Node{UserAgentName: "meshtest"}

@@ -37,8 +37,8 @@ type entry struct {
 	loaded bool
 	// connected is set once a connection to the key has been seen.
 	connected bool
-	used   time.Time
-	since  time.Time // when the present load began
+	used      time.Time
+	since     time.Time // when the present load began
 }
 
 // answer is a decoded workload.OnDemand.
