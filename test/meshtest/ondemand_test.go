@@ -16,8 +16,8 @@ func TestSidecarHearsOnlyOfItsHosts(t *testing.T) {
 	service := func(name string, port int) {
 		east.Apply(fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: %[1]s, namespace: shop}, spec: {selector: {app: %[1]s}, ports: [{name: http, port: %d}]}}", name, port))
 	}
-	pod := func(name, app string, n int) {
-		east.Apply(fmt.Sprintf("{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: %s, namespace: shop}, spec: {address: 10.0.9.%d, labels: {app: %s}}}", name, n, app))
+	pod := func(name, app string) {
+		east.Run(meshtest.Instance{Namespace: "shop", Name: name, Labels: map[string]string{"app": app}})
 	}
 	const used, unused mesh.Host = "used.shop.svc.cluster.local", "unused.shop.svc.cluster.local"
 	service("used", 80)
@@ -33,7 +33,7 @@ func TestSidecarHearsOnlyOfItsHosts(t *testing.T) {
 	client.Synced()
 	before := len(client.Received().Resources())
 
-	pod("unused-1", "unused", 3)
+	pod("unused-1", "unused")
 	service("unused", 81)
 	east.Apply("{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: unused, namespace: shop}, spec: {hosts: [unused], http: [{timeout: 1s, route: [{destination: {host: used}}]}]}}")
 	service("new", 80)
@@ -41,7 +41,7 @@ func TestSidecarHearsOnlyOfItsHosts(t *testing.T) {
 		return len(meshtest.Endpoints(s, unused, 81)) == 1 && meshtest.Names(s)["new.shop.svc.cluster.local"] != ""
 	})
 	// Changes arrive in order, so this one ends the observation.
-	pod("used-1", "used", 4)
+	pod("used-1", "used")
 	client.Wait("the new endpoint", func(s xds.State) bool { return len(meshtest.Endpoints(s, used, 80)) == 1 })
 	got := client.Received().Resources()[before:]
 	if slices.ContainsFunc(got, func(r string) bool { return !strings.HasSuffix(r, "|"+string(used)) }) {
