@@ -13,7 +13,7 @@ import (
 // sidecarFields says what is done with each field of networking.istio.io Sidecar.
 var sidecarFields = fieldTable([]field{
 	{path: "spec.workloadSelector.labels", note: "Without a selector, the Sidecar applies to every workload in its namespace. In the root namespace it is the default for namespaces without a Sidecar. If several select a workload, the oldest applies.", test: "translate/build TestScopes"},
-	{path: "spec.egress.hosts", note: "`NAMESPACE/HOST`, with `.`, `*` and `~` as in Istio. A `cluster.local` name also covers the `clusterset.local` name. The sidecar's DNS does not answer for hosts that this list excludes.", test: "translate/build TestScopes"},
+	{path: "spec.egress.hosts", note: "`NAMESPACE/HOST`, with `.`, `*` and `~` as in Istio. A `cluster.local` name also covers the `clusterset.local` name. The sidecar's DNS does not answer for hosts that this list excludes. Every entry other than `*/*` is [preloaded](../operations/load-on-demand.md#preload-hosts).", test: "translate/build TestScopes"},
 	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "the mode in MeshSettings", note: "A host that `egress.hosts` excludes is treated as an unknown destination.", test: "translate/build TestScopes"},
 	{path: "spec.egress.port.number", note: "Limits the listener's hosts to this port.", test: "translate/build TestEgressListenerLimitsPorts"},
 	{path: "spec.egress.port.protocol", note: "No effect: each service's port determines the protocol. For HTTP_PROXY, warning " + mesh.CodeListenerIgnored + " says so.", test: "config TestAcceptedAsInIstio"},

@@ -88,6 +88,7 @@ var portTables = []struct {
 		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
 		{"isthmus.dev/failure-detection", "[MeshSettings](meshsettings.md), [DestinationRule](destinationrule.md)", "`Patient` (default) or `Fast`: the [failure detection profile](timeouts.md#failure-detection-profiles)."},
+		{"isthmus.dev/load-hosts", "[MeshSettings](meshsettings.md)", "`OnDemand` (default) or `All`: whether a sidecar [loads a host](../operations/load-on-demand.md) at its first use, or has every host."},
 		{"isthmus.dev/unreachable-exporters", "[MeshSettings](meshsettings.md)", "`Demote` (default), `Serve` or `Withdraw`: what happens to the endpoints of an [unreachable exporter](../tasks/traffic.md#unreachable-exporters)."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode", "[Service](service.md)", "`Auto` makes clients prefer their zone."},

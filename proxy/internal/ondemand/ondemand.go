@@ -85,7 +85,7 @@ func New(cfg Config) *Loader {
 	return &Loader{cfg: cfg, hosts: newHostSet(), changed: make(chan struct{}), warn: rate.Sometimes{Interval: time.Second}}
 }
 
-// Watch signals when Subscriptions may have something new, as bell.Bell.Watch does.
+// Watch signals when Subscriptions may have something new or the workload waits, as bell.Bell.Watch does.
 func (l *Loader) Watch(ctx context.Context) <-chan struct{} { return l.due.Watch(ctx) }
 
 // Observe takes what the agent has received. The caller must send [Loader.Subscriptions] before it acknowledges that: a host that
@@ -152,9 +152,9 @@ func (l *Loader) Run(ctx context.Context) error {
 		// Without a control plane, a dropped host could not be loaded again.
 		if now := time.Now(); len(l.hosts.entries) > 0 && l.scan(now) && l.link.Connected {
 			l.hosts.expire(now)
+			l.due.Ring()
 		}
 		l.mu.Unlock()
-		l.due.Ring()
 	}
 }
 
@@ -163,7 +163,7 @@ func (l *Loader) use(host string, address netip.Addr) (*entry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e, err := l.hosts.use(host, address, time.Now())
-	if e != nil && !e.sent {
+	if e != nil && (!e.loaded || !e.sent && l.link.Connected) {
 		l.due.Ring()
 	}
 	return e, err

@@ -33,6 +33,7 @@ type link struct {
 	introduced bool // the stream's first request, which says who speaks, is sent
 	wait       backoff.Backoff
 	retry      <-chan time.Time // when to connect again; nil: not now
+	hurried    time.Time        // when hurry last took effect
 	failed     bool             // since the last message
 	renewed    bool             // the stream ends because the certificate is a new one
 }
@@ -90,6 +91,14 @@ func (l *link) lost(err error) {
 	}
 	l.failed, l.renewed = true, false
 	l.retry = time.After(l.wait.Next())
+}
+
+// hurry shortens the pause before the next attempt to connect, because the workload waits. It does so at most once a second.
+func (l *link) hurry() {
+	if l.retry != nil && time.Since(l.hurried) >= time.Second {
+		l.wait.Reset()
+		l.retry, l.hurried = time.After(0), time.Now()
+	}
 }
 
 // renew ends the stream, so that the next one shows the new certificate.

@@ -214,6 +214,7 @@ func (h *Proxy) run(ctx context.Context) error {
 		case <-rekeyed:
 			h.publishKnown()
 		case <-demanded:
+			h.link.hurry()
 		case r := <-h.reports:
 			if err := h.observe(r); err != nil {
 				return err
