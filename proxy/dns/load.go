@@ -10,7 +10,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// maxWaiting limits the UDP queries that wait for a host to be loaded. Further ones get SERVFAIL.
+// maxWaiting limits the queries that wait for a host to be loaded.
 const maxWaiting = 2048
 
 // Loader loads hosts into the proxy before a client learns their addresses. Its methods do not block. They return nil if there
@@ -66,17 +66,21 @@ func (s *Server) loadAddresses(reply *wire.Msg) (waits []func(context.Context)) 
 	return waits
 }
 
-// respond answers a query. If that takes time, it returns a function that waits and then gives the response; reply is then the
-// response for when there is no capacity to wait. Both are nil for a message that gets no response.
+// respond answers a query. If that takes time, it returns instead a function that waits and gives the response, which the caller
+// must call. Both results are nil for a message that gets no response.
 func (s *Server) respond(query *wire.Msg, udp bool) (reply *wire.Msg, later func(context.Context) *wire.Msg) {
 	wait := s.loadHost(query)
 	if wait == nil {
 		return s.fromTable(query, udp, true)
 	}
-	failure, _ := (*table)(nil).reply(query)
-	return failure, func(ctx context.Context) *wire.Msg {
+	failure, _ := (*table)(nil).reply(query) // SERVFAIL, because clients cache NXDOMAIN
+	if !s.waiting.TryAcquire(1) {
+		return failure, nil
+	}
+	return nil, func(ctx context.Context) *wire.Msg {
+		defer s.waiting.Release(1)
 		if wait(ctx) != nil {
-			return failure // not NXDOMAIN, which clients cache
+			return failure
 		}
 		reply, later := s.fromTable(query, udp, false)
 		if later != nil {
@@ -87,30 +91,42 @@ func (s *Server) respond(query *wire.Msg, udp bool) (reply *wire.Msg, later func
 }
 
 // fromTable is respond for a query whose host need not be loaded. load is whether to load the addresses that the table gives.
-func (s *Server) fromTable(query *wire.Msg, udp, load bool) (reply *wire.Msg, later func(context.Context) *wire.Msg) {
-	after := func(ctx context.Context, waits []func(context.Context), reply *wire.Msg) *wire.Msg {
+func (s *Server) fromTable(query *wire.Msg, udp, load bool) (*wire.Msg, func(context.Context) *wire.Msg) {
+	reply, what := s.table.Load().reply(query)
+	if what == ignored {
+		return nil, nil
+	}
+	if what != elsewhere || len(s.config.Upstreams) == 0 {
+		if load {
+			return s.afterAddresses(reply)
+		}
+		return reply, nil
+	}
+	free, release := s.place()
+	if !free {
+		return withCode(reply, wire.RcodeServerFailure), nil
+	}
+	return nil, func(ctx context.Context) *wire.Msg {
+		forwarded := s.forward(ctx, query, reply, udp)
+		release()
+		if _, later := s.afterAddresses(forwarded); later != nil {
+			return later(ctx)
+		}
+		return forwarded
+	}
+}
+
+// afterAddresses loads the hosts at the addresses of a response, and returns the response as respond does.
+func (s *Server) afterAddresses(reply *wire.Msg) (*wire.Msg, func(context.Context) *wire.Msg) {
+	waits := s.loadAddresses(reply)
+	if len(waits) == 0 || !s.waiting.TryAcquire(1) {
+		return reply, nil
+	}
+	return nil, func(ctx context.Context) *wire.Msg {
+		defer s.waiting.Release(1)
 		for _, wait := range waits {
 			wait(ctx)
 		}
 		return reply
 	}
-	reply, what := s.table.Load().reply(query)
-	if what == elsewhere && len(s.config.Upstreams) > 0 {
-		return withCode(reply, wire.RcodeServerFailure), func(ctx context.Context) *wire.Msg {
-			free, release := s.place()
-			if !free {
-				return reply
-			}
-			forwarded := s.forward(ctx, query, reply, udp)
-			release()
-			return after(ctx, s.loadAddresses(forwarded), forwarded)
-		}
-	}
-	if what == ignored || !load {
-		return reply, nil
-	}
-	if waits := s.loadAddresses(reply); len(waits) > 0 {
-		return reply, func(ctx context.Context) *wire.Msg { return after(ctx, waits, reply) }
-	}
-	return reply, nil
 }

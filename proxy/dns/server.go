@@ -22,6 +22,7 @@ import (
 	"time"
 
 	wire "github.com/miekg/dns"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/internal/foreign"
@@ -84,7 +85,8 @@ type Server struct {
 	config   Config
 	table    atomic.Pointer[table]
 	loader   atomic.Pointer[Loader]
-	forwards chan struct{} // a place for each question to upstreams under way
+	waiting  *semaphore.Weighted // counts up to maxWaiting
+	forwards chan struct{}       // a place for each question to upstreams under way
 
 	packets  *net.UDPConn // both are set by Listen
 	listener net.Listener
@@ -115,7 +117,7 @@ func New(config Config) (*Server, error) {
 			return nil, fmt.Errorf("dns server: upstream %q: want IP:port", upstream)
 		}
 	}
-	return &Server{config: config, forwards: make(chan struct{}, config.MaxForwards)}, nil
+	return &Server{config: config, waiting: semaphore.NewWeighted(maxWaiting), forwards: make(chan struct{}, config.MaxForwards)}, nil
 }
 
 // SetTable replaces what is answered, at once and as a whole: full names, with or without the final dot and in any
@@ -201,7 +203,6 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) serveUDP(ctx context.Context) error {
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
-	places := make(chan struct{}, s.config.MaxForwards+maxWaiting)
 	packet := make([]byte, wire.MaxMsgSize)
 	for {
 		n, from, err := s.packets.ReadFromUDPAddrPort(packet)
@@ -223,20 +224,9 @@ func (s *Server) serveUDP(ctx context.Context) error {
 				_, _ = s.packets.WriteToUDPAddrPort(bytes, from) // UDP may lose it, the client asks again
 			}
 		}
-		reply, later := s.respond(query, true)
-		if later == nil {
-			if reply != nil {
-				send(reply)
-			}
-			continue
-		}
-		select {
-		case places <- struct{}{}:
-			waiting.Go(func() {
-				defer func() { <-places }()
-				send(later(ctx))
-			})
-		default:
+		if reply, later := s.respond(query, true); later != nil {
+			waiting.Go(func() { send(later(ctx)) })
+		} else if reply != nil {
 			send(reply)
 		}
 	}

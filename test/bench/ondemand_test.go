@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
@@ -64,7 +65,12 @@ func BenchmarkOnDemandBytes(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	some.Synced()
+	// The telemetry settings are the last response, even if there are none.
+	if _, err := some.Await(ctx, func(xds.State) bool {
+		return slices.ContainsFunc(some.Received().Responses, func(r xds.Response) bool { return r.TypeURL == xds.TelemetryType })
+	}); err != nil {
+		b.Fatal(err)
+	}
 	first := some.Received().Bytes
 	figures.add("every-host kB", float64(all.bytes())/1000)
 	figures.add("on-demand kB", float64(first)/1000)

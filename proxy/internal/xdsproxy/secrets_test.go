@@ -63,7 +63,7 @@ func TestUptake(t *testing.T) {
 func TestGatewaySecrets(t *testing.T) {
 	issuer := proxytest.NewCA(t)
 	h := New(Config{Kind: mesh.EastWest, Identity: identityOf(issuer), Log: slog.New(slog.DiscardHandler)})
-	h.client = newClient(proxytest.WithAnchors(t, xds.State{}, anchorSecret, issuer.AnchorPEM))
+	h.client = newClient(proxytest.WithAnchors(t, xds.State{}, anchorSecret, issuer.AnchorPEM), xds.Types[:])
 	for _, typeURL := range xds.Types {
 		h.received[typeURL] = true
 	}
