@@ -81,14 +81,31 @@ func (s side) requests(grpc bool) []*accesslogv3.AccessLog {
 		protocol = mesh.GRPC
 		tags = append(tags, tag(traffic.TagGRPC, "%GRPC_STATUS_NUMBER%"))
 	}
-	return []*accesslogv3.AccessLog{s.log(&statsv3.Config{Histograms: []*statsv3.Config_Histogram{{
+	return []*accesslogv3.AccessLog{s.optionalLog(traffic.Requests, &statsv3.Config{Histograms: []*statsv3.Config_Histogram{{
 		Stat: &statsv3.Config_Stat{Name: string(traffic.Requests), Tags: tags}, Unit: statsv3.Config_Histogram_Milliseconds, ValueFormat: "%DURATION%",
-	}}}, dataaccesslogv3.AccessLogType_DownstreamEnd), s.entries(protocol)}
+	}}}), s.entries(protocol)}
 }
 
 // attempts counts what a router sends on, retries too.
 func (s side) attempts() *accesslogv3.AccessLog {
-	return s.log(&statsv3.Config{Counters: []*statsv3.Config_Counter{one(traffic.Attempts, s.tags[:2])}}, dataaccesslogv3.AccessLogType_UpstreamEnd)
+	return s.optionalLog(traffic.Attempts, &statsv3.Config{Counters: []*statsv3.Config_Counter{one(traffic.Attempts, s.tags[:2])}})
+}
+
+// optionalLog records requests or attempts when they end, unless the agent has turned the measure off.
+func (s side) optionalLog(m traffic.Measure, config *statsv3.Config) *accesslogv3.AccessLog {
+	enabled := func(at traffic.Reporter) *accesslogv3.AccessLogFilter {
+		return &accesslogv3.AccessLogFilter{FilterSpecifier: &accesslogv3.AccessLogFilter_RuntimeFilter{RuntimeFilter: &accesslogv3.RuntimeFilter{
+			RuntimeKey: traffic.RecordKey(at, m), PercentSampled: &typev3.FractionalPercent{Numerator: 100},
+			UseIndependentRandomness: true, // cheaper than parsing the request ID
+		}}}
+	}
+	log := s.log(config, dataaccesslogv3.AccessLogType_DownstreamEnd)
+	if s.scope == traffic.SourceScope {
+		log.Filter = enabled(traffic.Source) // a client's proxy has no periodic logs to exclude
+	} else {
+		log.Filter = both(log.Filter, enabled(traffic.Destination))
+	}
+	return log
 }
 
 // connections counts connections when they reach a server and when they close, and the bytes of short ones. The agent counts

@@ -34,6 +34,10 @@ const (
 // Measures are all of them.
 var Measures = []Measure{Requests, Attempts, Opened, Closed, Sent, Received}
 
+// RecordKey returns the Envoy runtime key for the percentage of HTTP requests that one side records in a measure, which is
+// Requests or Attempts. The default is 100. The agent sets 0 while no enabled metric needs the measure.
+func RecordKey(side Reporter, m Measure) string { return side.String() + "." + string(m) }
+
 // Tags of these statistics. They are few: each is formatted for every request and kept in memory for every combination.
 const (
 	// TagService is an [Asked.String], its host with a port behind or as the server name that sidecars ask for.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -112,9 +113,11 @@ func (t *Pipeline) Apply(state xds.State) {
 		}
 	}
 	sides := [2]*workload.TelemetrySide{traffic.Source: said.GetCaller(), traffic.Destination: said.GetServer()}
-	t.collector.Override(overridesOf(sides))
+	overrides := overridesOf(sides)
+	t.collector.Override(overrides)
 	t.signals.Change(spansOf(sides))
 	logs, keys := t.logsOf(sides)
+	maps.Copy(keys, unusedMeasures(overrides))
 	if said.Sampling != nil {
 		keys[samplingKey] = said.GetSampling()
 	}
@@ -133,6 +136,20 @@ func overridesOf(sides [2]*workload.TelemetrySide) (out metrics.Overrides) {
 		}
 	}
 	return out
+}
+
+// unusedMeasures returns the runtime keys that stop Envoy from recording what no enabled metric needs.
+func unusedMeasures(overrides metrics.Overrides) envoy.Switches {
+	keys := envoy.Switches{}
+	for i, side := range overrides {
+		if side[traffic.MetricRequests].Off && side[traffic.MetricDuration].Off {
+			keys[traffic.RecordKey(traffic.Reporter(i), traffic.Requests)] = 0
+		}
+		if side[traffic.MetricAttempts].Off && traffic.Reporter(i) == traffic.Source {
+			keys[traffic.RecordKey(traffic.Source, traffic.Attempts)] = 0
+		}
+	}
+	return keys
 }
 
 // logsOf are the logs to write, and the keys by which Envoy tells what they need, and little more. The same log at both sides is one.

@@ -52,6 +52,13 @@ func TestKeys(t *testing.T) {
 		return l
 	}
 	side := func(logs ...*workload.AccessLog) *workload.TelemetrySide { return &workload.TelemetrySide{Logs: logs} }
+	disable := func(names ...string) *workload.TelemetrySide {
+		out := &workload.TelemetrySide{}
+		for _, name := range names {
+			out.Metrics = append(out.Metrics, &workload.MetricOverride{Metric: name, Off: true})
+		}
+		return out
+	}
 	half := uint32(5000)
 	for _, c := range []struct {
 		why  string
@@ -64,6 +71,9 @@ func TestKeys(t *testing.T) {
 		{"errors, and what takes long", &workload.Telemetry{Server: side(file(500, 0), file(503, 1000))}, envoy.Switches{"calls.server.status": 500, "calls.server.ms": 1000}, 2},
 		{"one that this version cannot read", &workload.Telemetry{Server: side(&workload.AccessLog{File: "/x", Text: "%LATER%"})}, envoy.Switches{}, 0},
 		{"traces alone", &workload.Telemetry{Sampling: &half}, envoy.Switches{"tracing.random_sampling": 5000}, 0},
+		{"no metrics", &workload.Telemetry{Caller: disable(traffic.Metrics()...), Server: disable(traffic.Metrics()...)}, envoy.Switches{"source.requests": 0, "source.attempts": 0, "destination.requests": 0}, 0},
+		{"count and duration share a histogram", &workload.Telemetry{Caller: disable(traffic.MetricRequests), Server: disable(traffic.MetricDuration)}, envoy.Switches{}, 0},
+		{"no attempts", &workload.Telemetry{Caller: disable(traffic.MetricAttempts)}, envoy.Switches{"source.attempts": 0}, 0},
 		{"nothing", nil, envoy.Switches{}, 0},
 	} {
 		tell := teller(t)
