@@ -105,9 +105,9 @@ func runtime(kind mesh.ProxyKind, limits Limits) *bootstrapv3.LayeredRuntime {
 	// Envoy reports the close of an internal listener's connection as a reset, and tcp_proxy then drops the bytes that it has not
 	// sent yet: the end of every response to a request with "Connection: close".
 	keys["envoy.reloadable_features.enable_send_rst_on_user_space_socket"] = false
-	// An overloaded proxy defers requests instead of HTTP/2 PINGs, so its peers do not take it for dead. With 1, a throttled
-	// client's sidecar falls further behind.
-	keys["http.max_requests_per_io_cycle"] = 2
+	// An overloaded proxy defers requests instead of HTTP/2 PINGs, so its peers do not take it for dead. A lower limit splits
+	// the requests of a busy connection into more reads and writes (docs/performance.md#cost-of-a-request).
+	keys["http.max_requests_per_io_cycle"] = 8
 	keys[traffic.LongKey], keys[traffic.ShortKey] = traffic.LongConnection.Milliseconds(), traffic.LongConnection.Milliseconds()-1
 	if kind == mesh.Sidecar {
 		keys["envoy.resource_limits.listener."+mesh.InboundListener+".connection_limit"] = limits.Inbound
