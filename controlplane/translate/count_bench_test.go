@@ -33,9 +33,7 @@ func BenchmarkCounting(b *testing.B) {
 func uncounted(listeners []object) {
 	ours := func(part any) bool {
 		o := part.(object)
-		appended, _ := o["append"].(object)
-		header, _ := appended["header"].(object)
-		return o["name"] == "isthmus.count" || isEntries(part) || o["remove"] == "isthmus-said" || header["key"] == "isthmus-said" || o["objectKey"] == "isthmus.said"
+		return o["name"] == "isthmus.count" || isEntries(part) || o["objectKey"] == "isthmus.said"
 	}
 	for _, l := range listeners {
 		rewrite(l, func(key string, v any) (string, any) {

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
@@ -186,7 +187,7 @@ func (v *view) edgeRoutes(name string, p mesh.Port, c callers) *routev3.RouteCon
 		r.GetRoute().ClusterSpecifier = &routev3.RouteAction_ClusterHeader{ClusterHeader: header}
 	}
 	return &routev3.RouteConfiguration{
-		Name: name, RequestHeadersToRemove: []string{saidHeader, keptVersionHeader, http1ClusterHeader, http2ClusterHeader},
+		Name: name, RequestHeadersToRemove: []string{traffic.PeerHeader, saidHeader, keptVersionHeader, http1ClusterHeader, http2ClusterHeader},
 		VirtualHosts: []*routev3.VirtualHost{{
 			Name: name, Domains: []string{"*"}, Routes: routes,
 			TypedPerFilterConfig: map[string]*anypb.Any{rbacFilter: pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: v.rbac(c)}})},

@@ -45,14 +45,19 @@ func fromOutside(keepTrace bool) []*mutationv3.HeaderMutation {
 	return []*mutationv3.HeaderMutation{withPrefix(ownHeaders), withPrefix(envoyHeaders), matching(regex("traceparent|tracestate|" + forcing))}
 }
 
-// fromSidecar removes what is ours and what steers, but keeps what the caller's says of itself where setSaid finds it. Each removal by
-// itself would cost every request, so they are one.
+// fromSidecar removes our own headers and those that steer Envoy. It is one mutation, because each costs every request about 1% of
+// CPU. traffic.PeerHeader stays for setSaid, and the route configuration removes it.
 func fromSidecar() []*mutationv3.HeaderMutation {
-	return []*mutationv3.HeaderMutation{
-		{Action: &mutationv3.HeaderMutation_Remove{Remove: saidHeader}},
-		{Action: &mutationv3.HeaderMutation_Append{Append: &corev3.HeaderValueOption{Header: &corev3.HeaderValue{Key: saidHeader, Value: "%REQ(" + traffic.PeerHeader + ")%"}}}},
-		matching(regex(ownHeaders + ".*|" + envoyHeaders + "(" + strings.Join(steering, "|") + ")")),
+	own := ownHeaders + anythingBut(strings.TrimPrefix(traffic.PeerHeader, ownHeaders))
+	return []*mutationv3.HeaderMutation{matching(regex(own + "|" + envoyHeaders + "(" + strings.Join(steering, "|") + ")"))}
+}
+
+// anythingBut returns a regular expression for all strings except one word of letters. RE2 has no negative lookahead.
+func anythingBut(word string) string {
+	if word == "" {
+		return ".+"
 	}
+	return "(|[^" + word[:1] + "].*|" + word[:1] + anythingBut(word[1:]) + ")"
 }
 
 func withPrefix(prefix string) *mutationv3.HeaderMutation {

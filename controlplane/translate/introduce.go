@@ -59,8 +59,8 @@ func introductionAt(p mesh.Port) introduction {
 	return hostIntroductions[p.Protocol]
 }
 
-// saidKey is where a server's sidecar keeps it. saidHeader has it for as long as the request takes to get there: before anything reads a
-// request all header fields of ours are taken out, as Envoy takes out all of one prefix or none.
+// saidKey is the filter state in which a server's sidecar keeps it for access logs. Listeners of earlier releases copy it to
+// saidHeader first. They share their routes with the listener that replaces them, so routes remove both headers.
 const (
 	saidKey    = "isthmus.said"
 	saidHeader = "isthmus-said"
@@ -70,7 +70,7 @@ const (
 
 // setSaid stores it.
 func setSaid() *setfilterstatev3.FilterStateValue {
-	said := stateValue(saidKey, "%REQ("+saidHeader+"):"+longestSaid+"%")
+	said := stateValue(saidKey, "%REQ("+traffic.PeerHeader+"):"+longestSaid+"%")
 	said.FactoryKey = "envoy.string"
 	return said
 }

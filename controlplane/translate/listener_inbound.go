@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/xds"
@@ -267,7 +268,7 @@ func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
 
 // appRoutes returns a route configuration that leads to the application, with per-filter configuration for policies.
 func (in *inbound) appRoutes(p *appPort, name string, policies map[string]*anypb.Any) *routev3.RouteConfiguration {
-	routes, remove := p.routes(), []string{saidHeader}
+	routes, remove := p.routes(), []string{traffic.PeerHeader, saidHeader}
 	if p.httpProtocol() == mesh.HTTP { // an application that speaks HTTP/1.1 may be a forward proxy
 		if tunnel := in.inboundConnect(in.guard, p.name(mesh.HTTP)); tunnel != nil {
 			routes = slices.Insert(routes, 0, tunnel)

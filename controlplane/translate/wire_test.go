@@ -501,7 +501,8 @@ func (l *lab) steered(t *testing.T, app *bytesApp, web, pod string) {
 		"x-envoy-original-url": "/admin", "x-envoy-original-host": "b", "x-envoy-decorator-operation": "forged", "x-envoy-force-trace": "1",
 		"x-envoy-internal": "true", "x-envoy-ip-tags": "a", "x-envoy-is-timeout-retry": "1", "x-envoy-original-dst-host": "127.0.0.1:1",
 		"x-envoy-downstream-service-cluster": "a", "x-envoy-downstream-service-node": "a",
-		resilience.UnreachedHeader: "1", resilience.CutHeader: "1", "x-isthmus-anything": "1",
+		resilience.UnreachedHeader: "1", resilience.CutHeader: "1", "x-isthmus-anything": "1", "isthmus-said": "1",
+		"x-isthmus-": "1", "x-isthmus-pe": "1", "x-isthmus-pear": "1", "x-isthmus-peer": "1", "x-isthmus-peers": "1",
 	}
 	kept := map[string]string{"x-forwarded-for": "10.0.0.1", "x-forwarded-proto": "https", "x-forwarded-host": "shop.example.com", "x-request-id": "mine"}
 	const xfcc = "URI=spiffe://east.demo.isthmus.internal/ns/shop/sa/boss"
