@@ -12,7 +12,7 @@ import (
 	"isthmus.dev/isthmus/demo/call"
 )
 
-var costRounds = flag.Int("cost-rounds", 30, "rounds of BenchmarkRequestCost")
+var costRounds = flag.Int("cost-rounds", 20, "rounds of BenchmarkRequestCost")
 
 const (
 	costConnections = 16

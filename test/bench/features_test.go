@@ -17,7 +17,7 @@ import (
 	"isthmus.dev/isthmus/demo/call"
 )
 
-var featureRounds = flag.Int("feature-rounds", 200, "rounds of BenchmarkFeatureCost")
+var featureRounds = flag.Int("feature-rounds", 150, "rounds of BenchmarkFeatureCost")
 
 // features are removed from a replay one after another, so their costs add up to the difference from the static chain.
 var features = []struct {
@@ -45,6 +45,12 @@ var features = []struct {
 	{"retries", func(r *replay) { r.removeFields("retry_policy", "include_request_attempt_count", "outlier_detection") }},
 	{"timers-paths", func(r *replay) {
 		r.removeFields("request_headers_timeout", "connection_keepalive", "idle_timeout", "normalize_path")
+	}},
+	{"envoy-statistics", func(r *replay) {
+		for _, s := range []replaySide{r.Client, r.Server} {
+			filters := s.manager()["http_filters"].([]any)
+			at(filters, len(filters)-1, "typed_config").(object)["dynamic_stats"] = false
+		}
 	}},
 	{"internal-listener", func(r *replay) { r.Egress, r.Gateway = nil, nil }},
 	{"request-deferral", func(r *replay) { r.removeFields("http.max_requests_per_io_cycle") }},
