@@ -32,7 +32,7 @@ test-kube-restrictive: kube-build binaries
 .PHONY: test-kube-short
 test-kube-short: kube-build binaries
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test -vet=off ./checks -short -v -count=1 -timeout 30m \
-		-run '^TestInstall$$/^(captured|any_service|service_after_pods|undeclared_ports|balanced|closed|without_sidecars|unusual|validated|as_from_Istio|strict|checked)$$'
+		-run '^TestInstall$$/^(captured|any_service|service_after_pods|loaded_on_demand|undeclared_ports|balanced|closed|without_sidecars|unusual|validated|as_from_Istio|strict|checked)$$'
 
 .PHONY: bench-kube
 bench-kube: kubelab binaries ## figures of the clusters: build, start, memory, end, twenty rounds; and of isthmus in one (root)

@@ -164,6 +164,7 @@ func TestInstall(t *testing.T) {
 	t.Run("captured", func(t *testing.T) { captured(t, north) })
 	t.Run("any service", func(t *testing.T) { anyService(t, north) })
 	t.Run("service after pods", func(t *testing.T) { serviceAfterPods(t, north) })
+	t.Run("loaded on demand", func(t *testing.T) { loadedOnDemand(t, north) })
 	t.Run("undeclared ports", func(t *testing.T) { undeclaredPorts(t, north) })
 	t.Run("undefined", func(t *testing.T) { undefined(t, north) })
 	t.Run("balanced", func(t *testing.T) { balanced(t, east) })

@@ -94,6 +94,7 @@ func controlPlaneGone(t *testing.T, c *cluster) {
 		t.Error(err)
 	}
 	c.green(t) // somebody leads
+	unused := c.unusedService(t, "never-used")
 	c.scale(t, system, "isthmus-controlplane", 0)
 	pod := func(ns, name string) error {
 		_, err := c.typed.CoreV1().Pods(ns).Create(t.Context(), &core.Pod{ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -115,6 +116,15 @@ func controlPlaneGone(t *testing.T, c *cluster) {
 		if out, err := c.exec(t, spdyStreams, "shop", "tools/tools", "", "curl", "-sSf", "-m", "5", "http://"+host+"/"); err != nil {
 			t.Errorf("without a control plane %s: %s %v", host, out, err)
 		}
+	}
+	eventually(t, "no control plane is left", func() error {
+		if pods := c.kubectl(t, "-n", system, "get", "pods", "-l", controlPlanes, "-o", "name"); pods != "" {
+			return fmt.Errorf("still running: %s", pods)
+		}
+		return nil
+	})
+	if out, err := c.exec(t, spdyStreams, "shop", "tools/tools", "", "curl", "-sSf", "-m", "5", "http://"+unused+"/"); err == nil {
+		t.Errorf("without a control plane, a request to a Service that is not loaded has bypassed the mesh: %s", out)
 	}
 	c.scale(t, system, "isthmus-controlplane", 2)
 	c.green(t)
