@@ -192,6 +192,9 @@ func (d *demo) envoyOf(t *testing.T, cluster, instance string) int {
 func standsStill(t, whole *testing.T, d *demo) {
 	d.workload(whole, "east", "mirror", "--name", "still-1", "-n", "shop", "--service", "still", "--port", "http:8000", "--", program(t), ":8000", "still-1").says(t, "runs in east")
 	const instance = "shop/still-1"
+	// The sidecar must get the new Services, although it does not call them.
+	d.apply(t, "east", "{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: still, namespace: shop}, spec: {workloadSelector: {labels: {app: still}}, egress: [{hosts: [./*]}]}}")
+	d.removeAtEnd(t, "east", "Sidecar", "still")
 	synced := func() string {
 		if !d.synced(t, "east", instance) {
 			return "not synced"
