@@ -18,7 +18,7 @@ type recordServer interface {
 var _ recordServer = (*dns.Server)(nil)
 
 // readNames merges the name tables of a state. It logs and ignores invalid entries.
-func readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Records, error) {
+func (c *nameCache) readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Records, error) {
 	addresses := map[string]netip.Addr{}
 	records := dns.Records{Addresses: map[string][]netip.Addr{}, Services: map[string][]dns.Service{}}
 	parse := func(host, text string) (netip.Addr, bool) {
@@ -28,7 +28,7 @@ func readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Re
 		}
 		return addr, err == nil
 	}
-	tables, domains, err := nameTables(state)
+	tables, domains, err := c.tables(state)
 	if err != nil {
 		return nil, dns.Records{}, err
 	}
@@ -59,23 +59,33 @@ func readNames(state xds.State, log *slog.Logger) (map[string]netip.Addr, dns.Re
 	return addresses, records, nil
 }
 
-// nameTables decodes the name tables of a state, including those of hosts loaded on demand, and the domains of such hosts.
-func nameTables(state xds.State) (tables []*workload.NameTable, domains []string, err error) {
-	for r := range state.All(xds.NameTableType) {
-		names := &workload.NameTable{}
-		if err := r.Body.UnmarshalTo(names); err != nil {
-			return nil, nil, err
+// nameCache holds decoded resources by version, so that loading one host decodes no other.
+type nameCache map[string]*workload.OnDemand
+
+// tables returns the name tables of a state, including those of hosts loaded on demand, and the domains of such hosts.
+func (c *nameCache) tables(state xds.State) (tables []*workload.NameTable, domains []string, err error) {
+	next := make(nameCache, len(*c)+1)
+	for _, typeURL := range []string{xds.NameTableType, xds.OnDemandType} {
+		for r := range state.All(typeURL) {
+			m := (*c)[r.Version]
+			switch {
+			case m != nil:
+			case typeURL == xds.NameTableType:
+				m = &workload.OnDemand{Names: &workload.NameTable{}}
+				err = r.Body.UnmarshalTo(m.Names)
+			default:
+				m = &workload.OnDemand{}
+				err = r.Body.UnmarshalTo(m)
+			}
+			if err != nil {
+				return nil, nil, err
+			}
+			next[r.Version], domains = m, append(domains, m.GetIndex().GetDomains()...)
+			if m.Names != nil {
+				tables = append(tables, m.Names)
+			}
 		}
-		tables = append(tables, names)
 	}
-	for r := range state.All(xds.OnDemandType) {
-		var m workload.OnDemand
-		if err := r.Body.UnmarshalTo(&m); err != nil {
-			return nil, nil, err
-		}
-		if domains = append(domains, m.GetIndex().GetDomains()...); m.Names != nil {
-			tables = append(tables, m.Names)
-		}
-	}
+	*c = next
 	return tables, domains, nil
 }

@@ -42,9 +42,10 @@ type publisher struct {
 
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
-	dirty   time.Duration                  // how long the disk has been behind; 0: it is not
-	names   string                         // version of the name table in use, if named
-	named   bool                           // the name server has one, which may be empty
+	dirty   time.Duration // how long the disk has been behind; 0: it is not
+	names   string        // version of the name table in use, if named
+	named   bool          // the name server has one, which may be empty
+	decoded nameCache
 	anchors struct{ version, hash string } // of the secret that was published last
 	own     struct {
 		of     *identity.Identity
@@ -104,7 +105,7 @@ func (p *publisher) publishNames(state xds.State) {
 	if version == p.names && p.named || p.cfg.Names == nil {
 		return
 	}
-	addresses, records, err := readNames(state, p.cfg.Log)
+	addresses, records, err := p.decoded.readNames(state, p.cfg.Log)
 	if err != nil {
 		p.cfg.Log.Warn("ignoring an invalid DNS name table", "err", err)
 		return
