@@ -17,12 +17,13 @@ import (
 
 // BenchmarkCoreNewService applies one more service, whose instances are those of another, in a control plane with many.
 // Bytes are what one sidecar receives until it has the name. The CPU is what an Envoy uses for one of ten of them beyond what
-// it uses when idle: a real one, run by its agent, with nothing redirected to it.
+// it uses when idle: a real one, run by its agent, with nothing redirected to it. Sidecars load every host here.
 func BenchmarkCoreNewService(b *testing.B) {
 	before, figures, s := load(), figures{}, size{*services, *pods}
 	p := newPlane(b, "bench")
 	p.fill(s.ops()...)
 	p.found()
+	p.cluster.Apply("{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system, annotations: {isthmus.dev/load-hosts: All}}, spec: {}}")
 	name := podAt(1, 0)
 	proxy := p.cluster.Proxy(name.Namespace, name.Name)
 	proxy.Report(true)

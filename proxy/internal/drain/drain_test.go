@@ -99,6 +99,11 @@ http.outbound_80_web_shop_local.downstream_cx_active: 4
 http.outbound_80_web_shop_local.downstream_rq_active: 2
 tcp.inbound_6379.downstream_cx_rx_bytes_total: 7
 tcp.egress_west.downstream_cx_rx_bytes_total: 1000`, Load{Requests: 3, Buffered: 9, Inbound: 1, Outbound: 1, Arrived: 105, Bytes: 7}},
+		{"an idle HTTP connection that came through the agent", `
+listener.127.0.0.1_15001.downstream_cx_active: 1
+cluster.outbound_on_demand.upstream_cx_active: 1
+listener.outbound.downstream_cx_active: 1
+http.outbound_80_web_shop_local.downstream_cx_active: 1`, Load{}},
 		{"an east-west gateway that only control planes use", `
 listener.0.0.0.0_15443.downstream_cx_active: 2
 listener.0.0.0.0_15443.downstream_cx_total: 9
