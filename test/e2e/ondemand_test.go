@@ -229,6 +229,13 @@ func movesToUnloadedHost(t *testing.T, d onDemand) {
 func loadsWithoutControlPlane(t *testing.T, d onDemand) {
 	for i, c := range []struct{ fault, reason string }{{"freeze", "did not respond"}, {"kill", "is unreachable"}} {
 		byName, byAddress := spare(10+2*i), spare(11+2*i)
+		// A load restarts the stream's keepalive timer, so a frozen control plane still counts as connected below.
+		eventually(t, deadline, func() string {
+			if err := d.fetch(t, spare(7+i)); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
 		d.fault(t, c.fault, "west/controlplane")
 		d.mustFetch(t, spare(0), spare(1), d.addresses[spare(0)])
 		for _, unused := range []string{byName, d.addresses[byAddress]} {
