@@ -152,7 +152,10 @@ func (m *maker) redundantEgress() {
 			if strings.HasPrefix(namespace, "~") {
 				continue // an exclusion
 			}
-			for _, wider := range []string{"*/*", namespace + "/*", n.Value} {
+			for _, wider := range []string{namespace + "/*", n.Value} {
+				if wider == "*/*" && n.Value != wider {
+					continue // the entry preloads its hosts, which */* does not
+				}
 				if count[wider] > 1 || count[wider] == 1 && wider != n.Value {
 					m.warning(mesh.CodeSuspicious, append(at, i), "%s has no effect: the listener also lists %s", n.Value, wider)("remove one of the two")
 					return

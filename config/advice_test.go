@@ -46,7 +46,7 @@ func TestAdvice(t *testing.T) {
 		{server("cipherSuites: [AES128-SHA, AES128-SHA]"), "warning ISM0131 spec.servers[0].tls.cipherSuites[1]"},
 		{egress("a/x.example, a/x.example"), "warning ISM0131 spec.egress[0].hosts[0]"},
 		{egress("a/*, a/x.example"), "warning ISM0131 spec.egress[0].hosts[1]"},
-		{egress("./*, '*/*'"), "warning ISM0131 spec.egress[0].hosts[0]"},
+		{egress("./a.example, ./*"), "warning ISM0131 spec.egress[0].hosts[0]"},
 		{egress("./*, a/*, b/x.example"), ""},
 		{egress("'*/*', ~a/*"), ""},
 		{entry("TCP"), "warning ISM0131 spec.addresses"},

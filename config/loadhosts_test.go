@@ -23,3 +23,13 @@ func TestLoadHostsAnnotation(t *testing.T) {
 		t.Errorf("an unknown value: got %d objects and findings %q", len(objects), findings)
 	}
 }
+
+func TestPreloadedHostBesideWildcardGetsNoWarning(t *testing.T) {
+	for hosts, warned := range map[string]bool{"'*/*', ./a.example": false, "'*/*', '*/a.example'": false, "'*/*', '*/*'": true, "./*, ./a.example": true} {
+		_, findings := Decode([]File{{Data: fmt.Appendf(nil,
+			"{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: s, namespace: shop}, spec: {egress: [{hosts: [%s]}]}}", hosts)}}, "")
+		if text := string(render(findings)); strings.Contains(text, "has no effect") != warned {
+			t.Errorf("%s: got findings %q, want a warning: %t", hosts, text, warned)
+		}
+	}
+}
