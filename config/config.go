@@ -157,7 +157,7 @@ func inOrder(findings []mesh.Finding, files []File) []mesh.Finding {
 }
 
 // Compile gives what one object of the registry means, by itself: a *mesh.Service, *mesh.Export, *mesh.Workload or
-// *rule.Object; nil for an object with an error, and for one that configures nothing (a gateway's own WorkloadEntry). An object
+// *rule.Object; nil for an object with an error, and for one that configures nothing (a WorkloadGroup, a gateway's own WorkloadEntry). An object
 // with an error may still restrict traffic: see closed. The argument is all that the result depends on.
 func Compile(o Object) (value any, findings []mesh.Finding) {
 	r := &report{}
@@ -169,7 +169,10 @@ func Compile(o Object) (value any, findings []mesh.Finding) {
 }
 
 // item is an object that is being read.
-type item struct{ Object }
+type item struct {
+	Object
+	group WorkloadGroup // set for a WorkloadGroup, which has no Value
+}
 
 // decodeObject reads one stored object again.
 func decodeObject(o Object, r *report) *item {

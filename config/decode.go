@@ -60,6 +60,7 @@ var kinds = sync.OnceValue(func() map[string]kind {
 		KindService:         {schema: goSchema{reflect.TypeFor[corev1.Service]()}, support: serviceFields, lower: lowerService},
 		KindServiceExport:   {schema: goSchema{reflect.TypeFor[mcsv1.ServiceExport]()}, support: exportFields, lower: lowerExport},
 		KindWorkloadEntry:   {schema: spec(&istio.WorkloadEntry{}), support: workloadEntryFields, lower: lowerWorkload},
+		KindWorkloadGroup:   {schema: spec(&istio.WorkloadGroup{}), support: workloadGroupFields, lower: lowerWorkloadGroup},
 		KindSidecar:         {schema: spec(&istio.Sidecar{}), support: sidecarFields, lower: message(lowerSidecar)},
 		KindServiceEntry:    {schema: spec(&istio.ServiceEntry{}), support: serviceEntryFields, lower: lowerServiceEntry},
 		KindVirtualService:  {schema: spec(&istio.VirtualService{}), support: virtualServiceFields, lower: message(lowerVirtualService)},

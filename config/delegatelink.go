@@ -50,7 +50,7 @@ type source struct {
 
 // sourceOf reads a routing's source. It qualifies the Gateway names in matches, which are relative to their namespace.
 func sourceOf(t *rule.Traffic) source {
-	s := source{item: &item{Object{Kind: t.Object.Kind, Namespace: t.Object.Namespace, Name: t.Object.Name}}, spec: &istio.VirtualService{}}
+	s := source{item: &item{Object: Object{Kind: t.Object.Kind, Namespace: t.Object.Namespace, Name: t.Object.Name}}, spec: &istio.VirtualService{}}
 	root, ok := fromJSON(t.Source)
 	if s.root = root; !ok || !s.maker().message(s.spec) {
 		s.spec = &istio.VirtualService{} // unreachable: the source has been compiled before

@@ -96,6 +96,7 @@ func (c *Compiler) instance(o Object) (w *mesh.Workload, ok bool) {
 		version, kind, name, proxy   string
 		p                            = plainJSON{in: o.JSON}
 		namespace                    = o.Namespace
+		enrollment                   string
 		root, meta, spec, annotation fields
 	)
 	p.object(func(key []byte) {
@@ -113,8 +114,13 @@ func (c *Compiler) instance(o Object) (w *mesh.Workload, ok bool) {
 					namespace = one(p.text(), o.Namespace)
 				case 2:
 					p.object(func(key []byte) {
-						if annotation.once(&p, key, AnnotationProxy) == 0 {
+						switch annotation.once(&p, key, AnnotationProxy, AnnotationMachine, AnnotationEnrollment) {
+						case 0:
 							proxy = c.word(p.text())
+						case 1:
+							p.text()
+						case 2:
+							enrollment = string(p.text())
 						}
 					})
 				}
@@ -142,6 +148,7 @@ func (c *Compiler) instance(o Object) (w *mesh.Workload, ok bool) {
 		return nil, false
 	}
 	w, faults := e.workload(mesh.WorkloadName{Namespace: namespace, Name: name})
+	w.UID = enrollment
 	return w, len(faults) == 0
 }
 

@@ -65,8 +65,6 @@ const (
 func alternativeTo(kind string, root *yaml.Node) string {
 	spec := child(root, "spec")
 	switch kind {
-	case "WorkloadGroup":
-		return "remove the object: Isthmus does not auto-register VMs; in the demo, isthmus workload run registers a process"
 	case "ProxyConfig":
 		return "remove the object; set the sidecar's CPU and memory with the sidecar.istio.io/proxyCPU and proxyMemory annotations"
 	case "EnvoyFilter":

@@ -117,6 +117,7 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 		{"no host", KindServiceEntry, "", "{hosts: [a.example], new: 1}", "nothing"},
 		{"no listener", KindGateway, "", "{new: 1}", "nothing"},
 		{"no endpoint", KindWorkloadEntry, "", "{address: nowhere}", "nothing"},
+		{"no template", KindWorkloadGroup, "", "{new: 1}", "nothing"},
 		{"no logs", KindTelemetry, "", "{new: 1}", "nothing"},
 		{"no limit", KindRateLimit, "", "{new: 1}", "nothing"},
 		{"no access", KindObserverGrant, "", "{new: 1}", "nothing"},

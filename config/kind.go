@@ -14,6 +14,7 @@ const (
 	KindServiceEntry    = "ServiceEntry"
 	KindGateway         = "Gateway"
 	KindWorkloadEntry   = "WorkloadEntry"
+	KindWorkloadGroup   = "WorkloadGroup"
 	KindSidecar         = "Sidecar"
 
 	KindPeerAuthentication    = "PeerAuthentication"
@@ -52,6 +53,7 @@ func Kinds() []Kind {
 		{Name: KindServiceEntry, Short: "se", Group: "networking.istio.io", Versions: istioVersions},
 		{Name: KindGateway, Short: "gw", Group: "networking.istio.io", Versions: istioVersions},
 		{Name: KindWorkloadEntry, Short: "we", Group: "networking.istio.io", Versions: istioVersions},
+		{Name: KindWorkloadGroup, Short: "wg", Group: "networking.istio.io", Versions: istioVersions},
 		{Name: KindSidecar, Short: "sdc", Group: "networking.istio.io", Versions: istioVersions},
 		{Name: KindPeerAuthentication, Short: "pa", Group: "security.istio.io", Versions: securityVersions},
 		{Name: KindRequestAuthentication, Short: "ra", Group: "security.istio.io", Versions: securityVersions},

@@ -23,7 +23,7 @@ var meshGroups = []string{"networking.istio.io", securityGroup, "telemetry.istio
 
 // laterKinds are known and not supported yet, by group.
 var laterKinds = map[string][]string{
-	"networking.istio.io": {"EnvoyFilter", "WorkloadGroup", "ProxyConfig"},
+	"networking.istio.io": {"EnvoyFilter", "ProxyConfig"},
 	"extensions.istio.io": {"WasmPlugin", "TrafficExtension"},
 	gatewayAPIGroup:       {"Gateway", "GatewayClass", "HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "ReferenceGrant", "BackendTLSPolicy"},
 }

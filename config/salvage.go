@@ -151,7 +151,7 @@ func (s *salvage) sidecar() *rule.Object {
 	if registryOnly := lookup(s.spec, "outboundTrafficPolicy", "mode") == "REGISTRY_ONLY"; registryOnly {
 		scope.Closed = &registryOnly
 	}
-	m := &maker{item: &item{s.Object}, root: &yaml.Node{}, r: &report{}} // its findings were reported already
+	m := &maker{item: &item{Object: s.Object}, root: &yaml.Node{}, r: &report{}} // its findings were reported already
 	listeners, _ := lookup(s.spec, "egress").([]any)
 	for _, listener := range listeners {
 		hosts, _ := lookup(listener, "hosts").([]any)

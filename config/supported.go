@@ -67,9 +67,9 @@ var exportFields = fieldTable([]field{
 var workloadEntryFields = fieldTable([]field{
 	{path: "spec.address", note: "An IPv4 address.", test: "translate testdata/sidecar.txtar"},
 	{path: "spec.ports", note: "Named ports, for Services whose `targetPort` is a name. If a port here has the same name as a Service port, its number overrides that Service port's `targetPort`.", test: "translate testdata/named-target.txtar"},
-	{path: "spec.labels", test: "translate testdata/inbound.txtar"},
+	{path: "spec.labels", note: "Merged with `metadata.labels`, which take precedence.", test: "translate testdata/inbound.txtar"},
 	{path: "spec.locality", note: "`REGION/ZONE`. Only the zone is used; the region is the cluster's.", test: "translate testdata/priorities.txtar"},
-	{path: "spec.serviceAccount", standard: "default", note: "The last segment of the workload's SPIFFE ID.", test: "translate testdata/sidecar.txtar"},
+	{path: "spec.serviceAccount", standard: "default", note: "The last segment of the workload's SPIFFE ID. Setting it declares that the workload has a sidecar.", test: "translate testdata/sidecar.txtar"},
 	{path: "spec.weight", standard: "1", note: "The weight applies only to clients in the same cluster. Clients in other clusters spread requests evenly.", test: "translate testdata/sidecar.txtar"},
 	{path: "spec.network", note: oneNetwork, test: "config testdata/entries.txtar"},
 })

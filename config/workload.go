@@ -1,6 +1,8 @@
 package config
 
 import (
+	"maps"
+
 	istio "istio.io/api/networking/v1alpha3"
 
 	"isthmus.dev/isthmus/mesh"
@@ -8,6 +10,17 @@ import (
 
 // AnnotationProxy says what stands beside a workload: a mesh.ProxyKind, which is mesh.EastWest for a gateway's own entry.
 const AnnotationProxy = "isthmus.dev/proxy"
+
+// Annotations of a WorkloadEntry that an enrolled machine has registered.
+const (
+	// AnnotationMachine is the name of the machine.
+	AnnotationMachine = "isthmus.dev/machine"
+	// AnnotationEnrollment identifies the machine's enrollment. It becomes [mesh.Workload.UID].
+	AnnotationEnrollment = "isthmus.dev/enrollment"
+)
+
+// labelTLSMode is Istio's label for whether a workload accepts mesh mTLS: "istio" or "disabled".
+const labelTLSMode = "security.istio.io/tlsMode"
 
 // DefaultAccount is the service account of a workload that names none.
 const DefaultAccount = "default"
@@ -17,22 +30,46 @@ func lowerWorkload(m *maker) any {
 	if !m.message(&spec) {
 		return nil
 	}
-	switch kind := mesh.ProxyKind(m.meta.Annotations[AnnotationProxy]); kind {
+	kind := mesh.ProxyKind(m.meta.Annotations[AnnotationProxy])
+	switch kind {
 	case mesh.EastWest:
 		return nil
-	case mesh.Sidecar, mesh.Ingress:
+	case mesh.Sidecar, mesh.Ingress, "":
 	default:
-		m.r.at(m.root, m.item.ID().String()).add(mesh.CodeNotSupported, "", "metadata.annotations",
-			"a workload without a sidecar is not supported yet (annotation %s is %q)", AnnotationProxy, kind)(
-			"start the workload with: isthmus workload run")
-		m.bad = true
+		m.invalid([]any{"metadata", "annotations"}, "annotation %s is %q, expected %s, %s or %s", AnnotationProxy, kind, mesh.Sidecar, mesh.Ingress, mesh.EastWest)(
+			"for a workload without a sidecar, remove the annotation and spec.serviceAccount")
 		return nil
 	}
-	e := entry{address: spec.Address, account: spec.ServiceAccount, locality: spec.Locality, ports: spec.Ports, labels: spec.Labels, weight: spec.Weight}
+	e := entry{
+		address: spec.Address, account: spec.ServiceAccount, locality: spec.Locality, ports: spec.Ports,
+		labels: mergeLabels(spec.Labels, m.meta.Labels), weight: spec.Weight,
+	}
 	w, faults := e.workload(mesh.WorkloadName{Namespace: m.item.Namespace, Name: m.item.Name})
 	for _, f := range faults {
-		m.invalid(f.steps, "%s", f.message)
+		fix := m.invalid(f.steps, "%s", f.message)
+		if f.steps[1] == "address" && !w.Address.IsValid() && isHostName(e.address) {
+			fix("set the machine's IPv4 address; for a host name, use the endpoints of a ServiceEntry with resolution: DNS")
+		}
 	}
-	w.Ingress = mesh.ProxyKind(m.meta.Annotations[AnnotationProxy]) == mesh.Ingress
+	w.UID, w.Ingress, w.Bare = m.meta.Annotations[AnnotationEnrollment], kind == mesh.Ingress, kind == "" && !e.declaresSidecar()
 	return w
+}
+
+// declaresSidecar applies Istio's rule: the label decides, and without it a service account implies a sidecar.
+func (e *entry) declaresSidecar() bool {
+	if mode, set := e.labels[labelTLSMode]; set {
+		return mode == "istio"
+	}
+	return e.account != ""
+}
+
+// mergeLabels returns the labels of both maps; those of over take precedence.
+func mergeLabels(base, over map[string]string) map[string]string {
+	if len(over) == 0 {
+		return base
+	}
+	all := make(map[string]string, len(base)+len(over))
+	maps.Copy(all, base)
+	maps.Copy(all, over)
+	return all
 }

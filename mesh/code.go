@@ -81,6 +81,8 @@ const (
 	CodeJWTOnTCP           = "ISM0244"
 	CodeSubsetBypassed     = "ISM0267"
 	CodeStrictConflict     = "ISM0274"
+	CodeEntryNameTaken     = "ISM0233"
+	CodeExportNoSidecar    = "ISM0234"
 
 	CodeDeprecated = "ISM0130"
 	CodeSuspicious = "ISM0131"
@@ -234,6 +236,8 @@ func analyzerCodes() []Code {
 		{CodeClosesConnections, "Change closes open connections", "", "The change replaces a filter chain or a listener of Envoy, which closes the connections that use it after 30 s. HTTP requests that finish in that time succeed, and clients can reconnect at once. `isthmus apply`, `analyze` and `delete` report this for a change, whether or not such connections are open. See [the list of such changes](http.md#rule-changes-and-open-connections).", "Make the change when the named clients can reconnect."},
 		{CodeJWTOnTCP, "RequestAuthentication selects a TCP workload", "", "All ports of a selected workload are TCP. JWTs are verified only in HTTP requests, so the RequestAuthentication has no effect on that workload.", "If a port serves HTTP, name it `http-…` or set `appProtocol`. Otherwise protect it with an AuthorizationPolicy on client identities."},
 		{CodeSubsetBypassed, "Gateway route bypasses subset routing", "IST0140", "A gateway route sends requests to a whole service, while another VirtualService routes that service to subsets. As in Istio, the other VirtualService applies only to sidecars, so the gateway's requests go to all endpoints.", "To split the gateway's requests too, add the subsets and weights to the gateway's route."},
+		{CodeEntryNameTaken, "WorkloadEntry has the name of a pod", "", "A pod in the WorkloadEntry's namespace has the same name. The mesh identifies workloads by namespace and name, so it uses the pod and ignores the WorkloadEntry while the pod exists.", "Give the WorkloadEntry, or the workload on the machine, another name."},
+		{CodeExportNoSidecar, "Exported Service selects a WorkloadEntry without a sidecar", "", "Traffic between clusters uses mTLS, which a sidecar or the edge proxy must terminate. The WorkloadEntry has no sidecar and the cluster runs no edge proxy, so only clients in this cluster reach it. Other clusters use the service's other endpoints.", "Enroll the machine and give the workload a sidecar. On Kubernetes, you can enable the edge proxy instead."},
 		{CodeStrictConflict, "TLS mode conflicts with STRICT mTLS", "IST0113", "A DestinationRule sets the TLS mode DISABLE, SIMPLE or MUTUAL for endpoints that require mTLS. Clients then connect without their mesh certificate, and the server's sidecar closes the connection.", "Remove `tls` or set `mode: ISTIO_MUTUAL`. Or make the server's port PERMISSIVE in a PeerAuthentication."},
 	}
 }

@@ -136,6 +136,8 @@ type Workload struct {
 	UID string `json:",omitempty"`
 	// Bare says that it has no sidecar: what it gets and sends is as the application has it.
 	Bare bool `json:",omitempty"`
+	// Machine is set on Kubernetes for a workload that a WorkloadEntry describes. It has no kubelet, kube-proxy or cluster DNS.
+	Machine bool `json:",omitempty"`
 	// PreserveSource is set if the pod has the nftables rules for source preservation.
 	PreserveSource bool `json:",omitempty"`
 	// Ingress says that it is no application but a gateway: for callers from outside, or for workloads that call what is outside.

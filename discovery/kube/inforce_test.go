@@ -86,7 +86,7 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		config.KindMeshSettings:          "{rootNamespace: mesh, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
 	}
 	for _, kind := range config.Kinds() {
-		if kind.Name == config.KindService || kind.Name == config.KindWorkloadEntry {
+		if kind.Name == config.KindService || kind.Name == config.KindWorkloadEntry || kind.Name == config.KindWorkloadGroup {
 			continue // see inForce
 		}
 		t.Run(kind.Name, func(t *testing.T) {

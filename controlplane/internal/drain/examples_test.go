@@ -146,7 +146,7 @@ func TestEverySupportedFieldHasAnExample(t *testing.T) {
 			}
 		}
 	}
-	notRules := []string{config.KindService, config.KindWorkloadEntry, config.KindObserverGrant}
+	notRules := []string{config.KindService, config.KindWorkloadEntry, config.KindWorkloadGroup, config.KindObserverGrant}
 	for _, kind := range config.Kinds() {
 		for _, path := range kind.Fields() {
 			if !slices.Contains(notRules, kind.Name) && !used[kind.Name+" "+strings.TrimSuffix(path, ".*")] {

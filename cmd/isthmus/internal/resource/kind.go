@@ -1,6 +1,7 @@
 package resource
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -91,6 +92,10 @@ var columns = map[string]shown{
 	}},
 	config.KindServiceEntry: {columns: []string{"HOSTS", "LOCATION", "RESOLUTION"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Texts(jsontree.List(o, "spec", "hosts")), jsontree.Text(o, "spec", "location"), jsontree.Text(o, "spec", "resolution")}
+	}},
+	config.KindWorkloadGroup: {columns: []string{"ACCOUNT", "LABELS"}, cells: func(o map[string]any) []string {
+		labels := cmp.Or(jsontree.Pairs(o, "spec", "metadata", "labels"), jsontree.Pairs(o, "spec", "template", "labels"))
+		return []string{jsontree.Text(o, "spec", "template", "serviceAccount"), labels}
 	}},
 	config.KindWorkloadEntry: {columns: []string{"ADDRESS", "LOCALITY", "ACCOUNT"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Text(o, "spec", "address"), jsontree.Text(o, "spec", "locality"), jsontree.Text(o, "spec", "serviceAccount")}
