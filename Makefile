@@ -23,7 +23,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|SessionsSurviveIdleLimit)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release)
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines)
 
 .PHONY: help
 help: ## list the targets
@@ -63,7 +63,7 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 .PHONY: test-all
-test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-release test-kube ## every test; takes hours, and needs root, a C compiler and micromamba
+test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-release test-machines test-kube ## every test; takes hours, and needs root, a C compiler, micromamba and mmdebstrap
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities
