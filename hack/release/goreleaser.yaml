@@ -69,9 +69,9 @@ sboms:
     args: ["{{ .Env.PWD }}/hack/release/sbom.py", "$artifact", "$document"]
     env: ["SYFT={{ .Env.SYFT }}", "VERSION={{ .Version }}"]
 
+# release.sh writes the checksums, after it has built the packages from the archives.
 checksum:
-  name_template: checksums.txt
-  extra_files: [{glob: .cache/release/chart/*.tgz}]
+  disable: true
 
 changelog:
   disable: true

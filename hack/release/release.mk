@@ -1,16 +1,25 @@
-# Release archives and container images; see docs/reference/releases.md. Included by the Makefile.
+# Release archives, packages and container images; see docs/reference/releases.md. Included by the Makefile.
 
 # The platforms that make release builds.
 TARGETS := linux/amd64 linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
 
 .PHONY: release
-release: ## write archives, the Helm chart, SBOMs and checksums to dist/ (TARGETS)
+release: ## write archives, packages, the Helm chart, SBOMs and checksums to dist/ (TARGETS)
 	@VERSION='$(VERSION)' ISTHMUS_LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' hack/release/release.sh
 
 .PHONY: test-release
 test-release: ## install from a clone and from an archive; check that releases are reproducible
 	go test -C hack/images/push ./...
 	go test ./test/release -count=1 -v -timeout 2h
+
+.PHONY: deb
+deb: build ## write a Debian package of bin/ to bin/isthmus.deb, uncompressed
+	@VERSION='$(VERSION)' DEB_COMPRESSION=none hack/release/package.sh deb "$$(go env GOHOSTARCH)" bin "$${ISTHMUS_ENVOY:-.tools/envoy}" bin/isthmus.deb
+
+.PHONY: test-machines
+test-machines: deb ## install the package on Debian machines with systemd, in namespaces (root; needs mmdebstrap)
+	@hack/machines/rootfs.sh >/dev/null
+	go test ./test/machines -vet=off -count=1 -v -timeout 1h
 
 IMAGES := controlplane proxy echo
 # The architectures of the images. An archive is for a local runtime; a registry may serve any cluster.

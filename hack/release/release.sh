@@ -34,7 +34,20 @@ go run ./hack/release/chart deploy/chart "$VERSION" "$work/chart"
 # A snapshot needs no tag and publishes nothing. Parallel builds would each compile the packages that they share.
 TZ=UTC "$goreleaser" release --config hack/release/goreleaser.yaml --snapshot --parallelism 1 --timeout 4h
 
+# GoReleaser cannot read a separate nFPM file, and make deb needs the same description.
+for target in $TARGETS; do
+	[ "${target%/*}" = linux ] || continue
+	arch=${target#*/}
+	stem=$work/dist/isthmus_${VERSION}_linux_$arch
+	mkdir "$work/$arch"
+	tar -xzf "$stem.tar.gz" -C "$work/$arch"
+	for format in deb rpm; do
+		hack/release/package.sh "$format" "$arch" "$work/$arch/bin" "$work/$arch/libexec/isthmus/envoy" "$stem.$format"
+	done
+done
+
 mkdir dist
-find "$work/chart" "$work/dist" -maxdepth 1 -type f \( -name 'isthmus*' -o -name checksums.txt \) -exec mv {} dist/ \;
+find "$work/chart" "$work/dist" -maxdepth 1 -type f -name 'isthmus*' -exec mv {} dist/ \;
+(cd dist && sha256sum isthmus* | LC_ALL=C sort -k 2 >checksums.txt)
 rm -rf "$work"
 ls dist/*
