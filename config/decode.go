@@ -129,6 +129,8 @@ func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *i
 	}
 	if doc.kubernetes && k.Name == KindService {
 		k.support, k.lower = kubernetesServiceFields(), lowerKubernetesService
+	} else if doc.kubernetes && k.Name == KindWorkloadEntry {
+		k.lower = lowerKubernetesWorkload
 	}
 	m := &maker{item: it, root: doc.root, r: r, producer: by}
 	if !m.checkName() {

@@ -65,7 +65,7 @@ var exportFields = fieldTable([]field{
 
 // workloadEntryFields are those of an instance; its readiness is seen, not written.
 var workloadEntryFields = fieldTable([]field{
-	{path: "spec.address", note: "An IPv4 address.", test: "translate testdata/sidecar.txtar"},
+	{path: "spec.address", note: "An IPv4 address that the cluster's workloads can route to. Without a sidecar, it cannot be link-local or in the mesh's virtual IP range.", test: "translate testdata/sidecar.txtar"},
 	{path: "spec.ports", note: "Named ports, for Services whose `targetPort` is a name. If a port here has the same name as a Service port, its number overrides that Service port's `targetPort`.", test: "translate testdata/named-target.txtar"},
 	{path: "spec.labels", note: "Merged with `metadata.labels`, which take precedence.", test: "translate testdata/inbound.txtar"},
 	{path: "spec.locality", note: "`REGION/ZONE`. Only the zone is used; the region is the cluster's.", test: "translate testdata/priorities.txtar"},

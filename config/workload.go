@@ -52,7 +52,24 @@ func lowerWorkload(m *maker) any {
 		}
 	}
 	w.UID, w.Ingress, w.Bare = m.meta.Annotations[AnnotationEnrollment], kind == mesh.Ingress, kind == "" && !e.declaresSidecar()
+	switch {
+	case m.bad:
+	case w.Bare: // no handshake proves that the address is the workload's
+		m.publicAddress(e.address, []any{"spec", "address"})
+	case kind == "":
+		m.warning(mesh.CodeEntryUnregistered, []any{"spec"}, "the WorkloadEntry declares a sidecar, so it receives no traffic until an enrolled machine registers workload %s at %s", w.Name, w.Address)(
+			"enroll the machine and add the workload; if it has no sidecar, set the label %s: disabled", labelTLSMode)
+	}
 	return w
+}
+
+// lowerKubernetesWorkload is lowerWorkload for a Kubernetes cluster.
+func lowerKubernetesWorkload(m *maker) any {
+	value := lowerWorkload(m)
+	if w, ok := value.(*mesh.Workload); ok {
+		w.Machine = true
+	}
+	return value
 }
 
 // declaresSidecar applies Istio's rule: the label decides, and without it a service account implies a sidecar.

@@ -91,7 +91,11 @@ func TestWorkloadEntryHasSidecarAsInIstio(t *testing.T) {
 			`{"apiVersion":"networking.istio.io/v1","kind":"WorkloadEntry","metadata":{"name":"w"` + c.meta + `},"spec":{"address":"10.0.0.1"` + c.spec + `}}`)}
 		value, findings := Compile(o)
 		w, _ := value.(*mesh.Workload)
-		if w == nil || len(findings) > 0 || w.Bare != c.bare || w.UID != c.uid || !w.Ready {
+		unregistered := !c.bare && !strings.Contains(c.meta, AnnotationProxy)
+		if warned := len(findings) == 1 && findings[0].Code == mesh.CodeEntryUnregistered; warned != unregistered || len(findings) > 0 && !warned {
+			t.Errorf("%s: findings %v", o.JSON, findings)
+		}
+		if w == nil || w.Bare != c.bare || w.UID != c.uid || !w.Ready {
 			t.Errorf("%s: %+v, findings %v; want bare %t and UID %q", o.JSON, w, findings, c.bare, c.uid)
 		}
 		if fast, ok := new(Compiler).instance(o); ok && !reflect.DeepEqual(fast, w) || !ok && c.uid != "" {

@@ -83,6 +83,7 @@ const (
 	CodeStrictConflict     = "ISM0274"
 	CodeEntryNameTaken     = "ISM0233"
 	CodeExportNoSidecar    = "ISM0234"
+	CodeEntryUnregistered  = "ISM0235"
 
 	CodeDeprecated = "ISM0130"
 	CodeSuspicious = "ISM0131"
@@ -238,6 +239,7 @@ func analyzerCodes() []Code {
 		{CodeSubsetBypassed, "Gateway route bypasses subset routing", "IST0140", "A gateway route sends requests to a whole service, while another VirtualService routes that service to subsets. As in Istio, the other VirtualService applies only to sidecars, so the gateway's requests go to all endpoints.", "To split the gateway's requests too, add the subsets and weights to the gateway's route."},
 		{CodeEntryNameTaken, "WorkloadEntry has the name of a pod", "", "A pod in the WorkloadEntry's namespace has the same name. The mesh identifies workloads by namespace and name, so it uses the pod and ignores the WorkloadEntry while the pod exists.", "Give the WorkloadEntry, or the workload on the machine, another name."},
 		{CodeExportNoSidecar, "Exported Service selects a WorkloadEntry without a sidecar", "", "Traffic between clusters uses mTLS, which a sidecar or the edge proxy must terminate. The WorkloadEntry has no sidecar and the cluster runs no edge proxy, so only clients in this cluster reach it. Other clusters use the service's other endpoints.", "Enroll the machine and give the workload a sidecar. On Kubernetes, you can enable the edge proxy instead."},
+		{CodeEntryUnregistered, "No machine has registered the WorkloadEntry", "", "The WorkloadEntry declares a sidecar, by `serviceAccount` or by the label `security.istio.io/tlsMode: istio`. It receives no traffic until an enrolled machine registers a workload with its name and address, and that workload's sidecar reports it ready.", "Enroll the machine and add the workload. If the workload has no sidecar, remove `serviceAccount` or set the label `security.istio.io/tlsMode: disabled`."},
 		{CodeStrictConflict, "TLS mode conflicts with STRICT mTLS", "IST0113", "A DestinationRule sets the TLS mode DISABLE, SIMPLE or MUTUAL for endpoints that require mTLS. Clients then connect without their mesh certificate, and the server's sidecar closes the connection.", "Remove `tls` or set `mode: ISTIO_MUTUAL`. Or make the server's port PERMISSIVE in a PeerAuthentication."},
 	}
 }
