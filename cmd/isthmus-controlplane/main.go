@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/controlplane/app"
@@ -69,6 +70,11 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 			config.OTLP = config.OTLP.FromEnvironment(os.Getenv)
 			config.Log = levels.New(os.Stderr, level).Logger("controlplane")
 			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
+			config.Ready = func() {
+				if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
+					config.Log.Warn("cannot report readiness to systemd", "err", err)
+				}
+			}
 			return app.Run(cmd.Context(), config)
 		},
 	}
@@ -76,6 +82,8 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&config.Dir, "dir", "", "directory for the registry, keys and federation state (required)")
 	f.StringVar(&config.Run, "run", "", "directory for Unix sockets; keep the path short (required)")
 	f.StringVar(&config.Listen, "listen", "", "also serve this cluster's proxies on HOST:PORT, with the same TLS settings as on the socket in --run (default: only that socket)")
+	f.TextVar(&config.FederationListen, "federation-listen", netip.AddrPort{}, "`IP:PORT` of this machine to which east-west gateways forward other clusters; needed for a gateway on another machine (default: a socket in --run)")
+	f.StringVar(&config.GatewayUser, "gateway-user", "", "another user that may run an east-west gateway on this machine without a token; --run must be accessible to it")
 	f.StringVar(&config.ObserveListen, "observe-listen", "", "serve telemetry on HOST:PORT to clients with a certificate from 'isthmus observe credential' (default: off)")
 	f.BoolVar(&kubernetes, "kubernetes", false, "run in Kubernetes, as the Helm chart does: read configuration from the API server, store keys and federation state in Secrets")
 	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")

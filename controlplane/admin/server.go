@@ -89,6 +89,10 @@ type Config struct {
 	Trust      Trust
 	Workloads  Workloads
 	Secrets    Secrets
+	// Machines enrolls machines. It may be nil.
+	Machines adminrpc.MachinesServer
+	// Listening, if set, is called once Run accepts connections.
+	Listening func()
 	// WorkloadSocket is where proxies find the control plane.
 	WorkloadSocket string
 	// Lacks reports whether a sidecar that loads hosts on demand has not loaded one. It may be nil.
@@ -156,6 +160,9 @@ func (s *Server) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.config.Listening != nil {
+		s.config.Listening()
+	}
 	return s.Serve(ctx, listener)
 }
 
@@ -170,6 +177,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Trust != nil {
 		adminrpc.RegisterTrustServer(server, &trustServer{Trust: s.config.Trust, config: s.config})
+	}
+	if s.config.Machines != nil {
+		adminrpc.RegisterMachinesServer(server, s.config.Machines)
 	}
 	if s.config.Secrets != nil {
 		adminrpc.RegisterSecretsServer(server, &secretServer{config: s.config})

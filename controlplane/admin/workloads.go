@@ -54,7 +54,7 @@ func (s *meshServer) RegisterWorkload(ctx context.Context, request *admin.Regist
 		if registered, ok := value.(*mesh.Workload); ok {
 			w.ServiceAccount = registered.ServiceAccount
 		}
-	} else if err := s.register(ctx, snapshot, w, entry); err != nil {
+	} else if err := s.register(ctx, snapshot, w, entry, nil); err != nil {
 		return nil, err
 	}
 	token, err := s.config.Workloads.MintToken(proxyOf(w), w.GetServiceAccount())
@@ -116,9 +116,9 @@ func checkedWorkload(request *admin.RegisterWorkloadRequest) (*admin.RegisterWor
 }
 
 // register writes the workload and what is missing around it.
-func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *admin.RegisterWorkloadRequest, entry mesh.ObjectName) error {
+func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *admin.RegisterWorkloadRequest, entry mesh.ObjectName, owner *Owner) error {
 	region := regionOf(snapshot.Trust, snapshot.Trust.Self)
-	if other := snapshot.Workloads.At(mesh.WorkloadName{Namespace: entry.Namespace, Name: entry.Name}); other != nil && other.Ready && other.Address.String() != w.GetAddress() {
+	if other := snapshot.Workloads.At(mesh.WorkloadName{Namespace: entry.Namespace, Name: entry.Name}); owner == nil && other != nil && other.Ready && other.Address.String() != w.GetAddress() {
 		return hint.Wrap(hint.Code(status.Errorf(codes.AlreadyExists, "workload %s/%s is already running at %s", entry.Namespace, entry.Name, other.Address), "already_exists"),
 			"choose another name, or stop the other workload first")
 	}
@@ -134,11 +134,15 @@ func (s *meshServer) register(ctx context.Context, snapshot *world.Snapshot, w *
 		if err != nil {
 			return err
 		}
-		raw, err := workloadObject(w, region, service)
+		raw, err := workloadObject(w, region, service, owner)
 		if err != nil {
 			return err
 		}
-		_, err = s.config.Registry.Commit(ctx, append(missing, config.Change{Name: entry, JSON: raw, Expect: config.AnyVersion})...)
+		change, err := s.entryChange(ctx, entry, raw, proxyOf(w).Kind, owner)
+		if err != nil {
+			return err
+		}
+		_, err = s.config.Registry.Commit(ctx, append(missing, change)...)
 		if _, raced := errors.AsType[*config.ConflictError](err); !raced {
 			return err
 		}
@@ -243,12 +247,18 @@ func portsText(ports []mesh.Port) string {
 }
 
 // workloadObject is the instance's object. It names the ports that its service, if there is one, leads to by name.
-func workloadObject(w *admin.RegisterWorkloadRequest, region string, service *mesh.Service) ([]byte, error) {
+func workloadObject(w *admin.RegisterWorkloadRequest, region string, service *mesh.Service, owner *Owner) ([]byte, error) {
 	spec := map[string]any{"serviceAccount": w.GetServiceAccount(), "labels": w.GetLabels()}
 	named := map[string]uint32{}
 	for _, p := range w.GetPorts() {
 		if service != nil && p.GetName() != "" && slices.ContainsFunc(service.Ports, func(have mesh.Port) bool { return have.TargetName == p.GetName() }) {
 			named[p.GetName()] = p.GetNumber()
+		}
+	}
+	if owner != nil {
+		maps.Copy(named, owner.Ports)
+		if owner.Weight > 0 {
+			spec["weight"] = owner.Weight
 		}
 	}
 	if len(named) > 0 {

@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/adminapi"
 	"isthmus.dev/isthmus/controlplane/internal/checks"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
+	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
@@ -52,7 +53,9 @@ func Run(ctx context.Context, c Config) (err error) {
 			return err
 		}
 	}
-	var p platform.Platform = standalone.New(standalone.Config{Dir: c.Dir, Run: c.Run, Etcd: c.Etcd, Log: c.Log})
+	var p platform.Platform = standalone.New(standalone.Config{
+		Dir: c.Dir, Run: c.Run, Etcd: c.Etcd, Listen: c.Listen, FederationListen: c.FederationListen, SharedSockets: c.GatewayUser != "", Log: c.Log,
+	})
 	if c.Kubernetes != nil {
 		if p, err = kubernetes.New(kubernetes.Config(*c.Kubernetes), c.Dir, c.Log); err != nil {
 			return err
@@ -85,7 +88,8 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 	if err != nil {
 		return err
 	}
-	local, err := newLocal(c, state, cluster, stored.Membership())
+	listening := afterCalls(2, c.Ready) // the admin API and the server for proxies
+	local, enrolled, err := newLocal(c, state, cluster, stored.Membership(), listening)
 	if err != nil {
 		return err
 	}
@@ -117,17 +121,18 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 		Pulse: local.Pulse, WorkloadSocket: c.socket(workloadSocket), MetricsAddress: settings.MetricsAddress, PrometheusURL: c.Prometheus.URL, Log: c.Log,
 	})
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
+	enrollment := newEnrollment(c, settings, enrolled, local, core)
 	api := admin.New(admin.Config{
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: state.Folded,
 		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: proxies.Inspector.Ask, Plan: proxies.XDS.Plan, Secrets: secrets,
-		Lacks: proxies.XDS.Lacks,
+		Lacks: proxies.XDS.Lacks, Machines: enrollment, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: allChecks(cluster, local, allocator, core),
 	})
 	return platform.Run(ctx, platform.Elected{}, append(
 		cluster.Parts(platform.ControlPlane{
-			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject, Omitted: core.LeftOut,
+			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject, Omitted: core.LeftOut, GatewayReady: proxies.Tracker.GatewayReady,
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
 		platform.AnyReplica(state.Run), platform.AnyReplica(issuers.Run), platform.AnyReplica(telemetry.Run),
@@ -138,18 +143,22 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 			return cluster.Watch(ctx)
 		}),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
-		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run),
+		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), localGateway(c, enrollment),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)
 }
 
 // newLocal builds the parts that concern only this cluster: the telemetry stores and the server for proxies.
-func newLocal(c Config, state *world.Owner, cluster platform.Cluster, m *membership.Membership) (*observability.Cluster, error) {
+func newLocal(c Config, state *world.Owner, cluster platform.Cluster, m *membership.Membership, listening func()) (*observability.Cluster, *machines.Store, error) {
+	enrolled, err := machines.Open(c.Dir, cluster.Settings().Keeper)
+	if err != nil {
+		return nil, nil, err
+	}
 	telemetry, err := observability.New(observability.Config{
 		Name: func() mesh.ClusterName { name, _ := m.Self(); return name }, AllowTap: c.AllowTap, Prometheus: c.Prometheus, OTLP: c.OTLP, Log: c.Log,
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if c.Counts != nil {
 		c.Counts(telemetry.Metrics)
@@ -157,8 +166,9 @@ func newLocal(c Config, state *world.Owner, cluster platform.Cluster, m *members
 	proxies, err := proxyserver.New(proxyserver.Config{
 		Dir: c.Dir, Socket: c.socket(workloadSocket), Listen: c.Listen, AgentReturn: c.AgentReturn, State: state, Membership: m, Platform: cluster.Settings(),
 		VerifyGateway: cluster.VerifyGateway, Metrics: telemetry.Metrics, Spans: telemetry.AddSpans, Logs: telemetry.AddLogs, Tap: telemetry.Tap, Log: c.Log,
+		Machines: enrolled, SharedSocket: c.GatewayUser != "", Listening: listening,
 	})
-	return &observability.Cluster{State: state, Membership: m, Proxies: proxies, Telemetry: telemetry}, err
+	return &observability.Cluster{State: state, Membership: m, Proxies: proxies, Telemetry: telemetry}, enrolled, err
 }
 
 // newPeers builds the part that connects to other clusters.

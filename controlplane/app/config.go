@@ -29,6 +29,12 @@ type Config struct {
 	Run string
 	// Listen is a host:port on which proxies are served too, beside the socket below Run; empty: nowhere else.
 	Listen string
+	// FederationListen, if valid, is where east-west gateways forward other clusters, instead of a socket below Run.
+	FederationListen netip.AddrPort
+	// GatewayUser may run an east-west gateway on this machine without a token; empty: only this process's user.
+	GatewayUser string
+	// Ready, if set, is called once the admin API and the server for proxies accept connections.
+	Ready func()
 	// ObserveListen is a host:port at which programs elsewhere read telemetry, with certificates of their own; empty: nowhere.
 	ObserveListen string
 	// Etcd is an outside registry; without endpoints it is embedded in this process, below Dir.
@@ -95,6 +101,10 @@ func (c Config) Validate() error {
 			"choose a directory with a shorter path, for example under /run")
 	case c.AgentReturn < 0:
 		return fmt.Errorf("--agent-return %s is negative", c.AgentReturn)
+	case c.FederationListen.IsValid() && (!c.FederationListen.Addr().Is4() || c.FederationListen.Addr().IsUnspecified() || c.FederationListen.Port() == 0):
+		return hint.Wrap(fmt.Errorf("--federation-listen %s is not an address that a gateway can connect to", c.FederationListen), "use this machine's IPv4 address and a port, such as 192.0.2.10:15013")
+	case c.Kubernetes != nil && (c.FederationListen.IsValid() || c.GatewayUser != ""):
+		return errors.New("--federation-listen and --gateway-user cannot be used with --kubernetes")
 	case c.Log == nil:
 		return errors.New("no logger")
 	}

@@ -105,3 +105,11 @@ func (t *Tracker) stopsAccepting(stream uint64) bool {
 	self, ok := trust.Member(trust.Self)
 	return ok && len(self.Gateways) > 1
 }
+
+// GatewayReady reports whether an east-west gateway is connected and ready.
+func (t *Tracker) GatewayReady() bool {
+	t.gateways.mu.Lock()
+	defer t.gateways.mu.Unlock()
+	ready, _ := t.gateways.any()
+	return ready
+}

@@ -109,6 +109,7 @@ func (c *cluster) Settings() platform.Settings {
 		ReviewToken: c.review, ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort), ExposeMetrics: c.metrics.expose,
 		Gateway:     translate.Options{Federation: netip.AddrPortFrom(c.Address, federationPort).String(), GatewayPort: translate.GatewayPort},
 		AdminAccess: admin.Access{Review: c.client.ReviewAdmin, Required: c.RequireAdminPermission},
+		MachineRole: func(mesh.ProxyKind) error { return errors.New("machines cannot enroll in this cluster") },
 		// The kubelet decides which pods are ready.
 		SendHealth: func(context.Context, ...mesh.Update) error { return nil },
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.

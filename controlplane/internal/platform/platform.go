@@ -64,6 +64,11 @@ type Cluster interface {
 type Settings struct {
 	// Objects are the cluster's services and configuration.
 	Objects admin.Registry
+	// Machines is the registry as enrolled machines change it. It must accept at least their WorkloadEntries.
+	Machines admin.Registry
+	// MachineAddress returns the HOST:PORT at which machines reach the port for proxies. MachineRole says why a role cannot enroll.
+	MachineAddress func(context.Context) (string, error)
+	MachineRole    func(mesh.ProxyKind) error
 	// Allocations stores VIPs and slots. Leap is commit.Config.Leap.
 	Allocations commit.Store
 	Leap        uint32
@@ -104,6 +109,8 @@ type ControlPlane struct {
 	Findings func(*world.Snapshot) map[mesh.ObjectName][]mesh.Finding
 	// Omitted returns the findings about services that are not exported or imported as they are, by exporting cluster.
 	Omitted func() map[mesh.ClusterName][]mesh.Finding
+	// GatewayReady reports whether an east-west gateway is connected and ready.
+	GatewayReady func() bool
 	// Membership founds or joins a federation that the platform's configuration declares.
 	Membership Membership
 }

@@ -19,6 +19,16 @@ import (
 type authorizer struct {
 	state         platform.State
 	verifyGateway func(context.Context, identity.Record) error
+	// revoked reports whether a UID is that of a revoked machine. It may be nil.
+	revoked func(uid string) bool
+}
+
+// enrolled returns an error if the proxy's machine was revoked.
+func (a authorizer) enrolled(r identity.Record) error {
+	if a.revoked == nil || !a.revoked(r.UID) {
+		return nil
+	}
+	return hint.Wrap(status.Errorf(codes.PermissionDenied, "the machine of %s was revoked", r), "enroll the machine again, and restart the proxy")
 }
 
 // trustDomain returns this cluster's trust domain, or false before it has one.
@@ -33,6 +43,9 @@ func (a authorizer) trustDomain() (mesh.TrustDomain, bool) {
 // registered says why a proxy may not have an identity any more: its entry is gone from the registry, or is of another
 // account now. A gateway's entry is no workload of the state, so the registry is asked.
 func (a authorizer) registered(ctx context.Context, r identity.Record) error {
+	if err := a.enrolled(r); err != nil {
+		return err
+	}
 	if r.Kind == mesh.EastWest {
 		return a.verifyGateway(ctx, r)
 	}
@@ -85,7 +98,7 @@ func (a authorizer) replaced(r identity.Record) error {
 	if now := a.state.Snapshot().Workloads.At(r.Workload()); r.Kind != mesh.EastWest && now != nil && now.UID != r.UID {
 		return another(r)
 	}
-	return nil
+	return a.enrolled(r)
 }
 
 func another(r identity.Record) error {

@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -14,11 +16,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/protobuf/proto"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
+	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/proxies"
@@ -53,6 +55,11 @@ type Config struct {
 	Platform    platform.Settings
 	// VerifyGateway is platform.Cluster.VerifyGateway.
 	VerifyGateway func(context.Context, identity.Record) error
+	// Machines are the enrolled machines; nil: there are none. SharedSocket lets other users connect to Socket.
+	Machines     *machines.Store
+	SharedSocket bool
+	// Listening, if set, is called once Run accepts connections.
+	Listening func()
 	// Metrics, Spans and Logs receive the proxies' telemetry.
 	Metrics *telemetry.Store
 	Spans   func(self traffic.Party, spans []traffic.Span)
@@ -95,6 +102,9 @@ func New(c Config) (*Server, error) {
 		return nil, err
 	}
 	auth := authorizer{state: state, verifyGateway: c.VerifyGateway}
+	if c.Machines != nil {
+		auth.revoked = c.Machines.Revoked
+	}
 	s := &Server{Signer: signer, Meter: metric.NewXDS(), Ledger: ledger, config: c, guard: transport.NewGuard(transport.Bounds{}, c.Log)}
 	s.issuer = identity.New(identity.Config{
 		Review: c.Platform.ReviewToken, CA: m.Issuer, Basis: signer.basis, Signer: signer.signer, Trust: m.Trust, Verifier: m.Proxies, Former: m.Former,
@@ -130,7 +140,7 @@ func New(c Config) (*Server, error) {
 	s.Signals = intake.NewSignals(intake.SignalsConfig{Caller: callers.counter, Party: auth.party, Spans: c.Spans, Logs: c.Logs, Log: c.Log})
 
 	tlsConfig := unjoined.Answer(serverTLS(m), func() bool { _, joined := m.Self(); return joined })
-	s.server = grpc.NewServer(slices.Concat(wire.ServerOptions(c.Log), s.guard.Server(credentials.NewTLS(tlsConfig)), stream.ServerOptions())...)
+	s.server = grpc.NewServer(slices.Concat(wire.ServerOptions(c.Log), s.guard.Server(credentials.NewTLS(withEnrollment(tlsConfig, c.Machines))), stream.ServerOptions())...)
 	workloadrpc.RegisterIdentityServer(s.server, s.issuer)
 	workloadrpc.RegisterHealthServer(s.server, s.Tracker)
 	workloadrpc.RegisterInspectionServer(s.server, s.Inspector)
@@ -167,6 +177,11 @@ func (s *Server) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if s.config.SharedSocket { // it has the same TLS as the TCP port
+		if err := os.Chmod(s.config.Socket, 0o666); err != nil {
+			return errors.Join(fmt.Errorf("open the socket for proxies to other users: %w", err), listener.Close())
+		}
+	}
 	listeners := []net.Listener{listener}
 	if s.config.Listen != "" {
 		listener, err := transport.ListenTCP(ctx, s.config.Listen)
@@ -174,6 +189,9 @@ func (s *Server) Run(ctx context.Context) error {
 			return errors.Join(err, listeners[0].Close())
 		}
 		listeners = append(listeners, listener)
+	}
+	if s.config.Listening != nil {
+		s.config.Listening()
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	for _, l := range listeners {
@@ -187,9 +205,5 @@ func (s *Server) Run(ctx context.Context) error {
 
 // MintToken implements admin.Workloads.
 func (s *Server) MintToken(proxy mesh.ProxyID, account string) ([]byte, error) {
-	token, err := s.issuer.Mint(identity.Record{ProxyID: proxy, Account: account})
-	if err != nil {
-		return nil, err
-	}
-	return proto.Marshal(token)
+	return s.BootstrapToken(identity.Record{ProxyID: proxy, Account: account})
 }

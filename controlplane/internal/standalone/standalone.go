@@ -7,7 +7,9 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -38,7 +40,12 @@ type Config struct {
 	Dir, Run string
 	// Etcd is an external registry; without endpoints, etcd is embedded in this process, below Dir.
 	Etcd etcd.ExternalConfig
-	Log  *slog.Logger
+	// Listen is the HOST:PORT for proxies on other machines; empty: none. FederationListen, if valid, replaces FederationSocket.
+	Listen           string
+	FederationListen netip.AddrPort
+	// SharedSockets lets other users connect to FederationSocket.
+	SharedSockets bool
+	Log           *slog.Logger
 }
 
 // Platform implements platform.Platform. Its single replica is always the leader.
@@ -74,6 +81,9 @@ type cluster struct {
 	state    platform.State
 	objects  *etcd.Store
 	embedded *etcd.Server // nil if etcd is external
+
+	gatewayReady func() bool  // set by Parts
+	forwarded    atomic.Int64 // open connections of other clusters
 }
 
 func (c *cluster) connect(ctx context.Context) error {
@@ -101,7 +111,8 @@ func (c *cluster) socket(name string) string { return filepath.Join(c.Run, name)
 func (c *cluster) Settings() platform.Settings {
 	return platform.Settings{
 		Objects: c.objects, Allocations: c.objects, SendHealth: c.state.Send, DefaultNamespaces: []string{"*"},
-		Gateway: translate.Options{Federation: c.socket(FederationSocket)}, MetricsAddress: c.socket(MetricsSocket),
+		Gateway: translate.Options{Federation: c.federationAddress()}, MetricsAddress: c.socket(MetricsSocket),
+		Machines: c.objects, MachineAddress: c.machineAddress, MachineRole: c.machineRole,
 	}
 }
 
@@ -110,7 +121,8 @@ func (c *cluster) Watch(ctx context.Context) error {
 }
 
 // Parts stops the control plane when the embedded etcd fails: only a restart recovers it.
-func (c *cluster) Parts(platform.ControlPlane) []platform.Part {
+func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
+	c.gatewayReady = cp.GatewayReady
 	if c.embedded == nil {
 		return nil
 	}
@@ -139,7 +151,11 @@ func (c *cluster) VerifyGateway(ctx context.Context, r identity.Record) error {
 }
 
 func (c *cluster) ListenFederation(ctx context.Context) (net.Listener, error) {
-	return admin.Listen(ctx, c.socket(FederationSocket))
+	listener, err := c.listenFederation(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return countingListener{Listener: listener, open: &c.forwarded}, nil
 }
 
 func (c *cluster) ListenMetrics(ctx context.Context) (net.Listener, error) {
@@ -153,10 +169,11 @@ func (c *cluster) CheckStorage(context.Context) health.Check {
 	return health.Unless(c.embedded.Space(), "disk", health.Fail, "the registry has free space")
 }
 
-// Checks warns while other users can access the client key of an external etcd.
-func (c *cluster) Checks(context.Context) []health.Check {
+// Checks warns while other clusters cannot reach this one, or other users can access the client key of an external etcd.
+func (c *cluster) Checks(ctx context.Context) []health.Check {
+	checks := c.checkGateway(ctx)
 	if err := c.Etcd.CheckKeyMode(); c.embedded == nil && err != nil {
-		return []health.Check{health.Unless(err, "etcd-key", health.Warn, "")}
+		checks = append(checks, health.Unless(err, "etcd-key", health.Warn, ""))
 	}
-	return nil
+	return checks
 }

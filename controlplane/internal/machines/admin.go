@@ -1,0 +1,179 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// maxTTL is the longest lifetime of a token.
+const maxTTL = 24 * time.Hour
+
+// defaultAccounts are the service accounts of roles.
+var defaultAccounts = map[mesh.ProxyKind]string{mesh.Sidecar: config.DefaultAccount, mesh.EastWest: "gateway", mesh.Ingress: "ingress"}
+
+// CreateMachineToken implements adminrpc.MachinesServer.
+func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachineTokenRequest) (*adminpb.CreateMachineTokenResponse, error) {
+	trust, err := s.trust()
+	if err != nil {
+		return nil, err
+	}
+	if ttl := r.GetTtlSeconds(); ttl < 1 || ttl > int64(maxTTL/time.Second) {
+		return nil, reject(codes.InvalidArgument, "usage", "create each token shortly before it is used", "the token's lifetime must be between 1s and 24h")
+	}
+	g, err := s.checkGrant(ctx, r.GetGrant())
+	if err != nil {
+		return nil, err
+	}
+	address, err := s.address(ctx, r.GetControlPlane())
+	if err != nil {
+		return nil, err
+	}
+	key, err := s.config.Store.serverKey()
+	if err != nil {
+		return nil, err
+	}
+	now := s.config.Now()
+	made := &adminpb.MachineToken{
+		Id: hex.EncodeToString(random(6)), Secret: random(secretBytes), Cluster: string(trust.Self), ControlPlane: address, ServerKey: key, Grant: g.proto(),
+	}
+	if g.Role == mesh.EastWest {
+		made.GatewayPorts = gatewayPorts(trust)
+	}
+	t := token{grant: g, Secret: hashOf(made.Secret), Expires: time.Unix(now.Unix()+r.GetTtlSeconds(), 0).UTC()}
+	err = s.config.Store.update(now, func(next *state) error {
+		if err := next.addToken(made.Id, t, now); err != nil {
+			return err
+		}
+		return s.record(ctx, auditTokenCreated, made.Id, g)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &adminpb.CreateMachineTokenResponse{Token: made, ExpiresUnix: t.Expires.Unix()}, nil
+}
+
+// checkGrant fills in defaults, and rejects an identity that no proxy could have.
+func (s *Service) checkGrant(ctx context.Context, r *adminpb.MachineGrant) (grant, error) {
+	g := grant{Role: cmp.Or(mesh.ProxyKind(r.GetRole()), mesh.Sidecar), Namespace: r.GetNamespace(), Account: r.GetServiceAccount(), Group: r.GetGroup()}
+	sidecar := g.Role == mesh.Sidecar
+	if sidecar {
+		g.Namespace = cmp.Or(g.Namespace, "default")
+	}
+	g.Namespace = cmp.Or(g.Namespace, mesh.SystemNamespace)
+	invalid := func(format string, args ...any) (grant, error) {
+		return grant{}, reject(codes.InvalidArgument, "usage", "", format, args...)
+	}
+	switch {
+	case defaultAccounts[g.Role] == "":
+		return invalid("unknown role %.40q: use sidecar, gateway or ingress", g.Role)
+	case !mesh.IsLabel(g.Namespace):
+		return invalid("namespace %.80q is not a DNS-1123 label", g.Namespace)
+	case sidecar == (g.Namespace == mesh.SystemNamespace):
+		return invalid("role %s cannot be used in namespace %s: gateways run in %s, and sidecars elsewhere", g.Role, g.Namespace, mesh.SystemNamespace)
+	case g.Account != "" && !mesh.IsSubdomain(g.Account):
+		return invalid("service account %.80q is not a DNS-1123 name", g.Account)
+	case g.Group != "" && !mesh.IsObjectName(g.Group):
+		return invalid("WorkloadGroup %.80q is not a DNS-1123 name", g.Group)
+	}
+	if err := s.config.CheckRole(g.Role); err != nil {
+		return grant{}, err
+	}
+	group, err := s.group(ctx, g)
+	g.Account = cmp.Or(g.Account, group.Account, defaultAccounts[g.Role])
+	return g, err
+}
+
+// address returns where machines reach this control plane.
+func (s *Service) address(ctx context.Context, given string) (string, error) {
+	if given == "" {
+		return s.config.Address(ctx)
+	}
+	if _, err := transport.Parse(given); err != nil || transport.CheckListen(given) != nil {
+		return "", reject(codes.InvalidArgument, "usage", "use HOST:PORT, for example 192.0.2.10:15012", "invalid control plane address %.300q", given)
+	}
+	return given, nil
+}
+
+func gatewayPorts(t *mesh.Trust) (ports []uint32) {
+	if self, ok := t.Member(t.Self); ok {
+		for _, g := range self.Gateways {
+			ports = append(ports, uint32(g.Address.Port()))
+		}
+	}
+	if len(ports) == 0 {
+		return []uint32{translate.GatewayPort}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
+// ListMachineTokens implements adminrpc.MachinesServer.
+func (s *Service) ListMachineTokens(context.Context, *adminpb.ListMachineTokensRequest) (*adminpb.ListMachineTokensResponse, error) {
+	now, response := s.config.Now(), &adminpb.ListMachineTokensResponse{}
+	for id, t := range s.config.Store.current.Load().clone(now).Tokens {
+		response.Tokens = append(response.Tokens, &adminpb.MachineTokenInfo{Id: id, Grant: t.proto(), ExpiresUnix: t.Expires.Unix(), State: t.state(now), Machine: t.UsedBy})
+	}
+	slices.SortFunc(response.Tokens, func(a, b *adminpb.MachineTokenInfo) int {
+		return cmp.Or(cmp.Compare(a.ExpiresUnix, b.ExpiresUnix), cmp.Compare(a.Id, b.Id))
+	})
+	return response, nil
+}
+
+// RevokeMachineToken implements adminrpc.MachinesServer.
+func (s *Service) RevokeMachineToken(ctx context.Context, r *adminpb.RevokeMachineTokenRequest) (*adminpb.RevokeMachineTokenResponse, error) {
+	return &adminpb.RevokeMachineTokenResponse{}, s.config.Store.update(s.config.Now(), func(next *state) error {
+		t, ok := next.Tokens[r.GetId()]
+		switch {
+		case !ok:
+			return reject(codes.NotFound, "not_found", "list the tokens' IDs with: isthmus machine token list", "no enrollment token has the ID %.12q", r.GetId())
+		case t.UsedBy != "":
+			return reject(codes.FailedPrecondition, "token_used", "revoke the machine instead: isthmus machine revoke "+t.UsedBy,
+				"enrollment token %s was already used by machine %s", r.GetId(), t.UsedBy)
+		}
+		t.Revoked = true
+		next.Tokens[r.GetId()] = t
+		return s.record(ctx, auditTokenRevoked, r.GetId(), t.grant)
+	})
+}
+
+// ListMachines implements adminrpc.MachinesServer.
+func (s *Service) ListMachines(ctx context.Context, _ *adminpb.ListMachinesRequest) (*adminpb.ListMachinesResponse, error) {
+	response, machines := &adminpb.ListMachinesResponse{}, s.config.Store.current.Load().Machines
+	if len(machines) == 0 {
+		return response, nil
+	}
+	entries, err := s.entries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	connected := map[string]bool{}
+	for _, p := range s.config.Proxies.Proxies() {
+		connected[p.GetInstance()] = p.GetConnected()
+	}
+	for _, name := range slices.Sorted(maps.Keys(machines)) {
+		m := machines[name]
+		item := &adminpb.Machine{Name: name, Grant: m.proto(), Address: m.Address, EnrolledUnix: m.Enrolled.Unix()}
+		for _, e := range entries[name] {
+			item.Workloads = append(item.Workloads, &adminpb.MachineWorkload{Name: e.Name.Name, Connected: connected[e.Name.Namespace+"/"+e.Name.Name]})
+		}
+		response.Machines = append(response.Machines, item)
+	}
+	return response, nil
+}
+
+// RevokeMachine implements adminrpc.MachinesServer.
+func (s *Service) RevokeMachine(ctx context.Context, r *adminpb.RevokeMachineRequest) (*adminpb.RevokeMachineResponse, error) {
+	return s.revoke(ctx, r.GetName())
+}

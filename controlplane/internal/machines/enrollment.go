@@ -1,0 +1,179 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/ownership"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/identity"
+)
+
+// maxSkew is how far a machine's clock may be from the control plane's. Two machines at opposite limits still accept each other's new certificates.
+const maxSkew = ca.Backdate / 2
+
+func (s *Service) checkClock(c *adminpb.MachineCredential) error {
+	skew, direction := time.Unix(c.GetNowUnix(), 0).Sub(s.config.Now()), "ahead of"
+	if skew < 0 {
+		direction = "behind"
+	}
+	if skew.Abs() <= maxSkew {
+		return nil
+	}
+	return reject(codes.FailedPrecondition, adminrpc.CodeClockSkew, "synchronize the clocks of both machines, for example with: timedatectl set-ntp true",
+		"this machine's clock is %s %s the control plane's (limit %s)", skew.Abs().Round(time.Second), direction, maxSkew)
+}
+
+// Enroll implements adminrpc.EnrollmentServer.
+func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminpb.EnrollResponse, error) {
+	if err := s.checkClock(r.GetMachine()); err != nil {
+		return nil, err
+	}
+	name, m := r.GetMachine().GetName(), machine{UID: uidPrefix + hex.EncodeToString(random(12)), Enrolled: s.config.Now().UTC().Truncate(time.Second)}
+	if p, ok := peer.FromContext(ctx); ok {
+		m.Address, _, _ = net.SplitHostPort(p.Addr.String()) // empty for a Unix socket
+	}
+	err := s.config.Store.update(m.Enrolled, func(next *state) error {
+		if repeated, err := next.enroll(r, m); err != nil || repeated {
+			return err
+		}
+		return s.record(ctx, auditEnrolled, name, next.Machines[name].grant)
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.config.Log.Info("machine enrolled", "machine", name, "peer", m.Address)
+	return &adminpb.EnrollResponse{}, nil
+}
+
+// caller authenticates a machine that needs certificates, and reads its WorkloadGroup.
+func (s *Service) caller(ctx context.Context, c *adminpb.MachineCredential) (machine, config.WorkloadGroup, error) {
+	m, err := s.config.Store.current.Load().authenticate(c)
+	if err == nil {
+		err = s.checkClock(c)
+	}
+	if err != nil {
+		return machine{}, config.WorkloadGroup{}, err
+	}
+	group, err := s.group(ctx, m.grant)
+	return m, group, err
+}
+
+// Describe implements adminrpc.EnrollmentServer.
+func (s *Service) Describe(ctx context.Context, r *adminpb.DescribeMachineRequest) (*adminpb.DescribeMachineResponse, error) {
+	_, group, err := s.caller(ctx, r.GetMachine())
+	if err != nil {
+		return nil, err
+	}
+	return &adminpb.DescribeMachineResponse{Ports: group.Ports, Probe: group.Probe}, nil
+}
+
+// Register implements adminrpc.EnrollmentServer.
+func (s *Service) Register(ctx context.Context, r *adminpb.RegisterOnMachineRequest) (*adminpb.RegisterWorkloadResponse, error) {
+	s.registering.RLock()
+	defer s.registering.RUnlock()
+	m, group, err := s.caller(ctx, r.GetMachine())
+	if err != nil {
+		return nil, err
+	}
+	w, err := granted(r.GetMachine().GetName(), m.grant, group, r.GetWorkload())
+	if err != nil {
+		return nil, err
+	}
+	return s.register(ctx, w, admin.Owner{Machine: r.GetMachine().GetName(), Enrollment: m.UID, Ports: group.Ports, Weight: group.Weight})
+}
+
+// granted returns a request with the identity of a grant and the settings of its group. It rejects a request for anything else.
+func granted(name string, g grant, group config.WorkloadGroup, request *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadRequest, error) {
+	w := &adminpb.RegisterWorkloadRequest{}
+	proto.Merge(w, request)
+	for _, field := range []struct {
+		what  string
+		value *string
+		want  string
+	}{{"role", &w.Kind, string(g.Role)}, {"namespace", &w.Namespace, g.Namespace}, {"service account", &w.ServiceAccount, g.Account}} {
+		if *field.value != "" && *field.value != field.want {
+			return nil, reject(codes.PermissionDenied, "not_allowed", "enroll the machine with a token for that "+field.what,
+				"machine %s is enrolled with %s %s, not %.80s", name, field.what, field.want, *field.value)
+		}
+		*field.value = field.want
+	}
+	if g.Group == "" {
+		return w, nil
+	}
+	// Labels decide which Services and policies select a workload, so a group fixes them.
+	wanted := map[string]string{}
+	maps.Copy(wanted, w.Labels)
+	if w.Service != "" {
+		wanted["app"] = w.Service
+	}
+	for _, key := range slices.Sorted(maps.Keys(wanted)) {
+		if have, ok := group.Labels[key]; !ok || have != wanted[key] {
+			return nil, reject(codes.PermissionDenied, "not_allowed", "omit --label and --service, or add the label to the WorkloadGroup",
+				"WorkloadGroup %s/%s determines the labels of machine %s, and does not have %.80s=%.80s", g.Namespace, g.Group, name, key, wanted[key])
+		}
+	}
+	_, zone, _ := strings.Cut(group.Locality, "/")
+	zone, _, _ = strings.Cut(zone, "/")
+	w.Labels, w.Zone = group.Labels, cmp.Or(w.Zone, zone)
+	return w, nil
+}
+
+// register writes a workload's objects and returns its proxy's bootstrap token.
+func (s *Service) register(ctx context.Context, request *adminpb.RegisterWorkloadRequest, owner admin.Owner) (*adminpb.RegisterWorkloadResponse, error) {
+	if _, err := s.trust(); err != nil {
+		return nil, err
+	}
+	proxy, account, err := admin.RegisterOwned(ctx, s.config.Registry, s.config.Snapshot(), request, owner)
+	if err != nil {
+		return nil, err
+	}
+	token, err := s.config.Proxies.BootstrapToken(identity.Record{ProxyID: proxy, Account: account, UID: owner.Enrollment})
+	if err != nil {
+		return nil, err
+	}
+	return &adminpb.RegisterWorkloadResponse{Token: token}, nil
+}
+
+// Deregister implements adminrpc.EnrollmentServer. A workload that the machine has not registered is ignored.
+func (s *Service) Deregister(ctx context.Context, r *adminpb.DeregisterOnMachineRequest) (*adminpb.DeregisterWorkloadResponse, error) {
+	m, err := s.config.Store.current.Load().authenticate(r.GetMachine())
+	if err != nil {
+		return nil, err
+	}
+	if !mesh.IsLabel(r.GetName()) {
+		return nil, reject(codes.InvalidArgument, "invalid", "", "instance name %.80q is not a DNS-1123 label", r.GetName())
+	}
+	stored, err := s.config.Registry.Get(ctx, mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: m.Namespace, Name: r.GetName()})
+	if err == nil && ownership.Of(stored).Enrollment == m.UID {
+		err = s.release(ctx, stored)
+	}
+	if err != nil && !errors.Is(err, config.ErrNotFound) {
+		return nil, err
+	}
+	return &adminpb.DeregisterWorkloadResponse{}, nil
+}
+
+// Unenroll implements adminrpc.EnrollmentServer.
+func (s *Service) Unenroll(ctx context.Context, r *adminpb.UnenrollRequest) (*adminpb.RevokeMachineResponse, error) {
+	if _, err := s.config.Store.current.Load().authenticate(r.GetMachine()); err != nil {
+		return nil, err
+	}
+	return s.revoke(ctx, r.GetMachine().GetName())
+}

@@ -1,0 +1,176 @@
+package machines
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"maps"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	// The limits keep the state within a Kubernetes Secret.
+	maxMachines, maxTokens = 2000, 1000
+	// tokenHistory is how long a token is listed after it has expired.
+	tokenHistory = 24 * time.Hour
+	// secretBytes is the length of the secrets of tokens and machines.
+	secretBytes = 32
+)
+
+// States of a token.
+const (
+	stateOpen    = "open"
+	stateUsed    = "used"
+	stateExpired = "expired"
+	stateRevoked = "revoked"
+)
+
+// grant is the identity of a machine's proxies.
+type grant struct {
+	Role      mesh.ProxyKind `json:"role"`
+	Namespace string         `json:"namespace"`
+	Account   string         `json:"serviceAccount"`
+	Group     string         `json:"group,omitempty"`
+}
+
+func (g grant) proto() *adminpb.MachineGrant {
+	return &adminpb.MachineGrant{Role: string(g.Role), Namespace: g.Namespace, ServiceAccount: g.Account, Group: g.Group}
+}
+
+// secretHash is the SHA-256 of a random secret.
+type secretHash []byte
+
+func hashOf(secret []byte) secretHash {
+	sum := sha256.Sum256(secret)
+	return sum[:]
+}
+
+func (h secretHash) matches(secret []byte) bool {
+	return subtle.ConstantTimeCompare(h, hashOf(secret)) == 1
+}
+
+type token struct {
+	grant
+	Secret  secretHash `json:"secretHash"`
+	Expires time.Time  `json:"expires"`
+	Revoked bool       `json:"revoked,omitempty"`
+	UsedBy  string     `json:"usedBy,omitempty"`
+}
+
+func (t token) state(now time.Time) string {
+	switch {
+	case t.UsedBy != "":
+		return stateUsed
+	case t.Revoked:
+		return stateRevoked
+	case !now.Before(t.Expires):
+		return stateExpired
+	}
+	return stateOpen
+}
+
+type machine struct {
+	grant
+	// UID distinguishes this enrollment from earlier ones with the same name. The proxies' certificates contain it.
+	UID      string     `json:"uid"`
+	Secret   secretHash `json:"secretHash"`
+	Token    string     `json:"token"`
+	Address  string     `json:"address,omitempty"`
+	Enrolled time.Time  `json:"enrolled"`
+}
+
+// state is what the control plane stores. It is one value, so that using a token and enrolling a machine are one write.
+// A published state never changes.
+type state struct {
+	Tokens   map[string]token   `json:"tokens"`   // by ID
+	Machines map[string]machine `json:"machines"` // by name
+	uids     map[string]bool    // of Machines
+}
+
+// clone returns a copy without the tokens that expired long ago.
+func (s *state) clone(now time.Time) *state {
+	next := &state{Tokens: map[string]token{}, Machines: map[string]machine{}}
+	maps.Copy(next.Tokens, s.Tokens)
+	maps.Copy(next.Machines, s.Machines)
+	maps.DeleteFunc(next.Tokens, func(_ string, t token) bool { return now.Sub(t.Expires) > tokenHistory })
+	return next
+}
+
+func (s *state) index() {
+	s.uids = make(map[string]bool, len(s.Machines))
+	for _, m := range s.Machines {
+		s.uids[m.UID] = true
+	}
+}
+
+func (s *state) addToken(id string, t token, now time.Time) error {
+	if len(s.Tokens) >= maxTokens {
+		maps.DeleteFunc(s.Tokens, func(_ string, t token) bool { return t.state(now) != stateOpen })
+	}
+	if len(s.Tokens) >= maxTokens {
+		return reject(codes.ResourceExhausted, "too_many", "revoke some with 'isthmus machine token revoke', or wait until they expire",
+			"the limit of %d unused enrollment tokens is reached", maxTokens)
+	}
+	s.Tokens[id] = t
+	return nil
+}
+
+const newToken = "create a new one where the control plane is administered: isthmus machine token create"
+
+// enroll uses a token for a machine. m has the fields that do not come from the token. repeated is true if the same machine has
+// already used this token, which changes nothing.
+func (s *state) enroll(r *adminpb.EnrollRequest, m machine) (repeated bool, err error) {
+	name, secret, id := r.GetMachine().GetName(), r.GetMachine().GetSecret(), r.GetTokenId()
+	if !mesh.IsLabel(name) || len(secret) != secretBytes {
+		return false, reject(codes.InvalidArgument, "invalid", "choose a name of at most 63 characters from a-z, 0-9 and '-'", "invalid machine name %.80q or secret", name)
+	}
+	known, exists := s.Machines[name]
+	same := exists && known.Secret.matches(secret)
+	if same && known.Token == id {
+		return true, nil
+	}
+	t, ok := s.Tokens[id]
+	if !ok || !t.Secret.matches(r.GetTokenSecret()) {
+		return false, reject(codes.Unauthenticated, "token_unknown", newToken, "the enrollment token is unknown, or expired more than a day ago")
+	}
+	switch t.state(m.Enrolled) {
+	case stateUsed:
+		return false, reject(codes.Unauthenticated, "token_used", "a token enrolls one machine; "+newToken, "enrollment token %s was already used by machine %s", id, t.UsedBy)
+	case stateRevoked:
+		return false, reject(codes.Unauthenticated, "token_revoked", newToken, "enrollment token %s was revoked", id)
+	case stateExpired:
+		return false, reject(codes.Unauthenticated, "token_expired", newToken, "enrollment token %s expired at %s", id, t.Expires.UTC().Format(time.RFC3339))
+	}
+	switch {
+	case exists && !same: // with the same secret, it is an enrollment that the machine did not finish
+		return false, reject(codes.AlreadyExists, "already_exists", "choose another --name, or remove the other one with: isthmus machine revoke "+name,
+			"a machine named %s is already enrolled", name)
+	case !exists && len(s.Machines) >= maxMachines:
+		return false, reject(codes.ResourceExhausted, "too_many", "revoke machines that are gone with 'isthmus machine revoke'", "the limit of %d machines is reached", maxMachines)
+	}
+	t.UsedBy, m.grant, m.Token, m.Secret = name, t.grant, id, hashOf(secret)
+	s.Tokens[id], s.Machines[name] = t, m
+	return false, nil
+}
+
+// authenticate returns the machine that a credential belongs to.
+func (s *state) authenticate(c *adminpb.MachineCredential) (machine, error) {
+	m, ok := s.Machines[c.GetName()]
+	if !ok || !m.Secret.matches(c.GetSecret()) {
+		return machine{}, reject(codes.Unauthenticated, adminrpc.CodeNotEnrolled, "on the machine, run 'isthmus machine leave' and enroll it again with a new token",
+			"machine %.80q is not enrolled, or was revoked", c.GetName())
+	}
+	return m, nil
+}
+
+// reject returns a gRPC error with a stable code and a hint.
+func reject(kind codes.Code, code, fix, format string, args ...any) error {
+	return hint.Wrap(hint.Code(status.Errorf(kind, format, args...), code), fix)
+}
