@@ -73,6 +73,7 @@ type options struct {
 	level      slog.Level
 	// deriveWorkers reports that --concurrency is absent.
 	deriveWorkers bool
+	registration  registration
 }
 
 func command() *cobra.Command {
@@ -106,6 +107,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.deriveWorkers = !c.Flags().Changed("concurrency")
+			o.registration.namespaceGiven = c.Flags().Changed("namespace")
 			return run(o)
 		},
 	}
@@ -113,9 +115,9 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	f.StringVar(&o.agent.RunDir, "run", "", "directory for Unix sockets; keep the path short (required)")
 	f.StringVar(&o.address, "control-plane", "", "control plane address: unix:///PATH or HOST:PORT (default: workload.sock in --run)")
 	f.StringVar(&o.agent.StateDir, "dir", "", "directory for the key, certificates and last good configuration (required)")
-	f.StringVar(&o.agent.Instance, "name", "", "name of the instance (required)")
+	f.StringVar(&o.agent.Instance, "name", "", "name of the instance (required without --machine)")
 	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+" (default: "+locate.EnvoyEnv+", else the Envoy installed with this binary, else PATH)")
-	f.StringVar(&o.agent.Zone, "zone", "", "zone of the instance, as shown in Envoy's output")
+	f.StringVar(&o.agent.Zone, "zone", "", "zone of the instance")
 	listen := "" // a gateway may stand where other clusters reach it
 	if kind == mesh.Sidecar {
 		listen = fmt.Sprintf(":%d", agent.MetricsPort)
@@ -125,11 +127,12 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		fmt.Sprintf("number of Envoy worker threads; 0 means 1 (default: the cgroup's CPU limit rounded up, or %d without a limit, and at most the number of CPUs)", workersWithoutLimit(kind)))
 	f.StringVar(&o.agent.EnvoyLogLevel, "envoy-log-level", "", "Envoy's log level: trace, debug, info, warning, error, critical or off (default warning)")
 	f.DurationVar(&o.agent.Drain, "drain", agent.DefaultDrain, "how long a graceful shutdown waits for requests in flight and open TCP connections")
-	f.IntVar(&o.tokenFD, "token-fd", -1, "file descriptor to read the identity token from (default: reuse the identity in --dir)")
+	f.IntVar(&o.tokenFD, "token-fd", -1, "file descriptor to read the identity token from (default: an east-west gateway registers with the control plane in --run; other proxies reuse the identity in --dir)")
 	f.TextVar(&o.level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error; change it at run time with 'isthmus proxy log'")
-	for _, name := range []string{"run", "dir", "name"} {
+	for _, name := range []string{"run", "dir"} {
 		_ = cmd.MarkFlagRequired(name)
 	}
+	o.registration.addFlags(f, kind)
 	f.StringVar(&o.kubernetes, "kubernetes", "", "run in a Kubernetes pod; the value is the directory with the service account token and root certificates")
 	if resolvesNames(kind) {
 		f.StringSliceVar(&o.upstreams, "dns-upstream", nil, "IP or IP:PORT of a DNS server for names outside the mesh (default: such names do not resolve)")
@@ -246,6 +249,12 @@ func (o *options) complete() error {
 		if err := o.inPod(); err != nil {
 			return err
 		}
+	}
+	if err := o.register(); err != nil {
+		return err
+	}
+	if len(o.upstreams) == 0 && o.registration.machine && o.agent.Kind == mesh.Ingress {
+		o.upstreams, _ = dns.SystemServers(resolvConf) // a machine without DNS servers can still route to the mesh
 	}
 	if o.agent.ControlPlane, err = o.controlPlane(); err != nil {
 		return err

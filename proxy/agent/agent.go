@@ -106,7 +106,7 @@ func (a *Agent) wire() error {
 		return fmt.Errorf("open the state directory: %w", err)
 	}
 	a.identity = identity.New(identity.Config{
-		Proxy: cfg.proxy(), ControlPlane: a.sockets.workload, State: state, Token: cfg.Token, Projected: cfg.Projected, Log: cfg.Log,
+		Proxy: cfg.proxy(), ControlPlane: a.sockets.workload, State: state, Token: cfg.Token, Projected: cfg.Projected, Register: cfg.Register, Log: cfg.Log,
 	})
 	user := os.Getuid()
 	if cfg.WorkloadSocket != "" {

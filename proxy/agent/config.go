@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -66,6 +67,9 @@ type Config struct {
 	Token []byte
 	// Projected is the folder by which a pod of Kubernetes gets its first identity, in the place of Token; see mesh.RootMap.
 	Projected string
+	// Register, if set, replaces Token. It registers the workload with the control plane and returns a token. It is called at each
+	// start, and repeated until it succeeds or is rejected.
+	Register func(context.Context) ([]byte, error)
 	// Envoy is the path of the program. Its output goes to EnvoyLog; nil means os.Stderr.
 	Envoy    string
 	EnvoyLog io.Writer

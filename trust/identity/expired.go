@@ -28,7 +28,7 @@ const RetryLate = 30 * time.Second
 func (i *Issuer) returning(a *authority, expired [][]byte, key crypto.PublicKey) (Record, time.Duration, error) {
 	refuse := func(kind codes.Code, err error) (Record, time.Duration, error) {
 		err = hint.Code(status.Errorf(kind, "cannot renew the expired certificate: %v", err), "identity_expired")
-		return Record{}, 0, hint.Wrap(err, "restart the proxy with isthmus workload run to get a new identity")
+		return Record{}, 0, hint.Wrap(err, "restart the proxy to get a new identity")
 	}
 	chain, err := anchor.ParseChain(expired)
 	if err != nil {

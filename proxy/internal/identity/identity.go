@@ -17,6 +17,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -95,7 +96,9 @@ type Config struct {
 	Token []byte
 	// Projected is the directory with a pod's service account token. If set, it replaces Token.
 	Projected string
-	Log       *slog.Logger
+	// Register, if set, registers the workload and returns an encoded workload.Token. It replaces Token.
+	Register func(context.Context) ([]byte, error)
+	Log      *slog.Logger
 }
 
 // Source owns the proxy's identity over its renewals. Obtain must succeed before the identity is used.
@@ -109,6 +112,9 @@ type Source struct {
 	// believed verifies the control plane: the newest anchors that it has sent, with the configuration or, before there was
 	// any, with the token. Nil: those that came with the certificate.
 	believed atomic.Pointer[anchor.Verifier]
+	// unregistered is set by Obtain if Config.Register has not succeeded yet. issuing is held while the identity is replaced.
+	unregistered bool
+	issuing      sync.Mutex
 }
 
 // New returns a Source that has no identity yet.
@@ -117,7 +123,14 @@ func New(cfg Config) *Source {
 }
 
 // Run renews the identity until ctx ends.
-func (s *Source) Run(ctx context.Context) error { return s.renew(ctx, s.renewOnce) }
+func (s *Source) Run(ctx context.Context) error {
+	var registering sync.WaitGroup
+	defer registering.Wait()
+	if s.unregistered {
+		registering.Go(func() { s.registerLate(ctx) })
+	}
+	return s.renew(ctx, s.renewOnce)
+}
 
 // Current returns the identity in use, or nil before Obtain.
 func (s *Source) Current() *Identity { return s.current.Load() }
@@ -176,6 +189,9 @@ func (s *Source) Party() traffic.Party {
 // Obtain takes the identity from disk, or else gets one by the token. It is the only thing that waits for the control
 // plane, and only for a proxy that never had an identity.
 func (s *Source) Obtain(ctx context.Context) error {
+	if s.cfg.Register != nil {
+		return s.obtainRegistered(ctx)
+	}
 	if s.cfg.Projected != "" {
 		known, err := s.projected(ctx)
 		if err != nil {
@@ -198,10 +214,10 @@ func (s *Source) Obtain(ctx context.Context) error {
 		return nil
 	case token == nil && errors.Is(err, fs.ErrNotExist):
 		return hint.Wrap(hint.Code(errors.New("the proxy has no stored identity and no bootstrap token"), "no_identity"),
-			"start the proxy with isthmus workload run, which provides a token")
+			"start the proxy with --machine on an enrolled machine, or with --register on the control plane's machine")
 	case token == nil:
 		return hint.Wrap(hint.Code(fmt.Errorf("the stored identity is unusable: %w", err), "no_identity"),
-			"start the proxy with isthmus workload run, which provides a new token")
+			"start the proxy with --machine or --register, which gets a new identity")
 	}
 	return s.first(ctx, token)
 }
@@ -295,6 +311,8 @@ func explain(err error) error {
 // into the request, with a proof that its key is here; a few minutes before, too, for the clock of the control plane may
 // be ahead. The key stays the same then.
 func (s *Source) renewOnce(ctx context.Context) error {
+	s.issuing.Lock()
+	defer s.issuing.Unlock()
 	as := s.present()
 	req := &workload.IssueRequest{}
 	late := s.wall().Sub(as.Chain[0].NotAfter)

@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/cluster"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/install"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/machinecmd"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/proxy"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
@@ -56,6 +57,7 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 		resource.Commands(g, config.Resources), install.Commands(g, config.Platform),
 		cluster.Commands(g), trust.Commands(g, config.Platform), proxy.Commands(g), route.Commands(g), observe.Commands(g),
 	)...)
+	root.AddCommand(machinecmd.Command(g))
 	for _, build := range config.Commands {
 		root.AddCommand(build(g))
 	}

@@ -1,0 +1,161 @@
+//go:build linux
+
+package machine
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/protobuf/proto"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	workloadpb "isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/anchor"
+	"isthmus.dev/isthmus/trust/identity"
+)
+
+// Registrar registers a machine's workloads with a control plane. [Enrollment] and [Local] implement it.
+type Registrar interface {
+	// Register writes the workload's WorkloadEntry, and its Service and ServiceExport if they are missing. It returns the proxy's
+	// bootstrap token. Without an address in the request, it uses the machine's.
+	Register(context.Context, *admin.RegisterWorkloadRequest) (token []byte, err error)
+	// Deregister removes the WorkloadEntry. A missing one is no error.
+	Deregister(ctx context.Context, namespace, name string) error
+}
+
+// connectTimeout limits connecting to the control plane, including the TLS handshake.
+const connectTimeout = 10 * time.Second
+
+var errOtherKey = errors.New("it has another key than the control plane that created the token")
+
+// Register implements Registrar.
+func (e Enrollment) Register(ctx context.Context, request *admin.RegisterWorkloadRequest) (token []byte, err error) {
+	w := proto.CloneOf(request)
+	w.Zone = cmp.Or(w.Zone, e.Zone)
+	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
+		if w.Address == "" && e.Role != mesh.EastWest {
+			if w.Address, err = e.address(local); err != nil {
+				return err
+			}
+		}
+		response, err := client.Register(ctx, &admin.RegisterOnMachineRequest{Machine: e.credential(), Workload: w})
+		token = response.GetToken()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The proxy judges the token's expiry by this machine's clock, which may differ by more than the token's lifetime.
+	var t workloadpb.Token
+	if err := proto.Unmarshal(token, &t); err != nil {
+		return nil, fmt.Errorf("read the bootstrap token: %w", err)
+	}
+	t.ExpiresUnix = time.Now().Add(identity.TokenLife).Unix()
+	return proto.Marshal(&t)
+}
+
+// Deregister implements Registrar. The namespace is the enrollment's.
+func (e Enrollment) Deregister(ctx context.Context, _, name string) error {
+	return e.call(ctx, func(client adminrpc.EnrollmentClient, _ net.Addr) error {
+		_, err := client.Deregister(ctx, &admin.DeregisterOnMachineRequest{Machine: e.credential(), Name: name})
+		return err
+	})
+}
+
+// Description is what the control plane knows about an enrollment.
+type Description struct {
+	// Address is the one that Register uses by default.
+	Address string
+	// Ports and Probe are those of the WorkloadGroup; empty without one.
+	Ports map[string]uint32
+	Probe string
+}
+
+// Describe fails as Register would if the control plane is unreachable, the machine is revoked or its clock is wrong.
+func (e Enrollment) Describe(ctx context.Context) (d Description, err error) {
+	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
+		response, err := client.Describe(ctx, &admin.DescribeMachineRequest{Machine: e.credential()})
+		if err == nil {
+			d.Ports, d.Probe = response.GetPorts(), response.GetProbe()
+			d.Address, err = e.address(local)
+		}
+		return err
+	})
+	return d, err
+}
+
+// address returns this machine's address, given the local end of its connection to the control plane.
+func (e Enrollment) address(local net.Addr) (string, error) {
+	if e.Address != "" {
+		return e.Address, nil
+	}
+	if at, err := netip.ParseAddrPort(local.String()); err == nil && at.Addr().Is4() && at.Addr().IsGlobalUnicast() {
+		return at.Addr().String(), nil
+	}
+	ip, err := transport.PrimaryAddress()
+	return ip.String(), hint.Wrap(err, "enroll the machine with --address IP")
+}
+
+func (e Enrollment) credential() *admin.MachineCredential {
+	return &admin.MachineCredential{Name: e.Name, Secret: e.Secret, NowUnix: time.Now().Unix()}
+}
+
+// call connects to the control plane, verifies its key and calls rpc.
+func (e Enrollment) call(ctx context.Context, rpc func(client adminrpc.EnrollmentClient, local net.Addr) error) error {
+	config := anchor.Base()
+	config.ServerName, config.NextProtos = adminrpc.EnrollmentServerName, []string{"h2"}
+	config.InsecureSkipVerify = true // the key is pinned instead
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		if sum := sha256.Sum256(s.PeerCertificates[0].RawSubjectPublicKeyInfo); !bytes.Equal(sum[:], e.ServerKey) {
+			return errOtherKey
+		}
+		return nil
+	}
+	conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: connectTimeout}, Config: config}).DialContext(ctx, "tcp", e.ControlPlane)
+	if err != nil {
+		fix := "check that it runs, and that this machine can reach that address and port"
+		if errors.Is(err, errOtherKey) {
+			fix = "check the address; if the control plane was reinstalled, run 'isthmus machine leave --local' and enroll again with a new token"
+		}
+		return hint.Wrap(hint.Code(fmt.Errorf("connect to the control plane of cluster %s at %s: %w", e.Cluster, e.ControlPlane, err), exit.CodeUnreachable), fix)
+	}
+	return over(conn, func(client *grpc.ClientConn) error {
+		return rpc(adminrpc.NewEnrollmentClient(client), conn.LocalAddr())
+	})
+}
+
+// over runs gRPC on an open connection, and closes it. Dialing first keeps the cause of a failure, which gRPC would turn into text.
+func over(conn net.Conn, rpc func(*grpc.ClientConn) error) error {
+	defer conn.Close()
+	var taken atomic.Bool
+	dial := func(context.Context, string) (net.Conn, error) {
+		if taken.Swap(true) {
+			return nil, net.ErrClosed
+		}
+		return conn, nil
+	}
+	client, err := grpc.NewClient("passthrough:///controlplane",
+		append(wire.ClientOptions(), grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))...)
+	if err != nil {
+		return fmt.Errorf("connect to the control plane: %w", err)
+	}
+	defer client.Close()
+	return rpc(client)
+}

@@ -1,0 +1,186 @@
+//go:build linux
+
+package machine
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// pendingExtension marks an enrollment that the control plane may or may not have accepted.
+const pendingExtension = ".pending"
+
+// Request is what [Enroll] needs.
+type Request struct {
+	Token               *admin.MachineToken
+	Name, Address, Zone string
+	// UID and GID own the enrollment's file; -1 means this process's.
+	UID, GID int
+	// Check, if set, runs before anything is changed, unless the machine has already enrolled with this token.
+	Check func() error
+}
+
+// Enroll exchanges a token for an enrollment in dir. It stores the secret before it uses the token, and the control plane accepts the
+// same request again. So after a crash or a kill at any point, repeating the call completes it.
+func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
+	unlock, err := lock(dir)
+	if err != nil {
+		return Enrollment{}, err
+	}
+	defer unlock()
+	t, grant := r.Token, r.Token.GetGrant()
+	final, pending := filepath.Join(dir, r.Name+extension), filepath.Join(dir, r.Name+pendingExtension)
+	if done, err := read(final); err == nil && done.Token == t.GetId() {
+		return done, nil
+	} else if err == nil {
+		return Enrollment{}, hint.Wrapf(hint.Code(fmt.Errorf("this machine already has the enrollment %s", describe([]Enrollment{done})), "already_exists"),
+			"choose another --name for a second identity, or first run: isthmus machine leave %s", r.Name)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return Enrollment{}, err
+	}
+	e := Enrollment{
+		Name: r.Name, Cluster: t.GetCluster(), ControlPlane: t.GetControlPlane(), Role: mesh.ProxyKind(grant.GetRole()), Namespace: grant.GetNamespace(),
+		ServiceAccount: grant.GetServiceAccount(), Group: grant.GetGroup(), Address: r.Address, Zone: r.Zone, Token: t.GetId(), ServerKey: t.GetServerKey(), Secret: make([]byte, 32),
+	}
+	if err := checkDistinct(dir, e); err != nil {
+		return Enrollment{}, err
+	}
+	if r.Check != nil {
+		if err := r.Check(); err != nil {
+			return Enrollment{}, err
+		}
+	}
+	rand.Read(e.Secret) // never fails
+	interrupted, err := read(pending)
+	resumed := err == nil && bytes.Equal(interrupted.ServerKey, e.ServerKey)
+	if resumed {
+		e.Secret = interrupted.Secret
+	}
+	if err := write(pending, e, r.UID, r.GID); err != nil {
+		return Enrollment{}, store.WriteError(pending, err)
+	}
+	sent := false
+	err = e.call(ctx, func(client adminrpc.EnrollmentClient, _ net.Addr) error {
+		sent = true
+		_, err := client.Enroll(ctx, &admin.EnrollRequest{Machine: e.credential(), TokenId: t.GetId(), TokenSecret: t.GetSecret()})
+		return err
+	})
+	switch code := status.Code(err); {
+	case err == nil:
+		return e, store.WriteError(final, rename(pending, final))
+	case sent && (code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled):
+		return Enrollment{}, hint.Wrap(fmt.Errorf("the control plane did not respond: %w", err), "run the same command again to complete the enrollment")
+	case resumed:
+		return Enrollment{}, err
+	}
+	return Enrollment{}, errors.Join(err, os.Remove(pending))
+}
+
+// checkDistinct rejects an enrollment that [Find] could not tell from an existing one.
+func checkDistinct(dir string, e Enrollment) error {
+	f := Filter{Role: e.Role}
+	if e.Role == mesh.Sidecar {
+		f.Namespace, f.ServiceAccount = e.Namespace, e.ServiceAccount
+	}
+	if other, err := Find(dir, f); err == nil {
+		return hint.Wrapf(hint.Code(fmt.Errorf("this machine already has an enrollment with %s: %s", f, other.Name), "already_exists"),
+			"use that enrollment, or first run: isthmus machine leave %s", other.Name)
+	}
+	return nil
+}
+
+// Leave revokes an enrollment at the control plane, unless local is set, and then deletes its file.
+func Leave(ctx context.Context, dir string, e Enrollment, local bool) error {
+	unlock, err := lock(dir)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if !local {
+		err := e.call(ctx, func(client adminrpc.EnrollmentClient, _ net.Addr) error {
+			_, err := client.Unenroll(ctx, &admin.UnenrollRequest{Machine: e.credential()})
+			return err
+		})
+		if err != nil && hint.CodeOf(err) != adminrpc.CodeNotEnrolled {
+			return hint.Wrapf(err, "try again, or add --local and later run on the control plane: isthmus machine revoke %s", e.Name)
+		}
+	}
+	if err := os.Remove(filepath.Join(dir, e.Name+extension)); err != nil {
+		return fmt.Errorf("delete the enrollment: %w", err)
+	}
+	return nil
+}
+
+// lock creates dir, which every role's user may list, and locks it against other commands.
+func lock(dir string) (unlock func(), err error) {
+	if err = os.Mkdir(dir, 0o755); err == nil {
+		err = os.Chmod(dir, 0o755) // regardless of the umask
+	} else if errors.Is(err, fs.ErrExist) {
+		err = syscall.Access(dir, 2) // W_OK
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, hint.Wrap(hint.Code(fmt.Errorf("write to %s: %w", dir, err), exit.CodeNotAllowed), "run the command with sudo")
+	} else if err != nil {
+		return nil, store.WriteError(dir, err)
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, fmt.Errorf("lock the enrollments: %w", err)
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		return nil, hint.Wrap(fmt.Errorf("lock %s: %w", dir, err), "wait for the other 'isthmus machine' command to finish")
+	}
+	return func() { f.Close() }, nil
+}
+
+// write replaces a file atomically. It needs the lock, because the temporary file's name is fixed.
+func write(path string, e Enrollment, uid, gid int) error {
+	raw, err := json.MarshalIndent(e, "", "  ")
+	if err != nil {
+		return err
+	}
+	temporary := filepath.Join(filepath.Dir(path), ".writing")
+	_ = os.Remove(temporary) // left by a kill, possibly with another owner
+	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temporary)
+	_, err = f.Write(append(raw, '\n'))
+	if err := errors.Join(err, f.Chown(uid, gid), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return rename(temporary, path)
+}
+
+// rename renames a file within its directory, durably.
+func rename(from, to string) error {
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(to))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}

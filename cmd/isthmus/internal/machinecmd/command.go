@@ -1,0 +1,152 @@
+// Package machinecmd implements `isthmus machine`: enrollment tokens and the list of machines at the control plane, and enrolling
+// and leaving on a machine.
+package machinecmd
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// Command is `isthmus machine`.
+func Command(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{
+		Use: "machine", Short: "Enroll, list and revoke machines outside Kubernetes",
+		Example: "  isthmus machine token create -n shop --service-account web | ssh web-1 sudo isthmus machine enroll --token -",
+	}
+	c.AddCommand(newToken(g), newList(g), newRevoke(g))
+	c.AddCommand(onMachine(g)...)
+	return c
+}
+
+// with calls the control plane's Machines service.
+func with(c *cobra.Command, g *cli.Globals, call func(context.Context, adminrpc.MachinesClient) error) error {
+	ctx, cancel := context.WithTimeout(c.Context(), g.Timeout)
+	defer cancel()
+	conn, err := g.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err = call(ctx, adminrpc.NewMachinesClient(conn)); status.Code(err) == codes.Unimplemented {
+		return hint.Wrap(hint.Code(err, "not_supported"), "upgrade the control plane: its release cannot enroll machines")
+	}
+	return err
+}
+
+// grantDoc is the identity of a token or a machine in JSON.
+type grantDoc struct {
+	Role           string `json:"role"`
+	Namespace      string `json:"namespace"`
+	ServiceAccount string `json:"serviceAccount"`
+	Group          string `json:"group,omitempty"`
+}
+
+func grantOf(g *admin.MachineGrant) grantDoc {
+	return grantDoc{Role: g.GetRole(), Namespace: g.GetNamespace(), ServiceAccount: g.GetServiceAccount(), Group: g.GetGroup()}
+}
+
+type machineDoc struct {
+	Name string `json:"name"`
+	grantDoc
+	Address   string        `json:"address"`
+	Enrolled  time.Time     `json:"enrolled"`
+	Workloads []workloadDoc `json:"workloads"`
+}
+
+type workloadDoc struct {
+	Name      string `json:"name"`
+	Connected bool   `json:"connected"`
+}
+
+func (m machineDoc) workloads() string {
+	var names []string
+	for _, w := range m.Workloads {
+		if !w.Connected {
+			w.Name += " (disconnected)"
+		}
+		names = append(names, w.Name)
+	}
+	if len(names) == 0 {
+		return "-"
+	}
+	return strings.Join(names, ", ")
+}
+
+func newList(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List the enrolled machines and their workloads", Example: "  isthmus machine list", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
+				response, err := machines.ListMachines(ctx, &admin.ListMachinesRequest{})
+				if err != nil {
+					return err
+				}
+				doc, names := output.NewList("MachineList", []machineDoc{}), []string{}
+				for _, m := range response.GetMachines() {
+					if g.Namespace != "" && g.Namespace != m.GetGrant().GetNamespace() {
+						continue
+					}
+					item := machineDoc{Name: m.GetName(), grantDoc: grantOf(m.GetGrant()), Address: m.GetAddress(), Enrolled: time.Unix(m.GetEnrolledUnix(), 0).UTC(), Workloads: []workloadDoc{}}
+					for _, w := range m.GetWorkloads() {
+						item.Workloads = append(item.Workloads, workloadDoc{Name: w.GetName(), Connected: w.GetConnected()})
+					}
+					doc.Items, names = append(doc.Items, item), append(names, "machine/"+item.Name)
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
+					grid := output.NewGrid("NAME", "ROLE", "NAMESPACE", "SERVICE ACCOUNT", "ENROLLED FROM", "WORKLOADS")
+					for _, m := range doc.Items {
+						grid.Row(m.Name, m.Role, m.Namespace, m.ServiceAccount, m.Address, m.workloads())
+					}
+					grid.Print(p, "no machines")
+				}})
+			})
+		},
+	}
+}
+
+type revokedDoc struct {
+	Name               string     `json:"name"`
+	Workloads          []string   `json:"workloads"`
+	CertificatesExpire *time.Time `json:"certificatesExpire"`
+}
+
+func newRevoke(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "revoke NAME", Short: "Revoke a machine and remove its workloads",
+		Long: `Revokes a machine's enrollment and removes its workloads from their services. Its proxies get no more
+configuration and no new certificates.
+
+Certificates that were already issued stay valid until they expire, at most 12 hours later. To deny
+them at once, apply a DENY AuthorizationPolicy for the machine's service account.`,
+		Example: "  isthmus machine revoke web-1", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
+				response, err := machines.RevokeMachine(ctx, &admin.RevokeMachineRequest{Name: args[0]})
+				if err != nil {
+					return err
+				}
+				doc := revokedDoc{Name: args[0], Workloads: output.OrEmpty(response.GetWorkloads())}
+				if at := response.GetCertificatesExpireUnix(); at > 0 {
+					doc.CertificatesExpire = new(time.Unix(at, 0).UTC())
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{"machine/" + doc.Name}, Text: func(p *output.Printer) {
+					p.Printf("machine %s revoked, %s removed\n", doc.Name, output.Count(len(doc.Workloads), "workload"))
+					if doc.CertificatesExpire != nil {
+						p.Progressf("their certificates stay valid until %s", doc.CertificatesExpire.Format(time.RFC3339))
+					}
+				}})
+			})
+		},
+	}
+}

@@ -1,0 +1,117 @@
+package machinecmd
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/cmd/internal/machine"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+func newToken(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "token", Short: "Create, list and revoke enrollment tokens", Example: "  isthmus machine token create -n shop --service-account web"}
+	c.AddCommand(newTokenCreate(g), newTokenList(g), newTokenRevoke(g))
+	return c
+}
+
+type tokenDoc struct {
+	ID string `json:"id"`
+	grantDoc
+	Expires time.Time `json:"expires"`
+	State   string    `json:"state"`
+	Machine string    `json:"machine,omitempty"`
+	// Only token create shows these.
+	Token        string `json:"token,omitempty"`
+	ControlPlane string `json:"controlPlane,omitempty"`
+}
+
+func newTokenCreate(g *cli.Globals) *cobra.Command {
+	request := &admin.CreateMachineTokenRequest{Grant: &admin.MachineGrant{}}
+	var ttl time.Duration
+	c := &cobra.Command{
+		Use: "create", Short: "Create a single-use enrollment token for a machine",
+		Long: `Creates a token with which one machine can enroll. The machine can then run proxies with the token's
+role, namespace and service account, and no others. The token works once and expires after --ttl.
+Only the token is printed to stdout; treat it as a password.
+
+With --group, a WorkloadGroup determines the service account and the labels of the machine's
+workloads. Without it, the machine chooses its labels, so it can join any Service of the namespace.`,
+		Example: `  isthmus machine token create -n shop --service-account web
+  isthmus --context east machine token create -n shop --group postgres
+  isthmus machine token create --role ingress`,
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			request.Grant.Namespace, request.TtlSeconds = g.Namespace, int64(ttl/time.Second)
+			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
+				response, err := machines.CreateMachineToken(ctx, request)
+				if err != nil {
+					return err
+				}
+				t := response.GetToken()
+				doc := tokenDoc{ID: t.GetId(), grantDoc: grantOf(t.GetGrant()), Expires: time.Unix(response.GetExpiresUnix(), 0).UTC(), State: "open", ControlPlane: t.GetControlPlane()}
+				if doc.Token, err = machine.FormatToken(t); err != nil {
+					return err
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Token}, Text: func(p *output.Printer) {
+					p.Printf("%s\n", doc.Token)
+					p.Progressf("single-use token for role %s as %s/%s, valid until %s; on a machine that can reach %s, run: sudo isthmus machine enroll --token -",
+						doc.Role, doc.Namespace, doc.ServiceAccount, doc.Expires.Format(time.RFC3339), doc.ControlPlane)
+				}})
+			})
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&request.Grant.Role, "role", "sidecar", "what the machine may run: sidecar, gateway (east-west) or ingress")
+	f.StringVar(&request.Grant.ServiceAccount, "service-account", "", "service account in the proxies' SPIFFE ID (default: the WorkloadGroup's, else default, gateway or ingress)")
+	f.StringVar(&request.Grant.Group, "group", "", "WorkloadGroup that describes the machine's workloads")
+	f.StringVar(&request.ControlPlane, "control-plane", "", "HOST:PORT at which the machine reaches the control plane's port for proxies (default: the control plane's own address)")
+	f.DurationVar(&ttl, "ttl", 15*time.Minute, "lifetime of the token, at most 24h")
+	return c
+}
+
+func newTokenList(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List enrollment tokens, without their secrets", Example: "  isthmus machine token list", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
+				response, err := machines.ListMachineTokens(ctx, &admin.ListMachineTokensRequest{})
+				if err != nil {
+					return err
+				}
+				doc, names := output.NewList("MachineTokenList", []tokenDoc{}), []string{}
+				for _, t := range response.GetTokens() {
+					item := tokenDoc{ID: t.GetId(), grantDoc: grantOf(t.GetGrant()), Expires: time.Unix(t.GetExpiresUnix(), 0).UTC(), State: t.GetState(), Machine: t.GetMachine()}
+					doc.Items, names = append(doc.Items, item), append(names, "token/"+item.ID)
+				}
+				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
+					grid := output.NewGrid("ID", "ROLE", "NAMESPACE", "SERVICE ACCOUNT", "STATE", "EXPIRES", "MACHINE")
+					for _, t := range doc.Items {
+						grid.Row(t.ID, t.Role, t.Namespace, t.ServiceAccount, t.State, t.Expires.Format(time.RFC3339), t.Machine)
+					}
+					grid.Print(p, "no tokens")
+				}})
+			})
+		},
+	}
+}
+
+func newTokenRevoke(g *cli.Globals) *cobra.Command {
+	return &cobra.Command{
+		Use: "revoke ID", Short: "Revoke an unused enrollment token", Example: "  isthmus machine token revoke 3f9a1c07b2d4", Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
+				if _, err := machines.RevokeMachineToken(ctx, &admin.RevokeMachineTokenRequest{Id: args[0]}); err != nil {
+					return err
+				}
+				return g.Printer.Print(output.View{Doc: map[string]string{"id": args[0], "state": "revoked"}, Names: []string{"token/" + args[0]}, Text: func(p *output.Printer) {
+					p.Printf("token %s revoked\n", args[0])
+				}})
+			})
+		},
+	}
+}
