@@ -1,4 +1,4 @@
-// Package release tests what a user installs: make install in a fresh clone, and the archives of make release.
+// Package release tests what a user installs: make install in a fresh clone, and the archives and packages of make release.
 // It tests the last commit, not the working tree. Run it with make test-release.
 package release
 
@@ -113,6 +113,9 @@ func TestRelease(t *testing.T) {
 		}
 		for target := range strings.FieldsSeq(targets) {
 			want = append(want, archive(target), archive(target)+".cdx.json")
+			if stem, _ := strings.CutSuffix(archive(target), ".tar.gz"); strings.HasPrefix(target, "linux/") {
+				want = append(want, stem+".deb", stem+".rpm")
+			}
 		}
 		for _, file := range want {
 			if !strings.Contains(verified, filepath.Base(file)+": OK\n") {
@@ -142,6 +145,14 @@ func TestRelease(t *testing.T) {
 		prefix := t.TempDir()
 		run(t, prefix, "tar", "-xzf", filepath.Join(dist, archive(native)))
 		checkDemo(t, prefix, version)
+	})
+
+	t.Run("packages hold the archive's binaries, the units and the configuration", func(t *testing.T) {
+		for target := range strings.FieldsSeq(targets) {
+			if arch, linux := strings.CutPrefix(target, "linux/"); linux {
+				checkPackages(t, filepath.Join(dist, strings.TrimSuffix(archive(target), ".tar.gz")), arch)
+			}
+		}
 	})
 
 	t.Run("another clone gives the same checksums", func(t *testing.T) {
