@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -70,7 +71,7 @@ func (s *meshServer) checkRegistry(ctx context.Context) (check health.Check, pro
 		return health.Check{ID: "registry", Status: health.Fail, Message: err.Error(), Hint: "check the control plane's log, and the disk that holds its data directory"}, 0
 	}
 	for _, o := range objects {
-		if o.Name.Kind == config.KindWorkloadEntry {
+		if o.Name.Kind == config.KindWorkloadEntry && bytes.Contains(o.JSON, []byte(`"`+config.AnnotationProxy+`"`)) {
 			proxies++
 		}
 	}
@@ -160,7 +161,7 @@ func expectedProxies(snapshot *world.Snapshot, entries int) int {
 	}
 	n := 0
 	for _, w := range snapshot.Workloads.All() {
-		if !w.Bare {
+		if !w.Bare && (!w.Machine || w.UID != "") { // an unregistered one may have the sidecar of another mesh
 			n++
 		}
 	}

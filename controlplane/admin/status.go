@@ -56,6 +56,9 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 			if w.Ready {
 				ready.Status, ready.Reason = "True", "Answering"
 			}
+			if w.Bare && w.Ready {
+				ready.Reason = "NoSidecar"
+			}
 			out.Conditions = append(out.Conditions, ready)
 		}
 	case config.KindServiceExport:

@@ -11,7 +11,7 @@
 //
 // The checks, by kind: routes.go, destinations.go, unreachable.go and gatewayroutes.go for VirtualServices; policies.go and mtls.go
 // for DestinationRules; overlaps.go and wildcards.go for both; access.go, ports.go, principals.go and door.go for security policies; ingress.go for
-// Gateways; services.go for Services and exports; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
+// Gateways; services.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
 // producers.go for the rules that other clusters export; counter.go for RateLimits; observers.go; telemetry.go.
 package analyze
 
@@ -77,6 +77,9 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 		case *mesh.Export:
 			a.export(mesh.ServiceName{Namespace: name.Namespace, Name: name.Name})
 		}
+	}
+	if name.Kind == config.KindWorkloadEntry {
+		a.workloadEntry(mesh.WorkloadName{Namespace: name.Namespace, Name: name.Name})
 	}
 	return sorted(a.out)
 }

@@ -53,6 +53,9 @@ func (a *analysis) export(name mesh.ServiceName) {
 			a.warn(mesh.CodeExportNoService, at, "create the Service, or delete the ServiceExport", "Service %s does not exist, so nothing is exported", name)
 		})
 	}
+	if service := a.snapshot.Services.At(name); service != nil {
+		a.exportedEntries(service)
+	}
 	t := a.snapshot.Trust
 	if t == nil {
 		return

@@ -22,7 +22,7 @@ type inheritance struct {
 func inherit(s *world.Snapshot, now time.Time) *inheritance {
 	in := &inheritance{until: now.Add(ca.WorkloadLeafLife), sidecars: map[mesh.ProxyID]bool{}}
 	for name, w := range s.Workloads.All() {
-		if !w.Bare && w.Address.IsValid() {
+		if !w.Bare && w.Address.IsValid() && (!w.Machine || w.UID != "") { // an unregistered machine has no certificate
 			in.sidecars[mesh.ProxyID{Kind: w.Kind(), Namespace: name.Namespace, Instance: name.Name}] = true
 		}
 	}

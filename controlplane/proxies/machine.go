@@ -205,7 +205,7 @@ func (m *machine) published(now time.Time, s *world.Snapshot) []mesh.Update {
 		case e == nil:
 		case w == nil && e.stream == 0:
 			m.forget(name)
-		case w != nil && e.said && (e.told == nil || w.Ready != e.told.Ready || !slices.Equal(w.Down, e.told.Down)):
+		case w != nil && e.said && (e.told == nil || w.Bare && !w.Ready || w.Ready != e.told.Ready || !slices.Equal(w.Down, e.told.Down)):
 			e.told = nil
 			names = append(names, name)
 		}
@@ -242,6 +242,9 @@ func (m *machine) changed(names ...mesh.WorkloadName) []mesh.Update {
 
 // verdict is what follows from what is known of a workload. One without a port that answers is not ready.
 func (m *machine) verdict(name mesh.WorkloadName) mesh.SetHealth {
+	if w := m.state.Workloads.At(name); w != nil && w.Bare { // its WorkloadEntry no longer declares the sidecar
+		return mesh.SetHealth{Name: name, Ready: true}
+	}
 	e := m.entries[name]
 	out := mesh.SetHealth{Name: name, Ready: e.ready}
 	for _, p := range e.ports {

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"maps"
 	"net/netip"
 
 	"isthmus.dev/isthmus/config"
@@ -30,7 +31,13 @@ func (f *folding) joinAddressOwners() {
 		offer(service.Address, config.KindService, name.Namespace, name.Name)
 	}
 	for name, w := range s.Workloads.All() {
-		if s.ownsAddress(w) {
+		if !w.Machine && s.ownsAddress(w) {
+			offer(w.Address, mesh.KindWorkload, name.Namespace, name.Name)
+		}
+	}
+	others := maps.Clone(found) // a WorkloadEntry can name any address, so it must not take a pod's
+	for name, w := range s.Machines.All() {
+		if _, taken := others[w.Address]; !taken && s.ownsAddress(w) {
 			offer(w.Address, mesh.KindWorkload, name.Namespace, name.Name)
 		}
 	}

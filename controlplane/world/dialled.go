@@ -31,9 +31,14 @@ func (f *folding) joinDialled() {
 	}
 	s.headless = edit.Map()
 	next := &mesh.Dialled{}
+	var pods map[netip.Addr]bool
 	taken := map[netip.AddrPort]bool{} // several services may have a workload: the first leads to it
-	for _, name := range slices.SortedFunc(s.headless.Keys(), compareServices) {
-		next.Ports = append(next.Ports, dialled(s.Services.At(name), s.Backends.At(name), taken)...)
+	names := slices.SortedFunc(s.headless.Keys(), compareServices)
+	if s.Machines.Len() > 0 { // a WorkloadEntry can name any address, so it must not take a pod's
+		pods = s.podAddresses(names)
+	}
+	for _, name := range names {
+		next.Ports = append(next.Ports, dialled(s.Services.At(name), s.Backends.At(name), taken, pods)...)
 	}
 	if len(next.Ports) == 0 {
 		next = nil
@@ -43,15 +48,28 @@ func (f *folding) joinDialled() {
 	}
 }
 
-// dialled are the ports of one service, without those that are taken.
-func dialled(service *mesh.Service, b *mesh.Backends, taken map[netip.AddrPort]bool) []mesh.DialledPort {
+// podAddresses returns the addresses of the pods of some services.
+func (s *state) podAddresses(services []mesh.ServiceName) map[netip.Addr]bool {
+	out := map[netip.Addr]bool{}
+	for _, name := range services {
+		for _, w := range s.Backends.At(name).Instances {
+			if !w.Machine && w.UID != "" {
+				out[w.Address] = true
+			}
+		}
+	}
+	return out
+}
+
+// dialled are the ports of one service, without those that are taken, and without machines at the addresses of pods.
+func dialled(service *mesh.Service, b *mesh.Backends, taken map[netip.AddrPort]bool, pods map[netip.Addr]bool) []mesh.DialledPort {
 	type key struct {
 		port, target      uint32
 		account, workload string
 	}
 	by := map[key][]netip.Addr{}
 	for _, w := range b.Instances {
-		if w.Bare || !w.Address.IsValid() {
+		if w.Bare || !w.Address.IsValid() || w.Machine && pods[w.Address] {
 			continue
 		}
 		name := traffic.Of("", w).Name()

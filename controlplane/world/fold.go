@@ -18,6 +18,8 @@ type state struct {
 	// services and workloads are filed by label.
 	services  labels[mesh.ServiceName]
 	workloads labels[mesh.WorkloadName]
+	// machineLabels is workloads for Snapshot.Machines only.
+	machineLabels labels[mesh.WorkloadName]
 	// written are the rules by the name or wildcard that they list; Snapshot.Rules adds wildcards to the hosts that they cover.
 	written pmap.Map[mesh.Host, rule.Set]
 	// wildcards are the wildcard entries of written, by what follows the "*".
@@ -82,6 +84,9 @@ type folding struct {
 	services   filing[mesh.ServiceName]
 	workloads  filing[mesh.WorkloadName]
 
+	machines      *pmap.Edit[mesh.WorkloadName, mesh.Workload]
+	machineLabels filing[mesh.WorkloadName]
+
 	credentials *pmap.Edit[mesh.CredentialName, mesh.Credential]
 
 	lists listChanges
@@ -105,6 +110,7 @@ func newFolding(s state) *folding {
 		placements: s.Placements.Edit(), zones: s.zones.Edit(), listed: s.Endpoints.Edit(), rules: s.written.Edit(), senders: s.Senders.Edit(), delegators: s.Delegators.Edit(), access: s.Access.Edit(), reports: s.Reports.Edit(),
 		entries: s.Entries.Edit(), keys: s.Keys.Edit(), fronts: s.Fronts.Edit(), credentials: s.Credentials.Edit(),
 		services: filing[mesh.ServiceName]{labels: s.services}, workloads: filing[mesh.WorkloadName]{labels: s.workloads},
+		machines: s.Machines.Edit(), machineLabels: filing[mesh.WorkloadName]{labels: s.machineLabels},
 		redefined: map[mesh.ServiceName]bool{}, touched: map[mesh.ServiceName]bool{}, moved: map[mesh.WorkloadName]bool{},
 		imported: map[mesh.ServiceName]bool{},
 	}
@@ -218,10 +224,10 @@ func (f *folding) setObject(u mesh.SetObject) {
 }
 
 // setWorkload adds or replaces a workload. One that is known at the same address keeps its health: the registry does not
-// know it.
+// know it. That ends when another party decides the health: the kubelet, a sidecar, or none.
 func (f *folding) setWorkload(w *mesh.Workload) {
 	old, known := f.instances.Get(w.Name)
-	if known && old.Address == w.Address {
+	if known && old.Address == w.Address && old.Bare == w.Bare && old.Machine == w.Machine {
 		next := *w
 		if next.Ready, next.Down = old.Ready, old.Down; reflect.DeepEqual(*old, next) {
 			return
@@ -244,6 +250,7 @@ func (f *folding) replace(old, w *mesh.Workload) {
 	}
 	f.moved[name] = true
 	f.setGateway(name, old, w)
+	f.setMachine(name, old, w)
 	if old == nil || w == nil || !maps.Equal(old.Labels, w.Labels) {
 		f.workloads.move(name, pairsOf(old), pairsOf(w))
 	}

@@ -25,6 +25,7 @@ func (f *folding) finish() (state, bool) {
 	f.joinRules()
 	s.VIPs = f.vips.Map()
 	s.services, s.workloads = f.services.close(), f.workloads.close()
+	s.Machines, s.machineLabels = f.machines.Map(), f.machineLabels.close()
 	f.joinEdges()
 	f.joinBackends()
 	f.joinDialled()
@@ -213,11 +214,16 @@ func (s *state) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Backe
 
 // picked are the workloads that a service's selector picks, in no order.
 func (s *state) picked(service *mesh.Service) []*mesh.Workload {
+	return s.pickedFrom(s.workloads, service)
+}
+
+// pickedFrom is picked for the workloads of one index.
+func (s *state) pickedFrom(index labels[mesh.WorkloadName], service *mesh.Service) []*mesh.Workload {
 	var out []*mesh.Workload
 	var least set[mesh.WorkloadName]
 	first := true
 	for k, v := range service.Selector {
-		if of := s.workloads.at(pair{service.Home(), k, v}); first || of.Len() < least.Len() {
+		if of := index.at(pair{service.Home(), k, v}); first || of.Len() < least.Len() {
 			least, first = of, false
 		}
 	}

@@ -3,6 +3,7 @@ package world
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"reflect"
 	"slices"
 
@@ -25,9 +26,9 @@ func (f *folding) setEndpoints(u mesh.SetEndpoints) {
 // told are the instances of a service whose endpoints are told, in no order; before are those that it had. One that is as its
 // workload is that workload: few differ, as while they end.
 func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.Workload, unselected []mesh.WorkloadName) {
-	all := s.Endpoints.At(service.Name)
+	all, machines := s.Endpoints.At(service.Name), s.pickedFrom(s.machineLabels, service)
 	if all == nil {
-		return nil, nil
+		return machines, nil
 	}
 	had := map[mesh.WorkloadName]*mesh.Workload{}
 	if before != nil {
@@ -35,17 +36,28 @@ func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.
 			had[w.Name] = w
 		}
 	}
-	out = make([]*mesh.Workload, 0, len(*all))
+	out = append(make([]*mesh.Workload, 0, len(machines)+len(*all)), machines...)
+	machineAt := map[netip.Addr]bool{}
+	for _, w := range machines {
+		machineAt[w.Address] = true
+	}
 	var ports map[string]uint32 // of the one before: a hundred thousand endpoints have a few hundred of them
 	// Like kube-proxy, use terminating endpoints if none is ready. An exported service fails over to other clusters instead.
-	lastResort := service.Export == nil && !slices.ContainsFunc(*all, func(e mesh.Listed) bool { return e.Ready })
+	lastResort := service.Export == nil && !slices.ContainsFunc(*all, func(e mesh.Listed) bool { return e.Ready }) &&
+		!slices.ContainsFunc(machines, func(w *mesh.Workload) bool { return w.Answers(service) })
 	for i := range *all {
 		e := &(*all)[i]
+		if e.Workload.Name == "" && machineAt[e.Address] {
+			continue // listed by hand, for clients without a sidecar
+		}
 		if lastResort && e.Terminating {
 			serving := *e
 			serving.Ready, e = true, &serving
 		}
 		known := s.Workloads.At(e.Workload)
+		if known != nil && known.Machine {
+			known = nil // the endpoint is a pod of that name
+		}
 		expected := selects(service, known)
 		if !expected && e.Workload.Name != "" {
 			unselected = append(unselected, e.Workload)

@@ -81,7 +81,7 @@ func (s *state) podRecords(service *mesh.Service, b *mesh.Backends) (records []m
 		callable[w.Address] = w
 	}
 	taken := map[string]bool{}
-	for _, e := range s.Listed(service.Name) {
+	for _, e := range members(service, s.Listed(service.Name), b.Instances) {
 		w, hostname := callable[e.Address], e.Hostname
 		if hostname == "" || taken[hostname] {
 			hostname = strings.ReplaceAll(e.Address.String(), ".", "-")

@@ -16,6 +16,8 @@ type Snapshot struct {
 	Services pmap.Map[mesh.ServiceName, mesh.Service]
 	// Workloads are this cluster's instances.
 	Workloads pmap.Map[mesh.WorkloadName, mesh.Workload]
+	// Machines are those of Workloads that a WorkloadEntry of a Kubernetes cluster describes.
+	Machines pmap.Map[mesh.WorkloadName, mesh.Workload]
 	// Backends has an entry for each of Services, Serving one for each of Workloads that is behind a service.
 	Backends pmap.Map[mesh.ServiceName, mesh.Backends]
 	Serving  pmap.Map[mesh.WorkloadName, mesh.Serving]

@@ -193,7 +193,7 @@ func (s *Source) tell(updates []mesh.Update, e config.Event, c compiled) ([]mesh
 	if w, ok := c.value.(*mesh.Workload); ok {
 		// Those of the first list run already, a later one is not ready before its agent says so; for a known one the owner
 		// keeps what it knows.
-		w.Name, w.Ready = name, !s.synced
+		w.Name, w.Ready = name, !s.synced || w.Bare
 		now.workload = true
 		updates = append(updates, mesh.SetWorkload{Workload: w})
 	} else if was.workload { // it cannot be used any more

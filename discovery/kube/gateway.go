@@ -49,11 +49,16 @@ func (c *Client) Gateways(ctx context.Context) (at []string, pending string, err
 	} else if err != nil {
 		return nil, "", explain(err, c.connection.Host, "find the gateways")
 	}
+	return c.exposed(ctx, &s)
+}
+
+// exposed returns the addresses at which a Service of the chart is reached from outside the cluster, as Gateways does.
+func (c *Client) exposed(ctx context.Context, s *corev1.Service) (at []string, pending string, err error) {
 	if said := s.Annotations[gatewayAddresses]; said != "" {
 		return strings.Split(said, ","), "", nil
 	}
 	if len(s.Spec.Ports) == 0 {
-		return nil, "", fmt.Errorf("the east-west gateway's Service %s/%s has no port", s.Namespace, s.Name)
+		return nil, "", fmt.Errorf("the Service %s/%s has no port", s.Namespace, s.Name)
 	}
 	switch s.Spec.Type {
 	case corev1.ServiceTypeLoadBalancer:

@@ -14,8 +14,8 @@ import (
 // inForce compiles a stored object. If it is invalid, its last valid version stays in force.
 func (s *Source) inForce(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject {
 	stored := compiled(by, u)
-	// Kubernetes validates Services itself, and a WorkloadEntry or WorkloadGroup configures nothing here.
-	if _, known := config.KindNamed(stored.Name.Kind); !known || stored.Name.Kind == config.KindService || stored.Name.Kind == config.KindWorkloadEntry || stored.Name.Kind == config.KindWorkloadGroup {
+	// Kubernetes validates Services itself, and a WorkloadGroup configures no proxy.
+	if _, known := config.KindNamed(stored.Name.Kind); !known || stored.Name.Kind == config.KindService || stored.Name.Kind == config.KindWorkloadGroup {
 		return stored
 	}
 	if !config.HasError(stored.Findings) {

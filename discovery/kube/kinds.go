@@ -29,7 +29,7 @@ const discoverEvery, discoverSoon = 30 * time.Second, time.Second
 func usedKind(r schema.GroupResource) (config.Kind, bool) {
 	for _, k := range config.Kinds() {
 		if k.Group == r.Group && k.Resource() == r.Resource {
-			return k, k.Name != config.KindWorkloadEntry // pods are the only workloads on Kubernetes
+			return k, true
 		}
 	}
 	return config.Kind{}, false
@@ -87,6 +87,7 @@ func (s *Source) followKinds(ctx context.Context, group *errgroup.Group) error {
 		if err == nil && !synced {
 			if synced, err = s.awaitKinds(ctx); synced {
 				s.valid.prune()
+				s.synced.Store(true)
 				if err := s.config.Send(ctx, mesh.Synced{Source: mesh.SourceRegistry}); err != nil {
 					return s.ended(ctx, err)
 				}
@@ -123,7 +124,11 @@ func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served [
 		w := known[r.GroupResource()]
 		switch {
 		case w == nil:
-			w = &kindWatch{resource: r.GroupResource(), feed: s.connect(ctx, s.configuration(r))}
+			newFeed := s.configuration
+			if isEntries(r) {
+				newFeed = s.entryFeed
+			}
+			w = &kindWatch{resource: r.GroupResource(), feed: s.connect(ctx, newFeed(r))}
 			w.served.Store(true)
 			s.kinds.mu.Lock()
 			s.kinds.all = append(s.kinds.all, w)

@@ -2,6 +2,7 @@
 //
 //	connect.go, client.go    finding the server, and why it cannot be asked
 //	source.go                what is watched; pods.go, slices.go and objects.go say what it means
+//	entries.go               WorkloadEntries as workloads; entryregistry.go writes them, machines.go is how machines connect
 //	kinds.go                 which configuration kinds are watched, in which version
 //	inforce.go, lastvalid.go which version of an invalid object stays in force
 //	state.go, secret.go      files in Secrets

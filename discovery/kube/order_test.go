@@ -22,6 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -36,6 +37,7 @@ const (
 	sliceResource
 	serviceResource
 	exportResource
+	entryResource
 	modelResources
 )
 
@@ -97,7 +99,7 @@ func (m *apiModel) remove(resource int, o apiObject) {
 // as theirs.
 func (m *apiModel) change() {
 	namespace, service := pick(m, "shop", "shop", "shop", "bank"), pick(m, "s0", "s1")
-	switch n := m.IntN(40); {
+	switch n := m.IntN(48); {
 	case n == 0:
 		for resource := range modelResources {
 			for _, o := range m.list(resource) {
@@ -119,6 +121,8 @@ func (m *apiModel) change() {
 		m.put(sliceResource, namespace, pick(m, "e0", "e1", "e2"), m.slice(namespace, service))
 	case n < 38:
 		m.put(serviceResource, namespace, service, m.service(namespace, service))
+	case n >= 40:
+		m.put(entryResource, namespace, pick(m, "p0", "vm", "vm"), m.entry())
 	default:
 		m.put(exportResource, namespace, service, &unstructured.Unstructured{Object: map[string]any{"apiVersion": "multicluster.x-k8s.io/v1beta1", "kind": "ServiceExport"}})
 	}
@@ -180,6 +184,18 @@ func (m *apiModel) service(namespace, name string) *unstructured.Unstructured {
 	}}}
 }
 
+// entry has no sidecar or a registered one, may have a pod's address, and is sometimes invalid.
+func (m *apiModel) entry() *unstructured.Unstructured {
+	u := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "networking.istio.io/v1", "kind": "WorkloadEntry", "spec": map[string]any{
+		"address": pick(m, "192.0.2.1", "192.0.2.1", "192.0.2.2", "10.0.9.9", "nowhere"), "labels": map[string]any{"app": pick(m, "web", "web", "db")},
+		"ports": map[string]any{pick(m, "web", "http", "other"): int64(9090)},
+	}}}
+	if m.IntN(2) == 0 {
+		u.SetAnnotations(map[string]string{config.AnnotationProxy: "sidecar", config.AnnotationEnrollment: "e1"})
+	}
+	return u
+}
+
 // modelPlane is a control plane from the source's feeds to the xDS of its proxies.
 type modelPlane struct {
 	feeds [modelResources]*feed
@@ -198,7 +214,7 @@ func startPlane(t *testing.T, client *Client, m *apiModel) *modelPlane {
 		p.state = p.state.Apply(updates...)
 		return nil
 	}})
-	p.feeds = [...]*feed{s.nodeFeed(), s.podFeed(), s.sliceFeed(), s.configuration(schema.GroupVersionResource{}), s.configuration(schema.GroupVersionResource{})}
+	p.feeds = [...]*feed{s.nodeFeed(), s.podFeed(), s.sliceFeed(), s.configuration(schema.GroupVersionResource{}), s.configuration(schema.GroupVersionResource{}), s.entryFeed(schema.GroupVersionResource{})}
 	for resource, f := range p.feeds {
 		s.connect(t.Context(), f)
 		p.relist(t, m, resource)
@@ -246,7 +262,7 @@ func (p *modelPlane) serve(s *world.Snapshot) map[string]string {
 	p.plan = p.plan.Step(s)
 	proxies := []mesh.ProxyID{{Kind: mesh.EastWest, Namespace: mesh.SystemNamespace, Instance: "gateway"}}
 	for _, namespace := range modelNamespaces {
-		for _, pod := range modelPods {
+		for _, pod := range append([]string{"vm"}, modelPods...) {
 			proxies = append(proxies, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: namespace, Instance: pod})
 		}
 	}

@@ -38,6 +38,8 @@ type Contents struct {
 	Reported []mesh.Finding
 	// ClusterDomain is the domain that the objects were read with.
 	ClusterDomain mesh.ClusterDomain
+
+	entries map[mesh.WorkloadName]entry
 }
 
 // Read lists everything that analysis needs. Objects refer to other namespaces, so it reads all of them, and falls back to the
@@ -67,15 +69,30 @@ func (c *Client) ReadWithDomain(ctx context.Context, namespace string, domain me
 		return nil, err
 	}
 	out.Updates = append(out.Updates, pods...)
+	isPod := map[mesh.WorkloadName]bool{}
+	for _, u := range pods {
+		if set, ok := u.(mesh.SetWorkload); ok {
+			isPod[set.Workload.Name] = true
+		}
+	}
+	for name, e := range out.entries {
+		out.Updates = append(out.Updates, e.updates(name, isPod[name])...)
+	}
 	return out, nil
 }
 
 func (c *Client) readObjects(ctx context.Context, served []schema.GroupVersionResource, namespace string, domain mesh.ClusterDomain) (*Contents, error) {
 	out, compiler := &Contents{Namespace: namespace, ClusterDomain: domain, Updates: []mesh.Update{settings(nil, domain)}}, &config.Compiler{ClusterDomain: domain}
+	out.entries = map[mesh.WorkloadName]entry{}
 	for _, resource := range served {
+		entries := isEntries(resource)
 		err := eachOf(ctx, c.dynamic.Resource(resource).Namespace(namespace), func(u *unstructured.Unstructured) error {
 			out.Reported = append(out.Reported, reported(u)...)
-			out.Updates = append(out.Updates, compiled(compiler, u))
+			if entries {
+				out.entries[mesh.WorkloadName(cache.MetaObjectToName(u))] = entryOf(compiler, u)
+			} else {
+				out.Updates = append(out.Updates, compiled(compiler, u))
+			}
 			out.Objects++
 			return nil
 		})

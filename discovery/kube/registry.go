@@ -35,9 +35,8 @@ func resourceOf(kind string) (schema.GroupVersionResource, error) {
 
 func stored(u *unstructured.Unstructured) (config.Stored, error) {
 	text, err := jsonOf(u)
-	version, _ := strconv.ParseInt(u.GetResourceVersion(), 10, 64) // decimal, as KEP-5504 has it
 	return config.Stored{
-		Name: mesh.ObjectName{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName()}, JSON: text, Version: version, Created: u.GetCreationTimestamp().Unix(),
+		Name: mesh.ObjectName{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName()}, JSON: text, Version: versionOf(u), Created: u.GetCreationTimestamp().Unix(),
 	}, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"isthmus.dev/isthmus/mesh"
 )
@@ -20,6 +21,10 @@ func leaderSlice(service string) string { return service + "-leader" }
 
 // Serve has the control plane's Service, which has no selector, lead to one pod: the one that speaks for the cluster.
 func (c *Client) Serve(ctx context.Context, service, pod string, address netip.Addr, ports []Port) error {
+	return c.serve(ctx, service, pod, address, ports, nil)
+}
+
+func (c *Client) serve(ctx context.Context, service, pod string, address netip.Addr, ports []Port, owners []metav1.OwnerReference) error {
 	name := leaderSlice(service)
 	var listed []map[string]any
 	for _, p := range ports {
@@ -35,6 +40,9 @@ func (c *Client) Serve(ctx context.Context, service, pod string, address netip.A
 			"addresses": []string{address.String()}, "conditions": map[string]any{"ready": true},
 			"targetRef": map[string]any{"kind": "Pod", "namespace": mesh.SystemNamespace, "name": pod},
 		}},
+	}
+	if owners != nil {
+		object["metadata"].(map[string]any)["ownerReferences"] = owners
 	}
 	if err := put(ctx, c.apis[discoveryv1.SchemeGroupVersion], "endpointslices", mesh.SystemNamespace, name, object); err != nil {
 		return explain(err, c.connection.Host, "point Service "+service+" at this replica")

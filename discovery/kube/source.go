@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -42,14 +43,16 @@ type Source struct {
 	config SourceConfig
 	failed chan error // of capacity 1: the owner takes no more
 
-	valid *lastValid
-	kinds kindWatches
+	valid  *lastValid
+	kinds  kindWatches
+	synced atomic.Bool // the initial state is complete
 
-	mu sync.Mutex // held over what is known of pods and nodes, and over telling it, so that the newest is told last
+	mu sync.Mutex // held over what is known of pods, nodes and WorkloadEntries, and over telling it, so that the newest is told last
 	// zones are those of nodes, pods what was told of each.
-	zones  map[string]string
-	pods   map[mesh.WorkloadName]pod
-	shared shared
+	zones   map[string]string
+	pods    map[mesh.WorkloadName]pod
+	entries map[mesh.WorkloadName]entry
+	shared  shared
 
 	// endpoints are those of each service by slice, services whose slice each is. The feed of slices owns all three.
 	sliced    shared
@@ -68,7 +71,7 @@ func (c *Client) NewSource(config SourceConfig) *Source {
 	return &Source{
 		client: c, config: config, failed: make(chan error, 1), zones: map[string]string{}, pods: map[mesh.WorkloadName]pod{},
 		endpoints: map[mesh.ServiceName]map[string][]mesh.Listed{}, services: map[cache.ObjectName]mesh.ServiceName{},
-		valid: newLastValid(config.Keeper, config.Dir, config.Logger),
+		entries: map[mesh.WorkloadName]entry{}, valid: newLastValid(config.Keeper, config.Dir, config.Logger),
 	}
 }
 
@@ -197,11 +200,8 @@ func compiled(by *config.Compiler, u *unstructured.Unstructured) mesh.SetObject 
 		return compiledService(by, u)
 	}
 	value, findings := compile(by, u)
-	switch v := value.(type) {
-	case *mesh.Export:
-		v.Created = u.GetCreationTimestamp().Unix()
-	case *mesh.Workload:
-		value = nil
+	if export, ok := value.(*mesh.Export); ok {
+		export.Created = u.GetCreationTimestamp().Unix()
 	}
 	if said, _ := value.(*rule.Object); isSettings(name) {
 		value = settings(said, by.ClusterDomain).Value
@@ -382,7 +382,7 @@ func (s *Source) setPod(object any) []mesh.Update {
 	}
 	s.shared.workload(w)
 	s.pods[name] = pod{node: s.shared.word(p.Spec.NodeName), told: w}
-	return []mesh.Update{mesh.SetWorkload{Workload: w}, mesh.SetHealth{Name: name, Ready: w.Ready}}
+	return append([]mesh.Update{mesh.SetWorkload{Workload: w}, mesh.SetHealth{Name: name, Ready: w.Ready}}, s.entryUpdates(name)...)
 }
 
 func (s *Source) dropPod(name cache.ObjectName) []mesh.Update {
@@ -391,7 +391,7 @@ func (s *Source) dropPod(name cache.ObjectName) []mesh.Update {
 		return nil
 	}
 	delete(s.pods, gone)
-	return []mesh.Update{mesh.DeleteWorkload{Name: gone}}
+	return append([]mesh.Update{mesh.DeleteWorkload{Name: gone}}, s.entryUpdates(gone)...)
 }
 
 func (s *Source) setSlice(object any) []mesh.Update {

@@ -76,8 +76,10 @@ func (t *table) addRecords(records Records) (unusable []string) {
 
 // addressesOf returns the addresses of a canonical name, and whether the table lists it, possibly without any.
 func (t *table) addressesOf(name string) (addresses []netip.Addr, listed bool) {
-	if set, ok := t.sets[name]; ok {
-		return set, true
+	for _, full := range []string{t.expand(name), name} {
+		if set, ok := t.sets[full]; ok {
+			return set, true
+		}
 	}
 	if address, ok := t.lookup(name); ok {
 		return []netip.Addr{address}, true

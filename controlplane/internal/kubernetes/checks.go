@@ -14,7 +14,7 @@ import (
 )
 
 func (c *cluster) Checks(ctx context.Context) []health.Check {
-	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), c.imports.Checks(), c.checkSidecars(ctx), c.client.Checks(ctx))
+	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), c.imports.Checks(), c.checkSidecars(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
 }
 
 // CheckStorage is the check of the disk, where that is Secrets.
@@ -42,7 +42,7 @@ func (c *cluster) checkSidecars(ctx context.Context) []health.Check {
 	}
 	bare := map[string]bool{}
 	for name, w := range s.Workloads.All() {
-		if w.Bare {
+		if w.Bare && !w.Machine {
 			bare[name.Namespace] = true
 		}
 	}

@@ -55,6 +55,7 @@ type cluster struct {
 	declared  *declared
 	source    *kube.Source
 	imports   *mcs.Controller
+	machines  machines
 }
 
 // Open implements platform.Platform. It fences the previous leader's writes before it reads the rest of the state.
@@ -85,6 +86,7 @@ func (p *Platform) Open(_ context.Context, state platform.State) (platform.Clust
 	}
 	c.imports = mcs.New(mcs.Config{Client: p.client.Dynamic(), State: state, Ports: ports, Log: levels.Of(p.log, "registry")})
 	c.gateways, c.reviewer = gateways{find: p.client.Gateways, leaders: leaders, state: state, log: p.log}, newReviewer(p.client, state)
+	c.machines = machines{api: p.client, state: state, log: levels.Of(p.log, "registry")}
 	c.source = p.client.NewSource(kube.SourceConfig{ClusterDomain: c.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send, Keeper: c.secrets, Dir: filepath.Join(p.dir, "valid")})
 	c.declared = &declared{Declaration: c.Federation, secret: p.client.SystemSecret, leaders: leaders, log: levels.Of(p.log, "federation")}
 	return c, nil
@@ -109,9 +111,7 @@ func (c *cluster) Settings() platform.Settings {
 		ReviewToken: c.review, ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort), ExposeMetrics: c.metrics.expose,
 		Gateway:     translate.Options{Federation: netip.AddrPortFrom(c.Address, federationPort).String(), GatewayPort: translate.GatewayPort},
 		AdminAccess: admin.Access{Review: c.client.ReviewAdmin, Required: c.RequireAdminPermission},
-		MachineRole: func(mesh.ProxyKind) error { return errors.New("machines cannot enroll in this cluster") },
-		// The kubelet decides which pods are ready.
-		SendHealth: func(context.Context, ...mesh.Update) error { return nil },
+		SendHealth:  c.machines.sendHealth, Machines: c.client.EntryRegistry(), MachineAddress: c.client.MachineAddress, MachineRole: machineRole,
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
 		DefaultNamespaces: nil,
 	}
@@ -146,6 +146,8 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly(newStatusWriter(c.client, c.state.Snapshot, cp.Findings, c.log).Run),
 		platform.LeaderOnly(c.imports.Run),
 		platform.LeaderOnly(c.announce),
+		platform.LeaderOnly(func(ctx context.Context) error { return c.machines.announce(ctx, c.Pod, c.Address) }),
+		platform.LeaderOnly(c.machines.recordReadiness),
 		platform.LeaderOnly(c.declared.run),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			listener, err := listenForwarded(kube.AdminPort)

@@ -68,7 +68,7 @@ func (w reviewer) review(ctx context.Context, token string) (identity.Record, er
 	defer cancel()
 	for range w.state.Watch(within) {
 		known := w.state.Snapshot().Workloads.At(r.Workload())
-		if known == nil || known.UID != r.UID {
+		if known == nil || known.Machine || known.UID != r.UID {
 			continue
 		}
 		if known.Bare {

@@ -89,7 +89,7 @@ func needingRoots(s *world.Snapshot, namespaces map[string]bool) (out []string) 
 		out = append(out, mesh.SystemNamespace)
 	}
 	for name, w := range s.Workloads.All() {
-		if namespaces[name.Namespace] && !w.Bare {
+		if namespaces[name.Namespace] && !w.Bare && !w.Machine {
 			out = append(out, name.Namespace)
 		}
 	}
@@ -109,7 +109,7 @@ func rootsDue(old, now *world.Snapshot) (namespaces []string) {
 		return namespaces
 	}
 	for name := range pmap.Diff(old.Workloads, now.Workloads) {
-		if was, is := old.Workloads.At(name), now.Workloads.At(name); is != nil && !is.Bare && (was == nil || was.UID != is.UID) {
+		if was, is := old.Workloads.At(name), now.Workloads.At(name); is != nil && !is.Bare && !is.Machine && (was == nil || was.UID != is.UID) {
 			namespaces = append(namespaces, name.Namespace)
 		}
 	}

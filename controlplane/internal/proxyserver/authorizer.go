@@ -56,6 +56,8 @@ func (a authorizer) registered(ctx context.Context, r identity.Record) error {
 	switch workload := s.Workloads.At(r.Workload()); {
 	case workload == nil:
 		return status.Errorf(codes.PermissionDenied, "cannot renew the certificate of %s: it is not registered any more", r)
+	case workload.Bare:
+		return status.Errorf(codes.PermissionDenied, "cannot issue a certificate to %s: it is registered without a sidecar", r)
 	case workload.UID != r.UID:
 		return another(r)
 	case workload.ServiceAccount != r.Account:

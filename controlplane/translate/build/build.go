@@ -17,7 +17,7 @@
 //
 // The files: host.go makes the resources of one host, layers.go keeps the parts, own.go is what one workload has alone, chosen.go that of it which rules choose by labels, gateway.go is
 // the east-west gateway's, edge.go the edge proxy's, ingress.go those for callers from outside,
-// told.go is how calls are counted, logged and traced.
+// machinenames.go the DNS records of Services for machines, told.go is how calls are counted, logged and traced.
 package build
 
 import (
@@ -67,6 +67,7 @@ type Plan struct {
 	tcp           int // exported services that accept opaque connections
 	edge          edge
 	index         index
+	serviceNames  serviceNames
 	// behind are hosts that changed and are not built yet; later those of them whose rules name others.
 	behind, later hostSet
 	work          Work
@@ -122,6 +123,7 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	st.layers = st.edits.apply(st.layers, zonesOf(s.Zones))
 	st.index.entryNames = st.entryNames.apply(st.index.entryNames, nil)
 	st.reindex(p)
+	st.renewServiceNames()
 	st.renewEdge(st.slots())
 	return st.Plan
 }
@@ -150,5 +152,5 @@ func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
 	own = p.own(id.Workload(), own)
 	own.calls = calls
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
-		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state), own
+		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state, p.serviceNames.of(own.workload)), own
 }

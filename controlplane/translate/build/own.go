@@ -170,7 +170,7 @@ func sameServer(a, b *mesh.Workload) bool {
 	if a == nil || b == nil || a == b {
 		return a == b
 	}
-	if a.Address != b.Address || len(a.Ports) != len(b.Ports) {
+	if a.Address != b.Address || a.Machine != b.Machine || len(a.Ports) != len(b.Ports) {
 		return false
 	}
 	for name, number := range a.Ports {

@@ -80,7 +80,7 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
 		switch {
 		case e.Local != nil:
-			s.addLocal(e.Local, snapshot.Listed(i.Service))
+			s.addLocal(e.Local, snapshot.Members(e.Local))
 		case e.Withdrawn:
 		case i.Resolution.Headless:
 			s.addPods(e.Remote)

@@ -1,0 +1,160 @@
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+	"k8s.io/client-go/util/workqueue"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// machineAPI is the part of the API server that serves machines.
+type machineAPI interface {
+	MachineAddress(ctx context.Context) (string, error)
+	ServeMachines(ctx context.Context, pod string, address netip.Addr, ports []kube.Port) error
+	Mark(ctx context.Context, name mesh.ObjectName, is mesh.Condition) error
+}
+
+// machines does for the workloads of WorkloadEntries what the kubelet and the cluster's network do for pods.
+type machines struct {
+	api   machineAPI
+	state platform.State
+	log   *slog.Logger
+}
+
+// machineRole implements platform.Settings.MachineRole.
+func machineRole(role mesh.ProxyKind) error {
+	if role == mesh.Sidecar {
+		return nil
+	}
+	return hint.Wrap(fmt.Errorf("role %s cannot enroll in a Kubernetes cluster, whose gateways are pods", role), "use --role sidecar; enable gateways in the Helm values")
+}
+
+// sendHealth applies the readiness that machines report. The kubelet decides that of pods. The tracker repeats a report that
+// arrived before its workload was known.
+func (m machines) sendHealth(ctx context.Context, updates ...mesh.Update) error {
+	known := m.state.Snapshot().Machines
+	updates = slices.DeleteFunc(slices.Clone(updates), func(u mesh.Update) bool {
+		h, ok := u.(mesh.SetHealth)
+		return !ok || known.At(h.Name) == nil
+	})
+	if len(updates) == 0 {
+		return nil
+	}
+	return m.state.Send(ctx, updates...)
+}
+
+// announce points the machines' Service at this leader whenever that Service is created, until ctx ends.
+func (m machines) announce(ctx context.Context, pod string, address netip.Addr) error {
+	var served *mesh.Service
+	name := mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: kube.MachineService}
+	for range m.state.Watch(ctx) {
+		for logged := false; ctx.Err() == nil; logged = true {
+			s := m.state.Snapshot()
+			service := s.Services.At(name)
+			if !s.Ready || service == nil || service == served && len(s.Listed(name)) > 0 {
+				break
+			}
+			err := m.api.ServeMachines(ctx, pod, address, servedPorts)
+			if err == nil {
+				served = service
+				break
+			} else if !logged && ctx.Err() == nil {
+				m.log.Warn("cannot add this control plane to the machines' Service yet, so machines cannot reach it", "err", err)
+			}
+			backoff.Sleep(ctx, time.Second)
+		}
+	}
+	return nil
+}
+
+func registered(w *mesh.Workload) bool { return w != nil && w.UID != "" }
+
+// readiness is the condition of a machine's workload.
+func readiness(w *mesh.Workload) mesh.Condition {
+	if w.Ready {
+		return mesh.Condition{Type: kube.ConditionReady, True: true, Reason: "Ready", Message: "the workload receives traffic"}
+	}
+	return mesh.Condition{Type: kube.ConditionReady, Reason: "NotReady", Message: "the workload's sidecar is not connected, or its readiness probe fails"}
+}
+
+// recordReadiness writes the readiness of registered workloads to their WorkloadEntries, until ctx ends.
+func (m machines) recordReadiness(ctx context.Context) error {
+	queue := workqueue.NewTypedDelayingQueue[mesh.WorkloadName]()
+	var writing sync.WaitGroup
+	writing.Go(func() { m.writeReadiness(ctx, queue) })
+	defer writing.Wait()
+	defer queue.ShutDown()
+	seen := &world.Snapshot{}
+	for range m.state.Watch(ctx) {
+		s := m.state.Snapshot()
+		if !s.Ready {
+			continue
+		}
+		for name := range pmap.Diff(seen.Machines, s.Machines) {
+			if registered(seen.Machines.At(name)) || registered(s.Machines.At(name)) {
+				queue.Add(name)
+			}
+		}
+		seen = s
+	}
+	return nil
+}
+
+func (m machines) writeReadiness(ctx context.Context, queue workqueue.TypedDelayingInterface[mesh.WorkloadName]) {
+	logged := ""
+	for limit := rate.NewLimiter(writesPerSecond, 1); ; {
+		name, shutDown := queue.Get()
+		if shutDown || limit.Wait(ctx) != nil {
+			return
+		}
+		if w := m.state.Snapshot().Machines.At(name); w != nil {
+			limited, cancel := context.WithTimeout(ctx, analyzeEvery)
+			err := m.api.Mark(limited, mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: name.Namespace, Name: name.Name}, readiness(w))
+			if cancel(); err != nil && ctx.Err() == nil {
+				queue.AddAfter(name, time.Second)
+				if err.Error() != logged {
+					logged = err.Error()
+					m.log.Warn("cannot record the readiness of a WorkloadEntry", "workload", name.String(), "err", err)
+				}
+			}
+		}
+		queue.Done(name)
+	}
+}
+
+// checks reports whether machines can reach the control plane. It returns nothing for a cluster that neither accepts nor has any.
+func (m machines) checks(ctx context.Context) []health.Check {
+	n := 0
+	for _, w := range m.state.Snapshot().Machines.All() {
+		if registered(w) {
+			n++
+		}
+	}
+	check := health.Check{ID: "machine-access", Status: health.Warn}
+	switch address, err := m.api.MachineAddress(ctx); {
+	case err == nil:
+		check.Status, check.Message = health.OK, fmt.Sprintf("machines reach the control plane at %s; registered workloads: %d", address, n)
+	case errors.Is(err, kube.ErrMachinesDisabled) && n == 0:
+		return nil
+	default:
+		check.Message, check.Hint = fmt.Sprintf("%v; registered workloads: %d", err, n), hint.Of(err)
+	}
+	return []health.Check{check}
+}

@@ -1,0 +1,72 @@
+package build
+
+import (
+	"iter"
+	"slices"
+
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// serviceNames are the DNS records of Kubernetes Services that the cluster's DNS cannot provide. Both parts are empty in a
+// cluster without machines. They are never loaded on demand: as in a pod, the address in a response loads its host.
+type serviceNames struct {
+	// machines has every Service, because a machine cannot query the cluster's DNS.
+	machines xds.State
+	// pods has the headless Services that select a machine, because the cluster's DNS knows only their pods.
+	pods xds.State
+}
+
+// of returns the records for a sidecar's workload, which may be nil.
+func (n serviceNames) of(w *mesh.Workload) xds.State {
+	if w != nil && w.Machine {
+		return n.machines
+	}
+	return n.pods
+}
+
+// renewServiceNames translates the Services that have changed, or all when the first machine appears.
+func (st *step) renewServiceNames() {
+	if st.new.Machines.Len() == 0 {
+		st.serviceNames = serviceNames{}
+		return
+	}
+	old, domain := st.old, st.new.Mesh.Domain()
+	if old.Machines.Len() == 0 || old.Mesh.Domain() != domain {
+		old, st.serviceNames = &world.Snapshot{}, serviceNames{}
+	}
+	due := map[mesh.ServiceName]bool{}
+	for name := range pmap.Diff(old.Services, st.new.Services) {
+		due[name] = true
+	}
+	for _, changed := range []iter.Seq[mesh.ServiceName]{pmap.Diff(old.Backends, st.new.Backends), pmap.Diff(old.Endpoints, st.new.Endpoints)} {
+		for name := range changed {
+			if service := st.new.Services.At(name); service != nil && service.Headless {
+				due[name] = true
+			}
+		}
+	}
+	machines, pods := newChange(), newChange()
+	for name := range due {
+		machines.remove(xds.NameTableType, translate.ServiceNamesName(name))
+		pods.remove(xds.NameTableType, translate.ServiceNamesName(name))
+		service := st.new.Services.At(name)
+		if service == nil || !service.Listed || service.KubeProxy {
+			continue
+		}
+		var members []mesh.Listed
+		if service.Headless {
+			members = st.new.Members(service)
+		}
+		records := translate.ServiceNames(service, members, domain)
+		st.work.Names++
+		machines.put(xds.NameTableType, records)
+		if service.Headless && slices.ContainsFunc(st.new.Backends.At(name).Instances, func(w *mesh.Workload) bool { return w.Machine }) {
+			pods.put(xds.NameTableType, records)
+		}
+	}
+	st.serviceNames = serviceNames{machines: machines.apply(st.serviceNames.machines), pods: pods.apply(st.serviceNames.pods)}
+}
