@@ -487,6 +487,26 @@ egress:
     # The autoscaler's `behavior`.
     behavior: {}
 
+# Machines outside the cluster that join its mesh. Machines and pods must be able to route to each other's addresses.
+machines:
+  # Let machines enroll. This creates the Service isthmus-machines, which exposes the control plane's port 15012, and allows the control plane to write WorkloadEntries.
+  enabled: false
+  # The type of the Service: LoadBalancer, NodePort or ClusterIP. With ClusterIP, expose the Service yourself and set `address`.
+  type: LoadBalancer
+  # The HOST:PORT that enrollment tokens contain. If empty, it is the load balancer's address, or a node's if `type` is NodePort.
+  # @schema {pattern: "^([^,: ]+:[0-9]+)?$"}
+  address: ""
+  # Annotations for the Service, for example to request an internal load balancer.
+  annotations: {}
+  # The CIDRs from which the load balancer accepts connections. Empty means all.
+  loadBalancerSourceRanges: []
+  # The IP address to request for the load balancer. Some providers use an annotation instead.
+  loadBalancerIP: ""
+  # The Service's `loadBalancerClass`. Kubernetes does not let you change it on an existing Service.
+  loadBalancerClass: ""
+  # The Service's node port. 0 lets Kubernetes choose.
+  nodePort: 0
+
 # NetworkPolicies for the pods in isthmus-system. They allow all egress, and ingress only to the ports that need it.
 networkPolicy:
   # Create them.

@@ -46,6 +46,8 @@ type Platform interface {
 	UnpatchDNS(ctx context.Context, each func(object string)) (left, err error)
 	// Sidecars returns the pods that have an injected proxy.
 	Sidecars(context.Context) ([]installation.Pod, error)
+	// Machines returns the names of the machines that have registered a workload.
+	Machines(context.Context) ([]string, error)
 	// HelmRelease returns the name of the Helm release that owns the installation, or "".
 	HelmRelease(context.Context) (string, error)
 	// Object returns an object as decoded JSON, or nil if it does not exist.

@@ -35,6 +35,7 @@ type platform struct {
 	rejections []error
 	pending    [][]installation.Pending // one element per poll; the last one repeats
 	sidecars   []installation.Pod
+	machines   []string
 	injection  []health.Check
 	tried      []string // the arguments of TryInjection and TryInstall
 	dns        installation.DNS
@@ -71,6 +72,8 @@ func (p *platform) Prune(context.Context, []byte, func(object string)) error {
 }
 
 func (p *platform) HelmRelease(context.Context) (string, error) { return p.release, nil }
+
+func (p *platform) Machines(context.Context) ([]string, error) { return p.machines, nil }
 
 func (p *platform) Sidecars(context.Context) ([]installation.Pod, error) { return p.sidecars, nil }
 
@@ -199,6 +202,12 @@ func TestUninstallNamesPodsWithSidecars(t *testing.T) {
 	}
 	out, _, _ := (&platform{sidecars: sidecars}).in(t, "uninstall", "-o", "json")
 	contains(t, out, `"commands":["kubectl -n shop rollout restart deployment/web"],"manual":["shop/client"]`)
+}
+
+func TestUninstallNamesMachines(t *testing.T) {
+	out, errs, _ := (&platform{machines: []string{"db-1", "db-2"}}).in(t, "uninstall", "-o", "json")
+	contains(t, out, `"machines":["db-1","db-2"]`)
+	contains(t, errs, "2 machines: db-1", "isthmus machine leave")
 }
 
 func TestUninstallRendersInstalledValues(t *testing.T) {

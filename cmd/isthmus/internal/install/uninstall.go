@@ -35,7 +35,8 @@ without an authority cluster.
 
 Pods keep their sidecars until they restart. Such a sidecar gets no updates: its requests fail as
 soon as a server's pod is replaced, and at the latest when its certificate expires. The command lists
-these pods with the commands that restart them. On a terminal it asks before it continues.`,
+these pods with the commands that restart them, and the machines that still have workloads in the
+mesh. On a terminal it asks before it continues.`,
 		Example: "  isthmus uninstall --context west",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -53,6 +54,7 @@ type uninstalledDoc struct {
 	Deleted  []string              `json:"deleted"`
 	Purged   bool                  `json:"purged"`
 	Sidecars installation.Restarts `json:"sidecars"`
+	Machines []string              `json:"machines,omitempty"`
 }
 
 // listedSidecars is the number of pods that the text output names.
@@ -64,7 +66,8 @@ func uninstall(ctx context.Context, g *cli.Globals, open client.Opener, purge, y
 		return err
 	}
 	doc := uninstalledDoc{Deleted: []string{}, Purged: purge, Sidecars: announceSidecars(ctx, g, platform)}
-	if question := confirmation(purge, len(doc.Sidecars.Pods) > 0, output.IsTerminal(g.In)); question != "" && !yes {
+	doc.Machines = announceMachines(ctx, g, platform)
+	if question := confirmation(purge, len(doc.Sidecars.Pods)+len(doc.Machines) > 0, output.IsTerminal(g.In)); question != "" && !yes {
 		if err := g.Confirm(ctx, question); err != nil {
 			return err
 		}
@@ -109,7 +112,7 @@ func confirmation(purge, sidecars, terminal bool) string {
 	case purge:
 		return "permanently delete the cluster's keys?"
 	case sidecars && terminal:
-		return "uninstall although these pods still have sidecars?"
+		return "uninstall although these workloads still have sidecars?"
 	}
 	return ""
 }
@@ -129,6 +132,20 @@ func announceSidecars(ctx context.Context, g *cli.Globals, platform client.Platf
 			output.Count(len(pods), "pod"), several.Of(r.Pods, listedSidecars), restartSteps(r))
 	}
 	return installation.Restarts{Pods: output.OrEmpty(r.Pods), Commands: output.OrEmpty(r.Commands), Manual: output.OrEmpty(r.Manual)}
+}
+
+// announceMachines warns of the machines whose workloads are registered, and returns them.
+func announceMachines(ctx context.Context, g *cli.Globals, platform client.Platform) []string {
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	const fix = "run isthmus machine leave on each of them first"
+	machines, err := platform.Machines(ctx)
+	if err != nil {
+		warn(&g.Printer, "cannot tell which machines are in the mesh: "+err.Error(), fix)
+	} else if len(machines) > 0 {
+		warn(&g.Printer, "sidecars stop working without a control plane, and remain on "+output.Count(len(machines), "machine")+": "+several.Of(machines, listedSidecars), fix)
+	}
+	return machines
 }
 
 func restartSteps(r installation.Restarts) string {
