@@ -11,9 +11,12 @@ import (
 
 func TestExportedEntryWithoutSidecarIsReported(t *testing.T) {
 	entry, export := object("WorkloadEntry", "shop", "legacy", "{address: 192.0.2.1, labels: {app: ledger}}"), exportOf("ledger")
+	decode := func(yaml string) []config.Object {
+		objects, _ := config.Decode([]config.File{{Name: "in.yaml", Data: []byte(yaml)}}, "shop")
+		return objects
+	}
 	for there, applied := range map[string]string{registry + entry: export, registry + export: entry} {
-		objects, _ := config.Decode([]config.File{{Name: "in.yaml", Data: []byte(applied)}}, "shop")
-		state := world.Folded{}.Apply(updates(t, there)...)
+		state, objects := analyze.Applied(world.Folded{}, decode(there)), decode(applied)
 		if got := analyze.Planned(state, objects); len(got) != 1 || got[0].Code != mesh.CodeExportNoSidecar {
 			t.Errorf("%s: %v, want %s", applied, got, mesh.CodeExportNoSidecar)
 		}

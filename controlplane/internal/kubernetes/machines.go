@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"k8s.io/client-go/util/workqueue"
 
 	"isthmus.dev/isthmus/config"
@@ -43,7 +45,8 @@ func machineRole(role mesh.ProxyKind) error {
 	if role == mesh.Sidecar {
 		return nil
 	}
-	return hint.Wrap(fmt.Errorf("role %s cannot enroll in a Kubernetes cluster, whose gateways are pods", role), "use --role sidecar; enable gateways in the Helm values")
+	err := status.Errorf(codes.InvalidArgument, "role %s cannot enroll in a Kubernetes cluster, whose gateways are pods", role)
+	return hint.Wrap(hint.Code(err, "usage"), "use --role sidecar; enable gateways in the Helm values")
 }
 
 // sendHealth applies the readiness that machines report. The kubelet decides that of pods. The tracker repeats a report that

@@ -165,6 +165,14 @@ ingress.volumes: {"default":[],"type":"array"}
 injection.istioLabel: {"type":"boolean"}
 injection.terminationDrainDuration: {"default":"","type":"string"}
 leaderElection.flowSchema: {"default":true,"type":"boolean"}
+machines.address: {"default":"","type":"string"}
+machines.annotations: {"default":{},"ofStrings":true,"type":"object"}
+machines.enabled: {"default":false,"type":"boolean"}
+machines.loadBalancerClass: {"default":"","type":"string"}
+machines.loadBalancerIP: {"default":"","type":"string"}
+machines.loadBalancerSourceRanges: {"default":[],"type":"array"}
+machines.nodePort: {"default":0,"type":"integer"}
+machines.type: {"default":"LoadBalancer","type":"string"}
 networkPolicy.enabled: {"default":false,"type":"boolean"}
 networkPolicy.metricsFrom: {"default":[],"type":"array"}
 podMonitor.enabled: {"default":false,"type":"boolean"}
