@@ -20,7 +20,7 @@ import (
 
 // Config is what the demo needs of the program it is part of.
 type Config struct {
-	// Registrar announces the demo's proxies to control planes. Nil: by their admin API.
+	// Registrar registers the workloads of `isthmus workload run`. Nil: by their admin API.
 	Registrar supervisor.Registrar
 	// Story is told in the foreground once everything is ready, until ctx ends.
 	// Nil: a few lines about what runs.

@@ -61,7 +61,7 @@ func TestDetached(t *testing.T) {
 	t.Run("call", l.call)
 	t.Run("capture", l.capture)
 	t.Run("faults", l.faults)
-	if out := l.must("logs", "west/reviews-v1-1/sidecar"); !strings.HasPrefix(out, "token of sidecar shop/reviews-v1-1 known=false") {
+	if out := l.must("logs", "west/reviews-v1-1/sidecar"); !strings.HasPrefix(out, "registered as sidecar shop/reviews-v1-1") {
 		t.Errorf("log of a sidecar: %q", out)
 	}
 	l.oneDocument(`{"action":"cut","target":"west"}`, "fault", "cut", "west")

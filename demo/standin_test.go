@@ -228,8 +228,11 @@ func isthmus(args []string) error {
 // proxy keeps the token it was given, as the real one keeps its identity.
 func proxy(args []string) error {
 	identity := filepath.Join(flag(args, "dir"), "identity")
-	if flag(args, "token-fd") == "3" {
-		token, err := io.ReadAll(os.NewFile(3, "token"))
+	if given := flag(args, "token-fd") == "3"; given || args[0] == "gateway" || slices.Contains(args, "--register") {
+		token, err := fmt.Appendf(nil, "registered as %s %s/%s", args[0], flag(args, "namespace"), flag(args, "name")), error(nil)
+		if given {
+			token, err = io.ReadAll(os.NewFile(3, "token"))
+		}
 		if err != nil {
 			return err
 		}

@@ -42,6 +42,8 @@ type pod struct {
 type component struct {
 	topology.Component
 	pod *pod // nil for the control plane and the gateway
+	// lent is set for the sidecar of `isthmus workload run`. The demo's own proxies register themselves.
+	lent bool
 
 	// op is held while the process is being started, stopped or frozen, so that
 	// these do not overlap.

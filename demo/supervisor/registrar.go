@@ -2,13 +2,15 @@ package supervisor
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/cli/workload"
 )
 
-// Registrar speaks to a control plane's admin API on behalf of the machine that
-// starts a cluster's proxies.
+// Registrar speaks to a control plane's admin API on behalf of `isthmus workload run`.
 type Registrar interface {
 	// Register announces a workload and returns the one-use token with which its
 	// proxy gets an identity. It may be called again for the same workload.
@@ -46,11 +48,38 @@ type Workload struct {
 	Known bool
 }
 
-// gatewayWorkload is the registration of a cluster's gateway.
-func gatewayWorkload(c topology.Cluster) Workload {
-	return Workload{
-		Kind: topology.KindGateway, Namespace: GatewayNamespace, Name: gatewayName, Account: GatewayAccount, Zone: c.Zones[0],
+// registration returns the flags with which a component's proxy registers itself. An east-west gateway needs none.
+func (c *cluster) registration(co *component) []string {
+	if co.Kind != topology.KindSidecar && co.Kind != topology.KindIngress {
+		return nil
 	}
+	w := ingressWorkload(c.Cluster)
+	if co.pod != nil {
+		w = co.pod.workload
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	w.Known = co.known
+	return w.flags()
+}
+
+// flags returns w as flags of isthmus-proxy. A restart omits the service, so that it does not undo a user's changes to it.
+func (w Workload) flags() []string {
+	flags := []string{"--register", "--service-account", w.Account, "--address", w.Address, "--zone", w.Zone}
+	for _, name := range slices.Sorted(maps.Keys(w.Labels)) {
+		flags = append(flags, "--label", name+"="+w.Labels[name])
+	}
+	if w.Known || w.Service == "" {
+		return flags
+	}
+	flags = append(flags, "--service", w.Service)
+	for _, p := range w.Ports {
+		flags = append(flags, "--port", fmt.Sprintf("%s:%d:%s", p.Name, p.Number, p.Protocol))
+	}
+	if w.Export {
+		flags = append(flags, "--export")
+	}
+	return flags
 }
 
 // ingressWorkload is the registration of a cluster's ingress gateway, with the labels that Istio's has.

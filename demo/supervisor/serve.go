@@ -217,7 +217,7 @@ func (s *Supervisor) wantMember(ctx context.Context, c *cluster) error {
 
 // addSidecar lists a sidecar for a pod that was made on request.
 func (c *cluster) addSidecar(p *pod) *component {
-	co := &component{Component: topology.SidecarOf(p.instance.Name), pod: p}
+	co := &component{Component: topology.SidecarOf(p.instance.Name), pod: p, lent: true}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.components = append(c.components, co)

@@ -64,7 +64,13 @@ func (s *Supervisor) start(ctx context.Context, c *cluster, list []*component) e
 			if err != nil {
 				return fmt.Errorf("start %s/%s: %w", c.Name, co.Name, err)
 			}
-			return s.awaitReady(ctx, c, co, p)
+			if err := s.awaitReady(ctx, c, co, p); err != nil {
+				return err
+			}
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			co.known = true
+			return nil
 		})
 	}
 	return g.Wait()
@@ -82,6 +88,9 @@ func (s *Supervisor) launch(ctx context.Context, c *cluster, co *component) (*pr
 		return nil, err
 	}
 	spec := s.spec(c, co, token != nil)
+	if !co.lent {
+		spec.Argv = append(spec.Argv, c.registration(co)...)
+	}
 	logPath := c.log(co.Name)
 	if err := os.MkdirAll(filepath.Dir(logPath), 0o700); err != nil {
 		return nil, fmt.Errorf("prepare its log: %w", err)
@@ -139,23 +148,13 @@ func (s *Supervisor) spec(c *cluster, co *component, token bool) process.Spec {
 	return spec
 }
 
-// token registers a proxy and returns its one-use token; nil for what is not a
-// proxy, and for one that must do with the identity it has on disk because its
-// control plane does not answer.
+// token registers the sidecar of `isthmus workload run`, as that command does on a machine, and returns its one-use token.
+// It is nil for other components, and for a sidecar that must use its stored identity because the control plane is down.
 func (s *Supervisor) token(ctx context.Context, c *cluster, co *component) ([]byte, error) {
-	var w Workload
-	switch co.Kind {
-	case topology.KindGateway:
-		w = gatewayWorkload(c.Cluster)
-	case topology.KindIngress:
-		if w = ingressWorkload(c.Cluster); co.pod != nil {
-			w = co.pod.workload
-		}
-	case topology.KindSidecar:
-		w = co.pod.workload
-	default:
+	if !co.lent {
 		return nil, nil
 	}
+	w := co.pod.workload
 	c.mu.Lock()
 	w.Known = co.known
 	c.mu.Unlock()

@@ -63,8 +63,13 @@ func TestRegistrations(t *testing.T) {
 	if w := sidecarWorkload(caller); w.Service != "" || w.Export || w.Account != "caller" {
 		t.Errorf("caller offers something: %+v", w)
 	}
-	if w := gatewayWorkload(west); w.Namespace != "isthmus-system" || w.Account != "gateway" || w.Address != "" {
-		t.Errorf("gateway: %+v", w)
+	want.Address = "10.244.0.9"
+	const restart = "--register --service-account inventory --address 10.244.0.9 --zone us-a --label app=inventory --label version=v1"
+	for known, flags := range map[bool]string{true: restart, false: restart + " --service inventory --port grpc:9090:grpc --export"} {
+		want.Known = known
+		if diff := cmp.Diff(flags, strings.Join(want.flags(), " ")); diff != "" {
+			t.Errorf("flags with Known %t (-want +got):\n%s", known, diff)
+		}
 	}
 }
 
