@@ -19,9 +19,14 @@ import (
 
 // newEnrollment builds the part that enrolls machines, and adds it to the server for proxies.
 func newEnrollment(c Config, settings platform.Settings, store *machines.Store, local *observability.Cluster, core *peers.Core) *machines.Service {
+	now := c.Now
+	if now == nil {
+		now = time.Now
+	}
 	service := machines.New(machines.Config{
-		Store: store, Snapshot: local.State.Snapshot, Registry: settings.Machines, Address: settings.MachineAddress, CheckRole: settings.MachineRole,
-		Proxies: local.Proxies, Audit: core.OwnAudit(), Now: time.Now, Log: levels.Of(c.Log, "identity"),
+		Store: store, State: local.State, Joined: func() bool { return local.Membership.Trust() != nil },
+		Registry: settings.Machines, Address: settings.MachineAddress, CheckRole: settings.MachineRole,
+		Proxies: local.Proxies, Audit: core.OwnAudit(), Now: now, Log: levels.Of(c.Log, "identity"),
 	})
 	local.Proxies.ServeEnrollment(service)
 	return service

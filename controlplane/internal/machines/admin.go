@@ -25,7 +25,7 @@ var defaultAccounts = map[mesh.ProxyKind]string{mesh.Sidecar: config.DefaultAcco
 
 // CreateMachineToken implements adminrpc.MachinesServer.
 func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachineTokenRequest) (*adminpb.CreateMachineTokenResponse, error) {
-	trust, err := s.trust()
+	trust, err := s.trust(ctx)
 	if err != nil {
 		return nil, err
 	}

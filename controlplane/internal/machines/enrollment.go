@@ -137,10 +137,10 @@ func granted(name string, g grant, group config.WorkloadGroup, request *adminpb.
 
 // register writes a workload's objects and returns its proxy's bootstrap token.
 func (s *Service) register(ctx context.Context, request *adminpb.RegisterWorkloadRequest, owner admin.Owner) (*adminpb.RegisterWorkloadResponse, error) {
-	if _, err := s.trust(); err != nil {
+	if _, err := s.trust(ctx); err != nil {
 		return nil, err
 	}
-	proxy, account, err := admin.RegisterOwned(ctx, s.config.Registry, s.config.Snapshot(), request, owner)
+	proxy, account, err := admin.RegisterOwned(ctx, s.config.Registry, s.config.State.Snapshot(), request, owner)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/ownership"
-	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -42,8 +42,10 @@ type Proxies interface {
 
 // Config of a Service. All fields are required.
 type Config struct {
-	Store    *Store
-	Snapshot func() *world.Snapshot
+	Store *Store
+	State platform.State
+	// Joined reports whether this cluster is in a federation.
+	Joined func() bool
 	// Registry, Address and CheckRole are platform.Settings.Machines, MachineAddress and MachineRole.
 	Registry  admin.Registry
 	Address   func(context.Context) (string, error)
@@ -67,10 +69,21 @@ type Service struct {
 // New returns a Service.
 func New(c Config) *Service { return &Service{config: c} }
 
-// trust returns this cluster's view of the federation, without which it issues no certificates.
-func (s *Service) trust() (*mesh.Trust, error) {
-	if t := s.config.Snapshot().Trust; t != nil {
-		return t, nil
+// trust returns this cluster's view of the federation, without which it issues no certificates. Right after a start or a join,
+// it waits until the state has it.
+func (s *Service) trust(ctx context.Context) (*mesh.Trust, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for range s.config.State.Watch(ctx) {
+		if !s.config.Joined() {
+			break
+		}
+		if t := s.config.State.Snapshot().Trust; t != nil {
+			return t, nil
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	return nil, reject(codes.FailedPrecondition, "alone", "create a federation with isthmus cluster init, or join one with isthmus cluster join",
 		"this cluster has not joined a federation, so it cannot issue certificates")
@@ -79,7 +92,7 @@ func (s *Service) trust() (*mesh.Trust, error) {
 // record appends to the audit log. It is called before the change is stored.
 func (s *Service) record(ctx context.Context, action audit.Action, object string, g grant) error {
 	e := audit.Entry{Action: action, Object: object, Detail: map[string]string{"role": string(g.Role), "namespace": g.Namespace, "serviceAccount": g.Account}}
-	if t := s.config.Snapshot().Trust; t != nil {
+	if t := s.config.State.Snapshot().Trust; t != nil {
 		e.Actor = string(t.Self)
 	}
 	_, err := s.config.Audit.Append(ctx, e.By(audit.UserFrom(ctx)))
