@@ -1,6 +1,6 @@
 // Package manual turns a page of the manual into a bash script, so that tests run the commands that readers copy.
 //
-// The first line of a tested page is "<!-- runs on: demo -->" or "<!-- runs on: kubernetes -->". Its script consists of
+// The first line of a tested page is "<!-- runs on: PLATFORM -->": demo, kubernetes or machines. Its script consists of
 // the fenced sh blocks, which readers see, and of the HTML comments that open with a line "<!-- test" and close with
 // a line "-->", which they do not. All run in order in one shell, which stops at the first command that fails.
 // preamble.bash defines and documents the functions that hidden blocks use: expect, expect_not, eventually, exits and
@@ -23,6 +23,7 @@ type Platform string
 const (
 	Demo       Platform = "demo"
 	Kubernetes Platform = "kubernetes"
+	Machines   Platform = "machines"
 )
 
 // Page is the executable part of a page.
@@ -54,8 +55,8 @@ func Read(path string) (Page, error) {
 	page := Page{Path: path}
 	if name, ok := strings.CutPrefix(lines[0], "<!-- runs on: "); ok {
 		page.RunsOn = Platform(strings.TrimSuffix(name, " -->"))
-		if page.RunsOn != Demo && page.RunsOn != Kubernetes {
-			return Page{}, fmt.Errorf("%s:1: unknown platform %q, want %s or %s", path, page.RunsOn, Demo, Kubernetes)
+		if page.RunsOn != Demo && page.RunsOn != Kubernetes && page.RunsOn != Machines {
+			return Page{}, fmt.Errorf("%s:1: unknown platform %q, want %s, %s or %s", path, page.RunsOn, Demo, Kubernetes, Machines)
 		}
 	}
 	script, commands, err := extract(path, lines)
