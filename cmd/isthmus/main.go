@@ -24,6 +24,7 @@ import (
 var _ client.Identifier = (*kube.Client)(nil)
 
 func main() {
+	runHelper()
 	os.Exit(run())
 }
 

@@ -9,6 +9,8 @@ import (
 	"isthmus.dev/isthmus/internal/cli"
 )
 
+func runHelper() {}
+
 func demoAdminSocket(_, cluster string) (string, error) { return "", linuxonly.DemoCluster(cluster) }
 
 func workloadCommand(*cli.Globals) *cobra.Command {

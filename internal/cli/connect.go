@@ -121,23 +121,13 @@ func (g *Globals) AdminSocket() (string, error) {
 		"select one with --context (Kubernetes), --cluster (demo: east, west, north) or --admin (a control plane's socket)")
 }
 
-// DemoCluster is the name of the cluster that the flags or the environment choose, for what works in a demo only.
-func (g *Globals) DemoCluster() (string, error) {
-	env := g.Env
-	named := cmp.Or(g.Cluster, env("ISTHMUS_CLUSTER"))
-	outside := g.Admin != "" || g.Cluster == "" && env("ISTHMUS_ADMIN") != ""
-	if named == "" && !outside {
-		_, err := os.Stat(g.config.DefaultSocket)
-		outside = err == nil
+// Selected returns the demo cluster or the admin socket that the flags or the environment name, with the precedence of
+// [Globals.AdminSocket]. At most one is not empty.
+func (g *Globals) Selected() (demoCluster, socket string) {
+	if g.Admin != "" || g.Cluster == "" && g.Env("ISTHMUS_ADMIN") != "" {
+		return "", cmp.Or(g.Admin, g.Env("ISTHMUS_ADMIN"))
 	}
-	if outside {
-		err := errors.New("this command works only in the demo, and the selected control plane is not part of one")
-		return "", hint.Wrap(hint.Code(err, "not_a_demo"), "start the demo with 'isthmus demo up', then select one of its clusters: --cluster east")
-	}
-	if named == "" {
-		return "", hint.Wrap(exit.Usagef("no cluster selected"), "select a demo cluster with --cluster (east, west, north)")
-	}
-	return named, nil
+	return cmp.Or(g.Cluster, g.Env("ISTHMUS_CLUSTER")), ""
 }
 
 func (g *Globals) locate(cluster string) (string, error) {

@@ -1,4 +1,4 @@
-// Package workload defines what `isthmus workload run` requests, and the interfaces of the place that runs it: so far, the demo.
+// Package workload defines what `isthmus workload run` requests, and the interfaces of the place that runs it: the demo, or a plain machine.
 package workload
 
 import (

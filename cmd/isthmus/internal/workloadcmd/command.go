@@ -2,7 +2,7 @@
 // namespace of its own. The program, its working directory, environment and files are the caller's, unchanged.
 //
 // A [workload.Place] makes the namespace, starts and registers the sidecar, and undoes all of it however this command
-// ends; so far that is a demo. What is left to decide is here: what may be asked for (parse.go), and what signals and
+// ends; that is a demo or this machine (place.go). What is left to decide is here: what may be asked for (parse.go), and what signals and
 // the program's end mean (life.go).
 package workloadcmd
 
@@ -18,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/hostrun"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/internal/exit"
@@ -28,7 +29,7 @@ import (
 
 // Command is `isthmus workload`. Locate finds the place that the flag --dir names, empty for the default one.
 func Command(g *cli.Globals, locate func(dir string) (workload.Place, error)) *cobra.Command {
-	c := &cobra.Command{Use: "workload", Short: "Run a local process as a mesh workload (demo only)", Example: "  isthmus --cluster east workload run --name shell-1 -- bash"}
+	c := &cobra.Command{Use: "workload", Short: "Run a local process as a mesh workload", Example: "  isthmus --cluster east workload run --name shell-1 -- bash"}
 	c.AddCommand(newRun(g, locate))
 	return c
 }
@@ -37,9 +38,16 @@ func newRun(g *cli.Globals, locate func(dir string) (workload.Place, error)) *co
 	var f flags
 	c := &cobra.Command{
 		Use:   "run --name INSTANCE [flags] -- CMD [ARG…]",
-		Short: "Run a command with a sidecar in a demo cluster (demo only)",
-		Long: `Runs a command with a sidecar, in its own network namespace in a demo cluster. This works only in
-the demo ('isthmus demo up'); on Kubernetes, use sidecar injection.
+		Short: "Run a command with a sidecar, in its own network namespace",
+		Long: `Runs a command with a sidecar, in its own network namespace on this machine. On Kubernetes, use
+sidecar injection.
+
+--cluster selects a cluster of the demo, and --admin a control plane on this machine. Otherwise the
+workload gets the identity of this machine's enrollment ('isthmus machine enroll'); -n and
+--service-account select among several. Without an enrollment it uses the package's control plane.
+
+Outside the demo, run it with sudo. The workload's ports are published at the machine's address, and
+CMD runs as --user. Without sudo it works only with a control plane that you started yourself.
 
 CMD keeps your working directory, environment and files. It can call every imported
 SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can call CMD. An
@@ -50,7 +58,8 @@ The command exits with the exit code of CMD, or with 128 + n if signal n killed 
 SIGQUIT and SIGWINCH are forwarded to CMD. SIGTERM withdraws the instance, waits up to --drain for
 requests in flight and then stops CMD; a second SIGTERM stops it immediately. CMD can send requests
 until it exits, and is killed if that takes more than 10 s.`,
-		Example: `  isthmus --cluster west workload run --name web-1 -n me --service web --port http:8000 --export -- python3 -m http.server 8000
+		Example: `  sudo isthmus workload run --name web-1 --service web --port http:8000 --user www-data -- python3 -m http.server 8000
+  isthmus --cluster west workload run --name web-1 -n me --service web --port http:8000 --export -- python3 -m http.server 8000
   isthmus --cluster east workload run --name curl-1 -n me -- curl http://web.me.svc.clusterset.local:8000/`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -58,7 +67,10 @@ until it exits, and is killed if that takes more than 10 s.`,
 			}
 			return nil
 		},
-		RunE: func(c *cobra.Command, args []string) error { return run(c.Context(), g, locate, f, args) },
+		RunE: func(c *cobra.Command, args []string) error {
+			f.probeGiven = c.Flags().Changed("probe")
+			return run(c.Context(), g, locate, f, args)
+		},
 	}
 	set := c.Flags()
 	set.SetInterspersed(false) // what follows the program's name is its own
@@ -66,14 +78,15 @@ until it exits, and is killed if that takes more than 10 s.`,
 	set.StringVar(&f.service, "service", "", "service that the instance belongs to; created if it does not exist")
 	set.StringArrayVar(&f.ports, "port", nil, "port that the command listens on, NAME:PORT[:http|grpc|tcp]; repeatable. The protocol defaults to the one that NAME implies (tcp, mysql, grpc-api), else http")
 	set.BoolVar(&f.export, "export", false, "export the service to the other clusters")
-	set.StringVar(&f.account, "service-account", "default", "service account in the workload's SPIFFE ID")
+	set.StringVar(&f.account, "service-account", "", "service account in the workload's SPIFFE ID (default: the enrollment's, else default)")
+	set.StringVar(&f.user, "user", "", "user that runs the command, outside the demo (default: the user who called sudo, else you)")
 	set.StringArrayVar(&f.labels, "label", nil, "label, NAME=VALUE; repeatable")
 	set.StringVar(&f.probe, "probe", string(mesh.ProbeTCP), "health check for each port: tcp, http:/PATH (2xx or 3xx) or none")
 	set.Uint16Var(&f.metricsPort, "metrics-port", 0, "port with application metrics, which the sidecar merges into its own metrics on port 15020")
 	set.StringVar(&f.metricsPath, "metrics-path", "", "path of the application's metrics (default /metrics)")
 	set.BoolVar(&f.noWorkloadAPI, "no-workload-api", false, "do not serve the SPIFFE Workload API or set SPIFFE_ENDPOINT_SOCKET")
 	set.DurationVar(&f.drain, "drain", defaultDrain, "how long to wait after SIGTERM for requests in flight and inbound TCP connections")
-	set.StringVar(&f.zone, "zone", "", "zone to run in (default: the cluster's first zone)")
+	set.StringVar(&f.zone, "zone", "", "zone to run in (default: the enrollment's zone, or the demo cluster's first)")
 	return c
 }
 
@@ -90,15 +103,24 @@ func run(ctx context.Context, g *cli.Globals, locate func(dir string) (workload.
 	if err != nil {
 		return err
 	}
-	if request.Cluster, err = g.DemoCluster(); err != nil {
+	cluster, host, err := choose(g, f)
+	if err != nil {
 		return err
 	}
 	if err := findProgram(argv[0]); err != nil {
 		return err
 	}
-	place, err := locate(g.Dir)
-	if err != nil {
-		return err
+	var place workload.Place = host
+	switch {
+	case host == nil:
+		request.Cluster = cluster
+		if place, err = locate(g.Dir); err != nil {
+			return err
+		}
+	case hostrun.Privileged():
+		host.Complete(&request)
+	default:
+		return runUnprivileged(host, signals)
 	}
 	w, err := place.New(setup, request)
 	if err != nil {

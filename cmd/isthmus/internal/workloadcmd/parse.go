@@ -22,6 +22,8 @@ type flags struct {
 	metricsPort                         uint16
 	metricsPath                         string
 	drain                               time.Duration
+	user                                string
+	probeGiven                          bool
 }
 
 // request is what the flags ask for, in a namespace ("" is default). What cannot be is wrong usage.

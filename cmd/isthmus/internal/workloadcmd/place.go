@@ -1,0 +1,54 @@
+package workloadcmd
+
+import (
+	"os"
+	"syscall"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/hostrun"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+)
+
+// choose returns where the workload runs: in a cluster of the demo, or else on this machine.
+func choose(g *cli.Globals, f flags) (demoCluster string, host *hostrun.Place, err error) {
+	demoCluster, socket := g.Selected()
+	switch {
+	case g.InKubernetes():
+		return "", nil, hint.Wrap(exit.Usagef("--context and --kubeconfig cannot select where a workload runs"),
+			"to join that cluster from this machine, enroll it with 'isthmus machine enroll', and omit the flag")
+	case demoCluster != "" && f.user != "":
+		return "", nil, hint.Wrap(exit.Usagef("--user cannot be used in the demo, which runs everything as one user"), "omit --user")
+	case demoCluster != "":
+		return demoCluster, nil, nil
+	}
+	host, err = hostrun.Select(hostrun.Config{
+		Admin: socket, Namespace: g.Namespace, Account: f.account, User: f.user, DefaultProbe: !f.probeGiven,
+		Timeout: g.Timeout, Env: g.Env, Warn: func(err error) { warn(g.Printer, err) },
+	})
+	return "", host, err
+}
+
+// runUnprivileged lets a process in a user namespace do the work, and passes the signals on to it.
+func runUnprivileged(host *hostrun.Place, signals <-chan os.Signal) error {
+	inner, err := host.Reexec()
+	if err != nil {
+		return err
+	}
+	done := make(chan ended, 1)
+	go func() {
+		code, err := inner.Wait()
+		done <- ended{code, err}
+	}()
+	for {
+		select {
+		case s := <-signals:
+			_ = inner.Signal(s.(syscall.Signal)) // it may just have exited
+		case end := <-done:
+			if end.err != nil {
+				return end.err
+			}
+			return exit.Silently(end.code)
+		}
+	}
+}
