@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"isthmus.dev/isthmus/cmd/internal/sidecar"
 	"isthmus.dev/isthmus/cmd/isthmus-proxy/internal/cni"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
@@ -74,6 +75,8 @@ type options struct {
 	// deriveWorkers reports that --concurrency is absent.
 	deriveWorkers bool
 	registration  registration
+	// config is the path of a machine's sidecar file.
+	config string
 }
 
 func command() *cobra.Command {
@@ -91,7 +94,7 @@ func command() *cobra.Command {
 		role(mesh.EastWest, "Run an east-west gateway: forward connections from other clusters to local workloads"),
 		role(mesh.Ingress, "Run an ingress or egress gateway: route requests as Gateway resources specify"),
 		role(mesh.Edge, "Run an edge proxy: carry traffic between clusters for pods without a sidecar"),
-		redirectCommand(), waitCommand(),
+		redirectCommand(), waitCommand(), captureCommand(),
 	)
 	root.AddCommand(cni.Commands()...)
 	root.AddCommand(canaryCommand())
@@ -108,6 +111,9 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			o.deriveWorkers = !c.Flags().Changed("concurrency")
 			o.registration.namespaceGiven = c.Flags().Changed("namespace")
+			if err := o.readConfig(c.Flags()); err != nil {
+				return err
+			}
 			return run(o)
 		},
 	}
@@ -144,6 +150,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 		return cmd
 	}
 	f.StringVar(&o.agent.Namespace, "namespace", "default", "namespace of the instance")
+	f.StringVar(&o.config, "config", "", "run in this machine's network, as a file of 'isthmus workload add' specifies; 'isthmus-proxy capture' redirects the traffic")
 	f.StringVar(&o.probe, "probe", string(mesh.ProbeTCP), "application health check: tcp, http:/PATH or none")
 	f.Uint16Var(&o.agent.Application.Port, "application-metrics-port", 0, "port on 127.0.0.1 with application metrics to merge into the proxy's metrics; 0 disables merging")
 	f.StringVar(&o.agent.Application.Path, "application-metrics-path", "", "path of the application's metrics (default /metrics)")
@@ -188,6 +195,9 @@ func run(o options) error {
 			return fmt.Errorf("serve DNS: %w", err)
 		}
 		group.Go(func() error { return server.Run(ctx) })
+	}
+	if o.followsResolvConf() {
+		followResolvConf(ctx, group, servers)
 	}
 	if o.redirect {
 		config, err := o.redirection()
@@ -253,8 +263,8 @@ func (o *options) complete() error {
 	if err := o.register(); err != nil {
 		return err
 	}
-	if len(o.upstreams) == 0 && o.registration.machine && o.agent.Kind == mesh.Ingress {
-		o.upstreams, _ = dns.SystemServers(resolvConf) // a machine without DNS servers can still route to the mesh
+	if o.registration.machine && o.agent.Kind == mesh.Ingress {
+		o.agent.PortOffset = sidecar.IngressOffset
 	}
 	if o.agent.ControlPlane, err = o.controlPlane(); err != nil {
 		return err
@@ -289,7 +299,7 @@ func (o *options) nameServers() (servers []*dns.Server, err error) {
 		}
 		o.agent.Names, servers = names, append(servers, names)
 	}
-	if o.agent.Kind == mesh.Sidecar || len(o.upstreams) > 0 {
+	if o.agent.Kind == mesh.Sidecar || len(o.upstreams) > 0 || o.followsResolvConf() {
 		// The proxy itself asks for what is outside: another server answers it, which has none of the mesh's names.
 		outside, err := o.nameServer(mesh.ResolverAddress)
 		if err != nil {
@@ -319,6 +329,8 @@ func (o *options) controlPlane() (transport.Address, error) {
 
 // nameServer makes a name server of the pod's.
 func (o *options) nameServer(address string) (*dns.Server, error) {
+	usual := netip.MustParseAddrPort(address)
+	address = netip.AddrPortFrom(usual.Addr(), usual.Port()+o.agent.PortOffset).String()
 	config := dns.Config{Address: address, Namespace: o.agent.Namespace, Kubernetes: o.kubernetes != "", Log: levels.Of(o.agent.Log, "agent_dns")}
 	if config.Kubernetes {
 		config.ClusterDomain = dns.ClusterDomain(resolvConf)

@@ -22,6 +22,8 @@ import (
 type registration struct {
 	// machine uses the machine's enrollment, and local the control plane on this machine.
 	machine, local bool
+	// enrollment selects one by its name.
+	enrollment string
 	// namespaceGiven is false if the proxy's namespace is only the flag's default.
 	namespaceGiven   bool
 	account, address string
@@ -86,7 +88,7 @@ func (o *options) register() error {
 func (o *options) registrar() (machine.Registrar, error) {
 	r, gateway := &o.registration, o.agent.Kind == mesh.EastWest
 	if r.machine {
-		filter := machine.Filter{Role: o.agent.Kind, ServiceAccount: r.account}
+		filter := machine.Filter{Name: r.enrollment, Role: o.agent.Kind, ServiceAccount: r.account}
 		if r.namespaceGiven {
 			filter.Namespace = o.agent.Namespace
 		}

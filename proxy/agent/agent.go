@@ -127,10 +127,11 @@ func (a *Agent) wire() error {
 	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
-		Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){a.application.SetBundles, a.telemetry.Apply},
+		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){a.application.SetBundles, a.telemetry.Apply},
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
+		Captured: cfg.Captured,
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{

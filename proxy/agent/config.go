@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -13,10 +14,14 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/health"
 	"isthmus.dev/isthmus/proxy/internal/telemetry"
+	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
 )
 
 // MetricsPort is where Prometheus finds a sidecar's page, by Istio's convention.
 const MetricsPort = 15020
+
+// MaxPortOffset limits Config.PortOffset.
+const MaxPortOffset = xdsproxy.MaxPortOffset
 
 // KubeletPort is where the kubelet asks, by Istio's convention.
 const KubeletPort = 15021
@@ -85,6 +90,11 @@ type Config struct {
 	Probes map[string]Probe
 	// Unmarked says that Envoy's connections are told from the application's by their user: there is no capability to mark them.
 	Unmarked bool
+	// PortOffset is added to the ports of a sidecar's listeners and of [mesh.ResolverAddress] in Envoy's configuration, so that
+	// several proxies can share a network namespace. It is at most MaxPortOffset.
+	PortOffset uint16
+	// Captured, if set, fails while the workload's traffic is not redirected. The workload is then reported as not ready.
+	Captured func() error
 	// NoSourceLimit turns off an east-west gateway's limit per source address, for a load balancer that hides the sources.
 	NoSourceLimit bool
 	// Probe is how the application is asked whether it answers.
@@ -115,6 +125,8 @@ func (c *Config) Validate() error {
 	switch {
 	case c.RunDir == "" || c.StateDir == "" || c.Envoy == "":
 		return errors.New("the socket directory, the state directory and the path of Envoy are required")
+	case c.PortOffset > MaxPortOffset:
+		return fmt.Errorf("port offset %d exceeds %d", c.PortOffset, MaxPortOffset)
 	case c.Log == nil:
 		return errors.New("a logger is required")
 	}

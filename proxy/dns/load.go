@@ -96,7 +96,7 @@ func (s *Server) fromTable(query *wire.Msg, udp, load bool) (*wire.Msg, func(con
 	if what == ignored {
 		return nil, nil
 	}
-	if what != elsewhere || len(s.config.Upstreams) == 0 {
+	if what != elsewhere || len(s.upstreams()) == 0 {
 		if load {
 			return s.afterAddresses(reply)
 		}

@@ -85,8 +85,9 @@ type Server struct {
 	config   Config
 	table    atomic.Pointer[table]
 	loader   atomic.Pointer[Loader]
-	waiting  *semaphore.Weighted // counts up to maxWaiting
-	forwards chan struct{}       // a place for each question to upstreams under way
+	replaced atomic.Pointer[[]netip.AddrPort] // see SetUpstreams
+	waiting  *semaphore.Weighted              // counts up to maxWaiting
+	forwards chan struct{}                    // a place for each question to upstreams under way
 
 	packets  *net.UDPConn // both are set by Listen
 	listener net.Listener
@@ -134,6 +135,16 @@ func (s *Server) SetRecords(addresses map[string]netip.Addr, records Records) {
 		s.config.Log.Warn("ignoring unusable DNS names", "names", unusable)
 	}
 	s.table.Store(t)
+}
+
+// SetUpstreams replaces Config.Upstreams. It may be called at any time. The caller must not change the slice afterwards.
+func (s *Server) SetUpstreams(upstreams []netip.AddrPort) { s.replaced.Store(&upstreams) }
+
+func (s *Server) upstreams() []netip.AddrPort {
+	if replaced := s.replaced.Load(); replaced != nil {
+		return *replaced
+	}
+	return s.config.Upstreams
 }
 
 // Table is a copy of what is answered, by lower-case name with the final dot; nil if there is none yet. It omits [Records].
@@ -348,7 +359,7 @@ func (s *Server) forward(ctx context.Context, query, fallback *wire.Msg, udp boo
 	}
 	question := query.Copy()
 	question.Id = wire.Id() // not the client's: whoever can see that one must not be able to forge the answer
-	for _, upstream := range s.config.Upstreams {
+	for _, upstream := range s.upstreams() {
 		reply, err := ask(ctx, client, question, upstream.String())
 		if err == nil {
 			reply.Id = query.Id

@@ -54,7 +54,9 @@ type Config struct {
 	Loads   Loads // may be nil
 	// InUse returns the certificates and bundles that the application has from the Workload API.
 	InUse func() (serials, bundles []string)
-	Log   *slog.Logger
+	// Captured fails while clients would reach the application without the proxy. It may be nil.
+	Captured func() error
+	Log      *slog.Logger
 }
 
 // Monitor looks at Envoy and at the application, whether a control plane listens or not, and keeps what it found.
@@ -136,6 +138,11 @@ func (h *Monitor) look(ctx context.Context) error {
 		h.silences = min(h.silences+1, silencesDown)
 	default:
 		return err
+	}
+	if h.cfg.Captured != nil {
+		if err := h.cfg.Captured(); err != nil {
+			return err
+		}
 	}
 	if state := h.cfg.XDS.State(); state.Version(xds.ClusterType) != h.scanned {
 		h.apps, h.scanned = appsOf(state), state.Version(xds.ClusterType)

@@ -90,7 +90,7 @@ type prober struct {
 func newProber(probe mesh.Probe) *prober {
 	return &prober{probe: probe, client: http.Client{
 		Timeout:       probeTimeout,
-		Transport:     &http.Transport{DisableKeepAlives: true}, // no proxy of the environment's
+		Transport:     &http.Transport{DisableKeepAlives: true, DialContext: dialApplication}, // no proxy of the environment's
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
@@ -117,9 +117,18 @@ func (p *prober) look(ctx context.Context, a app) (o outcome, loopback bool) {
 	return o, loopback
 }
 
-func connects(ctx context.Context, addr netip.AddrPort) outcome {
+// dialApplication connects from the address that the redirect exempts. Otherwise a sidecar that is recognized by its user would
+// probe its own inbound listener.
+func dialApplication(ctx context.Context, network, address string) (net.Conn, error) {
 	dialer := net.Dialer{Timeout: probeTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", addr.String())
+	if to, err := netip.ParseAddrPort(address); err == nil && to.Addr().Is4() && !to.Addr().IsLoopback() {
+		dialer.LocalAddr = toApplication.LocalAddr
+	}
+	return dialer.DialContext(ctx, network, address)
+}
+
+func connects(ctx context.Context, addr netip.AddrPort) outcome {
+	conn, err := dialApplication(ctx, "tcp", addr.String())
 	if err != nil {
 		return outcomeOf(err)
 	}

@@ -42,6 +42,7 @@ type publisher struct {
 
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
+	ports   *relocator
 	dirty   time.Duration // how long the disk has been behind; 0: it is not
 	names   string        // version of the name table in use, if named
 	named   bool          // the name server has one, which may be empty
@@ -69,7 +70,7 @@ func (p *publisher) publish(state xds.State) {
 		p.own.of, p.own.secret = own, secret
 	}
 	state = state.With(xds.NameTableType, nil).With(xds.BundleType, nil).With(xds.TelemetryType, nil).Apply(xds.SecretType, append([]xds.Resource{p.own.secret}, p.system...), nil)
-	if state = p.files.apply(state); p.cfg.Overlay != nil {
+	if state = p.ports.apply(p.files.apply(state)); p.cfg.Overlay != nil {
 		state = p.cfg.Overlay.Apply(state)
 	}
 	if p.cfg.Demand != nil {

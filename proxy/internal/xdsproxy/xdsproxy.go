@@ -63,6 +63,8 @@ type Config struct {
 	Overlay  Overlay // may be nil
 	Secrets  Overlay // adds the keys that a gateway reads itself; may be nil
 	Demand   Demand  // nil: the proxy requests every host
+	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.
+	PortOffset uint16
 	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
 	Names interface{ SetTable(map[string]netip.Addr) }
 	// Subscribers receive each complete configuration before Envoy does, from one goroutine. They must not block.
@@ -108,7 +110,7 @@ type Stats struct {
 // New returns a Proxy that has no configuration yet.
 func New(cfg Config) *Proxy {
 	h := &Proxy{
-		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), save: make(chan xds.State, 1)},
+		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), ports: newRelocator(cfg.PortOffset), save: make(chan xds.State, 1)},
 		link:      newLink(cfg.Identity.Dial, cfg.Log),
 		reports:   make(chan envoyReport),
 		client:    newClient(xds.State{}, cfg.types()),

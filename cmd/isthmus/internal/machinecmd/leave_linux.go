@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/cmd/internal/machine"
+	"isthmus.dev/isthmus/cmd/internal/sidecar"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
@@ -51,7 +52,7 @@ removed beforehand with 'isthmus workload remove'.`,
 
 // stopProxies disables an enrollment's gateway and deletes its keys. It fails if the enrollment has sidecars.
 func stopProxies(ctx context.Context, g *cli.Globals, e machine.Enrollment) error {
-	if names := sidecarsOf(e); len(names) > 0 {
+	if names := sidecar.Using(machine.SidecarsDir, e.Name); len(names) > 0 {
 		return hint.Wrapf(hint.Code(fmt.Errorf("enrollment %s is used by the sidecars %s", e.Name, strings.Join(names, ", ")), "in_use"),
 			"remove each first: isthmus workload remove %s", names[0])
 	}
@@ -64,6 +65,3 @@ func stopProxies(ctx context.Context, g *cli.Globals, e machine.Enrollment) erro
 	}
 	return os.RemoveAll("/var/lib/" + machine.User(e.Role))
 }
-
-// sidecarsOf returns the installed sidecars that use an enrollment.
-func sidecarsOf(machine.Enrollment) []string { return nil }

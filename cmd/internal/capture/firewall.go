@@ -1,0 +1,98 @@
+//go:build linux
+
+package capture
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables"
+
+	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/internal/hint"
+)
+
+// CheckFirewall fails if the machine's nftables rules, including those of iptables-nft, certainly block a sidecar or divert its
+// ports. address is the machine's.
+func CheckFirewall(f sidecar.File, address netip.Addr) error {
+	conn, err := connect()
+	if err != nil {
+		return err
+	}
+	defer conn.CloseLasting()
+	chains, err := conn.ListChains()
+	if err != nil {
+		return explain(fmt.Errorf("list nftables chains: %w", err))
+	}
+	ports, outside := f.Listeners(), interfaceOf(address)
+	for _, c := range chains {
+		if c.Hooknum == nil || strings.HasPrefix(c.Table.Name, tablePrefix) || c.Table.Family != nftables.TableFamilyINet && c.Table.Family != nftables.TableFamilyIPv4 {
+			continue
+		}
+		switch {
+		case c.Type == nftables.ChainTypeNAT && *c.Hooknum == *nftables.ChainHookPrerouting:
+			for _, port := range f.Declared() {
+				if trace(conn, c, packet{in: outside, to: netip.AddrPortFrom(address, port)}) == translated {
+					return hint.Wrap(hint.Code(fmt.Errorf("%s forwards port %d, so its connections would bypass the sidecar", describe(c), port), "firewall"),
+						"remove that NAT rule, or use another port")
+				}
+			}
+		case c.Type == nftables.ChainTypeFilter && *c.Hooknum == *nftables.ChainHookInput:
+			packets := []packet{{in: interfaceOf(localhost), to: netip.AddrPortFrom(localhost, ports.Outbound), redirected: true}}
+			if f.AllUsers || len(f.Declared()) > 0 {
+				packets = append(packets, packet{in: outside, to: netip.AddrPortFrom(address, ports.Inbound), redirected: true})
+			}
+			for _, p := range packets {
+				if trace(conn, c, p) == blocked {
+					err := fmt.Errorf("%s blocks port %d on %s, where the sidecar receives captured connections", describe(c), p.to.Port(), p.in.Name)
+					return hint.Wrap(hint.Code(err, "firewall"), "allow it, also in the firewall's saved configuration: "+allowCommand(c, chains, p))
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func familyOf(c *nftables.Chain) string {
+	if c.Table.Family == nftables.TableFamilyINet {
+		return "inet"
+	}
+	return "ip"
+}
+
+func describe(c *nftables.Chain) string {
+	return fmt.Sprintf("chain %s of nftables table %s %s", c.Name, familyOf(c), c.Table.Name)
+}
+
+// allowCommand returns the command that admits a packet, for the tool that manages the chain.
+func allowCommand(c *nftables.Chain, all []*nftables.Chain, p packet) string {
+	local, iptables := p.to.Addr().IsLoopback(), familyOf(c) == "ip" && c.Table.Name == "filter" && c.Name == "INPUT"
+	switch {
+	case iptables && local:
+		return "iptables -I INPUT -i lo -j ACCEPT"
+	case iptables && slices.ContainsFunc(all, func(c *nftables.Chain) bool { return c.Name == "ufw-user-input" }):
+		return fmt.Sprintf("ufw allow %d/tcp", p.to.Port())
+	case iptables:
+		return fmt.Sprintf("iptables -I INPUT -p tcp --dport %d -j ACCEPT", p.to.Port())
+	case local:
+		return fmt.Sprintf("nft insert rule %s %s %s iif lo accept", familyOf(c), c.Table.Name, c.Name)
+	}
+	return fmt.Sprintf("nft insert rule %s %s %s tcp dport %d accept", familyOf(c), c.Table.Name, c.Name, p.to.Port())
+}
+
+// interfaceOf returns the interface that has an address. Behind NAT there is none, and only the name is set.
+func interfaceOf(address netip.Addr) net.Interface {
+	interfaces, _ := net.Interfaces()
+	for _, i := range interfaces {
+		addresses, _ := i.Addrs()
+		for _, a := range addresses {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr() == address {
+				return i
+			}
+		}
+	}
+	return net.Interface{Name: "the network"}
+}

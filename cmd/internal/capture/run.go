@@ -1,0 +1,155 @@
+//go:build linux
+
+package capture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/hint"
+)
+
+// inspectEvery is how soon the rules follow resolv.conf, sshd's configuration and the other sidecars.
+const inspectEvery = time.Second
+
+// Config configures [Run].
+type Config struct {
+	File sidecar.File
+	// Dir has the files of the machine's other sidecars.
+	Dir string
+	// Ready is called once the rules are installed.
+	Ready func()
+	Log   *slog.Logger
+}
+
+// Run installs a sidecar's table and DNS settings, and restores them whenever they change, until ctx ends. It leaves them installed.
+func Run(ctx context.Context, cfg Config) error {
+	inspect := func() (Host, error) { return Inspect(cfg.File, cfg.Dir) }
+	return run(ctx, cfg, inspect, (&resolved{file: cfg.File}).configure)
+}
+
+func run(ctx context.Context, cfg Config, inspect func() (Host, error), configureDNS func(context.Context) error) error {
+	// Subscribing first means that no change is missed.
+	events, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
+	if err != nil {
+		return explain(fmt.Errorf("watch nftables: %w", err))
+	}
+	defer events.Close()
+	k := keeper{cfg: cfg, inspect: inspect, problems: problems{log: cfg.Log, message: "the traffic capture is incomplete"}}
+	if err := k.update(false); err != nil {
+		return err
+	}
+	cfg.Ready()
+
+	group, ctx := errgroup.WithContext(ctx)
+	context.AfterFunc(ctx, func() { _ = events.Close() })
+	changed := make(chan struct{}, 1)
+	group.Go(func() error { return watch(ctx, events, changed) })
+	group.Go(func() error { return k.keep(ctx, changed) })
+	group.Go(func() error { // apart from the rules, because systemd-resolved may hang
+		dns := problems{log: cfg.Log, message: "cannot configure systemd-resolved; retrying"}
+		for running := true; running; running = backoff.Sleep(ctx, inspectEvery) {
+			if err := configureDNS(ctx); ctx.Err() == nil {
+				dns.report(err)
+			}
+		}
+		return nil
+	})
+	return group.Wait()
+}
+
+// watch signals each change of the machine's ruleset.
+func watch(ctx context.Context, events *netlink.Conn, changed chan<- struct{}) error {
+	for {
+		_, err := events.Receive()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil && !errors.Is(err, unix.ENOBUFS) { // lost events are changes too
+			return fmt.Errorf("watch nftables: %w", err)
+		}
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// keeper owns the table.
+type keeper struct {
+	cfg      Config
+	inspect  func() (Host, error)
+	problems problems
+	plan     Plan
+	// installed is what the kernel had after the plan was applied.
+	installed string
+}
+
+func (k *keeper) keep(ctx context.Context, changed <-chan struct{}) error {
+	ticks := time.NewTicker(inspectEvery)
+	defer ticks.Stop()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticks.C:
+			err = k.update(false)
+		case <-changed:
+			err = k.update(true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// update installs the table if the machine needs other rules. With verify, it instead checks that the kernel still has them.
+func (k *keeper) update(verify bool) error {
+	if verify {
+		if now, err := k.plan.installed(); err == nil && now == k.installed {
+			return nil
+		}
+		defer k.cfg.Log.Warn("another process deleted or changed the sidecar's nftables table; installing it again", "table", k.plan.table)
+	} else {
+		host, err := k.inspect()
+		if err != nil && !errors.Is(err, errUnknownUser) { // the other users and the inbound ports still need their rules
+			return err
+		}
+		k.problems.report(err)
+		plan := NewPlan(k.cfg.File, host)
+		if plan.String() == k.plan.String() {
+			return nil
+		}
+		k.plan = plan
+	}
+	if err := k.plan.apply(); err != nil {
+		return err
+	}
+	k.installed, _ = k.plan.installed() // if it has changed again, another event follows
+	return nil
+}
+
+// problems logs an error once, until it changes.
+type problems struct {
+	log           *slog.Logger
+	message, last string
+}
+
+func (p *problems) report(err error) {
+	if err == nil {
+		p.last = ""
+	} else if err.Error() != p.last {
+		p.last = err.Error()
+		p.log.Warn(p.message, "err", err, "hint", hint.Of(err))
+	}
+}
