@@ -13,6 +13,9 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 )
 
+// IsControlPlanePort reports whether a port is one of the control plane's usual ones, which are never captured.
+func IsControlPlanePort(port uint16) bool { return slices.Contains(controlPlanePorts, port) }
+
 // CheckConflicts fails if a sidecar would capture what belongs to SSH, to Isthmus or to one of the machine's other sidecars.
 func CheckConflicts(f sidecar.File, h Host, others []sidecar.File) error {
 	conflict := func(fix, format string, args ...any) error {
@@ -22,7 +25,7 @@ func CheckConflicts(f sidecar.File, h Host, others []sidecar.File) error {
 		if slices.Contains(h.SSHPorts, port) {
 			return conflict("choose another port", "port %d belongs to SSH, which is never captured", port)
 		}
-		if slices.Contains(controlPlanePorts, port) || port == gatewayPort {
+		if IsControlPlanePort(port) || port == gatewayPort {
 			return conflict("choose another port", "port %d is reserved for Isthmus", port)
 		}
 	}

@@ -101,6 +101,7 @@ func NewPlan(f sidecar.File, h Host) Plan {
 		{"input", "filter", "input", inputPriority, []rule{
 			join(tcp.port(p.ports.Inbound), fromRevoked(), reset()),
 			join(tcp.port(p.ports.Inbound), opening(), notRedirected(), reset()),
+			join(toNetwork(mesh.Virtual), opening(), reset()), // see fallbackRoute; the kernel would deliver it to a local service
 			join(ipv6(), opening(), jump("ipv6")),
 		}},
 	}

@@ -31,7 +31,7 @@ type Config struct {
 	Log   *slog.Logger
 }
 
-// Run installs a sidecar's table and DNS settings, and restores them whenever they change, until ctx ends. It leaves them installed.
+// Run installs a sidecar's table, route and DNS settings, and restores them whenever they change, until ctx ends. It leaves them installed.
 func Run(ctx context.Context, cfg Config) error {
 	inspect := func() (Host, error) { return Inspect(cfg.File, cfg.Dir) }
 	return run(ctx, cfg, inspect, (&resolved{file: cfg.File}).configure)
@@ -45,7 +45,7 @@ func run(ctx context.Context, cfg Config, inspect func() (Host, error), configur
 	}
 	defer events.Close()
 	k := keeper{cfg: cfg, inspect: inspect, problems: problems{log: cfg.Log, message: "the traffic capture is incomplete"}}
-	if err := k.update(false); err != nil {
+	if err := k.update(); err != nil {
 		return err
 	}
 	cfg.Ready()
@@ -103,9 +103,9 @@ func (k *keeper) keep(ctx context.Context, changed <-chan struct{}) error {
 		case <-ctx.Done():
 			return nil
 		case <-ticks.C:
-			err = k.update(false)
+			err = k.update()
 		case <-changed:
-			err = k.update(true)
+			err = k.restore()
 		}
 		if err != nil {
 			return err
@@ -113,25 +113,32 @@ func (k *keeper) keep(ctx context.Context, changed <-chan struct{}) error {
 	}
 }
 
-// update installs the table if the machine needs other rules. With verify, it instead checks that the kernel still has them.
-func (k *keeper) update(verify bool) error {
-	if verify {
-		if now, err := k.plan.installed(); err == nil && now == k.installed {
-			return nil
-		}
-		defer k.cfg.Log.Warn("another process deleted or changed the sidecar's nftables table; installing it again", "table", k.plan.table)
-	} else {
-		host, err := k.inspect()
-		if err != nil && !errors.Is(err, errUnknownUser) { // the other users and the inbound ports still need their rules
+// update installs the table if the machine needs other rules than before, and the route if it is missing.
+func (k *keeper) update() error {
+	host, incomplete := k.inspect()
+	if incomplete != nil && !errors.Is(incomplete, errUnknownUser) { // the other users and the inbound ports still need their rules
+		return incomplete
+	}
+	if plan := NewPlan(k.cfg.File, host); plan.String() != k.plan.String() {
+		k.plan = plan
+		if err := k.install(); err != nil {
 			return err
 		}
-		k.problems.report(err)
-		plan := NewPlan(k.cfg.File, host)
-		if plan.String() == k.plan.String() {
-			return nil
-		}
-		k.plan = plan
 	}
+	k.problems.report(errors.Join(incomplete, addRoute(k.cfg.File.Name)))
+	return nil
+}
+
+// restore installs the table again if the kernel's differs.
+func (k *keeper) restore() error {
+	if now, err := k.plan.installed(); err == nil && now == k.installed {
+		return nil
+	}
+	defer k.cfg.Log.Warn("another process deleted or changed the sidecar's nftables table; installing it again", "table", k.plan.table)
+	return k.install()
+}
+
+func (k *keeper) install() error {
 	if err := k.plan.apply(); err != nil {
 		return err
 	}

@@ -113,8 +113,11 @@ func (p Plan) installed() (string, error) {
 	return text.String(), nil
 }
 
-// Remove deletes a sidecar's table and DNS settings. Missing ones are no error.
+// Remove deletes a sidecar's table, route and DNS settings. Missing ones are no error.
 func Remove(name string) error {
+	if err := removeRoute(name); err != nil {
+		return err
+	}
 	conn, err := connect()
 	if err != nil {
 		return err
