@@ -14,7 +14,7 @@ var portTables = []struct {
 	{"## Control plane ports\n\nThese are the ports on Kubernetes. Elsewhere the control plane listens on Unix sockets by default.", "Port | Clients | Purpose", [][3]string{
 		{"15004", "the CLI, through a port-forward", "Admin API. Loopback only."},
 		{"15005", "the CLI, through a port-forward", "Prometheus and Jaeger query APIs. Loopback only."},
-		{"15012", "sidecars, gateways and edge proxies", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader."},
+		{"15012", "sidecars, gateways and edge proxies", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader, and so does `isthmus-machines` for machines."},
 		{"15013", "east-west gateways", "Control plane traffic from other clusters."},
 		{"15014", "kubelet, Prometheus", "Readiness probe, `/ready`, and the control plane's own metrics, `/metrics`."},
 		{"10250", "API server", "Sidecar injection and validation webhooks; `controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
@@ -98,10 +98,11 @@ var portTables = []struct {
 		{"isthmus.dev/gateway-max-headers-kb", "[MeshSettings](meshsettings.md)", "The largest total size of those headers, in KiB."},
 		{"isthmus.dev/gateway-keep-headers", "[MeshSettings](meshsettings.md)", "The trace and request ID headers that an ingress gateway keeps from its clients."},
 		{"isthmus.dev/stored-values", "the Namespace `isthmus-system`", "Set by `isthmus install`. It marks the values in the ConfigMap `isthmus-values` as current."},
-		{"isthmus.dev/addresses", "the Service `isthmus-gateway`", "Comma-separated `HOST:PORT` addresses that other clusters connect to. The chart sets it from `gateway.addresses`."},
-		{"isthmus.dev/proxy", "[WorkloadEntry](workloadentry.md)", "Required. The workload's proxy: `sidecar`, `ingress` or `gateway` (east-west)."},
+		{"isthmus.dev/addresses", "the Services `isthmus-gateway` and `isthmus-machines`", "Comma-separated `HOST:PORT` addresses that other clusters or machines connect to. The chart sets it from `gateway.addresses` and `machines.address`."},
+		{"isthmus.dev/proxy", "[WorkloadEntry](workloadentry.md)", "The workload's proxy: `sidecar`, `ingress` or `gateway` (east-west). Registration sets it. On Kubernetes, only `sidecar` is accepted."},
 	}},
 	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
+		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none."},
 		{"service.istio.io/workload-name", "Pod, WorkloadEntry", "The workload name in metrics. On Kubernetes, the default is the name of the pod's controller."},
 		{"service.istio.io/canonical-name app.kubernetes.io/name app", "Pod, WorkloadEntry", "The application name in metrics. The first that is set applies."},
 		{"service.istio.io/canonical-revision app.kubernetes.io/version version", "Pod, WorkloadEntry", "The version in metrics. The first that is set applies."},
