@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/cmd/internal/machine"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/bootstrap"
 )
 
 // registration is how a proxy outside Kubernetes registers its workload and so gets its identity.
@@ -94,7 +95,9 @@ func (o *options) registrar() (machine.Registrar, error) {
 		}
 		e, err := machine.Find(machine.Dir(os.Getenv), filter)
 		if err == nil {
-			e.ControlPlane = cmp.Or(o.address, e.ControlPlane)
+			if e.ControlPlane = cmp.Or(o.address, e.ControlPlane); o.redirect {
+				e.Mark = bootstrap.Mark
+			}
 			o.address, o.agent.Namespace, o.agent.Instance, o.agent.Zone = e.ControlPlane, e.Namespace, cmp.Or(o.agent.Instance, e.Name), cmp.Or(o.agent.Zone, e.Zone)
 			return e, nil
 		}

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -128,7 +129,16 @@ func (e Enrollment) call(ctx context.Context, rpc func(client adminrpc.Enrollmen
 		}
 		return nil
 	}
-	conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: connectTimeout}, Config: config}).DialContext(ctx, "tcp", e.ControlPlane)
+	dialer := &net.Dialer{Timeout: connectTimeout, Control: func(_, _ string, raw syscall.RawConn) (err error) {
+		if e.Mark == 0 {
+			return nil
+		}
+		failed := raw.Control(func(fd uintptr) {
+			err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_MARK, int(e.Mark))
+		})
+		return errors.Join(failed, err)
+	}}
+	conn, err := (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", e.ControlPlane)
 	if err != nil {
 		fix := "check that it runs, and that this machine can reach that address and port"
 		if errors.Is(err, errOtherKey) {

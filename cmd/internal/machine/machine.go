@@ -61,6 +61,8 @@ type Enrollment struct {
 	// ServerKey is the SHA-256 of the control plane's public key.
 	ServerKey []byte `json:"serverKey"`
 	Secret    []byte `json:"secret"`
+	// Mark is the SO_MARK of connections to the control plane, for a sidecar whose own rules would redirect them.
+	Mark uint32 `json:"-"`
 }
 
 func read(path string) (Enrollment, error) {
