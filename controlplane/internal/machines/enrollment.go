@@ -45,14 +45,19 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 	if err := s.checkClock(r.GetMachine()); err != nil {
 		return nil, err
 	}
+	// Anyone can send this request, so a rejection takes no lock and copies nothing.
+	if repeated, err := s.config.Store.current.Load().admit(r, s.config.Now()); err != nil || repeated {
+		return &adminpb.EnrollResponse{}, err
+	}
 	name, m := r.GetMachine().GetName(), machine{UID: uidPrefix + hex.EncodeToString(random(12)), Enrolled: s.config.Now().UTC().Truncate(time.Second)}
 	if p, ok := peer.FromContext(ctx); ok {
 		m.Address, _, _ = net.SplitHostPort(p.Addr.String()) // empty for a Unix socket
 	}
 	err := s.config.Store.update(m.Enrolled, func(next *state) error {
-		if repeated, err := next.enroll(r, m); err != nil || repeated {
+		if repeated, err := next.admit(r, m.Enrolled); err != nil || repeated {
 			return err
 		}
+		next.enroll(r, m)
 		return s.record(ctx, auditEnrolled, name, next.Machines[name].grant)
 	})
 	if err != nil {

@@ -124,9 +124,8 @@ func (s *state) addToken(id string, t token, now time.Time) error {
 
 const newToken = "create a new one where the control plane is administered: isthmus machine token create"
 
-// enroll uses a token for a machine. m has the fields that do not come from the token. repeated is true if the same machine has
-// already used this token, which changes nothing.
-func (s *state) enroll(r *adminpb.EnrollRequest, m machine) (repeated bool, err error) {
+// admit returns an error unless a request may enroll its machine. repeated is true if it has already done so.
+func (s *state) admit(r *adminpb.EnrollRequest, now time.Time) (repeated bool, err error) {
 	name, secret, id := r.GetMachine().GetName(), r.GetMachine().GetSecret(), r.GetTokenId()
 	if !mesh.IsLabel(name) || len(secret) != secretBytes {
 		return false, reject(codes.InvalidArgument, "invalid", "choose a name of at most 63 characters from a-z, 0-9 and '-'", "invalid machine name %.80q or secret", name)
@@ -140,7 +139,7 @@ func (s *state) enroll(r *adminpb.EnrollRequest, m machine) (repeated bool, err 
 	if !ok || !t.Secret.matches(r.GetTokenSecret()) {
 		return false, reject(codes.Unauthenticated, "token_unknown", newToken, "the enrollment token is unknown, or expired more than a day ago")
 	}
-	switch t.state(m.Enrolled) {
+	switch t.state(now) {
 	case stateUsed:
 		return false, reject(codes.Unauthenticated, "token_used", "a token enrolls one machine; "+newToken, "enrollment token %s was already used by machine %s", id, t.UsedBy)
 	case stateRevoked:
@@ -155,9 +154,14 @@ func (s *state) enroll(r *adminpb.EnrollRequest, m machine) (repeated bool, err 
 	case !exists && len(s.Machines) >= maxMachines:
 		return false, reject(codes.ResourceExhausted, "too_many", "revoke machines that are gone with 'isthmus machine revoke'", "the limit of %d machines is reached", maxMachines)
 	}
-	t.UsedBy, m.grant, m.Token, m.Secret = name, t.grant, id, hashOf(secret)
-	s.Tokens[id], s.Machines[name] = t, m
 	return false, nil
+}
+
+// enroll uses the token of an admitted request. m has the fields that come from neither.
+func (s *state) enroll(r *adminpb.EnrollRequest, m machine) {
+	name, t := r.GetMachine().GetName(), s.Tokens[r.GetTokenId()]
+	t.UsedBy, m.grant, m.Token, m.Secret = name, t.grant, r.GetTokenId(), hashOf(r.GetMachine().GetSecret())
+	s.Tokens[m.Token], s.Machines[name] = t, m
 }
 
 // authenticate returns the machine that a credential belongs to.
