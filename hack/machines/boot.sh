@@ -4,6 +4,7 @@
 #	boot.sh supervise MACHINE-DIRECTORY
 #
 # The other stages are this script calling itself in new namespaces.
+# shellcheck disable=SC2154 # the variables of the settings file
 set -eu
 self=$(readlink -f "$0")
 stage=$1

@@ -21,6 +21,10 @@ test-machines: deb ## install the package on Debian machines with systemd, in na
 	@hack/machines/rootfs.sh >/dev/null
 	go test ./test/machines -vet=off -count=1 -v -timeout 1h
 
+.PHONY: test-package-vm
+test-package-vm: deb ## install the package in a virtual Debian machine with its stock kernel (root; needs qemu, mmdebstrap)
+	hack/kube/vm/package.sh bin/isthmus.deb
+
 IMAGES := controlplane proxy echo
 # The architectures of the images. An archive is for a local runtime; a registry may serve any cluster.
 ARCHES = $(shell go env GOHOSTARCH)
