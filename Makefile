@@ -63,7 +63,7 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 .PHONY: test-all
-test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-release test-machines test-kube ## every test; takes hours, and needs root, a C compiler, micromamba and mmdebstrap
+test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-release test-machines test-kube ## every test; takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities
