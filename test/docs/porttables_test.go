@@ -42,6 +42,7 @@ var portTables = []struct {
 		{"15021", "kubelet", "Rewritten application probes and lifecycle hooks, and the sidecar's own probes. Not redirected. Only on Kubernetes."},
 		{"15053", "the application", "Redirected DNS queries, UDP and TCP. Loopback only."},
 		{"15054", "the sidecar's Envoy", "DNS resolution of external services. Loopback only."},
+		{"15055", "the sidecar", "Relays DNS queries to the machine's servers. Loopback only. Only with `isthmus workload run` outside the demo."},
 		{"15000", "none", "First port of the range that a Sidecar resource's `ingress` listeners cannot use."},
 		{"15099", "none", "Last port of that range."},
 	}},

@@ -8,21 +8,34 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"syscall"
+	"time"
+
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
 
 	"isthmus.dev/isthmus/demo/netns"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
-// network keeps a pod connected to the host. One goroutine at a time may use it.
+const (
+	// repairEvery is how soon a new interface of the host, or a new port of the workload, is noticed.
+	repairEvery = 500 * time.Millisecond
+	// repairPause limits the cost of a rule set that changes constantly.
+	repairPause = 20 * time.Millisecond
+)
+
+// network keeps a pod connected to the host.
 type network struct {
 	claim   *claim
 	pod     *netns.Namespace
 	outside *hostNetwork
 	servers *servers
-	// marked reports that the sidecar marks its connections, because it has no user of its own.
-	marked bool
-	rules  hostRules
+	// mu guards rules after attach.
+	mu    sync.Mutex
+	rules hostRules
 }
 
 // attach connects the pod. Without a valid address, the workload gets that of its veth, which only this machine reaches.
@@ -37,6 +50,9 @@ func (n *network) attach(address netip.Addr) error {
 		} else {
 			n.rules.behindNAT = address.IsValid() && owner(address) == ""
 		}
+		if err == nil {
+			err = n.pod.Do(func() error { return podTable.replace(podChains(n.rules.address, n.rules.veth.pod)) })
+		}
 		if err != nil {
 			return err
 		}
@@ -44,7 +60,7 @@ func (n *network) attach(address netip.Addr) error {
 	})
 }
 
-// install writes all rules, and then enables forwarding. It needs the state directory's lock.
+// install writes the host's rules, and then enables forwarding. It needs the state directory's lock.
 func (n *network) install() error {
 	enable, restrict, err := n.claim.state.planForwarding(n.rules.veth.name)
 	if err != nil {
@@ -56,14 +72,13 @@ func (n *network) install() error {
 		return err
 	}
 	n.rules = next
-	if err := n.claim.state.enableForwarding(enable, restrict); err != nil {
-		return err
-	}
-	return n.pod.Do(func() error { return podTable.replace(podChains(next.address, next.veth.pod, next.ports, n.marked)) })
+	return n.claim.state.enableForwarding(enable, restrict)
 }
 
 // repair installs the rules again after a firewall has flushed them, or the host's interfaces have changed.
 func (n *network) repair() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	enable, restrict, err := n.claim.state.planForwarding(n.rules.veth.name)
 	if err != nil || len(enable) == 0 && slices.Equal(restrict, n.rules.restricted) && hostTable(n.claim.id).hasRules(forwardChain) {
 		return err
@@ -71,8 +86,27 @@ func (n *network) repair() error {
 	return n.claim.state.locked(n.install)
 }
 
+// keep calls repair after each change of the host's rule set, and periodically, until ctx is done.
+func (n *network) keep(ctx context.Context, report func(error)) {
+	changes, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)})
+	if err != nil {
+		report(fmt.Errorf("watch the machine's nftables rules: %w", err))
+		return
+	}
+	defer changes.Close()
+	defer context.AfterFunc(ctx, func() { changes.Close() })()
+	for ctx.Err() == nil {
+		report(n.repair())
+		backoff.Sleep(ctx, repairPause)
+		_ = changes.SetReadDeadline(time.Now().Add(repairEvery))
+		_, _ = changes.Receive() // a timeout and an overflow are also reasons to check
+	}
+}
+
 // publish makes a port of the pod reachable at the machine's address.
 func (n *network) publish(port uint16) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	if slices.Contains(n.rules.ports, port) {
 		return nil
 	}

@@ -15,19 +15,17 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/encoding/protojson"
 
 	workloadpb "isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/demo/netns"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/cli/workload"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/unixsocket"
 	"isthmus.dev/isthmus/proxy/redirect"
 )
 
 const (
-	// repairEvery is how often the host's rules and the workload's ports are checked.
-	repairEvery = 500 * time.Millisecond
 	// leastDrain lets clients learn that the workload is withdrawn.
 	leastDrain  = time.Second
 	metricsPort = "15020"
@@ -98,6 +96,10 @@ func (p *Place) New(ctx context.Context, r workload.Request) (workload.Workload,
 	for _, warning := range firewallWarnings() {
 		w.warn(warning)
 	}
+	if !address.IsValid() && r.Service != "" {
+		w.warn(hint.Wrap(errors.New("this machine has no IPv4 address other than loopback, so only it can reach the workload"),
+			"start the workload when the network is up; in a systemd unit, add Wants= and After=network-online.target"))
+	}
 	if w.program.uid() == 0 {
 		w.warn(errRoot)
 	}
@@ -116,13 +118,14 @@ func (w *pod) connect(outside *hostNetwork, address netip.Addr, ports []uint16) 
 		return nil, err
 	}
 	w.stopWatchdog = stop
-	n := &network{claim: w.claim, pod: w.namespace, outside: outside, servers: w.servers, marked: w.sidecar.marked()}
+	n := &network{claim: w.claim, pod: w.namespace, outside: outside, servers: w.servers}
 	if err := n.attach(address); errors.Is(err, syscall.EPERM) { // a user namespace that does not own the host's network
 		return nil, needsRoot(err)
 	} else if err != nil {
 		return nil, err
 	}
 	w.address = n.rules.address
+	w.servers.start(func(ctx context.Context) { n.keep(ctx, w.warnOnce()) })
 	for _, port := range ports {
 		if err := n.publish(port); err != nil {
 			return nil, err
@@ -163,20 +166,20 @@ func (w *pod) join(ctx context.Context, p *Place, who record, n *network) error 
 	if err != nil {
 		return err
 	}
-	if err := s.awaitReady(ctx, exited); err != nil {
+	report, err := s.awaitReady(ctx, exited)
+	if err != nil {
 		return err
 	}
 	// A Service may target ports that the command line does not list.
-	ports, _ := w.Health(ctx)
-	for _, port := range ports {
-		if err := n.publish(port.Number); err != nil {
+	for _, port := range report.GetPorts() {
+		if err := n.publish(uint16(port.GetPort())); err != nil {
 			return err
 		}
 	}
 	restarts := newServers()
 	restarts.start(func(ctx context.Context) { s.supervise(ctx, exited, w.warn) })
 	w.stopRestarts = sync.OnceFunc(restarts.stop)
-	w.servers.start(func(ctx context.Context) { w.maintain(ctx, n) })
+	w.servers.start(func(ctx context.Context) { w.publishLater(ctx, n) })
 	return nil
 }
 
@@ -206,20 +209,24 @@ func (w *pod) relaySocket(name string, user account, dial func(context.Context) 
 	return user.own(w.claim.path(name))
 }
 
-// maintain keeps the rules installed, and publishes the ports of Services that select the workload later.
-func (w *pod) maintain(ctx context.Context, n *network) {
-	reported := map[string]bool{}
-	report := func(err error) {
-		if err != nil && !reported[err.Error()] {
-			reported[err.Error()] = true
-			w.warn(err)
-		}
-	}
+// publishLater publishes the ports of Services that select the workload after its start.
+func (w *pod) publishLater(ctx context.Context, n *network) {
+	report := w.warnOnce()
 	for backoff.Sleep(ctx, repairEvery) {
-		report(n.repair())
 		ports, _ := w.Health(ctx) // the sidecar may be restarting
 		for _, port := range ports {
 			report(n.publish(port.Number))
+		}
+	}
+}
+
+// warnOnce returns a function for one goroutine that ignores nil and repeated errors.
+func (w *pod) warnOnce() func(error) {
+	reported := map[string]bool{}
+	return func(err error) {
+		if err != nil && !reported[err.Error()] {
+			reported[err.Error()] = true
+			w.warn(err)
 		}
 	}
 }
@@ -256,21 +263,12 @@ func (w *pod) Start(ctx context.Context, argv []string, files ...*os.File) (work
 }
 
 func (w *pod) Health(ctx context.Context) ([]workload.PortHealth, error) {
-	ctx, cancel := context.WithTimeout(ctx, repairEvery)
-	defer cancel()
-	raw, err := w.sidecar.ask(ctx, http.MethodGet, "/health")
-	if err != nil {
-		return nil, err
-	}
-	var report workloadpb.HealthReport
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, &report); err != nil {
-		return nil, fmt.Errorf("read the sidecar's status: %w", err)
-	}
+	report, err := w.sidecar.health(ctx)
 	var ports []workload.PortHealth
 	for _, p := range report.GetPorts() {
 		ports = append(ports, workload.PortHealth{Number: uint16(p.GetPort()), Up: p.GetState() == workloadpb.PortHealth_STATE_UP, LoopbackOnly: p.GetLoopbackOnly()})
 	}
-	return ports, nil
+	return ports, err
 }
 
 func (w *pod) Drain(limit time.Duration) error {

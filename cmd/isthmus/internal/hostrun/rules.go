@@ -69,14 +69,9 @@ func (h hostRules) chains() []chain {
 }
 
 // podChains keep the sidecar's connections to its application in the pod. The sidecar opens them to the registered address,
-// which is the machine's. If the sidecar marks its other connections, its probes are the unmarked ones.
-func podChains(registered, pod netip.Addr, ports []uint16, marked bool) []chain {
+// which is the machine's.
+func podChains(registered, pod netip.Addr) []chain {
 	rules := [][]expr.Any{rule(from(netip.MustParseAddr(mesh.ApplicationSource)), to(registered), dnat(pod))}
-	for _, port := range ports {
-		if marked {
-			rules = append(rules, rule(compare(meta(expr.MetaKeyMARK), expr.CmpOpEq, make([]byte, 4)), to(registered), toPort(port), dnat(pod)))
-		}
-	}
 	return []chain{{"output", nftables.ChainTypeNAT, nftables.ChainHookOutput, beforeRedirect, rules}}
 }
 

@@ -17,7 +17,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/encoding/protojson"
 
+	workloadpb "isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/demo/netns"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/cli/workload"
@@ -40,6 +42,7 @@ const (
 	maxLog = 1 << 20
 	// quotedLines of the log are shown for a sidecar that does not start.
 	quotedLines = 6
+	healthLimit = time.Second
 )
 
 // sidecar runs a pod's isthmus-proxy.
@@ -125,24 +128,39 @@ func (s *sidecar) start(token []byte) (<-chan error, error) {
 	return exited, nil
 }
 
-// awaitReady fails with the end of the log if the sidecar exits or ctx expires first.
-func (s *sidecar) awaitReady(ctx context.Context, exited <-chan error) error {
+// awaitReady returns the first report that lists the ports, if there are any. It fails with the end of the log if the sidecar
+// exits or ctx expires first.
+func (s *sidecar) awaitReady(ctx context.Context, exited <-chan error) (*workloadpb.HealthReport, error) {
 	pause := backoff.Backoff{Min: 10 * time.Millisecond, Max: 100 * time.Millisecond}
 	for {
-		if _, err := s.ask(ctx, http.MethodGet, "/ready"); err == nil {
-			return nil
+		if report, _ := s.health(ctx); report.GetReady() || len(report.GetPorts()) > 0 {
+			return report, nil
 		}
 		select {
 		case how := <-exited:
-			return hint.Code(fmt.Errorf("the sidecar exited before it was ready (%v); its log ends with:\n%s", how, s.log.tail()), "not_ready")
+			return nil, hint.Code(fmt.Errorf("the sidecar exited before it was ready (%v); its log ends with:\n%s", how, s.log.tail()), "not_ready")
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.Canceled) {
-				return ctx.Err()
+				return nil, ctx.Err()
 			}
-			return fmt.Errorf("wait for the sidecar: %w; its log ends with:\n%s", ctx.Err(), s.log.tail())
+			return nil, fmt.Errorf("wait for the sidecar: %w; its log ends with:\n%s", ctx.Err(), s.log.tail())
 		case <-time.After(pause.Next()):
 		}
 	}
+}
+
+func (s *sidecar) health(ctx context.Context) (*workloadpb.HealthReport, error) {
+	ctx, cancel := context.WithTimeout(ctx, healthLimit)
+	defer cancel()
+	raw, err := s.ask(ctx, http.MethodGet, "/health")
+	if err != nil {
+		return nil, err
+	}
+	report := &workloadpb.HealthReport{}
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, report); err != nil {
+		return nil, fmt.Errorf("read the sidecar's status: %w", err)
+	}
+	return report, nil
 }
 
 // supervise restarts the sidecar whenever it exits, until ctx is done.

@@ -73,6 +73,8 @@ func TestRun(t *testing.T) {
 			says: "a runs in west at 10.1.2.3 as an instance of web.me.svc.clusterset.local", events: "leave release"},
 		{why: "nothing to run", args: []string{"--name", "a"}, exit: exit.Usage, says: "no command to run"},
 		{why: "wrong flags", args: []string{"--", "true"}, exit: exit.Usage, says: "--name is required"},
+		{why: "the demo has one user", args: []string{"--name", "a", "--user", "web", "--", "true"}, exit: exit.Usage, says: "--user cannot be used in the demo"},
+		{why: "Kubernetes runs no local program", args: []string{"--context", "k", "--name", "a", "--", "true"}, exit: exit.Usage, says: "machine enroll"},
 		{why: "no such program", args: []string{"--name", "a", "--", "no-such-program"}, exit: 127, says: "command not found"},
 		{why: "no program", args: []string{"--name", "a", "--", plain}, exit: 126, says: "not executable"},
 		{why: "no place", locateErr: gone, args: []string{"--name", "a", "--", "true"}, exit: exit.Unreachable, says: "hint: start it again"},

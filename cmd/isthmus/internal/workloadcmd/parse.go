@@ -92,7 +92,7 @@ func (f flags) request(namespace string) (workload.Request, error) {
 }
 
 // reserved are the sidecar's own ports in the pod.
-var reserved = map[uint16]bool{15001: true, 15006: true, 15020: true, 15053: true}
+var reserved = map[uint16]bool{15001: true, 15006: true, 15020: true, 15053: true, 15054: true, 15055: true}
 
 // parsePort reads NAME:PORT[:PROTOCOL]. Without a protocol the name says it, as that of a Service's port does; a name that says
 // nothing is HTTP's.
