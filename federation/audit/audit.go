@@ -66,6 +66,10 @@ const (
 	Checkpoint   Action = "checkpoint" // written by the log itself: older entries were left out
 	Missing      Action = "gap"        // stands for entries that are missing; never written
 	Damaged      Action = "damaged"    // stands for a line that cannot be read; never written
+
+	CredentialCreated Action = "credential_created" // object: the name of an admin credential
+	CredentialRevoked Action = "credential_revoked" // object: its name or serial number
+	BackedUp          Action = "backed_up"          // a backup of the cluster's state left this machine
 )
 
 // Entry is one thing that was done. Text may come from outside: what is too long is cut off, control characters become

@@ -9,11 +9,11 @@ import (
 // User is the person or program that requested an action through the admin API. The zero value means that nobody did:
 // the control plane acted by itself, or for another cluster.
 type User struct {
-	// Name has its source as a prefix, such as "unix:alice" or "kubernetes:alice@example.com".
+	// Name has its source as a prefix, such as "unix:alice", "credential:alice" or "kubernetes:alice@example.com".
 	Name string
 	// Verified is false if Name is only what the client reported.
 	Verified bool
-	// Credential identifies the verified Kubernetes token that authorized the request, if there was one.
+	// Credential identifies the verified Kubernetes token or admin credential that authorized the request, if there was one.
 	Credential string
 }
 

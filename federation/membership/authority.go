@@ -64,6 +64,9 @@ func (m *Membership) CreateToken(g join.Grant) (string, time.Time, error) {
 		return "", time.Time{}, hint.Code(hint.Wrapf(err,
 			"run the command on the authority cluster: isthmus --cluster %s cluster token create %s", d.Authority().Name, g.Cluster), "not_the_authority")
 	}
+	if err := m.Suspended(); err != nil {
+		return "", time.Time{}, err
+	}
 	t, err := m.tokens.Create(d.Document, g)
 	if err != nil {
 		return "", time.Time{}, err
@@ -74,6 +77,9 @@ func (m *Membership) CreateToken(g join.Grant) (string, time.Time, error) {
 
 // key signs documents: that of the root that signs according to the present one.
 func (a *Authority) key(d *document.Document) (document.Key, error) {
+	if err := a.m.Suspended(); err != nil {
+		return document.Key{}, err
+	}
 	id := d.Order().Signer()
 	root, _ := d.Root(id[:])
 	issuer := a.m.standing.Load().roots[id]
@@ -182,6 +188,9 @@ func (a *Authority) Admit(_ context.Context, adm join.Admission) (*join.Admitted
 
 // certify makes an intermediate under the root that signs for the cluster now: intermediate, then root.
 func (a *Authority) certify(c mesh.ClusterName, key crypto.PublicKey) ([]*x509.Certificate, error) {
+	if err := a.m.Suspended(); err != nil {
+		return nil, err
+	}
 	d := a.m.roster.Current()
 	id, _ := d.Order().Issuer(c)
 	root := a.m.standing.Load().roots[id]

@@ -85,6 +85,8 @@ type Membership struct {
 	derived atomic.Pointer[derived]
 	renewed bell.Bell // rung when the intermediate is another
 	journal Journal   // nil: none
+	// unconfirmed is true while unconfirmedFile exists; see restored.go.
+	unconfirmed atomic.Bool
 
 	// sealed is the recovery file held, nil if there is none; backup what the newest backup has.
 	sealed  atomic.Pointer[sealedFile]
@@ -163,11 +165,14 @@ func Open(c Config) (*Membership, error) {
 	m := &Membership{now: c.Now, log: c.Log, secrets: secrets, roster: r, tokens: tokens, journal: c.Journal, leaves: map[string]*tls.Certificate{}}
 	m.onLoopback = c.OnLoopback
 	tokens.Record = m.recordToken
+	if err := m.loadUnconfirmed(); err != nil {
+		return nil, err
+	}
 	if d := r.Current(); d != nil {
 		if err := finishRejoin(secrets, d.Document); err != nil {
 			return nil, err
 		}
-		s, err := load(secrets, d)
+		s, err := load(secrets, d, m.Unconfirmed())
 		if err != nil && hint.Of(err) == "" {
 			err = hint.Wrapf(err, "restore %s from a backup of this cluster's data", secrets.Path(""))
 		}
@@ -187,8 +192,8 @@ func Open(c Config) (*Membership, error) {
 	return m, nil
 }
 
-// load reads the keys of a member.
-func load(secrets *store.Dir, d *document.Sealed) (*standing, error) {
+// load reads the keys of a member. An unconfirmed one may have learnt of a root CA that is newer than its backup.
+func load(secrets *store.Dir, d *document.Sealed, unconfirmed bool) (*standing, error) {
 	issuer, spare, err := loadIntermediate(secrets)
 	if err != nil {
 		return nil, err
@@ -208,7 +213,7 @@ func load(secrets *store.Dir, d *document.Sealed) (*standing, error) {
 	if s.roots, err = loadRoots(secrets, d); err != nil {
 		return nil, err
 	}
-	if me, ok := d.Member(s.self); ok && me.Authority && s.roots[d.Order().Signer()] == nil {
+	if me, ok := d.Member(s.self); ok && me.Authority && !unconfirmed && s.roots[d.Order().Signer()] == nil {
 		return nil, fmt.Errorf("this cluster is the authority of %s, but %s does not contain the key of the signing root CA %s", d.Federation, secrets.Path(""), d.Order().Signer())
 	}
 	return s, nil
@@ -426,7 +431,7 @@ func (m *Membership) forget() error {
 	}
 	m.standing.Store(nil)
 	m.derived.Store(nil)
-	if err := m.forgetOwn(); err != nil {
+	if err := errors.Join(m.forgetOwn(), m.clearUnconfirmed()); err != nil {
 		return err
 	}
 	m.leafMu.Lock()

@@ -15,8 +15,8 @@ import (
 // record writes down what is about to be done; after an error it is not done. Who asked may be gone by then: what is begun is
 // ended.
 func (m *Membership) record(e audit.Entry) error {
-	if m.journal == nil {
-		return nil
+	if err := m.Suspended(); err != nil || m.journal == nil {
+		return err
 	}
 	if self, ok := m.Self(); ok && e.Actor == "" {
 		e.Actor = string(self)

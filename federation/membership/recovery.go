@@ -369,6 +369,9 @@ func (a *Authority) renewRecovery(passphrase string) (*NewRecovery, error) {
 		p = store.NewPassphrase()
 		out.Passphrase = p.Text
 	}
+	if err := a.m.Suspended(); err != nil {
+		return nil, err
+	}
 	secret, err := store.NewRecoverySecret(p) // takes a second
 	if err != nil {
 		return nil, err

@@ -144,7 +144,7 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 		return nil, ErrMoved
 	}
 	m.log.Info("this cluster is now the authority", "cluster", s.self, "before", at.Authority().Name, "version", next.Version.String(), "phase", next.Order().Phase().String())
-	return next, nil
+	return next, m.clearUnconfirmed()
 }
 
 func holds(roots []*ca.Issuer, id mesh.RootID) bool {

@@ -267,6 +267,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.followKept(ctx) })
 	group.Go(func() error { return c.reporter.Run(ctx, c.subscriber.Reported) })
 	group.Go(func() error { return c.authority.Run(ctx) })
+	group.Go(func() error { return c.authority.Confirm(ctx) })
 	group.Go(func() error { return c.links.Run(ctx) })
 	group.Go(func() error { return c.membership.Run(ctx, c.client.Renew) })
 	return group.Wait()

@@ -62,6 +62,9 @@ func New(config Config) *Controller {
 // Require returns the authority, acting for user. On any other cluster it returns an error that says where to run command.
 func Require(m *membership.Membership, user audit.User, command string) (*membership.Authority, error) {
 	if a := m.AuthorityAs(user); a != nil {
+		if err := m.Suspended(); err != nil {
+			return nil, err
+		}
 		return a, nil
 	}
 	d := m.Roster().Current()

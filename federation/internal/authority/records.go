@@ -54,7 +54,7 @@ func Open(c membership.Config) (*Records, error) {
 // its own.
 func (r *Records) Record(ctx context.Context, e audit.Entry) error {
 	log := r.OwnAudit
-	if r.Membership.IsAuthority() {
+	if r.Membership.IsAuthority() && !r.Membership.Unconfirmed() {
 		log = r.Audit
 	}
 	if self, ok := r.Membership.Self(); ok && e.Actor == "" {
@@ -74,7 +74,7 @@ func (r *Records) RecordAlarm(code string, about mesh.ClusterName, why error) {
 
 // EntriesAfter is what a member lacks of the authority's audit log.
 func (r *Records) EntriesAfter(at audit.Head) (*auditpb.AuditEntries, audit.Head) {
-	if !r.Membership.IsAuthority() {
+	if !r.Membership.IsAuthority() || r.Membership.Unconfirmed() {
 		return nil, at
 	}
 	return r.Audit.After(at)

@@ -136,7 +136,7 @@ func (c *Controller) ask(d *document.Sealed, since time.Time) (now asked) {
 	}
 	for _, m := range d.Members {
 		if m.Name == self {
-			if m.Authority {
+			if m.Authority && !c.membership.Unconfirmed() {
 				now.alive = true
 			}
 			continue

@@ -69,6 +69,9 @@ func (c *Controller) lead(l *leader, now time.Time) time.Duration {
 	if d.Rotation == nil {
 		return time.Hour
 	}
+	if c.membership.Unconfirmed() {
+		return leadAgain
+	}
 	if gate.Open && !d.Order().Paused(gate) {
 		if err := authority.Advance(d, nextKeys(members)); err != nil {
 			c.config.Log.Error("cannot advance the root CA rotation, retrying", "phase", d.Order().Phase().String(), "err", err)

@@ -69,6 +69,9 @@ func (c *Checker) Checks() []health.Check {
 	if err := c.Membership.Unclaimed(); err != nil {
 		out = append(out, health.Check{ID: "recovery-file", Status: health.Warn, Message: err.Error(), Hint: hint.Of(err)})
 	}
+	if err := c.Membership.Suspended(); err != nil {
+		out = append(out, health.Check{ID: "restored-authority", Status: health.Fail, Message: err.Error(), Hint: hint.Of(err)})
+	}
 	if err := c.Links.EndpointFault(); err != nil {
 		out = append(out, health.Check{ID: idEndpoint, Status: health.Warn, Message: "linked trust domains cannot fetch this cluster's new root CAs: " + err.Error(), Hint: hint.Of(err)})
 	}
