@@ -85,6 +85,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.TextVar(&config.FederationListen, "federation-listen", netip.AddrPort{}, "`IP:PORT` of this machine to which east-west gateways forward other clusters; needed for a gateway on another machine (default: a socket in --run)")
 	f.StringVar(&config.GatewayUser, "gateway-user", "", "another user that may run an east-west gateway on this machine without a token; --run must be accessible to it")
 	f.StringVar(&config.ObserveListen, "observe-listen", "", "serve telemetry on HOST:PORT to clients with a certificate from 'isthmus observe credential' (default: off)")
+	f.StringVar(&config.AdminListen, "admin-listen", "", "serve the admin API on HOST:PORT to clients with a file from 'isthmus admin credential create' (default: off)")
 	f.BoolVar(&kubernetes, "kubernetes", false, "run in Kubernetes, as the Helm chart does: read configuration from the API server, store keys and federation state in Secrets")
 	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")
 	f.StringVar(&inside.Federation.Name, "federation", "", "with --kubernetes and --cluster, create a federation with this DNS name unless the cluster is already in one")

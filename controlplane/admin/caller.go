@@ -36,14 +36,15 @@ func (c *Config) identifyCallers() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.Creds(peerCredentials{insecure.NewCredentials()}),
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-			ctx, err := c.admit(ctx, info.FullMethod)
+			ctx, err := c.admit(ctx, info.FullMethod, request)
 			if err != nil {
 				return nil, err
 			}
 			return handle(ctx, request)
 		}),
 		grpc.ChainStreamInterceptor(func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-			if _, err := c.admit(stream.Context(), info.FullMethod); err != nil {
+			stream, err := c.admitStream(stream, info.FullMethod)
+			if err != nil {
 				return err
 			}
 			return handle(server, stream)
@@ -51,7 +52,11 @@ func (c *Config) identifyCallers() []grpc.ServerOption {
 	}
 }
 
-func (c *Config) admit(ctx context.Context, method string) (context.Context, error) {
+func (c *Config) admit(ctx context.Context, method string, request any) (context.Context, error) {
+	if p, ok := remoteFrom(ctx); ok {
+		user, err := c.admitRemote(p, method, request)
+		return audit.WithUser(ctx, user), err
+	}
 	if !adminrpc.Privileged(method) {
 		return ctx, nil
 	}
@@ -92,13 +97,16 @@ func (p unixPeer) name() string {
 	return "unix:" + id
 }
 
-// peerCredentials are plaintext credentials that report the peer of a Unix socket.
+// peerCredentials are plaintext credentials that report the peer of a Unix socket or of a [remoteConn].
 type peerCredentials struct {
 	credentials.TransportCredentials
 }
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (c peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if remote, ok := conn.(remoteConn); ok {
+		return conn, remotePeer{remote}, nil
+	}
 	socket, ok := conn.(*net.UnixConn)
 	if !ok {
 		return c.TransportCredentials.ServerHandshake(conn)

@@ -28,6 +28,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
@@ -130,6 +131,11 @@ type Config struct {
 	Audit, OwnAudit *audit.Log
 	// Access authorizes privileged RPCs on listeners other than a Unix socket.
 	Access Access
+	// Remote holds the admin credentials, and Backup copies the stored state. Both are nil on Kubernetes.
+	Remote *Remote
+	Backup func(context.Context) (*backup.Archive, error)
+	// Record appends an entry to the audit log that this cluster writes; nil: there is none.
+	Record func(context.Context, audit.Entry) error
 }
 
 // Server serves the admin API. Use New.
@@ -190,6 +196,8 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	if s.config.Observers != nil {
 		adminrpc.RegisterObserversServer(server, &observerServer{observers: s.config.Observers})
 	}
+	adminrpc.RegisterAdminCredentialsServer(server, &credentialServer{config: s.config})
+	adminrpc.RegisterBackupsServer(server, &backupServer{config: s.config})
 	healthpb.RegisterHealthServer(server, health.NewServer())
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(listener) }()

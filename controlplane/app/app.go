@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/event"
 	"isthmus.dev/isthmus/controlplane/internal/adminapi"
+	"isthmus.dev/isthmus/controlplane/internal/adminport"
 	"isthmus.dev/isthmus/controlplane/internal/checks"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
@@ -88,7 +89,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 	if err != nil {
 		return err
 	}
-	listening := afterCalls(2, c.Ready) // the admin API and the server for proxies
+	listening := afterCalls(3, c.Ready) // the admin socket, the admin port and the server for proxies
 	local, enrolled, err := newLocal(c, state, cluster, stored.Membership(), listening)
 	if err != nil {
 		return err
@@ -122,6 +123,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 	})
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
 	enrollment := newEnrollment(c, settings, enrolled, local, core)
+	port, remote := newAdminPort(c, listening)
 	api := admin.New(admin.Config{
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: state.Folded,
 		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
@@ -129,6 +131,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: allChecks(cluster, local, allocator, core),
+		Remote: remote, Backup: settings.Backup, Record: core.Record,
 	})
 	return platform.Run(ctx, platform.Elected{}, append(
 		cluster.Parts(platform.ControlPlane{
@@ -144,6 +147,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 		}),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
 		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), localGateway(c, enrollment),
+		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)
 }
@@ -191,6 +195,15 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 			Told: telemetry.AddRemote, Tap: telemetry.LocalTap(), Record: c.RecordFederation, Spans: telemetry.Traces.Get,
 		},
 	})
+}
+
+// newAdminPort builds the listener for remote administration. On Kubernetes the API server has that role.
+func newAdminPort(c Config, listening func()) (*adminport.Port, *admin.Remote) {
+	port := adminport.New(adminport.Config{Dir: c.Dir, Listen: c.AdminListen, Listening: listening, Now: c.Now, Log: levels.Of(c.Log, "admin")})
+	if c.Kubernetes != nil {
+		return port, nil
+	}
+	return port, &admin.Remote{Book: port.Book, Address: port.Address()}
 }
 
 // allChecks lists the checks that follow the admin server's own.

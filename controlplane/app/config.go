@@ -37,6 +37,8 @@ type Config struct {
 	Ready func()
 	// ObserveListen is a host:port at which programs elsewhere read telemetry, with certificates of their own; empty: nowhere.
 	ObserveListen string
+	// AdminListen is a host:port for the admin API and the metrics API, for clients with an admin credential; empty: none.
+	AdminListen string
 	// Etcd is an outside registry; without endpoints it is embedded in this process, below Dir.
 	Etcd etcd.ExternalConfig
 	// Kubernetes is set for a control plane that runs in a cluster of it: then that is the registry, and has what must not be lost.
@@ -116,6 +118,14 @@ func (c Config) Validate() error {
 	if c.ObserveListen != "" {
 		if err := transport.CheckListen(c.ObserveListen); err != nil {
 			return fmt.Errorf("--observe-listen: %w", err)
+		}
+	}
+	if c.AdminListen != "" {
+		if c.Kubernetes != nil {
+			return hint.Wrap(errors.New("--admin-listen cannot be used with --kubernetes"), "clients reach a control plane on Kubernetes through the API server, with --context")
+		}
+		if err := transport.CheckListen(c.AdminListen); err != nil {
+			return fmt.Errorf("--admin-listen: %w", err)
 		}
 	}
 	if len(c.Etcd.Endpoints) > 0 {

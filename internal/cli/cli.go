@@ -41,6 +41,7 @@ type Globals struct {
 	Cluster       string        // --cluster: by name, in a demo
 	Dir           string        // --dir or ISTHMUS_DEMO_DIR: the demo's folder; "" is the default one
 	Admin         string        // --admin: the socket itself
+	Credential    string        // --credential: the file that names and opens a control plane on another machine
 	Kubernetes    Kubernetes    // --context, --kubeconfig: the cluster of Kubernetes whose control plane is meant
 	Namespace     string        // -n; "" was not given
 	AllNamespaces bool          // -A
@@ -96,7 +97,7 @@ func Advice(number int, command *cobra.Command) string {
 	case exit.Unreachable:
 		return "check that the control plane is running: isthmus check"
 	case exit.NotAllowed:
-		return "run this as the user who started the control plane"
+		return "run this with sudo, or as the user who started the control plane"
 	}
 	return ""
 }
@@ -147,6 +148,7 @@ func (g *Globals) addFlags(root *cobra.Command) {
 	flags.StringVar(&g.Cluster, "cluster", "", "demo cluster to use (env ISTHMUS_CLUSTER)")
 	flags.StringVar(&g.Dir, "dir", "", "demo directory (env ISTHMUS_DEMO_DIR; default: in the user's state directory)")
 	flags.StringVar(&g.Admin, "admin", "", "path of a control plane's admin socket (env ISTHMUS_ADMIN)")
+	flags.StringVar(&g.Credential, "credential", "", "credential file of a control plane on another machine (env ISTHMUS_CREDENTIAL)")
 	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use")
 	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "kubeconfig file (default: KUBECONFIG, else ~/.kube/config)")
 	Must(root.MarkPersistentFlagFilename("kubeconfig"))
@@ -193,6 +195,9 @@ func (g *Globals) Complete() error {
 	}
 	if g.Timeout <= 0 {
 		return exit.Usagef("--timeout %v must be positive", g.Timeout)
+	}
+	if g.Credential != "" && (g.Admin != "" || g.Cluster != "" || g.InKubernetes()) {
+		return exit.Usagef("--credential cannot be combined with --context, --kubeconfig, --admin or --cluster")
 	}
 	if g.AllNamespaces && g.Namespace != "" {
 		return exit.Usagef("-A and -n %s cannot be used together", g.Namespace)

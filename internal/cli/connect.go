@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/remoteadmin"
 )
 
 // maxAnswer bounds one answer of a control plane, in bytes; the response to the largest apply repeats its objects twice.
@@ -71,13 +72,16 @@ func (g *Globals) Connect(ctx context.Context) (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
-// dialer is how the control plane is reached that the flags name: by its socket, or through the API server.
+// dialer is how the control plane is reached that the flags name: by its socket, with a credential, or through the API server.
 func (g *Globals) dialer() (Tunnel, error) {
 	if g.InKubernetes() {
 		if g.Admin != "" || g.Cluster != "" {
 			return Tunnel{}, exit.Usagef("--context and --kubeconfig cannot be combined with --admin or --cluster")
 		}
 		return g.config.Tunnel(g.Kubernetes)
+	}
+	if file := g.CredentialFile(); file != "" {
+		return remoteTunnel(file), nil
 	}
 	socket, err := g.AdminSocket()
 	return Tunnel{DialAdmin: func(ctx context.Context) (net.Conn, error) {
@@ -89,12 +93,35 @@ func (g *Globals) dialer() (Tunnel, error) {
 	}}, err
 }
 
-// DialMetrics connects to the control plane's metrics socket, or on Kubernetes to its pod.
+// CredentialFile returns the admin credential that selects a remote control plane, or "". Every flag that selects a
+// cluster takes precedence over ISTHMUS_CREDENTIAL, and that over the other variables.
+func (g *Globals) CredentialFile() string {
+	if g.Credential != "" || g.Admin != "" || g.Cluster != "" || g.InKubernetes() {
+		return g.Credential
+	}
+	return g.Env("ISTHMUS_CREDENTIAL")
+}
+
+// remoteTunnel reads the file for each connection, so that a running dashboard picks up a renewed credential.
+func remoteTunnel(file string) Tunnel {
+	dial := func(protocol string) func(context.Context) (net.Conn, error) {
+		return func(ctx context.Context) (net.Conn, error) {
+			credential, err := remoteadmin.Load(file)
+			if err != nil {
+				return nil, err
+			}
+			return credential.Dial(ctx, protocol)
+		}
+	}
+	return Tunnel{DialAdmin: dial(remoteadmin.ProtocolAdmin), DialMetrics: dial(remoteadmin.ProtocolMetrics)}
+}
+
+// DialMetrics connects to the control plane's metrics socket, to its remote admin port, or on Kubernetes to its pod.
 func (g *Globals) DialMetrics(ctx context.Context, socket string) (net.Conn, error) {
-	if !g.InKubernetes() {
+	if !g.InKubernetes() && g.CredentialFile() == "" {
 		return dialUnix(ctx, socket)
 	}
-	tunnel, err := g.config.Tunnel(g.Kubernetes)
+	tunnel, err := g.dialer()
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +145,7 @@ func (g *Globals) AdminSocket() (string, error) {
 		return g.config.DefaultSocket, nil
 	}
 	return "", hint.Wrap(exit.Usagef("no cluster selected, and %s does not exist", g.config.DefaultSocket),
-		"select one with --context (Kubernetes), --cluster (demo: east, west, north) or --admin (a control plane's socket)")
+		"select one with --context (Kubernetes), --credential (another machine), --cluster (demo: east, west, north) or --admin (a control plane's socket)")
 }
 
 // Selected returns the demo cluster or the admin socket that the flags or the environment name, with the precedence of
@@ -162,11 +189,11 @@ func explainDial(socket string, err error) error {
 	failed := fmt.Errorf("connect to the control plane at %s: %w", socket, cause)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "no control plane is running there; start one ('isthmus demo up' or isthmus-controlplane), or select another with --context, --cluster or --admin")
+		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "no control plane is running there; start one ('sudo systemctl start isthmus-controlplane' or 'isthmus demo up'), or select another with --context, --credential, --cluster or --admin")
 	case errors.Is(err, fs.ErrPermission):
-		return hint.Wrap(hint.Code(failed, exit.CodeNotAllowed), "only the user who started the control plane may use its admin socket")
+		return hint.Wrap(hint.Code(failed, exit.CodeNotAllowed), "only root and the user who started the control plane may use its admin socket; run the command with sudo, or use --credential")
 	case cause == syscall.ECONNREFUSED:
-		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "the control plane is not running (the socket is stale); restart it, in the demo with: isthmus demo fault restore CLUSTER/controlplane")
+		return hint.Wrap(hint.Code(failed, exit.CodeUnreachable), "the control plane is not running (the socket is stale); restart it with: sudo systemctl restart isthmus-controlplane; in the demo: isthmus demo fault restore CLUSTER/controlplane")
 	}
 	return hint.Code(failed, exit.CodeUnreachable)
 }

@@ -2,7 +2,7 @@
 //
 // It has a certificate authority of its own, apart from the mesh's: a certificate of the one is worth nothing to the other, so
 // that who may look at graphs can never call a workload. A certificate counts while it stands in the [Book]. So one that is
-// revoked is refused at once, and if the book is lost all are.
+// revoked is refused at once, and if the book is lost all are. Admin credentials are a second book; see [OpenFor].
 package observer
 
 import (
@@ -52,10 +52,24 @@ type Credential struct {
 	Serial  string    `json:"serial"` // of its certificate, hexadecimal
 	Created time.Time `json:"created"`
 	Ends    time.Time `json:"ends"`
+	// ReadOnly and CreatedBy are those of the [Request].
+	ReadOnly  bool   `json:"readOnly,omitempty"`
+	CreatedBy string `json:"createdBy,omitempty"`
+}
+
+// Purpose says what the credentials of a book are for. Each book has its own CA.
+type Purpose struct {
+	// Holder names the kind of client in messages. It follows the article "an".
+	Holder string
+	// ServerName is in every server certificate.
+	ServerName string
+	// Create is the hint for a client without a valid credential. Revoke is the command that revokes one.
+	Create, Revoke string
 }
 
 // Book is the authority and what it has given. It is for many goroutines.
 type Book struct {
+	purpose   Purpose
 	dir       *store.Dir
 	now       func() time.Time
 	authority *ca.Issuer
@@ -67,9 +81,17 @@ type Book struct {
 
 // Open reads the book, and begins one where there is none.
 func Open(dir *store.Dir, now func() time.Time) (*Book, error) {
-	b := &Book{dir: dir, now: now, revoked: func(string) {}}
+	return OpenFor(Purpose{
+		Holder: "observer", ServerName: ServerName, Revoke: "isthmus observe credential revoke",
+		Create: "create a credential with isthmus observe credential NAME --out DIR, which needs admin access to the control plane",
+	}, dir, now)
+}
+
+// OpenFor is Open for the credentials of another API.
+func OpenFor(p Purpose, dir *store.Dir, now func() time.Time) (*Book, error) {
+	b := &Book{purpose: p, dir: dir, now: now, revoked: func(string) {}}
 	if err := b.open(); err != nil {
-		return nil, fmt.Errorf("open the observer credential store: %w", err)
+		return nil, fmt.Errorf("open the %s credential store: %w", p.Holder, err)
 	}
 	return b, nil
 }
@@ -96,7 +118,7 @@ func (b *Book) open() error {
 		return err
 	}
 	if err := json.Unmarshal(text, &b.credentials); err != nil {
-		return hint.Wrapf(fmt.Errorf("read %s: %w", b.dir.Path(bookFile), err), "remove the file, which invalidates all observer credentials, then create them again")
+		return hint.Wrapf(fmt.Errorf("read %s: %w", b.dir.Path(bookFile), err), "remove the file, which invalidates all %s credentials, then create them again", b.purpose.Holder)
 	}
 	return nil
 }
@@ -109,7 +131,7 @@ func (b *Book) begin() error {
 	}
 	now := b.now()
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "isthmus observers"}, NotBefore: now.Add(-ca.Backdate), NotAfter: now.Add(ca.RootLife),
+		Subject: pkix.Name{CommonName: "isthmus " + b.purpose.Holder + "s"}, NotBefore: now.Add(-ca.Backdate), NotAfter: now.Add(ca.RootLife),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign,
 	}
 	certificate, err := certify(template, template, key.Public(), key)
@@ -144,6 +166,24 @@ var reserved = []string{"list", "revoke", "help"}
 // Issue makes the certificate of a program that has made its own key. The same name may have several, so that the next one is
 // in place before the last ends.
 func (b *Book) Issue(name string, pub crypto.PublicKey, life time.Duration) (*x509.Certificate, error) {
+	return b.IssueWith(Request{Name: name, Key: pub, Life: life})
+}
+
+// Request describes a credential to issue.
+type Request struct {
+	Name string
+	Key  crypto.PublicKey
+	Life time.Duration
+	// ReadOnly and CreatedBy are only stored; the server that admits the credential interprets them.
+	ReadOnly  bool
+	CreatedBy string
+	// Record, if not nil, is called before the credential becomes valid. An error prevents that.
+	Record func(Credential) error
+}
+
+// IssueWith is Issue with further attributes.
+func (b *Book) IssueWith(r Request) (*x509.Certificate, error) {
+	name, pub, life := r.Name, r.Key, r.Life
 	switch {
 	case !mesh.IsLabel(name) || slices.Contains(reserved, name):
 		err := hint.Code(fmt.Errorf("invalid credential name %.80q", name), "usage")
@@ -159,7 +199,7 @@ func (b *Book) Issue(name string, pub crypto.PublicKey, life time.Duration) (*x5
 	now := b.now()
 	kept := slices.DeleteFunc(slices.Clone(b.credentials), func(c Credential) bool { return !c.Ends.After(now) })
 	if len(kept) >= maxCredentials {
-		return nil, hint.Wrap(fmt.Errorf("create credential %s: the limit of %d credentials is reached", name, len(kept)), "revoke unused credentials with isthmus observe credential revoke")
+		return nil, hint.Wrap(fmt.Errorf("create credential %s: the limit of %d credentials is reached", name, len(kept)), "revoke unused credentials with "+b.purpose.Revoke)
 	}
 	certificate, err := certify(&x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-ca.Backdate), NotAfter: now.Add(life),
@@ -168,7 +208,13 @@ func (b *Book) Issue(name string, pub crypto.PublicKey, life time.Duration) (*x5
 	if err != nil {
 		return nil, err
 	}
-	return certificate, b.write(append(kept, Credential{Name: name, Serial: serial(certificate), Created: now.UTC(), Ends: certificate.NotAfter.UTC()}))
+	c := Credential{Name: name, Serial: serial(certificate), Created: now.UTC(), Ends: certificate.NotAfter.UTC(), ReadOnly: r.ReadOnly, CreatedBy: r.CreatedBy}
+	if r.Record != nil {
+		if err := r.Record(c); err != nil {
+			return nil, err
+		}
+	}
+	return certificate, b.write(append(kept, c))
 }
 
 func serial(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
@@ -195,15 +241,16 @@ func (b *Book) List() []Credential {
 }
 
 // Revoke takes back all credentials of a name, and gives how many there were. What they have open is told to who has called
-// [Book.OnRevoked].
+// [Book.OnRevoked]. A serial number in place of the name selects one credential.
 func (b *Book) Revoke(name string) (int, error) {
 	b.mu.Lock()
 	var gone []string
 	kept := slices.DeleteFunc(slices.Clone(b.credentials), func(c Credential) bool {
-		if c.Name == name {
+		selected := c.Name == name || c.Serial == name
+		if selected {
 			gone = append(gone, c.Serial)
 		}
-		return c.Name == name
+		return selected
 	})
 	var err error
 	if len(gone) > 0 {
@@ -220,6 +267,9 @@ func (b *Book) Revoke(name string) (int, error) {
 	return len(gone), nil
 }
 
+// RevokeAll invalidates every credential of a book that is not open. The CA stays.
+func RevokeAll(dir *store.Dir) error { return dir.Remove(bookFile) }
+
 // OnRevoked has a function called with the serial number of each certificate that is revoked from now on.
 func (b *Book) OnRevoked(call func(serial string)) {
 	b.mu.Lock()
@@ -229,22 +279,23 @@ func (b *Book) OnRevoked(call func(serial string)) {
 
 // Admit says whose certificate somebody has shown, who has proven to have its key; or why it does not count.
 func (b *Book) Admit(shown []*x509.Certificate) (Credential, error) {
-	const fix = "create a credential with isthmus observe credential NAME --out DIR, which needs admin access to the control plane"
+	fix := b.purpose.Create
 	if len(shown) == 0 {
 		return Credential{}, hint.Wrap(errors.New("no client certificate was presented"), fix)
 	}
 	leaf, now := shown[0], b.now()
 	if err := leaf.CheckSignatureFrom(b.authority.Certificate); err != nil || !slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
-		return Credential{}, hint.Wrap(errors.New("the certificate is not an observer credential of this cluster; mesh certificates are not accepted"), fix)
+		err := fmt.Errorf("the certificate is not an %s credential of this cluster; mesh certificates are not accepted", b.purpose.Holder)
+		return Credential{}, hint.Wrap(hint.Code(err, "credential_foreign"), fix)
 	}
 	if now.After(leaf.NotAfter) {
-		return Credential{}, hint.Wrap(fmt.Errorf("the certificate expired at %s", leaf.NotAfter.UTC().Format(time.RFC3339)), fix)
+		return Credential{}, hint.Wrap(hint.Code(fmt.Errorf("the certificate expired at %s", leaf.NotAfter.UTC().Format(time.RFC3339)), "credential_expired"), fix)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at := slices.IndexFunc(b.credentials, func(c Credential) bool { return c.Serial == serial(leaf) })
 	if at < 0 {
-		return Credential{}, hint.Wrap(errors.New("the certificate was revoked"), fix)
+		return Credential{}, hint.Wrap(hint.Code(errors.New("the certificate was revoked"), "credential_revoked"), fix)
 	}
 	return b.credentials[at], nil
 }
@@ -269,8 +320,8 @@ func (b *Book) Server(hosts func() []string) func(*tls.ClientHelloInfo) (*tls.Ce
 			return nil, err
 		}
 		template := &x509.Certificate{
-			Subject: pkix.Name{CommonName: ServerName}, NotBefore: now.Add(-ca.Backdate), NotAfter: now.Add(serverLife), BasicConstraintsValid: true,
-			KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: ca.UsageServer, DNSNames: []string{ServerName},
+			Subject: pkix.Name{CommonName: b.purpose.ServerName}, NotBefore: now.Add(-ca.Backdate), NotAfter: now.Add(serverLife), BasicConstraintsValid: true,
+			KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: ca.UsageServer, DNSNames: []string{b.purpose.ServerName},
 		}
 		for _, host := range hosts() {
 			if addr, err := netip.ParseAddr(host); err == nil {

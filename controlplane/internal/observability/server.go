@@ -80,6 +80,12 @@ func (s *Server) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
+// Serve serves the same APIs as the local listener on one more, whose clients are already authenticated.
+func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	log := levels.Of(s.config.Log, "telemetry")
+	return promapi.Serve(ctx, listener, s.telemetry.Queries(), s.own(), log, jaegerapi.Handler(s.Traces(), log))
+}
+
 // note keeps what the control plane says of itself beside what is counted about calls, until ctx ends.
 func (s *Server) note(ctx context.Context, own prometheus.Gatherer) {
 	tick, before := time.NewTicker(telemetry.Interval), 0

@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/allocate/commit"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
@@ -97,6 +98,8 @@ type Settings struct {
 	ClusterDNS bool
 	// AdminAccess authorizes privileged admin requests that arrive over TCP.
 	AdminAccess admin.Access
+	// Backup copies the registry and the data directory; nil if the platform has its own means.
+	Backup func(context.Context) (*backup.Archive, error)
 }
 
 // ControlPlane is what a platform's parts may ask of the rest of the control plane.

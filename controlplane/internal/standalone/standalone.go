@@ -4,6 +4,7 @@ package standalone
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -19,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/discovery/etcd"
+	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
@@ -62,15 +64,22 @@ func (Platform) Parts() []platform.Part { return nil }
 
 // Open implements platform.Platform.
 func (p Platform) Open(ctx context.Context, state platform.State) (platform.Cluster, error) {
-	if err := claimDirectory(p.config.Dir); err != nil {
+	lock, restored, err := backup.Use(p.config.Dir)
+	if err != nil {
 		return nil, err
 	}
-	c := &cluster{Config: p.config, state: state}
+	c := &cluster{Config: p.config, state: state, lock: lock, restored: restored}
+	if err := claimDirectory(p.config.Dir); err != nil {
+		return nil, errors.Join(err, lock.Close())
+	}
 	if err := c.connect(ctx); err != nil {
-		return nil, err
+		return nil, errors.Join(err, lock.Close())
 	}
 	if err := c.objects.ClaimFormat(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
+	}
+	if err := c.finishRestore(ctx); err != nil {
+		return nil, errors.Join(fmt.Errorf("finish the restore of %s: %w", c.Dir, err), c.Close())
 	}
 	return c, nil
 }
@@ -84,7 +93,14 @@ type cluster struct {
 
 	gatewayReady func() bool  // set by Parts
 	forwarded    atomic.Int64 // open connections of other clusters
+
+	lock     io.Closer      // keeps restores out of the data directory
+	restored *backup.Record // nil if the data directory was never restored
+	leap     uint32         // commit.Config.Leap; 0 except at the first start after a restore
 }
+
+// Close closes the registry and unlocks the data directory.
+func (c *cluster) Close() error { return errors.Join(c.Closer.Close(), c.lock.Close()) }
 
 func (c *cluster) connect(ctx context.Context) error {
 	if len(c.Etcd.Endpoints) > 0 {
@@ -109,11 +125,11 @@ func (c *cluster) connect(ctx context.Context) error {
 func (c *cluster) socket(name string) string { return filepath.Join(c.Run, name) }
 
 func (c *cluster) Settings() platform.Settings {
-	return platform.Settings{
+	return c.afterRestore(platform.Settings{
 		Objects: c.objects, Allocations: c.objects, SendHealth: c.state.Send, DefaultNamespaces: []string{"*"},
 		Gateway: translate.Options{Federation: c.federationAddress()}, MetricsAddress: c.socket(MetricsSocket),
-		Machines: c.objects, MachineAddress: c.machineAddress, MachineRole: c.machineRole,
-	}
+		Machines: c.objects, MachineAddress: c.machineAddress, MachineRole: c.machineRole, Backup: c.backUp,
+	})
 }
 
 func (c *cluster) Watch(ctx context.Context) error {

@@ -91,17 +91,21 @@ func BackUp(ctx context.Context, p *output.Printer, cp Client, file string) (*ad
 	if err != nil {
 		return nil, err
 	}
-	if file == "-" {
-		_, err = p.Out.Write(made.GetFile())
-	} else {
-		err = writeSecret(file, made.GetFile())
-	}
-	if err != nil {
+	if err := WritePrivate(p, file, made.GetFile()); err != nil {
 		return nil, hint.Code(fmt.Errorf("write the backup: %w", err), "unwritable_file")
 	}
 	// Only now does the control plane count on it.
 	_, err = cp.Trust.BackupAuthority(ctx, &admin.BackupAuthorityRequest{Written: made.GetHash()})
 	return made, err
+}
+
+// WritePrivate writes data to a file that only its owner can read, or to stdout for "-".
+func WritePrivate(p *output.Printer, file string, data []byte) error {
+	if file != "-" {
+		return writeSecret(file, data)
+	}
+	_, err := p.Out.Write(data)
+	return err
 }
 
 // writeSecret writes a file that only its owner can read, whole or not at all.

@@ -181,7 +181,7 @@ func newVersion(g *cli.Globals) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			doc := versionDoc{Client: version.Get()}
 			var unreached error // the client's part is printed all the same
-			if _, nowhere := g.AdminSocket(); !clientOnly && hint.CodeOf(nowhere) != exit.CodeUsage {
+			if _, nowhere := g.AdminSocket(); !clientOnly && (hint.CodeOf(nowhere) != exit.CodeUsage || g.CredentialFile() != "") {
 				unreached = client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 					status, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
 					if err == nil {

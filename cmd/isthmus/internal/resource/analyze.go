@@ -59,7 +59,7 @@ The exit code is 79 if any finding is an error. docs/reference/findings.md expla
 					return printAnalyzed(&g.Printer, report.FindingsOf(response.GetFindings()))
 				})
 			}
-			if _, nowhere := g.AdminSocket(); hint.CodeOf(nowhere) == exit.CodeUsage {
+			if _, nowhere := g.AdminSocket(); hint.CodeOf(nowhere) == exit.CodeUsage && g.CredentialFile() == "" {
 				g.Printer.Progressf("no cluster selected: checking the files without any cluster's configuration")
 				objects, findings := decoded(request, domain)
 				return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/admincmd"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/cluster"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/install"
@@ -42,8 +43,9 @@ func newRoot(g *cli.Globals, config Config) *cobra.Command {
 		Long: `Isthmus is a multi-cluster service mesh. Each cluster runs its own control plane, and workloads call
 exported services in other clusters over end-to-end mTLS.
 
-Select a cluster with --context (Kubernetes), --cluster (the local demo) or --admin (a control
-plane's Unix socket). Examples use --context; in the demo, write --cluster instead.
+Select a cluster with --context (Kubernetes), --credential (a control plane on another machine),
+--cluster (the local demo) or --admin (a control plane's Unix socket). Without these, the CLI uses
+the control plane on this machine. Examples use --context; in the demo, write --cluster instead.
 
 Results go to stdout and everything else to stderr. The output of -o json is stable.
 
@@ -55,7 +57,7 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 	}
 	root.AddCommand(slices.Concat(
 		resource.Commands(g, config.Resources), install.Commands(g, config.Platform),
-		cluster.Commands(g), trust.Commands(g, config.Platform), proxy.Commands(g), route.Commands(g), observe.Commands(g),
+		cluster.Commands(g), trust.Commands(g, config.Platform), proxy.Commands(g), route.Commands(g), observe.Commands(g), admincmd.Commands(g),
 	)...)
 	root.AddCommand(machinecmd.Command(g))
 	for _, build := range config.Commands {

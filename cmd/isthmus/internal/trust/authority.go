@@ -171,7 +171,10 @@ root CA rotation in progress also continues. If the old authority cluster return
 ordinary member.
 
 The command fails while the current authority cluster is reachable. It also fails if no other member
-is reachable, unless you pass --forward-only.`,
+is reachable, unless you pass --forward-only.
+
+On an authority cluster that was restored from a backup, the command ends the wait for members that
+are unreachable.`,
 		Example: "  isthmus --context west trust authority restore --passphrase-file passphrase",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -1,0 +1,108 @@
+package standalone
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/internal/adminport"
+	"isthmus.dev/isthmus/controlplane/internal/machines"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/succession"
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/internal/backup"
+	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/observer"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// foreign reports whether a directory of the data directory is left out of backups. The registry is dumped instead of
+// copied, and the demo stores its logs and its proxies' files here.
+func foreign(name string) bool {
+	return strings.HasPrefix(name, "etcd.") || slices.Contains([]string{"etcd", "log", "workload", "gateway", "ingress"}, name)
+}
+
+// backUp copies the registry and every directory of the data directory, so a new one needs no change here.
+func (c *cluster) backUp(ctx context.Context) (*backup.Archive, error) {
+	a, err := backup.Source{
+		Dir: c.Dir, Registry: c.objects.Dump, Skip: foreign,
+		Independent: []string{"proxies", "keys", "federation/own", "federation/peers", "federation/gateways"},
+	}.Collect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a.Format, a.ExternalEtcd = dataformat.Current, c.embedded == nil
+	return a, nil
+}
+
+// finishRestore does the part of a restore that needs the registry or knows the data. It does nothing once it has succeeded,
+// and each step may be repeated until then.
+func (c *cluster) finishRestore(ctx context.Context) error {
+	file := filepath.Join(c.Dir, backup.RegistryFile)
+	dump, err := os.ReadFile(file)
+	if c.restored == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if err := errors.Join(membership.MarkRestored(c.Dir), machines.RevokeTokens(c.Dir, time.Now()), c.dropCredentials()); err != nil {
+		return err
+	}
+	// A slot changes less than once a second, so no generation is used twice, even by two restores of one backup.
+	c.leap = succession.Leap + uint32(max(c.restored.Restored.Sub(c.restored.Backup), 0)/time.Second)
+	loaded, err := c.objects.Load(ctx, dump, c.restored.ID, c.leap)
+	if err != nil {
+		return err
+	}
+	if !loaded {
+		c.Log.Warn("the registry already holds objects, so they are used instead of the backup's", "backup", c.restored.Backup)
+	}
+	if err := os.Remove(file); err != nil {
+		return err
+	}
+	c.Log.Info("restored from a backup", "backup", c.restored.Backup)
+	return syncDirectory(c.Dir)
+}
+
+// dropCredentials revokes the admin and observer credentials, because the backup lacks later revocations.
+func (c *cluster) dropCredentials() error {
+	if c.restored.KeepCredentials {
+		return nil
+	}
+	for _, name := range []string{adminport.Directory, "observers"} {
+		dir, err := store.Open(filepath.Join(c.Dir, name))
+		if err == nil {
+			err = observer.RevokeAll(dir)
+		}
+		if err != nil {
+			return fmt.Errorf("revoke the backup's credentials: %w", err)
+		}
+	}
+	return nil
+}
+
+func syncDirectory(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// afterRestore makes a restored control plane the successor of the lost one, as a new leader is on Kubernetes.
+func (c *cluster) afterRestore(s platform.Settings) platform.Settings {
+	if c.restored == nil {
+		return s
+	}
+	// The time is higher than any revision of the lost control plane, even if that was itself restored from this backup.
+	s.Revision, s.Leap = uint64(max(c.restored.Restored.Unix(), 0)), c.leap
+	s.InheritedLedger = time.Since(c.restored.Restored) < ca.WorkloadLeafLife
+	return s
+}
