@@ -17,6 +17,7 @@ var portTables = []struct {
 		{"15012", "sidecars, gateways and edge proxies", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader, and so does `isthmus-machines` for machines."},
 		{"15013", "east-west gateways", "Control plane traffic from other clusters."},
 		{"15014", "kubelet, Prometheus", "Readiness probe, `/ready`, and the control plane's own metrics, `/metrics`."},
+		{"15016", "the CLI, with an admin credential", "Admin API and query APIs, over mTLS. Only on plain machines, and only with `--admin-listen`; see [Remote administration](../operations/remote-administration.md)."},
 		{"10250", "API server", "Sidecar injection and validation webhooks; `controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
 		{"15017", "API server", "The webhooks of a control plane that runs without `--webhook-listen`, which the chart always sets."},
 	}},
