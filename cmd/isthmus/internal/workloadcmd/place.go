@@ -17,6 +17,9 @@ func choose(g *cli.Globals, f flags) (demoCluster string, host *hostrun.Place, e
 	case g.InKubernetes():
 		return "", nil, hint.Wrap(exit.Usagef("--context and --kubeconfig cannot select where a workload runs"),
 			"to join that cluster from this machine, enroll it with 'isthmus machine enroll', and omit the flag")
+	case g.Credential != "":
+		return "", nil, hint.Wrap(exit.Usagef("--credential cannot select where a workload runs"),
+			"to join that cluster from this machine, enroll it with 'isthmus machine enroll', and omit the flag")
 	case demoCluster != "" && f.user != "":
 		return "", nil, hint.Wrap(exit.Usagef("--user cannot be used in the demo, which runs everything as one user"), "omit --user")
 	case demoCluster != "":
