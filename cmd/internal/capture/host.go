@@ -23,8 +23,10 @@ import (
 const (
 	resolvConf       = "/etc/resolv.conf"
 	controlPlaneUser = "isthmus"
-	resolvedUser     = "systemd-resolve"
 )
+
+// systemUsers run systemd-resolved and the time daemons. A sidecar needs both to start, so allUsers does not capture them.
+var systemUsers = []string{"systemd-resolve", "systemd-timesync", "_chrony", "chrony", "ntp", "ntpsec"}
 
 var errUnknownUser = errors.New("unknown user")
 
@@ -49,7 +51,7 @@ func Inspect(f sidecar.File, dir string) (h Host, err error) {
 	if !f.AllUsers {
 		return h, err
 	}
-	h.Exempt = knownUsers(controlPlaneUser, resolvedUser)
+	h.Exempt = append(knownUsers(controlPlaneUser), knownUsers(systemUsers...)...)
 	others, _ := sidecar.List(dir) // a sidecar with an invalid file does not start
 	for _, other := range others {
 		h.Exempt, h.IsthmusPorts = append(h.Exempt, knownUsers(other.Users...)...), append(h.IsthmusPorts, other.Listeners().All()...)
@@ -118,8 +120,10 @@ func Nameservers(path string) (servers []netip.Addr) {
 func settings(path string) (lines [][]string) {
 	text, _ := os.ReadFile(path)
 	for line := range strings.Lines(string(text)) {
-		line, _, _ = strings.Cut(line, "#")
-		if fields := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n=\";", r) }); len(fields) >= 2 {
+		if comment := strings.IndexAny(line, "#;"); comment >= 0 {
+			line = line[:comment]
+		}
+		if fields := strings.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r\n=\"", r) }); len(fields) >= 2 {
 			lines = append(lines, fields)
 		}
 	}

@@ -52,6 +52,9 @@ type pod struct {
 func (p *Place) New(ctx context.Context, r workload.Request) (workload.Workload, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.config.Timeout)
 	defer cancel()
+	if err := checkNotAdded(r.Name); err != nil {
+		return nil, err
+	}
 	outside, err := openHostNetwork()
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/cmd/internal/capture"
 	"isthmus.dev/isthmus/cmd/internal/machine"
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/hostrun"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -285,7 +286,7 @@ func (a *addition) check(flags addFlags, warn func(error)) error {
 		return err
 	}
 	a.host.SSHPorts = append(a.host.SSHPorts, ssh...)
-	if err := cmp.Or(capture.CheckConflicts(*f, a.host, others), a.chooseOffset(flags.offsetGiven, others)); err != nil {
+	if err := cmp.Or(hostrun.CheckNotRunning(f.Name), capture.CheckConflicts(*f, a.host, others), a.chooseOffset(flags.offsetGiven, others)); err != nil {
 		return err
 	}
 	for _, err := range []error{capture.CheckApplication(*f, a.host, a.address), capture.CheckFirewall(*f, a.address)} {

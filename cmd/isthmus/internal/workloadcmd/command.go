@@ -29,7 +29,7 @@ import (
 
 // Command is `isthmus workload`. Locate finds the place that the flag --dir names, empty for the default one.
 func Command(g *cli.Globals, locate func(dir string) (workload.Place, error)) *cobra.Command {
-	c := &cobra.Command{Use: "workload", Short: "Run a local process as a mesh workload", Example: "  isthmus --cluster east workload run --name shell-1 -- bash"}
+	c := &cobra.Command{Use: "workload", Short: "Run a local process as a mesh workload, or add an existing service", Example: "  isthmus --cluster east workload run --name shell-1 -- bash"}
 	c.AddCommand(newRun(g, locate))
 	c.AddCommand(serviceCommands(g)...)
 	return c

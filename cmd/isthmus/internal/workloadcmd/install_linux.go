@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -29,6 +30,8 @@ import (
 )
 
 const (
+	// lockPath is a file that only root can open. Any user could lock the sidecars' directory.
+	lockPath = "/run/isthmus-sidecars.lock"
 	// unitPoll is the time between two checks of a starting unit.
 	unitPoll = 100 * time.Millisecond
 	// resolvedTimeout limits the wait for systemd-resolved, without which most programs still resolve mesh names.
@@ -51,15 +54,15 @@ func lockSidecars() (unlock func(), err error) {
 			return nil, store.WriteError(path, err)
 		}
 	}
-	dir, err := os.Open(machine.SidecarsDir)
+	lock, err := os.OpenFile(lockPath, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock the sidecars: %w", err)
 	}
-	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		dir.Close()
-		return nil, hint.Wrap(fmt.Errorf("lock %s: %w", machine.SidecarsDir, err), "wait for the other 'isthmus workload' command to finish")
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		lock.Close()
+		return nil, hint.Wrap(fmt.Errorf("lock %s: %w", lockPath, err), "wait for the other 'isthmus workload' command to finish")
 	}
-	return func() { dir.Close() }, nil
+	return func() { lock.Close() }, nil
 }
 
 // writeFile writes a sidecar's file atomically. It needs the lock, because the temporary file's name is fixed.
@@ -117,7 +120,8 @@ func (a *addition) start(ctx context.Context, p output.Printer) error {
 		return err
 	}
 	// The sidecar starts without its capture unit, so that no connection is redirected before Envoy listens.
-	if err := machine.Systemctl(ctx, "start", "--job-mode=ignore-dependencies", sidecarUnit(f.Name)); err != nil {
+	// Its slice is a dependency too.
+	if err := machine.Systemctl(ctx, "start", "--job-mode=ignore-dependencies", `system-isthmus\x2dsidecar.slice`, sidecarUnit(f.Name)); err != nil {
 		return unitError(ctx, sidecarUnit(f.Name), began, err)
 	}
 	if err := awaitSidecar(ctx, f.Name, func() error { _, err := askAgent(ctx, f.Name, "/ready"); return err }); err != nil {
@@ -141,6 +145,12 @@ func (a *addition) start(ctx context.Context, p output.Printer) error {
 	}
 	if report.GetMessage() != "" {
 		warn(p, hint.Wrap(errors.New(report.GetMessage()), "the instance gets traffic as soon as the service responds"))
+	}
+	for _, port := range report.GetPorts() {
+		if n := uint16(port.GetPort()); !f.AllUsers && !slices.Contains(f.Declared(), n) {
+			warn(p, hint.Wrapf(fmt.Errorf("a Service sends mTLS traffic to port %d of this instance, which is not captured", n),
+				"add the port to inboundPorts in %s", sidecar.Path(machine.SidecarsDir, f.Name)))
+		}
 	}
 	resolving, cancel := context.WithTimeout(ctx, resolvedTimeout)
 	defer cancel()
