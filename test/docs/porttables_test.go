@@ -34,9 +34,9 @@ var portTables = []struct {
 	{"## Ingress and egress gateway ports\n\nOn Kubernetes, a Gateway cannot use these ports.", "Port | Clients | Purpose", [][3]string{
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`."},
 		{"15021", "kubelet, load balancers", "Readiness probe, `/healthz/ready`."},
-		{"15054", "Envoy", "DNS for external hosts. Loopback only."},
+		{"15054", "Envoy", "DNS for external hosts. Loopback only. With `--machine`, it is port 15064."},
 	}},
-	{"## Sidecar ports\n\nAn application must not listen on these ports; see [ISM0215](findings.md#ism0215).", "Port | Clients | Purpose", [][3]string{
+	{"## Sidecar ports\n\nAn application must not listen on these ports; see [ISM0215](findings.md#ism0215). A [machine sidecar](machine-sidecar.md) adds its port offset to them.", "Port | Clients | Purpose", [][3]string{
 		{"15001", "the application", "Redirected outbound traffic."},
 		{"15006", "other workloads", "Redirected inbound traffic."},
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. Not redirected."},
