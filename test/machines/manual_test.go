@@ -41,5 +41,12 @@ func TestManual(t *testing.T) {
 	}
 	workstation.Copy(t, script, "/root/page.sh")
 	workstation.Copy(t, filepath.Join(n.repository, "bin/isthmus.deb"), "/root/isthmus_1_linux_amd64.deb")
-	t.Log(workstation.Run(t, "GATEWAY=10.9.0.10:15443 bash page.sh"))
+	// A unit, because the page as a whole may take longer than one command may.
+	workstation.Run(t, "systemd-run --unit page --uid root --same-dir --setenv GATEWAY=10.9.0.10:15443 sh -c 'bash page.sh >page.log 2>&1; echo $? >page.status'")
+	for shown := ""; workstation.Try("test -s page.status").Code != 0; {
+		shown = workstation.Await(t, "test -s page.status || test $(grep -c '^--- ' page.log) != '"+shown+"'; grep -c '^--- ' page.log")
+	}
+	if t.Log(workstation.Run(t, "cat page.log")); workstation.Run(t, "cat page.status") != "0" {
+		t.Error("the page failed")
+	}
 }
