@@ -90,6 +90,8 @@ type Config struct {
 	Trust      Trust
 	Workloads  Workloads
 	Secrets    Secrets
+	// Gateways changes this cluster's gateway addresses. It may be nil.
+	Gateways adminrpc.GatewaysServer
 	// Machines enrolls machines. It may be nil.
 	Machines adminrpc.MachinesServer
 	// Listening, if set, is called once Run accepts connections.
@@ -183,6 +185,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Trust != nil {
 		adminrpc.RegisterTrustServer(server, &trustServer{Trust: s.config.Trust, config: s.config})
+	}
+	if s.config.Gateways != nil {
+		adminrpc.RegisterGatewaysServer(server, s.config.Gateways)
 	}
 	if s.config.Machines != nil {
 		adminrpc.RegisterMachinesServer(server, s.config.Machines)

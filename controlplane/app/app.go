@@ -128,7 +128,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: state.Folded,
 		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: proxies.Inspector.Ask, Plan: proxies.XDS.Plan, Secrets: secrets,
-		Lacks: proxies.XDS.Lacks, Machines: enrollment, Listening: listening,
+		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: allChecks(cluster, local, allocator, core),
 		Remote: remote, Backup: settings.Backup, Record: core.Record,

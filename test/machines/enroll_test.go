@@ -23,7 +23,7 @@ func TestEnrollment(t *testing.T) {
 		cp.Await(t, "journalctl -u isthmus-controlplane | grep 'listen on :15012.*address already in use'")
 		cp.Run(t, "systemctl stop other isthmus-controlplane")
 	})
-	cp.Run(t, "systemctl enable --now isthmus-controlplane; isthmus cluster init plant --federation mesh.example.com --gateway 10.9.0.11:15443")
+	cp.Run(t, "systemctl enable --now isthmus-controlplane; isthmus cluster init plant --federation mesh.example.com --gateway 10.9.0.99:15443")
 	token := cp.Run(t, "isthmus machine token create --role gateway")
 	rejected := func(t *testing.T, command, want string) {
 		t.Helper()
@@ -59,12 +59,16 @@ func TestEnrollment(t *testing.T) {
 		other := n.Up(t, "other", "10.9.0.20")
 		other.Install(t)
 		other.Run(t, "systemctl enable --now isthmus-controlplane isthmus-gateway")
+		cp.Await(t, "isthmus check | grep 'warn gateway: .*10.9.0.99:15443'")
+		cp.Run(t, "isthmus cluster set-gateway 10.9.0.11:15443")
 		cp.Await(t, "isthmus check | grep 'ok  *gateway'")
 		if result := other.Pipe(cp.Run(t, "isthmus cluster token create other"), "isthmus cluster join --token - --gateway 10.9.0.20:15443"); result.Code != 0 {
 			t.Fatal(result)
 		}
 		cp.Await(t, reachable)
 		other.Await(t, reachable)
+		other.Run(t, "ip address add 10.9.0.21/24 dev eth0; isthmus cluster set-gateway 10.9.0.21:15443")
+		cp.Await(t, "isthmus cluster list | grep 'other .*10.9.0.21:15443'")
 		cp.Reset(t)
 		node.Reset(t)
 		cp.Await(t, reachable)

@@ -33,13 +33,13 @@ func (c *cluster) checkGateway(ctx context.Context) []health.Check {
 		check.Hint = "start one on this machine: systemctl enable --now isthmus-gateway, or isthmus-proxy gateway --run " + c.Run + " --dir DIR --name gateway"
 	case len(self.Gateways) == 0:
 		check.Message = "the federation document lists no gateway address for this cluster, so other clusters cannot reach it"
-		check.Hint = "an address is set with --gateway HOST:PORT when a cluster creates or joins a federation"
+		check.Hint = "set one with: isthmus cluster set-gateway HOST:PORT"
 	case c.forwarded.Load() > 0: // an address behind NAT may work for others and not from here
 		check.Status, check.Message = health.OK, "other clusters are connected through the east-west gateway"
 	default:
 		if err := probe(ctx, self.Gateways); err != nil {
 			check.Message = "no other cluster is connected, and this cluster's gateway address does not accept connections: " + strings.ReplaceAll(err.Error(), "\n", "; ")
-			check.Hint = "check that the address leads to the gateway's machine and that no firewall blocks it; behind NAT, this warning ends when another cluster connects"
+			check.Hint = "check the firewall, or correct the address with 'isthmus cluster set-gateway'; behind NAT, this warning ends when another cluster connects"
 		} else {
 			check.Status, check.Message = health.OK, "the east-west gateway accepts connections"
 		}
