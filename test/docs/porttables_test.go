@@ -11,7 +11,7 @@ var portTables = []struct {
 	heading, columns string
 	rows             [][3]string
 }{
-	{"## Control plane ports\n\nThese are the ports on Kubernetes. Elsewhere the control plane listens on Unix sockets by default.", "Port | Clients | Purpose", [][3]string{
+	{"## Control plane ports\n\nThese are the ports on Kubernetes. On plain machines, the package opens 15012, and `--federation-listen` opens 15013.", "Port | Clients | Purpose", [][3]string{
 		{"15004", "the CLI, through a port-forward", "Admin API. Loopback only."},
 		{"15005", "the CLI, through a port-forward", "Prometheus and Jaeger query APIs. Loopback only."},
 		{"15012", "sidecars, gateways and edge proxies", "xDS, certificates and telemetry, over TLS. The Service `isthmus-controlplane` routes to the leader, and so does `isthmus-machines` for machines."},
@@ -115,6 +115,7 @@ var portTables = []struct {
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
 		{"isthmus.dev/state isthmus.dev/path isthmus.dev/sha256 isthmus.dev/parts", "Secrets in `isthmus-system`", "Mark and describe the control plane's stored state."},
+		{"isthmus.dev/machine isthmus.dev/enrollment isthmus.dev/adopted", "WorkloadEntry", "The machine that registered the entry, the UID of its enrollment, and whether a user wrote the entry."},
 		{"isthmus.dev/import", "ServiceImport, Service, EndpointSlice", "Marks the objects that the control plane writes for an imported service. The value is the import's name."},
 		{"isthmus.dev/injection-skipped", "Pod", "Why the webhook added no sidecar to a selected pod. A pod that opts out by a label does not reach the webhook."},
 		{"isthmus.dev/injection-warnings", "Pod", "The webhook's warnings, such as annotations that have no effect."},
