@@ -202,7 +202,7 @@ metadata: {name: reviews, namespace: shop}
 	}
 	c.shell(t, ns, "host/tools", "curl -sSf -m 5 http://reviews-0.peers.shop.svc.cluster.local.:8080/", `"pod":"reviews-0"`)
 
-	const untilStopped = `touch /tmp/run; while [ -e /tmp/run ]; do curl -sSf -m 5 -o /dev/null http://billing/ 2>>/tmp/failed; echo >>/tmp/sent; sleep 0.1; done`
+	const untilStopped = `touch /dev/shm/run; while [ -e /dev/shm/run ]; do curl -sSf -m 5 -o /dev/null http://billing/ 2>>/dev/shm/failed; echo >>/dev/shm/sent; sleep 0.1; done`
 	c.shell(t, "shop", "tools/tools", "("+untilStopped+") >/dev/null 2>&1 &", "")
 	leader := c.leader(t).Name
 	c.restart(t)
@@ -212,7 +212,7 @@ metadata: {name: reviews, namespace: shop}
 		return wants(out, err, `"connected":true`)
 	})
 	c.green(t)
-	if out := c.shell(t, "shop", "tools/tools", "rm -f /tmp/run; test -s /tmp/sent && cat /tmp/failed", ""); out != "" {
+	if out := c.shell(t, "shop", "tools/tools", "rm -f /dev/shm/run; test -s /dev/shm/sent && cat /dev/shm/failed", ""); out != "" {
 		t.Errorf("requests failed while the leader changed:\n%s", out)
 	}
 
