@@ -60,14 +60,14 @@ type Plan struct {
 	labelled pmap.Map[mesh.Host, built]
 	layers   layers
 	// addresses are those that the ServiceEntries of hosts list; addressLayers have their listeners.
-	addresses     pmap.Map[netip.Addr, claimed]
-	addressLayers layers
-	ranged        *ranged
-	gateway       xds.State
-	tcp           int // exported services that accept opaque connections
-	edge          edge
-	index         index
-	serviceNames  serviceNames
+	addresses      pmap.Map[netip.Addr, claimed]
+	addressLayers  layers
+	ranged         *ranged
+	gateway        xds.State
+	tcp            int // exported services that accept opaque connections
+	edge           edge
+	index          index
+	serviceRecords serviceRecords
 	// behind are hosts that changed and are not built yet; later those of them whose rules name others.
 	behind, later hostSet
 	work          Work
@@ -123,7 +123,7 @@ func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	st.layers = st.edits.apply(st.layers, zonesOf(s.Zones))
 	st.index.entryNames = st.entryNames.apply(st.index.entryNames, nil)
 	st.reindex(p)
-	st.renewServiceNames()
+	st.renewServiceRecords()
 	st.renewEdge(st.slots())
 	return st.Plan
 }
@@ -152,5 +152,5 @@ func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
 	own = p.own(id.Workload(), own)
 	own.calls = calls
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
-		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state, p.serviceNames.of(own.workload)), own
+		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state, p.serviceRecords.of(own.workload)), own
 }

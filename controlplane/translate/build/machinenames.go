@@ -11,9 +11,9 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// serviceNames are the DNS records of Kubernetes Services that the cluster's DNS cannot provide. Both parts are empty in a
+// serviceRecords are the DNS records of Kubernetes Services that the cluster's DNS cannot provide. Both parts are empty in a
 // cluster without machines. They are never loaded on demand: as in a pod, the address in a response loads its host.
-type serviceNames struct {
+type serviceRecords struct {
 	// machines has every Service, because a machine cannot query the cluster's DNS.
 	machines xds.State
 	// pods has the headless Services that select a machine, because the cluster's DNS knows only their pods.
@@ -21,22 +21,22 @@ type serviceNames struct {
 }
 
 // of returns the records for a sidecar's workload, which may be nil.
-func (n serviceNames) of(w *mesh.Workload) xds.State {
+func (n serviceRecords) of(w *mesh.Workload) xds.State {
 	if w != nil && w.Machine {
 		return n.machines
 	}
 	return n.pods
 }
 
-// renewServiceNames translates the Services that have changed, or all when the first machine appears.
-func (st *step) renewServiceNames() {
+// renewServiceRecords translates the Services that have changed, or all when the first machine appears.
+func (st *step) renewServiceRecords() {
 	if st.new.Machines.Len() == 0 {
-		st.serviceNames = serviceNames{}
+		st.serviceRecords = serviceRecords{}
 		return
 	}
 	old, domain := st.old, st.new.Mesh.Domain()
 	if old.Machines.Len() == 0 || old.Mesh.Domain() != domain {
-		old, st.serviceNames = &world.Snapshot{}, serviceNames{}
+		old, st.serviceRecords = &world.Snapshot{}, serviceRecords{}
 	}
 	due := map[mesh.ServiceName]bool{}
 	for name := range pmap.Diff(old.Services, st.new.Services) {
@@ -68,5 +68,5 @@ func (st *step) renewServiceNames() {
 			pods.put(xds.NameTableType, records)
 		}
 	}
-	st.serviceNames = serviceNames{machines: machines.apply(st.serviceNames.machines), pods: pods.apply(st.serviceNames.pods)}
+	st.serviceRecords = serviceRecords{machines: machines.apply(st.serviceRecords.machines), pods: pods.apply(st.serviceRecords.pods)}
 }

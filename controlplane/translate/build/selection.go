@@ -99,7 +99,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		return xds.Union(all, catchAll, p.index.state, s.answers), s
 	}
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.index.entryNames.common, p.index.entryNames.namespaces[own.view],
-		p.index.base, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceNames.of(own.workload)), s
+		p.index.base, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceRecords.of(own.workload)), s
 }
 
 func (p Plan) selectCatchAll(s *Selection, load bool) xds.State {
