@@ -226,8 +226,8 @@ func (l captureLab) allUsers(t *testing.T) {
 	l.both.Await(t, "sudo -u www-data curl -fsS http://plain.shop.svc.cluster.local/page | grep -x plain")
 	expect(t, m, "curl -fsS http://outside.example/page", "cp")
 	m.Run(t, "systemd-run --unit job isthmus workload run --name job-1 --service job --port http:8000 -- python3 -m http.server 8000 -d /var/www/html")
+	m.Await(t, "curl -fsS -m 5 http://job.shop.svc.cluster.local:8000/page") // first, because systemd-resolved caches a missing name
 	l.both.Await(t, "sudo -u www-data curl -fsS -m 5 http://job.shop.svc.cluster.local:8000/page")
-	m.Await(t, "curl -fsS -m 5 http://job.shop.svc.cluster.local:8000/page")
 	l.failsCleanly(t, m, "isthmus workload add --name job-1 --user www-data", "already runs job-1")
 	l.failsCleanly(t, m, "isthmus workload run --name plain-1 -- true", "already has a sidecar plain-1")
 	expect(t, m, "isthmus workload run --name job-2 -- curl -fsS http://plain.shop.svc.cluster.local/page; systemctl stop job", "plain")
