@@ -540,7 +540,7 @@ type Machine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Grant         *MachineGrant          `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"` // from which it enrolled
+	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"` // as it reported at enrollment
 	EnrolledUnix  int64                  `protobuf:"varint,4,opt,name=enrolled_unix,json=enrolledUnix,proto3" json:"enrolled_unix,omitempty"`
 	Workloads     []*MachineWorkload     `protobuf:"bytes,5,rep,name=workloads,proto3" json:"workloads,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -909,6 +909,7 @@ type EnrollRequest struct {
 	Machine       *MachineCredential     `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
 	TokenId       string                 `protobuf:"bytes,2,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	TokenSecret   []byte                 `protobuf:"bytes,3,opt,name=token_secret,json=tokenSecret,proto3" json:"token_secret,omitempty"`
+	Address       string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"` // of the machine, for people to read
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +963,13 @@ func (x *EnrollRequest) GetTokenSecret() []byte {
 		return x.TokenSecret
 	}
 	return nil
+}
+
+func (x *EnrollRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
 }
 
 type EnrollResponse struct {
@@ -1305,11 +1313,12 @@ const file_api_admin_machine_proto_rawDesc = "" +
 	"\x11MachineCredential\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x19\n" +
-	"\bnow_unix\x18\x03 \x01(\x03R\anowUnix\"\x8c\x01\n" +
+	"\bnow_unix\x18\x03 \x01(\x03R\anowUnix\"\xa6\x01\n" +
 	"\rEnrollRequest\x12=\n" +
 	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x12!\n" +
-	"\ftoken_secret\x18\x03 \x01(\fR\vtokenSecret\"\x10\n" +
+	"\ftoken_secret\x18\x03 \x01(\fR\vtokenSecret\x12\x18\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\"\x10\n" +
 	"\x0eEnrollResponse\"W\n" +
 	"\x16DescribeMachineRequest\x12=\n" +
 	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\"\xb5\x01\n" +

@@ -79,9 +79,10 @@ func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
 		return Enrollment{}, store.WriteError(pending, err)
 	}
 	sent := false
-	err = e.call(ctx, func(client adminrpc.EnrollmentClient, _ net.Addr) error {
+	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
 		sent = true
-		_, err := client.Enroll(ctx, &admin.EnrollRequest{Machine: e.credential(), TokenId: t.GetId(), TokenSecret: t.GetSecret()})
+		address, _ := e.address(local) // only a registration needs one
+		_, err := client.Enroll(ctx, &admin.EnrollRequest{Machine: e.credential(), TokenId: t.GetId(), TokenSecret: t.GetSecret(), Address: address})
 		return err
 	})
 	switch code := status.Code(err); {

@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"maps"
-	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -50,8 +50,8 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 		return &adminpb.EnrollResponse{}, err
 	}
 	name, m := r.GetMachine().GetName(), machine{UID: uidPrefix + hex.EncodeToString(random(12)), Enrolled: s.config.Now().UTC().Truncate(time.Second)}
-	if p, ok := peer.FromContext(ctx); ok {
-		m.Address, _, _ = net.SplitHostPort(p.Addr.String()) // empty for a Unix socket
+	if address, err := netip.ParseAddr(r.GetAddress()); err == nil && address.Is4() {
+		m.Address = address.String()
 	}
 	err := s.config.Store.update(m.Enrolled, func(next *state) error {
 		if repeated, err := next.admit(r, m.Enrolled); err != nil || repeated {
@@ -63,7 +63,8 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 	if err != nil {
 		return nil, err
 	}
-	s.config.Log.Info("machine enrolled", "machine", name, "peer", m.Address)
+	from, _ := peer.FromContext(ctx)
+	s.config.Log.Info("machine enrolled", "machine", name, "peer", from.Addr.String())
 	return &adminpb.EnrollResponse{}, nil
 }
 

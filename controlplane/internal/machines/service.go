@@ -170,14 +170,23 @@ func (s *Service) revoke(ctx context.Context, name string) (*adminpb.RevokeMachi
 
 // release deletes a machine's WorkloadEntry, or returns an adopted one to the user who wrote it.
 func (s *Service) release(ctx context.Context, stored config.Stored) error {
-	change, err := ownership.Release(stored)
-	if err == nil {
-		_, err = s.config.Registry.Commit(ctx, change)
+	const attempts = 5 // on Kubernetes, a status update changes the entry's version
+	name, owner := stored.Name, ownership.Of(stored)
+	for attempt := 1; ; attempt++ {
+		change, err := ownership.Release(stored)
+		if err == nil {
+			_, err = s.config.Registry.Commit(ctx, change)
+		}
+		if _, conflict := errors.AsType[*config.ConflictError](err); conflict && attempt < attempts {
+			if stored, err = s.config.Registry.Get(ctx, name); err == nil && ownership.Of(stored) == owner {
+				continue
+			}
+		}
+		if err != nil && !errors.Is(err, config.ErrNotFound) {
+			return fmt.Errorf("remove %s: %w", name, err)
+		}
+		return nil
 	}
-	if err != nil {
-		return fmt.Errorf("remove %s: %w", stored.Name, err)
-	}
-	return nil
 }
 
 func random(n int) []byte {

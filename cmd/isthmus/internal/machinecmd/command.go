@@ -104,7 +104,7 @@ func newList(g *cli.Globals) *cobra.Command {
 					doc.Items, names = append(doc.Items, item), append(names, "machine/"+item.Name)
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
-					grid := output.NewGrid("NAME", "ROLE", "NAMESPACE", "SERVICE ACCOUNT", "ENROLLED FROM", "WORKLOADS")
+					grid := output.NewGrid("NAME", "ROLE", "NAMESPACE", "SERVICE ACCOUNT", "ADDRESS", "WORKLOADS")
 					for _, m := range doc.Items {
 						grid.Row(m.Name, m.Role, m.Namespace, m.ServiceAccount, m.Address, m.workloads())
 					}
