@@ -35,7 +35,9 @@ func TestEnrollment(t *testing.T) {
 		}
 	}
 	const enroll = "isthmus machine enroll --token -"
-	t.Run("another role", func(t *testing.T) { rejected(t, enroll+" --role sidecar", "the token is for role gateway, not sidecar") })
+	t.Run("another role", func(t *testing.T) {
+		rejected(t, enroll+" --role sidecar", "the token is for role gateway, not sidecar")
+	})
 	t.Run("without root", func(t *testing.T) { rejected(t, "sudo -u www-data "+enroll, "permission denied") })
 	t.Run("the gateway's port is in use", func(t *testing.T) {
 		node.Run(t, "systemd-run --unit other socat TCP-LISTEN:15443,reuseaddr,fork /dev/null")

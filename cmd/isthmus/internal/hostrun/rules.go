@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	podTable     table = "isthmus_run"
-	forwardChain       = "forward"
+	podTable table = "isthmus_run"
 	// beforeRedirect precedes the NAT chains of a sidecar's redirect, which have the priority dstnat.
 	beforeRedirect nftables.ChainPriority = -110
 )
+
+const forwardChain = "forward"
 
 func hostTable(id string) table { return podTable + "_" + table(id) }
 
