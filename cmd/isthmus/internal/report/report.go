@@ -73,8 +73,8 @@ func PrintFindings(p *output.Printer, line func(string, ...any), findings []Find
 		if f.Line > 0 {
 			where = fmt.Sprintf("%s:%d", f.File, f.Line)
 		}
-		subject := strings.TrimSpace(f.Object + " " + f.Path)
-		line("%s", strings.TrimLeft(fmt.Sprintf("%s: %s %s %s: %s", output.Clean(where), p.Paint(colors[f.Level], f.Level), f.Code, output.Clean(subject), output.Clean(f.Message)), ": "))
+		subject := strings.TrimSpace(f.Code + " " + strings.TrimSpace(f.Object+" "+f.Path))
+		line("%s", strings.TrimLeft(fmt.Sprintf("%s: %s %s: %s", output.Clean(where), p.Paint(colors[f.Level], f.Level), output.Clean(subject), output.Clean(f.Message)), ": "))
 		if f.Fix != "" {
 			line("    fix: %s", output.Clean(f.Fix))
 		}
