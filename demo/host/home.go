@@ -193,6 +193,15 @@ func (h Home) running() (record, error) {
 	return r, err
 }
 
+// ClusterOf returns the demo cluster that an admin socket belongs to, or "" if it is not a demo's.
+func ClusterOf(adminSocket string) string {
+	dir := filepath.Dir(adminSocket)
+	if info, err := os.Stat(filepath.Join(dir, "..", "control.sock")); err != nil || info.Mode().Type() != os.ModeSocket {
+		return ""
+	}
+	return filepath.Base(dir)
+}
+
 // AdminSocket is the path of a cluster's admin socket, for as long as the demo runs.
 func (h Home) AdminSocket(cluster string) (string, error) {
 	r, err := h.running()

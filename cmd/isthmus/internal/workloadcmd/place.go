@@ -1,10 +1,12 @@
 package workloadcmd
 
 import (
+	"fmt"
 	"os"
 	"syscall"
 
 	"isthmus.dev/isthmus/cmd/isthmus/internal/hostrun"
+	demohost "isthmus.dev/isthmus/demo/host"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -24,6 +26,9 @@ func choose(g *cli.Globals, f flags) (demoCluster string, host *hostrun.Place, e
 		return "", nil, hint.Wrap(exit.Usagef("--user cannot be used in the demo, which runs everything as one user"), "omit --user")
 	case demoCluster != "":
 		return demoCluster, nil, nil
+	case socket != "" && demohost.ClusterOf(socket) != "": // the demo's network does not reach this machine's
+		err := hint.Code(fmt.Errorf("%s belongs to a cluster of the demo, which cannot reach a workload outside the demo", socket), "not_a_demo")
+		return "", nil, hint.Wrapf(err, "select a cluster of 'isthmus demo up' by its name: --cluster %s", demohost.ClusterOf(socket))
 	}
 	host, err = hostrun.Select(hostrun.Config{
 		Admin: socket, Namespace: g.Namespace, Account: f.account, User: f.user, DefaultProbe: !f.probeGiven,
