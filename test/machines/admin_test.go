@@ -40,7 +40,7 @@ func TestRemoteBackupAndRestore(t *testing.T) {
 		systemctl start isthmus-controlplane`)
 	cp.Await(t, "isthmus machine list -o json | jq -e '.items[0].workloads[0].connected'")
 	web.Await(t, "isthmus workload run --name client --user nobody -- curl -sS http://web.shop.svc.cluster.local/ | grep 'Welcome to nginx'")
-	if result := web.Try(alice + "check"); result.Code != 77 || !strings.Contains(result.Stderr, "revoked") {
+	if result := web.Try(alice + "cluster status"); result.Code != 77 || !strings.Contains(result.Stderr, "revoked") {
 		t.Errorf("a credential from before the restore: got %s, want exit code 77", result)
 	}
 }
