@@ -22,3 +22,12 @@ func parseKey(block *pem.Block) (*ecdsa.PrivateKey, error) {
 	}
 	return signer, nil
 }
+
+// CertificatesPEM are certificates in order, as PEM.
+func CertificatesPEM(certs []*x509.Certificate) []byte {
+	var out []byte
+	for _, c := range certs {
+		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+	}
+	return out
+}

@@ -44,15 +44,6 @@ func (d *Dir) WriteCertificates(name string, certs []*x509.Certificate) error {
 	return d.Write(name, CertificatesPEM(certs))
 }
 
-// CertificatesPEM are certificates in order, as PEM.
-func CertificatesPEM(certs []*x509.Certificate) []byte {
-	var out []byte
-	for _, c := range certs {
-		out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
-	}
-	return out
-}
-
 // ReadCertificates reads what WriteCertificates wrote: at least one.
 func (d *Dir) ReadCertificates(name string) ([]*x509.Certificate, error) {
 	data, err := d.Read(name)
