@@ -62,9 +62,13 @@ func Run(ctx context.Context, c Config) (err error) {
 			return err
 		}
 	}
-	// Only the leader may open the stored state, so a standby replica runs nothing that depends on it.
-	return platform.Run(ctx, p, append(p.Parts(), platform.LeaderOnly(func(ctx context.Context) error {
-		err := serve(ctx, c, p)
+	return platform.Run(ctx, platform.Elected{}, append(p.Parts(), platform.AnyReplica(func(ctx context.Context) error {
+		state := world.New(world.Config{Logger: levels.Of(c.Log, "world")})
+		replica, err := p.Connect(ctx, state)
+		if err == nil {
+			defer replica.Close()
+			err = replica.Lead(ctx, func(ctx context.Context) error { return serve(ctx, c, state, replica) })
+		}
 		if ctx.Err() != nil && (errors.Is(err, world.ErrStopped) || errors.Is(err, context.Canceled)) {
 			return nil // a part that wanted to tell the owner something while all of them were ending
 		}
@@ -73,24 +77,18 @@ func Run(ctx context.Context, c Config) (err error) {
 }
 
 // serve opens the stored state, builds the parts and runs them.
-func serve(ctx context.Context, c Config, p platform.Platform) error {
-	state := world.New(world.Config{Logger: levels.Of(c.Log, "world")})
-	cluster, err := p.Open(ctx, state)
+func serve(ctx context.Context, c Config, state *world.Owner, replica platform.Replica) error {
+	cluster, err := replica.Open(ctx)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err := cluster.Close(); err != nil {
-			c.Log.Warn("the registry did not close cleanly", "err", err)
-		}
-	}()
 	settings := cluster.Settings()
 	stored, err := peers.Open(peers.StateConfig{Dir: c.Dir, Keeper: settings.Keeper, Now: c.Now, Log: levels.Of(c.Log, "federation")})
 	if err != nil {
 		return err
 	}
 	listening := afterCalls(3, c.Ready) // the admin socket, the admin port and the server for proxies
-	local, enrolled, err := newLocal(c, state, cluster, stored.Membership(), listening)
+	local, enrolled, err := newLocal(c, state, replica, cluster, stored.Membership(), listening)
 	if err != nil {
 		return err
 	}
@@ -140,10 +138,10 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 		}),
 		platform.AnyReplica(state.Run), platform.AnyReplica(issuers.Run), platform.AnyReplica(telemetry.Run),
 		platform.AnyReplica(func(ctx context.Context) error {
-			if err := secrets.Load(ctx); err != nil {
+			if err := errors.Join(secrets.Load(ctx), cluster.Load(ctx)); err != nil {
 				return err
 			}
-			return cluster.Watch(ctx)
+			return replica.Watch(ctx)
 		}),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
 		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), localGateway(c, enrollment),
@@ -153,7 +151,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) error {
 }
 
 // newLocal builds the parts that concern only this cluster: the telemetry stores and the server for proxies.
-func newLocal(c Config, state *world.Owner, cluster platform.Cluster, m *membership.Membership, listening func()) (*observability.Cluster, *machines.Store, error) {
+func newLocal(c Config, state *world.Owner, replica platform.Replica, cluster platform.Cluster, m *membership.Membership, listening func()) (*observability.Cluster, *machines.Store, error) {
 	enrolled, err := machines.Open(c.Dir, cluster.Settings().Keeper)
 	if err != nil {
 		return nil, nil, err
@@ -169,7 +167,7 @@ func newLocal(c Config, state *world.Owner, cluster platform.Cluster, m *members
 	}
 	proxies, err := proxyserver.New(proxyserver.Config{
 		Dir: c.Dir, Socket: c.socket(workloadSocket), Listen: c.Listen, AgentReturn: c.AgentReturn, State: state, Membership: m, Platform: cluster.Settings(),
-		VerifyGateway: cluster.VerifyGateway, Metrics: telemetry.Metrics, Spans: telemetry.AddSpans, Logs: telemetry.AddLogs, Tap: telemetry.Tap, Log: c.Log,
+		Serving: replica.Serving(), VerifyGateway: replica.VerifyGateway, Metrics: telemetry.Metrics, Spans: telemetry.AddSpans, Logs: telemetry.AddLogs, Tap: telemetry.Tap, Log: c.Log,
 		Machines: enrolled, SharedSocket: c.GatewayUser != "", Listening: listening,
 	})
 	return &observability.Cluster{State: state, Membership: m, Proxies: proxies, Telemetry: telemetry}, enrolled, err

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
-	"net/netip"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/succession"
-	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/dataformat"
@@ -41,7 +39,6 @@ const leadersDir = "leader"
 type cluster struct {
 	Config
 	gateways
-	reviewer
 	client    *kube.Client
 	log       *slog.Logger
 	dir       string
@@ -58,8 +55,9 @@ type cluster struct {
 	machines  machines
 }
 
-// Open implements platform.Platform. It fences the previous leader's writes before it reads the rest of the state.
-func (p *Platform) Open(_ context.Context, state platform.State) (platform.Cluster, error) {
+// Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
+func (r *replica) Open(context.Context) (platform.Cluster, error) {
+	p, state := r.Platform, r.state
 	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, loading: &p.probes.loading, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
 	leaders, err := store.OpenKept(filepath.Join(p.dir, leadersDir), c.secrets)
 	if err == nil {
@@ -85,9 +83,9 @@ func (p *Platform) Open(_ context.Context, state platform.State) (platform.Clust
 		return nil, err
 	}
 	c.imports = mcs.New(mcs.Config{Client: p.client.Dynamic(), State: state, Ports: ports, Log: levels.Of(p.log, "registry")})
-	c.gateways, c.reviewer = gateways{find: p.client.Gateways, leaders: leaders, state: state, log: p.log}, newReviewer(p.client, state)
+	c.gateways = gateways{find: p.client.Gateways, leaders: leaders, state: state, log: p.log}
 	c.machines = machines{api: p.client, state: state, log: levels.Of(p.log, "registry")}
-	c.source = p.client.NewSource(kube.SourceConfig{ClusterDomain: c.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send, Keeper: c.secrets, Dir: filepath.Join(p.dir, "valid")})
+	c.source = r.source
 	c.declared = &declared{Declaration: c.Federation, secret: p.client.SystemSecret, leaders: leaders, log: levels.Of(p.log, "federation")}
 	return c, nil
 }
@@ -108,8 +106,7 @@ func (c *cluster) Settings() platform.Settings {
 	return platform.Settings{
 		Objects: handing{c.client.Registry(), c.ClusterDomain}, Allocations: c.allocated, Leap: succession.Leap, Keeper: c.secrets, InheritedLedger: true, FinalDeletion: true,
 		Revision: c.revision, Advanced: func(to uint64) error { return succession.Advance(c.leaders, to) },
-		ReviewToken: c.review, ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort), ExposeMetrics: c.metrics.expose,
-		Gateway:     translate.Options{Federation: netip.AddrPortFrom(c.Address, federationPort).String(), GatewayPort: translate.GatewayPort},
+		ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort), ExposeMetrics: c.metrics.expose,
 		AdminAccess: admin.Access{Review: c.client.ReviewAdmin, Required: c.RequireAdminPermission},
 		SendHealth:  c.machines.sendHealth, Machines: c.client.EntryRegistry(), MachineAddress: c.client.MachineAddress, MachineRole: machineRole,
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
@@ -117,13 +114,8 @@ func (c *cluster) Settings() platform.Settings {
 	}
 }
 
-// Watch publishes the edge ports before the state becomes ready, so that a new leader closes no listener of an edge proxy.
-func (c *cluster) Watch(ctx context.Context) error {
-	if err := c.state.Send(ctx, c.imports.Ports.Stored()); err != nil && ctx.Err() == nil {
-		return err
-	}
-	return c.source.Run(ctx)
-}
+// Load publishes the edge ports before the state becomes ready, so that a new leader closes no listener of an edge proxy.
+func (c *cluster) Load(ctx context.Context) error { return c.state.Send(ctx, c.imports.Ports.Stored()) }
 
 func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 	log := levels.Of(c.log, "registry")
@@ -166,8 +158,6 @@ func (c *cluster) ListenFederation(ctx context.Context) (net.Listener, error) {
 func (c *cluster) ListenMetrics(context.Context) (net.Listener, error) {
 	return listenForwarded(kube.MetricsPort)
 }
-
-func (c *cluster) Close() error { return nil }
 
 // forwarded is the address of a port on the pod's loopback, which only port forwarding reaches.
 func forwarded(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

@@ -57,15 +57,6 @@ func New(c Config, dir string, log *slog.Logger) (*Platform, error) {
 	return &Platform{config: c, dir: dir, log: log, client: client}, nil
 }
 
-// Lead implements platform.Elector. A replica that loses the Lease exits, and stands by after its restart.
-func (p *Platform) Lead(ctx context.Context, lead func(context.Context) error) error {
-	if p.config.WebhookOnly {
-		<-ctx.Done()
-		return nil
-	}
-	return p.client.Lead(ctx, p.config.Pod, p.log, func(ctx context.Context) error { return inSecrets(p.dir, lead(ctx)) })
-}
-
 // Parts implements platform.Platform.
 func (p *Platform) Parts() []platform.Part {
 	return []platform.Part{platform.AnyReplica(p.probes.serve), platform.AnyReplica(p.serveWebhook)}

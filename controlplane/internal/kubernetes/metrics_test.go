@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -32,7 +33,7 @@ func TestWebhookOnlyReplicaNeverLeads(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	p := &Platform{config: Config{WebhookOnly: true}} // it has no client to take the Lease with
-	if err := p.Lead(ctx, func(context.Context) error { t.Error("it leads"); return nil }); err != nil {
-		t.Error(err)
+	if replica, err := p.Connect(ctx, nil); replica != nil || !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v, %v; want no replica that could lead", replica, err)
 	}
 }

@@ -11,25 +11,22 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/allocate/commit"
-	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/trust/store"
 )
 
 // CodeNoGatewayAddress is the error code of an east-west gateway whose address is not known yet.
 const CodeNoGatewayAddress = "no_gateway_address"
 
-// Platform is where a control plane runs, and how its replicas choose a leader.
+// Platform is where a control plane runs.
 type Platform interface {
-	Elector
-	// Parts are the platform's parts that need no stored state.
+	// Parts are the platform's parts that need no registry.
 	Parts() []Part
-	// Open opens the registry and the stored state. Only the leader may call it.
-	Open(ctx context.Context, state State) (Cluster, error)
+	// Connect opens the registry. Every replica calls it.
+	Connect(ctx context.Context, state State) (Replica, error)
 }
 
 // State is the mesh state that a cluster's registry feeds.
@@ -39,18 +36,16 @@ type State interface {
 	Send(ctx context.Context, updates ...mesh.Update) error
 }
 
-// Cluster is an opened platform.
+// Cluster is the platform as the leader uses it.
 type Cluster interface {
 	Settings() Settings
-	// Watch sends the registry's contents and every later change to the state, until ctx ends.
-	Watch(ctx context.Context) error
+	// Load sends the stored state that the platform owns to the mesh state. It is called before any leader's part runs.
+	Load(ctx context.Context) error
 	// Parts are the platform's parts that need the stored state.
 	Parts(ControlPlane) []Part
 	// Gateways returns the addresses at which other clusters reach this one. Addresses that the user gave take precedence.
 	// While they are unknown, the error has the code CodeNoGatewayAddress.
 	Gateways(ctx context.Context, given []string) ([]string, error)
-	// VerifyGateway returns a gRPC error unless the east-west gateway is still registered.
-	VerifyGateway(ctx context.Context, gateway identity.Record) error
 	// ListenFederation opens the listener to which east-west gateways forward other control planes.
 	ListenFederation(ctx context.Context) (net.Listener, error)
 	// ListenMetrics opens the listener of the Prometheus API.
@@ -58,7 +53,6 @@ type Cluster interface {
 	// CheckStorage reports whether the stored state is intact and writable. Checks are the platform's other checks.
 	CheckStorage(ctx context.Context) health.Check
 	Checks(ctx context.Context) []health.Check
-	Close() error
 }
 
 // Settings are the stores and defaults that differ between platforms.
@@ -82,12 +76,10 @@ type Settings struct {
 	InheritedLedger bool
 	// FinalDeletion is true if a deleted workload never returns with the certificate that it had.
 	FinalDeletion bool
-	// ReviewToken identifies a proxy by a token that the platform issued; nil if it issues none.
-	ReviewToken func(ctx context.Context, token string) (identity.Record, error)
 	// SendHealth receives the readiness that proxies report.
 	SendHealth func(ctx context.Context, updates ...mesh.Update) error
-	// Gateway says where east-west gateways listen and where they forward other control planes.
-	Gateway translate.Options
+	// Announce stores what Replicas.Announcement returns from now on. It fails if another replica leads. Nil without Replicas.
+	Announce func(ctx context.Context, announcement []byte) error
 	// MetricsAddress is where clients find the listener of ListenMetrics.
 	MetricsAddress string
 	// ExposeMetrics receives the control plane's own metrics, to serve them where the platform's Prometheus scrapes; nil if there is no such place.

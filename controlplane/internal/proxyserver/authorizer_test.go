@@ -30,12 +30,16 @@ func TestRegistered(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- owner.Run(ctx) }()
 	t.Cleanup(func() { cancel(); <-ended })
-	cluster, err := standalone.New(standalone.Config{Dir: t.TempDir(), Run: run, Log: slog.New(slog.DiscardHandler)}).Open(ctx, owner)
+	replica, err := standalone.New(standalone.Config{Dir: t.TempDir(), Run: run, Log: slog.New(slog.DiscardHandler)}).Connect(ctx, owner)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cluster.Close() })
-	w := authorizer{state: owner, verifyGateway: cluster.VerifyGateway}
+	t.Cleanup(func() { replica.Close() })
+	cluster, err := replica.Open(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := authorizer{state: owner, verifyGateway: replica.VerifyGateway}
 
 	sidecar := func(instance, account string) identity.Record {
 		return identity.Record{ProxyID: mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: instance}, Account: account}

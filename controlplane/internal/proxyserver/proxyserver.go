@@ -53,6 +53,7 @@ type Config struct {
 	State       platform.State
 	Membership  *membership.Membership
 	Platform    platform.Settings
+	Serving     platform.Serving
 	// VerifyGateway is platform.Cluster.VerifyGateway.
 	VerifyGateway func(context.Context, identity.Record) error
 	// Machines are the enrolled machines; nil: there are none. SharedSocket lets other users connect to Socket.
@@ -107,11 +108,11 @@ func New(c Config) (*Server, error) {
 	}
 	s := &Server{Signer: signer, Meter: metric.NewXDS(), Ledger: ledger, config: c, guard: transport.NewGuard(transport.Bounds{}, c.Log)}
 	s.issuer = identity.New(identity.Config{
-		Review: c.Platform.ReviewToken, CA: m.Issuer, Basis: signer.basis, Signer: signer.signer, Trust: m.Trust, Verifier: m.Proxies, Former: m.Former,
+		Review: c.Serving.ReviewToken, CA: m.Issuer, Basis: signer.basis, Signer: signer.signer, Trust: m.Trust, Verifier: m.Proxies, Former: m.Former,
 		Registered: auth.registered, Party: auth.partySoon, Keep: ledger.Keep, Log: levels.Of(c.Log, "identity"),
 	})
 	s.XDS, err = xdsserver.New(xdsserver.Config{
-		Snapshot: state.Snapshot, Watch: state.Watch, Log: levels.Of(c.Log, "xds"), Meter: s.Meter, Options: c.Platform.Gateway,
+		Snapshot: state.Snapshot, Watch: state.Watch, Log: levels.Of(c.Log, "xds"), Meter: s.Meter, Options: c.Serving.Gateway,
 		Identify: xdsserver.PeerIdentity(auth.trustDomain, time.Now, auth.replaced),
 	})
 	if err != nil {

@@ -77,7 +77,7 @@ func startAlone(t *testing.T) *plane {
 	metrics := telemetry.New(func() mesh.ClusterName { return "east" })
 	w, err := New(Config{
 		Dir: dir, Socket: filepath.Join(run, "workload.sock"), State: state, Membership: stored.Membership(), Metrics: metrics, Log: log,
-		Platform: platform.Settings{SendHealth: state.Send, Gateway: translate.Options{Federation: filepath.Join(run, "federation.sock")}},
+		Platform: platform.Settings{SendHealth: state.Send}, Serving: platform.Serving{Gateway: translate.Options{Federation: filepath.Join(run, "federation.sock")}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -85,7 +85,7 @@ func startAlone(t *testing.T) *plane {
 	core, err := peers.New(peers.Config{
 		Dir: dir, State: stored, Watch: state.Watch, Send: state.Send, Admit: config.Producer, Progress: w.Progress, Progressed: w.Follower.Watch,
 		Listen: func(context.Context) (net.Listener, error) {
-			return net.Listen("unix", w.config.Platform.Gateway.Federation)
+			return net.Listen("unix", w.config.Serving.Gateway.Federation)
 		},
 		View: func() (catalog.View, bool) {
 			return catalog.View{Trust: state.Snapshot().Trust}, state.Snapshot().Ready

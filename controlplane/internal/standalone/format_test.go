@@ -46,7 +46,7 @@ func inRegistry(t *testing.T, marker string) (string, error) {
 	if marker != "" {
 		direct(marker)
 	}
-	cluster, err := New(config).Open(t.Context(), nil)
+	cluster, err := New(config).Connect(t.Context(), nil)
 	if err == nil {
 		err = cluster.Close()
 	}

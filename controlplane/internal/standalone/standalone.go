@@ -50,11 +50,8 @@ type Config struct {
 	Log           *slog.Logger
 }
 
-// Platform implements platform.Platform. Its single replica is always the leader.
-type Platform struct {
-	platform.Elected
-	config Config
-}
+// Platform implements platform.Platform.
+type Platform struct{ config Config }
 
 // New returns the platform of a plain machine.
 func New(c Config) Platform { return Platform{config: c} }
@@ -62,8 +59,8 @@ func New(c Config) Platform { return Platform{config: c} }
 // Parts implements platform.Platform.
 func (Platform) Parts() []platform.Part { return nil }
 
-// Open implements platform.Platform.
-func (p Platform) Open(ctx context.Context, state platform.State) (platform.Cluster, error) {
+// Connect implements platform.Platform.
+func (p Platform) Connect(ctx context.Context, state platform.State) (platform.Replica, error) {
 	lock, restored, err := backup.Use(p.config.Dir)
 	if err != nil {
 		return nil, err
@@ -84,7 +81,9 @@ func (p Platform) Open(ctx context.Context, state platform.State) (platform.Clus
 	return c, nil
 }
 
+// cluster implements platform.Replica and platform.Cluster. Its single replica is always the leader.
 type cluster struct {
+	platform.Elected
 	Config
 	io.Closer
 	state    platform.State
@@ -124,11 +123,18 @@ func (c *cluster) connect(ctx context.Context) error {
 
 func (c *cluster) socket(name string) string { return filepath.Join(c.Run, name) }
 
+func (c *cluster) Serving() platform.Serving {
+	return platform.Serving{Gateway: translate.Options{Federation: c.federationAddress()}}
+}
+
+func (c *cluster) Open(context.Context) (platform.Cluster, error) { return c, nil }
+
+func (c *cluster) Load(context.Context) error { return nil }
+
 func (c *cluster) Settings() platform.Settings {
 	return c.afterRestore(platform.Settings{
 		Objects: c.objects, Allocations: c.objects, SendHealth: c.state.Send, DefaultNamespaces: []string{"*"},
-		Gateway: translate.Options{Federation: c.federationAddress()}, MetricsAddress: c.socket(MetricsSocket),
-		Machines: c.objects, MachineAddress: c.machineAddress, MachineRole: c.machineRole, Backup: c.backUp,
+		MetricsAddress: c.socket(MetricsSocket), Machines: c.objects, MachineAddress: c.machineAddress, MachineRole: c.machineRole, Backup: c.backUp,
 	})
 }
 
