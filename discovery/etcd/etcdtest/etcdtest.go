@@ -43,7 +43,7 @@ func Start(t testing.TB, options ...grpc.ServerOption) Server {
 	peer := url.URL{Scheme: "unix", Host: "outside:0"}
 	c.ListenPeerUrls = []url.URL{{Scheme: "unix", Host: filepath.Join(sockets, "peer.sock")}}
 	c.AdvertisePeerUrls, c.InitialCluster = []url.URL{peer}, c.Name+"="+peer.String()
-	address := url.URL{Scheme: "https", Host: freePort(t)}
+	address := url.URL{Scheme: "https", Host: freePorts(t, net.IPv4(127, 0, 0, 1), 1)[0]}
 	c.ListenClientUrls, c.AdvertiseClientUrls = []url.URL{address}, []url.URL{address}
 	c.ClientTLSInfo.CertFile, c.ClientTLSInfo.KeyFile = s.Cert, s.Key
 	c.ClientTLSInfo.TrustedCAFile, c.ClientTLSInfo.ClientCertAuth = s.CA, true
@@ -64,19 +64,13 @@ func Start(t testing.TB, options ...grpc.ServerOption) Server {
 	return s
 }
 
-// freePort is an address of the loopback that nobody listens on.
-func freePort(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
-}
-
 // PKI writes an authority and a certificate for 127.0.0.1 and for clients to dir.
 func PKI(t testing.TB, dir string) (cert, key, ca string) {
+	t.Helper()
+	return pki(t, dir, net.IPv4(127, 0, 0, 1))
+}
+
+func pki(t testing.TB, dir string, server net.IP) (cert, key, ca string) {
 	t.Helper()
 	write := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)
@@ -97,7 +91,7 @@ func PKI(t testing.TB, dir string) (cert, key, ca string) {
 		NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
 	}
 	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "etcd"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: root.NotAfter,
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "etcd"}, IPAddresses: []net.IP{server}, NotAfter: root.NotAfter,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	rootDER, err := x509.CreateCertificate(rand.Reader, root, root, keys[0].Public(), keys[0])
