@@ -83,6 +83,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&config.Run, "run", "", "directory for Unix sockets; keep the path short (required)")
 	f.StringVar(&config.Listen, "listen", "", "also serve this cluster's proxies on HOST:PORT, with the same TLS settings as on the socket in --run (default: only that socket)")
 	f.TextVar(&config.FederationListen, "federation-listen", netip.AddrPort{}, "`IP:PORT` of this machine to which east-west gateways forward other clusters; needed for a gateway on another machine (default: a socket in --run)")
+	f.TextVar(&config.ReplicaListen, "replica-listen", netip.AddrPort{}, "run as one of several replicas, which reach this one at `IP:PORT`; stores keys and federation state in etcd, and needs --etcd-endpoints, --listen and --federation-listen (default: a single control plane)")
 	f.StringVar(&config.GatewayUser, "gateway-user", "", "another user that may run an east-west gateway on this machine without a token; --run must be accessible to it")
 	f.StringVar(&config.ObserveListen, "observe-listen", "", "serve telemetry on HOST:PORT to clients with a certificate from 'isthmus observe credential' (default: off)")
 	f.StringVar(&config.AdminListen, "admin-listen", "", "serve the admin API on HOST:PORT to clients with a file from 'isthmus admin credential create' (default: off)")

@@ -56,6 +56,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	var p platform.Platform = standalone.New(standalone.Config{
 		Dir: c.Dir, Run: c.Run, Etcd: c.Etcd, Listen: c.Listen, FederationListen: c.FederationListen, SharedSockets: c.GatewayUser != "", Log: c.Log,
+		ReplicaListen: c.ReplicaListen,
 	})
 	if c.Kubernetes != nil {
 		if p, err = kubernetes.New(kubernetes.Config(*c.Kubernetes), c.Dir, c.Log); err != nil {

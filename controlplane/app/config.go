@@ -31,6 +31,8 @@ type Config struct {
 	Listen string
 	// FederationListen, if valid, is where east-west gateways forward other clusters, instead of a socket below Run.
 	FederationListen netip.AddrPort
+	// ReplicaListen, if valid, makes this one of several replicas that share Etcd. The others reach it there while it leads.
+	ReplicaListen netip.AddrPort
 	// GatewayUser may run an east-west gateway on this machine without a token; empty: only this process's user.
 	GatewayUser string
 	// Ready, if set, is called once the admin API and the server for proxies accept connections.
@@ -128,8 +130,33 @@ func (c Config) Validate() error {
 			return fmt.Errorf("--admin-listen: %w", err)
 		}
 	}
+	if err := c.validateReplica(); err != nil {
+		return err
+	}
 	if len(c.Etcd.Endpoints) > 0 {
 		return c.Etcd.Validate()
+	}
+	return nil
+}
+
+// validateReplica names what --replica-listen lacks.
+func (c Config) validateReplica() error {
+	switch at := c.ReplicaListen; {
+	case !at.IsValid():
+		return nil
+	case c.Kubernetes != nil:
+		return hint.Wrap(errors.New("--replica-listen cannot be used with --kubernetes"), "remove it; replicas on Kubernetes use their pod's address")
+	case at.Addr().IsUnspecified() || at.Addr().IsMulticast() || at.Port() == 0:
+		return hint.Wrap(fmt.Errorf("--replica-listen %s is not an address that another replica can connect to", at), "use this machine's IP address and a port, such as 192.0.2.10:15011")
+	case len(c.Etcd.Endpoints) == 0:
+		return hint.Wrap(errors.New("--replica-listen needs an external etcd, which the replicas share"),
+			"set --etcd-endpoints, --etcd-cert, --etcd-key and --etcd-ca; to move the embedded etcd's data there, use isthmus cluster backup and isthmus cluster restore")
+	case c.Listen == "":
+		return hint.Wrap(errors.New("--replica-listen needs --listen, so that proxies on other machines can use this replica"), "add --listen :15012")
+	case !c.FederationListen.IsValid():
+		return hint.Wrap(errors.New("--replica-listen needs --federation-listen, so that every east-west gateway can reach the leader"), "add --federation-listen IP:15013 with this machine's IPv4 address")
+	case at == c.FederationListen:
+		return hint.Wrap(fmt.Errorf("--replica-listen and --federation-listen are both %s", at), "use different ports, such as 15011 and 15013")
 	}
 	return nil
 }

@@ -45,6 +45,8 @@ type Config struct {
 	// Listen is the HOST:PORT for proxies on other machines; empty: none. FederationListen, if valid, replaces FederationSocket.
 	Listen           string
 	FederationListen netip.AddrPort
+	// ReplicaListen, if valid, is the name and address of one of several replicas, whose state is in the external etcd.
+	ReplicaListen netip.AddrPort
 	// SharedSockets lets other users connect to FederationSocket.
 	SharedSockets bool
 	Log           *slog.Logger
