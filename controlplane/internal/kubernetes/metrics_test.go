@@ -22,7 +22,11 @@ func TestEveryReplicaServesMetrics(t *testing.T) {
 			t.Errorf("%s: status %d, want 200 with %s:\n%s", role, response.Code, series, response.Body)
 		}
 	}
-	expect("standby", "go_goroutines")
+	expect("starting", "go_goroutines")
+	follower := prometheus.NewRegistry()
+	follower.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "isthmus_of_replica"}))
+	metrics.exposeReplica(follower)
+	expect("follower", "isthmus_of_replica")
 	leader := prometheus.NewRegistry()
 	leader.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "isthmus_example"}))
 	metrics.expose(leader)

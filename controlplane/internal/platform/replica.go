@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -32,6 +34,8 @@ type Serving struct {
 	Gateway translate.Options
 	// KubeletHealth is true if sidecars report the readiness of machines only, and the registry has that of pods.
 	KubeletHealth bool
+	// ExposeMetrics receives this replica's own metrics, which those of Settings.ExposeMetrics replace when it leads. It may be nil.
+	ExposeMetrics func(prometheus.Gatherer)
 	// Replicas is nil if this replica is the only one that can exist.
 	Replicas Replicas
 }
