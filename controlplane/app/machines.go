@@ -50,11 +50,11 @@ func localGateway(c Config, service *machines.Service) platform.Part {
 	})
 }
 
-// afterCalls returns a function whose nth call calls then, unless that is nil.
+// afterCalls returns a function whose nth call calls then.
 func afterCalls(n int32, then func()) func() {
 	var calls atomic.Int32
 	return func() {
-		if calls.Add(1) == n && then != nil {
+		if calls.Add(1) == n {
 			then()
 		}
 	}

@@ -153,13 +153,6 @@ func (s said) secrets() *Secrets {
 	return s.facts.Secrets
 }
 
-// connected counts the agents.
-func (l *ledger) connected() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.proxies)
-}
-
 // all gives what is said now.
 func (l *ledger) all() map[mesh.WorkloadName]said {
 	l.mu.Lock()

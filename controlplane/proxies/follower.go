@@ -43,6 +43,9 @@ type FollowerConfig struct {
 	Registered func(context.Context, identity.Record) error
 	// Handshake is how long a listener waits for the end of a handshake.
 	Handshake time.Duration
+	// Missing returns a message for each replica whose certificates may be missing from the ledger, given the roots and the basis
+	// that proxies are to have. Call [Follower.Recheck] when the result changes. Nil: there is one replica.
+	Missing func([]mesh.RootID, identity.Basis) []string
 }
 
 // Follower tells how far the proxies of this cluster are with the roots of the federation, for whoever changes these. It is
@@ -50,6 +53,7 @@ type FollowerConfig struct {
 type Follower struct {
 	config  FollowerConfig
 	changed bell.Bell
+	recheck bell.Bell
 
 	mu     sync.Mutex // guards below
 	uptake uptake
@@ -101,17 +105,38 @@ func (f *Follower) look() rotation.Proxies {
 	}
 	f.gives(trust)
 	f.uptake.aims(trust.Roots, f.config.Tracker.config.Basis())
+	var missing []string
+	if f.config.Missing != nil { // before the ledger is read: a replica's certificates are recorded before it stops being missing
+		missing = f.config.Missing(trust.Roots, f.uptake.goal.basis)
+	}
+	if f.config.Inherited && f.inherited == nil {
+		missing = append(missing, "the control plane has not loaded its list of proxies yet")
+	}
 	now, leaves := time.Now(), f.config.Ledger.present.Load()
 	out := f.uptake.look(now, f.state.Ready && f.state.Trust != nil, f.handshake(), f.holders(now, leaves))
-	if f.config.Inherited && f.inherited == nil {
+	for _, message := range missing {
 		out.Total++
-		out.Laggards = sorted(append(out.Laggards, rotation.Laggard{Reason: rotation.NotAcked, Message: "the control plane has not loaded its list of proxies yet"}))
+		out.Laggards = sorted(append(out.Laggards, rotation.Laggard{Reason: rotation.NotAcked, Message: message}))
 	}
 	if now.Before(leaves.unknown) {
 		lose(&out, leaves.unknown)
 		f.uptake.wake(leaves.unknown)
 	}
 	return out
+}
+
+// Recheck makes Run compute the progress again.
+func (f *Follower) Recheck() { f.recheck.Ring() }
+
+// Doubt reports that certificates may have been issued that the ledger lacks. Each workload that is registered now counts as
+// their holder until its agent reports only recorded ones.
+func (f *Follower) Doubt() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.follow(); f.state.Ready {
+		f.inherited = inherit(f.state, time.Now())
+	}
+	f.recheck.Ring()
 }
 
 // Watch gives a value at the start and whenever Progress is another, until ctx ends.
@@ -121,6 +146,7 @@ func (f *Follower) Watch(ctx context.Context) <-chan struct{} { return f.changed
 func (f *Follower) Run(ctx context.Context) error {
 	t := f.config.Tracker
 	said, kept, reissue, state := t.facts.moved.Watch(ctx), f.config.Ledger.kept.Watch(ctx), t.config.Reissue(ctx), t.config.Watch(ctx)
+	recheck := f.recheck.Watch(ctx)
 	var looked time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -131,6 +157,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		case <-said:
 		case <-kept:
 		case <-reissue:
+		case <-recheck:
 		case <-state:
 			if !f.stirred() {
 				continue

@@ -69,3 +69,9 @@ func (l leaves) records(name mesh.WorkloadName, s *Secrets) bool {
 func (l *Ledger) Records(name mesh.WorkloadName, s *Secrets) bool {
 	return l.present.Load().records(name, s)
 }
+
+// Has reports whether a certificate is recorded.
+func (l *Ledger) Has(e identity.Issued) bool {
+	of := l.present.Load().of.At(e.ProxyID)
+	return of != nil && slices.ContainsFunc(*of, func(o Leaf) bool { return o.Serial == e.Serial })
+}

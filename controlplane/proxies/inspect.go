@@ -158,6 +158,13 @@ func (l *line) end() {
 	close(l.ended)
 }
 
+// Connected reports whether a proxy's agent has a stream to this Inspector.
+func (s *Inspector) Connected(proxy mesh.ProxyID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lines[proxy] != nil
+}
+
 // Ask puts a question to the agent of a proxy, whose id it sets, and calls take with one part of the answer after the
 // other. It gives up after 10 s; the error's code is proxy_away then, as for a proxy that is not connected.
 func (s *Inspector) Ask(ctx context.Context, proxy mesh.ProxyID, question *workload.Question, take func([]byte) error) error {

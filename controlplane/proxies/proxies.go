@@ -13,16 +13,10 @@ package proxies
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
@@ -34,12 +28,10 @@ import (
 // Config of a Tracker.
 type Config struct {
 	Logger *slog.Logger // nil: nothing is logged
-	// Identify gives the workload at the other end of a call, from its certificate.
+	// Identify gives the workload at the other end of a call, from its certificate. Only Tracker.Report needs it.
 	Identify func(context.Context) (mesh.WorkloadName, error)
-	// IsGateway reports whether the caller is an east-west gateway. Nil: none is.
-	IsGateway func(context.Context) bool
-	// Draining, if set, is called with the context of a proxy's stream when the proxy announces a graceful shutdown.
-	Draining func(context.Context)
+	// Draining, if set, is called when a proxy announces a graceful shutdown.
+	Draining func(mesh.ProxyID)
 	// Snapshot and Watch are the owner's.
 	Snapshot func() *world.Snapshot
 	Watch    func(context.Context) <-chan struct{}
@@ -68,6 +60,8 @@ type Tracker struct {
 	events   chan event
 	stopped  chan struct{}
 	streams  atomic.Uint64
+	sessions sessions
+	direct   *Streams // serves Report
 	facts    ledger
 	gateways gateways
 }
@@ -78,6 +72,7 @@ type event struct {
 	name   mesh.WorkloadName
 	stream uint64
 	report *workload.HealthReport // of reported
+	extra  time.Duration          // of ended: added to the grace period
 }
 
 type eventKind int
@@ -99,7 +94,13 @@ func New(config Config) *Tracker {
 	if config.Reconnect == 0 {
 		config.Reconnect = 15 * time.Second
 	}
-	return &Tracker{config: config, events: make(chan event), stopped: make(chan struct{})}
+	t := &Tracker{config: config, events: make(chan event), stopped: make(chan struct{})}
+	t.direct = NewStreams(StreamsConfig{Basis: config.Basis, Reissue: config.Reissue, Identify: func(ctx context.Context) (mesh.ProxyID, error) {
+		name, err := config.Identify(ctx)
+		return mesh.ProxyID{Kind: mesh.Sidecar, Namespace: name.Namespace, Instance: name.Name}, err
+	}})
+	t.direct.Attach(t.Sink(""))
+	return t
 }
 
 // Run decides and tells the owner until ctx ends (its error is then nil) or the
@@ -161,109 +162,14 @@ func (t *Tracker) take(m *machine, e event, now time.Time) []mesh.Update {
 		t.facts.set(e.name, e.stream, factsOf(e.report))
 		return m.reported(e.name, e.stream, facts{ready: e.report.GetReady(), ports: portsOf(e.report)})
 	case ended:
-		m.ended(now, e.name, e.stream)
+		m.ended(now.Add(e.extra), e.name, e.stream)
 		t.facts.end(e.name, e.stream)
 	}
 	return nil
 }
 
-// Report takes the reports of one agent until its stream ends.
+// Report takes the reports of one sidecar's agent until its stream ends. A control plane uses [Streams] instead, which can
+// also serve on a replica that has no Tracker.
 func (t *Tracker) Report(stream workloadrpc.Health_ReportServer) error {
-	ctx := stream.Context()
-	name, err := t.config.Identify(ctx)
-	if err != nil {
-		return status.Error(codes.Unauthenticated, err.Error())
-	}
-	id := t.streams.Add(1)
-	if err := t.tell(event{kind: opened, name: name, stream: id}); err != nil {
-		return err
-	}
-	// If Run has ended there is nobody left to tell.
-	defer func() { _ = t.tell(event{kind: ended, name: name, stream: id}) }()
-	ctx, cancel := context.WithCancel(ctx)
-	var ordering sync.WaitGroup
-	unrecorded, doubted := make(chan string, 1), t.config.Recorded != nil // once a stream: later ones are issued here
-	var gatewaysChanged <-chan struct{}                                   // nil unless the agent is a gateway's
-	if t.config.IsGateway != nil && t.config.IsGateway(ctx) {
-		gatewaysChanged = t.WatchGateways(ctx)
-		defer t.gateways.set(id, gatewayReport{})
-	}
-	ordering.Go(func() { t.order(ctx, stream, id, unrecorded, gatewaysChanged) })
-	defer func() { cancel(); ordering.Wait() }()
-	// Recv ends with the stream, the stream with the agent's connection or the server.
-	for {
-		report, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		if err := checkReport(report); err != nil {
-			return status.Error(codes.InvalidArgument, err.Error())
-		}
-		if gatewaysChanged != nil {
-			t.gateways.set(id, gatewayReportOf(report))
-		}
-		if t.config.Draining != nil && gatewayReportOf(report).round > 0 {
-			t.config.Draining(ctx)
-		}
-		if s := report.GetSecrets(); doubted && s.GetSerial() != "" && !t.config.Recorded(name, secretsOf(s)) {
-			unrecorded <- s.GetSerial()
-			doubted = false
-		}
-		if err := t.tell(event{kind: reported, name: name, stream: id, report: report}); err != nil {
-			return err
-		}
-	}
-}
-
-// spreadEach is how long a control plane needs for the certificate of one proxy and its new connections, on half of a slow
-// processor. All proxies renew within as many times that: with less they wait for each other, with more a rotation of the
-// root waits for them.
-const spreadEach = 40 * time.Millisecond
-
-// leastSpread is the shortest time for all of them together. Proxies share their machines with applications and each other: 30 on
-// two processors that renew within a second leave new connections of others without time to shake hands (measured).
-const leastSpread = 3 * time.Second
-
-// order tells an agent what certificates rest on, at the start and whenever that is something else, until ctx ends: it renews
-// one that does not, and one whose serial number comes by unrecorded. It also tells a gateway that drains when to stop accepting.
-func (t *Tracker) order(ctx context.Context, stream workloadrpc.Health_ReportServer, id uint64, unrecorded <-chan string, gatewaysChanged <-chan struct{}) {
-	var told identity.Basis
-	var stopAccepting bool
-	reissue, serial := t.config.Reissue(ctx), ""
-	for news := true; ; news = false {
-		select {
-		case _, open := <-reissue:
-			if !open {
-				return
-			}
-		case serial = <-unrecorded:
-			news = true
-		case <-gatewaysChanged:
-			if !stopAccepting && t.stopsAccepting(id) {
-				stopAccepting, news = true, true
-			}
-		}
-		now := t.config.Basis()
-		if now == told && !news {
-			continue
-		}
-		within := max(time.Duration(t.facts.connected())*spreadEach, leastSpread)
-		ack := &workload.HealthAck{Epoch: now.Epoch, RootId: now.Root[:], WithinMs: uint32(within.Milliseconds()), Unrecorded: serial, StopAccepting: stopAccepting}
-		if err := stream.Send(ack); err != nil {
-			return // Recv says so, too
-		}
-		told = now
-	}
-}
-
-// tell hands an event to Run.
-func (t *Tracker) tell(e event) error {
-	select {
-	case t.events <- e:
-		return nil
-	case <-t.stopped:
-		return status.Error(codes.Unavailable, "the control plane is stopping")
-	}
+	return t.direct.Report(stream)
 }

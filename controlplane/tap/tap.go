@@ -41,9 +41,12 @@ type Hub struct {
 	log     *slog.Logger
 	renewed bell.Bell // rung when viewers change, and at each beat of one
 
-	mu      sync.Mutex // guards viewers, last and the wishes in them
+	mu      sync.Mutex // guards the following and the wishes in viewers
 	viewers map[uint64]*viewer
 	last    uint64
+	// leader and forward replace the viewers on a replica that does not lead; see Follow.
+	leader  *tap.Wishes
+	forward func(*tap.Told)
 }
 
 type viewer struct {
@@ -74,17 +77,7 @@ func (a *Agents) Tap(stream grpc.BidiStreamingServer[tap.Told, tap.Wishes]) erro
 	defer telling.Wait()
 	defer cancel()
 	telling.Go(func() {
-		idle := true
-		for range h.renewed.Watch(ctx) {
-			wishes := h.wishes()
-			if idle && len(wishes.Wishes) == 0 {
-				continue
-			}
-			idle = len(wishes.Wishes) == 0
-			if stream.Send(wishes) != nil {
-				return // a broken stream is reported by its Recv
-			}
-		}
+		h.SendWishes(ctx, stream.Send) // a broken stream is reported by its Recv
 	})
 	for {
 		told, err := stream.Recv()
@@ -97,7 +90,7 @@ func (a *Agents) Tap(stream grpc.BidiStreamingServer[tap.Told, tap.Wishes]) erro
 			h.log.Warn("a proxy sent an invalid tap event", "node", proxy, "err", err)
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
-		h.hand(told)
+		h.Hand(told)
 	}
 }
 
@@ -115,9 +108,35 @@ func Read(told *tap.Told) error {
 	return nil
 }
 
+// SendWishes passes what the viewers want to send, at each change and each second while there are any, until ctx ends or send fails.
+func (h *Hub) SendWishes(ctx context.Context, send func(*tap.Wishes) error) {
+	idle := true
+	for range h.renewed.Watch(ctx) {
+		wishes := h.wishes()
+		if idle && len(wishes.Wishes) == 0 {
+			continue
+		}
+		idle = len(wishes.Wishes) == 0
+		if send(wishes) != nil {
+			return
+		}
+	}
+}
+
+// Follow makes the agents serve the viewers of the leader's hub. forward receives their events and must not block. Nil arguments end that.
+func (h *Hub) Follow(wishes *tap.Wishes, forward func(*tap.Told)) {
+	h.mu.Lock()
+	h.leader, h.forward = wishes, forward
+	h.mu.Unlock()
+	h.renewed.Ring()
+}
+
 func (h *Hub) wishes() *tap.Wishes {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.leader != nil {
+		return h.leader
+	}
 	out := &tap.Wishes{}
 	for _, v := range h.viewers {
 		out.Wishes = append(out.Wishes, v.wish)
@@ -125,11 +144,13 @@ func (h *Hub) wishes() *tap.Wishes {
 	return out
 }
 
-// hand gives calls to who wants them. Who reads too slowly misses some.
-func (h *Hub) hand(told *tap.Told) {
+// Hand gives events to the viewer that wants them. A viewer that reads too slowly misses some.
+func (h *Hub) Hand(told *tap.Told) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if v := h.viewers[told.GetId()]; v != nil {
+	if h.forward != nil {
+		h.forward(told)
+	} else if v := h.viewers[told.GetId()]; v != nil {
 		select {
 		case v.in <- told:
 		default:

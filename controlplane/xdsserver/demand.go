@@ -131,19 +131,32 @@ func (s *Server) inherit(p *proxy) []mesh.Host {
 			}
 		}
 	}
+	for _, host := range s.siblings[p.replicaSet] {
+		users[host]++
+	}
 	s.mu.Unlock()
+	return mostUsed(users)
+}
+
+// mostUsed returns at most maxInherited hosts, those with more users first.
+func mostUsed(users map[mesh.Host]int) []mesh.Host {
 	hosts := slices.Sorted(maps.Keys(users))
 	slices.SortStableFunc(hosts, func(a, b mesh.Host) int { return users[b] - users[a] })
 	return hosts[:min(len(hosts), maxInherited)]
 }
 
 // recordHosts keeps the hosts of a proxy's newest stream.
-func (s *Server) recordHosts(p *proxy, stream uint64, selection build.Selection) {
+func (s *Server) recordHosts(id mesh.ProxyID, p *proxy, stream uint64, selection build.Selection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if p.latest == stream {
-		p.used, p.record.onDemand, p.record.hosts = selection.Used(), selection.OnDemand(), selection.Loaded()
+	if p.latest != stream {
+		return
 	}
+	used, onDemand, hosts := selection.Used(), selection.OnDemand(), selection.Loaded()
+	if s.changed != nil && (onDemand != p.record.onDemand || !slices.Equal(used, p.used) || !slices.Equal(hosts, p.record.hosts)) {
+		s.touch(id, true)
+	}
+	p.used, p.record.onDemand, p.record.hosts = used, onDemand, hosts
 }
 
 // Lacks reports whether a connected sidecar loads hosts on demand and has not loaded this one.
@@ -151,7 +164,11 @@ func (s *Server) Lacks(id mesh.ProxyID, host mesh.Host) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.proxies[id]
-	return p != nil && p.record.connected && p.record.onDemand && !slices.Contains(p.record.hosts, host)
+	if p == nil {
+		return false
+	}
+	r := p.current()
+	return r.connected && r.onDemand && !slices.Contains(r.hosts, host)
 }
 
 // Called does nothing.

@@ -82,12 +82,19 @@ type Server struct {
 	cfg     Config
 	plan    atomic.Pointer[build.Plan]
 	planned bell.Bell // rung after each new plan
+	// federation replaces Config.Options.Federation; nil: nothing does.
+	federation atomic.Pointer[string]
+	moved      bell.Bell // rung when federation changes
 
 	mu      sync.Mutex // guards proxies and their records, and standings; never held while generating or sending
 	proxies map[mesh.ProxyID]*proxy
 	// standings has an entry for each of proxies, stood is rung when one is another.
 	standings pmap.Map[mesh.ProxyID, mesh.Standing]
 	stood     bell.Bell
+	// changed are the proxies whose records Changes has not returned, with true if that includes their hosts. It is nil before the first call.
+	changed map[mesh.ProxyID]bool
+	// siblings is what SetSiblings has set.
+	siblings map[string][]mesh.Host
 }
 
 // proxy is one identity that is or was connected.
@@ -98,6 +105,8 @@ type proxy struct {
 	latest     uint64      // number of the stream whose reports count
 	replicaSet string      // see Server.replicaSet
 	used       []mesh.Host // what its workload uses; new replicas inherit them
+	// remote are the records of its streams to other control plane replicas, by replica.
+	remote map[string]record
 }
 
 // New makes a server; it starts nothing.
@@ -139,13 +148,21 @@ const (
 func (s *Server) Run(ctx context.Context) error {
 	plan, most := build.New(s.cfg.Options), 0
 	var told time.Time
-	for range s.cfg.Watch(ctx) {
+	for changed, moved := s.cfg.Watch(ctx), s.moved.Watch(ctx); ctx.Err() == nil; {
+		select {
+		case <-changed:
+		case <-moved:
+		case <-ctx.Done():
+		}
 		for ctx.Err() == nil {
 			snapshot := s.cfg.Snapshot()
 			if !snapshot.Ready {
 				break
 			}
 			begun, news := time.Now(), !plan.Of(snapshot)
+			if address := s.federation.Load(); address != nil {
+				plan = plan.WithFederation(*address)
+			}
 			next := plan.Advance(snapshot, most)
 			s.plan.Store(&next)
 			plan, most = next, few
@@ -199,7 +216,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	defer s.disconnect(id, p)
 	log := s.cfg.Log.With("proxy", id.Namespace+"/"+id.Instance)
 	nacks := map[string]string{}
-	introduce := func(version string) { s.introduce(p, number, version) }
+	introduce := func(version string) { s.introduce(id, p, number, version) }
 	var selection build.Selection
 	var course course
 	var seen *build.Plan
@@ -216,7 +233,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 			seen = plan
 			state, selection = plan.Select(id, demand.current, selection)
 			demand.selected(selection)
-			s.recordHosts(p, number, selection)
+			s.recordHosts(id, p, number, selection)
 			return state, !selection.Incomplete()
 		},
 		Rewrite: demand.request, Outdated: demand.takeOutdated,

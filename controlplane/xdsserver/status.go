@@ -42,6 +42,10 @@ type ProxyStatus struct {
 	Hosts    []mesh.Host
 }
 
+func (r record) status(id mesh.ProxyID) ProxyStatus {
+	return ProxyStatus{ID: id, Connected: r.connected, Since: r.since, Version: r.version, Types: slices.Clone(r.types), OnDemand: r.onDemand, Hosts: r.hosts}
+}
+
 // Type returns the status of one type URL; zero if the proxy never asked for it.
 func (p *ProxyStatus) Type(typeURL string) xds.TypeStatus {
 	for _, t := range p.Types {
@@ -59,10 +63,7 @@ func (s *Server) Status() []ProxyStatus {
 	s.prune()
 	out := make([]ProxyStatus, 0, len(s.proxies))
 	for id, p := range s.proxies {
-		out = append(out, ProxyStatus{
-			ID: id, Connected: p.record.connected, Since: p.record.since, Version: p.record.version, Types: slices.Clone(p.record.types),
-			OnDemand: p.record.onDemand, Hosts: p.record.hosts,
-		})
+		out = append(out, p.current().status(id))
 	}
 	slices.SortFunc(out, func(a, b ProxyStatus) int {
 		return cmp.Or(cmp.Compare(a.ID.Namespace, b.ID.Namespace), cmp.Compare(a.ID.Instance, b.ID.Instance), cmp.Compare(a.ID.Kind, b.ID.Kind))
@@ -86,6 +87,7 @@ func (s *Server) connect(id mesh.ProxyID) (*proxy, uint64, error) {
 	p.latest++
 	p.replicaSet = s.replicaSet(id)
 	p.record = record{connected: true, since: s.cfg.Now()}
+	s.touch(id, true)
 	s.stand(id, func(m *mesh.Standing) { m.Connected, m.Draining = true, false })
 	return p, p.latest, nil
 }
@@ -95,7 +97,8 @@ func (s *Server) disconnect(id mesh.ProxyID, p *proxy) {
 	defer s.mu.Unlock()
 	if p.streams--; p.streams == 0 {
 		p.record.connected, p.record.since = false, s.cfg.Now()
-		s.stand(id, func(m *mesh.Standing) { m.Connected = false })
+		s.touch(id, false)
+		s.stand(id, func(m *mesh.Standing) { m.Connected = len(p.remote) > 0 })
 		s.prune()
 	}
 }
@@ -106,6 +109,9 @@ func (s *Server) report(id mesh.ProxyID, p *proxy, stream uint64, types []xds.Ty
 	defer s.mu.Unlock()
 	if p.latest != stream {
 		return
+	}
+	if s.changed != nil && !slices.EqualFunc(p.record.types, types, sameStatus) {
+		s.touch(id, false)
 	}
 	p.record.types = append(p.record.types[:0], types...)
 	if refused, known := refusal(types); known {
@@ -159,11 +165,12 @@ func (s *Server) Standings() pmap.Map[mesh.ProxyID, mesh.Standing] {
 func (s *Server) WatchStandings(ctx context.Context) <-chan struct{} { return s.stood.Watch(ctx) }
 
 // introduce keeps the version that the newest stream of a proxy gives.
-func (s *Server) introduce(p *proxy, stream uint64, version string) {
+func (s *Server) introduce(id mesh.ProxyID, p *proxy, stream uint64, version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.latest == stream && len(version) <= maxVersion {
 		p.record.version = version
+		s.touch(id, false)
 	}
 }
 
@@ -175,7 +182,7 @@ func (s *Server) prune() {
 	}
 	var all []gone
 	for id, p := range s.proxies {
-		if p.streams == 0 {
+		if p.streams == 0 && len(p.remote) == 0 {
 			all = append(all, gone{id, p.record.since})
 		}
 	}

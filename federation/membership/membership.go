@@ -128,6 +128,7 @@ type derived struct {
 	issuer   *ca.Issuer // the intermediate with its chain
 	issuing  Issuing
 	proxies  *anchor.Verifier
+	own      []byte // the anchors of proxies
 }
 
 // Issuing says what certificates of this cluster rest on now.

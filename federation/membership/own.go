@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
+	"isthmus.dev/isthmus/trust/ca"
 )
 
 // ownFile has the anchors of this cluster's own intermediates. They are kept, so that no proxy gets another secret because the
@@ -29,6 +31,23 @@ func (m *Membership) Proxies() *anchor.Verifier {
 	return nil
 }
 
+// WorkloadCA is what another replica needs to issue and verify the certificates of this cluster's proxies.
+type WorkloadCA struct {
+	Trust   *mesh.Trust
+	Issuer  *ca.Issuer
+	Issuing Issuing
+	// Anchors are those of [Membership.Proxies], PEM.
+	Anchors []byte
+}
+
+// WorkloadCA returns values that belong to one document; nil while this cluster is in no federation.
+func (m *Membership) WorkloadCA() *WorkloadCA {
+	if d := m.look(); d != nil {
+		return &WorkloadCA{Trust: d.trust, Issuer: d.issuer, Issuing: d.issuing, Anchors: d.own}
+	}
+	return nil
+}
+
 // addOwn lets proxies and control plane of this cluster take each other over any change of roots: the cluster may have slept
 // through one, and its proxies then have certificates by a root that nobody else trusts.
 func (m *Membership) addOwn(d *derived) error {
@@ -39,6 +58,7 @@ func (m *Membership) addOwn(d *derived) error {
 	if d.proxies, err = anchor.NewVerifier(own, m.now); err != nil {
 		return err
 	}
+	d.own = own
 	d.trust.AnchorPEM = slices.Concat(d.trust.AnchorPEM, own)
 	return nil
 }

@@ -205,7 +205,14 @@ func (c *Committer) restore(ctx context.Context) error {
 			for name := range all.Slots {
 				c.services[name] = true // its service may be gone
 			}
-			return c.tell(ctx, all, mesh.Synced{Source: mesh.SourceAllocated})
+			// A replica that has become the leader may still hold addresses that the previous one released.
+			released := map[mesh.Host]netip.Addr{}
+			for host := range c.config.Snapshot().VIPs.Keys() {
+				if _, stored := all.VIPs[host]; !stored {
+					released[host] = netip.Addr{}
+				}
+			}
+			return c.tell(ctx, all, mesh.SetVIPs{VIPs: released}, mesh.Synced{Source: mesh.SourceAllocated})
 		}
 		if !c.failed {
 			c.failed = true

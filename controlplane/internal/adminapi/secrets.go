@@ -31,14 +31,16 @@ func OpenSecrets(data string, keeper store.Keeper, state platform.State, log *sl
 	return &Secrets{state: state, log: log, store: credential.Open(dir)}, nil
 }
 
-// Load tells the state of those on disk. It comes before the registry's first state: a gateway that were told of its servers
-// without their certificates would close them.
+// Load tells the state of those on disk.
 func (c *Secrets) Load(ctx context.Context) error {
 	all, err := c.store.Load()
 	if err != nil {
 		c.log.Error("cannot read gateway TLS secrets, so the hosts that use them are not served", "err", err)
 	}
-	updates := make([]mesh.Update, 0, len(all))
+	var updates []mesh.Update
+	for name := range c.state.Snapshot().Credentials.Keys() { // the previous leader's
+		updates = append(updates, mesh.SetCredential{Name: name})
+	}
 	for _, one := range all {
 		updates = append(updates, mesh.SetCredential{Name: one.Name, Credential: one})
 	}

@@ -22,6 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -40,6 +41,7 @@ const (
 type Store struct {
 	dir     *store.Dir
 	current atomic.Pointer[state]
+	changed bell.Bell
 
 	mu     sync.Mutex  // serializes writes, and guards server
 	server *tls.Config // nil until the key is first needed
@@ -88,6 +90,7 @@ func (s *Store) update(now time.Time, change func(*state) error) error {
 	}
 	next.index()
 	s.current.Store(next)
+	s.changed.Ring()
 	return nil
 }
 
@@ -103,6 +106,11 @@ func (s *Store) ServerTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.server, err = serverTLS(key)
+	return s.server, err
+}
+
+func serverTLS(key crypto.Signer) (*tls.Config, error) {
 	template := &x509.Certificate{} // machines verify only the key
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -112,9 +120,9 @@ func (s *Store) ServerTLS() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the certificate for machines: %w", err)
 	}
-	s.server = anchor.Base()
-	s.server.NextProtos, s.server.Certificates = []string{"h2"}, []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}}
-	return s.server, nil
+	server := anchor.Base()
+	server.NextProtos, server.Certificates = []string{"h2"}, []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}}
+	return server, nil
 }
 
 func (s *Store) key() (crypto.Signer, error) {

@@ -21,7 +21,7 @@ import (
 type Cluster struct {
 	State      platform.State
 	Membership *membership.Membership
-	Proxies    *proxyserver.Server
+	Proxies    *proxyserver.Leader
 	Telemetry  *Telemetry
 	Findings   Findings
 }
@@ -31,7 +31,7 @@ func (c *Cluster) facts() *metric.Facts {
 	f := &metric.Facts{Now: time.Now(), Build: version.Get(), Snapshot: c.State.Snapshot(), Document: c.Membership.Roster().Current()}
 	_, f.Findings = c.Findings.about(f.Snapshot)
 	f.Series, f.Bytes = c.Telemetry.Metrics.Size()
-	f.Lost = c.Proxies.Intake.Lost()
+	f.Lost = c.Proxies.Lost()
 	f.Traces, f.TraceBytes = c.Telemetry.Traces.Size()
 	if c.Telemetry.Collector != nil {
 		status := c.Telemetry.Collector.Status()

@@ -28,8 +28,9 @@ import (
 // Config of a Telemetry.
 type Config struct {
 	// Name returns this cluster's name; "" while it is in no federation.
-	Name       func() mesh.ClusterName
-	AllowTap   bool
+	Name func() mesh.ClusterName
+	// Tap is nil if tap is disabled.
+	Tap        *tap.Hub
 	Prometheus older.Config
 	// OTLP without an endpoint exports nothing.
 	OTLP otlp.Config
@@ -51,10 +52,7 @@ type Telemetry struct {
 
 // New returns empty stores.
 func New(c Config) (t *Telemetry, err error) {
-	t = &Telemetry{Metrics: telemetry.New(c.Name), Traces: trace.New(), config: c}
-	if c.AllowTap {
-		t.Tap = tap.New(c.Log)
-	}
+	t = &Telemetry{Metrics: telemetry.New(c.Name), Traces: trace.New(), Tap: c.Tap, config: c}
 	if t.older, err = older.New(c.Prometheus); err == nil && c.OTLP.Endpoint != "" {
 		t.Collector, err = otlp.New(c.OTLP, c.Log)
 	}

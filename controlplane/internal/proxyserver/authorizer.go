@@ -132,18 +132,6 @@ func (c callers) counter(ctx context.Context) (identity.Record, error) {
 	return c.proxy(ctx)
 }
 
-// workload is the workload at the other end of a health stream.
-func (c callers) workload(ctx context.Context) (mesh.WorkloadName, error) {
-	record, err := c.proxy(ctx)
-	return record.Workload(), err
-}
-
-// isGateway reports whether the caller is an east-west gateway.
-func (c callers) isGateway(ctx context.Context) bool {
-	record, err := c.proxy(ctx)
-	return err == nil && record.Kind == mesh.EastWest
-}
-
 func (c callers) id(ctx context.Context) (mesh.ProxyID, error) {
 	record, err := c.proxy(ctx)
 	return record.ProxyID, err

@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -46,7 +47,8 @@ import (
 
 // plane is a control plane that is the authority of a federation, without a registry: the test says what is registered.
 type plane struct {
-	*Server
+	*Leader
+	dir   string
 	world *world.Owner
 	peers *peers.Core
 	t     *testing.T
@@ -75,13 +77,22 @@ func startAlone(t *testing.T) *plane {
 		t.Fatal(err)
 	}
 	metrics := telemetry.New(func() mesh.ClusterName { return "east" })
-	w, err := New(Config{
-		Dir: dir, Socket: filepath.Join(run, "workload.sock"), State: state, Membership: stored.Membership(), Metrics: metrics, Log: log,
-		Platform: platform.Settings{SendHealth: state.Send}, Serving: platform.Serving{Gateway: translate.Options{Federation: filepath.Join(run, "federation.sock")}},
+	server, err := New(Config{
+		Socket: filepath.Join(run, "workload.sock"), State: state, Log: log,
+		Serving: platform.Serving{Gateway: translate.Options{Federation: filepath.Join(run, "federation.sock")}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
+	enrolled, err := machines.Open(dir, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := NewLeader(server, LeaderConfig{Dir: dir, Membership: stored.Membership(), Machines: enrolled, Metrics: metrics, Platform: platform.Settings{SendHealth: state.Send}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.Activate()
 	core, err := peers.New(peers.Config{
 		Dir: dir, State: stored, Watch: state.Watch, Send: state.Send, Admit: config.Producer, Progress: w.Progress, Progressed: w.Follower.Watch,
 		Listen: func(context.Context) (net.Listener, error) {
@@ -100,7 +111,7 @@ func startAlone(t *testing.T) *plane {
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var group errgroup.Group
-	for _, part := range []func(context.Context) error{state.Run, core.Run, w.Run} {
+	for _, part := range []func(context.Context) error{state.Run, core.Run, server.Run, w.Run} {
 		group.Go(func() error {
 			if err := part(ctx); err != nil && ctx.Err() == nil {
 				t.Errorf("ended with %v", err)
@@ -109,7 +120,8 @@ func startAlone(t *testing.T) *plane {
 		})
 	}
 	t.Cleanup(func() { cancel(); _ = group.Wait() })
-	return &plane{w, state, core, t}
+	server.Port.Open(ctx)
+	return &plane{w, dir, state, core, t}
 }
 
 // until waits for what Follower.Watch announces, for ten times and more what it takes.
@@ -334,7 +346,7 @@ func (p *plane) fleet(n int) []*light {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(p.t.Context()))
 	var group errgroup.Group
 	for _, l := range all {
-		token, err := p.issuer.Mint(identity.Record{ProxyID: l.id, Account: "a"})
+		token, err := p.callers.issuer.Mint(identity.Record{ProxyID: l.id, Account: "a"})
 		if err != nil {
 			p.t.Fatal(err)
 		}

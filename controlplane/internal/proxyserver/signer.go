@@ -25,8 +25,7 @@ type Signer struct {
 	reissue    *bell.Bell // rung when certificates of proxies may rest on something else
 }
 
-func newSigner(m *membership.Membership, dir string, log *slog.Logger) (Signer, error) {
-	reissue := &bell.Bell{}
+func newSigner(m *membership.Membership, dir string, reissue *bell.Bell, log *slog.Logger) (Signer, error) {
 	authority, err := spire.New(spire.Config{
 		Dir: filepath.Join(dir, spireFolder), Log: log, Changed: reissue.Watch, Turned: reissue.Ring, Grace: time.Minute,
 		Place: func() *spire.Place {
@@ -44,16 +43,16 @@ func newSigner(m *membership.Membership, dir string, log *slog.Logger) (Signer, 
 	return Signer{SPIRE: authority, membership: m, reissue: reissue}, err
 }
 
-// basis is what certificates of this cluster's proxies rest on that are issued now.
-func (s Signer) basis() identity.Basis {
+// Basis is what certificates of this cluster's proxies rest on that are issued now.
+func (s Signer) Basis() identity.Basis {
 	if s.membership.Delegation() != nil {
 		return s.SPIRE.Basis()
 	}
 	return identity.Basis(s.membership.Issuing())
 }
 
-// signer is who signs for proxies in place of this cluster's intermediate; nil: nobody.
-func (s Signer) signer() identity.Signer {
+// Delegate is who signs for proxies in place of this cluster's intermediate; nil: nobody.
+func (s Signer) Delegate() identity.Signer {
 	if s.membership.Delegation() != nil {
 		return s.SPIRE
 	}

@@ -80,7 +80,7 @@ func TestSPIRE(t *testing.T) {
 		State: p.world, Peers: p.peers, SPIRE: p.SPIRE, Log: p.config.Log, Gateways: func(_ context.Context, given []string) ([]string, error) { return given, nil },
 	})
 	socket := filepath.Join(filepath.Dir(p.config.Socket), "spire.sock")
-	server := spiretest.New(t, "east.fed.test", filepath.Join(p.config.Dir, spireFolder), socket)
+	server := spiretest.New(t, "east.fed.test", filepath.Join(p.dir, spireFolder), socket)
 	found := func() error {
 		_, err := o.Init(t.Context(), &adminpb.InitRequest{Cluster: "east", Federation: "fed.test", Gateways: []string{"192.0.2.1:15443"}, SpireSocket: socket})
 		return err
@@ -106,7 +106,7 @@ func TestSPIRE(t *testing.T) {
 	}
 	under := func(epoch uint64) func(rotation.Proxies) bool {
 		return func(s rotation.Proxies) bool {
-			return s.Total == n && s.Acked == n && s.Reissued == n && p.basis().Epoch == epoch
+			return s.Total == n && s.Acked == n && s.Reissued == n && p.Basis().Epoch == epoch
 		}
 	}
 	drained := func(epoch uint64) func(rotation.Proxies) bool {

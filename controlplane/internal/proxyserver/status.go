@@ -12,7 +12,7 @@ import (
 )
 
 // Proxies shows what each proxy has taken. One that is away is missed as long as its workload is registered.
-func (s *Server) Proxies() []*adminpb.Proxy {
+func (s *Leader) Proxies() []*adminpb.Proxy {
 	var out []*adminpb.Proxy
 	workloads := s.config.State.Snapshot().Workloads
 	all, standings := s.XDS.Status(), s.XDS.Standings()
@@ -53,8 +53,8 @@ func proxyView(status *xdsserver.ProxyStatus, taken func(typeURL string) bool) *
 
 // Progress is how far this cluster's proxies have followed the roots. What it is about is read first: the follower's answer is
 // about that or about something later.
-func (s *Server) Progress() peers.Progress {
-	p, basis := peers.Progress{}, s.basis()
+func (s *Leader) Progress() peers.Progress {
+	p, basis := peers.Progress{}, s.Basis()
 	if t := s.membership.Trust(); t != nil {
 		p.Document = document.Version{Term: t.Term, Seq: t.Seq}
 	}

@@ -154,3 +154,17 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 	}
 	return out
 }
+
+// WithFederation returns the plan with another [translate.Options.Federation].
+func (p Plan) WithFederation(address string) Plan {
+	if p.options.Federation == address {
+		return p
+	}
+	if p.options.Federation = address; p.seen == nil || p.seen.Identity == nil {
+		return p
+	}
+	st, c := &step{Plan: p, old: p.seen, new: p.seen}, newChange()
+	st.entrance(c, st.tcp > 0)
+	st.gateway = c.apply(st.gateway)
+	return st.Plan
+}

@@ -1,0 +1,204 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"time"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/allocate/commit"
+	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/controlplane/event"
+	"isthmus.dev/isthmus/controlplane/internal/adminapi"
+	"isthmus.dev/isthmus/controlplane/internal/adminport"
+	"isthmus.dev/isthmus/controlplane/internal/checks"
+	"isthmus.dev/isthmus/controlplane/internal/machines"
+	"isthmus.dev/isthmus/controlplane/internal/observability"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
+	"isthmus.dev/isthmus/controlplane/keys"
+	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/peers"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+// lead opens the stored state, builds the leader's parts and runs them.
+func (r *process) lead(ctx context.Context) error {
+	c, state := r.Config, r.state
+	cluster, err := r.platform.Open(ctx)
+	if err != nil {
+		return err
+	}
+	settings := cluster.Settings()
+	stored, err := peers.Open(peers.StateConfig{Dir: c.Dir, Keeper: settings.Keeper, Now: c.Now, Log: levels.Of(c.Log, "federation")})
+	if err != nil {
+		return err
+	}
+	listening := afterCalls(3, r.ready) // the admin socket, the admin port and the port for proxies
+	local, err := r.newLocal(settings, stored.Membership())
+	if err != nil {
+		return err
+	}
+	core, err := newPeers(c, cluster, stored, local)
+	if err != nil {
+		return err
+	}
+	secrets, err := adminapi.OpenSecrets(c.Dir, settings.Keeper, state, c.Log)
+	if err != nil {
+		return err
+	}
+	// These precede the allocator's first state: a gateway that got its servers without their certificates would close them.
+	if err := errors.Join(secrets.Load(ctx), cluster.Load(ctx)); err != nil {
+		return err
+	}
+	keyDir, err := store.Open(filepath.Join(c.Dir, "keys"))
+	if err != nil {
+		return err
+	}
+	issuers := keys.New(keys.Config{
+		Dir: keyDir, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: c.Log, ClusterDNS: settings.ClusterDNS,
+		Refused: func(a netip.Addr) bool { return keys.Refused(a, keys.Internal(state.Snapshot().Trust)) },
+	})
+	allocator := commit.New(commit.Config{
+		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
+	})
+	metrics := observability.NewServer(observability.ServerConfig{
+		Cluster: local, Federation: core, Listen: cluster.ListenMetrics, Expose: settings.ExposeMetrics, ObserveListen: c.ObserveListen, Dir: c.Dir, Keeper: settings.Keeper, Log: c.Log,
+	})
+	proxies, telemetry := local.Proxies, local.Telemetry
+	federation := adminapi.NewFederation(adminapi.Config{
+		State: state, Peers: core, SPIRE: proxies.SPIRE, Gateways: cluster.Gateways, DefaultNamespaces: settings.DefaultNamespaces, Progress: proxies.Follower.Progress,
+		Pulse: local.Pulse, WorkloadSocket: c.socket(workloadSocket), MetricsAddress: settings.MetricsAddress, PrometheusURL: c.Prometheus.URL, Log: c.Log,
+	})
+	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
+	enrollment := newEnrollment(c, settings, proxies.Machines, local, core)
+	port, remote := newAdminPort(c, listening)
+	api := admin.New(admin.Config{
+		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: r.owner.Folded,
+		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
+		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: r.inspect(), Plan: proxies.XDS.Plan, Secrets: secrets,
+		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
+		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
+		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core),
+		Remote: remote, Backup: settings.Backup, Record: core.Record,
+	})
+	proxies.Activate()
+	return platform.Run(ctx, platform.Elected{}, append(
+		cluster.Parts(platform.ControlPlane{
+			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject, Omitted: core.LeftOut, GatewayReady: proxies.Tracker.GatewayReady,
+			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
+		}),
+		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(telemetry.Run),
+		platform.LeaderOnly(func(ctx context.Context) error { return r.serveAsLeader(ctx, proxies, settings, listening) }),
+		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
+		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), localGateway(c, enrollment),
+		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
+		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
+	)...)
+}
+
+// newLocal builds the parts that concern only this cluster: the telemetry stores and the record of its proxies.
+func (r *process) newLocal(settings platform.Settings, m *membership.Membership) (*observability.Cluster, error) {
+	enrolled, err := machines.Open(r.Dir, settings.Keeper)
+	if err != nil {
+		return nil, err
+	}
+	telemetry, err := observability.New(observability.Config{
+		Name: func() mesh.ClusterName { name, _ := m.Self(); return name }, Tap: r.server.Tap(), Prometheus: r.Prometheus, OTLP: r.OTLP, Log: r.Log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if r.Counts != nil {
+		r.Counts(telemetry.Metrics)
+	}
+	config := proxyserver.LeaderConfig{
+		Dir: r.Dir, AgentReturn: r.AgentReturn, Membership: m, Platform: settings, Machines: enrolled,
+		Metrics: telemetry.Metrics, Spans: telemetry.AddSpans, Logs: telemetry.AddLogs,
+	}
+	if leader := r.leader.Load(); leader != nil {
+		config.Missing = leader.Missing
+	}
+	proxies, err := proxyserver.NewLeader(r.server, config)
+	return &observability.Cluster{State: r.state, Membership: m, Proxies: proxies, Telemetry: telemetry}, err
+}
+
+// serveAsLeader opens the port for proxies, and serves the other replicas if there can be any.
+func (r *process) serveAsLeader(ctx context.Context, proxies *proxyserver.Leader, settings platform.Settings, listening func()) error {
+	if r.server.Port.Open(ctx); ctx.Err() != nil {
+		return nil
+	}
+	listening()
+	leader := r.leader.Load()
+	if leader == nil {
+		return nil
+	}
+	r.follower.HandOver(ctx, proxies)
+	return leader.Run(ctx, proxies, settings.Announce)
+}
+
+// inspect returns the function that queries a proxy's agent, on whichever replica it is.
+func (r *process) inspect() func(context.Context, mesh.ProxyID, *workload.Question, func([]byte) error) error {
+	if leader := r.leader.Load(); leader != nil {
+		return leader.Ask
+	}
+	return r.server.Inspector.Ask
+}
+
+// newPeers builds the part that connects to other clusters.
+func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *observability.Cluster) (*peers.Core, error) {
+	state, telemetry, settings := local.State, local.Telemetry, cluster.Settings()
+	return peers.New(peers.Config{
+		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
+		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer,
+		View: func() (catalog.View, bool) {
+			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
+			return catalog.View{
+				Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules, Reconnects: gateways.Reconnects, Draining: gateways.Draining,
+			}, s.Ready
+		},
+		WatchGateways: local.Proxies.Tracker.WatchGateways,
+		Accepted:      func(of mesh.ClusterName) []rule.Acceptance { return analyze.Accepted(state.Snapshot(), of) },
+		Progress:      local.Proxies.Progress, Progressed: local.Proxies.Follower.Watch,
+		Calls: peers.Calls{
+			Served: telemetry.Metrics.Served, Observers: func() []*mesh.Observers { return state.Snapshot().Observers() }, Pulse: local.Pulse,
+			Told: telemetry.AddRemote, Tap: telemetry.LocalTap(), Record: c.RecordFederation, Spans: telemetry.Traces.Get,
+		},
+	})
+}
+
+// newAdminPort builds the listener for remote administration. On Kubernetes the API server has that role.
+func newAdminPort(c Config, listening func()) (*adminport.Port, *admin.Remote) {
+	port := adminport.New(adminport.Config{Dir: c.Dir, Listen: c.AdminListen, Listening: listening, Now: c.Now, Log: levels.Of(c.Log, "admin")})
+	if c.Kubernetes != nil {
+		return port, nil
+	}
+	return port, &admin.Remote{Book: port.Book, Address: port.Address()}
+}
+
+// allChecks lists the checks that follow the admin server's own.
+func (r *process) allChecks(cluster platform.Cluster, local *observability.Cluster, allocator *commit.Committer, core *peers.Core) func(context.Context) []*adminpb.Check {
+	return func(ctx context.Context) []*adminpb.Check {
+		s, p, now := local.State.Snapshot(), local.Proxies, time.Now()
+		var replicas []health.Check
+		if leader := r.leader.Load(); leader != nil {
+			replicas = append(replicas, leader.Check())
+		}
+		return adminrpc.Checks(slices.Concat(replicas, []health.Check{
+			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
+			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
+		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(), cluster.Checks(ctx)))
+	}
+}

@@ -1,0 +1,181 @@
+// Package replica connects the replicas of a control plane. The [Leader] sends each [Follower] the state that only the leader
+// knows, and receives what the follower learns from its proxies. docs/design/replicas.md gives the reasons.
+package replica
+
+import (
+	"encoding/gob"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/internal/replica/mirror"
+	"isthmus.dev/isthmus/controlplane/proxies"
+	"isthmus.dev/isthmus/controlplane/xdsserver"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/trust/identity"
+)
+
+// The ALPN protocols of the link.
+const (
+	// protocolStream carries reports to the leader and updates to the follower, as gob. Replicas of two releases meet during an
+	// upgrade, so fields may be added but not renamed, and an incompatible change needs a new protocol.
+	protocolStream = "isthmus-stream/1"
+	// protocolRelay carries the gRPC calls of proxies and machines that only the leader can serve.
+	protocolRelay = "isthmus-relay/1"
+)
+
+const (
+	// Each end sends a message at least once per heartbeat, and closes a stream that is silent for streamTimeout.
+	heartbeat, streamTimeout = time.Second, 5 * time.Second
+	// contactTimeout is how long a follower acts without hearing from a leader. It outlasts an election.
+	contactTimeout = 30 * time.Second
+	// silence is how long a lost follower may still issue first certificates.
+	silence = contactTimeout + streamTimeout
+	// lostGrace is how long a lost follower's workloads keep their health. Their proxies have moved by then.
+	lostGrace = contactTimeout + 15*time.Second
+)
+
+// update is a message from the leader. Every field is optional.
+type update struct {
+	// Authority is an encoded authorityData.
+	Authority []byte
+	Changes   []mirror.Change
+	// Complete is set in the first message with state, which has all of it.
+	Complete bool
+	// Share is the number of proxies that the follower should have; 0: unchanged.
+	Share    int
+	Siblings map[string][]mesh.Host
+	Orders   []order
+	// Wishes is an encoded tap.Wishes, if HasWishes.
+	Wishes    []byte
+	HasWishes bool
+	Question  *question
+}
+
+type order struct {
+	Stream uint64
+	Order  proxies.Order
+}
+
+// question has an encoded workload.Question.
+type question struct {
+	ID       uint64
+	Proxy    mesh.ProxyID
+	Question []byte
+}
+
+// report is a message from a follower. Every field is optional, and the leader handles them in this order.
+type report struct {
+	// Hello is set in the first message.
+	Hello  *hello
+	Issued []identity.Issued
+	// Applied says that the follower has reported every certificate that it issued with another basis.
+	Applied *goal
+	Health  []healthEvent
+	XDS     []xdsserver.Change
+	Counts  *counts
+	// Tap are encoded tap.Told messages.
+	Tap    [][]byte
+	Answer *answer
+	// Serving is sent when the follower accepts proxies, Draining when it starts to shut down, and Goodbye in its last message.
+	Serving, Draining, Goodbye bool
+}
+
+type hello struct {
+	Name string
+	// Instance distinguishes the processes that have had this name.
+	Instance string
+}
+
+// goal is what a root CA rotation waits for.
+type goal struct {
+	Roots []mesh.RootID
+	Basis identity.Basis
+}
+
+// healthEvent opens a health stream if Proxy is set, closes it if Closed is, and otherwise has an encoded workload.HealthReport.
+type healthEvent struct {
+	Stream uint64
+	Proxy  *mesh.ProxyID
+	Report []byte
+	Closed bool
+}
+
+// counts are the metrics that a follower has received over a period.
+type counts struct {
+	Cluster mesh.ClusterName
+	Period  time.Duration
+	Rows    map[traffic.Series]traffic.Counts
+	Lost    uint64
+}
+
+// answer has the parts of a response to a question, or an encoded google.rpc.Status.
+type answer struct {
+	ID    uint64
+	Parts [][]byte
+	Error []byte
+}
+
+// stream is one end of a connection with protocolStream.
+type stream[In, Out any] struct {
+	net.Conn
+	decoder *gob.Decoder
+
+	mu      sync.Mutex // guards encoder
+	encoder *gob.Encoder
+}
+
+func newStream[In, Out any](conn net.Conn) *stream[In, Out] {
+	s := &stream[In, Out]{Conn: conn, encoder: gob.NewEncoder(conn)}
+	s.decoder = gob.NewDecoder(s)
+	return s
+}
+
+// Read applies the timeout to each read, so that a large message may take longer.
+func (s *stream[In, Out]) Read(p []byte) (int, error) {
+	if err := s.SetReadDeadline(time.Now().Add(streamTimeout)); err != nil {
+		return 0, err
+	}
+	return s.Conn.Read(p)
+}
+
+func (s *stream[In, Out]) receive() (*In, error) {
+	var m In
+	if err := s.decoder.Decode(&m); err != nil {
+		return nil, fmt.Errorf("receive: %w", err)
+	}
+	return &m, nil
+}
+
+func (s *stream[In, Out]) send(m *Out) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.encoder.Encode(m); err != nil {
+		return fmt.Errorf("send: %w", err)
+	}
+	return nil
+}
+
+// beat sends empty messages until done is closed.
+func (s *stream[In, Out]) beat(done <-chan struct{}) error {
+	for ticks := time.Tick(heartbeat); ; {
+		select {
+		case <-done:
+			return nil
+		case <-ticks:
+		}
+		if err := s.send(new(Out)); err != nil {
+			return err
+		}
+	}
+}
+
+// wake signals on a channel of capacity 1.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
