@@ -59,6 +59,12 @@ type importKey struct {
 	Service mesh.ServiceName
 }
 
+// header is a catalogue without its services.
+type header struct {
+	mesh.Catalogue
+	Services struct{} `json:",omitzero"` // hides the catalogue's field
+}
+
 // imported is a service without its compiled rules. HasRules is false if it has none, or if the leader has rejected them.
 type imported struct {
 	Service  mesh.ExportedService
@@ -133,16 +139,15 @@ func diff[K comparable, V any](e *encoder, kind string, old, next pmap.Map[K, V]
 
 // catalogue encodes a catalogue's header and the services that changed. Either catalogue may be nil.
 func (e *encoder) catalogue(cluster mesh.ClusterName, old, next *mesh.Catalogue) {
-	var header *mesh.Catalogue
+	var h *header
 	var before, after map[mesh.ServiceName]*mesh.ExportedService
 	if old != nil {
 		before = old.Services
 	}
 	if next != nil {
-		header = new(*next)
-		after, header.Services = next.Services, nil
+		h, after = &header{Catalogue: *next}, next.Services
 	}
-	put(e, kindCatalogue, cluster, header)
+	put(e, kindCatalogue, cluster, h)
 	for name, service := range after {
 		if before[name] != service {
 			value := imported{Service: *service, HasRules: service.Producer != nil}

@@ -215,11 +215,13 @@ func (b *batch) setHealth(name mesh.WorkloadName, h *health) {
 }
 
 // setCatalogue starts a catalogue with the services that it had. Diff puts a header before the changes of its services.
-func (b *batch) setCatalogue(cluster mesh.ClusterName, header *mesh.Catalogue) {
-	if b.catalogues[cluster] = header; header != nil {
-		header.Services = map[mesh.ServiceName]*mesh.ExportedService{}
-		maps.Copy(header.Services, orZero(b.Snapshot().Remote.At(cluster)).Services)
+func (b *batch) setCatalogue(cluster mesh.ClusterName, h *header) {
+	if b.catalogues[cluster] = nil; h == nil {
+		return
 	}
+	c := &h.Catalogue
+	c.Services, b.catalogues[cluster] = map[mesh.ServiceName]*mesh.ExportedService{}, c
+	maps.Copy(c.Services, orZero(b.Snapshot().Remote.At(cluster)).Services)
 }
 
 func (b *batch) setImport(key importKey, value *imported) {
