@@ -81,10 +81,20 @@ func (h Reporter) stream(ctx context.Context, wait *backoff.Backoff) error {
 	}
 }
 
+// lasted is the age from which a shared stream has worked. One that a replica relays ends at each change of leader.
+const lasted = 5 * time.Second
+
 // again has the control plane told until ctx ends, or it is of an earlier release that does not know what this is.
 func again(ctx context.Context, tell func() error) {
 	wait := backoff.Backoff{Min: time.Second, Max: 30 * time.Second}
-	for status.Code(tell()) != codes.Unimplemented {
+	for {
+		start := time.Now()
+		if status.Code(tell()) == codes.Unimplemented {
+			return
+		}
+		if time.Since(start) >= lasted {
+			wait.Reset()
+		}
 		if !wait.Wait(ctx) {
 			return
 		}
