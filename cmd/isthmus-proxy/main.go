@@ -119,7 +119,7 @@ func role(kind mesh.ProxyKind, short string) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&o.agent.RunDir, "run", "", "directory for Unix sockets; keep the path short (required)")
-	f.StringVar(&o.address, "control-plane", "", "control plane address: unix:///PATH or HOST:PORT (default: workload.sock in --run)")
+	f.StringVar(&o.address, "control-plane", "", "control plane address: unix:///PATH, or HOST:PORT[,HOST:PORT...] of its replicas (default: workload.sock in --run)")
 	f.StringVar(&o.agent.StateDir, "dir", "", "directory for the key, certificates and last good configuration (required)")
 	f.StringVar(&o.agent.Instance, "name", "", "name of the instance (required without --machine)")
 	f.StringVar(&o.agent.Envoy, "envoy", "", "path of Envoy "+version.Envoy+" (default: "+locate.EnvoyEnv+", else the Envoy installed with this binary, else PATH)")

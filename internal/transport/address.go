@@ -2,6 +2,7 @@
 // on top (trust/anchor). It knows nothing of who they are.
 //
 //	address.go   where the other end is, and how it is dialled
+//	connect.go   how one of several replicas is chosen
 //	listener.go  a listening end that a flood of connections does not exhaust
 package transport
 
@@ -34,7 +35,8 @@ const deadAfter = 20 * time.Second
 
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 5 * time.Second, Count: 3}
 
-// Address is where a control plane is found by its proxies: unix:///path or host:port. The zero Address is none.
+// Address is where a control plane is found by its proxies: unix:///path, or one or more host:port with commas between them.
+// The zero Address is none.
 type Address struct {
 	network, at string
 	mark        uint32
@@ -47,17 +49,33 @@ func Unix(path string) Address { return Address{network: "unix", at: path} }
 
 // Parse reads an address as String writes it.
 func Parse(text string) (Address, error) {
-	const fix = "use unix:///path/to/socket or HOST:PORT"
+	const fix = "use unix:///path/to/socket or HOST:PORT; for several replicas, HOST:PORT,HOST:PORT"
 	if path, ok := strings.CutPrefix(text, unixScheme); ok {
 		if !filepath.IsAbs(path) || len(path) > maxSocketPath {
 			return Address{}, hint.Wrap(fmt.Errorf("address %q: the socket path must be absolute and at most %d bytes long", text, maxSocketPath), fix)
 		}
 		return Unix(path), nil
 	}
-	if host, ok := splitHostPort(text); !ok || host == "" {
-		return Address{}, hint.Wrap(fmt.Errorf("address %q is neither a Unix socket nor HOST:PORT", text), fix)
+	endpoints := strings.Split(text, ",")
+	for i, endpoint := range endpoints {
+		endpoints[i] = strings.TrimSpace(endpoint)
+		switch host, ok := splitHostPort(endpoints[i]); {
+		case ok && host != "":
+		case len(endpoints) > 1:
+			return Address{}, hint.Wrap(fmt.Errorf("%q in the address list %q is not HOST:PORT", endpoint, text), fix)
+		default:
+			return Address{}, hint.Wrap(fmt.Errorf("address %q is neither a Unix socket nor HOST:PORT", text), fix)
+		}
 	}
-	return Address{network: "tcp", at: text}, nil
+	return Address{network: "tcp", at: strings.Join(endpoints, ",")}, nil
+}
+
+// Endpoints returns each host:port of the address. A Unix socket has none.
+func (a Address) Endpoints() []string {
+	if a.network != "tcp" {
+		return nil
+	}
+	return strings.Split(a.at, ",")
 }
 
 func splitHostPort(text string) (host string, ok bool) {
@@ -89,13 +107,13 @@ func (a Address) Marked(mark uint32) Address {
 	return a
 }
 
-// Dial connects.
-func (a Address) Dial(ctx context.Context) (net.Conn, error) {
+// dial connects to one endpoint, or to the socket.
+func (a Address) dial(ctx context.Context, at string) (net.Conn, error) {
 	d := net.Dialer{KeepAliveConfig: keepAlive}
 	if a.network == "tcp" {
 		d.Control = func(_, _ string, raw syscall.RawConn) error { return setOptions(raw, a.mark) }
 	}
-	return d.DialContext(ctx, a.network, a.at)
+	return d.DialContext(ctx, a.network, at)
 }
 
 // setOptions prepares a TCP socket, connecting or listening; accepted ones inherit them (tcp(7)).

@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/netip"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"google.golang.org/grpc"
@@ -129,16 +128,13 @@ func (e Enrollment) call(ctx context.Context, rpc func(client adminrpc.Enrollmen
 		}
 		return nil
 	}
-	dialer := &net.Dialer{Timeout: connectTimeout, Control: func(_, _ string, raw syscall.RawConn) (err error) {
-		if e.Mark == 0 {
-			return nil
-		}
-		failed := raw.Control(func(fd uintptr) {
-			err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_MARK, int(e.Mark))
-		})
-		return errors.Join(failed, err)
-	}}
-	conn, err := (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext(ctx, "tcp", e.ControlPlane)
+	at, err := transport.Parse(e.ControlPlane)
+	if err != nil {
+		return fmt.Errorf("control plane of enrollment %s: %w", e.Name, err)
+	}
+	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	conn, err := at.Marked(e.Mark).DialTLS(connecting, config)
 	if err != nil {
 		fix := "check that it runs, and that this machine can reach that address and port"
 		if errors.Is(err, errOtherKey) {

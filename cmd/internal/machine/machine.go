@@ -48,7 +48,7 @@ func User(role mesh.ProxyKind) string {
 type Enrollment struct {
 	Name           string         `json:"name"`
 	Cluster        string         `json:"cluster"`
-	ControlPlane   string         `json:"controlPlane"` // HOST:PORT
+	ControlPlane   string         `json:"controlPlane"` // HOST:PORT, or several with commas
 	Role           mesh.ProxyKind `json:"role"`
 	Namespace      string         `json:"namespace"`
 	ServiceAccount string         `json:"serviceAccount"`

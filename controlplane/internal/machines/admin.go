@@ -20,6 +20,9 @@ import (
 // maxTTL is the longest lifetime of a token.
 const maxTTL = 24 * time.Hour
 
+// maxAddress limits the list of addresses in a token, in bytes: a machine reads no token of more than 4 KiB.
+const maxAddress = 1024
+
 // defaultAccounts are the service accounts of roles.
 var defaultAccounts = map[mesh.ProxyKind]string{mesh.Sidecar: config.DefaultAccount, mesh.EastWest: "gateway", mesh.Ingress: "ingress"}
 
@@ -100,10 +103,15 @@ func (s *Service) address(ctx context.Context, given string) (string, error) {
 	if given == "" {
 		return s.config.Address(ctx)
 	}
-	if _, err := transport.Parse(given); err != nil || transport.CheckListen(given) != nil {
-		return "", reject(codes.InvalidArgument, "usage", "use HOST:PORT, for example 192.0.2.10:15012", "invalid control plane address %.300q", given)
+	at, err := transport.Parse(given)
+	if err != nil || len(at.Endpoints()) == 0 {
+		return "", reject(codes.InvalidArgument, "usage", "use HOST:PORT, or several with commas, for example 192.0.2.10:15012,192.0.2.11:15012",
+			"invalid control plane address %.300q", given)
 	}
-	return given, nil
+	if len(given) > maxAddress {
+		return "", reject(codes.InvalidArgument, "usage", "use one DNS name for all replicas", "the control plane address is longer than %d bytes", maxAddress)
+	}
+	return at.String(), nil
 }
 
 func gatewayPorts(t *mesh.Trust) (ports []uint32) {

@@ -23,7 +23,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -498,10 +498,13 @@ func dial(at transport.Address, current func() *Identity) (*grpc.ClientConn, err
 			return cert, nil
 		}
 	}
-	conn, err := grpc.NewClient("passthrough:///"+at.String(), append(append(wire.ClientOptions(), stream.DialOptions()...),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return at.Dial(ctx) }),
+	config := end.Client()
+	config.ServerName, config.NextProtos = "controlplane", []string{"h2"}
+	// The dialer does the TLS handshake, not gRPC: only the handshake shows whether a replica responds.
+	conn, err := grpc.NewClient("passthrough:///controlplane", append(append(wire.ClientOptions(), stream.DialOptions()...),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return at.DialTLS(ctx, config) }),
 		grpc.WithAuthority("controlplane"), grpc.WithNoProxy(),
-		grpc.WithTransportCredentials(credentials.NewTLS(end.Client())))...)
+		grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", at, err)
 	}

@@ -25,6 +25,7 @@ import (
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -240,19 +241,25 @@ func (a *addition) describe(ctx context.Context) error {
 		}
 	}
 	// Root's commands must reach the control plane while the sidecar is down.
-	_, text, _ := net.SplitHostPort(a.enrollment.ControlPlane)
-	if port, err := strconv.ParseUint(text, 10, 16); err == nil && f.AllUsers && !capture.IsControlPlanePort(uint16(port)) {
+	if f.AllUsers {
 		f.ExcludeOutboundRanges = append(f.ExcludeOutboundRanges, controlPlaneRanges(ctx, a.enrollment)...)
 	}
 	return nil
 }
 
-// controlPlaneRanges returns the control plane's IPv4 addresses. Its port may be a common one, such as a load balancer's 443.
+// controlPlaneRanges returns the control plane's IPv4 addresses whose port would be captured, such as a load balancer's 443.
 func controlPlaneRanges(ctx context.Context, e machine.Enrollment) (ranges []netip.Prefix) {
-	host, _, _ := net.SplitHostPort(e.ControlPlane)
-	addresses, _ := net.DefaultResolver.LookupNetIP(ctx, "ip4", host) // without any, the connections pass through the sidecar
+	var addresses []netip.Addr
+	at, _ := transport.Parse(e.ControlPlane) // Describe has connected to it
+	for _, endpoint := range at.Endpoints() {
+		host, text, _ := net.SplitHostPort(endpoint)
+		if port, err := strconv.ParseUint(text, 10, 16); err == nil && !capture.IsControlPlanePort(uint16(port)) {
+			found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip4", host) // without any, the connections pass through the sidecar
+			addresses = append(addresses, found...)
+		}
+	}
 	slices.SortFunc(addresses, netip.Addr.Compare)
-	for _, address := range addresses {
+	for _, address := range slices.Compact(addresses) {
 		ranges = append(ranges, netip.PrefixFrom(address.Unmap(), 32))
 	}
 	return ranges
