@@ -8,14 +8,16 @@ import (
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/balance"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // forwardTimeout limits the connection attempt to a leader of an earlier release.
@@ -27,7 +29,7 @@ type Port struct {
 	server   *grpc.Server
 	guard    *transport.Guard
 	requests chan portRequest
-	share    atomic.Int64
+	balancer *balance.Balancer // of the TCP port
 }
 
 // portMode is what a Port does. The zero value is closed.
@@ -52,11 +54,21 @@ func (p *Port) Forward(ctx context.Context, address string) {
 	p.set(ctx, portMode{open: true, forward: address})
 }
 
-// SetShare sets the number of proxies that this replica should have.
-func (p *Port) SetShare(n int) { p.share.Store(int64(n)) }
+// SetShare sets the number of proxies that this replica should have. 0 means no limit.
+func (p *Port) SetShare(n int) { p.balancer.SetShare(n) }
 
 // Drain makes the proxies move to other replicas, and leaves the port closed.
-func (p *Port) Drain(ctx context.Context) { p.Close(ctx) }
+func (p *Port) Drain(ctx context.Context) {
+	p.balancer.Drain(ctx)
+	p.Close(ctx)
+}
+
+// identified counts the stream of ctx as load of a proxy.
+func (p *Port) identified(ctx context.Context, id mesh.ProxyID) {
+	if from, ok := peer.FromContext(ctx); ok {
+		p.balancer.Identify(from.Addr, id)
+	}
+}
 
 func (p *Port) set(ctx context.Context, mode portMode) {
 	r := portRequest{mode: mode, done: make(chan struct{})}
@@ -125,7 +137,7 @@ func (p *Port) listen(ctx context.Context, mode portMode) ([]net.Listener, error
 	if err != nil {
 		return nil, errors.Join(err, socket.Close())
 	}
-	return []net.Listener{socket, tcp}, nil
+	return []net.Listener{socket, p.balancer.Listener(tcp)}, nil
 }
 
 // serve handles a listener's connections, and closes it and them when ctx ends.

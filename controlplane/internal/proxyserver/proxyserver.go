@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/internal/balance"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/proxies"
@@ -113,16 +114,23 @@ func New(c Config) (*Server, error) {
 		Signer:   func() identity.Signer { return s.leader().Delegate() },
 		Keep:     func(ctx context.Context, e identity.Issued) error { return s.leader().Keep(ctx, e) },
 	})
+	xdsClient := xdsserver.PeerIdentity(auth.trustDomain, time.Now, auth.replaced)
 	var err error
 	s.XDS, err = xdsserver.New(xdsserver.Config{
 		Snapshot: state.Snapshot, Watch: state.Watch, Log: levels.Of(c.Log, "xds"), Meter: s.Meter, Options: c.Serving.Gateway,
-		Identify: xdsserver.PeerIdentity(auth.trustDomain, time.Now, auth.replaced),
+		Identify: func(ctx context.Context) (xdsserver.Client, error) {
+			client, err := xdsClient(ctx)
+			if err == nil {
+				s.Port.identified(ctx, client.ID)
+			}
+			return client, err
+		},
 	})
 	if err != nil {
 		return nil, err
 	}
 	s.callers = callers{authorizer: auth, issuer: issuer}
-	s.Health = proxies.NewStreams(proxies.StreamsConfig{Identify: s.callers.id, Basis: basis, Reissue: s.reissue.Watch})
+	s.Health = proxies.NewStreams(proxies.StreamsConfig{Identify: s.healthClient, Basis: basis, Reissue: s.reissue.Watch})
 	s.Inspector = proxies.NewInspector(s.callers.id)
 	s.Intake = intake.New(intake.Config{Store: counts{s}, Caller: s.callers.counter, Party: auth.party, Log: levels.Of(c.Log, "telemetry")})
 
@@ -137,8 +145,17 @@ func New(c Config) (*Server, error) {
 		workloadrpc.RegisterTapServer(server, &tap.Agents{Hub: c.Tap, Identify: s.callers.id})
 	}
 	s.XDS.Register(server)
-	s.Port = &Port{config: c, server: server, guard: guard, requests: make(chan portRequest)}
+	s.Port = &Port{config: c, server: server, guard: guard, balancer: balance.New(c.Log), requests: make(chan portRequest)}
 	return s, nil
+}
+
+// healthClient returns the proxy that starts a health stream.
+func (s *Server) healthClient(ctx context.Context) (mesh.ProxyID, error) {
+	id, err := s.callers.id(ctx)
+	if err == nil {
+		s.Port.identified(ctx, id)
+	}
+	return id, err
 }
 
 // SetBackend replaces the backend.
@@ -160,7 +177,7 @@ func (s *Server) authority() Authority { return s.leader().Authority() }
 // Run serves proxies until ctx ends.
 func (s *Server) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, run := range []func(context.Context) error{s.XDS.Run, s.Intake.Run, s.Port.run} {
+	for _, run := range []func(context.Context) error{s.XDS.Run, s.Intake.Run, s.Port.run, s.Port.balancer.Run} {
 		group.Go(func() error { return run(ctx) })
 	}
 	return group.Wait()

@@ -68,6 +68,7 @@ func (f *Follower) follow(ctx context.Context, leader link.Announcement, stoppin
 		defer hub.Follow(nil, nil)
 	}
 	defer f.setSession(nil)
+	defer server.Port.SetShare(0) // the leader's proxies may come here, and no new share follows
 	group, ctx := errgroup.WithContext(ctx)
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	group.Go(func() error { return s.receive(ctx, group) })
