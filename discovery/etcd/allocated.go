@@ -48,7 +48,7 @@ func (s *Store) CommitAllocated(ctx context.Context, version int64, part mesh.Al
 		}
 		ops = append(ops, clientv3.OpPut(key, string(value)))
 	}
-	response, err := s.client.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(allocatedAt), "=", version)).Then(ops...).Commit()
+	response, err := s.commit(ctx, []clientv3.Cmp{clientv3.Compare(clientv3.ModRevision(allocatedAt), "=", version)}, ops, nil)
 	if err != nil {
 		return 0, explain(fmt.Errorf("save virtual IPs and slots: %w", err))
 	}

@@ -29,7 +29,11 @@ type dumped struct {
 func (s *Store) Dump(ctx context.Context) (dump []byte, count int, err error) {
 	all := []dumped{}
 	for from, revision, more := prefix, int64(0), true; more; {
-		response, err := s.page(ctx, from, clientv3.GetPrefixRangeEnd(prefix), revision)
+		end := clientv3.GetPrefixRangeEnd(prefix)
+		if from <= ReplicasPrefix { // a backup has the replicas' state as files
+			end = ReplicasPrefix
+		}
+		response, err := s.page(ctx, from, end, revision)
 		if errors.Is(err, config.ErrCompacted) {
 			all, count, from, revision = all[:0], 0, prefix, 0
 			continue
@@ -46,6 +50,9 @@ func (s *Store) Dump(ctx context.Context) (dump []byte, count int, err error) {
 			if from = one.Key + "\x00"; one.Key != formatKey && one.Key != loadingKey {
 				all = append(all, one)
 			}
+		}
+		if !more && end == ReplicasPrefix {
+			from, more = clientv3.GetPrefixRangeEnd(ReplicasPrefix), true
 		}
 	}
 	dump, err = json.Marshal(all)
@@ -71,7 +78,7 @@ func (s *Store) Load(ctx context.Context, dump []byte, id string, leap uint32) (
 			return false, fmt.Errorf("the registry's dump has the foreign key %.200q", one.Key)
 		}
 		value := leapt(one, leap)
-		if len(batch) > 0 && (one.Created != all[i-1].Created || len(batch) == readSize || size+len(value) > maxTxnBytes/2) {
+		if len(batch) > 0 && (one.Created != all[i-1].Created || len(batch) == readSize-1 || size+len(value) > maxTxnBytes/2) {
 			if err := s.loadBatch(ctx, id, batch...); err != nil {
 				return false, err
 			}
@@ -96,7 +103,7 @@ func (s *Store) beginLoad(ctx context.Context, id string) (bool, error) {
 	for _, condition := range []clientv3.Cmp{
 		clientv3.Compare(clientv3.CreateRevision(loadingKey), ">", 0), clientv3.Compare(clientv3.CreateRevision(objects), "=", 0).WithPrefix(),
 	} {
-		response, err := s.client.Txn(ctx).If(condition).Then(claim...).Commit()
+		response, err := s.commit(ctx, []clientv3.Cmp{condition}, claim, nil)
 		if err != nil {
 			return false, explain(fmt.Errorf("prepare the registry for a dump: %w", err))
 		}
@@ -110,7 +117,7 @@ func (s *Store) beginLoad(ctx context.Context, id string) (bool, error) {
 func (s *Store) loadBatch(ctx context.Context, id string, ops ...clientv3.Op) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	response, err := s.client.Txn(ctx).If(clientv3.Compare(clientv3.Value(loadingKey), "=", id)).Then(ops...).Commit()
+	response, err := s.commit(ctx, []clientv3.Cmp{clientv3.Compare(clientv3.Value(loadingKey), "=", id)}, ops, nil)
 	if err != nil {
 		return explain(fmt.Errorf("load a dump into the registry: %w", err))
 	}

@@ -4,7 +4,10 @@
 // [Embedded] starts a server of one member on a folder; nothing of it listens on
 // TCP. [External] connects to a cluster of yours by mTLS. On either, [Store]
 // reads and writes objects with versions (what controlplane/admin asks of a registry), and [Source] turns what it watches
-// into mesh updates. No private key and no secret of a token is ever kept here.
+// into mesh updates. A single control plane keeps no private key and no secret of a token here.
+//
+// Replicas share an external cluster. [Election] chooses their leader, whose [Term] fences every write, and [State] stores
+// its keys and federation state.
 package etcd
 
 import (

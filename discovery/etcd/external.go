@@ -2,12 +2,9 @@ package etcd
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -44,28 +41,21 @@ func (c ExternalConfig) Validate() error {
 }
 
 // External connects to an etcd cluster and makes sure that it answers. The caller
-// closes the client.
+// closes the client. Each new connection reads the PEM files again.
 func External(ctx context.Context, config ExternalConfig) (*clientv3.Client, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
 	}
-	certificate, err := tls.LoadX509KeyPair(config.Cert, config.Key)
+	first, err := config.readTLS()
 	if err != nil {
-		return nil, hint.Wrap(fmt.Errorf("read etcd client certificate %s: %w", config.Cert, err), "check that --etcd-cert and --etcd-key are a matching PEM certificate and key")
-	}
-	authority, err := os.ReadFile(config.CA)
-	if err != nil {
-		return nil, hint.Wrap(fmt.Errorf("read etcd CA: %w", err), "check --etcd-ca")
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(authority) {
-		return nil, hint.Wrap(fmt.Errorf("etcd CA file %s contains no PEM certificate", config.CA), "check --etcd-ca")
+		return nil, err
 	}
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:            config.Endpoints,
 		DialKeepAliveTime:    5 * time.Second,
 		DialKeepAliveTimeout: 3 * time.Second,
-		TLS:                  &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{certificate}, RootCAs: roots},
+		TLS:                  first,
+		DialOptions:          dialOptions(config, first),
 		Logger:               zap.NewNop(),
 	})
 	if err != nil {

@@ -50,6 +50,8 @@ type Store struct {
 	// space, if set, refuses new objects.
 	space    func() error
 	pageSize int64
+	// term, if set, fences every write.
+	term *Term
 }
 
 // NewStore makes a store on a client of either kind of server.
@@ -128,9 +130,11 @@ func (s *Store) Read(ctx context.Context, names ...mesh.ObjectName) ([]config.St
 }
 
 func (s *Store) readAll(ctx context.Context, ops []clientv3.Op) ([]config.Stored, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	response, err := s.client.Txn(ctx).Then(ops...).Commit()
+	var response *clientv3.TxnResponse
+	err := retry(ctx, func(ctx context.Context) (err error) {
+		response, err = s.client.Txn(ctx).Then(ops...).Commit()
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -232,7 +236,7 @@ func (s *Store) Commit(ctx context.Context, changes ...config.Change) ([]int64, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	response, err := s.client.Txn(ctx).If(compares...).Then(writes...).Else(reads...).Commit()
+	response, err := s.commit(ctx, compares, writes, reads)
 	if err != nil {
 		return nil, explain(fmt.Errorf("write %d objects: %w", len(changes), err))
 	}
@@ -303,7 +307,7 @@ func (s *Store) Watch(ctx context.Context, q config.Query, after int64, each fun
 
 // watch is Watch with all that the server sends in one answer, whole transactions, in one call.
 func (s *Store) watch(ctx context.Context, q config.Query, after int64, each func([]config.Event) error) error {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx)) // a partitioned member would report no changes
 	defer cancel()
 	for response := range s.client.Watch(ctx, prefixOf(q), clientv3.WithPrefix(), clientv3.WithRev(after+1)) {
 		if response.CompactRevision > 0 {
@@ -362,8 +366,9 @@ func explain(err error) error {
 		return hint.Wrap(hint.Code(err, "too_many_objects"), "apply fewer objects at once, or raise --max-txn-ops of the etcd server")
 	case errors.Is(err, rpctypes.ErrRequestTooLarge):
 		return hint.Wrap(hint.Code(err, "too_large"), "split the objects into several files and apply each file separately")
-	case errors.Is(err, context.DeadlineExceeded):
-		return hint.Wrap(hint.Code(err, "registry_timeout"), "the registry does not respond; check the control plane's log and the disk of its data directory")
+	case hint.CodeOf(err) != "":
+	case unavailable(err):
+		return hint.Wrap(hint.Code(err, "registry_timeout"), "the registry does not respond; check the control plane's log and the disk of its data directory, or the members of an external etcd")
 	}
 	return err
 }
