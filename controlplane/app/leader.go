@@ -84,7 +84,7 @@ func (r *process) lead(ctx context.Context) error {
 	})
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
 	enrollment := newEnrollment(c, settings, proxies.Machines, local, core)
-	port, remote := newAdminPort(c, listening)
+	port, remote := newAdminPort(c, settings, listening)
 	api := admin.New(admin.Config{
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: r.owner.Folded,
 		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
@@ -180,8 +180,8 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 }
 
 // newAdminPort builds the listener for remote administration. On Kubernetes the API server has that role.
-func newAdminPort(c Config, listening func()) (*adminport.Port, *admin.Remote) {
-	port := adminport.New(adminport.Config{Dir: c.Dir, Listen: c.AdminListen, Listening: listening, Now: c.Now, Log: levels.Of(c.Log, "admin")})
+func newAdminPort(c Config, settings platform.Settings, listening func()) (*adminport.Port, *admin.Remote) {
+	port := adminport.New(adminport.Config{Dir: c.Dir, Keeper: settings.Keeper, Listen: c.AdminListen, Listening: listening, Now: c.Now, Log: levels.Of(c.Log, "admin")})
 	if c.Kubernetes != nil {
 		return port, nil
 	}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,6 +89,12 @@ func RestoreCopies(root string, keeper store.Keeper) (*Copies, error) {
 
 // Run copies what changes until ctx ends, and then what has changed since.
 func (c *Copies) Run(ctx context.Context, log *slog.Logger) { c.run(ctx, copyEvery, log, c.copy) }
+
+// Flush copies what has changed. It must not be called while Run runs.
+func (c *Copies) Flush(ctx context.Context) error { return c.copy(ctx) }
+
+// Copied reports whether Copies has a directory, given by its path below the root.
+func Copied(folder string) bool { return slices.Contains(copied, folder) }
 
 func (c *Copies) copy(ctx context.Context) error {
 	var failures []error

@@ -38,6 +38,8 @@ const (
 type Config struct {
 	// Dir is the folder with what SPIRE reads. Its parent has to exist.
 	Dir string
+	// Keeper stores those files for the next leader; nil if Dir is durable.
+	Keeper store.Keeper
 	// Place is where SPIRE is to sign; nil while it is not to sign for this cluster.
 	Place func() *Place
 	// Changed gives a value at the start and after each change of Place, until ctx ends.
@@ -105,7 +107,7 @@ func New(c Config) (*Authority, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	files, err := store.Open(c.Dir)
+	files, err := store.OpenKept(c.Dir, c.Keeper)
 	if err != nil {
 		return nil, err
 	}

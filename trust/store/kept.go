@@ -2,7 +2,10 @@
 
 package store
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+)
 
 // Keeper has the files of folders where they outlive the disk, which is a copy then: what it does not have was never written.
 type Keeper interface {
@@ -39,6 +42,9 @@ func OpenKept(path string, k Keeper) (*Dir, error) {
 	for name, data := range kept {
 		if err := checkName(name); err != nil {
 			return nil, fmt.Errorf("restore %s: %w", path, err)
+		}
+		if have, err := d.Read(name); err == nil && bytes.Equal(have, data) {
+			continue
 		}
 		if err := d.write(name, data); err != nil {
 			return nil, fmt.Errorf("restore %s: %w", d.Path(name), err)

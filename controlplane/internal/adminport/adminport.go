@@ -33,6 +33,8 @@ const acceptRetry = 100 * time.Millisecond
 type Config struct {
 	// Dir is the control plane's data directory.
 	Dir string
+	// Keeper stores the credentials for the next leader; nil if Dir is durable.
+	Keeper store.Keeper
 	// Listen is HOST:PORT; empty: credentials can be managed, but nothing is served.
 	Listen string
 	// Listening is called once Run accepts connections, or has nothing to serve.
@@ -59,7 +61,7 @@ func New(c Config) *Port {
 	}
 	p := &Port{config: c, open: map[*conn]bool{}}
 	p.Book = sync.OnceValues(func() (*observer.Book, error) {
-		dir, err := store.Open(filepath.Join(c.Dir, Directory))
+		dir, err := store.OpenKept(filepath.Join(c.Dir, Directory), c.Keeper)
 		if err != nil {
 			return nil, err
 		}

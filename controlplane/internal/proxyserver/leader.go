@@ -70,7 +70,7 @@ func NewLeader(s *Server, c LeaderConfig) (*Leader, error) {
 	if c.Platform.FinalDeletion {
 		ledger.ForgetDeleted(state.Snapshot)
 	}
-	signer, err := newSigner(m, c.Dir, &s.reissue, log)
+	signer, err := newSigner(m, c.Dir, c.Platform.Keeper, &s.reissue, log)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/trust/spire"
+	"isthmus.dev/isthmus/trust/store"
 )
 
 // spireFolder is what a SPIRE server reads that signs for this cluster's workloads.
@@ -25,9 +26,9 @@ type Signer struct {
 	reissue    *bell.Bell // rung when certificates of proxies may rest on something else
 }
 
-func newSigner(m *membership.Membership, dir string, reissue *bell.Bell, log *slog.Logger) (Signer, error) {
+func newSigner(m *membership.Membership, dir string, keeper store.Keeper, reissue *bell.Bell, log *slog.Logger) (Signer, error) {
 	authority, err := spire.New(spire.Config{
-		Dir: filepath.Join(dir, spireFolder), Log: log, Changed: reissue.Watch, Turned: reissue.Ring, Grace: time.Minute,
+		Dir: filepath.Join(dir, spireFolder), Keeper: keeper, Log: log, Changed: reissue.Watch, Turned: reissue.Ring, Grace: time.Minute,
 		Place: func() *spire.Place {
 			d := m.Delegation()
 			if d == nil {

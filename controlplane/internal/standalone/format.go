@@ -22,16 +22,21 @@ func claimDirectory(dir string) error {
 	if outdated, err := dataformat.Check("the data directory (file "+path+")", marker); err != nil || !outdated {
 		return err
 	}
+	return replaceFile(path, dataformat.Marker())
+}
+
+// replaceFile writes a file of the data directory atomically and durably.
+func replaceFile(path string, data []byte) error {
 	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC|os.O_SYNC, 0o600)
 	if err == nil {
-		_, err = f.Write(dataformat.Marker())
+		_, err = f.Write(data)
 		err = errors.Join(err, f.Close())
 	}
 	if err == nil {
 		err = os.Rename(path+".new", path)
 	}
-	if err != nil {
-		return store.WriteError(path, err)
+	if err == nil {
+		err = syncDirectory(filepath.Dir(path))
 	}
-	return nil
+	return store.WriteError(path, err)
 }

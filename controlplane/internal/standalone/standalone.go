@@ -1,7 +1,9 @@
-// Package standalone is the platform of plain machines: one control plane with a data directory, and etcd as its registry.
+// Package standalone is the platform of plain machines: a control plane with a data directory, and etcd as its registry.
+// A single control plane stores its state in the directory. Replicas store it in an external etcd (replica.go, leader.go).
 package standalone
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +14,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -68,11 +71,26 @@ func (p Platform) Connect(ctx context.Context, state platform.State) (platform.R
 		return nil, err
 	}
 	c := &cluster{Config: p.config, state: state, lock: lock, restored: restored}
-	if err := claimDirectory(p.config.Dir); err != nil {
+	if c.ReplicaListen.IsValid() {
+		err = checkAlone(ctx, lock)
+	} else if err = checkNoCopy(c.Dir); err == nil {
+		err = claimDirectory(c.Dir)
+	}
+	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
 	if err := c.connect(ctx); err != nil {
 		return nil, errors.Join(err, lock.Close())
+	}
+	if c.ReplicaListen.IsValid() {
+		r, err := c.join(ctx)
+		if err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		return r, nil
+	}
+	if err := c.checkNoReplicas(ctx); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
 	if err := c.objects.ClaimFormat(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -90,7 +108,8 @@ type cluster struct {
 	io.Closer
 	state    platform.State
 	objects  *etcd.Store
-	embedded *etcd.Server // nil if etcd is external
+	embedded *etcd.Server     // nil if etcd is external
+	external *clientv3.Client // nil if etcd is embedded
 
 	gatewayReady func() bool  // set by Parts
 	forwarded    atomic.Int64 // open connections of other clusters
@@ -112,7 +131,7 @@ func (c *cluster) connect(ctx context.Context) error {
 		if err := c.Etcd.CheckKeyMode(); err != nil {
 			c.Log.Warn("the etcd client key is not private", "err", err, "hint", hint.Of(err))
 		}
-		c.Closer, c.objects = client, etcd.NewStore(client)
+		c.Closer, c.objects, c.external = client, etcd.NewStore(client), client
 		return nil
 	}
 	server, err := etcd.Embedded(ctx, etcd.EmbeddedConfig{Dir: filepath.Join(c.Dir, "etcd"), RunDir: c.socket("etcd"), Logger: levels.Of(c.Log, "registry")})
@@ -186,17 +205,22 @@ func (c *cluster) ListenMetrics(ctx context.Context) (net.Listener, error) {
 	return admin.Listen(ctx, c.socket(MetricsSocket))
 }
 
-func (c *cluster) CheckStorage(context.Context) health.Check {
+func (c *cluster) CheckStorage(ctx context.Context) health.Check {
 	if c.embedded == nil {
-		return health.Check{ID: "disk", Status: health.OK, Message: "the registry is an external etcd"}
+		check := c.objects.Health(ctx)
+		check.ID = "disk"
+		return check
 	}
 	return health.Unless(c.embedded.Space(), "disk", health.Fail, "the registry has free space")
 }
 
-// Checks warns while other clusters cannot reach this one, or other users can access the client key of an external etcd.
+// Checks warns while other clusters cannot reach this one, or the client key of an external etcd does not load or is not private.
 func (c *cluster) Checks(ctx context.Context) []health.Check {
 	checks := c.checkGateway(ctx)
-	if err := c.Etcd.CheckKeyMode(); c.embedded == nil && err != nil {
+	if c.embedded != nil {
+		return checks
+	}
+	if err := cmp.Or(c.Etcd.CheckFiles(), c.Etcd.CheckKeyMode()); err != nil {
 		checks = append(checks, health.Unless(err, "etcd-key", health.Warn, ""))
 	}
 	return checks
