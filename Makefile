@@ -23,7 +23,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines)
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas)
 
 .PHONY: help
 help: ## list the targets
@@ -63,7 +63,7 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 .PHONY: test-all
-test-all: test e2e-long lint-new compat race fuzz test-spire soak-trust test-release test-machines test-kube ## every test; takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
+test-all: test e2e-long test-replicas lint-new compat race fuzz test-spire soak-trust test-release test-machines test-kube ## every test; takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities
@@ -117,10 +117,15 @@ verify-dashboard:
 .PHONY: e2e
 e2e: build ratelimit ## end-to-end tests: whole clusters with real Envoy
 	go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m -skip '$(LONG)'
+	go test ./test/replicas -vet=off -count=1 -skip '^TestSurvives'
 
 .PHONY: e2e-long
 e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgrades from every release
 	ISTHMUS_SOAK=90s go run ./hack/gotest ./test/e2e/... -count=1 -timeout 2h -run '$(LONG)'
+
+.PHONY: test-replicas
+test-replicas: build ## freeze, partition, restart and kill three control-plane replicas and their etcd, under load
+	go test ./test/replicas -count=1 -v -timeout 1h -run '^TestSurvives'
 
 .PHONY: soak-trust
 soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 100,000 requests; takes 20 minutes
@@ -143,7 +148,7 @@ test-spire: envoy ## a cluster with a real SPIRE server, which is built first (n
 
 .PHONY: bench
 bench: build ## measure the figures that the documentation quotes
-	go test ./test/bench/... ./controlplane/analyze -run '^$$' -bench . -benchtime 1x -timeout 90m
+	go test ./test/bench/... ./test/replicas ./controlplane/analyze -run '^$$' -bench . -benchtime 1x -timeout 90m
 	@$(MAKE) figures-telemetry
 
 # Benchmarks and tests beside the code that they are about. Each has its baseline in the same run.

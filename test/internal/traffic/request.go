@@ -44,8 +44,8 @@ func scheduled(start time.Time, rate, n int) Request {
 	return r
 }
 
-// sendRequests follows the schedule until ctx ends and returns when every request has been reported.
-func sendRequests(ctx context.Context, client *http.Client, url string, rate int, report func(Request)) {
+// SendRequests follows the schedule until ctx ends and returns when every request has been reported.
+func SendRequests(ctx context.Context, client *http.Client, url string, rate int, report func(Request)) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
 	for start, n := time.Now(), 0; ; n++ {

@@ -77,7 +77,7 @@ func Run(ctx context.Context, cfg Config, report func(Event)) error {
 		report(Event{Request: &r})
 	}
 	if cfg.Rate > 0 {
-		sendRequests(ctx, client, url, cfg.Rate, func(r Request) { report(Event{Request: &r}) })
+		SendRequests(ctx, client, url, cfg.Rate, func(r Request) { report(Event{Request: &r}) })
 	}
 	<-ctx.Done()
 	return nil

@@ -31,7 +31,7 @@ func TestScheduleDoesNotWaitForResponses(t *testing.T) {
 		defer stop()
 		time.AfterFunc(3*time.Second, func() { close(server) })
 		start := time.Now()
-		sendRequests(ctx, &http.Client{Transport: server}, "http://a", 200, func(r Request) { done <- r })
+		SendRequests(ctx, &http.Client{Transport: server}, "http://a", 200, func(r Request) { done <- r })
 		close(done)
 		got := map[string]int{}
 		for r := range done {

@@ -1,0 +1,243 @@
+package replicas
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/demo/control"
+	"isthmus.dev/isthmus/test/internal/replicaset"
+)
+
+// faultRate is the requests per second under which faults happen.
+const faultRate = 20
+
+// beyondTimers is how many seconds a lasting fault is held: longer than the lease, a follower's wait for its leader (25 s)
+// and the time for which a lost replica's workloads keep their health (40 s).
+const beyondTimers = 45
+
+func dialAdmin(tb testing.TB, r *replicaset.Replica) *grpc.ClientConn {
+	tb.Helper()
+	conn, err := control.DialAdmin(r.Admin())
+	check(tb, err)
+	tb.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+func apply(ctx context.Context, conn *grpc.ClientConn, yaml string) error {
+	response, err := adminrpc.NewConfigClient(conn).Apply(ctx, &adminpb.ApplyRequest{Files: []*adminpb.File{{Name: "-", Yaml: []byte(yaml)}}})
+	if err == nil && !response.GetApplied() {
+		return fmt.Errorf("apply was rejected: %v", response.GetFindings())
+	}
+	return err
+}
+
+// sendWrites sends requests that would change the registry, the catalogue, the federation document and the audit log.
+// The function that it returns waits for them, and fails the test if one succeeded.
+func sendWrites(t *testing.T, conn *grpc.ClientConn) (checkRejected func()) {
+	federation := adminrpc.NewFederationClient(conn)
+	var requests sync.WaitGroup
+	for name, write := range map[string]func(context.Context) error{
+		"apply": func(ctx context.Context) error { return apply(ctx, conn, exportYAML("stale")) },
+		"cluster token create": func(ctx context.Context) error {
+			_, err := federation.CreateToken(ctx, &adminpb.CreateTokenRequest{Cluster: "stale"})
+			return err
+		},
+		"cluster grant": func(ctx context.Context) error {
+			_, err := federation.GrantNamespaces(ctx, &adminpb.GrantNamespacesRequest{Cluster: "west", Namespaces: []string{"stale"}})
+			return err
+		},
+		"trust rotate": func(ctx context.Context) error {
+			_, err := adminrpc.NewTrustClient(conn).RotateRoot(ctx, &adminpb.RotateRootRequest{})
+			return err
+		},
+	} {
+		requests.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			if write(ctx) == nil {
+				t.Errorf("%s succeeded on a leader that had been replaced", name)
+			}
+		})
+	}
+	t.Cleanup(requests.Wait)
+	return requests.Wait
+}
+
+// TestSurvivesFrozenLeader thaws a leader that was replaced, while admin requests wait in its socket.
+func TestSurvivesFrozenLeader(t *testing.T) {
+	t.Parallel()
+	for name, reachesEtcd := range map[string]bool{"thaws": true, "thaws without etcd": false} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFederation(t)
+			within, outbound, inbound := f.startLoads(faultRate)
+			old := f.east.set.Leader()
+			conn := dialAdmin(t, old)
+			check(t, apply(t.Context(), conn, exportYAML("before")))
+			old.Freeze()
+
+			f.east.isthmus("", "cluster", "grant", "west", "fresh")
+			f.east.isthmus("", "cluster", "token", "create", "fresh")
+			f.east.export("fresh")
+			f.west.awaitService("fresh", f.east, 0)
+			want := f.east.audit()
+
+			checkRejected := sendWrites(t, conn)
+			if reachesEtcd {
+				old.Thaw()
+			} else { // it cannot learn that it was replaced
+				restore := partitionFromEtcd(t, old.Machine)
+				old.Thaw()
+				within.hold(beyondTimers, func() {})
+				restore()
+			}
+			if code := old.ExitCode(); code != 1 {
+				t.Errorf("the replaced leader exited with code %d, want 1", code)
+			}
+			checkRejected()
+			if got := f.east.audit(); !slices.Equal(got, want) {
+				t.Errorf("the audit log is %v after the thaw, want %v", got, want)
+			}
+			old.Start()
+			f.east.set.AwaitServing()
+			f.checkConsistent("after")
+			f.west.awaitService("before", f.east, 0)
+			f.west.awaitService("fresh", f.east, 0)
+			for _, c := range []*cluster{f.east, f.west} {
+				checkNoTrace(t, c, "stale")
+			}
+			finish(t, within, outbound, inbound)
+		})
+	}
+}
+
+// checkNoTrace checks that no service, granted namespace or rotation came from sendWrites.
+func checkNoTrace(t *testing.T, c *cluster, name string) {
+	t.Helper()
+	var services struct{ Items []service }
+	var members struct {
+		Items []struct{ Namespaces []string }
+	}
+	c.decode(&services, "service", "list", "-n", namespace)
+	c.decode(&members, "cluster", "list")
+	if slices.ContainsFunc(services.Items, func(s service) bool { return s.Name == name }) {
+		t.Errorf("%s has the service %s", c.name, name)
+	}
+	for _, m := range members.Items {
+		if slices.Contains(m.Namespaces, name) {
+			t.Errorf("%s has a grant of the namespace %s", c.name, name)
+		}
+	}
+	if s := c.trust(); s.Phase != "idle" {
+		t.Errorf("%s is in phase %s of a rotation", c.name, s.Phase)
+	}
+}
+
+func TestSurvivesLossOfEtcdQuorum(t *testing.T) {
+	t.Parallel()
+	f := newFederation(t)
+	within, outbound, inbound := f.startLoads(faultRate)
+	set, leader := f.east.set, f.east.set.Leader()
+	allServe := func() {
+		for _, r := range set.Replicas {
+			if !r.Serving() {
+				t.Fatalf("%s does not accept proxies while etcd is degraded", r.Name)
+			}
+		}
+	}
+
+	first := set.Etcd.Leader()
+	set.Etcd.Stop(first)
+	conn := dialAdmin(t, leader)
+	write := func(name string) error {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		return apply(ctx, conn, exportYAML(name))
+	}
+	f.east.eventually(func() error { return write("two-members") })
+	f.east.isthmus("", "cluster", "grant", "west", "two-members")
+	f.checkConsistent("degraded")
+
+	second := (first + 1) % 3
+	set.Etcd.Stop(second)
+	if write("one-member") == nil {
+		t.Error("apply succeeded without a quorum")
+	}
+	within.hold(beyondTimers, allServe)
+	f.east.awaitSynced()
+
+	set.Etcd.Restart(first, second)
+	f.east.eventually(func() error {
+		for _, r := range set.Replicas {
+			r.Start() // as systemd would, if the lease has expired
+		}
+		_, err := replicaset.CLI(t.Context(), bin, set.Leader().Admin(), exportYAML("three-members"), "apply", "-f", "-")
+		return err
+	})
+	f.east.isthmus("", "cluster", "grant", "west", "three-members")
+	set.AwaitServing()
+	f.checkConsistent("recovered")
+	f.west.awaitService("two-members", f.east, 0)
+	f.west.awaitService("three-members", f.east, 0)
+	finish(t, within, outbound, inbound)
+}
+
+func TestSurvivesFollowerCutOffFromLeader(t *testing.T) {
+	t.Parallel()
+	f := newFederation(t)
+	within, outbound, inbound := f.startLoads(faultRate)
+	leader, sidecar := f.east.set.Leader(), within.from
+	follower := moveToFollower(f.east, sidecar)
+
+	restore := partition(t, leader.Machine, follower.Machine)
+	old := f.startRotation()
+	f.east.eventually(func() error {
+		s := f.east.trust() // read first: a sidecar that is still there afterwards was there at the time
+		if !sidecar.connectedTo(follower) {
+			return nil
+		}
+		if s.Phase != "distribute" {
+			t.Fatalf("the rotation is in phase %s while %s is at a replica that lacks the new root", s.Phase, sidecar.Name)
+		}
+		return fmt.Errorf("%s is still connected to the replica that is cut off", sidecar.Name)
+	})
+	f.awaitRotation(old)
+	if follower.Serving() {
+		t.Error("the replica that is cut off accepts proxies")
+	}
+	f.east.awaitSynced()
+
+	restore()
+	f.east.set.AwaitServing()
+	late := f.east.startWorkload("late", replicaset.Addresses(follower))
+	late.awaitReaches(outbound.to)
+	outbound.to.awaitReaches(late)
+	f.checkConsistent("after")
+	finish(t, within, outbound, inbound)
+}
+
+// moveToFollower returns the follower that serves a proxy. If the leader serves it, the proxy is made to leave.
+func moveToFollower(c *cluster, p *proxy) (follower *replicaset.Replica) {
+	c.tb.Helper()
+	if leader := c.set.Leader(); p.connectedTo(leader) {
+		defer drop(c.tb, p.machine, leader.Machine.IP)()
+	}
+	c.eventually(func() error {
+		serving := slices.DeleteFunc(slices.Clone(c.set.Replicas), func(r *replicaset.Replica) bool { return !p.connectedTo(r) })
+		if len(serving) != 1 || serving[0].Leading() {
+			return fmt.Errorf("%s has the peers %v, want one follower among them", p.Name, p.Peers())
+		}
+		follower = serving[0]
+		return nil
+	})
+	c.awaitSynced()
+	return follower
+}
