@@ -86,8 +86,7 @@ func (p *Port) set(ctx context.Context, mode portMode) {
 func (p *Port) run(ctx context.Context) error {
 	defer p.server.Stop()
 	var mode portMode
-	serving, stop := context.WithCancel(ctx)
-	group, serving := errgroup.WithContext(serving)
+	group, serving, stop := stoppableGroup(ctx)
 	defer func() { stop(); _ = group.Wait() }()
 	for {
 		var r portRequest
@@ -102,8 +101,7 @@ func (p *Port) run(ctx context.Context) error {
 				return err
 			}
 			mode = r.mode
-			serving, stop = context.WithCancel(ctx)
-			group, serving = errgroup.WithContext(serving)
+			group, serving, stop = stoppableGroup(ctx)
 			listeners, err := p.listen(ctx, mode)
 			if err != nil {
 				return err
@@ -115,6 +113,12 @@ func (p *Port) run(ctx context.Context) error {
 		}
 		close(r.done)
 	}
+}
+
+func stoppableGroup(ctx context.Context) (*errgroup.Group, context.Context, context.CancelFunc) {
+	ctx, stop := context.WithCancel(ctx)
+	group, ctx := errgroup.WithContext(ctx)
+	return group, ctx, stop
 }
 
 func (p *Port) listen(ctx context.Context, mode portMode) ([]net.Listener, error) {

@@ -12,10 +12,10 @@ import (
 )
 
 // Proxies shows what each proxy has taken. One that is away is missed as long as its workload is registered.
-func (s *Leader) Proxies() []*adminpb.Proxy {
+func (l *Leader) Proxies() []*adminpb.Proxy {
 	var out []*adminpb.Proxy
-	workloads := s.config.State.Snapshot().Workloads
-	all, standings := s.XDS.Status(), s.XDS.Standings()
+	workloads := l.config.State.Snapshot().Workloads
+	all, standings := l.XDS.Status(), l.XDS.Standings()
 	hasGateway := slices.ContainsFunc(all, func(p xdsserver.ProxyStatus) bool { return p.ID.Kind == mesh.EastWest && p.Connected })
 	for _, status := range all {
 		id := status.ID
@@ -23,7 +23,7 @@ func (s *Leader) Proxies() []*adminpb.Proxy {
 			continue // a rollout has replaced it
 		}
 		if _, registered := workloads.Get(id.Workload()); status.Connected || registered || id.Kind == mesh.EastWest {
-			facts, speaks := s.Tracker.Facts(id.Workload())
+			facts, speaks := l.Tracker.Facts(id.Workload())
 			out = append(out, proxyView(&status, func(typeURL string) bool { return speaks && !slices.Contains(facts.Behind, typeURL) }))
 		}
 	}
@@ -53,12 +53,12 @@ func proxyView(status *xdsserver.ProxyStatus, taken func(typeURL string) bool) *
 
 // Progress is how far this cluster's proxies have followed the roots. What it is about is read first: the follower's answer is
 // about that or about something later.
-func (s *Leader) Progress() peers.Progress {
-	p, basis := peers.Progress{}, s.Basis()
-	if t := s.membership.Trust(); t != nil {
+func (l *Leader) Progress() peers.Progress {
+	p, basis := peers.Progress{}, l.Basis()
+	if t := l.membership.Trust(); t != nil {
 		p.Document = document.Version{Term: t.Term, Seq: t.Seq}
 	}
 	p.Root, p.Epoch = basis.Root, basis.Epoch
-	p.Proxies = s.Follower.Progress()
+	p.Proxies = l.Follower.Progress()
 	return p
 }
