@@ -220,6 +220,8 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	var selection build.Selection
 	var course course
 	var seen *build.Plan
+	// A proxy that returns with the current configuration gets no response. The headers tell it that it is served.
+	greet := sync.OnceFunc(func() { _ = client.SendHeader(nil) }) // Serve notices a broken stream
 	demand := demand{inherit: func() []mesh.Host { return s.inherit(p) }}
 	return stream.Serve(passing{client, introduce, s.cfg.Meter.Refused}, stream.Source{
 		State: func() (state xds.State, ok bool) {
@@ -227,6 +229,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 			if plan == nil || !plan.Serves() || !demand.started {
 				return xds.State{}, false
 			}
+			greet()
 			if seen != nil && seen != plan {
 				course.changed(s.cfg.Now())
 			}

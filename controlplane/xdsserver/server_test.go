@@ -209,6 +209,19 @@ func TestServes(t *testing.T) {
 	p.hear(client, 4)
 }
 
+func TestCurrentClientGetsHeaders(t *testing.T) {
+	p := newPlane(t, nil)
+	p.publish(1)
+	first, _ := p.open("a")
+	p.say(first, anchor())
+	version := p.hear(first, 1).Resources[0].Version
+	current, _ := p.open("b")
+	p.say(current, anchor(version))
+	if headers, err := current.Header(); headers == nil {
+		t.Errorf("the stream ended without headers: %v", err)
+	}
+}
+
 func TestSlowClientBlocksNobody(t *testing.T) {
 	p := newPlane(t, nil)
 	p.size = 1 << 20 // beyond the stream's window, so that sends block

@@ -43,6 +43,7 @@ type clientStream = grpc.BidiStreamingClient[discoveryv3.DeltaDiscoveryRequest, 
 // linkEvent is one thing that happened on the stream: exactly one field is set.
 type linkEvent struct {
 	stream  clientStream
+	served  bool // the response headers have arrived, which is all that a current proxy gets
 	message *discoveryv3.DeltaDiscoveryResponse
 	err     error
 }
@@ -150,6 +151,9 @@ func (l *link) read(ctx context.Context) {
 		return
 	}
 	if !event(linkEvent{stream: stream}) {
+		return
+	}
+	if headers, _ := stream.Header(); headers != nil && !event(linkEvent{served: true}) { // Recv reports a failure
 		return
 	}
 	for {

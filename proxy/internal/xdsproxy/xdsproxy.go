@@ -251,6 +251,8 @@ func (h *Proxy) take(e linkEvent) {
 		h.verdict.connected()
 		h.tellDoubt() // before the control plane takes anything for acknowledged
 		h.link.send(h.firstRequests()...)
+	case e.served:
+		h.link.heard()
 	case e.message != nil:
 		h.link.heard()
 		h.receive(stream.Response(e.message))
