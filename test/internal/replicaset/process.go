@@ -1,15 +1,16 @@
 package replicaset
 
 import (
-	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/prometheus/procfs"
+	"github.com/vishvananda/netlink"
 
 	"isthmus.dev/isthmus/demo/netns"
 )
@@ -175,19 +176,10 @@ func (p *Process) Log() string {
 	return string(text)
 }
 
-// Socket states in /proc/net/tcp.
-const (
-	established = 1
-	listening   = 10
-)
-
 // Peers returns the remote ends of the established IPv4 TCP connections in the program's network namespace.
 func (p *Process) Peers() (peers []netip.AddrPort) {
-	for _, s := range p.sockets() {
-		if s.St == established {
-			ip, _ := netip.AddrFromSlice(s.RemAddr)
-			peers = append(peers, netip.AddrPortFrom(ip.Unmap(), uint16(s.RemPort)))
-		}
+	for _, s := range p.sockets(netlink.TCP_ESTABLISHED) {
+		peers = append(peers, addrPort(s.Destination, s.DestinationPort))
 	}
 	return peers
 }
@@ -195,22 +187,38 @@ func (p *Process) Peers() (peers []netip.AddrPort) {
 // listens reports whether the program is active and its network namespace has a listener at address.
 // It asks the kernel, because a probe would appear in the program's log and metrics.
 func (p *Process) listens(address netip.AddrPort) bool {
-	for _, s := range p.sockets() {
-		if s.St == listening && s.LocalPort == uint64(address.Port()) && s.LocalAddr.Equal(address.Addr().AsSlice()) {
-			return !p.frozen
-		}
-	}
-	return false
+	return !p.frozen && slices.ContainsFunc(p.sockets(netlink.TCP_LISTEN), func(s netlink.SocketID) bool {
+		return addrPort(s.Source, s.SourcePort) == address
+	})
 }
 
-func (p *Process) sockets() procfs.NetTCP {
+func addrPort(ip net.IP, port uint16) netip.AddrPort {
+	address, _ := netip.AddrFromSlice(ip)
+	return netip.AddrPortFrom(address.Unmap(), port)
+}
+
+// sockets returns the IPv4 TCP sockets in a state, or none if the program is not running.
+func (p *Process) sockets(state uint8) (ids []netlink.SocketID) {
 	if !p.Running() {
 		return nil
 	}
-	fs, err := procfs.NewFS(fmt.Sprint("/proc/", p.PID()))
-	if err != nil {
-		return nil // it has just exited
+	list := func() error {
+		all, err := netlink.SocketDiagTCP(syscall.AF_INET)
+		for _, s := range all {
+			if s.State == state {
+				ids = append(ids, s.ID)
+			}
+		}
+		return err
 	}
-	sockets, _ := fs.NetTCP() // likewise
-	return sockets
+	var err error
+	if p.Network == nil {
+		err = list()
+	} else {
+		err = p.Network.Do(list)
+	}
+	if err != nil {
+		p.tb.Fatalf("list the sockets of %s: %v", p.Name, err)
+	}
+	return ids
 }
