@@ -20,7 +20,7 @@ func (s *Source) inForce(by *config.Compiler, u *unstructured.Unstructured) mesh
 	}
 	if !config.HasError(stored.Findings) {
 		if text, err := json.Marshal(authored(u)); err == nil { // it was decoded from JSON
-			s.valid.put(stored.Name, string(u.GetUID()), text)
+			s.valid.put(stored.Name, string(u.GetUID()), versionOf(u), text)
 		}
 		return stored
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,22 +26,39 @@ type leader struct {
 	t      *testing.T
 	source *Source
 	feed   *feed
+	state  *State         // nil on a follower
 	sent   mesh.SetObject // the last update
 }
 
-// startLeader loads the state and lists objects, as Source.Run does.
 func startLeader(t *testing.T, client *Client, objects ...any) *leader {
+	t.Helper()
+	l := startFollower(t, client, objects...)
+	l.promote()
+	return l
+}
+
+// promote begins as Source.Persist does, and stop writes.
+func (l *leader) promote() {
+	l.t.Helper()
+	l.state = l.source.client.State("/state")
+	l.must(l.source.lead(l.t.Context(), l.state, "/state/valid"))
+}
+
+// startFollower loads the state and lists objects, as Source.Run does.
+func startFollower(t *testing.T, client *Client, objects ...any) *leader {
 	t.Helper()
 	l := &leader{t: t}
 	l.source = client.NewSource(SourceConfig{
-		Logger: slog.New(slog.DiscardHandler), Keeper: client.State("/state"), Dir: "/state/valid",
+		Logger: slog.New(slog.DiscardHandler),
+		Stored: func(ctx context.Context, file string) ([]byte, error) { return client.StateFile(ctx, "valid/"+file) },
 		Send: func(_ context.Context, updates ...mesh.Update) error {
 			l.sent = updates[len(updates)-1].(mesh.SetObject)
 			return nil
 		},
 	})
 	l.feed = l.source.connect(t.Context(), l.source.configuration(schema.GroupVersionResource{}))
-	l.must(l.source.valid.load())
+	l.source.kinds.all = []*kindWatch{{feed: l.feed}}
+	l.must(l.source.valid.load(t.Context()))
 	l.must(l.feed.Replace(objects, ""))
 	l.source.valid.prune()
 	return l
@@ -53,7 +71,7 @@ func (l *leader) must(err error) {
 	}
 }
 
-func (l *leader) stop() { l.must(l.source.valid.flush(l.t.Context())) }
+func (l *leader) stop() { l.must(l.source.valid.flush(l.t.Context(), l.state, "/state/valid")) }
 
 func (l *leader) reports(code string) bool {
 	return slices.ContainsFunc(l.sent.Findings, func(f mesh.Finding) bool { return f.Code == code })
@@ -158,6 +176,11 @@ func (k *flakyKeeper) Files(string) (map[string][]byte, error) {
 	return maps.Clone(k.files), nil
 }
 
+func (k *flakyKeeper) stored(_ context.Context, file string) ([]byte, error) {
+	files, err := k.Files("")
+	return files[file], err
+}
+
 func (k *flakyKeeper) Forget(folder, name string) error { return k.Keep(folder, name, nil) }
 
 func (k *flakyKeeper) Keep(_, name string, data []byte) error {
@@ -178,17 +201,17 @@ func TestLastValidRetriesAndFlushesAtShutdown(t *testing.T) {
 		name := mesh.ObjectName{Kind: config.KindSidecar, Namespace: "shop", Name: "default"}
 		stored := func() string {
 			synctest.Wait()
-			next := newLastValid(keeper, "", log)
-			if err := next.load(); err != nil {
+			next := newLastValid(keeper.stored, log)
+			if err := next.load(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			return string(next.get(name, "uid"))
 		}
-		l := newLastValid(keeper, "", log)
+		l := newLastValid(keeper.stored, log)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		go l.run(ctx)
-		l.put(name, "uid", []byte("1"))
+		go l.run(ctx, keeper, "")
+		l.put(name, "uid", 1, []byte("1"))
 		synctest.Wait()
 		keeper.mu.Lock()
 		keeper.down = false
@@ -196,13 +219,63 @@ func TestLastValidRetriesAndFlushesAtShutdown(t *testing.T) {
 		if time.Sleep(validPause); stored() != "1" {
 			t.Errorf("after a failed write %q is stored, want 1", stored())
 		}
-		l.put(name, "uid", []byte("2"))
+		l.put(name, "uid", 2, []byte("2"))
 		if stop(); stored() != "2" {
 			t.Errorf("after shutdown %q is stored, want 2", stored())
 		}
 		keeper.files["0.json"] = []byte(`{"format":2,"objects":{}}`)
-		if err := newLastValid(keeper, "", log).load(); err == nil {
+		if err := newLastValid(keeper.stored, log).load(t.Context()); err == nil {
 			t.Error("a newer format is read")
+		}
+	})
+}
+
+func TestPromotedFollowerWritesOnlyWhatDiffers(t *testing.T) {
+	version := func(number int, spec string) any {
+		return parseOne(t, fmt.Sprintf("{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: default, namespace: shop, uid: u, resourceVersion: '%d'}, spec: %s}", number, spec))
+	}
+	first, second, invalid := version(1, "{mtls: {mode: PERMISSIVE}}"), version(2, "{mtls: {mode: STRICT}}"), version(3, "{unknown: 1}")
+	server, client, _ := withSecrets(t)
+	old, follower := startLeader(t, client, first), startFollower(t, client, first)
+	old.must(old.feed.Update(second))
+	old.stop()
+	want, written := old.meaning(), server.version
+
+	follower.must(follower.feed.Replace([]any{invalid}, "")) // its watch was broken during the second version
+	follower.promote()
+	if follower.stop(); !reflect.DeepEqual(follower.meaning(), want) || server.version != written {
+		t.Errorf("in force: %+v after %d writes, want the previous leader's %+v after none", follower.meaning(), server.version-written, want)
+	}
+
+	next := startFollower(t, client, version(4, "{mtls: {mode: DISABLE}}"))
+	want = next.meaning()
+	next.must(next.feed.Update(version(5, "{unknown: 1}")))
+	next.promote() // the leader died before it stored the fourth version
+	if next.stop(); !reflect.DeepEqual(startFollower(t, client, invalid).meaning(), want) {
+		t.Error("the promoted follower's newer version was not stored")
+	}
+}
+
+func TestFollowerAdoptsTheLeadersNewerVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		keeper, log := &flakyKeeper{files: map[string][]byte{}}, slog.New(slog.DiscardHandler)
+		name := mesh.ObjectName{Kind: config.KindSidecar, Namespace: "shop", Name: "default"}
+		leader, follower := newLastValid(nil, log), newLastValid(keeper.stored, log)
+		go leader.run(t.Context(), keeper, "")
+		var replaced atomic.Int32
+		go follower.follow(t.Context(), func() { replaced.Add(1) })
+		follower.put(name, "uid", 2, []byte("2"))
+		follower.get(name, "uid")
+		for _, c := range []struct {
+			stored   int64
+			want     string
+			replaced int32
+		}{{1, "2", 0}, {3, "3", 1}} {
+			leader.put(name, "uid", c.stored, fmt.Append(nil, c.stored))
+			time.Sleep(3 * validRefresh)
+			if got := string(follower.get(name, "uid")); got != c.want || replaced.Load() != c.replaced {
+				t.Errorf("the leader stored version %d: the follower has %s after %d changes, want %s after %d", c.stored, got, replaced.Load(), c.want, c.replaced)
+			}
 		}
 	})
 }

@@ -29,7 +29,10 @@ type SourceConfig struct {
 	Logger *slog.Logger
 	// Send delivers updates to the owner of the state; a batch is one step.
 	Send func(context.Context, ...mesh.Update) error
-	// Keeper stores the last valid version of each object in the directory Dir, for the next leader. If it is nil, they are lost at a restart.
+	// Stored reads a file that a leader's [Source.Persist] wrote, and returns nil for a missing one. If it is nil, the source knows
+	// only the valid versions that it has seen itself.
+	Stored func(ctx context.Context, file string) ([]byte, error)
+	// Keeper and Dir make Run also do what [Source.Persist] does, for a process that leads from its start.
 	Keeper Keeper
 	Dir    string
 	// ClusterDomain is the DNS domain of the cluster's Services.
@@ -71,18 +74,26 @@ func (c *Client) NewSource(config SourceConfig) *Source {
 	return &Source{
 		client: c, config: config, failed: make(chan error, 1), zones: map[string]string{}, pods: map[mesh.WorkloadName]pod{},
 		endpoints: map[mesh.ServiceName]map[string][]mesh.Listed{}, services: map[cache.ObjectName]mesh.ServiceName{},
-		entries: map[mesh.WorkloadName]entry{}, valid: newLastValid(config.Keeper, config.Dir, config.Logger),
+		entries: map[mesh.WorkloadName]entry{}, valid: newLastValid(config.Stored, config.Logger),
 	}
 }
 
 // Run follows everything until ctx ends (its error is then nil) or the owner takes no more. When the server cannot be asked it is asked
-// again; what is known stays in use.
+// again; what is known stays in use. Without a Keeper, Run writes nothing, so every replica may call it.
 func (s *Source) Run(ctx context.Context) error {
-	if err := s.valid.load(); err != nil {
+	if err := s.valid.load(ctx); ctx.Err() != nil {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { s.valid.run(ctx); return nil })
+	if keeper := s.config.Keeper; keeper != nil {
+		if err := s.lead(ctx, keeper, s.config.Dir); err != nil {
+			return err
+		}
+		group.Go(func() error { s.valid.run(ctx, keeper, s.config.Dir); return nil })
+	}
+	group.Go(func() error { s.valid.follow(ctx, s.resendInvalid); return nil })
 	group.Go(func() error {
 		select {
 		case err := <-s.failed:
@@ -93,6 +104,42 @@ func (s *Source) Run(ctx context.Context) error {
 	})
 	group.Go(func() error { return s.follow(ctx, group) })
 	return group.Wait()
+}
+
+// Persist stores the last valid version of each object in the directory dir, until ctx ends. Only the leader calls it, in addition to Run.
+func (s *Source) Persist(ctx context.Context, keeper Keeper, dir string) error {
+	if err := s.lead(ctx, keeper, dir); err != nil || ctx.Err() != nil {
+		return err
+	}
+	s.valid.run(ctx, keeper, dir)
+	return nil
+}
+
+// lead compares the versions that Run has loaded or seen with the stored ones.
+func (s *Source) lead(ctx context.Context, keeper Keeper, dir string) error {
+	files, err := keeper.Files(dir)
+	if err != nil {
+		return fmt.Errorf("read the last valid versions of objects: %w", err)
+	}
+	select {
+	case <-s.valid.loaded:
+	case <-ctx.Done():
+		return nil
+	}
+	replaces, err := s.valid.lead(files)
+	if replaces {
+		s.resendInvalid()
+	}
+	return err
+}
+
+// resendInvalid sends the invalid objects again, after their last valid versions have changed.
+func (s *Source) resendInvalid() {
+	for _, w := range s.kinds.list() {
+		if w.feed.invalid != nil {
+			_ = w.feed.told(w.feed.invalid) // Run returns the error
+		}
+	}
 }
 
 // follow starts a reflector for each resource, nodes first: pods are in their zones.
@@ -161,8 +208,9 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 	compiler := &config.Compiler{ClusterDomain: s.config.ClusterDomain}
 	kind := ""
 	versions := map[cache.ObjectName]string{} // that were sent: a relist costs the owner of the state only what changed
+	invalid := map[cache.ObjectName]*unstructured.Unstructured{}
 	return &feed{
-		from: s.client.objects(r), kind: &unstructured.Unstructured{}, name: r.GroupResource().String(),
+		from: s.client.objects(r), kind: &unstructured.Unstructured{}, name: r.GroupResource().String(), lock: new(sync.Mutex),
 		set: func(object any) []mesh.Update {
 			u := object.(*unstructured.Unstructured)
 			name, version := cache.MetaObjectToName(u), string(u.GetUID())+"/"+u.GetResourceVersion()
@@ -170,11 +218,22 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 				return nil
 			}
 			kind, versions[name] = kindOf(u), version
-			return []mesh.Update{s.inForce(compiler, u)}
+			update := s.inForce(compiler, u)
+			if delete(invalid, name); config.HasError(update.Findings) {
+				invalid[name] = u
+			}
+			return []mesh.Update{update}
+		},
+		invalid: func() (updates []mesh.Update) {
+			for _, u := range invalid {
+				updates = append(updates, s.inForce(compiler, u))
+			}
+			return updates
 		},
 		drop: func(name cache.ObjectName) []mesh.Update {
 			gone := mesh.ObjectName{Kind: kind, Namespace: name.Namespace, Name: name.Name}
 			delete(versions, name)
+			delete(invalid, name)
 			s.valid.drop(gone)
 			if isSettings(gone) {
 				return []mesh.Update{settings(nil, s.config.ClusterDomain)}
@@ -240,7 +299,9 @@ type feed struct {
 	// set gives the updates for an object that is there, drop for one that is gone.
 	set  func(object any) []mesh.Update
 	drop func(cache.ObjectName) []mesh.Update
-	// lock is held while updates are made and sent, by feeds that share state. Other feeds have none, and wait for no other feed.
+	// invalid, if set, gives the updates for the objects that have errors.
+	invalid func() []mesh.Update
+	// lock, if set, is held while updates are made and sent. Only feeds that share state have the same one.
 	lock *sync.Mutex
 	// replaced, if set, is called after each complete list.
 	replaced func()

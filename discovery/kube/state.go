@@ -41,7 +41,8 @@ type State struct {
 	files map[string][]byte // as they were read, until their folder is asked for
 	// unanswered are the sums of writes that may have counted though they failed, by path.
 	unanswered map[string][]string
-	fence      string // path of a file that a successor writes first; empty: none
+	fence      string   // path of a file that a successor writes first; empty: none
+	orphans    []string // parts that a crash has left, until Fence deletes them
 }
 
 // State is that of the files below a folder.
@@ -61,9 +62,14 @@ func (s *State) Watch(ctx context.Context) error {
 
 // Fence names a file that each control plane writes before any other. From now on it is looked at before each write: one that was frozen
 // and replaced then adds no file either, and brings none back that its successor has removed.
+// Fence also deletes the parts that a crash has left, so that only the leader does.
 func (s *State) Fence(file string) (err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), stateTimeout)
+	defer cancel()
+	s.discard(ctx, s.orphans)
+	s.orphans = nil
 	s.fence, err = filepath.Rel(s.root, file)
 	return err
 }
@@ -91,7 +97,7 @@ func (s *State) Files(folder string) (map[string][]byte, error) {
 	return out, nil
 }
 
-// read reads all that there is, and deletes parts that a crash has left.
+// read reads all that there is.
 func (s *State) read() error {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
@@ -112,8 +118,7 @@ func (s *State) read() error {
 		}
 		data, err := fileOf(&secret, parts)
 		if err != nil {
-			err := fmt.Errorf("state in Secret %s/%s is damaged: %w", secret.Namespace, secret.Name, err)
-			return hint.Wrap(hint.Code(err, "state_damaged"), "restore the Secret from a backup; without a backup, delete all Secrets with the label "+stateLabel+" and join again with a new token")
+			return damaged(&secret, err)
 		}
 		h := headOf(&secret.ObjectMeta)
 		heads[h.path], files[h.path] = h, data
@@ -123,8 +128,13 @@ func (s *State) read() error {
 	}
 	s.heads, s.files = heads, files
 	maps.DeleteFunc(parts, func(_ string, p *corev1.Secret) bool { return time.Since(p.CreationTimestamp.Time) < orphanedAfter })
-	s.discard(ctx, slices.Collect(maps.Keys(parts)))
+	s.orphans = slices.Collect(maps.Keys(parts))
 	return nil
+}
+
+func damaged(head *corev1.Secret, err error) error {
+	err = fmt.Errorf("state in Secret %s/%s is damaged: %w", head.Namespace, head.Name, err)
+	return hint.Wrap(hint.Code(err, "state_damaged"), "restore the Secret from a backup; without a backup, delete all Secrets with the label "+stateLabel+" and join again with a new token")
 }
 
 // discard deletes parts that no head names. What stays is found by who reads the state next.

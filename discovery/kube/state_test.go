@@ -94,7 +94,7 @@ func withSecrets(t *testing.T) (*secrets, *Client, func() *State) {
 	server := &secrets{all: map[string]*corev1.Secret{}}
 	at := httptest.NewServer(server)
 	t.Cleanup(at.Close)
-	client, err := newClient(&rest.Config{Host: at.URL})
+	client, err := newClient(&rest.Config{Host: at.URL, QPS: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,6 +166,29 @@ func TestParts(t *testing.T) {
 		if files, err := open().Files("/state/documents"); err != nil || string(files["big"]) != want {
 			t.Fatalf("of %d parts: %d bytes, %v; want %d", parts, len(files["big"]), err, len(want))
 		}
+	}
+}
+
+func TestOnlyTheLeaderChangesStateByReading(t *testing.T) {
+	server, client, open := withSecrets(t)
+	want := noise(maxPart + 1000)
+	if err := open().Keep("/state/leader", "big", []byte(want)); err != nil {
+		t.Fatal(err)
+	}
+	server.all["orphan"] = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: "orphan", Labels: map[string]string{stateLabel: statePart}}}
+	leader := open()
+	if got, err := client.StateFile(t.Context(), "leader/big"); err != nil || string(got) != want || len(server.all) != 3 {
+		t.Errorf("read %d bytes, %v, and left %d Secrets; want %d bytes and 3 Secrets", len(got), err, len(server.all), len(want))
+	}
+	if got, err := client.StateFile(t.Context(), "leader/missing"); got != nil || err != nil {
+		t.Errorf("a missing file: %q, %v", got, err)
+	}
+	if err := leader.Fence("/state/leader/big"); err != nil || len(server.all) != 2 || server.all["orphan"] != nil {
+		t.Errorf("the leader left %d Secrets, %v; want the orphaned part deleted", len(server.all), err)
+	}
+	delete(server.all, leader.heads["leader/big"].following()[0])
+	if _, err := client.StateFile(t.Context(), "leader/big"); hint.CodeOf(err) != "state_damaged" {
+		t.Errorf("a file without its second part: %v", err)
 	}
 }
 

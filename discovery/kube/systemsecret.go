@@ -29,11 +29,46 @@ func (c *Client) SystemSecret(ctx context.Context, name, key string) ([]byte, er
 	return secret.Data[key], nil
 }
 
-// HasStateFile reports whether the stored state has a file at the given relative path. A standby replica may call it.
+// HasStateFile reports whether the stored state has a file at the given relative path. A follower may call it.
 func (c *Client) HasStateFile(ctx context.Context, path string) (bool, error) {
 	_, err := c.SystemSecret(ctx, secretName(path), stateKey)
 	if errors.Is(err, ErrNoSecret) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// StateFile returns a file of the stored state, or nil if there is none at the relative path. The read is consistent and changes
+// nothing, so a follower may call it.
+func (c *Client) StateFile(ctx context.Context, path string) ([]byte, error) {
+	get := func(name string) (*corev1.Secret, error) {
+		ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+		defer cancel()
+		var secret corev1.Secret
+		if err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(name).Do(ctx).Into(&secret); apierrors.IsNotFound(err) {
+			return nil, nil
+		} else if err != nil {
+			return nil, explain(err, c.connection.Host, "read "+path)
+		}
+		return &secret, nil
+	}
+	for failed := ""; ; {
+		first, err := get(secretName(path))
+		if first == nil {
+			return nil, err
+		}
+		parts := map[string]*corev1.Secret{}
+		for _, name := range headOf(&first.ObjectMeta).following() {
+			if parts[name], err = get(name); err != nil {
+				return nil, err
+			}
+		}
+		data, err := fileOf(first, parts)
+		if err == nil {
+			return data, nil
+		} else if first.ResourceVersion == failed {
+			return nil, damaged(first, err)
+		}
+		failed = first.ResourceVersion // the leader may have replaced the file, and deleted its parts, since the head was read
+	}
 }
