@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/internal/secretwatch/secrettest"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/trust/credential"
 )
 
 // fixture is a complete state with a shared gateway and one of the namespace team.
@@ -92,6 +93,20 @@ func TestControlPlaneReadsOnlyNamedSecrets(t *testing.T) {
 	if api.WasRead(own) {
 		t.Errorf("%s was read", own)
 	}
+}
+
+func TestNewLeaderKeepsTheLastValidContent(t *testing.T) {
+	api, reader := secrettest.New(t, mesh.SystemNamespace), mesh.ControlPlaneReader()
+	f, data := newFixture(t), secrettest.TLS(t, "a.example.com")
+	f.names("shop", "tls")
+	f.send(mesh.SetSecret{Reader: reader, Name: "tls", State: credential.NextState(nil, mesh.CredentialName{Namespace: mesh.SystemNamespace, Name: "tls"}, data, nil)})
+	f.await("from the previous leader", reader, "tls", func(s *mesh.SecretState) bool {
+		now := f.Snapshot()
+		shared := now.Gateways.At(mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "shared"})
+		return now.Ready && shared != nil && len(now.SecretNames(shared)) > 0 && has("", data["tls.crt"])(s)
+	})
+	f.running.Go(func() { _ = Read(t.Context(), f, api.API) })
+	f.await("deleted meanwhile", reader, "tls", has(mesh.SecretMissing, data["tls.crt"]))
 }
 
 // pipe is the server's end of a gateway's stream.

@@ -21,7 +21,7 @@ func Read(ctx context.Context, state platform.State, api secretwatch.API) error 
 	watcher := secretwatch.New(api)
 	defer watcher.Close()
 	d := demand{state: state, reader: mesh.ControlPlaneReader()}
-	known := map[string]*mesh.SecretState{}
+	known := maps.Collect(state.Snapshot().SecretsOf(d.reader).All()) // a promoted follower has the previous leader's
 	for changes := state.Watch(ctx); ; {
 		var updates []mesh.Update
 		select {
