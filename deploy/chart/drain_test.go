@@ -12,8 +12,9 @@ func TestDrainValues(t *testing.T) {
 	}{
 		{"image.tag=v1", []string{"--drain=30s", "sleep: {seconds: 10}", "terminationGracePeriodSeconds: 50"}, []string{"--proxy-drain"}},
 		{"gateway.terminationDrainDuration=null,gateway.deregistrationDelay=null", []string{"--drain=30s", "terminationGracePeriodSeconds: 50"}, nil},
-		{"edge.enabled=false,gateway.terminationDrainDuration=1m30s,gateway.deregistrationDelay=0", []string{"--drain=90s", "terminationGracePeriodSeconds: 100"}, []string{"preStop"}},
+		{"edge.enabled=false,gateway.terminationDrainDuration=1m30s,gateway.deregistrationDelay=0,controlPlane.deregistrationDelay=0", []string{"--drain=90s", "terminationGracePeriodSeconds: 100"}, []string{"preStop"}},
 		{"edge.terminationDrainDuration=2m,edge.deregistrationDelay=25s", []string{"--drain=120s", "sleep: {seconds: 25}", "terminationGracePeriodSeconds: 155"}, nil},
+		{"controlPlane.deregistrationDelay=17s", []string{"sleep: {seconds: 17}", "terminationGracePeriodSeconds: 42"}, nil},
 		{"injection.terminationDrainDuration=2m", []string{"--proxy-drain=120s"}, nil},
 		{"injection.terminationDrainDuration=0s", []string{"--proxy-drain=0s"}, nil},
 		{"gateway.terminationDrainDuration=45", []string{`gateway.terminationDrainDuration is "45", expected a duration`}, nil},

@@ -8,14 +8,13 @@ import (
 func TestMachineValues(t *testing.T) {
 	const service = "Service/isthmus-machines "
 	for values, want := range map[string]map[string]string{
-		"": {"Service/isthmus-machines": "", "ClusterRole/isthmus-machines": "", "Role/isthmus-machines": ""},
+		"": {"Service/isthmus-machines": "", "ClusterRole/isthmus-machines": ""},
 		"{machines: {enabled: true}, networkPolicy: {enabled: true}}": {
-			service + "spec.type": "LoadBalancer", service + "spec.externalTrafficPolicy": "Cluster", service + "spec.selector": "",
+			service + "spec.type": "LoadBalancer", service + "spec.externalTrafficPolicy": "Cluster", service + "spec.selector": "component:controlplane app.kubernetes.io/name:isthmus isthmus.dev/serves-proxies:true",
 			service + "spec.ports":               "[map[name:grpc-proxies port:15012 targetPort:15012]]",
 			"ClusterRole/isthmus-machines rules": "[map[apiGroups:[networking.istio.io] resources:[workloadentries] verbs:[create update delete]]]",
-			"Role/isthmus-machines rules":        "resourceNames:[isthmus-machines-leader]",
 			// The rule has no from, so it admits machines.
-			"NetworkPolicy/isthmus-controlplane spec.ingress.0": "map[ports:[map[port:15012 protocol:TCP]]]",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.1": "map[ports:[map[port:15012 protocol:TCP]]]",
 		},
 		"machines: {enabled: true, annotations: {internal: true}, loadBalancerSourceRanges: [192.0.2.0/24]}": {
 			service + "metadata.annotations": "internal:true", service + "spec.loadBalancerSourceRanges": "[192.0.2.0/24]",

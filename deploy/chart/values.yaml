@@ -64,10 +64,12 @@ leaderElection:
 
 # The Deployment isthmus-controlplane.
 controlPlane:
-  # The number of replicas. One is elected leader; the others are on standby for high availability.
+  # The number of replicas. All serve proxies, and one is elected leader. With `autoscaling.enabled` it applies only to the Deployment of `hostNetwork`.
   # @optional
   replicas: 2
-  # The initial log level: debug, info, warn or error. `isthmus log` changes it at run time.
+  # How long a terminating pod goes on serving, so that kube-proxy and load balancers stop sending connections to it first.
+  deregistrationDelay: 3s
+  # The initial log level: debug, info, warn or error. `isthmus log` changes the leader's at run time.
   logLevel: info
   # Require the Role isthmus-admin for commands that change membership, trust or credentials.
   # If false, permission to port-forward to the control plane is enough. If true, CLI releases that predate this setting cannot run these commands.
@@ -115,6 +117,20 @@ controlPlane:
     maxUnavailable: 1
     # How many pods must remain, as a number or a percentage. If set, it replaces `maxUnavailable`.
     minAvailable:
+  # The HorizontalPodAutoscaler. It needs the metrics API, which metrics-server provides.
+  autoscaling:
+    # Create it, and leave the number of pods to it.
+    enabled: false
+    # The fewest pods.
+    minReplicas: 2
+    # The most pods.
+    maxReplicas: 5
+    # The average CPU use to aim for, as a percentage of the request.
+    targetCPUUtilizationPercentage: 80
+    # The autoscaler's `metrics`. If set, they replace the CPU target.
+    metrics: []
+    # The autoscaler's `behavior`.
+    behavior: {}
 
 # Sidecar injection. The label `isthmus.dev/inject=enabled` always enables it.
 injection:

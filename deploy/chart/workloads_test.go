@@ -152,6 +152,20 @@ gateway:
 			gatewayService + "spec":                        "externalTrafficPolicy:Cluster loadBalancerClass:example.com/lb loadBalancerIP:192.0.2.1 loadBalancerSourceRanges:[192.0.2.0/24]",
 			gatewayService + "spec.ports.0.nodePort":       "31443",
 		}},
+		{"every replica serves", "", map[string]string{
+			"Deployment/isthmus-controlplane spec.template.metadata":    "isthmus.dev/serves-proxies:true",
+			"Deployment/isthmus-controlplane spec.selector.matchLabels": "map[app.kubernetes.io/component:controlplane app.kubernetes.io/name:isthmus]", // immutable
+			"Service/isthmus-controlplane spec.selector":                "",                                                                             // a rollback must not remove it
+			controlPlanePod + "containers.0.ports":                      "containerPort:15011",
+			controlPlanePod + "containers.0.lifecycle":                  "preStop",
+			"HorizontalPodAutoscaler/isthmus-controlplane":              "",
+		}},
+		{"control plane autoscaling", "controlPlane: {hostNetwork: true, autoscaling: {enabled: true, maxReplicas: 7}}", map[string]string{
+			"HorizontalPodAutoscaler/isthmus-controlplane spec": "maxReplicas:7",
+			"Deployment/isthmus-controlplane spec.replicas":     "",
+			"HorizontalPodAutoscaler/isthmus-webhook":           "",
+			"Deployment/isthmus-webhook spec.replicas":          "2",
+		}},
 		{"host network", "controlPlane: {hostNetwork: true}", map[string]string{
 			controlPlanePod + "hostNetwork":            "",
 			webhookPod + "hostNetwork":                 "true",
@@ -167,10 +181,11 @@ networkPolicy: {enabled: true, metricsFrom: [{namespaceSelector: {matchLabels: {
 			"PodMonitor/isthmus-gateways metadata.labels":                "release:prometheus",
 			"PodMonitor/isthmus-sidecars spec":                           "any:true",
 			gatewayPod + "containers.0.ports":                            "isthmus-metrics",
-			"NetworkPolicy/isthmus-controlplane spec.ingress.0":          "map[ports:[map[port:15012",
-			"NetworkPolicy/isthmus-controlplane spec.ingress.1":          "component:gateway",
-			"NetworkPolicy/isthmus-controlplane spec.ingress.2":          "team:monitoring",
-			"NetworkPolicy/isthmus-controlplane spec.ingress.3":          "map[ports:[map[port:webhook",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.0":          "component:controlplane app.kubernetes.io/name:isthmus]]]] ports:[map[port:15011",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.1":          "map[ports:[map[port:15012",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.2":          "component:gateway",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.3":          "team:monitoring",
+			"NetworkPolicy/isthmus-controlplane spec.ingress.4":          "map[ports:[map[port:webhook",
 			"NetworkPolicy/isthmus-gateway spec.ingress.1":               "map[ports:[map[port:15443",
 		}},
 		{"a profile replaces defaults", "profile: kind", map[string]string{gatewayService + "spec.type": "NodePort"}},
@@ -233,6 +248,7 @@ gateway: {replcas: 9, type: loadbalancer, tolerations: {key: a}, loadBalancerSou
 	}
 	for values, want := range map[string]string{
 		"controlPlane: {hostNetwork: true, webhook: {port: 10250}}":   "the kubelet",
+		"controlPlane: {webhook: {port: 15011}}":                      "controlPlane.webhook.port is 15011",
 		"controlPlane: {webhook: {port: 15012}}":                      "controlPlane.webhook.port is 15012",
 		"gateway: {podLabels: {app.kubernetes.io/component: a}}":      "podLabels of the gateway pods",
 		"gateway: {type: NodePort, loadBalancerSourceRanges: [::/0]}": "loadBalancerSourceRanges has no effect",

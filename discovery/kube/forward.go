@@ -35,8 +35,9 @@ const MetricsPort = 15005
 // controlPlaneLabels select the pods of the control plane, as the chart labels them.
 const controlPlaneLabels = "app.kubernetes.io/name=isthmus,app.kubernetes.io/component=controlplane"
 
-// successionWithin is how long a leader may take to be replaced.
-const successionWithin = 10 * time.Second
+// successionWithin is how long a leader may take to be replaced. A follower's pause is up to 2.2 times leaseRetry, and passes twice:
+// until it sees the last renewal, and until it sees that the lease has expired.
+const successionWithin = leaseLife + 5*leaseRetry
 
 // DialAdmin connects to the admin API of the control plane that speaks for the cluster, through the API server. No port is opened on this
 // machine: others who use it would reach the control plane by it.
@@ -99,7 +100,7 @@ func (c *Client) leader(ctx context.Context) (name string, why, err error) {
 		return "", hint.Wrap(none("%w", errNotInstalled), "install it: isthmus install --context NAME"), nil
 	}
 	var slice discoveryv1.EndpointSlice
-	err = c.apis[discoveryv1.SchemeGroupVersion].Get().Namespace(mesh.SystemNamespace).Resource("endpointslices").Name(leaderSlice(leaseName)).Do(ctx).Into(&slice)
+	err = c.endpointSlice("GET", leaderSlice(leaseName)).Do(ctx).Into(&slice)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return "", nil, explain(err, c.connection.Host, "find the control plane")
 	}

@@ -19,7 +19,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// MachineService is the Service through which machines reach the leader. The chart creates it if machines.enabled is set.
+// MachineService is the Service through which machines reach the control plane. The chart creates it if machines.enabled is set.
 const MachineService = "isthmus-machines"
 
 // EnableMachines is the hint for an installation without that Service and its RBAC permissions.
@@ -58,13 +58,27 @@ func (c *Client) MachineAddress(ctx context.Context) (string, error) {
 	return "", hint.Wrap(err, "set the Helm value machines.address to the HOST:PORT at which you expose it")
 }
 
-// ServeMachines points [MachineService] at one pod, as [Client.Serve] does. The Service owns the EndpointSlice, which is deleted with it.
+// ServeMachines points [MachineService] at one pod, as [Client.Serve] does.
+//
+// Deprecated: The Service selects every ready replica.
 func (c *Client) ServeMachines(ctx context.Context, pod string, address netip.Addr, ports []Port) error {
-	s, err := c.machineService(ctx)
-	if err != nil {
+	if _, err := c.machineService(ctx); err != nil {
 		return err
 	}
-	return c.serve(ctx, s.Name, pod, address, ports, []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: s.Name, UID: s.UID}})
+	return c.Serve(ctx, MachineService, pod, address, ports)
+}
+
+// ForgetMachineLeader deletes the EndpointSlice by which [MachineService] led to one pod before it had a selector.
+func (c *Client) ForgetMachineLeader(ctx context.Context) error {
+	name := leaderSlice(MachineService)
+	err := c.endpointSlice("GET", name).Do(ctx).Error()
+	if err == nil {
+		err = c.endpointSlice("DELETE", name).Do(ctx).Error()
+	}
+	if err != nil && !apierrors.IsNotFound(err) {
+		return explain(err, c.connection.Host, "delete EndpointSlice "+name)
+	}
+	return nil
 }
 
 // Machines returns the names of the machines that have registered a workload, sorted.

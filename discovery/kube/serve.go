@@ -5,7 +5,6 @@ import (
 	"net/netip"
 
 	discoveryv1 "k8s.io/api/discovery/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"isthmus.dev/isthmus/mesh"
 )
@@ -21,10 +20,15 @@ func leaderSlice(service string) string { return service + "-leader" }
 
 // Serve has the control plane's Service, which has no selector, lead to one pod: the one that speaks for the cluster.
 func (c *Client) Serve(ctx context.Context, service, pod string, address netip.Addr, ports []Port) error {
-	return c.serve(ctx, service, pod, address, ports, nil)
+	return c.serve(ctx, service, pod, address, ports, true)
 }
 
-func (c *Client) serve(ctx context.Context, service, pod string, address netip.Addr, ports []Port, owners []metav1.OwnerReference) error {
+// serve writes the leader's EndpointSlice. Unless it is routed, it belongs to no Service, and only tells the CLI who leads.
+func (c *Client) serve(ctx context.Context, service, pod string, address netip.Addr, ports []Port, routed bool) error {
+	labels := map[string]string{discoveryv1.LabelManagedBy: manager}
+	if routed {
+		labels[discoveryv1.LabelServiceName] = service
+	}
 	name := leaderSlice(service)
 	var listed []map[string]any
 	for _, p := range ports {
@@ -32,20 +36,15 @@ func (c *Client) serve(ctx context.Context, service, pod string, address netip.A
 	}
 	object := map[string]any{
 		"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
-		"metadata": map[string]any{"name": name, "namespace": mesh.SystemNamespace, "labels": map[string]string{
-			discoveryv1.LabelServiceName: service, discoveryv1.LabelManagedBy: manager,
-		}},
+		"metadata":    map[string]any{"name": name, "namespace": mesh.SystemNamespace, "labels": labels},
 		"addressType": "IPv4", "ports": listed,
 		"endpoints": []map[string]any{{
 			"addresses": []string{address.String()}, "conditions": map[string]any{"ready": true},
 			"targetRef": map[string]any{"kind": "Pod", "namespace": mesh.SystemNamespace, "name": pod},
 		}},
 	}
-	if owners != nil {
-		object["metadata"].(map[string]any)["ownerReferences"] = owners
-	}
 	if err := put(ctx, c.apis[discoveryv1.SchemeGroupVersion], "endpointslices", mesh.SystemNamespace, name, object); err != nil {
-		return explain(err, c.connection.Host, "point Service "+service+" at this replica")
+		return explain(err, c.connection.Host, "write EndpointSlice "+name)
 	}
 	return nil
 }

@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
-	"sync/atomic"
-	"time"
 
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
@@ -17,7 +15,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/kube"
-	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/secretwatch"
@@ -26,14 +23,20 @@ import (
 	"isthmus.dev/isthmus/trust/store"
 )
 
-// ports of a control plane in its pod, by their names in its Service.
-var servedPorts = []kube.Port{{Name: "grpc-proxies", Number: 15012}}
-
 // federationPort is where gateways forward other control planes. Who reaches it may do what anybody may who reaches a gateway.
 const federationPort = 15013
 
 // leadersDir holds the state that one leader leaves for the next.
 const leadersDir = "leader"
+
+// announcementFile, in leadersDir, tells followers how to reach the leader.
+const announcementFile = "announcement"
+
+// validDir holds the last valid versions of objects.
+const validDir = "valid"
+
+// stateSecrets names the stored state in errors.
+const stateSecrets = "the state in the Secrets of namespace " + mesh.SystemNamespace
 
 // cluster implements platform.Cluster.
 type cluster struct {
@@ -42,7 +45,6 @@ type cluster struct {
 	client    *kube.Client
 	log       *slog.Logger
 	dir       string
-	loading   *atomic.Bool
 	metrics   *ownMetrics
 	state     platform.State
 	secrets   *kube.State
@@ -58,7 +60,7 @@ type cluster struct {
 // Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
 func (r *replica) Open(context.Context) (platform.Cluster, error) {
 	p, state := r.Platform, r.state
-	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, loading: &p.probes.loading, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
+	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
 	leaders, err := store.OpenKept(filepath.Join(p.dir, leadersDir), c.secrets)
 	if err == nil {
 		err = claimSecrets(leaders)
@@ -96,7 +98,7 @@ func claimSecrets(leaders *store.Dir) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if outdated, err := dataformat.Check("the state in the Secrets of namespace "+mesh.SystemNamespace, marker); err != nil || !outdated {
+	if outdated, err := dataformat.Check(stateSecrets, marker); err != nil || !outdated {
 		return err
 	}
 	return leaders.Write(dataformat.Name, dataformat.Marker())
@@ -109,13 +111,19 @@ func (c *cluster) Settings() platform.Settings {
 		ClusterDNS: true, MetricsAddress: forwarded(kube.MetricsPort), ExposeMetrics: c.metrics.expose,
 		AdminAccess: admin.Access{Review: c.client.ReviewAdmin, Required: c.RequireAdminPermission},
 		SendHealth:  c.machines.sendHealth, Machines: c.client.EntryRegistry(), MachineAddress: c.client.MachineAddress, MachineRole: machineRole,
+		Announce: func(_ context.Context, announcement []byte) error {
+			return c.leaders.Write(announcementFile, announcement)
+		},
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
 		DefaultNamespaces: nil,
 	}
 }
 
 // Load publishes the edge ports before the state becomes ready, so that a new leader closes no listener of an edge proxy.
-func (c *cluster) Load(ctx context.Context) error { return c.state.Send(ctx, c.imports.Ports.Stored()) }
+// They replace those that a follower had from the previous leader.
+func (c *cluster) Load(ctx context.Context) error {
+	return c.state.Send(ctx, c.imports.Ports.Stored(c.state.Snapshot().EdgePorts.Keys()))
+}
 
 func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 	log := levels.Of(c.log, "registry")
@@ -137,8 +145,10 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp.MoveGateways) }),
 		platform.LeaderOnly(newStatusWriter(c.client, c.state.Snapshot, cp.Findings, c.log).Run),
 		platform.LeaderOnly(c.imports.Run),
-		platform.LeaderOnly(c.announce),
-		platform.LeaderOnly(func(ctx context.Context) error { return c.machines.announce(ctx, c.Pod, c.Address) }),
+		platform.LeaderOnly(func(ctx context.Context) error {
+			return c.source.Persist(ctx, c.secrets, filepath.Join(c.dir, validDir))
+		}),
+		platform.LeaderOnly((&publisher{api: c.client, config: c.Config, state: c.state, log: c.log}).run),
 		platform.LeaderOnly(c.machines.recordReadiness),
 		platform.LeaderOnly(c.declared.run),
 		platform.LeaderOnly(func(ctx context.Context) error {
@@ -169,24 +179,4 @@ func listenForwarded(port int) (net.Listener, error) {
 		return nil, fmt.Errorf("listen for port-forward connections: %w", err)
 	}
 	return listener, nil
-}
-
-// announce has the Service lead here as soon as the state is loaded.
-func (c *cluster) announce(ctx context.Context) error {
-	c.loading.Store(true)
-	for range c.state.Watch(ctx) {
-		if c.state.Snapshot().Ready {
-			c.loading.Store(false)
-			break
-		}
-	}
-	for ctx.Err() == nil {
-		err := c.client.Serve(ctx, c.Service, c.Pod, c.Address, servedPorts)
-		if err == nil {
-			break
-		}
-		c.log.Warn("cannot add this control plane to its Service yet, so proxies cannot reach it", "err", err)
-		backoff.Sleep(ctx, time.Second)
-	}
-	return nil
 }

@@ -35,7 +35,7 @@ type Config struct {
 	EdgePorts              string
 }
 
-// healthPort is where the kubelet asks whether the process does what it should: serve, or stand by for who does.
+// healthPort is where the kubelet asks whether the replica is ready.
 const healthPort = 15014
 
 // Platform implements platform.Platform.
@@ -54,7 +54,9 @@ func New(c Config, dir string, log *slog.Logger) (*Platform, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Platform{config: c, dir: dir, log: log, client: client}, nil
+	p := &Platform{config: c, dir: dir, log: log, client: client}
+	p.probes.serving.Store(c.WebhookOnly)
+	return p, nil
 }
 
 // Parts implements platform.Platform.
@@ -73,17 +75,21 @@ func inSecrets(dir string, err error) error {
 // probes answers the kubelet's readiness probe, and Prometheus.
 type probes struct {
 	webhook atomic.Bool // the webhook is listening
-	loading atomic.Bool // this replica is the leader and has not loaded the state yet
+	serving atomic.Bool // this replica accepts proxies, or serves only the webhooks
 	metrics ownMetrics
+}
+
+func (p *probes) ready(w http.ResponseWriter, _ *http.Request) {
+	if !p.webhook.Load() {
+		http.Error(w, "the control plane is starting", http.StatusServiceUnavailable)
+	} else if !p.serving.Load() {
+		http.Error(w, "this replica does not serve proxies: it is starting or stopping, or cannot reach the leader", http.StatusServiceUnavailable)
+	}
 }
 
 func (p *probes) serve(ctx context.Context) error {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
-		if !p.webhook.Load() || p.loading.Load() {
-			http.Error(w, "the control plane is starting", http.StatusServiceUnavailable)
-		}
-	})
+	mux.HandleFunc("GET /ready", p.ready)
 	mux.Handle("GET /metrics", p.metrics.handler())
 	l, err := net.Listen("tcp", fmt.Sprintf(":%d", healthPort))
 	if err == nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/discovery/kube"
-	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -29,7 +27,6 @@ import (
 // machineAPI is the part of the API server that serves machines.
 type machineAPI interface {
 	MachineAddress(ctx context.Context) (string, error)
-	ServeMachines(ctx context.Context, pod string, address netip.Addr, ports []kube.Port) error
 	Mark(ctx context.Context, name mesh.ObjectName, is mesh.Condition) error
 }
 
@@ -61,30 +58,6 @@ func (m machines) sendHealth(ctx context.Context, updates ...mesh.Update) error 
 		return nil
 	}
 	return m.state.Send(ctx, updates...)
-}
-
-// announce points the machines' Service at this leader whenever that Service is created, until ctx ends.
-func (m machines) announce(ctx context.Context, pod string, address netip.Addr) error {
-	var served *mesh.Service
-	name := mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: kube.MachineService}
-	for range m.state.Watch(ctx) {
-		for logged := false; ctx.Err() == nil; logged = true {
-			s := m.state.Snapshot()
-			service := s.Services.At(name)
-			if !s.Ready || service == nil || service == served && len(s.Listed(name)) > 0 {
-				break
-			}
-			err := m.api.ServeMachines(ctx, pod, address, servedPorts)
-			if err == nil {
-				served = service
-				break
-			} else if !logged && ctx.Err() == nil {
-				m.log.Warn("cannot add this control plane to the machines' Service yet, so machines cannot reach it", "err", err)
-			}
-			backoff.Sleep(ctx, time.Second)
-		}
-	}
-	return nil
 }
 
 func registered(w *mesh.Workload) bool { return w != nil && w.UID != "" }

@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/bell"
@@ -57,10 +55,6 @@ func (w *machineWorld) request(write string) (err error) {
 
 func (w *machineWorld) MachineAddress(context.Context) (string, error) {
 	return "192.0.2.9:15012", w.request("")
-}
-
-func (w *machineWorld) ServeMachines(_ context.Context, pod string, _ netip.Addr, _ []kube.Port) error {
-	return w.request(pod)
 }
 
 func (w *machineWorld) Mark(_ context.Context, name mesh.ObjectName, is mesh.Condition) error {
@@ -114,29 +108,6 @@ func TestReadinessIsRecordedForTheNextLeader(t *testing.T) {
 		}
 		if got := w.after(t, mesh.DeleteWorkload{Name: inShop("vm")}); len(got) > 0 {
 			t.Errorf("written after a deletion: %q", got)
-		}
-	})
-}
-
-func TestMachineServiceIsServedWhenItAppears(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w, m := newMachineWorld()
-		go func() { _ = m.announce(t.Context(), "leader", netip.Addr{}) }()
-		name := mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: kube.MachineService}
-		service := mesh.SetObject{Name: mesh.ObjectName{Kind: config.KindService, Namespace: name.Namespace, Name: name.Name}, Value: &mesh.Service{Name: name, Listed: true}}
-		for _, c := range []struct {
-			why    string
-			update mesh.Update
-			want   int
-		}{
-			{"disabled", mesh.SetHealth{Name: inShop("vm")}, 0},
-			{"enabled", service, 1},
-			{"the EndpointSlice is seen", mesh.SetEndpoints{Service: name, Endpoints: []mesh.Listed{{Ready: true}}}, 0},
-			{"it is deleted", mesh.SetEndpoints{Service: name}, 1},
-		} {
-			if got := w.after(t, c.update); len(got) != c.want {
-				t.Errorf("%s: %d writes, want %d", c.why, len(got), c.want)
-			}
 		}
 	})
 }

@@ -3,15 +3,15 @@ package kubernetes
 import (
 	"context"
 	"net/netip"
-	"path/filepath"
 
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/internal/levels"
 )
 
-// replica implements platform.Replica.
+// replica implements platform.Replica and platform.Replicas.
 type replica struct {
 	*Platform
 	reviewer
@@ -25,8 +25,18 @@ func (p *Platform) Connect(ctx context.Context, state platform.State) (platform.
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
+	marker, err := p.client.StateFile(ctx, leadersDir+"/"+dataformat.Name)
+	if err == nil {
+		_, err = dataformat.Check(stateSecrets, marker)
+	}
+	if err != nil {
+		return nil, err
+	}
 	source := p.client.NewSource(kube.SourceConfig{
-		ClusterDomain: p.config.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send, Keeper: p.client.State(p.dir), Dir: filepath.Join(p.dir, "valid"),
+		ClusterDomain: p.config.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send,
+		Stored: func(ctx context.Context, file string) ([]byte, error) {
+			return p.client.StateFile(ctx, validDir+"/"+file)
+		},
 	})
 	return &replica{Platform: p, reviewer: newReviewer(p.client, state), state: state, source: source}, nil
 }
@@ -38,7 +48,7 @@ func (r *replica) Lead(ctx context.Context, lead func(context.Context) error) er
 
 func (r *replica) Serving() platform.Serving {
 	return platform.Serving{
-		ReviewToken: r.review, KubeletHealth: true, ExposeMetrics: r.probes.metrics.exposeReplica,
+		ReviewToken: r.review, KubeletHealth: true, ExposeMetrics: r.probes.metrics.exposeReplica, Replicas: r,
 		Gateway: translate.Options{Federation: netip.AddrPortFrom(r.config.Address, federationPort).String(), GatewayPort: translate.GatewayPort},
 	}
 }
@@ -46,3 +56,22 @@ func (r *replica) Serving() platform.Serving {
 func (r *replica) Watch(ctx context.Context) error { return r.source.Run(ctx) }
 
 func (r *replica) Close() error { return nil }
+
+func (r *replica) Self() (string, netip.AddrPort) {
+	return r.config.Pod, netip.AddrPortFrom(r.config.Address, platform.ReplicaPort)
+}
+
+func (r *replica) Announcement(ctx context.Context) ([]byte, error) {
+	return r.client.StateFile(ctx, leadersDir+"/"+announcementFile)
+}
+
+func (r *replica) LegacyLeader(ctx context.Context, announcer string) (string, error) {
+	address, err := r.client.LegacyLeader(ctx, r.config.Service, announcer)
+	// A replica that has become the leader must not forward to itself, even if an older chart keeps its slice in the Service.
+	if !address.IsValid() || address == r.config.Address {
+		return "", err
+	}
+	return netip.AddrPortFrom(address, proxyPort).String(), nil
+}
+
+func (r *replica) SetServing(serving bool) { r.probes.serving.Store(serving) }

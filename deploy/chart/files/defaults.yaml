@@ -16,6 +16,13 @@ cni.resources: {"mergedByHelm":true,"type":"object"}
 cni.tolerations: {"default":[{"operator":"Exists"}],"type":"array"}
 controlPlane.affinity: {"default":{},"type":"object"}
 controlPlane.args: {"default":[],"type":"array"}
+controlPlane.autoscaling.behavior: {"default":{},"type":"object"}
+controlPlane.autoscaling.enabled: {"default":false,"type":"boolean"}
+controlPlane.autoscaling.maxReplicas: {"default":5,"type":"integer"}
+controlPlane.autoscaling.metrics: {"default":[],"type":"array"}
+controlPlane.autoscaling.minReplicas: {"default":2,"type":"integer"}
+controlPlane.autoscaling.targetCPUUtilizationPercentage: {"default":80,"type":"integer"}
+controlPlane.deregistrationDelay: {"default":"3s","type":"string"}
 controlPlane.env: {"default":[],"type":"array"}
 controlPlane.hostNetwork: {"default":false,"type":"boolean"}
 controlPlane.logLevel: {"default":"info","type":"string"}

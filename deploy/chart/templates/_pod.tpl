@@ -14,6 +14,11 @@ Include them with nindent. gateway.yaml uses all of them.
 {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: {{ .name }}}
 {{- end }}
 
+{{/* isthmus.servingPods selects the control-plane pods that serve proxies when they are ready, which standbys of release 24c33dad do not. */}}
+{{- define "isthmus.servingPods" -}}
+{app.kubernetes.io/name: isthmus, app.kubernetes.io/component: controlplane, isthmus.dev/serves-proxies: "true"}
+{{- end }}
+
 {{/* isthmus.metadata is the metadata of an object that is named after its workload. */}}
 {{- define "isthmus.metadata" -}}
 name: {{ .object | default (print "isthmus-" .name) }}

@@ -2,8 +2,9 @@
 {{- fail "Isthmus must be installed in the namespace isthmus-system, because its certificates contain that name: add --namespace isthmus-system --create-namespace" }}
 {{- end }}
 {{- $hostNetwork := .Values.controlPlane.hostNetwork }}
+{{- $delay := include "isthmus.seconds" (list "controlPlane.deregistrationDelay" .Values.controlPlane.deregistrationDelay "3s") | int }}
 {{- $webhookPort := .Values.controlPlane.webhook.port | default (ternary 9443 10250 $hostNetwork) | int }}
-{{- if has $webhookPort (list 15004 15005 15012 15013 15014) }}
+{{- if has $webhookPort (list 15004 15005 15011 15012 15013 15014) }}
 {{- fail (printf "controlPlane.webhook.port is %d, which the control plane uses for something else: choose another port" $webhookPort) }}
 {{- else if and $hostNetwork (has $webhookPort (list 10248 10249 10250 10256)) }}
 {{- fail (printf "controlPlane.webhook.port is %d, which the kubelet or kube-proxy uses: with controlPlane.hostNetwork, choose another port, such as 9443" $webhookPort) }}
@@ -15,7 +16,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 spec:
-  # No selector: the leader publishes its own EndpointSlice.
+  # The leader sets the selector. If the chart did, a rollback to release 24c33dad would remove it, and Kubernetes would keep the last endpoints forever.
   ports:
   - {name: grpc-proxies, port: 15012, targetPort: 15012}
 ---
@@ -36,7 +37,7 @@ Deployment of the same program serves the webhooks there, and takes no part in t
 */}}
 {{- range $name := ternary (list "controlplane" "webhook") (list "controlplane") $hostNetwork }}
 {{- $onHost := eq $name "webhook" }}
-{{- $workload := dict "root" $ "name" $name "values" $.Values.controlPlane }}
+{{- $workload := dict "root" $ "name" $name "values" (ternary (omit $.Values.controlPlane "autoscaling") $.Values.controlPlane $onHost) }}
 {{- with $ }}
 ---
 apiVersion: apps/v1
@@ -54,10 +55,11 @@ spec:
     matchLabels: {{ include "isthmus.selector" $workload }}
   template:
     {{- $annotations := dict "kubectl.kubernetes.io/default-container" "controlplane" "prometheus.io/scrape" "true" "prometheus.io/port" "15014" }}
-    metadata: {{- include "isthmus.podMetadata" (merge (dict "annotations" $annotations) $workload) | nindent 6 }}
+    {{- $labels := ternary (dict) (include "isthmus.servingPods" . | fromYaml) $onHost }}
+    metadata: {{- include "isthmus.podMetadata" (merge (dict "annotations" $annotations "labels" $labels) $workload) | nindent 6 }}
     spec:
       serviceAccountName: isthmus-controlplane
-      terminationGracePeriodSeconds: 10
+      terminationGracePeriodSeconds: {{ add $delay 25 }} # to move the proxies, save the state and release the Lease
       {{- if $onHost }}
       hostNetwork: true
       {{- end }}
@@ -111,6 +113,7 @@ spec:
         - {name: health, containerPort: 15014, hostPort: 15014}
         {{- else }}
         - {name: proxies, containerPort: 15012}
+        - {name: replicas, containerPort: 15011}
         - {name: webhook, containerPort: {{ $webhookPort }}}
         - {name: health, containerPort: 15014}
         {{- end }}
@@ -118,6 +121,11 @@ spec:
           httpGet: {path: /ready, port: health}
           periodSeconds: 1
           timeoutSeconds: 3 # three failures take 9 s, so a pause does not withdraw the pod
+        {{- if $delay }}
+        lifecycle:
+          preStop: # kube-proxy drops the pod before it stops accepting connections
+            sleep: {seconds: {{ $delay }}}
+        {{- end }}
         terminationMessagePolicy: FallbackToLogsOnError # isthmus check reports why it exited
         {{- include "isthmus.containerSettings" $workload | nindent 8 }}
         volumeMounts:
@@ -133,5 +141,6 @@ spec:
       {{- toYaml . | nindent 6 }}
       {{- end }}
 {{- include "isthmus.podDisruptionBudget" $workload }}
+{{- if not $onHost }}{{ include "isthmus.autoscaler" $workload }}{{ end }}
 {{- end }}
 {{- end }}

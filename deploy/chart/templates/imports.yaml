@@ -12,7 +12,7 @@ rules:
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceimports/status, serviceimports/finalizers]
   verbs: [update]
-# The derived Service of each import, and its endpoints.
+# The derived Service of each import, and its endpoints. The leader also sets the selector of the Service isthmus-controlplane.
 - apiGroups: [""]
   resources: [services]
   verbs: [create, update, delete]

@@ -12,9 +12,9 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  {{- /* With the policy Local, machines would wait for the load balancer's health checks after each change of leader. */}}
+  {{- /* With the policy Local, machines would wait for the load balancer's health checks whenever replicas move to other nodes. */}}
   {{- include "isthmus.serviceOptions" (merge (dict "externalTrafficPolicy" "Cluster") .Values.machines) | nindent 2 }}
-  # No selector: the leader publishes its own EndpointSlice.
+  selector: {{ include "isthmus.servingPods" . }}
   ports:
   - name: grpc-proxies
     port: 15012
@@ -40,28 +40,6 @@ metadata:
   name: isthmus-machines
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-machines}
-subjects:
-- {kind: ServiceAccount, name: isthmus-controlplane, namespace: {{ .Release.Namespace }}}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: Role
-metadata:
-  name: isthmus-machines
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
-rules:
-- apiGroups: [discovery.k8s.io]
-  resources: [endpointslices]
-  resourceNames: [isthmus-machines-leader]
-  verbs: [patch]
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: RoleBinding
-metadata:
-  name: isthmus-machines
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: isthmus-machines}
 subjects:
 - {kind: ServiceAccount, name: isthmus-controlplane, namespace: {{ .Release.Namespace }}}
 {{- end }}

@@ -1,9 +1,10 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $gateways := list (dict "podSelector" (dict "matchLabels" (include "isthmus.selector" (dict "name" "gateway") | fromYaml))) }}
+{{- $replicas := list (dict "podSelector" (dict "matchLabels" (include "isthmus.selector" (dict "name" "controlplane") | fromYaml))) }}
 {{- $metricsFrom := .Values.networkPolicy.metricsFrom }}
 {{- /* For each component, the ports and who may connect to them. The kubelet's probes need no rule. */}}
 {{- $allowed := dict
-  "controlplane" (dict "15012" (list) "webhook" (list) "15013" $gateways "15014" $metricsFrom)
+  "controlplane" (dict "15011" $replicas "15012" (list) "webhook" (list) "15013" $gateways "15014" $metricsFrom)
   "gateway" (dict "15443" (list) "15020" $metricsFrom) }}
 {{- range list "ingress" "egress" }}
   {{- if (index $.Values .).enabled }}{{ $_ := set $allowed (print . "gateway") (dict "15020" $metricsFrom) }}{{ end }}

@@ -80,7 +80,7 @@ rules:
 - apiGroups: [""]
   resources: [secrets] # watch: the TLS Secrets of this namespace's ingress and egress gateways
   verbs: [get, list, watch, create, update, delete]
-# Leader election, and the leader's EndpointSlice.
+# Leader election, and the EndpointSlice by which the CLI finds the leader.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]

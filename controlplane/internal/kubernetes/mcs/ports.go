@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -83,8 +84,14 @@ func Load(files Files, portRange string) (*Ports, error) {
 	return p, nil
 }
 
-// Stored returns the update that publishes the loaded ports.
-func (p *Ports) Stored() mesh.Update { return mesh.SetEdgePorts{Ports: maps.Clone(p.byImport)} }
+// Stored returns the update that publishes the loaded ports, and withdraws the published ones of all other imports.
+func (p *Ports) Stored(published iter.Seq[mesh.ServiceName]) mesh.Update {
+	ports := maps.Clone(p.byImport)
+	for name := range published {
+		ports[name] = p.byImport[name]
+	}
+	return mesh.SetEdgePorts{Ports: ports}
+}
 
 // assign gives some imports, and those that still lack one, the ports that they need. It returns the changes once they are stored.
 // An import keeps ports that it does not need until its needs are complete.

@@ -3,6 +3,7 @@ package mcs
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"testing"
 	"time"
 
@@ -53,6 +54,10 @@ func TestEdgePortsAreStoredBeforeUseAndReusedLate(t *testing.T) {
 	step("the range is too small for b", nil, changes{a: {80: 20000, 81: 20001}, b: {80: 0}})
 	if ports, err = Load(files, "20000-20001"); err != nil {
 		t.Fatal(err)
+	}
+	gone := mesh.ServiceName{Namespace: "shop", Name: "gone"}
+	if diff := cmp.Diff(mesh.SetEdgePorts{Ports: changes{a: {80: 20000, 81: 20001}, b: {}, gone: nil}}, ports.Stored(maps.Keys(nameSet{a: true, gone: true}))); diff != "" {
+		t.Errorf("a promoted follower publishes (-want +got):\n%s", diff)
 	}
 	step("a new leader keeps the ports", nameSet{a: true, b: true}, changes{b: {80: 0}})
 	needs[a], complete = []uint32{81}, false

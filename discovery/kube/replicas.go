@@ -1,0 +1,90 @@
+package kube
+
+import (
+	"context"
+	"net/netip"
+
+	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/client-go/rest"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// servingPods are the labels of the control-plane pods that serve proxies whenever they are ready. Those of release 24c33dad are
+// ready as standbys too, and lack the last one.
+func servingPods() map[string]string {
+	return map[string]string{"app.kubernetes.io/name": "isthmus", "app.kubernetes.io/component": "controlplane", "isthmus.dev/serves-proxies": "true"}
+}
+
+func (c *Client) endpointSlice(verb, name string) *rest.Request {
+	return c.apis[discoveryv1.SchemeGroupVersion].Verb(verb).Namespace(mesh.SystemNamespace).Resource("endpointslices").Name(name)
+}
+
+// SelectReplicas gives the control plane's Service a selector for all replicas, unless it has one. It reports whether the Service
+// then selects the given pod, which it cannot if the pod is from an older chart.
+//
+// The chart must not set this selector. A rollback to release 24c33dad would then remove it, and Kubernetes would keep the
+// Service's last endpoints forever.
+func (c *Client) SelectReplicas(ctx context.Context, service, pod string) (selected bool, err error) {
+	own, err := c.dynamic.Resource(corev1.SchemeGroupVersion.WithResource("pods")).Namespace(mesh.SystemNamespace).Get(ctx, pod, metav1.GetOptions{})
+	if err != nil {
+		return false, explain(err, c.connection.Host, "get pod "+pod)
+	}
+	services := c.dynamic.Resource(corev1.SchemeGroupVersion.WithResource("services")).Namespace(mesh.SystemNamespace)
+	s, err := services.Get(ctx, service, metav1.GetOptions{})
+	if err != nil {
+		return false, explain(err, c.connection.Host, "get Service "+service)
+	}
+	selects := func(selector map[string]string) bool {
+		return labels.SelectorFromSet(selector).Matches(labels.Set(own.GetLabels()))
+	}
+	if selector, _, _ := unstructured.NestedStringMap(s.Object, "spec", "selector"); len(selector) > 0 {
+		return selects(selector), nil
+	} else if !selects(servingPods()) {
+		return false, nil
+	}
+	if err = unstructured.SetNestedStringMap(s.Object, servingPods(), "spec", "selector"); err == nil {
+		_, err = services.Update(ctx, s, metav1.UpdateOptions{FieldManager: manager})
+	}
+	if err != nil {
+		return false, explain(err, c.connection.Host, "set the selector of Service "+service)
+	}
+	return true, nil
+}
+
+// RecordLeader writes the EndpointSlice by which the CLI finds the leader. Unlike [Client.Serve], it takes that slice out of the
+// Service, so that no proxy is sent to a leader that has died.
+func (c *Client) RecordLeader(ctx context.Context, service, pod string, address netip.Addr, ports []Port) error {
+	return c.serve(ctx, service, pod, address, ports, false)
+}
+
+// LegacyLeader returns the address of a leader whose release has no followers, or the zero value if there is no such leader. Such
+// a leader holds the Lease, has put itself into the Service, and is not the replica that made the latest announcement.
+func (c *Client) LegacyLeader(ctx context.Context, service, announcer string) (netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	var slice discoveryv1.EndpointSlice
+	if err := c.endpointSlice("GET", leaderSlice(service)).Do(ctx).Into(&slice); err != nil && !apierrors.IsNotFound(err) {
+		return netip.Addr{}, explain(err, c.connection.Host, "get EndpointSlice "+leaderSlice(service))
+	}
+	listed := endpointsOf(&slice)
+	if slice.Labels[discoveryv1.LabelServiceName] == "" || len(listed) == 0 || listed[0].Workload.Name == announcer {
+		return netip.Addr{}, nil
+	}
+	lease, err := c.dynamic.Resource(coordinationv1.SchemeGroupVersion.WithResource("leases")).Namespace(mesh.SystemNamespace).Get(ctx, leaseName, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return netip.Addr{}, nil
+	} else if err != nil {
+		return netip.Addr{}, explain(err, c.connection.Host, "get Lease "+leaseName)
+	}
+	if holder, _, _ := unstructured.NestedString(lease.Object, "spec", "holderIdentity"); holder != listed[0].Workload.Name {
+		return netip.Addr{}, nil
+	}
+	return listed[0].Address, nil
+}

@@ -1,0 +1,75 @@
+package kube
+
+import (
+	"net/netip"
+	"testing"
+)
+
+func TestSelectReplicas(t *testing.T) {
+	const (
+		labels  = "metadata: labels: {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: controlplane"
+		current = labels + `, isthmus.dev/serves-proxies: "true"}; `
+		older   = labels + "}; "
+	)
+	for _, c := range []struct {
+		why, pod, spec, writes string
+		selected               bool
+	}{
+		{"a new Service", current, "{}", "write cp isthmus-controlplane", true},
+		{"a pod of an older chart", older, "{}", "", false},
+		{"a pod of an older chart after a rollback", older, `{selector: {isthmus.dev/serves-proxies: "true"}}`, "", false},
+		{"the user's selector", current, "{selector: {app.kubernetes.io/component: controlplane}}", "", true},
+	} {
+		server, client := newInstallServer(t, documentsOf("v1 Pod isthmus-system/a "+c.pod, "v1 Service isthmus-system/cp spec: "+c.spec))
+		for range 2 {
+			if selected, err := client.SelectReplicas(t.Context(), "cp", "a"); selected != c.selected || err != nil {
+				t.Errorf("%s: got %v, %v; want %v", c.why, selected, err, c.selected)
+			}
+		}
+		if got := server.history(); got != c.writes {
+			t.Errorf("%s: requests %q, want %q", c.why, got, c.writes)
+		}
+	}
+}
+
+func TestLegacyLeader(t *testing.T) {
+	address := netip.MustParseAddr("192.0.2.1")
+	for _, c := range []struct {
+		why, holder, announcer string
+		routed, legacy         bool
+	}{
+		{"no replica has announced", "a", "", true, true},
+		{"it succeeded a replica that announced", "a", "b", true, true},
+		{"it has announced", "a", "a", true, false},
+		{"it is about to announce", "a", "b", false, false},
+		{"it has released the lease", "", "", true, false},
+		{"it was succeeded", "b", "", true, false},
+	} {
+		_, client := newInstallServer(t, documentsOf("coordination.k8s.io/v1 Lease isthmus-system/"+leaseName+" spec: {holderIdentity: '"+c.holder+"'}"))
+		if got, err := client.LegacyLeader(t.Context(), "cp", c.announcer); got.IsValid() || err != nil {
+			t.Errorf("without a slice: got %v, %v", got, err)
+		}
+		write := client.RecordLeader
+		if c.routed {
+			write = client.Serve
+		}
+		if err := write(t.Context(), "cp", "a", address, nil); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := client.LegacyLeader(t.Context(), "cp", c.announcer); (got == address) != c.legacy || err != nil {
+			t.Errorf("%s: got %v, %v; want a legacy leader: %v", c.why, got, err, c.legacy)
+		}
+	}
+}
+
+func TestMachineLeaderSliceIsDeleted(t *testing.T) {
+	server, client := newInstallServer(t, documentsOf("discovery.k8s.io/v1 EndpointSlice isthmus-system/isthmus-machines-leader"))
+	for range 2 {
+		if err := client.ForgetMachineLeader(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := server.history(), "delete isthmus-machines-leader; gone isthmus-machines-leader"; got != want {
+		t.Errorf("requests %q, want %q", got, want)
+	}
+}
