@@ -17,6 +17,9 @@ import (
 	"k8s.io/klog/v2"
 )
 
+// longestPause is leaseRetry with client-go's jitter.
+const longestPause = leaseRetry * 22 / 10
+
 // leaseServer stores one Lease.
 type leaseServer struct {
 	mu       sync.Mutex
@@ -52,6 +55,7 @@ func (s *leaseServer) serve(r *http.Request) (int, any, error) {
 // replica takes part in the election over a connection that a test can break.
 type replica struct {
 	leads atomic.Bool
+	ended atomic.Pointer[error]
 	stop  context.CancelFunc
 	// Until downUntil, requests fail or, with hangs, wait.
 	downUntil atomic.Pointer[time.Time]
@@ -80,12 +84,13 @@ func (s *leaseServer) replica(t *testing.T, name string) *replica {
 	r.stop = stop
 	var running sync.WaitGroup
 	running.Go(func() {
-		_ = client.Lead(ctx, name, slog.New(slog.DiscardHandler), func(ctx context.Context) error {
+		err := client.Lead(ctx, name, slog.New(slog.DiscardHandler), func(ctx context.Context) error {
 			r.leads.Store(true)
 			defer r.leads.Store(false)
 			<-ctx.Done()
 			return nil
 		})
+		r.ended.Store(&err)
 	})
 	t.Cleanup(running.Wait)
 	time.Sleep(2 * time.Second)
@@ -111,7 +116,7 @@ func TestAPIServerGapChangesNoLeader(t *testing.T) {
 				for gap := range 10 {
 					holder.cut(c.holder)
 					standby.cut(c.standby)
-					time.Sleep(c.holder + 5*time.Second + time.Duration(gap)*170*time.Millisecond)
+					time.Sleep(c.holder + 3*longestPause + time.Duration(gap)*170*time.Millisecond)
 					if !holder.leads.Load() || standby.leads.Load() {
 						t.Fatalf("gap %d changed the leader", gap)
 					}
@@ -132,20 +137,20 @@ func TestStandbyTakesOver(t *testing.T) {
 		// within is in fake time.
 		within time.Duration
 	}{
-		"after a shutdown": {func(holder, _ *replica) { holder.stop() }, time.Second},
-		"after a crash":    {func(holder, _ *replica) { holder.cut(time.Hour) }, leaseLife + 2*time.Second},
+		"after a shutdown": {func(holder, _ *replica) { holder.stop() }, longestPause},
+		"after a crash":    {func(holder, _ *replica) { holder.cut(time.Hour) }, leaseLife + 2*longestPause},
 		"after a crash that follows a gap": {func(holder, standby *replica) {
 			holder.cut(6 * time.Second)
 			standby.cut(6 * time.Second)
 			time.Sleep(12 * time.Second)
 			holder.cut(time.Hour)
-		}, leaseLife + 2*time.Second},
-		"after a crash during a gap": {func(holder, standby *replica) { holder.cut(time.Hour); standby.cut(6 * time.Second) }, 6*time.Second + leaseLongest + 2*time.Second},
+		}, leaseLife + 2*longestPause},
+		"after a crash during a gap": {func(holder, standby *replica) { holder.cut(time.Hour); standby.cut(6 * time.Second) }, 6*time.Second + leaseLife + 2*longestPause},
 		"after a crash while the API server keeps failing": {func(holder, standby *replica) {
 			holder.cut(time.Hour)
 			for range 10 {
-				standby.cut(time.Second)
-				time.Sleep(5 * time.Second)
+				standby.cut(longestPause)
+				time.Sleep(2 * longestPause)
 			}
 		}, 0},
 	} {
@@ -157,6 +162,33 @@ func TestStandbyTakesOver(t *testing.T) {
 				time.Sleep(c.within)
 				if !standby.leads.Load() {
 					t.Error("the standby does not lead")
+				}
+			})
+		})
+	}
+}
+
+func TestReplacedLeaderExits(t *testing.T) {
+	for name, released := range map[string]bool{"its successor leads": false, "its successor has released the lease": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				server := &leaseServer{}
+				old, successor := server.replica(t, "a"), server.replica(t, "b")
+				old.cut(time.Minute)
+				if time.Sleep(successionWithin); !old.leads.Load() || !successor.leads.Load() {
+					t.Fatal("want the leader to continue while it is cut off, and the follower to take over")
+				}
+				if released {
+					successor.stop()
+				}
+				time.Sleep(time.Minute)
+				if err := old.ended.Load(); err == nil || !errors.Is(*err, ErrSucceeded) || old.leads.Load() {
+					t.Errorf("the replaced leader ended with %v, want ErrSucceeded", err)
+				}
+				server.mu.Lock()
+				defer server.mu.Unlock()
+				if holder := *server.lease.Spec.HolderIdentity; holder == "a" || (holder == "") != released {
+					t.Errorf("the lease's holder is %q", holder)
 				}
 			})
 		})
