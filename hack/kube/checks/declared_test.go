@@ -176,7 +176,7 @@ func leaderSurvivesGaps(t *testing.T, c *cluster) {
 	first := term()
 	for gap := range 10 {
 		c.fault(t, "apiserver-stop")
-		time.Sleep(6 * time.Second) // the gap
+		time.Sleep([]time.Duration{6 * time.Second, 17 * time.Second}[gap%2]) // every other gap outlasts the Lease
 		c.fault(t, "apiserver-start")
 		if got := term(); got != first {
 			t.Fatalf("after gap %d the holder and the transitions are %s, want %s", gap, got, first)

@@ -50,7 +50,8 @@ spec: {terminationGracePeriodSeconds: 0, containers: [{name: tools, image: "isth
 func BenchmarkFollowed(b *testing.B) {
 	const namespace = "shop"
 	c := ownLab(b, "bench", "--clusters", "1")[0]
-	c.isthmus(b, "", append([]string{"install", "--cluster", "east", "--federation", "mesh.example.com"}, images...)...)
+	// One replica, because only the leader's log level changes at run time.
+	c.isthmus(b, "", append([]string{"install", "--cluster", "east", "--federation", "mesh.example.com", "--set", "controlPlane.replicas=1"}, images...)...)
 	c.apply(b, namespace, followed)
 	for i := range followers {
 		c.apply(b, namespace, follower, "POD", fmt.Sprint("follower-", i))

@@ -184,7 +184,7 @@ func (c *cluster) endpointBytes(b *testing.B, lab string) float64 {
 	return (controlPlaneBytes(b, lab) - before) / (manyServices * endpointsEach)
 }
 
-// succeeded is how long nobody serves after the leader is deleted, with all that the cluster has by then.
+// succeeded is how long it takes until another replica leads after the leader is deleted, with all that the cluster has by then.
 func (c *cluster) succeeded(b *testing.B) time.Duration {
 	b.Helper()
 	leader, start := c.leader(b).Name, time.Now()

@@ -86,7 +86,7 @@ func (c *cluster) calling(t testing.TB) (end func() load) {
 	}
 }
 
-// servedByOther waits until another control plane than one has loaded its state, signs, and is where the Service leads.
+// servedByOther waits until another control plane than one has loaded its state, signs, and is where the CLI goes.
 func (c *cluster) servedByOther(t testing.TB, than string) {
 	t.Helper()
 	eventually(t, "another control plane serves", func() error {
@@ -117,12 +117,32 @@ func (c *cluster) leader(t testing.TB) *core.Pod {
 }
 
 // signal sends one to the control plane in a pod.
-func (c *cluster) signal(t *testing.T, pod *core.Pod, name string) {
+func (c *cluster) signal(t testing.TB, pod *core.Pod, name string) {
 	t.Helper()
-	line := `for p in /proc/[0-9]*; do grep -q pod` + string(pod.UID) + ` $p/cgroup && grep -q ^isthmus-control $p/comm && exec kill -` + name + ` ${p#/proc/}; done 2>/dev/null; exit 1`
-	if _, err := kubelab("exec", "--name", labName, c.Name+"/"+pod.Spec.NodeName, "--", "sh", "-c", line); err != nil {
+	if err := c.trySignal(pod, name); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func (c *cluster) trySignal(pod *core.Pod, name string) error {
+	line := `for p in /proc/[0-9]*; do grep -q pod` + string(pod.UID) + ` $p/cgroup && grep -q ^isthmus-control $p/comm && exec kill -` + name + ` ${p#/proc/}; done 2>/dev/null; exit 1`
+	_, err := kubelab("exec", "--name", c.lab, c.Name+"/"+pod.Spec.NodeName, "--", "sh", "-c", line)
+	return err
+}
+
+// restarted waits until a leader that was frozen has exited, and serves as a follower.
+func (c *cluster) restarted(t testing.TB, frozen *core.Pod) {
+	t.Helper()
+	eventually(t, "the frozen leader has exited and follows", func() error {
+		now, err := c.typed.CoreV1().Pods(system).Get(t.Context(), frozen.Name, metav1.GetOptions{})
+		if err == nil && now.Status.ContainerStatuses[0].RestartCount == frozen.Status.ContainerStatuses[0].RestartCount {
+			err = fmt.Errorf("it goes on")
+		}
+		if err == nil {
+			err = podReady(now)
+		}
+		return err
+	})
 }
 
 // scale gives a deployment so many pods.
@@ -158,23 +178,14 @@ func leaderFrozen(t *testing.T, from, to *cluster) {
 	to.signal(t, frozen, "STOP")
 	begin := time.Now()
 	to.servedByOther(t, frozen.Name)
-	t.Logf("figure: another control plane serves %.1f s after the first froze", time.Since(begin).Seconds())
+	t.Logf("figure: another control plane leads %.1f s after the first froze", time.Since(begin).Seconds())
 	to.scale(t, "shop", "reviews", 3)
 	eventually(t, "its word counts", func() error {
 		out, err := from.tryIsthmus(t, "", "service", "list", "-n", "shop")
 		return wants(out, err, "west 3/3")
 	})
 	to.signal(t, frozen, "CONT")
-	eventually(t, "the frozen one has ended and stands by", func() error {
-		now, err := to.typed.CoreV1().Pods(system).Get(t.Context(), frozen.Name, metav1.GetOptions{})
-		if err == nil && now.Status.ContainerStatuses[0].RestartCount == frozen.Status.ContainerStatuses[0].RestartCount {
-			err = fmt.Errorf("it goes on")
-		}
-		if err == nil {
-			err = podReady(now)
-		}
-		return err
-	})
+	to.restarted(t, frozen)
 	to.scale(t, "shop", "reviews", 2)
 	eventually(t, "the successor's word still counts, and nothing was refused", func() error {
 		out, err := from.tryIsthmus(t, "", "service", "list", "-n", "shop")

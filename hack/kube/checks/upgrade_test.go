@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	core "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -117,20 +118,20 @@ func TestUpgradeAndRollback(t *testing.T) {
 	var loads []func() load
 	for i, c := range both {
 		url := "http://" + both[1-i].Name + ".shop.svc.clusterset.local/"
-		eventually(t, "the other cluster's service responds", func() error {
-			out, err := kubelab("kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "deploy/client", "-c", "echo", "--", "/echo", "load", "--for", "1s", "--rps", "20", url)
-			return wants(out, err, `"failed":0`)
-		})
+		c.reaches(t, url)
 		loads = append(loads, c.load(t, "client", "GET", url, rps/2))
 	}
 
 	east.isthmus(t, "", "upgrade", "--set", "image.tag=1", "--timeout", "5m")
 	east.runs(t, "1")
 	east.components(t, "edge", 2)
-	west.helm(t, "upgrade", "isthmus", inRepository(t, "deploy/chart"), "--reuse-values", "--set", "image.tag=1", "--wait", "--timeout", "5m")
+	west.coexisting(t, east, func() {
+		west.helm(t, "upgrade", "isthmus", inRepository(t, "deploy/chart"), "--reuse-values", "--set", "image.tag=1")
+	})
 	west.runs(t, "1")
 	for _, c := range both {
 		c.green(t)
+		c.routesToReplicas(t)
 	}
 	// These connections go to the derived Service's IP, which the release does not know as the import's.
 	late := west.load(t, "client", "GET", "http://"+east.Name+".shop.svc.clusterset.local/", rps/10)
@@ -149,7 +150,39 @@ func TestUpgradeAndRollback(t *testing.T) {
 			t.Errorf("%d of %d requests from %s failed", result.Failed, result.Sent, both[i].Name)
 		}
 		old.isthmus(t, both[i], "", "check")
+		both[i].routesTo(t, func() []core.Pod { return []core.Pod{*both[i].leader(t)} }) // and to no replica that is gone
 	}
+}
+
+// coexisting holds an upgrade's rollout while the release leads, until a pod has started and reached the other cluster through the first new replica.
+func (c *cluster) coexisting(t *testing.T, other *cluster, upgrade func()) {
+	t.Helper()
+	first := c.leader(t)
+	hold := func(seconds int) {
+		c.kubectl(t, "-n", system, "patch", "deployment/isthmus-controlplane", "-p", fmt.Sprintf(`{"spec":{"minReadySeconds":%d}}`, seconds))
+	}
+	hold(500) // below progressDeadlineSeconds, as Kubernetes requires
+	upgrade()
+	var upgraded core.Pod
+	eventually(t, "a new replica is ready", func() error {
+		all := c.replicas(t)
+		i := slices.IndexFunc(all, func(p core.Pod) bool { return !strings.HasSuffix(p.Spec.Containers[0].Image, released) })
+		if i < 0 {
+			return errors.New("there is none")
+		}
+		upgraded = all[i]
+		return podReady(&upgraded)
+	})
+	c.apply(t, "shop", pinned, "POD", "pinned", "ADDRESS", upgraded.Status.PodIP)
+	c.shell(t, "shop", "pinned/tools", "curl -sSf -m 5 "+importURL(other.Name), other.Name)
+	if now := c.leader(t); now.Name != first.Name {
+		t.Errorf("%s leads, want the release's %s", now.Name, first.Name)
+	}
+	hold(0)
+	c.kubectl(t, "-n", system, "rollout", "status", "deployment/isthmus-controlplane", "--timeout", "5m")
+	c.apply(t, "shop", serverService, "SERVICE", "after-upgrade")
+	c.shell(t, "shop", "pinned/tools", "curl -sSf -m 5 http://after-upgrade/", c.Name)
+	c.kubectl(t, "-n", "shop", "delete", "pod", "pinned")
 }
 
 // runs waits until Isthmus runs only images with the tag and with its first values, then gives the server a new sidecar.
