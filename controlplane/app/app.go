@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
@@ -18,9 +17,11 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/replica"
 	"isthmus.dev/isthmus/controlplane/internal/replica/mirror"
 	"isthmus.dev/isthmus/controlplane/internal/standalone"
+	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/tap"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // Names of sockets in Config.Run.
@@ -97,9 +98,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 		return err
 	}
 	if serving.ExposeMetrics != nil {
-		own := prometheus.NewRegistry()
-		own.MustRegister(r.server.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-		serving.ExposeMetrics(own)
+		serving.ExposeMetrics(metric.OfCluster(r.clusterName, r.server.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 	}
 	parts := []platform.Part{platform.AnyReplica(r.owner.Run), platform.AnyReplica(r.platform.Watch), platform.AnyReplica(r.server.Run)}
 	if serving.Replicas == nil {
@@ -108,6 +107,14 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 	r.replicas = replica.Config{State: r.state, Server: r.server, Serving: serving, Log: c.Log}
 	r.follower = replica.NewFollower(r.replicas)
 	return r.runReplicated(ctx, parts)
+}
+
+// clusterName is empty while the cluster is in no federation.
+func (r *process) clusterName() mesh.ClusterName {
+	if trust := r.state.Snapshot().Trust; trust != nil {
+		return trust.Self
+	}
+	return ""
 }
 
 // runReplicated runs parts, the follower and the election. When ctx ends, they continue until the proxies have moved to other replicas.

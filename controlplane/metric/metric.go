@@ -77,8 +77,13 @@ type Member struct {
 // Every series says which cluster it is of, as those of calls do, so that several clusters fit into one dashboard: this one, but where
 // another has told. One that is in no federation has no name.
 func New(cluster func() mesh.ClusterName, facts func() *Facts, counted ...prometheus.Collector) prometheus.Gatherer {
+	return OfCluster(cluster, append(counted, asked(facts))...)
+}
+
+// OfCluster gathers collectors with the cluster label, as [New] does. It is for a replica that does not lead, and so has no Facts.
+func OfCluster(cluster func() mesh.ClusterName, counted ...prometheus.Collector) prometheus.Gatherer {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(append(counted, asked(facts))...)
+	registry.MustRegister(counted...)
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		families, err := registry.Gather()
 		if name := string(cluster()); name != "" {
