@@ -27,6 +27,12 @@
 //	ISTHMUS_MODEL_CLUSTERS=3 go test ./trust/rotation/model -run TestHolds -count=1 -v -timeout 1h
 //	ISTHMUS_MODEL_ROTATIONS=2 go test ./trust/rotation/model -run TestHolds -count=1 -v -timeout 1h
 //
+// A second model, in replica_*_test.go, has one cluster with two control-plane replicas. For three:
+//
+//	ISTHMUS_MODEL_REPLICAS=3 go test ./trust/rotation/model -run TestGatesHoldWithReplicas -count=1 -v
+//
+// The files of the first:
+//
 //	state_test.go     what there is
 //	document_test.go  documents, and their orders as trust/rotation makes them
 //	action_test.go    what may happen
