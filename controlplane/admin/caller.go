@@ -40,7 +40,11 @@ func (c *Config) identifyCallers() []grpc.ServerOption {
 			if err != nil {
 				return nil, err
 			}
-			return handle(ctx, request)
+			response, err := handle(ctx, request)
+			if origin := originOf(ctx); origin != nil && err == nil {
+				origin.localize(response)
+			}
+			return response, err
 		}),
 		grpc.ChainStreamInterceptor(func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 			stream, err := c.admitStream(stream, info.FullMethod)
@@ -60,9 +64,12 @@ func (c *Config) admit(ctx context.Context, method string, request any) (context
 	if !adminrpc.Privileged(method) {
 		return ctx, nil
 	}
+	if origin := originOf(ctx); origin != nil && origin.User != "" {
+		return audit.WithUser(ctx, audit.User{Name: origin.User, Verified: true}), nil
+	}
 	if p, ok := peer.FromContext(ctx); ok {
 		if local, ok := p.AuthInfo.(unixPeer); ok {
-			return audit.WithUser(ctx, audit.User{Name: local.name(), Verified: true}), nil
+			return audit.WithUser(ctx, audit.User{Name: UserName(local.uid), Verified: true}), nil
 		}
 	}
 	id, caller := adminrpc.IdentityFrom(ctx), audit.User{Name: "unknown"}
@@ -89,8 +96,9 @@ type unixPeer struct{ uid uint32 }
 // AuthType implements credentials.AuthInfo.
 func (unixPeer) AuthType() string { return "unix" }
 
-func (p unixPeer) name() string {
-	id := strconv.FormatUint(uint64(p.uid), 10)
+// UserName returns the audit log's name for a user of this machine.
+func UserName(uid uint32) string {
+	id := strconv.FormatUint(uint64(uid), 10)
 	if u, err := user.LookupId(id); err == nil {
 		return "unix:" + u.Username
 	}
@@ -111,17 +119,26 @@ func (c peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.A
 	if !ok {
 		return c.TransportCredentials.ServerHandshake(conn)
 	}
-	raw, err := socket.SyscallConn()
+	uid, err := PeerUser(socket)
 	if err != nil {
 		return nil, nil, fmt.Errorf("identify the admin client: %w", err)
+	}
+	return conn, unixPeer{uid: uid}, nil
+}
+
+// PeerUser returns the user ID of the process at the other end of a socket.
+func PeerUser(socket *net.UnixConn) (uint32, error) {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return 0, err
 	}
 	var process *unix.Ucred
 	var failed error
 	err = raw.Control(func(fd uintptr) { process, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
 	if err := errors.Join(err, failed); err != nil {
-		return nil, nil, fmt.Errorf("identify the admin client: %w", err)
+		return 0, err
 	}
-	return conn, unixPeer{uid: process.Uid}, nil
+	return process.Uid, nil
 }
 
 // Clone implements credentials.TransportCredentials.

@@ -40,7 +40,7 @@ func TestPrivilegedCallers(t *testing.T) {
 		}
 		return "JTI=1", nil
 	}
-	owner := audit.User{Name: unixPeer{uint32(os.Getuid())}.name(), Verified: true}
+	owner := audit.User{Name: UserName(uint32(os.Getuid())), Verified: true}
 	for _, tt := range []struct {
 		reason, network string
 		required        bool

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
+	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
@@ -71,6 +72,8 @@ type process struct {
 	replicas replica.Config
 	follower *replica.Follower
 	leader   atomic.Pointer[replica.Leader]
+	// forwarder is set for replicas on plain machines.
+	forwarder *forward.Forwarder
 }
 
 // serve connects to the registry and serves proxies, as a follower until this replica is elected.
@@ -106,6 +109,12 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 	}
 	r.replicas = replica.Config{State: r.state, Server: r.server, Serving: serving, Log: c.Log}
 	r.follower = replica.NewFollower(r.replicas)
+	if c.Kubernetes == nil {
+		if r.forwarder, err = r.newForwarder(ctx); err != nil {
+			return err
+		}
+		parts = append(parts, platform.AnyReplica(r.forwarder.Run))
+	}
 	return r.runReplicated(ctx, parts)
 }
 

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/adminapi"
 	"isthmus.dev/isthmus/controlplane/internal/adminport"
 	"isthmus.dev/isthmus/controlplane/internal/checks"
+	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -75,7 +76,8 @@ func (r *process) lead(ctx context.Context) error {
 		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
 	})
 	metrics := observability.NewServer(observability.ServerConfig{
-		Cluster: local, Federation: core, Listen: cluster.ListenMetrics, Expose: settings.ExposeMetrics, ObserveListen: c.ObserveListen, Dir: c.Dir, Keeper: settings.Keeper, Log: c.Log,
+		Cluster: local, Federation: core, Listen: r.listenMetrics(cluster), Expose: settings.ExposeMetrics,
+		ObserveListen: c.ObserveListen, ObserveListener: r.forwarded(forward.Observers), Dir: c.Dir, Keeper: settings.Keeper, Log: c.Log,
 	})
 	proxies, telemetry := local.Proxies, local.Telemetry
 	federation := adminapi.NewFederation(adminapi.Config{
@@ -84,7 +86,7 @@ func (r *process) lead(ctx context.Context) error {
 	})
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
 	enrollment := newEnrollment(c, settings, proxies.Machines, local, core)
-	port, remote := newAdminPort(c, settings, listening)
+	port, remote := r.newAdminPort(settings, listening)
 	api := admin.New(admin.Config{
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: r.owner.Folded,
 		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
@@ -103,7 +105,7 @@ func (r *process) lead(ctx context.Context) error {
 		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(telemetry.Run),
 		platform.LeaderOnly(func(ctx context.Context) error { return r.serveAsLeader(ctx, proxies, settings, listening) }),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
-		platform.LeaderOnly(api.Run), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), localGateway(c, enrollment),
+		r.adminAPI(api, listening), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), r.localGateway(enrollment),
 		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)
@@ -180,9 +182,11 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 }
 
 // newAdminPort builds the listener for remote administration. On Kubernetes the API server has that role.
-func newAdminPort(c Config, settings platform.Settings, listening func()) (*adminport.Port, *admin.Remote) {
-	port := adminport.New(adminport.Config{Dir: c.Dir, Keeper: settings.Keeper, Listen: c.AdminListen, Listening: listening, Now: c.Now, Log: levels.Of(c.Log, "admin")})
-	if c.Kubernetes != nil {
+func (r *process) newAdminPort(settings platform.Settings, listening func()) (*adminport.Port, *admin.Remote) {
+	port := adminport.New(adminport.Config{
+		Dir: r.Dir, Keeper: settings.Keeper, Listen: r.AdminListen, Listener: r.forwarded(forward.AdminPort), Listening: listening, Now: r.Now, Log: levels.Of(r.Log, "admin"),
+	})
+	if r.Kubernetes != nil {
 		return port, nil
 	}
 	return port, &admin.Remote{Book: port.Book, Address: port.Address()}

@@ -3,12 +3,14 @@ package app
 import (
 	"context"
 	"fmt"
+	"net"
 	"os/user"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -33,21 +35,32 @@ func newEnrollment(c Config, settings platform.Settings, store *machines.Store, 
 }
 
 // localGateway returns the part that registers the gateway of Config.GatewayUser.
-func localGateway(c Config, service *machines.Service) platform.Part {
-	return platform.LeaderOnly(func(ctx context.Context) error {
-		if c.GatewayUser == "" {
-			return nil
+func (r *process) localGateway(service *machines.Service) platform.Part {
+	return platform.LeaderOnly(func(ctx context.Context) (err error) {
+		listener := r.forwarded(forward.Gateway)
+		if listener == nil {
+			if listener, err = r.listenGateway(ctx); listener == nil {
+				return err
+			}
 		}
-		id := c.GatewayUser
-		if u, err := user.Lookup(id); err == nil {
-			id = u.Uid
-		}
-		uid, err := strconv.ParseUint(id, 10, 32)
-		if err != nil {
-			return hint.Wrap(fmt.Errorf("--gateway-user: user %q does not exist", c.GatewayUser), "create the user, or specify a numeric user ID")
-		}
-		return service.ServeLocalGateway(ctx, c.socket(adminrpc.GatewaySocket), uint32(uid))
+		return service.ServeLocalGateway(ctx, listener)
 	})
+}
+
+// listenGateway opens the socket for Config.GatewayUser. Without one it returns nil.
+func (c Config) listenGateway(ctx context.Context) (net.Listener, error) {
+	if c.GatewayUser == "" {
+		return nil, nil
+	}
+	id := c.GatewayUser
+	if u, err := user.Lookup(id); err == nil {
+		id = u.Uid
+	}
+	uid, err := strconv.ParseUint(id, 10, 32)
+	if err != nil {
+		return nil, hint.Wrap(fmt.Errorf("--gateway-user: user %q does not exist", c.GatewayUser), "create the user, or specify a numeric user ID")
+	}
+	return machines.ListenLocalGateway(ctx, c.socket(adminrpc.GatewaySocket), uint32(uid), c.Log)
 }
 
 // afterCalls returns a function whose nth call calls then.

@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/remoteadmin"
 	"isthmus.dev/isthmus/internal/transport"
@@ -37,6 +37,8 @@ type Config struct {
 	Keeper store.Keeper
 	// Listen is HOST:PORT; empty: credentials can be managed, but nothing is served.
 	Listen string
+	// Listener, if set, is served instead of a listener at Listen.
+	Listener net.Listener
 	// Listening is called once Run accepts connections, or has nothing to serve.
 	Listening func()
 	// Now is the clock by which credentials are judged; nil: time.Now.
@@ -73,23 +75,15 @@ func New(c Config) *Port {
 	return p
 }
 
-// Address returns HOST:PORT for clients, with the machine's name in place of a wildcard; empty if nothing is served.
-func (p *Port) Address() string {
-	host, port, err := net.SplitHostPort(p.config.Listen)
-	if err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
-		if name, err := os.Hostname(); err == nil {
-			return net.JoinHostPort(name, port)
-		}
-	}
-	return p.config.Listen
-}
+// Address returns HOST:PORT for clients; empty if nothing is served.
+func (p *Port) Address() string { return admin.ClientAddress(p.config.Listen) }
 
 // Server serves the connections of a listener until ctx ends.
 type Server func(context.Context, net.Listener) error
 
 // Run serves until ctx ends. It returns at once if there is no address to listen on.
 func (p *Port) Run(ctx context.Context, admin, metrics Server) error {
-	if p.config.Listen == "" {
+	if p.config.Listen == "" && p.config.Listener == nil {
 		p.config.Listening()
 		return nil
 	}
@@ -98,9 +92,11 @@ func (p *Port) Run(ctx context.Context, admin, metrics Server) error {
 		return err
 	}
 	book.OnRevoked(p.closeRevoked)
-	tcp, err := transport.ListenTCP(ctx, p.config.Listen)
-	if err != nil {
-		return fmt.Errorf("--admin-listen: %w", err)
+	tcp := p.config.Listener
+	if tcp == nil {
+		if tcp, err = transport.ListenTCP(ctx, p.config.Listen); err != nil {
+			return fmt.Errorf("--admin-listen: %w", err)
+		}
 	}
 	p.config.Listening()
 	listener := transport.NewGuard(transport.Bounds{Connections: 512, Strangers: 64, Visit: 5 * time.Second}, p.config.Log).Listener(tcp)

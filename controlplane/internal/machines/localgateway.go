@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
@@ -19,18 +18,23 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// ServeLocalGateway gives processes of one user the identity of an east-west gateway, and nothing else, until ctx ends.
-func (s *Service) ServeLocalGateway(ctx context.Context, socket string, uid uint32) error {
+// ListenLocalGateway opens a socket that accepts only the processes of one user.
+func ListenLocalGateway(ctx context.Context, socket string, uid uint32, log *slog.Logger) (net.Listener, error) {
 	listener, err := admin.Listen(ctx, socket)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := os.Chmod(socket, 0o666); err != nil {
-		return errors.Join(fmt.Errorf("open %s to the gateway's user: %w", socket, err), listener.Close())
+		return nil, errors.Join(fmt.Errorf("open %s to the gateway's user: %w", socket, err), listener.Close())
 	}
+	return userListener{Listener: listener, uid: uid, log: log}, nil
+}
+
+// ServeLocalGateway gives a listener's clients the identity of an east-west gateway, and nothing else, until ctx ends.
+func (s *Service) ServeLocalGateway(ctx context.Context, listener net.Listener) error {
 	server := grpc.NewServer(wire.ServerOptions(s.config.Log)...)
 	adminrpc.RegisterLocalGatewayServer(server, s)
-	return transport.Serve(ctx, server, userListener{Listener: listener, uid: uid, log: s.config.Log})
+	return transport.Serve(ctx, server, listener)
 }
 
 // RegisterGateway implements adminrpc.LocalGatewayServer.
@@ -51,25 +55,11 @@ func (l userListener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		uid, err := peerUser(conn.(*net.UnixConn))
+		uid, err := admin.PeerUser(conn.(*net.UnixConn))
 		if err == nil && uid == l.uid {
 			return conn, nil
 		}
 		l.log.Debug("denied a connection to the gateway socket", "uid", uid, "err", err)
 		conn.Close()
 	}
-}
-
-func peerUser(conn *net.UnixConn) (uint32, error) {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return 0, err
-	}
-	var process *unix.Ucred
-	var failed error
-	err = raw.Control(func(fd uintptr) { process, failed = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	if err := errors.Join(err, failed); err != nil {
-		return 0, err
-	}
-	return process.Uid, nil
 }

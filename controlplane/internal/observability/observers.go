@@ -3,7 +3,6 @@ package observability
 import (
 	"context"
 	"net"
-	"os"
 
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/telemetry/door"
@@ -14,35 +13,36 @@ import (
 
 // Observers is what the admin API says of programs elsewhere. Where every address of this machine is listened at, its name is told.
 func (s *Server) Observers() *admin.Observers {
-	o := &admin.Observers{Book: s.observers, Address: s.config.ObserveListen}
-	if host, port, err := net.SplitHostPort(o.Address); err == nil {
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-			if name, err := os.Hostname(); err == nil {
-				o.Address = net.JoinHostPort(name, port)
-			}
-		}
-	}
-	return o
+	return &admin.Observers{Book: s.observers, Address: admin.ClientAddress(s.config.ObserveListen)}
 }
 
 // serveObservers answers programs elsewhere until ctx ends, if they may ask at all. What is asked on this machine does not wait
 // for them: they have a handler of their own.
 func (s *Server) serveObservers(ctx context.Context) error {
-	if s.config.ObserveListen == "" {
+	if s.config.ObserveListen == "" && s.config.ObserveListener == nil {
 		return nil
 	}
 	book, err := s.observers()
 	if err != nil {
 		return err
 	}
-	host, _, err := net.SplitHostPort(s.config.ObserveListen)
-	if err != nil {
-		return err
-	}
-	listener, err := transport.ListenTCP(ctx, s.config.ObserveListen)
-	if err != nil {
-		return err
+	listener, host := s.config.ObserveListener, ""
+	if listener == nil {
+		if host, _, err = net.SplitHostPort(s.config.ObserveListen); err != nil {
+			return err
+		}
+		if listener, err = transport.ListenTCP(ctx, s.config.ObserveListen); err != nil {
+			return err
+		}
 	}
 	handler := promapi.Handler(s.telemetry.Queries(), s.own(), s.config.Log, jaegerapi.Handler(s.Traces(), s.config.Log))
-	return door.Serve(ctx, listener, door.Config{Book: book, Host: host, Handler: handler, Log: s.config.Log})
+	return door.Serve(ctx, listener, door.Config{Book: book, Host: host, HostsOf: forwardedHosts, Handler: handler, Log: s.config.Log})
+}
+
+// forwardedHosts returns the names of the replica that a client has connected to.
+func forwardedHosts(client net.Addr) []string {
+	if origin, ok := client.(*admin.Origin); ok {
+		return origin.Hosts
+	}
+	return nil
 }

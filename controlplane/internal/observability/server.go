@@ -31,6 +31,8 @@ type ServerConfig struct {
 	Expose func(prometheus.Gatherer)
 	// ObserveListen is a host:port for remote clients with certificates; empty: none.
 	ObserveListen string
+	// ObserveListener, if set, is served instead of a listener at ObserveListen.
+	ObserveListener net.Listener
 	// Dir and Keeper store the credentials of those clients.
 	Dir    string
 	Keeper store.Keeper

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ const (
 	waiting   = 16
 	// patience is how long an answer may take to be read by who asked.
 	patience = time.Minute
+	// maxCertificates limits the cached server certificates. There is one for each machine that forwards connections.
+	maxCertificates = 64
 )
 
 // Config of a door.
@@ -36,6 +39,8 @@ type Config struct {
 	Book *observer.Book
 	// Host is the name or address that the listener was given; "" is every one of this machine.
 	Host string
+	// HostsOf returns the names of the machine that has forwarded a client's connection, or nil if none has. It may be nil.
+	HostsOf func(client net.Addr) []string
 	// Handler answers who may ask.
 	Handler http.Handler
 	Log     *slog.Logger
@@ -78,12 +83,38 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 	err := httpserver.Serve(ctx, tls.NewListener(guard.Listener(l), &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, SessionTicketsDisabled: true,
 		// Whatever is shown is looked at by the book: TLS itself could only say that something is wrong with it.
-		ClientAuth: tls.RequestClientCert, GetCertificate: c.Book.Server(func() []string { return Hosts(c.Host) }),
+		ClientAuth: tls.RequestClientCert, GetCertificate: c.certificates(),
 	}), httpserver.Config{Handler: s, ReadTimeout: 10 * time.Second, WriteTimeout: patience, IdleTimeout: time.Minute, Log: c.Log, Tune: track})
 	if err != nil {
 		return fmt.Errorf("serve observers: %w", err)
 	}
 	return nil
+}
+
+// certificates returns the function that picks a certificate for the machine that a client has connected to.
+func (c Config) certificates() func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+	own := c.Book.Server(func() []string { return Hosts(c.Host) })
+	if c.HostsOf == nil {
+		return own
+	}
+	var mu sync.Mutex // guards others
+	others := map[string]func(*tls.ClientHelloInfo) (*tls.Certificate, error){}
+	return func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		hosts := c.HostsOf(hello.Conn.RemoteAddr())
+		if len(hosts) == 0 {
+			return own(hello)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		key := strings.Join(hosts, " ")
+		if others[key] == nil {
+			if len(others) >= maxCertificates {
+				clear(others)
+			}
+			others[key] = c.Book.Server(func() []string { return hosts })
+		}
+		return others[key](hello)
+	}
 }
 
 // connection is the key of a request's connection in its context.
