@@ -3,14 +3,23 @@ package replicas
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
 	"fmt"
+	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/test/internal/replicaset"
 	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
@@ -56,6 +65,105 @@ func TestReplicasActAsOneControlPlane(t *testing.T) {
 	})
 	checkOneView(t, east, sidecars)
 	finish(t, loads...)
+}
+
+// TestFollowerServesTheLeadersSocketsAndPorts uses only one follower, before and after a change of leader.
+func TestFollowerServesTheLeadersSocketsAndPorts(t *testing.T) {
+	const adminPort, observePort = 15016, 15017
+	etcd, dir := startEtcd(t), t.TempDir()
+	set := replicaset.New(t, replicaset.Config{Bin: bin, Etcd: etcd, Args: []string{
+		fmt.Sprint("--admin-listen=:", adminPort), fmt.Sprint("--observe-listen=:", observePort), fmt.Sprint("--gateway-user=", os.Getuid()),
+	}})
+	for range 2 {
+		m := newMachine(t)
+		routeToEtcd(t, m, etcd)
+		set.Add(m).Start()
+	}
+	set.AwaitServing()
+	leader, follower := set.Leader(), set.Followers()[0]
+	run := func(admin string, args ...string) []byte {
+		t.Helper()
+		out, err := replicaset.CLI(t.Context(), bin, admin, "", args...)
+		check(t, err)
+		return out
+	}
+	credential, observer := filepath.Join(dir, "alice.json"), filepath.Join(dir, "grafana")
+	run(follower.Admin(), "cluster", "init", "east", "--federation", "replicas.test", "--gateway", follower.Address(gatewayPort).String())
+	run(follower.Admin(), "admin", "credential", "create", "alice", "--out", credential, "--address", follower.Address(adminPort).String())
+	run(follower.Admin(), "observe", "credential", "grafana", "--out", observer)
+	use := func(member string) {
+		t.Helper()
+		run(follower.Admin(), "cluster", "token", "create", member+"-socket")
+		run("", "--credential", credential, "cluster", "token", "create", member+"-port")
+		checkAuditUsers(t, run(follower.Admin(), "trust", "audit", "-o", "json"), map[string]string{member + "-socket": "unix:root", member + "-port": "credential:alice"})
+		var status struct{ Metrics string }
+		check(t, json.Unmarshal(run(follower.Admin(), "cluster", "status", "-o", "json"), &status))
+		if filepath.Dir(status.Metrics) != follower.Run {
+			t.Errorf("cluster status names the metrics socket %s, want one in %s", status.Metrics, follower.Run)
+		}
+		checkQuery(t, "http://metrics", &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", status.Metrics)
+		}})
+		checkQuery(t, "https://"+follower.Address(observePort).String(), &http.Transport{TLSClientConfig: observerTLS(t, observer)})
+		registerGateway(t, follower, member)
+	}
+	use("following")
+	leader.Stop()
+	use("leading") // the first command waits for the election
+}
+
+// checkAuditUsers checks who has created the join token of each cluster.
+func checkAuditUsers(t *testing.T, audit []byte, want map[string]string) {
+	t.Helper()
+	var log struct {
+		Items []struct {
+			Action, Object string
+			Detail         map[string]string
+		}
+	}
+	check(t, json.Unmarshal(audit, &log))
+	for _, e := range log.Items {
+		if e.Action == "token_created" && e.Detail["user"] == want[e.Object] && e.Detail["userVerified"] == "true" {
+			delete(want, e.Object)
+		}
+	}
+	if len(want) > 0 {
+		t.Errorf("the audit log lacks the users %v: %s", want, audit)
+	}
+}
+
+func checkQuery(t *testing.T, url string, transport *http.Transport) {
+	t.Helper()
+	defer transport.CloseIdleConnections()
+	response, err := (&http.Client{Transport: transport, Timeout: replicaset.WaitLimit}).Get(url + "/api/v1/query?query=1")
+	check(t, err)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Errorf("query %s: %s", url, response.Status)
+	}
+}
+
+// observerTLS loads the files of `isthmus observe credential`.
+func observerTLS(t *testing.T, dir string) *tls.Config {
+	t.Helper()
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "client.crt"), filepath.Join(dir, "client.key"))
+	check(t, err)
+	ca, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
+	check(t, err)
+	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(ca)
+	return config
+}
+
+func registerGateway(t *testing.T, r *replicaset.Replica, name string) {
+	t.Helper()
+	conn, err := grpc.NewClient("unix:"+filepath.Join(r.Run, adminrpc.GatewaySocket), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	check(t, err)
+	defer conn.Close()
+	response, err := adminrpc.NewLocalGatewayClient(conn).RegisterGateway(t.Context(), &adminpb.RegisterWorkloadRequest{Name: name})
+	if len(response.GetToken()) == 0 {
+		t.Errorf("the gateway socket returned no bootstrap token: %v", err)
+	}
 }
 
 // checkOneView checks that the leader reports on sidecars, whichever replica serves them. Each must be sending requests.
