@@ -19,9 +19,9 @@ import (
 // faultRate is the requests per second under which faults happen.
 const faultRate = 20
 
-// beyondTimers is how many seconds a lasting fault is held: longer than the lease, a follower's wait for its leader (25 s)
-// and the time for which a lost replica's workloads keep their health (40 s).
-const beyondTimers = 45
+// beyondTimers is how many seconds a lasting fault is held: longer than the lease, a follower's wait for its leader (30 s)
+// and the time for which a lost replica's workloads keep their health (45 s).
+const beyondTimers = 50
 
 func dialAdmin(tb testing.TB, r *replicaset.Replica) *grpc.ClientConn {
 	tb.Helper()
@@ -91,17 +91,17 @@ func TestSurvivesFrozenLeader(t *testing.T) {
 			want := f.east.audit()
 
 			checkRejected := sendWrites(t, conn)
-			if reachesEtcd {
-				old.Thaw()
-			} else { // it cannot learn that it was replaced
-				restore := partitionFromEtcd(t, old.Machine)
-				old.Thaw()
+			restore := func() {}
+			if !reachesEtcd { // only its successor can tell it that it was replaced
+				restore = partitionFromEtcd(t, old.Machine)
+			}
+			if old.Thaw(); !reachesEtcd {
 				within.hold(beyondTimers, func() {})
-				restore()
 			}
 			if code := old.ExitCode(); code != 1 {
 				t.Errorf("the replaced leader exited with code %d, want 1", code)
 			}
+			restore()
 			checkRejected()
 			if got := f.east.audit(); !slices.Equal(got, want) {
 				t.Errorf("the audit log is %v after the thaw, want %v", got, want)
@@ -117,6 +117,42 @@ func TestSurvivesFrozenLeader(t *testing.T) {
 			finish(t, within, outbound, inbound)
 		})
 	}
+}
+
+// TestSurvivesLeaderCutOffFromEtcd has every proxy at a leader that cannot see its term end, but can reach them and the other cluster.
+func TestSurvivesLeaderCutOffFromEtcd(t *testing.T) {
+	t.Parallel()
+	f := newFederation(t)
+	within, outbound, inbound := f.startLoads(faultRate)
+	old := f.east.set.Leader()
+	var restores []func()
+	for _, p := range f.east.proxies {
+		for _, r := range f.east.set.Followers() {
+			restores = append(restores, drop(t, p.machine, r.Machine.IP))
+		}
+	}
+	f.east.eventually(func() error {
+		if i := slices.IndexFunc(f.east.proxies, func(p *proxy) bool { return !p.connectedTo(old) }); i >= 0 {
+			return fmt.Errorf("%s has not moved to the leader", f.east.proxies[i].Name)
+		}
+		return nil
+	})
+	f.east.awaitSynced()
+	for _, restore := range restores {
+		restore()
+	}
+
+	restore := partitionFromEtcd(t, old.Machine)
+	if code := old.ExitCode(); code != 1 {
+		t.Errorf("the replaced leader exited with code %d, want 1", code)
+	}
+	f.checkConsistent("during")
+	within.hold(beyondTimers, func() {})
+	restore()
+	old.Start()
+	f.east.set.AwaitServing()
+	f.checkConsistent("after")
+	finish(t, within, outbound, inbound)
 }
 
 // checkNoTrace checks that no service, granted namespace or rotation came from sendWrites.

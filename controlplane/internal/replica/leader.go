@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -21,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/replica/mirror"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
@@ -52,19 +52,20 @@ func NewLeader(c Config) *Leader {
 // Listener returns a listener for the connections of [Follower.Dial].
 func (l *Leader) Listener(protocol string) net.Listener { return l.server.Listener(protocol) }
 
-// Run announces this replica as the leader and serves the others until ctx ends.
+// Run announces this replica as the leader and serves the others until ctx ends. It fails if a successor dismisses it.
 func (l *Leader) Run(ctx context.Context, proxies *proxyserver.Leader, announce func(context.Context, []byte) error) error {
 	self := link.New(l.config.Serving.Replicas.Self())
 	listener, err := transport.ListenTCP(ctx, self.Address.String())
 	if err != nil {
 		return fmt.Errorf("listen for the other replicas: %w", err)
 	}
-	streams, calls := l.server.Listener(protocolStream), l.server.Listener(protocolRelay)
+	streams, calls, notices := l.server.Listener(protocolStream), l.server.Listener(protocolRelay), l.server.Listener(link.ProtocolDismiss)
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return l.server.Serve(ctx, listener, self, l.config.Log) })
 	group.Go(func() error { return transport.Serve(ctx, newRelayServer(proxies.Call, l.config.Log), calls) })
 	group.Go(func() error { l.gaps.run(ctx, proxies.Follower); return nil })
-	group.Go(func() error { l.announce(ctx, self, announce); return nil })
+	group.Go(func() error { dismiss(ctx, l.announce(ctx, self, announce)); return nil })
+	group.Go(func() error { return l.awaitDismissal(ctx, notices) })
 	group.Go(func() error {
 		l.awaitReady(ctx)
 		for backoff.Sleep(ctx, heartbeat) {
@@ -97,26 +98,56 @@ func (l *Leader) awaitReady(ctx context.Context) {
 	}
 }
 
-// announce retries until it succeeds. The followers of an earlier leader may be unknown to this one, so they count as silent.
-func (l *Leader) announce(ctx context.Context, self link.Announcement, store func(context.Context, []byte) error) {
+// announce retries until it succeeds, and returns the earlier leaders.
+// The followers of an earlier leader may be unknown to this one, so they count as silent.
+func (l *Leader) announce(ctx context.Context, self link.Announcement, store func(context.Context, []byte) error) (predecessors []link.Announcement) {
 	first := true
 	for wait := (backoff.Backoff{Min: 100 * time.Millisecond, Max: 2 * time.Second}); ctx.Err() == nil; wait.Wait(ctx) {
 		earlier, err := l.config.Serving.Replicas.Announcement(ctx)
 		first = first && len(earlier) == 0
 		var encoded []byte
 		if err == nil {
-			encoded, err = json.Marshal(self)
+			encoded, predecessors, err = self.Succeed(earlier)
 		}
 		if err == nil {
 			err = store(ctx, encoded)
 		}
 		if err == nil {
 			l.gaps.announced(first)
-			return
+			return predecessors
 		} else if ctx.Err() == nil {
 			l.config.Log.Warn("cannot announce this leader, so the other replicas cannot follow it", "err", err)
 		}
 	}
+	return nil
+}
+
+// dismiss tells earlier leaders that they have been replaced. One that cannot reach the store has no other way to learn it, and would
+// keep its proxies and its connections to other clusters. The announcement's write was fenced, so none of them can be the leader.
+func dismiss(ctx context.Context, predecessors []link.Announcement) {
+	ctx, cancel := context.WithTimeout(ctx, dismissFor)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, p := range predecessors {
+		calls.Go(func() { p.Dismiss(ctx) })
+	}
+	calls.Wait()
+}
+
+// awaitDismissal returns an error when a successor connects, and nil when ctx ends.
+func (l *Leader) awaitDismissal(ctx context.Context, notices net.Listener) error {
+	defer notices.Close()
+	defer context.AfterFunc(ctx, func() { notices.Close() })()
+	conn, err := notices.Accept()
+	if err != nil {
+		return nil // it fails only when closed
+	}
+	defer conn.Close()
+	// The proxies leave first, because the shutdown waits for writes to a store that may be unreachable.
+	l.config.Serving.Replicas.SetServing(false)
+	l.config.Server.Port.Close(ctx)
+	return hint.Wrap(hint.Code(fmt.Errorf("this replica is no longer the leader: its successor has connected from %s", conn.RemoteAddr()), "not_leader"),
+		"this replica follows the new leader after a restart; if this recurs, check the connection to the registry and the machine's load")
 }
 
 // serve handles one follower's stream until it ends.

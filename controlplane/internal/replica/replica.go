@@ -35,6 +35,8 @@ const (
 	silence = contactTimeout + streamTimeout
 	// lostGrace is how long a lost follower's workloads keep their health. Their proxies have moved by then.
 	lostGrace = contactTimeout + 15*time.Second
+	// dismissFor is how long a leader tries to reach a predecessor that does not respond. Its address may be gone for good.
+	dismissFor = time.Hour
 )
 
 // update is a message from the leader. Every field is optional.

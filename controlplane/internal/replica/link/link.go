@@ -26,6 +26,8 @@ import (
 // handshakeTimeout limits a connection attempt.
 const handshakeTimeout = 5 * time.Second
 
+var errOtherKey = errors.New("the peer does not have the current leader's key")
+
 // Announcement says how to reach one leader. It is comparable.
 type Announcement struct {
 	Name    string         `json:"name"`
@@ -66,7 +68,7 @@ func (a Announcement) config() (*tls.Config, error) {
 	c.ClientAuth, c.InsecureSkipVerify = tls.RequireAnyClientCert, true
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 || !public.Equal(s.PeerCertificates[0].PublicKey) {
-			return errors.New("the peer does not have the current leader's key")
+			return errOtherKey
 		}
 		return nil
 	}
