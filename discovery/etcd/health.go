@@ -16,23 +16,42 @@ import (
 // healthTimeout limits the requests of Health, which run in parallel.
 const healthTimeout = 2 * time.Second
 
-// Health checks an external cluster: its quorum, its alarms, its size and each endpoint. The check has no ID.
+// Health checks an external cluster: its members, its quorum, its alarms, its size and each endpoint. The check has no ID.
 func (s *Store) Health(ctx context.Context) health.Check {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	endpoints := s.client.Endpoints()
 	statuses := make([]*clientv3.StatusResponse, len(endpoints))
-	quorum := make([]bool, len(endpoints))
+	quorum, voters := make([]bool, len(endpoints)), make([]int, len(endpoints))
 	var requests sync.WaitGroup
 	for i, endpoint := range endpoints {
 		requests.Go(func() { statuses[i], _ = s.client.Status(ctx, endpoint) })
+		requests.Go(func() { voters[i] = s.voters(ctx) })
 		requests.Go(func() { // once for each member, because one may hang
 			_, err := s.client.Get(ctx, formatKey)
 			quorum[i] = err == nil
 		})
 	}
 	requests.Wait()
-	return judge(endpoints, statuses, slices.Contains(quorum, true))
+	check := judge(endpoints, statuses, slices.Contains(quorum, true))
+	if i := slices.IndexFunc(voters, func(n int) bool { return n > 0 }); i >= 0 {
+		check.Message += fmt.Sprintf(" (voting members: %d, quorum: %d)", voters[i], voters[i]/2+1)
+	}
+	return check
+}
+
+// voters counts the cluster's voting members, which the endpoints need not list. It returns 0 if etcd does not respond.
+func (s *Store) voters(ctx context.Context) (n int) {
+	list, err := s.client.MemberList(ctx)
+	if err != nil {
+		return 0
+	}
+	for _, member := range list.Members {
+		if !member.IsLearner {
+			n++
+		}
+	}
+	return n
 }
 
 // judge makes the check. The status of an endpoint that did not respond is nil.
