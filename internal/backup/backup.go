@@ -56,6 +56,8 @@ type Manifest struct {
 	// Objects counts the registry's objects.
 	Objects      int  `json:"objects"`
 	ExternalEtcd bool `json:"externalEtcd"`
+	// Replicas is true if the control plane ran with --replica-listen.
+	Replicas bool `json:"replicas,omitempty"`
 }
 
 // Archive is the content of a backup.

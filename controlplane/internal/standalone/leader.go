@@ -93,6 +93,7 @@ func (l *leader) backUp(ctx context.Context) (*backup.Archive, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.Replicas = true
 	return a, nil
 }
 

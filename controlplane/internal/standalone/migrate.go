@@ -44,6 +44,10 @@ func (l *leader) migrate(ctx context.Context, record replicaRecord) (id string, 
 	if err == nil && len(files) > 0 {
 		l.Log.Info("moved the keys and the federation state into etcd", "dir", l.Dir, "files", len(files))
 	}
+	if _, missing := os.Stat(filepath.Join(l.Dir, "etcd/member")); err == nil && missing == nil {
+		l.Log.Warn("the data directory has an embedded etcd, whose objects replicas do not use", "dir", l.Dir,
+			"hint", "if it has objects that you need, move them with isthmus cluster backup and isthmus cluster restore")
+	}
 	return record.State, err
 }
 

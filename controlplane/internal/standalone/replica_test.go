@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -175,7 +177,7 @@ func TestStateMovesIntoEtcdAndOnToTheNextLeader(t *testing.T) {
 	if before, now := settings.Revision, next.Settings().Revision; now != before+1 || before < uint64(time.Now().Add(-time.Hour).Unix()) {
 		t.Errorf("the leaders have revisions %d and %d", before, now)
 	}
-	if check := next.CheckStorage(t.Context()); check.ID != "disk" || check.Status != health.OK || !strings.Contains(check.Message, "3 of 3") {
+	if check := next.CheckStorage(t.Context()); check.ID != "disk" || check.Status != health.OK || !strings.Contains(check.Message, "3 of 3 etcd endpoints are healthy (voting members: 3, quorum: 2)") {
 		t.Errorf("storage: %+v", check)
 	}
 
@@ -245,6 +247,9 @@ func TestBackupMovesFromEmbeddedEtcdToReplicasAndBack(t *testing.T) {
 	if archive.Objects != 1 || bytes.Contains(archive.Registry, []byte(etcd.ReplicasPrefix)) {
 		t.Errorf("the backup has %d objects and the registry %s", archive.Objects, archive.Registry)
 	}
+	if !archive.Replicas {
+		t.Error("the backup does not record that it is of replicas")
+	}
 	late := replicaOf(t, members)
 	must(t, archive.Restore(late.Dir, true, time.Now()))
 	expectRejected(t, late, "state_exists")
@@ -253,6 +258,43 @@ func TestBackupMovesFromEmbeddedEtcdToReplicasAndBack(t *testing.T) {
 	_, err = start(t, last).leading(t).Settings().Objects.Get(t.Context(), entry)
 	must(t, err)
 	expectFiles(t, last.Dir, files)
+}
+
+func TestBackupOfReplicasReplacesTheStateInEtcd(t *testing.T) {
+	t.Parallel()
+	members := etcdtest.StartCluster(t)
+	a, b, files := replicaOf(t, members), replicaOf(t, members), state()
+	delete(files, "trust/tokens/one") // a restore revokes tokens
+	delete(files, "machines/machines.json")
+	writeFiles(t, a.Dir, files)
+	first := start(t, a)
+	apply(t, first.leading(t))
+	second := start(t, b)
+	must(t, first.stop())
+	before := second.leading(t).Settings()
+	archive, err := before.Backup(t.Context())
+	must(t, errors.Join(err, second.stop()))
+
+	client, err := etcd.External(t.Context(), a.Etcd)
+	must(t, err)
+	_, err = client.Delete(t.Context(), "/isthmus/", clientv3.WithPrefix())
+	must(t, errors.Join(err, client.Close()))
+	expectRejected(t, b, "state_missing")
+
+	restored, empty := replicaOf(t, members), replicaOf(t, members)
+	must(t, archive.Restore(restored.Dir, true, time.Now()))
+	third := start(t, restored)
+	third.leading(t)
+	expectRejected(t, b, "state_mismatch")
+	fourth := start(t, empty)
+	must(t, third.stop())
+	after := fourth.leading(t).Settings()
+	_, err = after.Objects.Get(t.Context(), entry)
+	must(t, err)
+	expectFiles(t, empty.Dir, files)
+	if after.Revision <= before.Revision {
+		t.Errorf("revision %d after the restore, %d before", after.Revision, before.Revision)
+	}
 }
 
 func TestOriginOfADataDirectory(t *testing.T) {

@@ -216,7 +216,9 @@ func printRestored(p *output.Printer, doc backupDoc, keepCredentials bool) error
 		p.Progressf("the backup's admin and observer credentials are revoked; create new ones")
 	}
 	p.Progressf("repeat what was changed after the backup, above all new policies, revocations and blocked clusters")
-	if doc.ExternalEtcd {
+	if doc.Replicas {
+		p.Progressf("the cluster had replicas: stop them all, and use an etcd without keys below /isthmus/; start this control plane first, then the other replicas with empty data directories")
+	} else if doc.ExternalEtcd {
 		p.Progressf("the cluster used an external etcd; if that still holds objects, the control plane uses those instead of the backup's")
 	}
 	if doc.Authority && doc.Members == 1 {
