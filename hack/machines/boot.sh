@@ -52,7 +52,7 @@ configure() {
 	rm -f "$root/etc/resolv.conf"
 	systemctl() { chroot "$root" systemctl --quiet "$@"; }
 	# Not systemctl disable, which also runs the slow SysV tools.
-	for unit in nginx postgresql ssh; do
+	for unit in etcd nginx postgresql ssh; do
 		rm "$root/etc/systemd/system/multi-user.target.wants/$unit.service"
 	done
 	rm -r "$root/etc/systemd/system/timers.target.wants"

@@ -3,7 +3,7 @@
 set -eu
 repository=$(cd "$(dirname "$0")/../.." && pwd)
 packages=systemd-sysv,dbus,nftables,iproute2,curl,sudo,nginx-light,postgresql,postgresql-client,openssh-server,openssh-client
-packages=$packages,python3,systemd-resolved,libnss-resolve,procps,bind9-dnsutils,jq,ca-certificates,socat
+packages=$packages,python3,systemd-resolved,libnss-resolve,procps,bind9-dnsutils,jq,ca-certificates,socat,etcd-server,etcd-client
 
 mkdir -p "$repository/.cache/machines"
 cache=$(cd "$repository/.cache/machines" && pwd -P)
