@@ -120,16 +120,17 @@ type ledger struct {
 // said is the newest stream of a proxy, and the report on it if there was one.
 type said struct {
 	stream uint64
+	kind   mesh.ProxyKind
 	facts  *Facts
 }
 
-func (l *ledger) open(name mesh.WorkloadName, stream uint64) {
+func (l *ledger) open(name mesh.WorkloadName, kind mesh.ProxyKind, stream uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.proxies == nil {
 		l.proxies = map[mesh.WorkloadName]said{}
 	}
-	l.proxies[name] = said{stream: stream}
+	l.proxies[name] = said{stream: stream, kind: kind}
 	l.moved.Ring()
 }
 
@@ -140,7 +141,7 @@ func (l *ledger) set(name mesh.WorkloadName, stream uint64, f Facts) {
 	if before.stream != stream {
 		return
 	}
-	l.proxies[name] = said{stream: stream, facts: &f}
+	l.proxies[name] = said{stream: stream, kind: before.kind, facts: &f}
 	if !before.secrets().equal(f.Secrets) {
 		l.moved.Ring()
 	}

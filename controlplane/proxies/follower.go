@@ -284,6 +284,9 @@ func (f *Follower) handshake() time.Duration {
 func (f *Follower) holders(now time.Time, l *leaves) iter.Seq[holder] {
 	all := f.config.Tracker.facts.all()
 	f.away, l = nil, f.inherited.beside(l, f.state, all, now)
+	if f.config.Inherited {
+		l = withConnected(l, all, now)
+	}
 	return func(yield func(holder) bool) {
 		for id, of := range l.of.All() {
 			said, connected := all[id.Workload()]

@@ -61,7 +61,7 @@ func (f *following) given(id mesh.ProxyID) {
 
 // says has an agent say that its Envoy has everything.
 func (f *following) says(id mesh.ProxyID) {
-	f.tracker.facts.open(id.Workload(), 1)
+	f.tracker.facts.open(id.Workload(), id.Kind, 1)
 	f.tracker.facts.set(id.Workload(), 1, Facts{Secrets: &Secrets{Anchors: sha256.Sum256(f.trust.Load().AnchorPEM), Serial: id.Instance}})
 }
 

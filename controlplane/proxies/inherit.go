@@ -51,6 +51,21 @@ func (in *inheritance) beside(l *leaves, s *world.Snapshot, all map[mesh.Workloa
 	return &out
 }
 
+// withConnected returns l with a certificate for each connected proxy that would not count otherwise. An east-west gateway is not
+// a workload of the state, so no inheritance covers it.
+func withConnected(l *leaves, all map[mesh.WorkloadName]said, now time.Time) *leaves {
+	until := now.Truncate(time.Minute).Add(time.Minute + ca.WorkloadLeafLife) // rounded, or each look would signal a change
+	out, edit := *l, l.of.Edit()
+	for name, s := range all {
+		id := mesh.ProxyID{Kind: s.kind, Namespace: name.Namespace, Instance: name.Name}
+		if of := l.of.At(id); of == nil || now.After((*of)[len(*of)-1].NotAfter) && !l.records(name, s.secrets()) {
+			edit.Put(id, &[]Leaf{{Issued: identity.Issued{Serial: "unknown", Record: identity.Record{ProxyID: id}, NotAfter: until}}})
+		}
+	}
+	out.of = edit.Map()
+	return &out
+}
+
 // records tells whether all certificates are known that an agent says are in use; not if it says nothing.
 func (l leaves) records(name mesh.WorkloadName, s *Secrets) bool {
 	var known []Leaf

@@ -58,6 +58,7 @@ type Ledger struct {
 	// Owned by Run.
 	file  *os.File // open for appending; nil: the next write is of the whole file
 	lines int      // of the file
+	swept uint64   // the number of the first entry since the last sweep
 }
 
 // keep asks Run to write an entry.
@@ -135,11 +136,14 @@ func (l *Ledger) sweep() {
 	if l.state == nil {
 		return
 	}
-	// A certificate is issued only after its workload is in the state, so this snapshot is no older than any entry.
+	// Another replica may see a new workload before this one does, so an entry outlasts its first sweep.
 	if s := l.state(); s.Ready {
-		next := l.present.Load().without(func(id mesh.ProxyID) bool {
-			return (id.Kind == mesh.Sidecar || id.Kind == mesh.Edge) && s.Workloads.At(id.Workload()) == nil
+		present := l.present.Load()
+		next := present.without(func(id mesh.ProxyID) bool {
+			return (id.Kind == mesh.Sidecar || id.Kind == mesh.Edge) && s.Workloads.At(id.Workload()) == nil &&
+				count(*present.of.At(id), func(e Leaf) bool { return e.Number >= l.swept }) == 0
 		})
+		l.swept = next.next
 		l.present.Store(&next)
 	}
 }

@@ -54,3 +54,19 @@ func TestShortLivedPodsDoNotFillTheLedger(t *testing.T) {
 		}
 	})
 }
+
+func TestSweepSparesWorkloadsThatOnlyAFollowerHasSeen(t *testing.T) {
+	l := &Ledger{now: time.Now, state: func() *world.Snapshot { return &world.Snapshot{Ready: true} }}
+	e := issued("new", time.Now().Add(time.Hour).Unix())
+	e.Kind = mesh.Sidecar
+	present, err := leaves{}.add(Leaf{Issued: e}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.present.Store(&present)
+	for i, want := range []bool{true, false} {
+		if l.sweep(); l.Has(e) != want {
+			t.Errorf("after sweep %d: recorded is %v", i+1, !want)
+		}
+	}
+}

@@ -192,11 +192,11 @@ func TestFacts(t *testing.T) {
 		}
 	}
 	check("never seen", "nothing")
-	l.open(ratings, 1)
+	l.open(ratings, mesh.Sidecar, 1)
 	check("it has not spoken", "nothing")
 	l.set(ratings, 1, Facts{Behind: []string{"routes"}})
 	check("it has spoken", "routes")
-	l.open(ratings, 2)
+	l.open(ratings, mesh.Sidecar, 2)
 	check("a new stream: what was said may be old", "nothing")
 	l.set(ratings, 1, Facts{Behind: []string{"old"}})
 	l.end(ratings, 1)

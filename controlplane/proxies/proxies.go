@@ -70,6 +70,7 @@ type Tracker struct {
 type event struct {
 	kind   eventKind
 	name   mesh.WorkloadName
+	proxy  mesh.ProxyKind
 	stream uint64
 	report *workload.HealthReport // of reported
 	extra  time.Duration          // of ended: added to the grace period
@@ -157,7 +158,7 @@ func (t *Tracker) take(m *machine, e event, now time.Time) []mesh.Update {
 	switch e.kind {
 	case opened:
 		m.opened(e.name, e.stream)
-		t.facts.open(e.name, e.stream)
+		t.facts.open(e.name, e.proxy, e.stream)
 	case reported:
 		t.facts.set(e.name, e.stream, factsOf(e.report))
 		return m.reported(e.name, e.stream, facts{ready: e.report.GetReady(), ports: portsOf(e.report)})

@@ -54,7 +54,7 @@ func (t *Tracker) Sink(replica string) Sink {
 
 // tell drops the event once Run has ended.
 func (s *session) tell(e event) {
-	e.name, e.stream = s.proxy.Workload(), s.id
+	e.name, e.proxy, e.stream = s.proxy.Workload(), s.proxy.Kind, s.id
 	select {
 	case s.tracker.events <- e:
 	case <-s.tracker.stopped:

@@ -1,14 +1,19 @@
 package proxies
 
 import (
+	"context"
+	"fmt"
+	"io"
 	"net/netip"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -88,5 +93,56 @@ func TestRotationWaitsForMissingReplicasAndDoubtedWorkloads(t *testing.T) {
 		f.given(id)
 		f.says(id)
 		f.expect("whose certificate is recorded now", time.Minute, true, 1, 1, 0)
+	})
+}
+
+func TestRotationWaitsForAConnectedGatewayThatIsNotInTheLedger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := follow(t, true)
+		f.send(mesh.SetTrust{Trust: f.trust.Load()})
+		for _, source := range mesh.Sources {
+			f.send(mesh.Synced{Source: source})
+		}
+		f.expect("no proxies", time.Minute, true, 0, 0, 0)
+		id := mesh.ProxyID{Kind: mesh.EastWest, Namespace: mesh.SystemNamespace, Instance: "gateway"}
+		f.says(id)
+		f.expect("a lost replica issued its certificate", 10*time.Second, true, 1, 0, 0)
+		f.given(id)
+		f.expect("it has renewed", 10*time.Second, true, 1, 1, 0)
+	})
+}
+
+// idleAgent is a health stream without reports.
+type idleAgent struct {
+	workloadrpc.Health_ReportServer
+	ctx context.Context
+}
+
+func (a idleAgent) Context() context.Context     { return a.ctx }
+func (idleAgent) Send(*workload.HealthAck) error { return nil }
+
+func (a idleAgent) Recv() (*workload.HealthReport, error) {
+	<-a.ctx.Done()
+	return nil, io.EOF
+}
+
+func TestNewLeaderGetsStreamsInTheOrderOfTheirStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var started, got []string
+		s := NewStreams(StreamsConfig{
+			Basis: func() identity.Basis { return identity.Basis{} }, Reissue: new(bell.Bell).Watch,
+			Identify: func(context.Context) (mesh.ProxyID, error) {
+				return mesh.ProxyID{Instance: started[len(started)-1]}, nil
+			},
+		})
+		for i := range 32 {
+			started = append(started, fmt.Sprint(i))
+			go func() { _ = s.Report(idleAgent{ctx: t.Context()}) }()
+			synctest.Wait()
+		}
+		s.Attach(func(id mesh.ProxyID, _ func(Order)) Session { got = append(got, id.Instance); return nil })
+		if !slices.Equal(got, started) {
+			t.Errorf("got the order %v", got)
+		}
 	})
 }

@@ -1,9 +1,12 @@
 package proxies
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,15 +61,17 @@ type Streams struct {
 	workloadrpc.UnimplementedHealthServer
 	config StreamsConfig
 
-	mu   sync.Mutex // guards the following, and is held over calls of sessions
-	sink Sink       // nil while there is no leader
-	open map[*agentStream]struct{}
+	mu     sync.Mutex // guards the following, and is held over calls of sessions
+	sink   Sink       // nil while there is no leader
+	open   map[*agentStream]struct{}
+	opened uint64 // the number of streams so far
 }
 
 // agentStream is one open stream.
 type agentStream struct {
 	proxy mesh.ProxyID
 	// Guarded by Streams.mu.
+	number  uint64
 	last    *workload.HealthReport
 	session Session // nil without a sink
 
@@ -85,7 +90,8 @@ func (s *Streams) Attach(sink Sink) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sink = sink
-	for a := range s.open {
+	// Oldest first: an agent's new stream must replace one that it has left, and not the reverse.
+	for _, a := range slices.SortedFunc(maps.Keys(s.open), func(a, b *agentStream) int { return cmp.Compare(a.number, b.number) }) {
 		s.introduce(a)
 	}
 }
@@ -114,7 +120,8 @@ func (s *Streams) Report(stream workloadrpc.Health_ReportServer) error {
 	}
 	a := &agentStream{proxy: proxy, ordered: make(chan struct{}, 1)}
 	s.locked(func() {
-		s.open[a] = struct{}{}
+		s.opened++
+		s.open[a], a.number = struct{}{}, s.opened
 		s.introduce(a)
 	})
 	defer s.locked(func() {
