@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -109,12 +110,29 @@ func (f *Follower) Draining() bool {
 }
 
 // Dial connects to the leader's [Leader.Listener] for a protocol. It waits up to 20 s for a leader, and fails once this replica leads.
+// The connection is closed when that leader is lost: a frozen one would leave it open.
 func (f *Follower) Dial(ctx context.Context, protocol string) (net.Conn, error) {
 	s, err := f.awaitLeader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.leader.Dial(ctx, protocol)
+	conn, err := s.leader.Dial(ctx, protocol)
+	if err != nil {
+		return nil, err
+	}
+	secured := conn.(*tls.Conn)
+	return sessionConn{Conn: secured, release: context.AfterFunc(s.alive, func() { secured.NetConn().Close() })}, nil
+}
+
+// sessionConn is a connection that ends with a session.
+type sessionConn struct {
+	*tls.Conn
+	release func() bool
+}
+
+func (c sessionConn) Close() error {
+	c.release()
+	return c.Conn.Close()
 }
 
 func (f *Follower) awaitLeader(ctx context.Context) (*session, error) {

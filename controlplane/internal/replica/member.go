@@ -45,6 +45,7 @@ type member struct {
 	gone    chan struct{} // closed when the leader has removed it
 	applied atomic.Pointer[goal]
 	serving atomic.Bool
+	clock   atomic.Int64  // of the last report
 	ordered chan struct{} // of capacity 1
 
 	sessions map[uint64]healthSession // owned by receive, then by leave
@@ -75,7 +76,9 @@ func (m *member) run(ctx context.Context) error {
 	var received error // takes precedence, because a follower closes the stream after its goodbye
 	group.Go(func() error { received = m.receive(ctx); return received })
 	group.Go(func() error { return m.feed(ctx) })
-	group.Go(func() error { return m.stream.beat(ctx.Done()) })
+	group.Go(func() error {
+		return m.stream.beat(ctx.Done(), func() *update { return &update{Confirmed: time.Duration(m.clock.Load())} })
+	})
 	if hub := m.proxies.Tap(); hub != nil {
 		group.Go(func() error {
 			hub.SendWishes(ctx, func(w *tappb.Wishes) error {
@@ -196,6 +199,7 @@ func (m *member) receive(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		m.clock.Store(max(m.clock.Load(), int64(r.Clock)))
 		record(ctx, m.proxies, r.Issued)
 		if r.Applied != nil {
 			m.applied.Store(r.Applied)

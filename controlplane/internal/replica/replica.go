@@ -54,6 +54,8 @@ type update struct {
 	Wishes    []byte
 	HasWishes bool
 	Question  *question
+	// Confirmed is the Clock of the last report that the leader has received. Heartbeats have it.
+	Confirmed time.Duration
 }
 
 type order struct {
@@ -71,7 +73,9 @@ type question struct {
 // report is a message from a follower. Every field is optional, and the leader handles them in this order.
 type report struct {
 	// Hello is set in the first message.
-	Hello  *hello
+	Hello *hello
+	// Clock is the age of the stream when the follower sent the report.
+	Clock  time.Duration
 	Issued []identity.Issued
 	// Applied says that the follower has reported every certificate that it issued with another basis.
 	Applied *goal
@@ -154,21 +158,25 @@ func (s *stream[In, Out]) receive() (*In, error) {
 func (s *stream[In, Out]) send(m *Out) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// A peer may send heartbeats although it has stopped reading. What waits for it would then grow without limit.
+	if err := s.SetWriteDeadline(time.Now().Add(contactTimeout)); err != nil {
+		return fmt.Errorf("send: %w", err)
+	}
 	if err := s.encoder.Encode(m); err != nil {
 		return fmt.Errorf("send: %w", err)
 	}
 	return nil
 }
 
-// beat sends empty messages until done is closed.
-func (s *stream[In, Out]) beat(done <-chan struct{}) error {
+// beat sends the results of message until done is closed.
+func (s *stream[In, Out]) beat(done <-chan struct{}, message func() *Out) error {
 	for ticks := time.Tick(heartbeat); ; {
 		select {
 		case <-done:
 			return nil
 		case <-ticks:
 		}
-		if err := s.send(new(Out)); err != nil {
+		if err := s.send(message()); err != nil {
 			return err
 		}
 	}

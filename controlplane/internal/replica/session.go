@@ -35,6 +35,8 @@ type session struct {
 	leader link.Announcement
 	stream *stream[update, report]
 	calls  *grpc.ClientConn
+	start  time.Time       // precedes the first message
+	alive  context.Context // ends with the stream
 
 	mu      sync.Mutex // guards the following
 	events  []healthEvent
@@ -52,6 +54,7 @@ func (f *Follower) follow(ctx context.Context, leader link.Announcement, stoppin
 	}
 	defer conn.Close()
 	s := &session{Follower: f, leader: leader, stream: newStream[update, report](conn), waiting: map[uint64]int{}, orders: map[uint64]func(proxies.Order){}}
+	s.start = time.Now()
 	if s.calls, err = dialRelay(leader); err != nil {
 		return err
 	}
@@ -70,6 +73,7 @@ func (f *Follower) follow(ctx context.Context, leader link.Announcement, stoppin
 	defer f.setSession(nil)
 	defer server.Port.SetShare(0) // the leader's proxies may come here, and no new share follows
 	group, ctx := errgroup.WithContext(ctx)
+	s.alive = ctx
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	group.Go(func() error { return s.receive(ctx, group) })
 	group.Go(func() error { return s.report(ctx, stopping) })
@@ -78,6 +82,8 @@ func (f *Follower) follow(ctx context.Context, leader link.Announcement, stoppin
 
 // receive applies updates until the stream ends.
 func (s *session) receive(ctx context.Context, group *errgroup.Group) error {
+	// Contact dates from the report that the leader confirms, because a process that was frozen reads old messages.
+	var confirmed time.Duration
 	for complete := false; ; {
 		u, err := s.stream.receive()
 		if err != nil {
@@ -86,9 +92,10 @@ func (s *session) receive(ctx context.Context, group *errgroup.Group) error {
 		if err := s.apply(ctx, u); err != nil {
 			return err
 		}
+		confirmed = max(confirmed, u.Confirmed)
 		// Until the leader has sent its state, it has replaced nothing that this replica has from an earlier one.
 		if complete = complete || u.Complete; complete {
-			s.backend.heard.Store(new(time.Now()))
+			s.backend.heard.Store(new(s.start.Add(confirmed)))
 		}
 		if u.Complete {
 			s.config.Log.Info("following the leader", "leader", s.leader.Name)
@@ -160,7 +167,7 @@ func (s *session) report(ctx context.Context, stopping <-chan struct{}) error {
 		r.Health, r.Tap, s.events, s.tapped = s.events, s.tapped, nil, nil
 		clear(s.waiting)
 		s.mu.Unlock()
-		r.Serving, r.Draining = s.serving.Load(), s.draining.Load()
+		r.Clock, r.Serving, r.Draining = time.Since(s.start), s.serving.Load(), s.draining.Load()
 		if r.Applied != nil || r.Counts != nil || len(r.Issued)+len(r.Health)+len(r.XDS)+len(r.Tap) > 0 {
 			if err := s.stream.send(r); err != nil {
 				return err
