@@ -128,6 +128,9 @@ func (*Leader) Issue(ctx context.Context, r *workload.IssueRequest, local worklo
 	return local.Issue(ctx, r)
 }
 
+// Outdated implements Backend. A leader accepts later epochs, which proxies have after a restore from a backup.
+func (*Leader) Outdated(uint64) bool { return false }
+
 // Revoked implements Backend.
 func (l *Leader) Revoked(uid string) bool { return l.Machines.Revoked(uid) }
 

@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/trustepoch"
 	"isthmus.dev/isthmus/internal/unjoined"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -78,6 +79,8 @@ type Backend interface {
 	Keep(context.Context, identity.Issued) error
 	// Issue responds to a request for a certificate, usually by passing it to local.
 	Issue(ctx context.Context, r *workload.IssueRequest, local workloadrpc.IdentityServer) (*workload.IssueResponse, error)
+	// Outdated reports whether this replica may have missed the root CAs of a proxy's trust epoch.
+	Outdated(epoch uint64) bool
 	// Revoked and EnrollmentTLS are Revoked and ServerTLS of the enrolled machines.
 	Revoked(uid string) bool
 	EnrollmentTLS() (*tls.Config, error)
@@ -203,6 +206,9 @@ func (s *Server) serverTLS() *tls.Config {
 	server.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if hello.ServerName == adminrpc.EnrollmentServerName {
 			return s.leader().EnrollmentTLS()
+		}
+		if s.leader().Outdated(trustepoch.Of(hello.SupportedProtos)) {
+			return nil, errors.New("the proxy has newer root CAs than this replica")
 		}
 		return others(hello)
 	}

@@ -32,7 +32,7 @@ type backend struct {
 	// relay returns the connection to the leader, and waits for one.
 	relay     func(context.Context) (*grpc.ClientConn, error)
 	authority atomic.Pointer[authority]
-	heard     atomic.Pointer[time.Time] // when the last message of a leader arrived
+	heard     atomic.Pointer[time.Time] // when this replica sent the last report that a leader has confirmed
 	pending   chan struct{}             // of capacity 1; signals that something should be sent at once
 
 	mu sync.Mutex // guards the following, and changes of authority
@@ -63,6 +63,10 @@ func newBackend(relay func(context.Context) (*grpc.ClientConn, error)) *backend 
 func (b *backend) Authority() proxyserver.Authority { return b.authority.Load() }
 func (b *backend) Basis() identity.Basis            { return b.authority.Load().data.Basis }
 func (b *backend) Revoked(uid string) bool          { return b.authority.Load().data.Machines.Revoked(uid) }
+
+// Outdated keeps a proxy from returning to root CAs that may be retired by now. Contact with the leader is no exception:
+// the leader could count the proxy's last report, and miss a renewal here.
+func (b *backend) Outdated(epoch uint64) bool { return epoch > b.Basis().Epoch }
 
 // Delegate returns nil, because Issue relays the requests that a SPIRE server signs.
 func (b *backend) Delegate() identity.Signer { return nil }

@@ -97,3 +97,10 @@ func TestMetricsAreSummedAndLimitedWhileTheyWait(t *testing.T) {
 		}
 	})
 }
+
+func TestFollowerRejectsLaterEpochs(t *testing.T) {
+	b := newBackend(nil)
+	if b.setAuthority(underEpoch(1)); b.Outdated(0) || b.Outdated(1) || !b.Outdated(2) {
+		t.Errorf("epochs 0 to 2 are rejected: %v, %v, %v; want only the last", b.Outdated(0), b.Outdated(1), b.Outdated(2))
+	}
+}

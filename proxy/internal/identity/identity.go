@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/trustepoch"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/metrics"
@@ -342,7 +343,7 @@ func (s *Source) issue(ctx context.Context, as *Identity, req *workload.IssueReq
 		return nil, err
 	}
 	if len(req.Expired) > 0 {
-		as = &Identity{anchorPEM: as.anchorPEM, verifier: as.verifier, controlPlane: as.controlPlane} // anonymous
+		as = &Identity{anchorPEM: as.anchorPEM, verifier: as.verifier, controlPlane: as.controlPlane, Basis: as.Basis} // anonymous
 	}
 	if req.Csr, err = ca.RequestFor(key); err != nil {
 		return nil, err
@@ -498,12 +499,14 @@ func dial(at transport.Address, current func() *Identity) (*grpc.ClientConn, err
 			return cert, nil
 		}
 	}
-	config := end.Client()
-	config.ServerName, config.NextProtos = "controlplane", []string{"h2"}
+	connect := func(ctx context.Context, _ string) (net.Conn, error) {
+		config := end.Client()
+		config.ServerName, config.NextProtos = "controlplane", []string{"h2", trustepoch.Protocol(current().Basis.Epoch)}
+		return at.DialTLS(ctx, config)
+	}
 	// The dialer does the TLS handshake, not gRPC: only the handshake shows whether a replica responds.
 	conn, err := grpc.NewClient("passthrough:///controlplane", append(append(wire.ClientOptions(), stream.DialOptions()...),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return at.DialTLS(ctx, config) }),
-		grpc.WithAuthority("controlplane"), grpc.WithNoProxy(),
+		grpc.WithContextDialer(connect), grpc.WithAuthority("controlplane"), grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", at, err)

@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/trustepoch"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -40,7 +41,8 @@ type issuing struct {
 	at         transport.Address
 	clock      atomic.Int64 // how far it is ahead
 	registered atomic.Bool
-	elsewhere  bool // somebody else signs, who takes names from requests
+	epoch      atomic.Uint64 // that the last client has named
+	elsewhere  bool          // somebody else signs, who takes names from requests
 }
 
 // signer is who signs elsewhere, as SPIRE does.
@@ -95,7 +97,12 @@ func newIssuing(t *testing.T, network string) *issuing {
 		Certificate: func() (*tls.Certificate, error) { return own, nil }, Allow: anchor.WorkloadOf(proxytest.TrustDomain),
 	}
 	guard := transport.NewGuard(transport.Bounds{}, slog.New(slog.DiscardHandler))
-	server := grpc.NewServer(append(wire.ServerOptions(slog.New(slog.DiscardHandler)), guard.Server(credentials.NewTLS(end.Server()))...)...)
+	config := end.Server()
+	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		s.epoch.Store(trustepoch.Of(hello.SupportedProtos))
+		return nil, nil
+	}
+	server := grpc.NewServer(append(wire.ServerOptions(slog.New(slog.DiscardHandler)), guard.Server(credentials.NewTLS(config))...)...)
 	workloadrpc.RegisterIdentityServer(server, s.issuer)
 	var listener net.Listener
 	if network == "unix" {
@@ -216,6 +223,23 @@ func TestBelievedFromDisk(t *testing.T) {
 		}
 		if got := s.Prefers(test.configured); got != test.fromDisk {
 			t.Errorf("%s: the configuration's are believed: %v, want %v", test.why, got, test.fromDisk)
+		}
+	}
+}
+
+func TestHandshakeNamesTheTrustEpoch(t *testing.T) {
+	s := newIssuing(t, "unix")
+	ids := s.proxy(filepath.Join(t.TempDir(), "state"), true)
+	if err := ids.Obtain(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for i, after := range []time.Duration{0, 2 * ca.WorkloadLeafLife} { // the second renewal presents no certificate
+		id := *ids.Current()
+		id.Basis.Epoch = uint64(i + 1)
+		ids.current.Store(&id)
+		s.clock.Add(int64(after))
+		if err := ids.renewOnce(t.Context()); err != nil || s.epoch.Load() != id.Basis.Epoch {
+			t.Errorf("after %v: got epoch %d and %v, want epoch %d", after, s.epoch.Load(), err, id.Basis.Epoch)
 		}
 	}
 }
