@@ -36,11 +36,14 @@ func (s *Server) serveObservers(ctx context.Context) error {
 		}
 	}
 	handler := promapi.Handler(s.telemetry.Queries(), s.own(), s.config.Log, jaegerapi.Handler(s.Traces(), s.config.Log))
-	return door.Serve(ctx, listener, door.Config{Book: book, Host: host, HostsOf: forwardedHosts, Handler: handler, Log: s.config.Log})
+	return door.Serve(ctx, listener, door.Config{Book: book, Host: host, Forwarders: followers{}, Handler: handler, Log: s.config.Log})
 }
 
-// forwardedHosts returns the names of the replica that a client has connected to.
-func forwardedHosts(client net.Addr) []string {
+// followers are the replicas that forward their connections to the leader.
+type followers struct{}
+
+// HostsOf returns the names of the replica that a client has connected to.
+func (followers) HostsOf(client net.Addr) []string {
 	if origin, ok := client.(*admin.Origin); ok {
 		return origin.Hosts
 	}

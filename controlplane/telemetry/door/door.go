@@ -39,13 +39,19 @@ type Config struct {
 	Book *observer.Book
 	// Host is the name or address that the listener was given; "" is every one of this machine.
 	Host string
-	// HostsOf returns the names of the machine that has forwarded a client's connection, or nil if none has. It may be nil.
-	HostsOf func(client net.Addr) []string
+	// Forwarders may be nil if no other machine forwards connections.
+	Forwarders Forwarders
 	// Handler answers who may ask.
 	Handler http.Handler
 	Log     *slog.Logger
 	// Bounds of connections; zero fields mean those of this package.
 	Bounds transport.Bounds
+}
+
+// Forwarders identifies the machines that forward connections to the listener.
+type Forwarders interface {
+	// HostsOf returns the names of the machine that has forwarded a client's connection, or nil if none has.
+	HostsOf(client net.Addr) []string
 }
 
 // server knows who has what open.
@@ -94,13 +100,13 @@ func Serve(ctx context.Context, l net.Listener, c Config) error {
 // certificates returns the function that picks a certificate for the machine that a client has connected to.
 func (c Config) certificates() func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	own := c.Book.Server(func() []string { return Hosts(c.Host) })
-	if c.HostsOf == nil {
+	if c.Forwarders == nil {
 		return own
 	}
 	var mu sync.Mutex // guards others
 	others := map[string]func(*tls.ClientHelloInfo) (*tls.Certificate, error){}
 	return func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		hosts := c.HostsOf(hello.Conn.RemoteAddr())
+		hosts := c.Forwarders.HostsOf(hello.Conn.RemoteAddr())
 		if len(hosts) == 0 {
 			return own(hello)
 		}
