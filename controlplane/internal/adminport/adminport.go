@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/connqueue"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/remoteadmin"
 	"isthmus.dev/isthmus/internal/transport"
@@ -105,7 +106,7 @@ func (p *Port) Run(ctx context.Context, admin, metrics Server) error {
 		// The book verifies the certificate, because a TLS alert could not give the reason for a denial.
 		ClientAuth: tls.RequireAnyClientCert, GetCertificate: book.Server(func() []string { return nil }),
 	}
-	queues := map[string]*queue{remoteadmin.ProtocolAdmin: newQueue(tcp.Addr()), remoteadmin.ProtocolMetrics: newQueue(tcp.Addr())}
+	queues := map[string]*connqueue.Listener{remoteadmin.ProtocolAdmin: connqueue.New(tcp.Addr()), remoteadmin.ProtocolMetrics: connqueue.New(tcp.Addr())}
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return admin(ctx, queues[remoteadmin.ProtocolAdmin]) })
 	group.Go(func() error { return metrics(ctx, queues[remoteadmin.ProtocolMetrics]) })
@@ -121,7 +122,7 @@ func (p *Port) Run(ctx context.Context, admin, metrics Server) error {
 		}
 		group.Go(func() error {
 			c := &conn{Conn: tls.Server(raw, config), port: p, book: book}
-			if !p.admit(ctx, c) || !queues[c.ConnectionState().NegotiatedProtocol].offer(ctx, c) {
+			if !p.admit(ctx, c) || !queues[c.ConnectionState().NegotiatedProtocol].Offer(ctx, c) {
 				c.Close()
 			}
 			return nil

@@ -1,11 +1,8 @@
 package adminport
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"net"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -46,45 +43,3 @@ func (c *conn) Close() error {
 	c.port.mu.Unlock()
 	return c.NetConn().Close()
 }
-
-// queue is a listener whose connections were accepted elsewhere.
-type queue struct {
-	addr   net.Addr
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func newQueue(addr net.Addr) *queue {
-	return &queue{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-// offer reports whether the server has taken the connection.
-func (q *queue) offer(ctx context.Context, c net.Conn) bool {
-	select {
-	case q.conns <- c:
-		return true
-	case <-q.closed:
-	case <-ctx.Done():
-	}
-	return false
-}
-
-// Accept implements net.Listener.
-func (q *queue) Accept() (net.Conn, error) {
-	select {
-	case c := <-q.conns:
-		return c, nil
-	case <-q.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (q *queue) Close() error {
-	q.once.Do(func() { close(q.closed) })
-	return nil
-}
-
-// Addr implements net.Listener.
-func (q *queue) Addr() net.Addr { return q.addr }

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/netutil"
 
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/connqueue"
 	"isthmus.dev/isthmus/internal/backoff"
 )
 
@@ -60,14 +61,14 @@ type Config struct {
 // Forwarder passes connections to the leader's servers.
 type Forwarder struct {
 	config Config
-	queues map[Service]*queue
+	queues map[Service]*connqueue.Listener
 }
 
 // New returns a Forwarder; call Run next.
 func New(c Config) *Forwarder {
-	f := &Forwarder{config: c, queues: map[Service]*queue{}}
+	f := &Forwarder{config: c, queues: map[Service]*connqueue.Listener{}}
 	for _, service := range Services() {
-		f.queues[service] = newQueue(string(service))
+		f.queues[service] = connqueue.New(connqueue.Name(service))
 	}
 	return f
 }
@@ -120,11 +121,13 @@ func (f *Forwarder) pass(ctx context.Context, service Service, client net.Conn) 
 			splice(ctx, client, tunnel)
 			return
 		}
-		select {
-		case f.queues[service].conns <- originConn{Conn: client, origin: origin}:
+		pause, stop := context.WithTimeout(waiting, retryAfter)
+		taken := f.queues[service].Offer(pause, originConn{Conn: client, origin: origin})
+		if !taken {
+			<-pause.Done() // a closed listener refuses at once
+		}
+		if stop(); taken {
 			return
-		case <-time.After(retryAfter):
-		case <-waiting.Done():
 		}
 	}
 	if ctx.Err() == nil {
@@ -156,33 +159,3 @@ type originConn struct {
 }
 
 func (c originConn) RemoteAddr() net.Addr { return c.origin }
-
-// queue is a listener whose connections were accepted elsewhere. It is its own net.Addr.
-type queue struct {
-	name   string
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func newQueue(name string) *queue {
-	return &queue{name: name, conns: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-func (q *queue) Accept() (net.Conn, error) {
-	select {
-	case conn := <-q.conns:
-		return conn, nil
-	case <-q.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (q *queue) Close() error {
-	q.once.Do(func() { close(q.closed) })
-	return nil
-}
-
-func (q *queue) Addr() net.Addr  { return q }
-func (q *queue) Network() string { return "replica" }
-func (q *queue) String() string  { return q.name }

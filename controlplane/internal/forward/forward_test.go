@@ -19,6 +19,7 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/connqueue"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
@@ -29,16 +30,16 @@ type dial = func(context.Context, string) (net.Conn, error)
 // replica is a Forwarder whose clients and tunnels are pipes.
 type replica struct {
 	*Forwarder
-	clients map[Service]*queue
-	tunnels *queue
+	clients map[Service]*connqueue.Listener
+	tunnels *connqueue.Listener
 	stop    func()
 }
 
 func start(t *testing.T, name string, dial dial) *replica {
-	r := &replica{clients: map[Service]*queue{}, tunnels: newQueue("tunnels")}
+	r := &replica{clients: map[Service]*connqueue.Listener{}, tunnels: connqueue.New(connqueue.Name("tunnels"))}
 	listeners := map[Service]net.Listener{}
 	for _, service := range []Service{Metrics, Gateway, Observers} {
-		r.clients[service] = newQueue(name)
+		r.clients[service] = connqueue.New(connqueue.Name(name))
 		listeners[service] = r.clients[service]
 	}
 	r.Forwarder = New(Config{
@@ -53,9 +54,9 @@ func start(t *testing.T, name string, dial dial) *replica {
 	return r
 }
 
-func connect(q *queue) net.Conn {
+func connect(q *connqueue.Listener) net.Conn {
 	client, server := net.Pipe()
-	q.conns <- server
+	q.Offer(context.Background(), server)
 	return client
 }
 

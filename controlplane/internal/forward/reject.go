@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/controlplane/internal/connqueue"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
@@ -35,8 +36,8 @@ func (f *Forwarder) reject(ctx context.Context, service Service, client net.Conn
 	switch service {
 	case Admin, Gateway:
 		err := wire.Status(hint.Wrap(hint.Code(status.Error(codes.Unavailable, message), exit.CodeUnreachable), fix))
-		one := &queue{name: string(service), conns: make(chan net.Conn, 1), closed: make(chan struct{})}
-		one.conns <- client
+		one := connqueue.New(connqueue.Name(service))
+		go one.Offer(ctx, client)
 		_ = transport.Serve(ctx, grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return err })), one) // one cannot fail
 	case Metrics:
 		request, err := http.ReadRequest(bufio.NewReader(client))

@@ -73,11 +73,7 @@ func (f *Forwarder) Receive(ctx context.Context, tunnels net.Listener) {
 			f.config.Log.Debug("rejected a connection that a replica has forwarded", "peer", tunnel.RemoteAddr().String(), "err", err)
 			return
 		}
-		select {
-		case <-f.queues[h.Service].closed:
-			tunnel.Close()
-		case f.queues[h.Service].conns <- originConn{Conn: tunnel, origin: h.Origin}:
-		case <-ctx.Done():
+		if !f.queues[h.Service].Offer(ctx, originConn{Conn: tunnel, origin: h.Origin}) {
 			tunnel.Close()
 		}
 	})

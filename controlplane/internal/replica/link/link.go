@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/connqueue"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/trust/anchor"
 )
@@ -93,7 +94,7 @@ func (a Announcement) Dial(ctx context.Context, protocol string) (net.Conn, erro
 // Server is the leader's end. It passes each connection to the listener of its ALPN protocol. The zero value is ready.
 type Server struct {
 	mu        sync.Mutex // guards listeners
-	listeners map[string]*listener
+	listeners map[string]*connqueue.Listener
 }
 
 // Listener returns the listener for a protocol. Connections for a protocol without one are rejected.
@@ -101,14 +102,14 @@ func (s *Server) Listener(protocol string) net.Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.listeners == nil {
-		s.listeners = map[string]*listener{}
+		s.listeners = map[string]*connqueue.Listener{}
 	}
-	l := &listener{protocol: protocol, conns: make(chan net.Conn), closed: make(chan struct{})}
+	l := connqueue.New(connqueue.Name(protocol))
 	s.listeners[protocol] = l
 	return l
 }
 
-func (s *Server) find(protocol string) *listener {
+func (s *Server) find(protocol string) *connqueue.Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.listeners[protocol]
@@ -156,38 +157,5 @@ func (s *Server) hand(ctx context.Context, raw net.Conn, config *tls.Config) boo
 		return false
 	}
 	transport.Known(raw)
-	l := s.find(conn.ConnectionState().NegotiatedProtocol)
-	select {
-	case l.conns <- conn:
-		return true
-	case <-l.closed:
-	case <-ctx.Done():
-	}
-	return false
+	return s.find(conn.ConnectionState().NegotiatedProtocol).Offer(ctx, conn)
 }
-
-// listener implements net.Listener, and net.Addr for itself.
-type listener struct {
-	protocol string
-	conns    chan net.Conn
-	closed   chan struct{}
-	once     sync.Once
-}
-
-func (l *listener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *listener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
-}
-
-func (l *listener) Addr() net.Addr  { return l }
-func (l *listener) Network() string { return "replica" }
-func (l *listener) String() string  { return l.protocol }
