@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strconv"
 
@@ -56,16 +55,6 @@ func (c *Client) MachineAddress(ctx context.Context) (string, error) {
 		return "", hint.Wrap(err, "wait for the load balancer; if the cluster has no load balancer controller, set the Helm value machines.type=NodePort")
 	}
 	return "", hint.Wrap(err, "set the Helm value machines.address to the HOST:PORT at which you expose it")
-}
-
-// ServeMachines points [MachineService] at one pod, as [Client.Serve] does.
-//
-// Deprecated: The Service selects every ready replica.
-func (c *Client) ServeMachines(ctx context.Context, pod string, address netip.Addr, ports []Port) error {
-	if _, err := c.machineService(ctx); err != nil {
-		return err
-	}
-	return c.Serve(ctx, MachineService, pod, address, ports)
 }
 
 // ForgetMachineLeader deletes the EndpointSlice by which [MachineService] led to one pod before it had a selector.

@@ -32,9 +32,6 @@ type SourceConfig struct {
 	// Stored reads a file that a leader's [Source.Persist] wrote, and returns nil for a missing one. If it is nil, the source knows
 	// only the valid versions that it has seen itself.
 	Stored func(ctx context.Context, file string) ([]byte, error)
-	// Keeper and Dir make Run also do what [Source.Persist] does, for a process that leads from its start.
-	Keeper Keeper
-	Dir    string
 	// ClusterDomain is the DNS domain of the cluster's Services.
 	ClusterDomain mesh.ClusterDomain
 }
@@ -79,7 +76,7 @@ func (c *Client) NewSource(config SourceConfig) *Source {
 }
 
 // Run follows everything until ctx ends (its error is then nil) or the owner takes no more. When the server cannot be asked it is asked
-// again; what is known stays in use. Without a Keeper, Run writes nothing, so every replica may call it.
+// again; what is known stays in use. Run writes nothing, so every replica may call it.
 func (s *Source) Run(ctx context.Context) error {
 	if err := s.valid.load(ctx); ctx.Err() != nil {
 		return nil
@@ -87,12 +84,6 @@ func (s *Source) Run(ctx context.Context) error {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	if keeper := s.config.Keeper; keeper != nil {
-		if err := s.lead(ctx, keeper, s.config.Dir); err != nil {
-			return err
-		}
-		group.Go(func() error { s.valid.run(ctx, keeper, s.config.Dir); return nil })
-	}
 	group.Go(func() error { s.valid.follow(ctx, s.resendInvalid); return nil })
 	group.Go(func() error {
 		select {
