@@ -260,18 +260,18 @@ func TestSurvivesFollowerCutOffFromLeader(t *testing.T) {
 	finish(t, within, outbound, inbound)
 }
 
-// moveToFollower returns the follower that serves a proxy. If the leader serves it, the proxy is made to leave.
-func moveToFollower(c *cluster, p *proxy) (follower *replicaset.Replica) {
+// moveToFollower moves all connections of a proxy to one follower, and returns it. Each connection chooses its own replica.
+func moveToFollower(c *cluster, p *proxy) *replicaset.Replica {
 	c.tb.Helper()
-	if leader := c.set.Leader(); p.connectedTo(leader) {
-		defer drop(c.tb, p.machine, leader.Machine.IP)()
+	follower := c.set.Followers()[0]
+	others := slices.DeleteFunc(slices.Clone(c.set.Replicas), func(r *replicaset.Replica) bool { return r == follower })
+	for _, r := range others {
+		defer drop(c.tb, p.machine, r.Machine.IP)()
 	}
 	c.eventually(func() error {
-		serving := slices.DeleteFunc(slices.Clone(c.set.Replicas), func(r *replicaset.Replica) bool { return !p.connectedTo(r) })
-		if len(serving) != 1 || serving[0].Leading() {
-			return fmt.Errorf("%s has the peers %v, want one follower among them", p.Name, p.Peers())
+		if !p.connectedTo(follower) || slices.ContainsFunc(others, p.connectedTo) {
+			return fmt.Errorf("%s has the peers %v, want only %s among the replicas", p.Name, p.Peers(), follower.Name)
 		}
-		follower = serving[0]
 		return nil
 	})
 	c.awaitSynced()

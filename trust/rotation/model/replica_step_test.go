@@ -3,7 +3,7 @@ package model
 // Whether a step is one that L2 may rely on.
 const (
 	certain  = true  // it happens sooner or later, even if no lost follower ever reaches the leader again
-	possible = false // a fault, or somebody's choice
+	possible = false // a fault, or an operator's action
 )
 
 // replicaStep is something that happens to a replica, or to the proxy at a replica.
