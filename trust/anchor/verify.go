@@ -37,6 +37,8 @@ type Verifier struct {
 	// keys are the hashes of the members' intermediate keys; nil: any that chains to an anchor.
 	keys map[mesh.TrustDomain][][32]byte
 	now  func() time.Time
+	// accepted depends on all of the above, so a changed copy needs its own.
+	accepted *chainCache
 }
 
 // Peer is a verified certificate.
@@ -55,7 +57,7 @@ func NewVerifier(anchorPEM []byte, now func() time.Time) (*Verifier, error) {
 	if now == nil {
 		now = time.Now
 	}
-	v := &Verifier{pool: x509.NewCertPool(), begun: x509.NewCertPool(), hosts: map[mesh.TrustDomain]bool{}, now: now}
+	v := &Verifier{pool: x509.NewCertPool(), begun: x509.NewCertPool(), hosts: map[mesh.TrustDomain]bool{}, now: now, accepted: &chainCache{}}
 	for _, c := range certs {
 		v.pool.AddCert(c)
 		always := *c
@@ -73,7 +75,7 @@ func NewVerifier(anchorPEM []byte, now func() time.Time) (*Verifier, error) {
 // against every anchor until it ends.
 func (v *Verifier) Believing(keys map[mesh.TrustDomain][][32]byte) *Verifier {
 	with := *v
-	with.keys = keys
+	with.keys, with.accepted = keys, &chainCache{}
 	return &with
 }
 
@@ -127,6 +129,10 @@ func (v *Verifier) verify(chain []*x509.Certificate, usage Usage, pool *x509.Cer
 	if !hasUsage(leaf, usage) {
 		return Peer{}, fmt.Errorf("verify certificate of %s: its key usage does not permit this use", id)
 	}
+	key, cacheable := keyOf(chain, usage), pool == v.pool
+	if cacheable && v.accepted.has(key, at) {
+		return Peer{ID: id, Certificate: leaf}, nil
+	}
 	between := x509.NewCertPool()
 	for _, c := range chain[1:] {
 		between.AddCert(c)
@@ -144,8 +150,12 @@ func (v *Verifier) verify(chain []*x509.Certificate, usage Usage, pool *x509.Cer
 	if chains = slices.DeleteFunc(chains, func(c []*x509.Certificate) bool { return now.After(c[len(c)-1].NotAfter) }); len(chains) == 0 {
 		return Peer{}, fmt.Errorf("verify certificate of %s: its trust anchor has expired", id)
 	}
-	if v.keys != nil && !slices.ContainsFunc(chains, func(path []*x509.Certificate) bool { return passes(path, id, v.keys[id.TrustDomain]) }) {
+	i := slices.IndexFunc(chains, func(path []*x509.Certificate) bool { return v.keys == nil || passes(path, id, v.keys[id.TrustDomain]) })
+	if i < 0 {
 		return Peer{}, fmt.Errorf("verify certificate of %s: it was not issued by the current intermediate CA of %q", id, id.TrustDomain)
+	}
+	if cacheable {
+		v.accepted.add(key, chains[i])
 	}
 	return Peer{ID: id, Certificate: leaf}, nil
 }
