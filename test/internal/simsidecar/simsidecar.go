@@ -171,13 +171,21 @@ func (id *Identity) issue(ctx context.Context, at transport.Address, request *wo
 	return newIdentity(&tls.Certificate{Certificate: response.GetChain(), PrivateKey: key, Leaf: leaf}, response.GetAnchorPem(), response.GetControlPlane())
 }
 
+// dialing limits the handshakes of all sidecars. Real agents each have their own CPU. Here thousands of handshakes would share one
+// process, and time out in it instead of in the control plane.
+var dialing = make(chan struct{}, 64)
+
 func (id *Identity) dial(at transport.Address) (*grpc.ClientConn, error) {
 	end := anchor.TLS{Verifier: func() *anchor.Verifier { return id.verifier }, Allow: anchor.Only(id.controlPlane), ServerName: "controlplane", Protocols: []string{"h2"}}
 	if id.certificate != nil {
 		end.Certificate = func() (*tls.Certificate, error) { return id.certificate, nil }
 	}
 	return grpc.NewClient("passthrough:///controlplane", slices.Concat(stream.DialOptions(), []grpc.DialOption{
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return at.DialTLS(ctx, end.Client()) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			dialing <- struct{}{}
+			defer func() { <-dialing }()
+			return at.DialTLS(ctx, end.Client())
+		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(), grpc.WithReadBufferSize(transport.ReadBuffer),
 	})...)
 }
