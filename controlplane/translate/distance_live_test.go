@@ -13,6 +13,9 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
+// slotConnections counts connections to the imported service only, because a sampled span opens one to the agent.
+const slotConnections = "outbound_8080_reviews_shop_clusterset.upstream_cx_http2_total"
+
 // TestDistance: clusters on opposite sides of the earth call each other without a rule, and a connection on which nothing is said for a
 // while stays up.
 func TestDistance(t *testing.T) {
@@ -34,7 +37,7 @@ func TestDistance(t *testing.T) {
 		if by, failed, _ := l.load(web, "GET", 5); len(failed) > 0 {
 			t.Fatalf("answered by %v, failed: %.300q", by, failed)
 		}
-		n := l.proxies["client"].stat(t, "upstream_cx_http2_total")
+		n := l.proxies["client"].stat(t, slotConnections)
 		if n == 0 || connections > 0 && n != connections {
 			t.Errorf("%d connections were made, %d before the pause", n, connections)
 		}
@@ -63,7 +66,7 @@ func TestSilentGateway(t *testing.T) {
 		t.Fatalf("answered by %v, failed: %.300q", by, failed)
 	}
 	client := l.proxies["client"]
-	if slots, gateways := client.stat(t, "upstream_cx_http2_total"), client.stat(t, mesh.GatewayStatName("west")+".upstream_cx_total"); gateways <= slots {
+	if slots, gateways := client.stat(t, slotConnections), client.stat(t, mesh.GatewayStatName("west")+".upstream_cx_total"); gateways <= slots {
 		t.Errorf("%d connections to slots took %d to gateways: none went on to the next", slots, gateways)
 	}
 }
