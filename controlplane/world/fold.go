@@ -70,6 +70,7 @@ type folding struct {
 	said       *pmap.Edit[mesh.ObjectName, []mesh.Finding]
 	instances  *pmap.Edit[mesh.WorkloadName, mesh.Workload]
 	vips       *pmap.Edit[mesh.Host, netip.Addr]
+	allocated  *pmap.Edit[mesh.Host, netip.Addr]
 	placements *pmap.Edit[mesh.ServiceName, mesh.Placement]
 	zones      *pmap.Edit[string, int]
 	listed     *pmap.Edit[mesh.ServiceName, []mesh.Listed]
@@ -106,7 +107,7 @@ type folding struct {
 func newFolding(s state) *folding {
 	return &folding{
 		old: s, state: s,
-		objects: s.Objects.Edit(), said: s.Findings.Edit(), instances: s.Workloads.Edit(), vips: s.VIPs.Edit(),
+		objects: s.Objects.Edit(), said: s.Findings.Edit(), instances: s.Workloads.Edit(), vips: s.VIPs.Edit(), allocated: s.AllocatedVIPs.Edit(),
 		placements: s.Placements.Edit(), zones: s.zones.Edit(), listed: s.Endpoints.Edit(), rules: s.written.Edit(), senders: s.Senders.Edit(), delegators: s.Delegators.Edit(), access: s.Access.Edit(), reports: s.Reports.Edit(),
 		entries: s.Entries.Edit(), keys: s.Keys.Edit(), fronts: s.Fronts.Edit(), credentials: s.Credentials.Edit(),
 		services: filing[mesh.ServiceName]{labels: s.services}, workloads: filing[mesh.WorkloadName]{labels: s.workloads},
@@ -142,13 +143,7 @@ func (f *folding) apply(u mesh.Update) {
 			f.state.Identity = identity(u.Trust, f.state.Identity)
 		}
 	case mesh.SetVIPs:
-		for host, addr := range u.VIPs {
-			if old, ok := f.vips.Get(host); !addr.IsValid() {
-				f.vips.Drop(host)
-			} else if !ok || *old != addr {
-				f.vips.Put(host, &addr)
-			}
-		}
+		f.setVIPs(u)
 	case mesh.SetSlots:
 		f.setSlots(u)
 	case mesh.SetEdgePorts:

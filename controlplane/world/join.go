@@ -23,7 +23,7 @@ func (f *folding) finish() (state, bool) {
 	f.groupEntries()
 	f.define()
 	f.joinRules()
-	s.VIPs = f.vips.Map()
+	s.VIPs, s.AllocatedVIPs = f.vips.Map(), f.allocated.Map()
 	s.services, s.workloads = f.services.close(), f.workloads.close()
 	s.Machines, s.machineLabels = f.machines.Map(), f.machineLabels.close()
 	f.joinEdges()
@@ -66,7 +66,7 @@ func (f *folding) changed() bool {
 	same := a.Objects.Same(b.Objects) && a.Services.Same(b.Services) && a.Workloads.Same(b.Workloads) && a.Backends.Same(b.Backends) && a.Serving.Same(b.Serving) &&
 		a.Imports.Same(b.Imports) && a.Lingering.Same(b.Lingering) && a.Rules.Same(b.Rules) && a.Findings.Same(b.Findings) && a.Keys.Same(b.Keys) && a.VIPs.Same(b.VIPs) &&
 		a.Placements.Same(b.Placements) && a.Credentials.Same(b.Credentials) && a.Secrets.Same(b.Secrets) && slices.Equal(a.Zones, b.Zones) && a.Ready == b.Ready &&
-		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints)
+		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints) && a.AllocatedVIPs.Same(b.AllocatedVIPs)
 	return !same || f.trust
 }
 
@@ -98,7 +98,8 @@ func (f *folding) address(name mesh.ServiceName, old, service *mesh.Service) {
 	case service != nil && service.Address.IsValid():
 		f.vips.Put(host, &service.Address)
 	case old != nil && old.Address.IsValid():
-		f.vips.Drop(host)
+		allocated, _ := f.allocated.Get(host)
+		putOrDrop(f.vips, host, allocated)
 	}
 }
 

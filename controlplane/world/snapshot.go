@@ -86,6 +86,8 @@ type Snapshot struct {
 	// known, and over restarts. Placements are who is behind the slots. Both are as written down.
 	VIPs       pmap.Map[mesh.Host, netip.Addr]
 	Placements pmap.Map[mesh.ServiceName, mesh.Placement]
+	// AllocatedVIPs are the allocator's part of VIPs. A Service's cluster IP is not among them, and takes precedence.
+	AllocatedVIPs pmap.Map[mesh.Host, netip.Addr]
 	// Ready is true once every source has delivered its first state. xDS is not answered before.
 	Ready bool
 }

@@ -207,7 +207,7 @@ func (c *Committer) restore(ctx context.Context) error {
 			}
 			// A replica that has become the leader may still hold addresses that the previous one released.
 			released := map[mesh.Host]netip.Addr{}
-			for host := range c.config.Snapshot().VIPs.Keys() {
+			for host := range c.config.Snapshot().AllocatedVIPs.Keys() {
 				if _, stored := all.VIPs[host]; !stored {
 					released[host] = netip.Addr{}
 				}

@@ -318,6 +318,8 @@ func (l *replicaLab) withFault(t testing.TB, fault string) (f faultFigures) {
 	for replica, pod := range l.pinned {
 		if replica != leader.Name {
 			c.shell(t, "shop", pod+"/tools", "curl -sSf -m 5 "+importURL(service+l.west.Name), l.west.Name)
+			// Only Envoy adds this header, so a request that kube-proxy has routed lacks it.
+			c.shell(t, "shop", pod+"/tools", "curl -sSf -m 5 http://moving/", "X-Envoy-Attempt-Count")
 		}
 	}
 	if fault == "frozen" {

@@ -81,7 +81,7 @@ func Diff(old, next *world.Snapshot, kubeletHealth bool) ([]Change, error) {
 		}
 		put(&e, kindTrust, "", &value)
 	}
-	diff(&e, kindVIP, old.VIPs, next.VIPs)
+	diff(&e, kindVIP, old.AllocatedVIPs, next.AllocatedVIPs)
 	diff(&e, kindSlots, old.Placements, next.Placements)
 	diff(&e, kindEdgePorts, old.EdgePorts, next.EdgePorts)
 	diff(&e, kindKeys, old.Keys, next.Keys)
