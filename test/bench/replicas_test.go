@@ -50,7 +50,6 @@ func BenchmarkReplicaLoad(b *testing.B) {
 		}
 	}
 	for name, of := range map[string]func(replicaUsage) float64{
-		"CPU":            func(u replicaUsage) float64 { return u.connectCPU + u.steadyCPU },
 		"connect-CPU":    func(u replicaUsage) float64 { return u.connectCPU },
 		"steady-CPU":     func(u replicaUsage) float64 { return u.steadyCPU },
 		"RSS":            func(u replicaUsage) float64 { return u.steadyRSS },
@@ -63,7 +62,7 @@ func BenchmarkReplicaLoad(b *testing.B) {
 	figures.report(b, before)
 }
 
-// measureLoad runs n new replicas while all sidecars connect, and then for the steady period. The leader's usage is first.
+// measureLoad runs n new replicas while all sidecars connect, and for the steady period once they are balanced. The leader's usage is first.
 func (m *replicatedMesh) measureLoad(n int, figures figures) []replicaUsage {
 	b, replicas := m.b, m.start(n)
 	defer m.stop()
@@ -80,6 +79,10 @@ func (m *replicatedMesh) measureLoad(n int, figures figures) []replicaUsage {
 	name, connected := fmt.Sprint("on-", n), m.connect()
 	for i := range replicas {
 		usage[i].connectCPU = cpuSince(i)
+	}
+	m.awaitBalance(func() {})
+	for i := range replicas {
+		cpuSince(i)
 	}
 	first := total(m.statuses())
 	m.churn(*steadyPeriod, func() {
@@ -106,6 +109,22 @@ func (m *replicatedMesh) measureLoad(n int, figures figures) []replicaUsage {
 	return usage
 }
 
+// awaitBalance returns when no sidecar has moved for longer than a replica waits before it moves any. It calls sample every 5 s.
+func (m *replicatedMesh) awaitBalance(sample func()) (lastMove time.Time) {
+	const step, rest, limit = 5 * time.Second, 15 * time.Second, 5 * time.Minute
+	start := time.Now()
+	for lastMove = start; time.Since(lastMove) < rest; sample() {
+		streams := total(m.statuses()).Streams
+		if m.churn(step, func() {}); total(m.statuses()).Streams != streams {
+			lastMove = time.Now()
+		}
+		if time.Since(start) > limit {
+			m.b.Fatalf("sidecars still move after %v: %v", limit, m.served())
+		}
+	}
+	return lastMove
+}
+
 // total adds up the counters of all sidecars.
 func total(all []simsidecar.Status) (sum simsidecar.Status) {
 	for _, s := range all {
@@ -117,10 +136,6 @@ func total(all []simsidecar.Status) (sum simsidecar.Status) {
 
 // BenchmarkReplicaScaleUp adds two replicas to one that has all sidecars, and follows how the sidecars spread.
 func BenchmarkReplicaScaleUp(b *testing.B) {
-	const (
-		step, limit = 5 * time.Second, 3 * time.Minute
-		balanced    = 1.2 // of the mean, on the busiest replica
-	)
 	before, figures, m := load(), figures{}, newReplicatedMesh(b, *replicaFleet)
 	m.start(1)
 	m.connect()
@@ -128,15 +143,12 @@ func BenchmarkReplicaScaleUp(b *testing.B) {
 	for _, r := range m.Replicas {
 		r.Start()
 	}
-	rows, busiest := []string{"seconds\txDS streams by replica"}, float64(len(m.Replicas))
-	for busiest > balanced && time.Since(start) < limit {
-		m.churn(step, func() {})
-		served := m.served()
-		busiest = float64(slices.Max(served)*len(served)) / float64(len(m.sidecars))
-		rows = append(rows, fmt.Sprintf("%.0f\t%v", time.Since(start).Seconds(), served))
+	for _, r := range m.Replicas {
+		m.awaitServing(r)
 	}
-	figures.add("elapsed s", time.Since(start).Seconds())
-	figures.add("busiest times-mean", busiest)
+	rows := []string{"seconds\txDS streams by replica"}
+	lastMove := m.awaitBalance(func() { rows = append(rows, fmt.Sprintf("%.0f\t%v", time.Since(start).Seconds(), m.served())) })
+	figures.add("last-move s", lastMove.Sub(start).Seconds())
 	figures.add("reconnects", float64(total(m.statuses()).Streams-first.Streams))
 	table(rows)
 	figures.report(b, before)
@@ -151,6 +163,7 @@ func BenchmarkReplicaKill(b *testing.B) {
 			for _, role := range []string{"follower", "leader"} {
 				replicas := m.start(3)
 				m.connect()
+				m.awaitBalance(func() {})
 				victim := replicas[0]
 				if role == "follower" {
 					victim = replicas[2]
@@ -168,7 +181,6 @@ func BenchmarkReplicaKill(b *testing.B) {
 // All other xDS data counts as resent, until some time after there is a leader and every sidecar is connected.
 func (m *replicatedMesh) measureKill(victim *replicaset.Replica) (row string) {
 	const settle = 5 * time.Second
-	time.Sleep(settle)
 	survivorsCPU := func() (sum time.Duration) {
 		for _, r := range m.Replicas {
 			if r != victim {

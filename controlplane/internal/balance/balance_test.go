@@ -110,6 +110,19 @@ func TestNothingMovesWithoutLastingExcess(t *testing.T) {
 	}
 }
 
+func TestNothingMovesWhileProxiesAreStillConnecting(t *testing.T) {
+	f := newFleet(3, 2000, 0)
+	for share := 100; share < 1000; share += 20 {
+		f.replicas[0].SetShare(share)
+		if closed, _ := f.run(t, 1); closed > 0 {
+			t.Fatalf("closed %d connections while the share grew to %d", closed, share)
+		}
+	}
+	if closed, _ := f.run(t, 2*settleTicks); closed == 0 {
+		t.Error("closed no connection after the share had settled")
+	}
+}
+
 func TestRebalancingBacksOffWhileProxiesReturn(t *testing.T) {
 	f := newFleet(2, 200, 0)
 	random := f.choose

@@ -25,6 +25,7 @@ type pace struct {
 	closed, returned int // streams in this round
 	age              int // ticks of this round; 0: not rebalancing
 	over             int // ticks for which the load has exceeded the tolerance
+	share            int // at the first of those ticks
 	pause, wait      int // ticks of the last pause, and those left of it
 }
 
@@ -41,9 +42,13 @@ func (p *pace) tick(load, share int) (s step) {
 	if p.age > 0 {
 		tolerance /= 2
 	}
-	if share == 0 || excess <= tolerance {
+	// While many proxies are connecting, the share grows and the fastest replica is ahead of it. Closing would only add handshakes.
+	if settling := p.over > 0 && p.over < settleTicks; share == 0 || excess <= tolerance || settling && share > p.share+tolerance/2 {
 		*p = pace{}
 		return s
+	}
+	if p.over == 0 {
+		p.share = share
 	}
 	if p.age == roundTicks {
 		if p.returned*100 >= p.closed*returnedPercent {

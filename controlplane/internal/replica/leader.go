@@ -221,13 +221,17 @@ func (l *Leader) Serving() (n int) {
 	return n
 }
 
-// share returns the number of proxies that each replica should have.
+// followerShares is how many of the leader's shares a follower gets. The leader also stores the metrics and traces of all proxies,
+// which costs about a quarter of what serving them does.
+const followerShares = 2
+
+// share returns the number of proxies that the leader should have.
 func (l *Leader) share() int {
-	total, replicas := 0, l.Serving()+1
+	total, shares := 0, followerShares*l.Serving()+1
 	for _, n := range l.config.Server.XDS.Connected() {
 		total += n
 	}
-	return max((total+replicas-1)/replicas, 1)
+	return max((total+shares-1)/shares, 1)
 }
 
 // Ask is proxies.Inspector.Ask for the proxies of all replicas.

@@ -170,7 +170,7 @@ func (m *member) next(sent *sentState, snapshot *world.Snapshot, authority, slow
 	}
 	if slow || u.Complete {
 		siblings := m.proxies.XDS.Siblings()
-		u.Share, u.Siblings, sent.siblings = m.leader.share(), diffSiblings(sent.siblings, siblings), siblings
+		u.Share, u.Siblings, sent.siblings = followerShares*m.leader.share(), diffSiblings(sent.siblings, siblings), siblings
 	}
 	m.mu.Lock()
 	u.Orders, m.orders = m.orders, nil
