@@ -154,9 +154,9 @@ func BenchmarkReplicaScaleUp(b *testing.B) {
 	figures.report(b, before)
 }
 
-// BenchmarkReplicaKill kills a follower and then the leader of three replicas, in a small mesh and in the large one.
+// BenchmarkReplicaKill kills a follower and then the leader of three replicas, in meshes of three sizes.
 func BenchmarkReplicaKill(b *testing.B) {
-	for _, proxies := range slices.Compact([]int{min(300, *replicaFleet), *replicaFleet}) {
+	for _, proxies := range slices.Compact([]int{min(300, *replicaFleet), min(1000, *replicaFleet), *replicaFleet}) {
 		b.Run(fmt.Sprint(proxies), func(b *testing.B) {
 			before, m := load(), newReplicatedMesh(b, proxies)
 			rows := []string{"killed\tits proxies\tp50 s\tp90 s\tp99 s\tmax s\tresent p50 B\tresent max B\tothers' max s\tothers' resent max B\trenewals\tsurvivors' CPU s"}
@@ -181,6 +181,7 @@ func BenchmarkReplicaKill(b *testing.B) {
 // All other xDS data counts as resent, until some time after there is a leader and every sidecar is connected.
 func (m *replicatedMesh) measureKill(victim *replicaset.Replica) (row string) {
 	const settle = 5 * time.Second
+	time.Sleep(settle)
 	survivorsCPU := func() (sum time.Duration) {
 		for _, r := range m.Replicas {
 			if r != victim {
