@@ -27,9 +27,6 @@ func has(h mesh.Host, want ...string) func(xds.State) bool {
 	return func(s xds.State) bool { return slices.Equal(meshtest.Endpoints(s, h, 8080), want) }
 }
 
-// hasBundle reports whether the last resource of a new proxy has arrived. Synced does not wait for it.
-func hasBundle(s xds.State) bool { return s.Len(xds.BundleType) > 0 }
-
 // TestEndpoint: what an application's health changes reaches a proxy as one load assignment and nothing else.
 func TestEndpoint(t *testing.T) {
 	t.Parallel()
@@ -38,7 +35,6 @@ func TestEndpoint(t *testing.T) {
 	caller := east.Proxy("other", "caller")
 	both := has(local, "10.1.0.1:8080", "10.1.0.2:8080")
 	caller.Wait("both, by name", func(s xds.State) bool { return both(s) && meshtest.Names(s)[string(local)] != "" })
-	caller.Wait("the trust bundle", hasBundle)
 	caller.Synced()
 	before := len(caller.Received().Resources())
 

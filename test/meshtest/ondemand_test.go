@@ -30,7 +30,6 @@ func TestSidecarHearsOnlyOfItsHosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Wait("the routes of the used host", func(s xds.State) bool { return s.Len(xds.RouteType) == 1 })
-	client.Wait("the trust bundle", hasBundle)
 	client.Synced()
 	before := len(client.Received().Resources())
 

@@ -261,8 +261,8 @@ func (p *Proxy) describe() string {
 }
 
 // Synced waits until the control plane says that this proxy has acknowledged everything, of each type at the version that
-// came last here: nothing is on its way in either direction. Names come after all else and are not in what it says of
-// proxies: wait for those.
+// came last here: nothing is on its way in either direction. The control plane reports only Envoy's types, so for the
+// agent's own (DNS names, trust bundles, telemetry) it waits for the first response, and not for later changes.
 func (p *Proxy) Synced() xds.State {
 	if !p.spoke.Load() { // what an agent that never speaks has taken, nobody knows
 		p.Report(true)
@@ -280,12 +280,20 @@ func (p *Proxy) Synced() xds.State {
 			continue
 		}
 		p.mu.Lock()
-		synced, state := p.live && syncedAt(answer.GetProxies()[i], p.versions), p.state
+		synced, state := p.live && p.hasEveryType() && syncedAt(answer.GetProxies()[i], p.versions), p.state
 		p.mu.Unlock()
 		if synced {
 			return state
 		}
 	}
+}
+
+// hasEveryType reports whether each subscription has been answered, on this stream or an earlier one. The caller holds mu.
+func (p *Proxy) hasEveryType() bool {
+	return !slices.ContainsFunc(Types, func(t string) bool {
+		_, answered := p.versions[t]
+		return !answered && p.state.Len(t) == 0
+	})
 }
 
 // syncedAt tells whether the control plane's view of a proxy is that it has these versions. Of a type of which a stream has

@@ -219,8 +219,7 @@ func checkSameBytes(t *testing.T, c *cluster) {
 	check(t, err)
 	first, err := leader.Connect(t.Context(), meshtest.ProxyConfig{Identity: identity})
 	check(t, err)
-	first.Synced()
-	want := bodies(first.Wait("the DNS names", func(s xds.State) bool { return s.Len(xds.NameTableType) > 0 }))
+	want := bodies(first.Synced())
 	first.Close()
 	for _, r := range c.set.Followers() {
 		p, err := meshtest.Attach(t, "east", r.Run).Connect(t.Context(), meshtest.ProxyConfig{Identity: identity})
