@@ -181,8 +181,17 @@ func (c *cluster) machine(p *plan.Node) (*machine, error) {
 	return m, nil
 }
 
-// forward serves the API server at its address on the host.
+// forward serves the API server at its address on the host, and at the same loopback address on the link. A kubeconfig thus
+// also works where the load balancers are reachable.
 func (c *cluster) forward(ctx context.Context) error {
+	if err := c.keeper.link.Do(func() error { return c.listen(ctx) }); err != nil {
+		return err
+	}
+	return c.listen(ctx)
+}
+
+// listen serves the API server in the calling thread's network namespace.
+func (c *cluster) listen(ctx context.Context) error {
 	at := netip.AddrPortFrom(c.plan.HostAddr, plan.APIPort)
 	listener, err := net.Listen("tcp4", at.String())
 	if err != nil {

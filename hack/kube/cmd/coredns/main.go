@@ -19,12 +19,13 @@ import (
 	_ "github.com/coredns/coredns/plugin/reload"
 	_ "github.com/coredns/coredns/plugin/rewrite"
 	_ "github.com/coredns/coredns/plugin/template"
+	_ "github.com/coredns/coredns/plugin/whoami"
 )
 
 // plugins fixes the order in which a query passes them, which is upstream's order.
 var plugins = []string{
 	"reload", "health", "ready", "prometheus", "errors", "log", "cache", "rewrite", "template", "hosts", "kubernetes",
-	"loop", "forward",
+	"loop", "forward", "whoami",
 }
 
 func main() {
