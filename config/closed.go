@@ -19,6 +19,9 @@ func closed(o Object, r *report) any {
 	decoder.UseNumber()
 	_ = decoder.Decode(&stored) // what is not JSON has no readable field
 	s := &salvage{Object: o, spec: stored["spec"], budget: salvageBudget}
+	if out := s.gatewayAPI(); out != nil {
+		return out
+	}
 	var out *rule.Object
 	var effect string
 	switch o.Kind {
@@ -60,13 +63,33 @@ func (s *salvage) denyAll(tcp bool) *rule.Object {
 }
 
 func (s *salvage) access() *rule.Access {
-	return &rule.Access{Origin: rule.Origin{Object: s.ID(), Path: "spec"}, Since: s.Created, Labels: s.labels("selector", "matchLabels")}
+	a := &rule.Access{Origin: rule.Origin{Object: s.ID(), Path: "spec"}, Since: s.Created}
+	s.selectFor(a)
+	return a
 }
 
-// targeted reports whether a policy has targetRef or targetRefs in place of a selector.
+// selectFor sets the workloads that a policy applies to.
+func (s *salvage) selectFor(a *rule.Access) {
+	if a.Labels = s.labels("selector", "matchLabels"); len(a.Labels) == 0 && len(s.gateways()) > 0 {
+		a.Gateways, a.Labels = s.gateways(), gatewayLabel(s.gateways())
+	}
+}
+
+// gateways returns the Gateways among a policy's targets.
+func (s *salvage) gateways() (names []string) {
+	refs, _ := lookup(s.spec, "targetRefs").([]any)
+	for _, ref := range append(refs, lookup(s.spec, "targetRef")) {
+		if name, _ := lookup(ref, "name").(string); name != "" && lookup(ref, "kind") == KindGateway {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// targeted reports whether a policy has targetRef or targetRefs in place of a selector, and no Gateway among them.
 func (s *salvage) targeted() bool {
 	refs, _ := lookup(s.spec, "targetRefs").([]any)
-	return (len(refs) > 0 || lookup(s.spec, "targetRef") != nil) && len(s.labels("selector", "matchLabels")) == 0
+	return (len(refs) > 0 || lookup(s.spec, "targetRef") != nil) && len(s.labels("selector", "matchLabels")) == 0 && len(s.gateways()) == 0
 }
 
 // labels reads a selector. A label whose value is not a scalar is omitted, so the result selects at least the intended workloads.

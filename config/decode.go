@@ -3,6 +3,7 @@ package config
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -76,6 +77,7 @@ var kinds = sync.OnceValue(func() map[string]kind {
 		KindObserverGrant: {schema: spec(&grant.ObserverGrant{}), support: observerGrantFields, lower: message(lowerObserverGrant)},
 		KindMeshSettings:  {schema: spec(&meshconfig.MeshConfig{}), support: meshSettingsFields, lower: message(lowerMeshSettings)},
 	}
+	maps.Copy(fields, gatewayAPIFields())
 	all := map[string]kind{}
 	for _, k := range Kinds() {
 		known := fields[k.Name]
@@ -95,7 +97,7 @@ func message[M any, P interface {
 		if !m.message(spec) || !m.producer.restrict(m, spec) {
 			return nil
 		}
-		if o := lower(m, spec); o != nil && !m.targeted(spec) {
+		if o := lower(m, spec); o != nil && m.attachPolicy(spec, o) {
 			return o
 		}
 		return nil
@@ -110,7 +112,7 @@ func decode(doc document, defaultNamespace string, r *report) *item {
 // decodeBy is decode of a rule that a producer wrote, or of any object for nil.
 func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *item {
 	r.begin(doc.file)
-	apiVersion, kindName := text(doc.root, "apiVersion"), text(doc.root, "kind")
+	apiVersion, kindName := text(doc.root, "apiVersion"), qualifiedKind(doc)
 	name, namespace := text(child(doc.root, "metadata"), "name"), text(child(doc.root, "metadata"), "namespace")
 	if namespace == "" {
 		namespace = defaultNamespace

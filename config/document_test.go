@@ -129,7 +129,7 @@ func TestOtherProjectsAreSkippedAndTyposAreErrors(t *testing.T) {
 	for code, all := range map[string][]string{
 		"warning " + mesh.CodeSkipped: {
 			"monitoring.coreos.com/v1 ServiceMonitor", "serving.knative.dev/v1 Service", "gateway.solo.io/v1 VirtualService", "net.gke.io/v1 ServiceExport",
-			"gateway.networking.k8s.io/v1 Gateway", "gateway.networking.k8s.io/v1 HTTPRoute", "gateway.networking.k8s.io/v1alpha2 UDPRoute", "networking.gke.io/v1 ManagedCertificate",
+			"gateway.networking.k8s.io/v1 GatewayClass", "policy.linkerd.io/v1beta3 HTTPRoute", "gateway.networking.k8s.io/v1alpha2 UDPRoute", "networking.gke.io/v1 ManagedCertificate",
 			"install.istio.io/v1alpha1 IstioOperator", "cluster.x-k8s.io/v1beta1 Cluster", "multicluster.x-k8s.io/v1alpha1 ClusterProfile", "policy.linkerd.io/v1alpha1 AuthorizationPolicy",
 		},
 		"error " + mesh.CodeUnknownKind: {
@@ -149,8 +149,8 @@ func TestOtherProjectsAreSkippedAndTyposAreErrors(t *testing.T) {
 	if _, findings := decodeText("{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, spec: {servers: []}}"); !strings.Contains(findings, "set apiVersion: networking.istio.io/v1") {
 		t.Errorf("Istio's Gateway in the group of the Gateway API: %s", findings)
 	}
-	if _, findings := Compile(Object{JSON: []byte(`{"apiVersion":"gateway.networking.k8s.io/v1","kind":"HTTPRoute"}`)}); len(findings) != 1 || findings[0].Code != mesh.CodeNotSupported {
-		t.Errorf("a stored HTTPRoute has findings %v, want %s", findings, mesh.CodeNotSupported)
+	if _, findings := Compile(Object{JSON: []byte(`{"apiVersion":"gateway.networking.k8s.io/v1","kind":"TCPRoute"}`)}); len(findings) != 1 || findings[0].Code != mesh.CodeNotSupported {
+		t.Errorf("a stored TCPRoute has findings %v, want %s", findings, mesh.CodeNotSupported)
 	}
 }
 

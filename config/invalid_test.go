@@ -21,7 +21,7 @@ func storedObject(t *testing.T, kind, annotations, spec string) Object {
 		o.Namespace = mesh.SystemNamespace
 	}
 	var err error
-	text := fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: %s, namespace: %s, annotations: {%s}}, spec: %s}", kinds()[kind].APIVersion(), kind, o.Name, o.Namespace, annotations, spec)
+	text := fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: %s, namespace: %s, annotations: {%s}}, spec: %s}", kinds()[kind].APIVersion(), kinds()[kind].Written(), o.Name, o.Namespace, annotations, spec)
 	if o.JSON, err = yaml.YAMLToJSON([]byte(text)); err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func effectOf(value any) string {
 		}
 	}
 	switch {
-	case value == nil:
+	case value == nil, o != nil && o.Route != nil && len(o.Route.HTTP)+len(o.Route.TLS) == 0, o != nil && o.Gateway != nil && len(o.Gateway.Listeners) == 0:
 		return "nothing"
 	case o != nil && o.Access != nil:
 		a := o.Access
@@ -84,8 +84,8 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 		{"the protobuf spelling of the selector", KindAuthorizationPolicy, "", "{selector: {match_labels: {app: web}}, " + badRule + "}", "refuse, for map[app:web]"},
 		{"without a selector it selects the namespace", KindAuthorizationPolicy, "", "{" + badRule + "}", "refuse"},
 		{"an empty targetRefs is no target", KindAuthorizationPolicy, "", "{targetRefs: [], " + badRule + "}", "refuse"},
-		{"targetRefs select no sidecar", KindAuthorizationPolicy, "", "{" + gateway + ", " + badRule + "}", "nothing"},
-		{"nor does targetRef", KindAuthorizationPolicy, "", "{targetRef: {kind: Service, name: web}, " + badRule + "}", "nothing"},
+		{"targetRefs select their Gateway", KindAuthorizationPolicy, "", "{" + gateway + ", " + badRule + "}", "refuse, for map[" + mesh.LabelGatewayName + ":edge]"},
+		{"a Service target selects no sidecar", KindAuthorizationPolicy, "", "{targetRef: {kind: Service, name: web}, " + badRule + "}", "nothing"},
 		{"a selector next to targetRefs still selects", KindAuthorizationPolicy, "", "{" + gateway + ", " + web + "}", "refuse, for map[app:web]"},
 		{"a dry run denies nothing", KindAuthorizationPolicy, `istio.io/dry-run: "true"`, "{" + badRule + "}", "nothing"},
 		{"a dry run that is switched off", KindAuthorizationPolicy, `istio.io/dry-run: "false"`, "{" + badRule + "}", "refuse"},
@@ -100,7 +100,7 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 			"{" + web + ", jwtRules: [{issuer: a, jwksUri: 'https://a.example/k'}, {issuer: b, jwksUri: 'ftp://b', outputClaimToHeaders: [{header: x-user, claim: sub}, {header: host}]}]}",
 			"keys at https://a.example/k, tokens rejected, x-user protected, for map[app:web]"},
 		{"a rule without its invalid audience would accept too much", KindRequestAuthentication, "", "{jwtRules: [{issuer: a, jwksUri: 'https://a.example/k', audiences: ['']}]}", "tokens rejected"},
-		{"targetRefs select no sidecar", KindRequestAuthentication, "", "{" + gateway + ", jwtRules: [{issuer: a}]}", "nothing"},
+		{"targetRefs select their Gateway", KindRequestAuthentication, "", "{" + gateway + ", jwtRules: [{issuer: a}]}", "tokens rejected, for map[" + mesh.LabelGatewayName + ":edge]"},
 
 		{"REGISTRY_ONLY and valid hosts hold", KindSidecar, "", "{workloadSelector: {labels: {app: web}}, " + registry + ", egress: [{bind: 127.0.0.1, hosts: [./*, typo]}]}",
 			"REGISTRY_ONLY true, hosts [{. *}], for map[app:web]"},
@@ -121,11 +121,16 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 		{"no logs", KindTelemetry, "", "{new: 1}", "nothing"},
 		{"no limit", KindRateLimit, "", "{new: 1}", "nothing"},
 		{"no access", KindObserverGrant, "", "{new: 1}", "nothing"},
+		{"no listener", KindAPIGateway, "", "{listeners: [{name: a, port: 80, protocol: HTTP}], new: 1}", "nothing"},
+		{"no routes", KindHTTPRoute, "", "{new: 1}", "nothing"},
+		{"no routes", KindGRPCRoute, "", "{rules: [{}], new: 1}", "nothing"},
+		{"no routes", KindTLSRoute, "", "{rules: [{}], new: 1}", "nothing"},
+		{"no grant", KindReferenceGrant, "", "{new: 1}", "nothing"},
 	} {
 		tested[c.kind] = true
 		value, findings := Compile(storedObject(t, c.kind, c.annotations, c.spec))
 		reported := slices.ContainsFunc(findings, func(f mesh.Finding) bool { return f.Code == mesh.CodeClosed })
-		if got := effectOf(value); got != c.want || !HasError(findings) || reported != (value != nil) {
+		if got := effectOf(value); got != c.want || !HasError(findings) || reported != (got != "nothing") {
 			t.Errorf("%s: %s:\n got %s\nwant %s, an error, and %s if anything is enforced\n%s", c.kind, c.why, got, c.want, mesh.CodeClosed, render(findings))
 		}
 	}
@@ -139,7 +144,7 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 // TestAcceptedAsInIstio covers objects that Istio accepts and that must not be errors here.
 func TestAcceptedAsInIstio(t *testing.T) {
 	const (
-		refs = "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]"
+		refs = "targetRefs: [{group: networking.istio.io, kind: ServiceEntry, name: edge}]"
 		ref  = "targetRef: {kind: Service, name: web}"
 		port = "port: {number: 8080, protocol: HTTP, name: http}"
 	)

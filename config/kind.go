@@ -45,7 +45,7 @@ var (
 // Kinds lists the kinds in the order in which people read them. It is the one list of them; what a kind's fields are is
 // beside it in this package (kinds), what it shows in columns is the command line's.
 func Kinds() []Kind {
-	return []Kind{
+	return append([]Kind{
 		{Name: KindService, Short: "svc", Versions: []string{"v1"}},
 		{Name: KindServiceExport, Short: "svcex", Group: "multicluster.x-k8s.io", Versions: []string{"v1beta1", "v1alpha1"}},
 		{Name: KindVirtualService, Short: "vs", Group: "networking.istio.io", Versions: istioVersions},
@@ -62,7 +62,7 @@ func Kinds() []Kind {
 		{Name: KindRateLimit, Short: "rl", Group: "isthmus.dev", Versions: []string{"v1alpha1"}},
 		{Name: KindObserverGrant, Short: "og", Group: "isthmus.dev", Versions: []string{"v1alpha1"}},
 		{Name: KindMeshSettings, Short: "ms", Group: "isthmus.dev", Versions: []string{"v1alpha1"}},
-	}
+	}, gatewayAPIKinds()...)
 }
 
 // APIVersion is what objects of the kind that are made here have.
@@ -70,7 +70,7 @@ func (k Kind) APIVersion() string { return strings.TrimPrefix(k.Group+"/"+k.Vers
 
 // Resource is what the kind is called in paths of Kubernetes' API: its plural, "virtualservices".
 func (k Kind) Resource() string {
-	name := strings.ToLower(k.Name)
+	name := strings.ToLower(k.Written())
 	stem, y := strings.CutSuffix(name, "y")
 	switch {
 	case strings.HasSuffix(name, "s"):
@@ -85,7 +85,7 @@ func (k Kind) Resource() string {
 func KindNamed(typed string) (Kind, bool) {
 	all, typed := Kinds(), strings.ToLower(typed)
 	at := slices.IndexFunc(all, func(k Kind) bool {
-		return typed == strings.ToLower(k.Name) || typed == k.Resource() || typed == k.Short
+		return typed == strings.ToLower(k.Name) || typed == k.Resource() || typed == k.Resource()+"."+k.Group || typed == k.Short
 	})
 	if at < 0 {
 		return Kind{}, false

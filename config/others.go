@@ -25,7 +25,7 @@ var meshGroups = []string{"networking.istio.io", securityGroup, "telemetry.istio
 var laterKinds = map[string][]string{
 	"networking.istio.io": {"EnvoyFilter", "ProxyConfig"},
 	"extensions.istio.io": {"WasmPlugin", "TrafficExtension"},
-	gatewayAPIGroup:       {"Gateway", "GatewayClass", "HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "ReferenceGrant", "BackendTLSPolicy"},
+	gatewayAPIGroup:       {"TCPRoute", "UDPRoute", "ListenerSet", "BackendTLSPolicy"},
 }
 
 // coreKinds are those of Kubernetes' own group that are not the mesh's affair. They are listed, because a kind of this group that
@@ -48,7 +48,10 @@ var othersGroups = []string{
 // othersKind reports whether a kind belongs to Kubernetes or another project. It returns false for anything that may be a
 // misspelling of a mesh kind or group, because skipping that would silently disable a rule.
 func othersKind(group, kind string) bool {
-	_, namesake := kinds()[kind]
+	k, namesake := kinds()[kind]
+	if namesake && k.IsGatewayAPI() { // Linkerd and others have kinds of the same names
+		return strings.Contains(group, ".") && !strings.Contains(group, "gateway") && !strings.HasSuffix(group, ".istio.io") && group != "networking.k8s.io"
+	}
 	group = strings.ToLower(group)
 	switch {
 	case group == "":
@@ -118,20 +121,20 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	}
 	group, version := splitAPIVersion(o.APIVersion)
 	k, ok := kinds()[o.Kind]
-	// Only Istio's Gateway has servers, so with them the apiVersion is a mistake.
-	gatewayAPI := group == gatewayAPIGroup && (!ok || o.Kind == KindGateway && child(child(doc.root, "spec"), "servers") == nil)
+	otherRoute := group == gatewayAPIGroup && slices.Contains(laterKinds[group], o.Kind)
 	switch {
 	case ok && k.Group == group && slices.Contains(k.Versions, version):
 		return k, true
 	case ok && k.Group == group:
 		report(mesh.CodeUnknownKind, "apiVersion", "kind %s has no version %q", o.Kind, version)("use one of %s", strings.Join(k.Versions, ", "))
-	case gatewayAPI && !doc.stored:
-		skip("belongs to the Gateway API, which Isthmus does not implement,")(
-			"no change is needed if another controller implements it; for the mesh, use a Gateway or VirtualService of networking.istio.io/v1")
+	case group == gatewayAPIGroup && o.Kind == "GatewayClass":
+		skip("belongs to no namespace")("on Kubernetes, apply it with kubectl; the class " + mesh.DefaultGatewayClass + " needs no object")
+	case otherRoute && !doc.stored:
+		skip("is not supported")("no change is needed if another controller implements it; otherwise " + alternativeTo(o.Kind, doc.root))
 	case group == multiclusterGroup && o.Kind == "ServiceImport":
 		report(mesh.CodeNotSupported, "kind", "kind ServiceImport cannot be applied: on Kubernetes, the control plane writes ServiceImports")(
 			"remove the object, and create a ServiceExport in the cluster that runs the Service")
-	case slices.Contains(laterKinds[group], o.Kind) && (gatewayAPI || group != gatewayAPIGroup):
+	case slices.Contains(laterKinds[group], o.Kind):
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", alternativeTo(o.Kind, doc.root))
 	case group != gatewayAPIGroup && othersKind(group, o.Kind):
 		if fix := skip("is not mesh configuration"); ok {

@@ -50,7 +50,7 @@ func Producer(c mesh.ClusterName, svc *mesh.ExportedService) *rule.Producer {
 			out.Policies = append(out.Policies, o.Policy)
 		}
 	}
-	for i, raw := range svc.VirtualServices {
+	for i, raw := range p.attachedRoutes(svc.VirtualServices, out) {
 		if o := p.compile(raw, i); o != nil && o.Traffic != nil {
 			out.Traffic = append(out.Traffic, o.Traffic)
 		}

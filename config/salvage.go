@@ -141,7 +141,7 @@ func (s *salvage) requestAuthentication() (out *rule.Object, effect string) {
 	if out = s.compile(map[string]any{"jwtRules": rules}); out == nil || len(rules) == 0 {
 		return s.denyAll(false), "every request to the workloads that it selects is denied"
 	}
-	out.Access.Labels = s.labels("selector", "matchLabels")
+	s.selectFor(out.Access)
 	return out, "only its valid JWT rules apply, and JWTs for its invalid rules are rejected"
 }
 

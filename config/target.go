@@ -5,17 +5,16 @@ import (
 	typev1 "istio.io/api/type/v1beta1"
 
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
-// targetFields attach a policy to a waypoint or a Gateway API gateway. Istio's sidecars ignore such a policy too.
+// targetFields attach a policy to Gateways of the Gateway API.
 var targetFields = beneath([]string{"spec.targetRef", "spec.targetRefs"}, []field{
-	{path: "group", note: noSidecar, test: "config TestAcceptedAsInIstio"},
-	{path: "kind", note: noSidecar, test: "config TestAcceptedAsInIstio"},
-	{path: "name", note: noSidecar, test: "config TestAcceptedAsInIstio"},
-	{path: "namespace", note: noSidecar, test: "config TestAcceptedAsInIstio"},
+	{path: "group", note: "`gateway.networking.k8s.io`.", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
+	{path: "kind", note: "`Gateway`. Any other target has no effect, as in Istio's sidecars, and gets warning " + mesh.CodeNoTarget + ".", test: "config TestAcceptedAsInIstio"},
+	{path: "name", note: "See [Policies](gateway-api.md#policies).", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
+	{path: "namespace", note: "Must be the policy's own.", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
 })
-
-const noSidecar = "The object then selects no workload, and gets warning " + mesh.CodeNoTarget
 
 // attachable is a policy that selects either workloads or targets.
 type attachable interface {
@@ -24,24 +23,46 @@ type attachable interface {
 	GetTargetRefs() []*typev1.PolicyTargetReference
 }
 
-// targeted reports whether spec is a policy with targetRef or targetRefs, and adds the finding if so.
-func (m *maker) targeted(spec proto.Message) bool {
+// attachPolicy limits a policy with targetRef or targetRefs to its Gateways. It reports whether the object has any effect.
+func (m *maker) attachPolicy(spec proto.Message, o *rule.Object) bool {
 	p, ok := spec.(attachable)
 	if !ok || p.GetTargetRef() == nil && len(p.GetTargetRefs()) == 0 {
-		return false
-	}
-	field := "targetRefs"
-	if len(p.GetTargetRefs()) == 0 {
-		field = "targetRef"
-	}
-	at := []any{"spec", field}
-	if p.GetSelector() != nil {
-		m.invalid(at, "selector and %s cannot both be set", field)("remove %s", field)
 		return true
 	}
-	m.warning(mesh.CodeNoTarget, at, "the %s has no effect: %s applies only to waypoints and Gateway API gateways, which Isthmus does not run", m.item.Kind, field)(
-		"use selector.matchLabels: the labels of a Service's selector, or istio: ingressgateway in namespace %s for the ingress gateway", mesh.SystemNamespace)
+	field, refs := "targetRefs", p.GetTargetRefs()
+	if len(refs) == 0 {
+		field, refs = "targetRef", []*typev1.PolicyTargetReference{p.GetTargetRef()}
+	}
+	at := []any{"spec", field}
+	if p.GetSelector() != nil || p.GetTargetRef() != nil && field == "targetRefs" {
+		m.invalid(at, "only one of selector, targetRef and targetRefs can be set")("remove %s", field)
+		return false
+	}
+	var gateways []string
+	for _, ref := range refs {
+		switch {
+		case ref.GetKind() != KindGateway:
+			m.warning(mesh.CodeNoTarget, at, "the %s has no effect on %s %s: such a target needs a waypoint, which Isthmus does not run", m.item.Kind, ref.GetKind(), ref.GetName())(
+				"use selector.matchLabels with the labels of the Service's selector, or target a Gateway")
+		case ref.GetGroup() != gatewayAPIGroup || !mesh.IsObjectName(ref.GetName()) || ref.GetNamespace() != "" && ref.GetNamespace() != m.item.Namespace:
+			m.invalid(at, "Gateway %q is not a Gateway API Gateway in the policy's namespace", ref.GetName())("set group: %s and name, and create the policy in the Gateway's namespace", gatewayAPIGroup)
+		default:
+			gateways = append(gateways, ref.GetName())
+		}
+	}
+	switch {
+	case len(gateways) == 0:
+		return false
+	case o.Access != nil:
+		o.Access.Gateways, o.Access.Labels = gateways, gatewayLabel(gateways)
+	case o.Telemetry != nil:
+		o.Telemetry.Gateways, o.Telemetry.Labels = gateways, gatewayLabel(gateways)
+	}
 	return true
+}
+
+func gatewayLabel(gateways []string) map[string]string {
+	return map[string]string{mesh.LabelGatewayName: gateways[0]}
 }
 
 // warning reports a value that is accepted but does not have the effect that its author expects.

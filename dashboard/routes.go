@@ -14,9 +14,19 @@ func readRoutes(ctx context.Context, c clients, _ ask) (any, error) {
 	return view.RoutesOf(r), err
 }
 
-// readRoute shows one VirtualService and how it became what it is.
+// routeNamed reads the last segment of a route's URL: KIND:NAME, or the name of a VirtualService.
+func routeNamed(segment string) (kind, name string) {
+	kinds, name, err := draft.Reference(segment, ":")
+	if err != nil {
+		return config.KindVirtualService, segment // no object has such a name
+	}
+	return kinds[0], name
+}
+
+// readRoute shows one route and how it became what it is.
 func readRoute(ctx context.Context, c clients, a ask) (any, error) {
-	history, err := c.config.History(ctx, &admin.HistoryRequest{Kind: config.KindVirtualService, Namespace: a.namespace, Name: a.name})
+	kind, name := routeNamed(a.name)
+	history, err := c.config.History(ctx, &admin.HistoryRequest{Kind: kind, Namespace: a.namespace, Name: name})
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +44,8 @@ func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	old, err := c.config.Get(ctx, &admin.GetRequest{Kind: config.KindVirtualService, Namespace: a.namespace, Name: a.name})
+	kind, name := routeNamed(a.name)
+	old, err := c.config.Get(ctx, &admin.GetRequest{Kind: kind, Namespace: a.namespace, Name: name})
 	if err != nil {
 		return nil, err
 	}

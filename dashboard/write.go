@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/exit"
@@ -33,7 +32,8 @@ func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) error {
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, longestChange)).Decode(&said); err != nil {
 		return exit.Usagef("invalid request body: %v", err)
 	}
-	c, kept := s.feeds.clients(time.Time{}).config, &admin.HistoryRequest{Kind: config.KindVirtualService, Namespace: r.PathValue("namespace"), Name: r.PathValue("name")}
+	kind, name := routeNamed(r.PathValue("name"))
+	c, kept := s.feeds.clients(time.Time{}).config, &admin.HistoryRequest{Kind: kind, Namespace: r.PathValue("namespace"), Name: name}
 	history, err := c.History(r.Context(), kept)
 	if err != nil {
 		return err

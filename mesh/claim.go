@@ -17,7 +17,7 @@ type Claim struct {
 func CompareClaims(caller string, a, b Claim) int {
 	own := func(c Claim) bool { return caller != "" && InNamespace(caller, c.Object.Namespace) }
 	return cmp.Or(trueFirst(a.Service, b.Service), trueFirst(own(a), own(b)), CompareAge(a.Since, b.Since),
-		cmp.Compare(a.Object.Namespace, b.Object.Namespace), cmp.Compare(a.Object.Name, b.Object.Name))
+		cmp.Compare(a.Object.Namespace, b.Object.Namespace), cmp.Compare(a.Object.Name, b.Object.Name), cmp.Compare(a.Object.Kind, b.Object.Kind))
 }
 
 func trueFirst(a, b bool) int {

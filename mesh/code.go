@@ -106,6 +106,9 @@ const (
 	CodeStaysOff         = "ISM0317"
 	CodeNoLabel          = "ISM0318"
 	CodeElsewhere        = "ISM0319"
+	CodeDetached         = "ISM0320"
+	CodeListener         = "ISM0321"
+	CodeTwoAPIs          = "ISM0322"
 )
 
 // Code is what a code of findings means.
@@ -165,7 +168,7 @@ func Codes() []Code {
 		{CodeAsksHTTP, "CUSTOM AuthorizationPolicy matches a TCP port", "", "External authorization supports only HTTP and gRPC, so matching TCP connections are denied.", "Limit the policy to HTTP ports with `to.operation.ports`."},
 		{CodeNobody, "Route can never match", "", "`destinationSubnets` does not contain the host's virtual IP, or a VirtualService has no hosts and nothing delegates to it. The route has no effect.", "Change the match or the hosts as the finding describes, or remove the route."},
 		{CodeNoDelegate, "Invalid delegate", "", "The delegate VirtualService does not exist, has its own hosts, is not exported to the root's namespace, is too large, or matches requests that the delegating route does not. The affected routes are ignored, and requests fall through to the next route.", "Correct the delegate's name or matches, and remove its `hosts`."},
-		{CodeNoGateway, "Gateway not found", "IST0101, IST0165", "A VirtualService is bound to a Gateway that does not exist. Its routes get no traffic from that Gateway.", "Create the Gateway, or correct the name. Use `NAMESPACE/NAME` for a Gateway in another namespace."},
+		{CodeNoGateway, "Gateway not found", "IST0101, IST0165", "A VirtualService or a Gateway API route is bound to a Gateway that does not exist. Its routes get no traffic from that Gateway.", "Create the Gateway, or correct the name. Use `NAMESPACE/NAME` for a Gateway in another namespace."},
 		{CodeNotServed, "Gateway does not serve the host", "IST0132", "No server of the bound Gateways lists a host of the VirtualService, a bound Gateway lists none of its hosts, or `exportTo` hides the VirtualService from the Gateway. The host is not served.", "Add the host to a server of the Gateway, correct the host, or add the missing namespace to `exportTo`."},
 		{CodeNobodyListens, "Gateway selects no gateway workload", "IST0101", "No ingress or egress gateway in this cluster matches the Gateway's selector, so the Gateway has no effect. A gateway in a team's namespace serves only the Gateways of that namespace.", "Correct the selector, or start a gateway with those labels. On Kubernetes, the Helm values `ingress.enabled` and `egress.enabled` install one."},
 		{CodeNoCredential, "Gateway credential not found", "IST0101, IST0161", "The secret in `credentialName` is not in the gateway's namespace, is invalid, cannot be read, or has no CA to verify client certificates. The Gateway server that uses the secret accepts no connections, unless the gateway still has the last valid content of a Kubernetes Secret. Other servers on the port are unaffected.", "Create the secret in the namespace of the gateway's pods, with kubectl, cert-manager or `isthmus secret create tls NAME --cert FILE --key FILE`. For mutual TLS, add `ca.crt` or `--ca FILE`."},
@@ -221,7 +224,7 @@ func tenancyCodes() []Code {
 func admissionCodes() []Code {
 	return []Code{
 		{CodeLastValid, "Last valid version stays in force", "", "Kubernetes stored an invalid version of the object, for example while the validating webhook was unreachable. The control plane keeps enforcing the last valid version that it saw, also after a restart.", "Correct the errors that the object's other findings name. Deleting the object removes the last valid version too."},
-		{CodeNoTarget, "Policy with targetRefs selects no workload", "", "`targetRef` and `targetRefs` attach a policy to a waypoint or a Gateway API gateway. Isthmus runs neither, and sidecars ignore such a policy, as in Istio.", "Use `selector.matchLabels` to apply the policy to sidecars or to the ingress gateway."},
+		{CodeNoTarget, "Policy with targetRefs selects no workload", "", "`targetRef` or `targetRefs` names a Gateway that does not exist in the policy's namespace, or that has no Isthmus proxies of its own. Or it names another kind, which needs a waypoint. Isthmus runs no waypoints, and sidecars ignore such a target, as in Istio.", "Use `selector.matchLabels` to apply the policy to sidecars, or target a Gateway of class `isthmus` from its namespace."},
 		{CodeListenerIgnored, "Sidecar listener setting is ignored", "", "An `ingress` or `egress` listener of a Sidecar needs something that Isthmus lacks, such as a Unix socket, TLS termination or an HTTP proxy port. That listener or field is ignored, and the rest of the Sidecar applies.", "Change the listener as the finding describes."},
 	}
 }
@@ -240,6 +243,9 @@ func analyzerCodes() []Code {
 		{CodeEntryNameTaken, "WorkloadEntry has the name of a pod", "", "A pod in the WorkloadEntry's namespace has the same name. The mesh identifies workloads by namespace and name, so it uses the pod and ignores the WorkloadEntry while the pod exists.", "Give the WorkloadEntry, or the workload on the machine, another name."},
 		{CodeExportNoSidecar, "Exported Service selects a WorkloadEntry without a sidecar", "", "Traffic between clusters uses mTLS, which a sidecar or the edge proxy must terminate. The WorkloadEntry has no sidecar and the cluster runs no edge proxy, so only clients in this cluster reach it. Other clusters use the service's other endpoints.", "Enroll the machine and give the workload a sidecar. On Kubernetes, you can enable the edge proxy instead."},
 		{CodeEntryUnregistered, "No machine has registered the WorkloadEntry", "", "The WorkloadEntry declares a sidecar, by `serviceAccount` or by the label `security.istio.io/tlsMode: istio`. It receives no traffic until an enrolled machine registers a workload with its name and address, and that workload's sidecar reports it ready.", "Enroll the machine and add the workload. If the workload has no sidecar, remove `serviceAccount` or set the label `security.istio.io/tlsMode: disabled`."},
+		{CodeDetached, "Route is not attached", "", "An HTTPRoute, GRPCRoute or TLSRoute has no effect at one of its parents. The parent lacks the port or listener, its `allowedRoutes` exclude the route, or their hostnames do not overlap.", "Correct `parentRefs` or `hostnames`, or change the Gateway's listener."},
+		{CodeListener, "Gateway API listener is not served", "", "A listener conflicts with another, uses an unsupported protocol or route kind, or names a Secret that is missing, invalid or not granted. The Gateway's other listeners continue. A Gateway of another controller's class is ignored altogether.", "Correct the listener, or create the Secret or the ReferenceGrant."},
+		{CodeTwoAPIs, "VirtualService and Gateway API route for one host", "", "A VirtualService and an HTTPRoute or GRPCRoute route the same service. For the clients that both apply to, the VirtualService has no effect on that host, on any port.", "Keep the host's routes in one of the two APIs."},
 		{CodeStrictConflict, "TLS mode conflicts with STRICT mTLS", "IST0113", "A DestinationRule sets the TLS mode DISABLE, SIMPLE or MUTUAL for endpoints that require mTLS. Clients then connect without their mesh certificate, and the server's sidecar closes the connection.", "Remove `tls` or set `mode: ISTIO_MUTUAL`. Or make the server's port PERMISSIVE in a PeerAuthentication."},
 	}
 }

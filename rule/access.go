@@ -34,6 +34,8 @@ type Access struct {
 	Shared *Counter
 	// SNI says that a rule asks for the server name of connections.
 	SNI bool
+	// Gateways are the Gateway API Gateways of its namespace that the object targets. Labels then select the first.
+	Gateways []string
 }
 
 // Effect is what becomes of a call. Those that Refuse means are refused; where there is any Admit, so are those that none means.
@@ -185,7 +187,7 @@ func older(a, b *Access) int {
 
 // Selects tells whether the object is for a workload of its namespace.
 func (a *Access) Selects(labels map[string]string) bool {
-	return len(a.Labels) == 0 || mesh.Selected(a.Labels, labels)
+	return len(a.Labels) == 0 || mesh.Selected(a.Labels, labels) || targets(a.Gateways, labels)
 }
 
 // Guard is what is in force for the calls to one workload.
@@ -229,6 +231,7 @@ func GuardFor(labels []map[string]string, gates Levels[Gate], m *Mesh) Guard {
 		}
 		for _, a := range root.All {
 			switch {
+			case len(a.Gateways) > 0 && !slices.Contains(gates.Own[:], root): // targets are in the policy's own namespace
 			case a.TLS == nil && slices.ContainsFunc(labels, a.Selects):
 				g.Said = append(g.Said, a)
 			case a.TLS != nil && len(a.Labels) == 0:

@@ -22,6 +22,10 @@ func (o *Object) since() int64 {
 		return o.Policy.Since
 	case o.Listen != nil:
 		return o.Listen.Since
+	case o.Route != nil:
+		return o.Route.Since
+	case o.Gateway != nil:
+		return o.Gateway.Since
 	}
 	return 0
 }
@@ -42,6 +46,13 @@ func (o *Object) Replacing(stored *Object) *Object {
 	if o.Listen != nil {
 		listen := *o.Listen
 		listen.Since, next.Listen = since, &listen
+	}
+	if o.Route != nil {
+		next.Route = o.Route.aged(since)
+	}
+	if o.Gateway != nil {
+		gateway := *o.Gateway
+		gateway.Since, next.Gateway = since, &gateway
 	}
 	return &next
 }

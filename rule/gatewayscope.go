@@ -20,6 +20,12 @@ func (l *Listen) Reaches(namespace string) bool {
 
 // Configures reports whether the Gateway applies to a gateway workload.
 func (l *Listen) Configures(w *mesh.Workload) bool {
+	if l.Dedicated {
+		return l.servedBy(w)
+	}
+	if len(l.Labels) == 0 && w.ReadsSecrets() && w.Labels[mesh.LabelGatewayName] != "" {
+		return false // the pod is dedicated to another Gateway
+	}
 	if w.Name.Namespace == mesh.SystemNamespace {
 		return l.Selects(w.Labels)
 	}

@@ -14,6 +14,8 @@ type Listen struct {
 	// Labels choose the gateways that it is for; none: all.
 	Labels  map[string]string
 	Servers []Server
+	// Dedicated is set if it was linked from a [Gateway]. It has its own proxies instead of Labels.
+	Dedicated bool
 }
 
 // Server is a port with the hosts that are served there.
@@ -39,6 +41,8 @@ type Server struct {
 	Redirect bool
 	// GRPCWeb translates gRPC-Web requests to gRPC.
 	GRPCWeb bool
+	// Attached is set for a [Listener]. It serves only the routes that list its PortName in [Gated.Listeners].
+	Attached bool
 }
 
 // Encrypted tells whether clients speak TLS to the server.
@@ -74,6 +78,8 @@ type Gated struct {
 	Traffic
 	// Gateways are the objects by whose servers they come. A match may be for some of them, see [Source].
 	Gateways []mesh.ObjectName
+	// Listeners are the servers of its only Gateway that an attached route is for.
+	Listeners []string
 }
 
 // Front is one gateway object with what is behind it. It is made when one of them changes, once.

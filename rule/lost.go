@@ -1,6 +1,7 @@
 package rule
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,15 +24,19 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 	if h.Rules != nil {
 		won, _ := h.traffic(namespace, h.names())
 		for _, w := range h.Rules.Traffic {
-			if w.Rule == e.Traffic {
+			if e.Traffic.Includes(w.Rule) {
 				continue
 			}
 			ns := w.Rule.Object.Namespace
 			third := !mesh.InNamespace(namespace, ns) && ns != h.Service.Namespace && !h.isRoot(ns)
 			reason := ""
 			switch {
+			case w.Rule.Attached && !w.Rule.Audience.Has(namespace):
+				reason = "it applies only to clients in namespace " + ns
 			case !w.Rule.Audience.Has(namespace):
 				reason = w.Rule.Audience.reason()
+			case won.Rule != nil && won.Rule.Attached && !w.Rule.Attached:
+				reason = fmt.Sprintf("%s takes precedence over VirtualServices", won.Rule.Object)
 			case third && h.Private(namespace):
 				reason = "the client's namespace has its own ServiceEntry for the host"
 			case third && h.openness(w.Under) > 0:
@@ -47,14 +52,14 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 	for _, p := range h.Producers {
 		for _, t := range p.Traffic {
 			switch {
-			case t == e.Traffic:
+			case e.Traffic.Includes(t):
 				continue
 			case p.Cluster != h.Owner:
 				out = append(out, Lost{t.Origin, p.Cluster, fmt.Sprintf("cluster %s owns the service, because it joined before %s", h.Owner, p.Cluster)})
 			case h.OwnPods:
 				out = append(out, Lost{t.Origin, p.Cluster, fmt.Sprintf("this cluster has its own endpoints for the service, and its ServiceExport does not set %s: %s", mesh.AnnotationAcceptRoutes, h.Owner)})
 			default:
-				out = append(out, Lost{t.Origin, p.Cluster, "this cluster has its own VirtualService"})
+				out = append(out, Lost{t.Origin, p.Cluster, "this cluster has its own " + cmp.Or(winner(e).Kind, "VirtualService")})
 			}
 		}
 	}

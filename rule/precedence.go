@@ -40,12 +40,15 @@ func (h *Host) traffic(client string, names []mesh.Host) (Written[Traffic], bool
 	if h.Rules == nil {
 		return Written[Traffic]{}, false
 	}
+	if w, ok := h.attached(client, names); ok {
+		return w, true
+	}
 	var all, entitled strongest[Written[Traffic]]
 	declared := false
 	for _, w := range h.Rules.Traffic {
 		f, covers := fitOf(w.Under, names)
 		level, applies := h.routeLevel(w.Rule, f, client)
-		if !covers || !applies {
+		if !covers || !applies || w.Rule.Attached {
 			continue
 		}
 		all.offer(w, precedence{f, level})

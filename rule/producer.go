@@ -15,6 +15,8 @@ type Producer struct {
 	// Traffic and Policies are for either name of the service.
 	Traffic  []*Traffic
 	Policies []*Policy
+	// Merged has the attached routes among Traffic, which take precedence; nil if there are none.
+	Merged *Traffic
 	// Patterns is what the regular expressions of its rules come to, in instructions of their programs.
 	Patterns int
 	// Found is what was left out, and why; the rest is in use.

@@ -1,10 +1,6 @@
 package rule
 
-import (
-	"slices"
-
-	"isthmus.dev/isthmus/mesh"
-)
+import "isthmus.dev/isthmus/mesh"
 
 // Roots returns the root namespaces, whose objects apply to the whole mesh, strongest first. m may be nil.
 func (m *Mesh) Roots() []string {
@@ -20,11 +16,6 @@ func roots(first, second string) []string {
 		return []string{first}
 	}
 	return []string{first, second}
-}
-
-// Applies reports whether the object selects a workload, given that it is in a root namespace (everywhere) or not.
-func (a *Access) Applies(w *mesh.Workload, everywhere bool) bool {
-	return (everywhere || mesh.InNamespace(w.Name.Namespace, a.Object.Namespace)) && slices.ContainsFunc(w.LabelSets(), a.Selects)
 }
 
 // Selects reports whether the Gateway applies to a gateway with the labels.

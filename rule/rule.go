@@ -65,14 +65,24 @@ type Object struct {
 	DefaultAudience bool
 	// Source is the object as applied (JSON of the whole object), so that it can travel with an export.
 	Source []byte
+
+	// Route, Gateway and Grant are the Gateway API's objects, which are linked with each other.
+	Route   *Route
+	Gateway *Gateway
+	Grant   *Grant
+	// Revision is the Kubernetes UID and generation of a Route or Gateway, for the status that is written about it.
+	Revision string
 }
 
 // Targets are the hosts that the object sends requests to, and copies of them.
 func (o *Object) Targets() map[mesh.Host]bool {
-	if o == nil || o.Traffic == nil && o.Gated == nil {
+	if o == nil || o.Traffic == nil && o.Gated == nil && o.Route == nil {
 		return nil
 	}
 	out := map[mesh.Host]bool{}
+	if o.Route != nil {
+		o.Route.AddTargets(out)
+	}
 	if o.Traffic != nil {
 		o.Traffic.AddTargets(out)
 	}
@@ -110,6 +120,9 @@ type Traffic struct {
 	Delegates []mesh.ObjectName
 	// Sources are the callers that matches choose among.
 	Sources Sources
+	// Attached is set for the rules of a [Route]. Parts are the routes that were merged into this one, if any.
+	Attached bool
+	Parts    []*Traffic
 	// Source is [Object.Source].
 	Source []byte
 }
@@ -131,6 +144,7 @@ func (t *Traffic) AddTargets(out map[mesh.Host]bool) {
 			}
 		}
 	}
+	delete(out, "") // of targets that are refused
 }
 
 // MaxBody bounds the body of what a sidecar answers by itself, in bytes.
@@ -154,6 +168,8 @@ type HTTP struct {
 	// ReplyPort is not 0 where Reply redirects to the port that was called, which it lacks: then it is the scheme's own, which
 	// need not be said.
 	ReplyPort uint32
+	// MayLoop makes a gateway redirect a request even to its own URL, as the Gateway API requires.
+	MayLoop bool
 	// Answers says which answers are retried, as the fields of a Struct; the budget for such retries lacks the cluster. It
 	// is nil where the rule asks for none.
 	Answers Fragment
@@ -163,6 +179,10 @@ type HTTP struct {
 	Mirrors []Mirror
 	// Filters are what the rule asks of HTTP filters.
 	Filters []Filter
+	// Rank orders the rules of attached routes.
+	Rank Rank
+	// Failure is [HTTP.ErrorStatus], or 0 for the default.
+	Failure uint32
 }
 
 // Mirror is a target that gets copies.
@@ -177,6 +197,8 @@ type Match struct {
 	Origin
 	// Port is the service port the client used; 0 means any.
 	Port uint32
+	// PortName is the name of that port; empty means any.
+	PortName string
 	// Route is the RouteMatch.
 	Route Fragment
 	// Always says that every request to the port matches, of those it is for.
@@ -223,6 +245,8 @@ type Target struct {
 	// Share are fields of its ClusterWeight: what is done with the requests that it gets, and with its answers. It is nil
 	// where nothing is.
 	Share Fragment
+	// Refused says why the target may not be used. It has no Host then, and its share of the traffic fails.
+	Refused string
 }
 
 // Policy is what one object says of the connections to a host.

@@ -14,6 +14,8 @@ type Set struct {
 	// Both in the order of [mesh.CompareClaims], the oldest first. One that names both hosts is there twice.
 	Traffic  []Written[Traffic]
 	Policies []Written[Policy]
+	// merged has the attached routes among Traffic, as they apply. See [Set.MergeAttached].
+	merged []Written[Traffic]
 }
 
 // Written is a rule with the name or wildcard that it was written for.
@@ -153,7 +155,9 @@ func (h *Host) ForCaller(c Caller) Effective {
 		if e.Traffic != nil {
 			break
 		}
-		if all := governing(p.Traffic, names, func(t *Traffic) []mesh.Host { return t.Hosts }); len(all) > 0 {
+		if p.Merged != nil {
+			e.Traffic, e.Under, e.Producer = p.Merged, h.Service.LocalHost(), p.Cluster
+		} else if all := governing(p.Traffic, names, func(t *Traffic) []mesh.Host { return t.Hosts }); len(all) > 0 {
 			// To the cluster that wrote it, either name is the service.
 			e.Traffic, e.Under, e.Producer = all[0], h.Service.LocalHost(), p.Cluster
 		}

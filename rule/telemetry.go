@@ -13,10 +13,12 @@ type Telemetry struct {
 	// Since orders objects by age: less is older, 0 is of one that is not stored yet.
 	Since int64
 	// Labels pick the workloads of the object's namespace; none: all of it, or for the root namespace those of every one.
-	Labels  map[string]string
-	Tracing []Tracing
-	Logging []Logging
-	Metrics []Counting
+	Labels map[string]string
+	// Gateways is as [Access.Gateways].
+	Gateways []string
+	Tracing  []Tracing
+	Logging  []Logging
+	Metrics  []Counting
 }
 
 // Sides are those of a call: the workload makes it, or gets it.
@@ -123,7 +125,10 @@ func SaidFor(labels []map[string]string, reports Levels[Reports]) Said {
 		return nil
 	}
 	whole := func(t *Telemetry) bool { return len(t.Labels) == 0 }
-	said := Said{first(reports.Root, whole), first(reports.Own, whole), first(reports.Own, func(t *Telemetry) bool { return mesh.SelectedAny(t.Labels, labels) })}
+	selects := func(t *Telemetry) bool {
+		return mesh.SelectedAny(t.Labels, labels) || slices.ContainsFunc(labels, func(set map[string]string) bool { return targets(t.Gateways, set) })
+	}
+	said := Said{first(reports.Root, whole), first(reports.Own, whole), first(reports.Own, selects)}
 	if said[1] == said[0] {
 		said[1] = nil
 	}

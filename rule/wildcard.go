@@ -94,6 +94,7 @@ func Union(sets ...*Set) *Set {
 	}
 	sortWritten(out.Traffic, (*Traffic).Claim)
 	sortWritten(out.Policies, (*Policy).Claim)
+	out.MergeAttached()
 	return out
 }
 

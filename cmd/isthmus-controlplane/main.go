@@ -97,6 +97,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&inside.WebhookOnly, "webhook-only", false, "with --kubernetes, serve only the admission webhooks, and never become the leader")
 	f.TextVar(&inside.ClusterDomain, "cluster-domain", inside.ClusterDomain, "with --kubernetes, the DNS `domain` of the cluster's Services (default cluster.local)")
 	f.StringVar(&inside.EdgePorts, "edge-ports", "", "with --kubernetes, the ports FIRST-LAST at which the edge proxy listens for imports (default 20000-29999)")
+	f.IntVar(&inside.GatewayReplicas, "gateway-replicas", 0, "with --kubernetes, give each Gateway API Gateway a Service and a Deployment that starts with this many pods (default: provision nothing)")
 	f.StringVar(&inside.Pod, "pod", "", "with --kubernetes, the name of this pod")
 	f.TextVar(&inside.Address, "pod-ip", netip.Addr{}, "with --kubernetes, the IP address at which gateways reach this pod")
 	f.StringVar(&inside.Sidecar.Image, "proxy-image", "", "with --kubernetes, the image of injected sidecars")

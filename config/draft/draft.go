@@ -27,8 +27,12 @@ type Draft struct {
 	Next []byte
 }
 
-// Weigh gives subsets of a VirtualService other weights, see [config.Weigh].
+// Weigh gives subsets of a VirtualService other weights, see [config.Weigh], or the backends of a Gateway API route.
 func Weigh(old *admin.Object, weights map[string]uint32) (Draft, error) {
+	if config.IsRoute(old.GetKind()) {
+		next, err := weighBackends(old, weights)
+		return Draft{old, next}, err
+	}
 	next, err := config.Weigh(old.GetJson(), weights)
 	return Draft{old, next}, err
 }

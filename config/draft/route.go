@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -21,11 +22,16 @@ type Destination struct {
 	Matches int    // conditions of the route; 0: it takes all calls
 	Host    string
 	Subset  string
+	// Backend is the name by which [Weigh] knows a backend of a Gateway API route.
+	Backend string
 	Weight  *uint32 // nil: none is said, of one of several
 }
 
-// RouteOf reads a VirtualService; of another kind of object it gives nothing.
+// RouteOf reads a VirtualService or a Gateway API route; of another kind of object it gives nothing.
 func RouteOf(o *admin.Object) (Route, error) {
+	if config.IsRoute(o.GetKind()) {
+		return apiRouteOf(o)
+	}
 	type route struct {
 		Name  string
 		Match []json.RawMessage

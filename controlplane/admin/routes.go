@@ -113,9 +113,14 @@ func hostsOf(s *world.Snapshot, name mesh.ObjectName) map[mesh.Host]bool {
 			out[host] = false
 		}
 	}
-	if o != nil && o.Traffic != nil {
-		for _, host := range o.Traffic.Hosts {
-			out[host] = o.Traffic.Audience == nil
+	if o != nil && o.Route != nil && slices.ContainsFunc(o.Route.Parents, func(p rule.Parent) bool { return s.GatewayAPI.Own(p.Gateway) != nil }) {
+		for _, host := range o.Route.Hosts {
+			out[host] = false
+		}
+	}
+	for _, t := range o.InMesh() {
+		for _, host := range t.Hosts {
+			out[host] = t.Audience == nil
 		}
 	}
 	if o != nil && o.Policy != nil {

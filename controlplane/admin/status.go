@@ -33,7 +33,7 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 		if f.Level == mesh.LevelError && accepted.Status == "True" || accepted.Message == "" {
 			accepted.Reason, accepted.Message = f.Code, f.Message
 		}
-		if f.Level == mesh.LevelError {
+		if f.Level == mesh.LevelError || f.Code == mesh.CodeDetached && f.Level == mesh.LevelWarning {
 			accepted.Status = "False"
 		}
 		if slices.Contains(unresolved, f.Code) && resolved.Status == "True" {
@@ -45,7 +45,7 @@ func statusOf(analyzer *analyze.Analyzer, name mesh.ObjectName, asked *acceptanc
 		VIP        string      `json:"vip,omitempty"`
 		AcceptedBy []verdict   `json:"acceptedBy,omitempty"`
 	}{Conditions: []condition{accepted}, AcceptedBy: asked.of(snapshot, name)}
-	if name.Kind == config.KindVirtualService || name.Kind == config.KindDestinationRule {
+	if name.Kind == config.KindVirtualService || name.Kind == config.KindDestinationRule || config.IsRoute(name.Kind) {
 		out.Conditions = append(out.Conditions, resolved)
 	}
 	service := mesh.ServiceName{Namespace: name.Namespace, Name: name.Name}

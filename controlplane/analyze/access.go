@@ -18,7 +18,9 @@ func (a *analysis) access(said *rule.Access) {
 		namespace = ""
 	}
 	s := a.selected(namespace, said.Labels)
-	if len(said.Labels) == 0 || len(s.gateways) == 0 {
+	if len(said.Gateways) > 0 {
+		s = a.targeted(at, said.Gateways)
+	} else if len(said.Labels) == 0 || len(s.gateways) == 0 {
 		a.notRoot(at)
 	}
 	a.trustDomains(said)
@@ -41,7 +43,9 @@ func (a *analysis) access(said *rule.Access) {
 	if said.Shared != nil {
 		a.counter(said.Shared)
 	}
-	a.selectsNothing(at, "policy", namespace, s)
+	if len(said.Gateways) == 0 {
+		a.selectsNothing(at, "policy", namespace, s)
+	}
 	if len(said.Issuers) > 0 {
 		a.jwtPorts(said, s)
 	}

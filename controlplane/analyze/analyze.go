@@ -11,7 +11,7 @@
 //
 // The checks, by kind: routes.go, destinations.go, unreachable.go and gatewayroutes.go for VirtualServices; policies.go and mtls.go
 // for DestinationRules; overlaps.go and wildcards.go for both; access.go, ports.go, principals.go and door.go for security policies; ingress.go for
-// Gateways; services.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
+// Gateways; gatewayapi.go for the Gateway API; services.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
 // producers.go for the rules that other clusters export; counter.go for RateLimits; observers.go; telemetry.go.
 package analyze
 
@@ -62,6 +62,9 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 	if name.Kind == config.KindService && (mesh.ServiceName{Namespace: name.Namespace, Name: name.Name}).IsKubernetesOwn() {
 		return nil
 	}
+	if only, foreign := z.foreign(name); foreign {
+		return only
+	}
 	a := &analysis{Analyzer: z, object: name}
 	if own := z.snapshot.Findings.At(name); own != nil {
 		a.out = slices.Clone(*own)
@@ -87,6 +90,12 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 func (a *analysis) rules(o *rule.Object) {
 	if o.Traffic != nil || o.Gated != nil {
 		a.virtualService(o)
+	}
+	if o.Route != nil {
+		a.apiRoute(o.Route)
+	}
+	if o.Gateway != nil {
+		a.apiGateway(o.Gateway)
 	}
 	if o.Policy != nil {
 		a.policy(o.Policy)

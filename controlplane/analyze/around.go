@@ -79,10 +79,18 @@ func (c *change) rules(o *rule.Object) {
 			}
 		}
 	}
-	if o.Traffic != nil {
-		for _, host := range o.Traffic.Hosts {
+	for _, t := range o.InMesh() {
+		for _, host := range t.Hosts {
 			c.host(host)
 		}
+	}
+	if o.Gateway != nil || o.Grant != nil {
+		for name, r := range c.snapshot.GatewayAPI.Routes.All() {
+			if slices.ContainsFunc(r.Parents, func(p rule.Parent) bool { return p.Gateway == o.Name || o.Grant != nil && p.Host == "" }) {
+				c.found[name] = true
+			}
+		}
+		c.gateways = true
 	}
 	if o.Policy != nil {
 		c.host(o.Policy.Host)

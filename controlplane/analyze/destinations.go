@@ -24,6 +24,8 @@ type destinations struct {
 	done map[destinationCheck]bool
 	// absentHosts are hosts of the VirtualService that have a finding of their own.
 	absentHosts map[mesh.Host]bool
+	// failure replaces failsRequests and failsLater, for routes that do not respond with 503.
+	failure string
 }
 
 type destinationCheck struct {
@@ -143,8 +145,11 @@ func hasSubset(rules rule.Effective, name string) bool {
 // missing reports what a destination lacks.
 func (d *destinations) missing(r translate.Resolved, namespace, effect string) {
 	to := r.Target
-	if !d.first(to, string(r.Missing)) {
+	if !d.first(to, string(r.Missing)) || r.Missing == translate.MissingPermission { // see apiRoute
 		return
+	}
+	if d.failure != "" && effect != failsMirror {
+		effect = d.failure
 	}
 	code, fix := mesh.CodeNoDestination, ""
 	switch r.Missing {

@@ -60,7 +60,7 @@ func (z *Analyzer) gatewayGroups() []*gatewayGroup {
 			key := z.groupKey(proxy)
 			if x.byLabels[key] == nil {
 				fronts := slices.DeleteFunc(slices.Clone(selectors.matching(proxy.LabelSets(), math.MaxInt)), func(f *rule.Front) bool {
-					return !f.Listen.Reaches(proxy.Name.Namespace)
+					return !f.Listen.Configures(proxy)
 				})
 				g := &gatewayGroup{proxy: proxy, fronts: rule.WithoutUnbindable(rule.AtTargetPorts(fronts, build.TargetPorts(z.snapshot, proxy)), proxy)}
 				for _, front := range g.fronts {
@@ -80,7 +80,7 @@ func (z *Analyzer) gatewayGroups() []*gatewayGroup {
 			g.running = append(g.running, w)
 		}
 		for _, front := range selectors.items {
-			if of := x.byGateway[front.Listen.Object]; len(of) == 0 || len(of[0].running) == 0 {
+			if of := x.byGateway[front.Listen.Object]; !front.Listen.Dedicated && (len(of) == 0 || len(of[0].running) == 0) {
 				groupOf(&mesh.Workload{Name: mesh.WorkloadName{Namespace: mesh.SystemNamespace}, Ingress: true, Labels: front.Listen.Labels})
 			}
 		}

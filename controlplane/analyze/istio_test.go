@@ -23,7 +23,7 @@ Many messages that are errors in Istio are warnings here, because a problem that
 // Reasons that several messages share.
 const (
 	noEnvoyFilter = "EnvoyFilter is not supported, and every such object gets [ISM0102](findings.md#ism0102)."
-	noGatewayAPI  = "Gateway API is not supported, and every such object gets [ISM0102](findings.md#ism0102)."
+	noGatewayAPI  = "Isthmus does not check the release of the Gateway API's CRDs. It reads every served version that the reference page of a kind lists."
 	noAutoImage   = "Isthmus does not inject gateways, so it never fills in ´image: auto´."
 	noExternal    = "Every cluster runs its own control plane."
 	noUpgrade     = "Concerns upgrades between Istio releases."
@@ -91,7 +91,7 @@ var istioMessages = []struct{ code, problem, note string }{
 	{"IST0163", "Invalid address of an external control plane", noExternal},
 	{"IST0164", "External control plane has an IP address", noExternal},
 	{"IST0165", "Reference to a generated Gateway", "Isthmus generates no Gateways, so the reference is not found."},
-	{"IST0166", "Selector on a Gateway API gateway", noGatewayAPI},
+	{"IST0166", "Selector on a Gateway API gateway", "Selectors and `targetRefs` both apply to the pods of a Gateway API Gateway."},
 	{"IST0167", "Sidecar for ambient workloads", "There is no ambient mode."},
 	{"IST0168", "Upgrade may change behaviour", noUpgrade},
 	{"IST0169", "Upgrade changes behaviour", noUpgrade},

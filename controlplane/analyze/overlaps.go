@@ -80,7 +80,7 @@ func (a *analysis) secondRouting(t *rule.Traffic) {
 	for i, host := range t.Hosts {
 		o := a.overlapsFor(host, func(o *overlaps, rules *rule.Set) {
 			for _, w := range rules.Traffic {
-				if w.Under == host {
+				if w.Under == host && !w.Rule.Attached {
 					o.add(w.Rule.Object, w.Rule.Audience, routes)
 				}
 			}

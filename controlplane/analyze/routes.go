@@ -51,6 +51,7 @@ func (a *analysis) delegated(o *rule.Object) *rule.Object {
 // traffic finds what is wrong with the routing of hosts: each is linked as it is for a caller of the object's namespace.
 func (a *analysis) traffic(t *rule.Traffic, gated *rule.Gated, d *destinations) {
 	a.secondRouting(t)
+	a.overriddenByRoutes(t)
 	for i, name := range t.Hosts {
 		hosts := a.governed(name)
 		if len(hosts) == 0 {

@@ -10,8 +10,8 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// onKubernetes reports whether credentialName names Kubernetes Secrets. Only that platform's mesh is open by default.
-func (z *Analyzer) onKubernetes() bool { return z.snapshot.Mesh != nil && z.snapshot.Mesh.Open }
+// onKubernetes reports whether credentialName names Kubernetes Secrets.
+func (z *Analyzer) onKubernetes() bool { return z.snapshot.OnKubernetes() }
 
 // secretUse is what a credentialName needs of a Secret.
 type secretUse struct {

@@ -129,7 +129,9 @@ func (a *analysis) competitors() *selectorIndex[mesh.ObjectName] {
 			}
 		case config.KindTelemetry:
 			for _, o := range a.snapshot.Reports.At(namespace).All {
-				x.add(o.Object, o.Labels)
+				for _, selector := range selectorsOf(o.Labels, o.Gateways) {
+					x.add(o.Object, selector)
+				}
 			}
 		case config.KindPeerAuthentication:
 			for _, o := range a.snapshot.Access.At(namespace).All {

@@ -17,10 +17,18 @@ func (a *analysis) telemetry(said *rule.Telemetry) {
 			a.warn(mesh.CodeTwoTelemetries, at("metadata.namespace"), "merge the two objects", "%s is mesh-wide too and takes precedence: this one applies only to workloads in namespace %s", first.Object, namespace)
 		}
 	}
-	if older := a.overridden(said.Labels); older != "" {
-		a.warn(mesh.CodeTwoTelemetries, at("spec.selector"), "merge the two objects", "%s", older)
+	field := "spec.selector"
+	if len(said.Gateways) > 0 {
+		field = "spec.targetRefs"
 	}
-	if len(said.Labels) > 0 {
+	for _, selector := range selectorsOf(said.Labels, said.Gateways) {
+		if older := a.overridden(selector); older != "" {
+			a.warn(mesh.CodeTwoTelemetries, at(field), "merge the two objects", "%s", older)
+		}
+	}
+	if len(said.Gateways) > 0 {
+		a.targeted(said.Origin, said.Gateways)
+	} else if len(said.Labels) > 0 {
 		a.selectsNothing(at("spec.selector"), "Telemetry", namespace, a.selected(namespace, said.Labels))
 	}
 	for _, t := range said.Tracing {

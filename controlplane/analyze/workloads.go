@@ -174,9 +174,11 @@ func (z *Analyzer) authenticationIn(namespace string) *selectorIndex[*rule.Acces
 				if o.TLS == nil && len(o.Issuers) == 0 {
 					continue
 				}
-				if key := [2]string{o.Object.Kind, selectorKey(o.Labels)}; !seen[key] {
-					seen[key] = true
-					x.add(o, o.Labels)
+				for _, selector := range selectorsOf(o.Labels, o.Gateways) {
+					if key := [2]string{o.Object.Kind, selectorKey(selector)}; !seen[key] {
+						seen[key] = true
+						x.add(o, selector)
+					}
 				}
 			}
 		}

@@ -85,6 +85,8 @@ type Kubernetes struct {
 	ClusterDomain mesh.ClusterDomain
 	// EdgePorts is the range, FIRST-LAST, at which the edge proxy listens for imports; empty means 20000-29999.
 	EdgePorts string
+	// GatewayReplicas is the initial size of the Deployment that each Gateway API Gateway gets; 0 provisions none.
+	GatewayReplicas int
 }
 
 // Declaration specifies a federation to found (Name, Cluster) or to join (JoinTokenSecret), and this cluster's Region.

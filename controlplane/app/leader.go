@@ -100,6 +100,7 @@ func (r *process) lead(ctx context.Context) error {
 	return platform.Run(ctx, platform.Elected{}, append(
 		cluster.Parts(platform.ControlPlane{
 			ServeAdmin: api.Serve, MoveGateways: core.Move, Findings: local.Findings.ByObject, Omitted: core.LeftOut, GatewayReady: proxies.Tracker.GatewayReady,
+			Served: proxies.Served, Acknowledged: proxies.Acknowledged,
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
 		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(telemetry.Run),

@@ -11,6 +11,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	corsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/cors/v3"
 	faultv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/fault/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -65,7 +66,7 @@ var redirectCode = map[routev3.RedirectAction_RedirectResponseCode]int{
 // location is the URL that a redirect names.
 func location(r *routev3.Route, asked request) (string, error) {
 	to := r.GetRedirect()
-	if to.GetHttpsRedirect() || to.GetStripQuery() || to.GetRegexRewrite() != nil {
+	if to.GetHttpsRedirect() || to.GetStripQuery() {
 		return "", unknown("a redirect", to)
 	}
 	was, _ := asked.header(":scheme")
@@ -88,6 +89,10 @@ func location(r *routev3.Route, asked request) (string, error) {
 	} else if to.GetPrefixRewrite() != "" {
 		path = withPrefix(r.GetMatch(), path, to.GetPrefixRewrite())
 	}
+	path, err := substituted(to.GetRegexRewrite(), path)
+	if err != nil {
+		return "", err
+	}
 	if asked.query != "" && !strings.Contains(path, "?") {
 		path += "?" + asked.query
 	}
@@ -108,12 +113,9 @@ func rewritten(r *routev3.Route, asked request) (string, error) {
 	if a.GetPrefixRewrite() != "" {
 		path = withPrefix(r.GetMatch(), path, a.GetPrefixRewrite())
 	}
-	if re := a.GetRegexRewrite(); re != nil {
-		compiled, err := regexp.Compile(re.GetPattern().GetRegex())
-		if err != nil {
-			return "", fmt.Errorf("regular expression %q: %w", re.GetPattern().GetRegex(), err)
-		}
-		path = compiled.ReplaceAllString(path, substitution.Replace(re.GetSubstitution()))
+	path, err := substituted(a.GetRegexRewrite(), path)
+	if err != nil {
+		return "", err
 	}
 	var out []string
 	if path != asked.path {
@@ -123,6 +125,18 @@ func rewritten(r *routev3.Route, asked request) (string, error) {
 		out = append(out, "the host is rewritten to "+host)
 	}
 	return strings.Join(out, ", "), nil
+}
+
+// substituted applies a rewrite, which may be nil, to a path.
+func substituted(re *matcherv3.RegexMatchAndSubstitute, path string) (string, error) {
+	if re == nil {
+		return path, nil
+	}
+	compiled, err := regexp.Compile(re.GetPattern().GetRegex())
+	if err != nil {
+		return "", fmt.Errorf("regular expression %q: %w", re.GetPattern().GetRegex(), err)
+	}
+	return compiled.ReplaceAllString(path, substitution.Replace(re.GetSubstitution())), nil
 }
 
 // substitution writes a text of RE2 as package regexp has it.

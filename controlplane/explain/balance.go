@@ -194,7 +194,7 @@ func (q *question) balance(t target) ([]picked, error) {
 		return nil, err
 	}
 	if !ok {
-		q.step(Policy, Origin{}, nil, "none", t.String()+": the destination does not exist, so the proxy responds with 503")
+		q.step(Policy, Origin{}, nil, "none", t.String()+": the destination does not exist, so the proxy responds with an error")
 		return []picked{{target: t, load: t.share}}, nil
 	}
 	origin, rejected := q.policy(host, port, subset, q.Snapshot.Identity.Self)

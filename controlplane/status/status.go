@@ -21,9 +21,9 @@ const (
 	reasonRefused  = "Refused"
 )
 
-// TypeOf is the type of the condition that objects of a kind have; empty: they have none, for their status is Kubernetes' own.
+// TypeOf is the type of the condition that objects of a kind have; empty: they have none, for their status is Kubernetes' own or the Gateway API's.
 func TypeOf(kind string) string {
-	if kind == config.KindService {
+	if k, _ := config.KindNamed(kind); kind == config.KindService || k.IsGatewayAPI() {
 		return ""
 	}
 	return Accepted

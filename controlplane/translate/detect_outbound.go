@@ -69,9 +69,9 @@ func routesPort(h *Host, p mesh.Port, rules rule.Effective) (routed, named bool)
 	for i := range rules.Traffic.HTTP {
 		r := &rules.Traffic.HTTP[i]
 		for k := range r.Matches {
-			if port := r.Matches[k].Port; port == 0 || port == p.Number {
+			if m := &r.Matches[k]; m.ForPort(p) {
 				routed = true
-				named = named || only || port != 0 || slices.ContainsFunc(r.Targets, func(t rule.Target) bool { return t.Port == p.Number })
+				named = named || only || m.Port != 0 || m.PortName != "" || slices.ContainsFunc(r.Targets, func(t rule.Target) bool { return t.Port == p.Number })
 			}
 		}
 	}

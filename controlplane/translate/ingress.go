@@ -181,7 +181,9 @@ func linkTiers(w *Way, s *Site, labels map[string]string, find Lookup) []Linked 
 		if objects++; i+1 < len(s.Routes) && s.Routes[i+1].tier == b.tier {
 			continue
 		}
-		if objects > 1 {
+		if b.Rules.Attached {
+			slices.SortStableFunc(out[first:], byRank)
+		} else if objects > 1 {
 			slices.SortStableFunc(out[first:], catchAllLast)
 		}
 		first, objects = len(out), 0

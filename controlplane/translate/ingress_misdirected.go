@@ -127,6 +127,13 @@ func (p *tlsPort) separate(w *Way, find func(name string) *mesh.Credential) {
 		decide(name)
 		decide(p.below[name]...)
 	}
+	if w.Server.Attached { // the Gateway API requires 421 whatever the certificate covers
+		for name, owner := range p.owners {
+			if owner.Server.Object == w.Server.Object {
+				decide(name)
+			}
+		}
+	}
 	var crowded []mesh.Host
 	for _, credential := range w.TLS.Credentials {
 		for _, name := range find(credential).Hosts {

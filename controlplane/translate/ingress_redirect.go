@@ -132,9 +132,10 @@ func (c redirectCase) ports(listener, httpsPort uint32) []locationPort {
 	return []locationPort{portIf(0, defaultPort), portIf(standard, inverted(defaultPort))}
 }
 
-// appendRoute appends the route for one port. It does not match requests that it would redirect to themselves.
+// appendRoute appends the route for one port. Unless the rule may loop, it does not match requests that it would redirect
+// to themselves.
 func (c redirectCase) appendRoute(routes []Linked, port uint32, when []*routev3.HeaderMatcher) []Linked {
-	if host := c.action.HostRedirect; c.targetScheme() == c.scheme && c.action.PathRewriteSpecifier == nil {
+	if host := c.action.HostRedirect; c.targetScheme() == c.scheme && c.action.PathRewriteSpecifier == nil && !c.route.Rule.MayLoop {
 		switch {
 		case host == "" && port == 0:
 			return routes

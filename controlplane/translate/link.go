@@ -36,7 +36,12 @@ const (
 	MissingProtocol Missing = "protocol" // the port speaks another
 	MissingSubset   Missing = "subset"
 	MissingName     Missing = "name" // it is a pattern, and nobody says which of its hosts is meant
+	// MissingPermission is for a [rule.Target.Refused].
+	MissingPermission Missing = "permission"
 )
+
+// refusedCluster does not exist, so Envoy fails the traffic that a route sends there.
+var refusedCluster = ClusterName(0, "", "refused.invalid")
 
 func (r *Resolved) lacks(what Missing, format string, args ...any) {
 	r.Missing, r.Problem = what, fmt.Sprintf(format, args...)
@@ -63,6 +68,11 @@ func Resolve(h *Host, p mesh.Port, t *rule.Target, rules rule.Effective, find Lo
 		port = p.Number
 	}
 	r := Resolved{Target: t, Weight: t.Weight}
+	if t.Refused != "" {
+		r.Cluster = refusedCluster
+		r.lacks(MissingPermission, "%s", t.Refused)
+		return r
+	}
 	var of rule.Effective
 	if t.Host == h.Name || h.ClusterSet && t.Host == rules.Under && t.Host == h.Service.LocalHost() {
 		r.Host, of = h, rules

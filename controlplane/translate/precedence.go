@@ -22,6 +22,8 @@ type binding struct {
 	owned     bool
 	// grpcWeb is set if the server's protocol is GRPC-WEB.
 	grpcWeb bool
+	// specificity is that of an attached route's host name.
+	specificity int
 }
 
 // shared reports whether a Gateway's namespace is one of the gateways' own, whose Gateways are for all tenants.
@@ -54,6 +56,7 @@ type HostRoutes struct {
 
 // ranked returns routes in order of precedence, with their tiers numbered.
 func ranked(all []HostRoutes) []HostRoutes {
+	out, all := attachedFirst(all)
 	slices.SortStableFunc(all, func(a, b HostRoutes) int {
 		return cmp.Or(mesh.CompareAge(a.since, b.since), mesh.CompareClaims("", a.Rules.Claim(), b.Rules.Claim()))
 	})
@@ -63,7 +66,7 @@ func ranked(all []HostRoutes) []HostRoutes {
 			owned[r.namespace] = append(owned[r.namespace], r)
 		}
 	}
-	out, tier := make([]HostRoutes, 0, len(all)), 0
+	tier := 0
 	add := func(routes ...HostRoutes) {
 		for _, r := range routes {
 			r.tier = tier

@@ -154,7 +154,7 @@ func linkRule(r *rule.HTTP, p mesh.Port, caller rule.Caller, to []Resolved, out 
 	}
 	for i := range r.Matches {
 		m := &r.Matches[i]
-		if m.Port != 0 && m.Port != p.Number || !m.From.Has(caller) {
+		if !m.ForPort(p) || !m.From.Has(caller) {
 			continue
 		}
 		out = append(out, Linked{Rule: r, Match: m, Targets: to, Problem: problem})
@@ -169,7 +169,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	if r.Problem != "" {
 		l.text(route.name, r.Rule.Name+traffic.Unavailable+r.Problem+")")
 		l.message(route.match, r.Match.Route)
-		l.message(route.answer, unavailable(r.Rule.Name, r.Problem))
+		l.message(route.answer, unavailable(r.Rule, r.Problem))
 		return
 	}
 	l.text(route.name, r.Rule.Name)
@@ -272,12 +272,12 @@ func (r *Linked) writeBudget(l *linker, filters fieldNumber, to *Resolved) {
 // luaPerRoute is the type of what a route says to the filter of the budget.
 var luaPerRoute = "type.googleapis.com/" + string(proto.MessageName(&luav3.LuaPerRoute{}))
 
-// unavailable answers 503 and says why in the body; the route's name says it too.
-func unavailable(name, why string) rule.Fragment {
+// unavailable answers with an error and says why in the body; the route's name says it too.
+func unavailable(r *rule.HTTP, why string) rule.Fragment {
 	return rule.Encode(&routev3.DirectResponseAction{
-		Status: 503,
+		Status: r.ErrorStatus(),
 		Body: &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{
-			InlineString: fmt.Sprintf("isthmus: route %s: %s\n", name, why),
+			InlineString: fmt.Sprintf("isthmus: route %s: %s\n", r.Name, why),
 		}},
 	})
 }

@@ -211,6 +211,10 @@ func where(o, from rule.Origin) string {
 
 // bind puts the rules of a gateway object behind the hosts that a server serves.
 func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule.Pattern) {
+	if s.Attached {
+		a.attach(w, front, s)
+		return
+	}
 	gateway, of := front.Listen.Object, a.directory(front)
 	for _, scope := range scopes {
 		if s.Redirect {

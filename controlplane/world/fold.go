@@ -154,6 +154,10 @@ func (f *folding) apply(u mesh.Update) {
 		f.setCredential(u)
 	case mesh.SetSecret:
 		f.setSecret(u)
+	case mesh.SetGatewayClass:
+		f.setGatewayClass(u)
+	case mesh.SetNamespace:
+		f.setNamespace(u)
 	case mesh.Synced:
 		if !f.state.synced[u.Source] {
 			f.state.synced = maps.Clone(f.state.synced)
@@ -194,6 +198,7 @@ func (f *folding) setObject(u mesh.SetObject) {
 	f.setScope(u.Name, was, is)
 	f.setObservers(u.Name, was, is)
 	f.setOriginating(u.Name, is)
+	f.setGatewayAPI(u.Name, was, is)
 	if was != nil && was.Mesh != nil || is != nil && is.Mesh != nil { // package config lets one object say it
 		var settings *rule.Mesh
 		if is != nil {
@@ -439,20 +444,20 @@ func named(o *rule.Object) []mesh.Host {
 	case o.Policy != nil:
 		return []mesh.Host{o.Policy.Host}
 	}
-	return nil
+	var hosts []mesh.Host
+	for _, t := range o.InMesh() {
+		hosts = append(hosts, t.Hosts...)
+	}
+	return hosts
 }
 
 // govern files what an object says under the name of a host among the rules of a host that it governs; next is nil for
 // nothing.
 func (f *folding) govern(host, under mesh.Host, name mesh.ObjectName, next *rule.Object) {
-	var traffic *rule.Traffic
 	var policy *rule.Policy
-	if next != nil && next.Traffic != nil && slices.Contains(next.Traffic.Hosts, under) {
-		traffic = next.Traffic
-	}
 	if next != nil && next.Policy != nil && next.Policy.Host == under {
 		policy = next.Policy
 	}
-	f.lists.traffic.set(host, objectAt{name, under}, traffic)
+	f.lists.traffic.set(host, objectAt{name, under}, next.InMeshFor(under))
 	f.lists.policies.set(host, objectAt{name, under}, policy)
 }

@@ -20,7 +20,7 @@ import (
 var (
 	ratings  = mesh.ServiceName{Namespace: "shop", Name: "ratings"}
 	ratings1 = mesh.WorkloadName{Namespace: "shop", Name: "ratings-1"}
-	compare  = gocmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty()}
+	compare  = gocmp.Options{cmpopts.EquateComparable(netip.Addr{}), cmpopts.EquateEmpty(), gocmp.AllowUnexported(rule.Set{})}
 )
 
 func instance(name, address string) *mesh.Workload {

@@ -13,6 +13,7 @@ import (
 
 // finish joins what the updates have changed: each index is computed here and nowhere else.
 func (f *folding) finish() (state, bool) {
+	f.joinGatewayAPI()
 	f.joinLists()
 	s := &f.state
 	s.Objects, s.Findings, s.Workloads, s.Placements, s.Endpoints = f.objects.Map(), f.said.Map(), f.instances.Map(), f.placements.Map(), f.listed.Map()
@@ -66,7 +67,7 @@ func (f *folding) changed() bool {
 	same := a.Objects.Same(b.Objects) && a.Services.Same(b.Services) && a.Workloads.Same(b.Workloads) && a.Backends.Same(b.Backends) && a.Serving.Same(b.Serving) &&
 		a.Imports.Same(b.Imports) && a.Lingering.Same(b.Lingering) && a.Rules.Same(b.Rules) && a.Findings.Same(b.Findings) && a.Keys.Same(b.Keys) && a.VIPs.Same(b.VIPs) &&
 		a.Placements.Same(b.Placements) && a.Credentials.Same(b.Credentials) && a.Secrets.Same(b.Secrets) && slices.Equal(a.Zones, b.Zones) && a.Ready == b.Ready &&
-		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints) && a.AllocatedVIPs.Same(b.AllocatedVIPs)
+		a.EdgePorts.Same(b.EdgePorts) && a.Endpoints.Same(b.Endpoints) && a.AllocatedVIPs.Same(b.AllocatedVIPs) && a.GatewayAPI.Same(b.GatewayAPI)
 	return !same || f.trust
 }
 
@@ -287,5 +288,5 @@ func compareServices(a, b mesh.ServiceName) int {
 }
 
 func compareObjects(a, b mesh.ObjectName) int {
-	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
 }

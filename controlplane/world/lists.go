@@ -67,7 +67,7 @@ func (f *folding) joinLists() {
 		old, _ := f.rules.Get(host)
 		old = cmp.Or(old, &rule.Set{})
 		next := &rule.Set{Traffic: rewritten(old.Traffic, of, (*rule.Traffic).Claim), Policies: rewritten(old.Policies, f.lists.policies[host], (*rule.Policy).Claim)}
-		if next.Empty() {
+		if next.MergeAttached(); next.Empty() {
 			next = nil
 		}
 		putOrDrop(f.rules, host, next)

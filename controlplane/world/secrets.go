@@ -27,7 +27,7 @@ func (s *Snapshot) SecretNames(gateway *mesh.Workload) []string {
 	}
 	var names []string
 	for _, front := range s.Fronts.All() {
-		if front.Listen == nil || !front.Listen.Configures(gateway) {
+		if front.Listen == nil || front.Listen.Dedicated || !front.Listen.Configures(gateway) {
 			continue
 		}
 		for i := range front.Listen.Servers {

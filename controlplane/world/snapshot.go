@@ -3,6 +3,7 @@ package world
 import (
 	"net/netip"
 
+	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -59,6 +60,8 @@ type Snapshot struct {
 	Keys pmap.Map[string, mesh.Keys]
 	// Fronts are the gateways for callers from outside, with the rules that are bound to each.
 	Fronts pmap.Map[mesh.ObjectName, rule.Front]
+	// GatewayAPI has the objects of the Gateway API. They are linked into Fronts and Rules.
+	GatewayAPI attach.State
 	// GatewayAccounts are the service accounts that those gateways use instead of the default one; nil if none does.
 	GatewayAccounts *rule.GatewayAccounts
 	// Credentials are what those gateways show. The keys are in them: nothing writes this down or shows it.

@@ -129,11 +129,11 @@ func weightsOf(r draft.Route, namespace string, policies []*admin.Object) []Weig
 	out, route, hosts := []Weight{}, "", map[string]bool{}
 	for _, general := range []bool{true, false} {
 		for _, d := range r.Destinations {
-			if d.Subset == "" || general && d.Matches > 0 || route != "" && route != d.Route {
+			if d.Subset = cmp.Or(d.Backend, d.Subset); d.Subset == "" || general && d.Matches > 0 || route != "" && route != d.Route {
 				continue
 			}
 			route = d.Route
-			hosts[draft.FullHost(d.Host, namespace)] = true
+			hosts[draft.FullHost(d.Host, namespace)] = d.Backend == "" // backends have no subsets
 			if !slices.ContainsFunc(out, func(w Weight) bool { return w.Subset == d.Subset }) {
 				w := Weight{Subset: d.Subset}
 				if d.Weight != nil {

@@ -27,7 +27,7 @@ func TestRights(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if o.Name != "isthmus-controlplane" && o.Name != "isthmus-imports" || o.Kind != "Role" && o.Kind != "ClusterRole" {
+		if o.Name != "isthmus-controlplane" && o.Name != "isthmus-imports" && o.Name != "isthmus-gateways" || o.Kind != "Role" && o.Kind != "ClusterRole" {
 			continue
 		}
 		where := "cluster-wide"

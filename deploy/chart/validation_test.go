@@ -40,7 +40,7 @@ func validationPaths(t *testing.T, set, group, resource string, namespace labels
 			if !slices.Equal(r.Operations, []admissionregistrationv1.OperationType{"CREATE", "UPDATE"}) {
 				t.Errorf("%s is called for %v", hook.Name, r.Operations)
 			}
-			if (hook.NamespaceSelector == nil || selector.Matches(namespace)) && slices.Contains(r.APIGroups, group) && (r.Resources[0] == "*" || r.Resources[0] == resource) {
+			if (hook.NamespaceSelector == nil || selector.Matches(namespace)) && slices.Contains(r.APIGroups, group) && (r.Resources[0] == "*" || slices.Contains(r.Resources, resource)) {
 				paths = append(paths, *hook.ClientConfig.Service.Path)
 			}
 		}
@@ -58,8 +58,8 @@ func TestValidatingWebhookScope(t *testing.T) {
 	}
 	rows := []row{
 		{"Services are Kubernetes' own", "", "", "services", meshed, ""},
-		{"the Gateway API has other controllers", "", "gateway.networking.k8s.io", "gateways", meshed, ""},
-		{"so have ServiceImports", "", "multicluster.x-k8s.io", "serviceimports", meshed, ""},
+		{"the Gateway API has other controllers", "", "gateway.networking.k8s.io", "gateways", meshed, "/validate/warn"},
+		{"the control plane writes ServiceImports", "", "multicluster.x-k8s.io", "serviceimports", meshed, ""},
 		{"warnings only", "validation.mode=warn", istio, "authorizationpolicies", meshed, "/validate/warn"},
 		{"values of an earlier release", "validation=null", istio, "authorizationpolicies", meshed, "/validate"},
 		{"next to Istio, in its namespace", besideIstio, istio, "authorizationpolicies", labels.Set{"istio-injection": "enabled"}, "/validate/warn"},
@@ -68,7 +68,9 @@ func TestValidatingWebhookScope(t *testing.T) {
 		{"next to Istio, our own API", besideIstio, "isthmus.dev", "ratelimits", nil, "/validate"},
 	}
 	for _, k := range config.Kinds() {
-		if k.Name != config.KindService {
+		if k.IsGatewayAPI() {
+			rows = append(rows, row{k.Name, "", k.Group, k.Resource(), nil, "/validate/warn"})
+		} else if k.Name != config.KindService {
 			rows = append(rows, row{k.Name, "", k.Group, k.Resource(), nil, "/validate"})
 		}
 	}

@@ -439,6 +439,14 @@ ingress:
     # The autoscaler's `behavior`.
     behavior: {}
 
+# Gateways of the [Gateway API](../tasks/gateway-api.md). Routes that attach to Services need none of these values. `crds.gatewayAPI` installs the CRDs.
+gatewayAPI:
+  # Create the GatewayClass `isthmus`, and a Deployment and a Service for each of its Gateways. The control plane then has RBAC permission to manage Deployments and to read Secrets in all namespaces.
+  gateways: true
+  # The number of pods with which a Gateway starts. Scale its Deployment to change that later.
+  # @schema {minimum: 1}
+  replicas: 2
+
 # The egress gateway, with the ClusterIP Service isthmus-egressgateway. Gateways select it with `istio: egressgateway`.
 egress:
   # Install it.

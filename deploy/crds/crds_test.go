@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -39,12 +40,13 @@ func TestKinds(t *testing.T) {
 		if k.Group == "" {
 			continue
 		}
-		d, ok := defined[k.Group+"/"+k.Name]
+		d, ok := defined[k.Group+"/"+k.Written()]
 		if !ok || d.Spec.Names.Plural != k.Resource() {
 			t.Errorf("%s is defined as %q, and asked for as %q", k.Name, d.Spec.Names.Plural, k.Resource())
 		}
 		for _, name := range k.Versions {
-			if !slices.Contains(d.Spec.Versions, version{name, true}) {
+			// Older releases of the Gateway API serve the alpha versions, which this one only defines.
+			if served := !k.IsGatewayAPI() || !strings.Contains(name, "alpha"); !slices.Contains(d.Spec.Versions, version{name, served}) {
 				t.Errorf("%s has no version %s", k.Name, name)
 			}
 		}

@@ -26,6 +26,7 @@ var servedKinds = map[string]string{
 	"apps/v1":                         "Deployment:deployments DaemonSet:daemonsets",
 	"rbac.authorization.k8s.io/v1":    "ClusterRole:clusterroles! ClusterRoleBinding:clusterrolebindings!",
 	"multicluster.x-k8s.io/v1alpha1":  "ServiceImport:serviceimports",
+	"gateway.networking.k8s.io/v1":    "Gateway:gateways",
 	"discovery.k8s.io/v1":             "EndpointSlice:endpointslices",
 	"coordination.k8s.io/v1":          "Lease:leases",
 	"node.k8s.io/v1":                  "RuntimeClass:runtimeclasses!",

@@ -130,10 +130,10 @@ func labelled(crd *unstructured.Unstructured) *unstructured.Unstructured {
 	return crd
 }
 
-// optional reports whether a CRD defines a kind that does not configure the mesh.
+// optional reports whether a CRD defines a kind that the control plane can do without.
 func optional(crd *unstructured.Unstructured) bool {
 	for _, k := range config.Kinds() {
-		if crd.GetName() == k.Resource()+"."+k.Group {
+		if crd.GetName() == k.Resource()+"."+k.Group && !k.IsGatewayAPI() {
 			return false
 		}
 	}

@@ -101,6 +101,11 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		config.KindTelemetry:             "{tracing: [{randomSamplingPercentage: 2.5}]}",
 		config.KindRateLimit:             "{limits: [{requests: 5, unit: HOUR}]}",
 		config.KindObserverGrant:         "{clusters: [east], namespaces: [shop]}",
+		config.KindAPIGateway:            "{gatewayClassName: isthmus, listeners: [{name: http, port: 80, protocol: HTTP}]}",
+		config.KindHTTPRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
+		config.KindGRPCRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
+		config.KindTLSRoute:              "{parentRefs: [{name: web}], hostnames: [a.example], rules: [{backendRefs: [{name: web, port: 443}]}]}",
+		config.KindReferenceGrant:        "{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: a}], to: [{group: '', kind: Service}]}",
 		config.KindMeshSettings:          "{rootNamespace: mesh, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
 	}
 	for _, kind := range config.Kinds() {
@@ -110,7 +115,7 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		t.Run(kind.Name, func(t *testing.T) {
 			version := func(uid, spec string) any {
 				return parseOne(t, fmt.Sprintf("{apiVersion: %s, kind: %s, metadata: {name: default, namespace: %s, uid: %s, creationTimestamp: '2026-01-02T03:04:05Z'}, spec: %s}",
-					kind.APIVersion(), kind.Name, mesh.SystemNamespace, uid, spec))
+					kind.APIVersion(), kind.Written(), mesh.SystemNamespace, uid, spec))
 			}
 			valid, invalid := version("first", specs[kind.Name]), version("first", "{unknown: 1}")
 			server, client, _ := withSecrets(t)

@@ -37,7 +37,7 @@ func usedKind(r schema.GroupResource) (config.Kind, bool) {
 
 func used(r schema.GroupResource) bool {
 	_, ok := usedKind(r)
-	return ok
+	return ok || isGatewayContext(r)
 }
 
 // kindWatch is the watch of one configuration resource. Its feed outlives a change of version, so the next list is applied as a diff.
@@ -80,7 +80,7 @@ func (s *Source) followKinds(ctx context.Context, group *errgroup.Group) error {
 	reported := ""
 	for synced := false; ; {
 		soon := time.After(discoverSoon)
-		served, err := resources(ctx, s.client.connection)
+		served, err := s.client.watchedResources(ctx)
 		if err == nil {
 			s.watchKinds(ctx, group, served, stale)
 		}
@@ -127,6 +127,8 @@ func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served [
 			newFeed := s.configuration
 			if isEntries(r) {
 				newFeed = s.entryFeed
+			} else if isGatewayContext(r.GroupResource()) {
+				newFeed = s.contextFeed
 			}
 			w = &kindWatch{resource: r.GroupResource(), feed: s.connect(ctx, newFeed(r))}
 			w.served.Store(true)

@@ -155,11 +155,24 @@ func TestWatchedKinds(t *testing.T) {
 	defer func() { utilruntime.ErrorHandlers = handlers }()
 	for name, test := range map[string]func(*testing.T, *kindsLab){
 		"unused kinds do not block start-up": func(t *testing.T, l *kindsLab) {
-			l.serve("gateway.networking.k8s.io", "v1", "httproutes", http.StatusForbidden)
+			l.serve("gateway.networking.k8s.io", "v1", "tcproutes", http.StatusForbidden)
 			l.responses["/apis/extensions.istio.io"] = http.StatusServiceUnavailable
 			l.servePolicies("v1", "a")
 			l.start(t)
 			l.expect(t, "at start", true, health.OK, "a")
+		},
+		"the GatewayClass CRD is missing": func(t *testing.T, l *kindsLab) {
+			const api = "/apis/gateway.networking.k8s.io/v1"
+			l.serve("gateway.networking.k8s.io", "v1", "gateways", page(""))
+			l.responses["/api/v1/namespaces"] = page("")
+			l.start(t)
+			l.expect(t, "at start", true, health.OK)
+			l.mu.Lock()
+			list := l.responses[api].(metav1.APIResourceList)
+			list.APIResources = append(list.APIResources, metav1.APIResource{Name: "gatewayclasses"})
+			l.responses[api], l.responses[api+"/gatewayclasses"] = list, http.StatusForbidden
+			l.mu.Unlock()
+			l.expect(t, "when it appears and is unreadable", true, health.Fail)
 		},
 		"an unreadable policy kind blocks start-up": func(t *testing.T, l *kindsLab) {
 			l.responses["/apis/security.istio.io"] = http.StatusServiceUnavailable

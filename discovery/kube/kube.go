@@ -24,7 +24,7 @@ import (
 // groups are the APIs whose objects say something to a mesh, beside Kubernetes' own Services: those that are understood, and others of the same
 // authors, so that who has used them is told that they count for nothing here.
 var groups = func() []string {
-	all := []string{"extensions.istio.io", "gateway.networking.k8s.io"}
+	all := []string{"extensions.istio.io"}
 	for _, k := range config.Kinds() {
 		if k.Group != "" {
 			all = append(all, k.Group)

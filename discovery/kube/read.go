@@ -64,6 +64,11 @@ func (c *Client) ReadWithDomain(ctx context.Context, namespace string, domain me
 	if err != nil {
 		return nil, err
 	}
+	gateways, err := c.readGatewayContext(ctx, served)
+	if err != nil {
+		return nil, err
+	}
+	out.Updates = append(out.Updates, gateways...)
 	pods, err := c.readPods(ctx, out.Namespace)
 	if out.NoPods = apierrors.IsForbidden(err); err != nil && !out.NoPods {
 		return nil, err

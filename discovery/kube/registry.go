@@ -36,7 +36,7 @@ func resourceOf(kind string) (schema.GroupVersionResource, error) {
 func stored(u *unstructured.Unstructured) (config.Stored, error) {
 	text, err := jsonOf(u)
 	return config.Stored{
-		Name: mesh.ObjectName{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName()}, JSON: text, Version: versionOf(u), Created: u.GetCreationTimestamp().Unix(),
+		Name: mesh.ObjectName{Kind: kindOf(u), Namespace: u.GetNamespace(), Name: u.GetName()}, JSON: text, Version: versionOf(u), Created: u.GetCreationTimestamp().Unix(),
 	}, err
 }
 

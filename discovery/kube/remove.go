@@ -139,6 +139,9 @@ func (c *Client) Purge(ctx context.Context, each func(object string)) error {
 	if err := c.removeAll(ctx, imports, each); err != nil { // they own the derived Services, and would keep their CRD in use
 		return err
 	}
+	if err := c.removeGatewayClass(ctx, each); err != nil {
+		return err
+	}
 	if err := c.undefine(ctx, each); err != nil {
 		return err
 	}
@@ -157,14 +160,31 @@ func (c *Client) Purge(ctx context.Context, each func(object string)) error {
 	return c.Remove(ctx, []byte("apiVersion: v1\nkind: Namespace\nmetadata: {name: "+mesh.SystemNamespace+"}"), each)
 }
 
+// removeGatewayClass deletes the GatewayClass that the leader created, which would keep its CRD in use.
+func (c *Client) removeGatewayClass(ctx context.Context, each func(object string)) error {
+	classes := c.dynamic.Resource(schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"})
+	class, err := classes.Get(ctx, mesh.DefaultGatewayClass, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil
+	} else if err != nil {
+		return explain(err, c.connection.Host, "read GatewayClass "+mesh.DefaultGatewayClass)
+	}
+	if controller, _, _ := unstructured.NestedString(class.Object, "spec", "controllerName"); controller != mesh.GatewayController {
+		return nil
+	}
+	return c.removeAll(ctx, []*unstructured.Unstructured{class}, each)
+}
+
 // undefine deletes the definitions that install has made, but for those of which there are objects: they would go with them.
+// The CRDs of the Gateway API only work as a set, so an object of one keeps them all.
 func (c *Client) undefine(ctx context.Context, each func(object string)) error {
 	definitions := c.dynamic.Resource(schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"})
 	all, err := definitions.List(ctx, metav1.ListOptions{LabelSelector: definedBy + "=" + installer})
 	if err != nil {
 		return explain(err, c.connection.Host, "list CRDs")
 	}
-	var gone []*unstructured.Unstructured
+	var gone, gatewayAPI []*unstructured.Unstructured
+	groupInUse := map[string]bool{}
 	for i := range all.Items {
 		u := &all.Items[i]
 		group, _, _ := unstructured.NestedString(u.Object, "spec", "group")
@@ -175,14 +195,24 @@ func (c *Client) undefine(ctx context.Context, each func(object string)) error {
 			if err != nil && !apierrors.IsNotFound(err) {
 				return explain(err, c.connection.Host, "list the objects of "+u.GetName())
 			} else if err == nil && len(used.Items) > 0 {
+				groupInUse[group] = true
 				continue
 			}
 		}
+		if group == gatewayClassResource.Group {
+			gatewayAPI = append(gatewayAPI, u)
+		} else {
+			gone = append(gone, u)
+		}
+	}
+	if !groupInUse[gatewayClassResource.Group] {
+		gone = append(gone, gatewayAPI...)
+	}
+	for _, u := range gone {
 		if err := definitions.Delete(ctx, u.GetName(), metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
 			return explain(err, c.connection.Host, "delete "+nameOf(u))
 		}
 		each(nameOf(u))
-		gone = append(gone, u)
 	}
 	return c.awaitGone(ctx, gone...)
 }

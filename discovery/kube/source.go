@@ -209,7 +209,7 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 				return nil
 			}
 			kind, versions[name] = kindOf(u), version
-			update := s.inForce(compiler, u)
+			update := withRevision(s.inForce(compiler, u), u)
 			if delete(invalid, name); config.HasError(update.Findings) {
 				invalid[name] = u
 			}
@@ -217,7 +217,7 @@ func (s *Source) configuration(r schema.GroupVersionResource) *feed {
 		},
 		invalid: func() (updates []mesh.Update) {
 			for _, u := range invalid {
-				updates = append(updates, s.inForce(compiler, u))
+				updates = append(updates, withRevision(s.inForce(compiler, u), u))
 			}
 			return updates
 		},
@@ -264,7 +264,7 @@ func compile(by *config.Compiler, u *unstructured.Unstructured) (any, []mesh.Fin
 	if err != nil {
 		return nil, nil
 	}
-	return by.Compile(config.Object{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName(), JSON: text, Created: u.GetCreationTimestamp().Unix()})
+	return by.Compile(config.Object{Kind: kindOf(u), Namespace: u.GetNamespace(), Name: u.GetName(), JSON: text, Created: u.GetCreationTimestamp().Unix()})
 }
 
 func isSettings(name mesh.ObjectName) bool {

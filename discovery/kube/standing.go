@@ -48,7 +48,7 @@ func (c *Client) lookDefinitions(ctx context.Context) (health.Check, error) {
 	}
 	var missing []string
 	for _, k := range config.Kinds() {
-		if !slices.ContainsFunc(served, func(r schema.GroupVersionResource) bool { return r.Group == k.Group && r.Resource == k.Resource() }) {
+		if !k.IsGatewayAPI() && !slices.ContainsFunc(served, func(r schema.GroupVersionResource) bool { return r.Group == k.Group && r.Resource == k.Resource() }) {
 			missing = append(missing, k.Name)
 		}
 	}

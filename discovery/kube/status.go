@@ -23,7 +23,7 @@ func (c *Client) Marked(ctx context.Context, typeOf func(kind string) string) ([
 	var out []mesh.ObjectName
 	for _, r := range served {
 		err := eachOf(ctx, c.dynamic.Resource(r), func(u *unstructured.Unstructured) error {
-			if of := typeOf(u.GetKind()); of == "" {
+			if of := typeOf(kindOf(u)); of == "" {
 				return errNone
 			} else if all, at := conditions(u, of); at < len(all) {
 				out = append(out, mesh.ObjectName{Kind: u.GetKind(), Namespace: u.GetNamespace(), Name: u.GetName()})

@@ -92,9 +92,14 @@ func rulesOf(name mesh.ServiceName, v View) (traffic []*rule.Traffic, policies [
 	}
 	for _, w := range rules.Traffic {
 		// One that names both hosts travels once.
-		if w.Rule.Object.Namespace == name.Namespace && w.Rule.Audience == nil && len(w.Rule.Source) > 0 && !slices.Contains(traffic, w.Rule) {
+		listed := slices.ContainsFunc(traffic, func(t *rule.Traffic) bool { return t.Object == w.Rule.Object })
+		if w.Rule.Object.Namespace == name.Namespace && w.Rule.Audience == nil && len(w.Rule.Source) > 0 && !listed {
 			traffic = append(traffic, w.Rule)
 		}
+	}
+	// Gateway API routes override VirtualServices. Importers accept fewer than maxRoutes, so they ignore a list that is cut.
+	if attached := slices.DeleteFunc(slices.Clone(traffic), func(t *rule.Traffic) bool { return !t.Attached }); len(attached) > 0 {
+		traffic = attached[:min(len(attached), maxRoutes)]
 	}
 	for _, w := range rules.Policies {
 		if w.Rule.Object.Namespace == name.Namespace && w.Rule.Travels() && len(w.Rule.Source) > 0 {

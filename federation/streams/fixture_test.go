@@ -271,9 +271,9 @@ func exporting(self mesh.ClusterName, services ...*mesh.ExportedService) catalog
 		for _, k := range s.Slots {
 			b.Slots = append(b.Slots, mesh.SlotPods{Slot: k})
 		}
-		for _, source := range s.VirtualServices {
+		for i, source := range s.VirtualServices {
 			rules.Traffic = append(rules.Traffic, rule.Written[rule.Traffic]{Rule: &rule.Traffic{
-				Origin: rule.Origin{Object: mesh.ObjectName{Namespace: s.Name.Namespace}}, Source: source,
+				Origin: rule.Origin{Object: mesh.ObjectName{Namespace: s.Name.Namespace, Name: fmt.Sprint(i)}}, Source: source,
 			}})
 		}
 		v.Services = v.Services.With(map[mesh.ServiceName]*mesh.Service{s.Name: {Name: s.Name, Ports: s.Ports, Export: &mesh.Export{}}})

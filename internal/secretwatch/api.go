@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/internal/incluster"
@@ -22,7 +23,7 @@ const (
 	maxList = 4 << 20
 )
 
-// API is the Secrets of one namespace at an API server.
+// API is the Secrets at an API server. A name is in Namespace unless it has the form NAMESPACE/NAME.
 type API struct {
 	incluster.Client
 	Namespace string
@@ -37,8 +38,12 @@ type secret struct {
 
 // open sends a request for the Secrets that have a name, and returns the body of a successful response.
 func (a API) open(ctx context.Context, name string, query url.Values) (io.ReadCloser, error) {
-	query.Set("fieldSelector", "metadata.name="+name)
-	response, err := a.Get(ctx, "/api/v1/namespaces/"+a.Namespace+"/secrets?"+query.Encode())
+	namespace, short, qualified := strings.Cut(name, "/")
+	if !qualified {
+		namespace, short = a.Namespace, name
+	}
+	query.Set("fieldSelector", "metadata.name="+short)
+	response, err := a.Get(ctx, "/api/v1/namespaces/"+namespace+"/secrets?"+query.Encode())
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,7 @@ func TestRules(t *testing.T) {
 	t.Run("the owner splits traffic between clusters", func(t *testing.T) { splitByOwner(t, d) })
 	t.Run("servers that are left out", func(t *testing.T) { elsewhere(t, d) })
 	t.Run("findings", func(t *testing.T) { findings(t, d) })
+	t.Run("Gateway API", func(t *testing.T) { gatewayAPI(t, d) })
 }
 
 // istio writes an object of namespace shop.

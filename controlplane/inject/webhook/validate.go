@@ -45,6 +45,9 @@ func (c Config) review(q *admissionv1.AdmissionRequest, reject bool) *admissionv
 	if object == nil || object.GetDeletionTimestamp() != nil {
 		return out
 	}
+	if class, _, _ := unstructured.NestedString(object.Object, "spec", "gatewayClassName"); class != "" && class != mesh.DefaultGatewayClass {
+		return out // most likely another controller's
+	}
 	if reject = reject && config.HasError(findings); reject && q.Operation == admissionv1.Update {
 		// Controllers must be able to set finalizers, owners and labels of an invalid object that is stored already.
 		old, before := c.check(q.OldObject.Raw, q.Namespace)

@@ -40,7 +40,7 @@ func (e example) decode(spec object) ([]config.Object, []mesh.Finding) {
 	if e.Kind == config.KindMeshSettings {
 		meta["name"], meta["namespace"] = "default", mesh.SystemNamespace
 	}
-	data, err := json.Marshal(object{"apiVersion": kindOf(e.Kind).APIVersion(), "kind": e.Kind, "metadata": meta, "spec": spec})
+	data, err := json.Marshal(object{"apiVersion": kindOf(e.Kind).APIVersion(), "kind": kindOf(e.Kind).Written(), "metadata": meta, "spec": spec})
 	if err != nil {
 		panic(err)
 	}

@@ -1,7 +1,7 @@
 // Package gatewaysecrets brings the Kubernetes Secrets that credentialName fields name into the mesh state.
 //
-// The control plane may read Secrets only in its own namespace. It reads them for the gateways there ([Read]), which must not
-// have access to the CA keys. A gateway in any other namespace reads its Secrets itself, and reports all but the keys ([Server]).
+// The control plane reads them ([Read]) for the gateways of its own namespace, which must not have access to the CA keys, and for
+// Gateway API listeners. Any other gateway reads its Secrets itself, and reports all but the keys ([Server]).
 package gatewaysecrets
 
 import (
@@ -28,6 +28,9 @@ func (d *demand) refresh(ctx context.Context) (changed bool, err error) {
 		return false, nil
 	}
 	var names []string
+	if d.reader == mesh.ControlPlaneReader() {
+		names = s.ListenerSecrets(nil)
+	}
 	for _, w := range s.Gateways.All() {
 		if w.SecretReader == d.reader {
 			names = append(names, s.SecretNames(w)...)

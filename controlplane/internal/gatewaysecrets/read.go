@@ -15,7 +15,7 @@ import (
 // statePrefix begins the names of the Secrets that hold the control plane's state, including the CA keys.
 const statePrefix = "isthmus-state."
 
-// Read follows the Secrets that the gateways of the control plane's namespace need, until ctx ends. Only certificates and
+// Read follows the Secrets of Gateway API listeners and of the control plane's gateways, until ctx ends. Only certificates and
 // their keys reach the state, and the control plane's own Secrets are never read.
 func Read(ctx context.Context, state platform.State, api secretwatch.API) error {
 	watcher := secretwatch.New(api)
@@ -28,7 +28,7 @@ func Read(ctx context.Context, state platform.State, api secretwatch.API) error 
 		case <-ctx.Done():
 			return nil
 		case e := <-watcher.Events():
-			known[e.Name] = credential.NextState(known[e.Name], mesh.CredentialName{Namespace: mesh.SystemNamespace, Name: e.Name}, e.Data, e.Err)
+			known[e.Name] = credential.NextState(known[e.Name], credentialName(e.Name), e.Data, e.Err)
 			updates = append(updates, mesh.SetSecret{Reader: d.reader, Name: e.Name, State: known[e.Name]})
 		case <-changes:
 			if changed, err := d.refresh(ctx); err != nil {
@@ -51,4 +51,12 @@ func Read(ctx context.Context, state platform.State, api secretwatch.API) error 
 	}
 }
 
-func isState(name string) bool { return strings.HasPrefix(name, statePrefix) }
+func isState(name string) bool { return strings.HasPrefix(credentialName(name).Name, statePrefix) }
+
+// credentialName reads NAMESPACE/NAME, or a NAME in the control plane's namespace.
+func credentialName(name string) mesh.CredentialName {
+	if namespace, short, ok := strings.Cut(name, "/"); ok {
+		return mesh.CredentialName{Namespace: namespace, Name: short}
+	}
+	return mesh.CredentialName{Namespace: mesh.SystemNamespace, Name: name}
+}

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/gatewayapi"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/succession"
@@ -145,6 +146,10 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp.MoveGateways) }),
 		platform.LeaderOnly(newStatusWriter(c.client, c.state.Snapshot, cp.Findings, c.log).Run),
 		platform.LeaderOnly(c.imports.Run),
+		platform.LeaderOnly(gatewayapi.New(gatewayapi.Config{
+			Client: c.client.Dynamic(), Snapshot: cp.Served, Acknowledged: cp.Acknowledged, Log: log,
+			Template: gatewayapi.Template{Replicas: max(c.GatewayReplicas, 0), Image: c.Sidecar.Image},
+		}).Run),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			return c.source.Persist(ctx, c.secrets, filepath.Join(c.dir, validDir))
 		}),

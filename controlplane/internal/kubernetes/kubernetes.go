@@ -33,6 +33,7 @@ type Config struct {
 	WebhookOnly            bool
 	ClusterDomain          mesh.ClusterDomain
 	EdgePorts              string
+	GatewayReplicas        int
 }
 
 // healthPort is where the kubelet asks whether the replica is ready.

@@ -106,6 +106,9 @@ type ControlPlane struct {
 	Omitted func() map[mesh.ClusterName][]mesh.Finding
 	// GatewayReady reports whether an east-west gateway is connected and ready.
 	GatewayReady func() bool
+	// Served returns the snapshot that proxies are served, or nil. Acknowledged reports whether an ingress gateway runs its configuration for one.
+	Served       func() *world.Snapshot
+	Acknowledged func(*world.Snapshot, mesh.WorkloadName) bool
 	// Membership founds or joins a federation that the platform's configuration declares.
 	Membership Membership
 }

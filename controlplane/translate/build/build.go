@@ -97,6 +97,9 @@ func (p Plan) Behind() int { return p.behind.Len() + p.later.Len() }
 // Of tells whether p was made from a snapshot, though some of its hosts may be left behind.
 func (p Plan) Of(s *world.Snapshot) bool { return p.seen == s }
 
+// Snapshot returns the snapshot that p was made from, or nil.
+func (p Plan) Snapshot() *world.Snapshot { return p.seen }
+
 // Work is what has been computed.
 func (p Plan) Work() Work { return p.work }
 

@@ -26,6 +26,7 @@ type ingress struct {
 	credentials pmap.Map[mesh.CredentialName, mesh.Credential]
 	hosts       pmap.Map[mesh.Host, built]
 	secrets     world.SecretStates
+	listeners   world.SecretStates // the control plane's, which include those of Gateway API listeners
 	originating pmap.Map[mesh.ObjectName, rule.Policy]
 
 	// awaitsSecrets is [Own.Incomplete].
@@ -101,7 +102,8 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.trust, next.workload, next.serving, next.hosts = p.seen.Identity, w, p.seen.Serving.At(w.Name), p.hosts
 	next.fronts, next.credentials, next.guard = p.seen.Fronts, p.seen.Credentials, Guard(p.seen, w)
 	next.secrets, next.originating = p.seen.SecretsOf(w.SecretReader), p.seen.Originating
-	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets)
+	next.listeners = p.seen.SecretsOf(mesh.ControlPlaneReader())
+	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets) || !next.listeners.Same(had.listeners)
 	anew := next.trust != had.trust || w.Zone != had.workload.Zone || !maps.Equal(w.Labels, had.workload.Labels)
 	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
 	if rewired || !next.originating.Same(had.originating) {

@@ -7,8 +7,19 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// CredentialsOf finds the credentials that a workload may use: those of its own namespace.
+// CredentialsOf finds the credentials that a workload may use: those of its own namespace, and those of Gateway API listeners.
+// A listener is linked only if it may use its Secrets, and no other object can name one with a namespace.
 func CredentialsOf(s *world.Snapshot, w *mesh.Workload) func(name string) *mesh.Credential {
+	own := ownCredentials(s, w)
+	return func(name string) *mesh.Credential {
+		if mesh.IsListenerSecret(name) {
+			return s.ListenerSecret(name).ListenerCredential()
+		}
+		return own(name)
+	}
+}
+
+func ownCredentials(s *world.Snapshot, w *mesh.Workload) func(name string) *mesh.Credential {
 	if !w.ReadsSecrets() {
 		return Shows(s, w.Name.Namespace)
 	}
@@ -51,7 +62,8 @@ func ClientCredentialsOf(s *world.Snapshot, w *mesh.Workload) func(name string) 
 // awaitsSecrets reports whether a gateway needs a Kubernetes Secret that its reader has not tried to read yet.
 func awaitsSecrets(s *world.Snapshot, w *mesh.Workload) bool {
 	states := s.SecretsOf(w.SecretReader)
-	return slices.ContainsFunc(s.SecretNames(w), func(name string) bool { return states.At(name) == nil })
+	return slices.ContainsFunc(s.SecretNames(w), func(name string) bool { return states.At(name) == nil }) ||
+		slices.ContainsFunc(s.ListenerSecrets(w), func(name string) bool { return s.ListenerSecret(name) == nil })
 }
 
 // Incomplete reports whether the state that [Plan.For] returned with o must not be sent yet. It lacks the servers whose Secrets

@@ -29,4 +29,21 @@ export async function shift(page: Page, origin: string, isthmus: (...args: strin
   await page.reload() // what was said of the last change is gone then
   await page.getByRole('button', { name: 'Undo' }).click()
   await becomes('90/10')
+  await shiftHTTPRoute(page, origin, isthmus)
+}
+
+/** shiftHTTPRoute moves traffic from a Service to its ServiceImport, and removes the route again. */
+async function shiftHTTPRoute(page: Page, origin: string, isthmus: (...args: string[]) => string) {
+  const file = '../../test/e2e/testdata/gatewayapi/import.yaml'
+  isthmus('apply', '-f', file)
+  await page.goto(origin + '/routes')
+  await page.getByRole('link', { name: 'HTTPRoute shop/reviews' }).click()
+  await page.getByLabel('Weight of reviews', { exact: true }).fill('50')
+  await page.getByLabel('Weight of serviceimport/reviews').fill('50')
+  await page.getByRole('button', { name: 'Preview' }).click()
+  await page.locator('.draft').getByRole('button', { name: 'Apply' }).click()
+  await page.getByRole('status').filter({ hasText: 'Applied' }).waitFor()
+  const route = JSON.parse(isthmus('get', 'httproute', 'reviews', '-n', 'shop', '-o', 'json')) as { spec: { rules: { backendRefs: { weight: number }[] }[] } }
+  assert.deepEqual(route.spec.rules[0]!.backendRefs.map((b) => b.weight), [50, 50])
+  isthmus('delete', '-f', file)
 }

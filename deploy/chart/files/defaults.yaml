@@ -133,6 +133,8 @@ gateway.topologySpreadConstraints: {"default":[],"type":"array"}
 gateway.type: {"default":"LoadBalancer","type":"string"}
 gateway.volumeMounts: {"default":[],"type":"array"}
 gateway.volumes: {"default":[],"type":"array"}
+gatewayAPI.gateways: {"default":true,"type":"boolean"}
+gatewayAPI.replicas: {"default":2,"type":"integer"}
 image.pullPolicy: {"default":"","type":"string"}
 image.registry: {"default":"isthmus.dev","type":"string"}
 image.tag: {"default":"","type":"string"}

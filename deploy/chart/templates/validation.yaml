@@ -6,6 +6,8 @@
   {{- /* "*" matches no subresource, so status updates pass. */}}
   {{- if .own }}
   - {apiGroups: [isthmus.dev], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE], scope: Namespaced}
+  {{- else if .gatewayAPI }}
+  - {apiGroups: [gateway.networking.k8s.io], apiVersions: ["*"], resources: [gateways, httproutes, grpcroutes, tlsroutes, referencegrants], operations: [CREATE, UPDATE], scope: Namespaced}
   {{- else }}
   - {apiGroups: [networking.istio.io, security.istio.io, telemetry.istio.io, extensions.istio.io], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE], scope: Namespaced}
   - {apiGroups: [multicluster.x-k8s.io], apiVersions: ["*"], resources: [serviceexports], operations: [CREATE, UPDATE], scope: Namespaced}
@@ -32,6 +34,8 @@ metadata:
   labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 webhooks:
 {{- include "isthmus.validation" (dict "root" . "name" "isthmus" "path" $path "own" true) }}
+{{- /* Other controllers share the Gateway API's objects, so they get only warnings. */}}
+{{- include "isthmus.validation" (dict "root" . "name" "gateway-api" "path" "/validate/warn" "gatewayAPI" true) }}
 {{- if .Values.injection.istioLabel }}
 {{- include "isthmus.validation" (dict "root" . "name" "istio" "path" $path) }}
 {{- else }}

@@ -103,6 +103,7 @@ func ResourceName(apiVersion, kind, name string) string {
 	if !found {
 		return strings.ToLower(kind) + "/" + name // the core group has no name
 	}
+	kind, _, _ = strings.Cut(kind, ".") // it may include its group
 	return strings.ToLower(kind) + "." + group + "/" + name
 }
 

@@ -54,6 +54,13 @@ var columns = map[string]shown{
 		}
 		return []string{strings.Join(hosts, ","), jsontree.Pairs(o, "spec", "selector")}
 	}},
+	config.KindAPIGateway: {columns: []string{"CLASS", "LISTENERS"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Text(o, "spec", "gatewayClassName"), jsontree.Texts(jsontree.List(o, "spec", "listeners"), "name")}
+	}},
+	config.KindHTTPRoute: routeColumns, config.KindGRPCRoute: routeColumns, config.KindTLSRoute: routeColumns,
+	config.KindReferenceGrant: {columns: []string{"FROM", "TO"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Texts(jsontree.List(o, "spec", "from"), "namespace"), jsontree.Texts(jsontree.List(o, "spec", "to"), "kind")}
+	}},
 	config.KindPeerAuthentication: {columns: []string{"MODE", "SELECTOR"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Text(o, "spec", "mtls", "mode"), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
 	}},
@@ -102,6 +109,10 @@ var columns = map[string]shown{
 	}},
 }
 
+var routeColumns = shown{columns: []string{"PARENTS", "HOSTNAMES"}, cells: func(o map[string]any) []string {
+	return []string{jsontree.Texts(jsontree.List(o, "spec", "parentRefs"), "name"), jsontree.Texts(jsontree.List(o, "spec", "hostnames"))}
+}}
+
 // kindNamed finds what a person called name. An unknown one is passed on as typed, without columns: the control plane
 // may know it, or says that it does not.
 func kindNamed(name string) kind {
@@ -114,7 +125,7 @@ func kindNamed(name string) kind {
 
 // travels tells whether objects of the kind go to other clusters with the exports that they are for.
 func (k kind) travels() bool {
-	return k.name == config.KindVirtualService || k.name == config.KindDestinationRule
+	return k.name == config.KindVirtualService || k.name == config.KindDestinationRule || k.name == config.KindHTTPRoute || k.name == config.KindGRPCRoute
 }
 
 // acceptedBy is how many of the clusters that import the service follow the rule; "-" where it does not travel.

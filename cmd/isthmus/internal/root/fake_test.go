@@ -157,6 +157,8 @@ func (f *fake) Get(ctx context.Context, request *admin.GetRequest) (*admin.GetRe
 		return nil, ctx.Err()
 	case request.GetName() == "secret":
 		return nil, status.Error(codes.PermissionDenied, "objects of kind Secret are not shown")
+	case strings.HasSuffix(request.GetKind(), "Route") && request.GetName() != "":
+		return nil, status.Errorf(codes.NotFound, "%s %s/%s does not exist", request.GetKind(), request.GetNamespace(), request.GetName())
 	case request.GetKind() != "VirtualService":
 		return response, nil
 	}

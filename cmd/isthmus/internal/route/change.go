@@ -150,8 +150,8 @@ type keptDoc struct {
 func newRouteHistory(g *cli.Globals) *cobra.Command {
 	var kindName string
 	c := &cobra.Command{
-		Use:   "history VIRTUALSERVICE",
-		Short: "Show the change history of a VirtualService",
+		Use:   "history [KIND/]NAME",
+		Short: "Show the change history of a VirtualService or another resource",
 		Long: `Shows up to 20 stored versions of a resource, newest first, with the diff of each. The control plane
 retains the last 1,000 changes across all resources. On Kubernetes, only the current version is
 stored.`,
@@ -194,8 +194,8 @@ func newRouteUndo(g *cli.Globals) *cobra.Command {
 	var kindName string
 	var version int64
 	c := &cobra.Command{
-		Use:   "undo VIRTUALSERVICE",
-		Short: "Revert the last change to a VirtualService",
+		Use:   "undo [KIND/]NAME",
+		Short: "Revert the last change to a VirtualService or another resource",
 		Long: `Applies the previous version as a new change, so a second undo reverts the first. The restored
 version is validated in the same way as with 'isthmus apply'. On Kubernetes, no earlier version is
 stored, so this command is not available.`,
@@ -223,6 +223,9 @@ stored, so this command is not available.`,
 func history(ctx context.Context, g *cli.Globals, cp client.Client, kindName, name string) ([]*admin.Object, error) {
 	if g.AllNamespaces {
 		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", name)
+	}
+	if written, short, qualified := strings.Cut(name, "/"); qualified {
+		kindName, name = written, short
 	}
 	kind := client.KindName(kindName)
 	response, err := cp.Config.History(ctx, &admin.HistoryRequest{Kind: kind, Namespace: g.NamespaceOrDefault(), Name: name})

@@ -4,13 +4,15 @@ package route
 import (
 	"context"
 	"fmt"
+	"path"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
-	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
@@ -48,8 +50,8 @@ func newRouteList(g *cli.Globals) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List routing rules and the clusters that accept them",
-		Long: `Lists the VirtualServices and DestinationRules that apply in this cluster, including those imported
-from other clusters. An export carries the service's VirtualService and DestinationRule to other
+		Long: `Lists the VirtualServices, Gateway API routes and DestinationRules that apply in this cluster, including
+those imported from other clusters. An export carries the service's routes and DestinationRule to other
 clusters. The command queries each importing cluster to show whether that cluster accepted them.
 This acceptance status is available only for the present, not with --at. -n limits the list to one
 namespace.`,
@@ -69,17 +71,17 @@ namespace.`,
 
 func newRouteGet(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
-		Use:     "get VIRTUALSERVICE",
-		Short:   "Show a VirtualService's destinations and the clusters that accept it",
+		Use:     "get [KIND/]NAME",
+		Short:   "Show the destinations of a VirtualService or Gateway API route, and the clusters that accept it",
 		Example: "  isthmus --context west route get reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
-				routes, err := listRoutes(ctx, g, cp, g.NamespaceOrDefault(), args[0])
+				routes, err := listRoutes(ctx, g, cp, g.NamespaceOrDefault(), path.Base(args[0]))
 				if err != nil {
 					return err
 				}
-				object, err := virtualService(ctx, g, cp, args[0])
+				object, err := routeObject(ctx, g, cp, args[0])
 				if err != nil && len(routes) == 0 {
 					return err
 				}
@@ -170,17 +172,29 @@ func printDestinations(p *output.Printer, route draft.Route) {
 	grid.Print(p, "no routes")
 }
 
-// virtualService reads one of the namespace that is named.
-func virtualService(ctx context.Context, g *cli.Globals, cp client.Client, name string) (*admin.Object, error) {
+// routeObject reads the object that NAME or KIND/NAME means. A plain name is a VirtualService's, or else a Gateway API route's.
+func routeObject(ctx context.Context, g *cli.Globals, cp client.Client, reference string) (*admin.Object, error) {
 	if g.AllNamespaces {
-		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", name)
+		return nil, exit.Usagef("-A cannot be used with a name; specify the namespace of %s with -n", reference)
 	}
-	response, err := cp.Config.Get(ctx, &admin.GetRequest{Kind: config.KindVirtualService, Namespace: g.NamespaceOrDefault(), Name: name})
+	kinds, name, err := draft.Reference(reference, "/")
 	if err != nil {
-		return nil, client.ExplainMissing(err, config.KindVirtualService, g.NamespaceOrDefault(), name)
+		return nil, err
 	}
-	if len(response.GetObjects()) != 1 {
-		return nil, fmt.Errorf("the control plane returned %d objects for %s", len(response.GetObjects()), name)
+	var first error
+	for _, kind := range kinds {
+		response, err := cp.Config.Get(ctx, &admin.GetRequest{Kind: kind, Namespace: g.NamespaceOrDefault(), Name: name})
+		if err == nil && len(response.GetObjects()) == 1 {
+			return response.GetObjects()[0], nil
+		} else if err == nil {
+			return nil, fmt.Errorf("the control plane returned %d objects for %s", len(response.GetObjects()), name)
+		}
+		if first == nil {
+			first = client.ExplainMissing(err, kind, g.NamespaceOrDefault(), name)
+		}
+		if status.Code(err) != codes.NotFound {
+			break
+		}
 	}
-	return response.GetObjects()[0], nil
+	return nil, first
 }

@@ -17,17 +17,22 @@ func newSetWeight(g *cli.Globals) *cobra.Command {
 	var preview bool
 	var from, to string
 	c := &cobra.Command{
-		Use:   "set-weight VIRTUALSERVICE SUBSET=W[,SUBSET=W...]",
-		Short: "Shift traffic between the subsets of a service",
+		Use:   "set-weight [KIND/]NAME SUBSET=W[,SUBSET=W...]",
+		Short: "Shift traffic between the subsets or backends of a route",
 		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. If you name a subset
 that is not yet a destination of the catch-all route, the command adds it to that route. Use this to
 start a canary. A route with match conditions and a single destination is not changed.
+
+For an HTTPRoute, GRPCRoute or TLSRoute, name its backends instead of subsets: SERVICE,
+SERVICE.NAMESPACE or serviceimport/NAME. The route must list them already. A name without KIND/ means
+a VirtualService if there is one.
 
 --preview changes nothing and shows one client's traffic share for each cluster, zone and subset,
 before and after the change. The client is the first workload in the namespace, unless --from names
 one.`,
 		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
-  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview`,
+  isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview
+  isthmus --context west route set-weight httproute/reviews -n shop reviews=90,serviceimport/reviews=10`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
 			weights, err := draft.ParseWeights(args[1])
@@ -35,7 +40,7 @@ one.`,
 				return err
 			}
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
-				object, err := virtualService(ctx, g, cp, args[0])
+				object, err := routeObject(ctx, g, cp, args[0])
 				if err != nil {
 					return err
 				}
@@ -52,7 +57,7 @@ one.`,
 	}
 	c.Flags().BoolVar(&preview, "preview", false, "show the resulting traffic shares; change nothing")
 	c.Flags().StringVar(&from, "from", "", "with --preview: the client workload, INSTANCE[.NAMESPACE]")
-	c.Flags().StringVar(&to, "to", "", "with --preview: the destination, HOST[:PORT][/PATH] (default: the VirtualService's first host)")
+	c.Flags().StringVar(&to, "to", "", "with --preview: the destination, HOST[:PORT][/PATH] (default: the route's first host)")
 	return c
 }
 

@@ -455,3 +455,81 @@
   changes: .*
   kind: MeshSettings
   spec: {protocolDetectionTimeout: 1s, pathNormalization: {normalization: MERGE_SLASHES}, defaultConfig: {proxyHeaders: {preserveHttp1HeaderCase: true}}}
+
+- about: an HTTPRoute
+  kind: HTTPRoute
+  spec:
+    parentRefs: &parents
+    - {group: "", kind: Service, name: web, namespace: shop, port: 8080}
+    - {name: api, sectionName: http}
+    hostnames: [api.example.org]
+    rules:
+    - name: everything
+      matches:
+      - path: {type: Exact, value: /a}
+        method: GET
+        headers: &apiHeaders [{type: RegularExpression, name: x-a, value: a.}]
+        queryParams: *apiHeaders
+      timeouts: {request: 5s, backendRequest: 1s}
+      filters:
+      - &modifyRequest {type: RequestHeaderModifier, requestHeaderModifier: &modify {set: [{name: x-a, value: a}], add: [{name: x-b, value: b}], remove: [x-c]}}
+      - &modifyResponse {type: ResponseHeaderModifier, responseHeaderModifier: *modify}
+      - &mirrorPercent {type: RequestMirror, requestMirror: {backendRef: {group: "", kind: Service, name: db, namespace: shop, port: 9187}, percent: 5}}
+      - &mirrorFraction {type: RequestMirror, requestMirror: {backendRef: {name: db, port: 9187}, fraction: {numerator: 1, denominator: 3}}}
+      - {type: URLRewrite, urlRewrite: {hostname: a.example.org, path: &fullPath {type: ReplaceFullPath, replaceFullPath: /b}}}
+      - {type: CORS, cors: {allowOrigins: ["https://a.example.org"], allowMethods: [PUT], allowHeaders: [x-a], exposeHeaders: [x-b], allowCredentials: true, maxAge: 9}}
+      backendRefs:
+      - {group: "", kind: Service, name: web, namespace: shop, port: 8080, weight: 9, filters: [*modifyRequest, *modifyResponse, {type: URLRewrite, urlRewrite: {hostname: b.example.org}}]}
+    - filters: [{type: URLRewrite, urlRewrite: {path: &prefix {type: ReplacePrefixMatch, replacePrefixMatch: /b}}}]
+    - filters: [{type: RequestRedirect, requestRedirect: {scheme: https, hostname: a.example.org, port: 81, statusCode: 308, path: *fullPath}}]
+    - filters: [{type: RequestRedirect, requestRedirect: {path: *prefix}}]
+    - &extended
+      filters: &extension [{type: ExtensionRef, extensionRef: {group: example.org, kind: Login, name: a}}]
+      backendRefs: [{name: web, port: 8080, filters: *extension}]
+- about: a GRPCRoute
+  kind: GRPCRoute
+  spec:
+    parentRefs: *parents
+    hostnames: [api.example.org]
+    rules:
+    - name: everything
+      matches: [{method: {type: Exact, service: a.B, method: Get}, headers: *apiHeaders}]
+      filters: [*modifyRequest, *modifyResponse, *mirrorPercent, *mirrorFraction]
+      backendRefs: [{group: "", kind: Service, name: web, namespace: shop, port: 9090, weight: 9, filters: [*modifyRequest, *modifyResponse]}]
+    - *extended
+- about: a TLSRoute
+  changes: gateway TCP connections to db.example.org on port 8443
+  kind: TLSRoute
+  spec:
+    parentRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: api, namespace: shop, sectionName: tls, port: 8443}]
+    hostnames: [db.example.org]
+    rules: [{name: db, backendRefs: [{group: "", kind: Service, name: db, namespace: shop, port: 5432, weight: 2}]}]
+- about: a Gateway API Gateway
+  changes: gateway WebSockets and HTTP streams to (a.example.org on )?port 9443
+  kind: Gateway.gateway.networking.k8s.io
+  spec:
+    gatewayClassName: isthmus
+    addresses: [{type: IPAddress, value: 192.0.2.7}]
+    infrastructure: {labels: {a: b}, annotations: {a: b}}
+    allowedListeners: {namespaces: {from: None}}
+    listeners:
+    - name: https
+      hostname: a.example.org
+      port: 9443
+      protocol: HTTPS
+      tls: {mode: Terminate, certificateRefs: [{group: "", kind: Secret, name: cert, namespace: isthmus-system}]}
+      allowedRoutes:
+        kinds: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]
+        namespaces: {from: Selector, selector: {matchLabels: {a: b}, matchExpressions: [{key: c, operator: In, values: [d]}]}}
+- about: a Gateway with parameters, which is not accepted
+  changes: gateway WebSockets and HTTP streams to port 9080
+  kind: Gateway.gateway.networking.k8s.io
+  spec:
+    gatewayClassName: isthmus
+    infrastructure: {parametersRef: {group: "", kind: ConfigMap, name: a}}
+    listeners: [{name: http, port: 9080, protocol: HTTP}]
+- about: a ReferenceGrant
+  kind: ReferenceGrant
+  spec:
+    from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: other}]
+    to: [{group: "", kind: Service, name: web}]

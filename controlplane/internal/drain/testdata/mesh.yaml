@@ -76,3 +76,12 @@ kind: MeshSettings
 metadata: {name: default, namespace: isthmus-system}
 spec:
   extensionProviders: [{name: authz, envoyExtAuthzGrpc: {service: web.shop.svc.cluster.local, port: 9090}}]
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: Gateway
+metadata: {name: api}
+spec:
+  gatewayClassName: isthmus
+  listeners:
+  - {name: http, port: 8081, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}
+  - {name: tls, port: 8443, protocol: TLS, tls: {mode: Passthrough}}

@@ -14,7 +14,7 @@ export function DraftPage({ weights, apply }: { weights: string; apply: (version
   return (
     <section class="draft" aria-label={t('preview')}>
       <Live page="draft" path={`/${namespace}/${name}?` + new URLSearchParams({ w: weights })}>{(d) => <Answer data={d} apply={apply} />}</Live>
-      <Command text={`isthmus route set-weight ${name} -n ${namespace} ${weights}`} />
+      <Command text={`isthmus route set-weight ${name.replace(':', '/')} -n ${namespace} ${weights}`} />
     </section>
   )
 }

@@ -7,8 +7,8 @@ import { t } from '../text'
 export function Routes({ data }: { data: Pages['routes'] }) {
   const columns: Shown<Ruled>[] = [
     { key: 'host', title: t('service'), value: (r) => r.host },
-    { key: 'object', title: t('object'), value: (r) => `${r.kind} ${r.namespace}/${r.name}`, cell: (r) => r.kind === 'VirtualService' && !r.producer
-      ? <Link to={{ page: 'route', namespace: r.namespace, name: r.name }}>{r.kind} {r.namespace}/{r.name}</Link> : `${r.kind} ${r.namespace}/${r.name}` },
+    { key: 'object', title: t('object'), value: (r) => `${r.kind} ${r.namespace}/${r.name}`, cell: (r) => r.kind !== 'DestinationRule' && !r.producer
+      ? <Link to={{ page: 'route', namespace: r.namespace, name: r.kind === 'VirtualService' ? r.name : `${r.kind.toLowerCase()}:${r.name}` }}>{r.kind} {r.namespace}/{r.name}</Link> : `${r.kind} ${r.namespace}/${r.name}` },
     { key: 'writer', title: t('writer'), value: (r) => r.producer || t('here') },
     { key: 'accepted', title: t('inForce'), minor: true, value: (r) => r.accepted.join(', ') || (r.reasons.length > 0 ? null : t('here')) },
     { key: 'reasons', title: t('notWholly'), minor: true, value: (r) => r.reasons.join('; ') },

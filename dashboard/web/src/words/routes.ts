@@ -4,9 +4,9 @@ export const en = {
   destinations: 'Destinations', matches: 'Match conditions', takesAll: 'all requests', destination: 'Destination', subset: 'Subset',
   shift: 'Shift traffic', weightOf: 'Weight of {subset}', together: 'Total: {sum}', mustBe100: 'Weights must add up to 100.', preview: 'Preview', discard: 'Discard',
   noSubsets: 'This host has no subsets. Define them in a DestinationRule to shift traffic.',
-  wouldGo: 'Traffic distribution for {from}', perCluster: 'Request rate by destination cluster', wouldSay: 'Changes to the VirtualService', sameAsNow: 'These weights are already applied.',
+  wouldGo: 'Traffic distribution for {from}', perCluster: 'Request rate by destination cluster', wouldSay: 'Changes to the route', sameAsNow: 'These weights are already applied.',
   apply: 'Apply', appliedAs: 'Applied as version {version}.', notApplied: 'The change was not applied.', lookAgain: 'Review the new version',
-  changedMeanwhile: 'The VirtualService was modified after you loaded it. Review it before you apply your weights.',
+  changedMeanwhile: 'The route was modified after you loaded it. Review it before you apply your weights.',
   onlyShows: 'The dashboard is read-only. To apply changes, restart it with:', wouldRefuse: 'This change would be rejected.',
   history: 'Version history', versionNo: 'Version {version}', undo: 'Undo', goBack: 'Roll back to version {version}', oldest: 'oldest stored version',
 }
@@ -17,9 +17,9 @@ export const zh: Record<keyof typeof en, string> = {
   destinations: '目标', matches: '匹配条件', takesAll: '所有请求', destination: '目标', subset: '子集',
   shift: '流量切换', weightOf: '{subset} 的权重', together: '合计：{sum}', mustBe100: '权重之和必须为 100。', preview: '预览', discard: '放弃',
   noSubsets: '此主机没有子集。请先在 DestinationRule 中定义子集，再切换流量。',
-  wouldGo: '{from} 的流量分布', perCluster: '各目标集群的请求速率', wouldSay: 'VirtualService 的变更', sameAsNow: '当前已是这些权重。',
+  wouldGo: '{from} 的流量分布', perCluster: '各目标集群的请求速率', wouldSay: '路由的变更', sameAsNow: '当前已是这些权重。',
   apply: '应用', appliedAs: '已应用，当前为版本 {version}。', notApplied: '变更未应用。', lookAgain: '查看新版本',
-  changedMeanwhile: '此 VirtualService 在您加载后已被修改。请先查看，再应用您的权重。',
+  changedMeanwhile: '此路由在您加载后已被修改。请先查看，再应用您的权重。',
   onlyShows: '控制台为只读模式。如需应用变更，请用以下命令重新启动：', wouldRefuse: '此变更会被拒绝。',
   history: '版本历史', versionNo: '版本 {version}', undo: '撤销', goBack: '回滚到版本 {version}', oldest: '保留的最早版本',
 }

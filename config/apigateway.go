@@ -1,0 +1,186 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+const maxListeners = 64 // also of one listener's certificates
+
+const listenerTest = "controlplane/internal/attach TestListeners"
+
+var apiGatewayFields = fieldTable([]field{
+	{path: "spec.gatewayClassName", note: "`isthmus`, or a GatewayClass whose `controllerName` is `" + mesh.GatewayController + "`. Gateways of other classes are ignored.", test: "controlplane/internal/attach TestOtherControllerIsLeftAlone"},
+	{path: "spec.addresses.type", standard: "IPAddress", note: "Any other type rejects the Gateway.", test: listenerTest},
+	{path: "spec.addresses.value", standard: "any", note: "At most one, which becomes the Service's `loadBalancerIP`.", test: listenerTest},
+	{path: "spec.infrastructure.labels", note: "Copied to the Deployment, its pods, the Service and the ServiceAccount.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
+	{path: "spec.infrastructure.annotations", note: "Like `labels`. Use them for load balancer settings and for injection annotations such as `sidecar.istio.io/proxyCPU`.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
+	{path: "spec.infrastructure.parametersRef.*", note: "Not supported. It rejects the Gateway with reason `InvalidParameters`.", test: listenerTest},
+	{path: "spec.allowedListeners.namespaces.from", values: []string{"None"}, standard: "None", test: listenerTest},
+	{path: "spec.listeners.name", note: "Renaming an HTTPS or TLS listener closes its connections.", test: listenerTest},
+	{path: "spec.listeners.hostname", standard: "any", note: "A request belongs to the listener with the most specific hostname. Listeners with the same port and hostname are all rejected.", test: listenerTest},
+	{path: "spec.listeners.port", note: "A port serves either HTTP, or HTTPS and TLS.", test: listenerTest},
+	{path: "spec.listeners.protocol", note: "HTTP, HTTPS or TLS. A listener with another protocol is rejected, and the others are served.", test: listenerTest},
+	{path: "spec.listeners.tls.mode", values: []string{"Terminate", "Passthrough"}, standard: "Terminate", test: listenerTest},
+}, beneath([]string{"spec.listeners.tls.certificateRefs"}, []field{
+	{path: "group", test: listenerTest},
+	{path: "kind", standard: "Secret", note: "Only Secret. On plain machines, create it with `isthmus secret create tls`.", test: listenerTest},
+	{path: "name", test: listenerTest},
+	{path: "namespace", standard: "the Gateway's", note: "Another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
+}), beneath([]string{"spec.listeners.allowedRoutes"}, []field{
+	{path: "kinds.group", test: listenerTest},
+	{path: "kinds.kind", standard: "all that fit the protocol", note: "HTTPRoute and GRPCRoute for HTTP and HTTPS, TLSRoute for TLS.", test: listenerTest},
+	{path: "namespaces.from", values: []string{"Same", "All", "Selector"}, standard: "Same", test: "controlplane/internal/attach TestAttachment"},
+	{path: "namespaces.selector.matchLabels", note: "On plain machines, a namespace has only the label `kubernetes.io/metadata.name`.", test: "controlplane/internal/attach TestAttachment"},
+	{path: "namespaces.selector.matchExpressions.key", test: "controlplane/internal/attach TestAttachment"},
+	{path: "namespaces.selector.matchExpressions.operator", values: []string{"In", "NotIn", "Exists", "DoesNotExist"}, test: "controlplane/internal/attach TestAttachment"},
+	{path: "namespaces.selector.matchExpressions.values", test: "controlplane/internal/attach TestAttachment"},
+}))
+
+// lowerAPIGateway compiles a Gateway of the Gateway API. A listener that cannot be served is no error: the API requires that the
+// others continue.
+func lowerAPIGateway(m *maker, in *gatewayv1.Gateway) *rule.Object {
+	g, spec := &rule.Gateway{Origin: m.origin(), Since: m.item.Created, Class: string(in.Spec.GatewayClassName)}, step{"spec"}
+	if g.Class == "" || len(in.Spec.Listeners) == 0 {
+		m.invalid(spec, "a Gateway needs a gatewayClassName and at least one listener")("set gatewayClassName: %s, and add listeners", mesh.DefaultGatewayClass)
+	}
+	if !m.within(len(in.Spec.Listeners), maxListeners, spec.at("listeners")) {
+		return &rule.Object{}
+	}
+	for i := range in.Spec.Listeners {
+		l := m.apiListener(&in.Spec.Listeners[i], spec.at("listeners", i))
+		if slices.ContainsFunc(g.Listeners, func(o rule.Listener) bool { return o.PortName == l.PortName }) {
+			m.invalid(spec.at("listeners", i, "name"), "two listeners have the name %q", l.PortName)("rename one of them")
+		}
+		g.Listeners = append(g.Listeners, l)
+	}
+	rejectConflicts(g.Listeners)
+	for i, a := range in.Spec.Addresses {
+		if ip, _ := netip.ParseAddr(a.Value); i > 0 || valueOr(a.Type, gatewayv1.IPAddressType) != gatewayv1.IPAddressType || a.Value != "" && !ip.Is4() {
+			g.Rejected = m.trouble(spec.at("addresses", i), string(gatewayv1.GatewayReasonUnsupportedAddress), "only one IPv4 address of type IPAddress is supported")
+		}
+	}
+	if infrastructure := in.Spec.Infrastructure; infrastructure != nil && infrastructure.ParametersRef != nil {
+		g.Rejected = m.trouble(spec.at("infrastructure", "parametersRef"), string(gatewayv1.GatewayReasonInvalidParameters), "parametersRef is not supported; use infrastructure.annotations")
+	}
+	if len(m.item.Name) > 63 {
+		g.Rejected = m.trouble(step{"metadata", "name"}, string(gatewayv1.GatewayReasonInvalid), "the name becomes a label value, so it must have at most 63 characters")
+	}
+	return &rule.Object{Gateway: g}
+}
+
+func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
+	host := string(valueOr(in.Hostname, "*"))
+	m.outside(host, at.at("hostname")...)
+	out := rule.Listener{Server: rule.Server{
+		Origin: m.origin(at...), PortName: string(in.Name), Port: m.portNumber(in.Port, at.at("port")), Hosts: []rule.Pattern{{Host: mesh.Host(host)}}, Attached: true,
+	}}
+	if !mesh.IsObjectName(out.PortName) {
+		m.invalid(at.at("name"), "listener name %q is not a DNS-1123 name", out.PortName)
+	}
+	tls := valueOr(in.TLS, gatewayv1.ListenerTLSConfig{})
+	passes := valueOr(tls.Mode, gatewayv1.TLSModeTerminate) == gatewayv1.TLSModePassthrough
+	switch in.Protocol {
+	case gatewayv1.HTTPProtocolType, gatewayv1.HTTPSProtocolType:
+		out.Kinds = []string{KindHTTPRoute, KindGRPCRoute}
+		if passes || in.Protocol == gatewayv1.HTTPProtocolType && in.TLS != nil {
+			m.invalid(at.at("tls"), "tls does not fit protocol %s", in.Protocol)("use HTTPS to terminate TLS, or TLS with mode: Passthrough")
+		}
+	case gatewayv1.TLSProtocolType:
+		out.Kinds, out.Whole, out.Passes = []string{KindTLSRoute}, true, passes
+	default:
+		out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol), fmt.Sprintf("protocol %.64q is not supported; use HTTP, HTTPS or TLS", in.Protocol))
+		return out
+	}
+	if in.Protocol != gatewayv1.HTTPProtocolType && !passes {
+		m.certificates(&out, tls.CertificateRefs, at.at("tls", "certificateRefs"))
+	}
+	if why := out.Unbindable(&mesh.Workload{SecretReader: mesh.ControlPlaneReader()}, out.Port); why != "" {
+		out.Rejected = m.trouble(at.at("port"), string(gatewayv1.ListenerReasonPortUnavailable), why)
+	}
+	if in.AllowedRoutes != nil {
+		m.allowedRoutes(&out, in.AllowedRoutes, at.at("allowedRoutes"))
+	}
+	return out
+}
+
+// certificates makes a listener terminate TLS.
+func (m *maker) certificates(l *rule.Listener, refs []gatewayv1.SecretObjectReference, at step) {
+	context := &tlsv3.CommonTlsContext{TlsParams: &tlsv3.TlsParameters{
+		TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3,
+	}}
+	if !l.Whole {
+		context.AlpnProtocols = []string{"h2", "http/1.1"}
+	}
+	l.TLS = &rule.Terminate{Context: rule.Encode(&tlsv3.DownstreamTlsContext{CommonTlsContext: context})}
+	invalid := string(gatewayv1.ListenerReasonInvalidCertificateRef)
+	if m.within(len(refs), maxListeners, at); len(refs) == 0 {
+		l.Certificates = m.trouble(at, invalid, "the listener terminates TLS, but names no certificate")
+	}
+	for i, ref := range refs {
+		name := mesh.CredentialName{Namespace: cmp.Or(string(valueOr(ref.Namespace, "")), m.item.Namespace), Name: string(ref.Name)}
+		if groupOf(valueOr(ref.Group, "")) != "" || valueOr(ref.Kind, "Secret") != "Secret" || !mesh.IsLabel(name.Namespace) || !mesh.IsObjectName(name.Name) {
+			l.Certificates = m.trouble(at.at(i), invalid, fmt.Sprintf("%.300q is not a reference to a Secret", name))
+		} else if !slices.Contains(l.TLS.Credentials, name.String()) {
+			l.TLS.Credentials = append(l.TLS.Credentials, name.String())
+		}
+	}
+}
+
+func (m *maker) allowedRoutes(l *rule.Listener, in *gatewayv1.AllowedRoutes, at step) {
+	if fitting := l.Kinds; len(in.Kinds) > 0 {
+		l.Kinds = nil
+		for i, k := range in.Kinds {
+			if valueOr(k.Group, gatewayAPIGroup) != gatewayAPIGroup || !slices.Contains(fitting, string(k.Kind)) {
+				l.OtherKinds = m.trouble(at.at("kinds", i), string(gatewayv1.ListenerReasonInvalidRouteKinds), fmt.Sprintf("kind %.64q cannot attach to this listener; use one of %v", k.Kind, fitting))
+			} else if !slices.Contains(l.Kinds, string(k.Kind)) {
+				l.Kinds = append(l.Kinds, string(k.Kind))
+			}
+		}
+	}
+	namespaces := valueOr(in.Namespaces, gatewayv1.RouteNamespaces{})
+	from := valueOr(namespaces.From, gatewayv1.NamespacesFromSame)
+	if l.AnyNamespace = from != gatewayv1.NamespacesFromSame; from != gatewayv1.NamespacesFromSelector {
+		return
+	}
+	selector, at := namespaces.Selector, at.at("namespaces", "selector")
+	if _, err := metav1.LabelSelectorAsSelector(selector); err != nil || selector == nil {
+		m.invalid(at, "the selector is missing or invalid")("set matchLabels or matchExpressions, or use from: All")
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(selector.MatchLabels)) {
+		l.Namespaces = append(l.Namespaces, rule.Requirement{Key: key, Values: []string{selector.MatchLabels[key]}})
+	}
+	for _, e := range selector.MatchExpressions {
+		l.Namespaces = append(l.Namespaces, rule.Requirement{Key: e.Key, Values: e.Values, Not: e.Operator == metav1.LabelSelectorOpNotIn || e.Operator == metav1.LabelSelectorOpDoesNotExist})
+	}
+}
+
+// rejectConflicts rejects the listeners that a gateway cannot tell apart. The API forbids choosing a winner.
+func rejectConflicts(all []rule.Listener) {
+	usable := slices.DeleteFunc(slices.Clone(all), func(l rule.Listener) bool { return l.Rejected.Reason != "" })
+	for i := range all {
+		l := &all[i]
+		for _, other := range usable {
+			switch {
+			case l.Rejected.Reason != "" || other.PortName == l.PortName || other.Port != l.Port:
+			case other.Encrypted() != l.Encrypted():
+				l.Rejected = rule.Problem{Origin: l.Origin, Reason: string(gatewayv1.ListenerReasonProtocolConflict),
+					Message: fmt.Sprintf("listener %s also uses port %d, which cannot serve both plaintext and TLS", other.PortName, l.Port)}
+			case other.Hosts[0] == l.Hosts[0]:
+				l.Rejected = rule.Problem{Origin: l.Origin, Reason: string(gatewayv1.ListenerReasonHostnameConflict),
+					Message: fmt.Sprintf("listener %s also has port %d and hostname %s", other.PortName, l.Port, l.Hosts[0].Host)}
+			}
+		}
+	}
+}

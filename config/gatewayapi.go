@@ -1,0 +1,195 @@
+package config
+
+import (
+	"cmp"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// The kinds of the Gateway API. Istio has a Gateway too, so this one's name includes its group, as in kubectl.
+const (
+	KindAPIGateway     = KindGateway + "." + gatewayAPIGroup
+	KindHTTPRoute      = "HTTPRoute"
+	KindGRPCRoute      = "GRPCRoute"
+	KindTLSRoute       = "TLSRoute"
+	KindReferenceGrant = "ReferenceGrant"
+)
+
+func gatewayAPIKinds() []Kind {
+	return []Kind{
+		{Name: KindAPIGateway, Short: "gtw", Group: gatewayAPIGroup, Versions: []string{"v1", "v1beta1"}},
+		{Name: KindHTTPRoute, Short: "httpr", Group: gatewayAPIGroup, Versions: []string{"v1", "v1beta1"}},
+		{Name: KindGRPCRoute, Short: "grpcr", Group: gatewayAPIGroup, Versions: []string{"v1"}},
+		{Name: KindTLSRoute, Short: "tlsr", Group: gatewayAPIGroup, Versions: []string{"v1", "v1alpha3", "v1alpha2"}},
+		{Name: KindReferenceGrant, Short: "refgrant", Group: gatewayAPIGroup, Versions: []string{"v1beta1", "v1"}},
+	}
+}
+
+func gatewayAPIFields() map[string]kind {
+	return map[string]kind{
+		KindAPIGateway:     typedKind(apiGatewayFields, lowerAPIGateway),
+		KindHTTPRoute:      typedKind(httpRouteFields, lowerHTTPRoute),
+		KindGRPCRoute:      typedKind(grpcRouteFields, lowerGRPCRoute),
+		KindTLSRoute:       typedKind(tlsRouteFields, lowerTLSRoute),
+		KindReferenceGrant: typedKind(referenceGrantFields, lowerReferenceGrant),
+	}
+}
+
+// typedKind is a kind whose objects are decoded into a Go type.
+func typedKind[T any](fields support, lower func(*maker, *T) *rule.Object) kind {
+	return kind{schema: goSchema{reflect.TypeFor[T]()}, support: fields, lower: func(m *maker) any {
+		object := new(T)
+		if err := json.Unmarshal(m.whole, object); err != nil {
+			m.problem(nil, "spec", "%v", err)
+			return nil
+		}
+		out := lower(m, object)
+		out.Name, out.Source = m.item.ID(), m.whole
+		return out
+	}}
+}
+
+// Written is the kind as documents have it, without the group that tells it from another of the same name.
+func (k Kind) Written() string {
+	name, _, _ := strings.Cut(k.Name, ".")
+	return name
+}
+
+// IsGatewayAPI reports whether the kind belongs to the Gateway API. A cluster need not have its CRDs, other controllers share
+// its objects, and its status has the API's own form.
+func (k Kind) IsGatewayAPI() bool { return k.Group == gatewayAPIGroup }
+
+// IsRoute reports whether a kind is one of the Gateway API's routes.
+func IsRoute(kind string) bool { return slices.Contains(RouteKinds(), kind) }
+
+// RouteKinds lists the supported routes of the Gateway API.
+func RouteKinds() []string { return []string{KindHTTPRoute, KindGRPCRoute, KindTLSRoute} }
+
+// qualifiedKind returns the name of a document's kind. Only Istio's Gateway has servers, so with them the group is a mistake.
+func qualifiedKind(doc document) string {
+	group, _ := splitAPIVersion(text(doc.root, "apiVersion"))
+	kind := text(doc.root, "kind")
+	if kind == KindGateway && group == gatewayAPIGroup && child(child(doc.root, "spec"), "servers") == nil {
+		return KindAPIGateway
+	}
+	return kind
+}
+
+// valueOr returns an optional field, or its default.
+func valueOr[T any](field *T, standard T) T {
+	if field == nil {
+		return standard
+	}
+	return *field
+}
+
+// groupOf returns the API group of a reference. The API's own examples also write "core" for the empty one.
+func groupOf(group gatewayv1.Group) string {
+	if group == "core" {
+		return ""
+	}
+	return string(group)
+}
+
+// step is the path of a field, from the root of its object.
+type step []any
+
+func (s step) at(more ...any) step { return slices.Concat(s, more) }
+
+// within reports whether a list has at most limit items, and adds an error if not.
+func (m *maker) within(count, limit int, at step) bool {
+	if count > limit {
+		m.invalid(at, "%d items exceed the Gateway API's limit of %d", count, limit)("split the object into several")
+	}
+	return count <= limit
+}
+
+func (m *maker) portNumber(port gatewayv1.PortNumber, at step) uint32 {
+	if port < 1 || port > 65535 {
+		m.invalid(at, "port %d is not in 1..65535", port)
+	}
+	return uint32(port)
+}
+
+func (m *maker) trouble(at step, reason, message string) rule.Problem {
+	return rule.Problem{Origin: m.origin(at...), Reason: reason, Message: message}
+}
+
+var referenceGrantFields = fieldTable([]field{
+	{path: "spec.from.group", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.from.kind", note: "`Gateway`, or the kind of a route. A route needs a grant only for its Gateway parents.", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.from.namespace", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.to.group", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.to.kind", note: "`Secret`, `Service` or `ServiceImport`.", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.to.name", standard: "all", test: "controlplane/internal/attach TestGrants"},
+})
+
+func lowerReferenceGrant(m *maker, in *gatewayv1.ReferenceGrant) *rule.Object {
+	g := &rule.Grant{}
+	for _, from := range in.Spec.From {
+		g.From = append(g.From, rule.Reference{Group: groupOf(from.Group), Kind: string(from.Kind), Namespace: string(from.Namespace)})
+	}
+	for i, to := range in.Spec.To {
+		if to.Name != nil && *to.Name == "" {
+			m.invalid(step{"spec", "to", i, "name"}, "the name is empty")("set a name, or remove the field to grant all")
+		}
+		g.To = append(g.To, rule.Reference{Group: groupOf(to.Group), Kind: string(to.Kind), Name: string(valueOr(to.Name, ""))})
+	}
+	if len(g.From) == 0 || len(g.To) == 0 {
+		m.invalid(step{"spec"}, "a ReferenceGrant needs both from and to")
+	}
+	return &rule.Object{Grant: g}
+}
+
+// gatewayAPI keeps of an invalid Gateway or route what decides whether Isthmus reports its status. It returns nil for other kinds.
+func (s *salvage) gatewayAPI() *rule.Object {
+	origin := rule.Origin{Object: s.ID(), Path: "spec", File: s.File}
+	if s.Kind == KindAPIGateway {
+		class, _ := lookup(s.spec, "gatewayClassName").(string)
+		rejected := rule.Problem{Origin: origin, Reason: string(gatewayv1.GatewayReasonInvalid), Message: "the Gateway is invalid"}
+		return &rule.Object{Name: s.ID(), Source: s.JSON, Gateway: &rule.Gateway{Origin: origin, Class: class, Rejected: rejected}}
+	}
+	if !IsRoute(s.Kind) {
+		return nil
+	}
+	var object struct{ Spec gatewayv1.CommonRouteSpec }
+	_ = json.Unmarshal(s.JSON, &object) // parents that cannot be read get no status
+	route := &rule.Route{Traffic: rule.Traffic{Origin: origin}, Invalid: true}
+	for _, ref := range object.Spec.ParentRefs {
+		route.Parents = append(route.Parents, parentOf(ref, origin))
+	}
+	return &rule.Object{Name: s.ID(), Source: s.JSON, Route: route}
+}
+
+// parentOf resolves a parent reference of the route that origin belongs to.
+func parentOf(ref gatewayv1.ParentReference, origin rule.Origin) rule.Parent {
+	p := rule.Parent{Origin: origin, Section: string(valueOr(ref.SectionName, "")), Port: uint32(valueOr(ref.Port, 0)), Written: rule.Reference{
+		Group: string(valueOr(ref.Group, gatewayAPIGroup)), Kind: string(valueOr(ref.Kind, KindGateway)), Namespace: string(valueOr(ref.Namespace, "")), Name: string(ref.Name),
+	}}
+	to := p.Written
+	to.Group, to.Namespace = groupOf(gatewayv1.Group(to.Group)), cmp.Or(to.Namespace, origin.Object.Namespace)
+	if to.Group == gatewayAPIGroup && to.Kind == KindGateway {
+		p.Gateway = mesh.ObjectName{Kind: KindAPIGateway, Namespace: to.Namespace, Name: to.Name}
+	} else {
+		p.Host = hostOf(to)
+	}
+	return p
+}
+
+// hostOf returns the host of a Service or ServiceImport, and "" for any other kind.
+func hostOf(ref rule.Reference) mesh.Host {
+	switch name := (mesh.ServiceName{Namespace: ref.Namespace, Name: ref.Name}); {
+	case ref.Group == "" && ref.Kind == KindService:
+		return name.LocalHost()
+	case ref.Group == multiclusterGroup && ref.Kind == "ServiceImport":
+		return name.ClusterSetHost()
+	}
+	return ""
+}

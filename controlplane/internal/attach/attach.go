@@ -1,0 +1,217 @@
+// Package attach links the Gateway API's objects: it decides which Gateways are ours, which of their listeners are served, and
+// where each route attaches. It is pure. The mesh state, the findings and the status conditions all come from it, so they agree.
+package attach
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+const (
+	apiGroup      = "gateway.networking.k8s.io"
+	namespaceName = "kubernetes.io/metadata.name"
+)
+
+// Reasons of the API's conditions that depend on other objects.
+const (
+	NoMatchingParent   = "NoMatchingParent"
+	NotAllowed         = "NotAllowedByListeners"
+	NoMatchingHostname = "NoMatchingListenerHostname"
+	RefNotPermitted    = "RefNotPermitted"
+	BackendNotFound    = "BackendNotFound"
+	InvalidKind        = "InvalidKind"
+	InvalidCertificate = "InvalidCertificateRef"
+	UnsupportedValue   = "UnsupportedValue"
+)
+
+// State is the compiled objects and what else linking depends on. It is immutable.
+type State struct {
+	Gateways pmap.Map[mesh.ObjectName, rule.Gateway]
+	Routes   pmap.Map[mesh.ObjectName, rule.Route]
+	// Grants are by namespace and name.
+	Grants pmap.Map[string, pmap.Map[string, rule.Grant]]
+	// Classes has the controller of each GatewayClass, and Namespaces the labels of each namespace. Only Kubernetes has them.
+	Classes    pmap.Map[string, string]
+	Namespaces pmap.Map[string, map[string]string]
+}
+
+// Same reports whether two states hold the same objects.
+func (s State) Same(o State) bool {
+	return s.Gateways.Same(o.Gateways) && s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces)
+}
+
+// Own returns a Gateway if its class is ours, and otherwise nil.
+func (s State) Own(name mesh.ObjectName) *rule.Gateway {
+	g := s.Gateways.At(name)
+	if g == nil {
+		return nil
+	}
+	if controller := s.Classes.At(g.Class); controller == nil && g.Class == mesh.DefaultGatewayClass || controller != nil && *controller == mesh.GatewayController {
+		return g
+	}
+	return nil
+}
+
+// Concerns reports whether a parent is a service or one of our Gateways.
+func (s State) Concerns(p rule.Parent) bool { return p.Host != "" || s.Own(p.Gateway) != nil }
+
+// denied returns why an object may not refer to another, or no problem.
+func (s State) denied(at rule.Origin, to rule.Reference) rule.Problem {
+	kind, _, _ := strings.Cut(at.Object.Kind, ".")
+	from := rule.Reference{Group: apiGroup, Kind: kind, Namespace: at.Object.Namespace}
+	if from.Namespace == to.Namespace {
+		return rule.Problem{}
+	}
+	if grants := s.Grants.At(to.Namespace); grants != nil {
+		for _, g := range grants.All() {
+			if g.Permits(from, to) {
+				return rule.Problem{}
+			}
+		}
+	}
+	return rule.Problem{Origin: at, Reason: RefNotPermitted,
+		Message: fmt.Sprintf("no ReferenceGrant in namespace %s lets a %s of namespace %s use %s %s", to.Namespace, kind, from.Namespace, to.Kind, to.Name)}
+}
+
+// deniedBackend is denied for a route's backend at a Gateway.
+func (s State) deniedBackend(t *rule.Target) rule.Problem {
+	service, set, ok := mesh.ParseHost(t.Host)
+	if !ok {
+		return rule.Problem{}
+	}
+	to := rule.Reference{Kind: config.KindService, Namespace: service.Namespace, Name: service.Name}
+	if set {
+		to.Group, to.Kind = "multicluster.x-k8s.io", "ServiceImport"
+	}
+	return s.denied(t.Origin, to)
+}
+
+// deniedCertificates returns why a listener may not read its Secrets, or no problem.
+func (s State) deniedCertificates(l *rule.Listener) rule.Problem {
+	if l.TLS == nil || l.Certificates.Reason != "" {
+		return l.Certificates
+	}
+	for _, credential := range l.TLS.Credentials {
+		namespace, name, _ := strings.Cut(credential, "/")
+		if p := s.denied(l.Origin, rule.Reference{Kind: "Secret", Namespace: namespace, Name: name}); p.Reason != "" {
+			return p
+		}
+	}
+	return rule.Problem{}
+}
+
+// Listen returns the servers of a Gateway, or nil if it is not ours. It omits the listeners whose Secrets may not be read.
+func (s State) Listen(name mesh.ObjectName) *rule.Listen {
+	g := s.Own(name)
+	if g == nil {
+		return nil
+	}
+	out := &rule.Listen{Origin: g.Origin, Since: g.Since, Dedicated: true}
+	for i := range g.Listeners {
+		if l := &g.Listeners[i]; g.Rejected.Reason == "" && l.Rejected.Reason == "" && s.deniedCertificates(l).Reason == "" {
+			out.Servers = append(out.Servers, l.Server)
+		}
+	}
+	return out
+}
+
+// admits reports whether a listener allows routes of a kind and namespace.
+func (s State) admits(l *rule.Listener, route mesh.ObjectName) bool {
+	if !slices.Contains(l.Kinds, route.Kind) {
+		return false
+	}
+	if !l.AnyNamespace {
+		return route.Namespace == l.Object.Namespace
+	}
+	labels := map[string]string{namespaceName: route.Namespace}
+	if known := s.Namespaces.At(route.Namespace); known != nil {
+		labels = *known
+	} else if s.Namespaces.Len() > 0 {
+		return len(l.Namespaces) == 0 // its labels have not arrived, and a negated term must not admit it meanwhile
+	}
+	return !slices.ContainsFunc(l.Namespaces, func(r rule.Requirement) bool { return !r.MetBy(labels) })
+}
+
+// attach returns the listeners that one parent reference attaches a route to, or why there are none. The Gateway must be ours.
+func (s State) attach(r *rule.Route, p rule.Parent) (listeners []string, problem rule.Problem) {
+	g, named, admitted := s.Own(p.Gateway), false, false
+	for i := range g.Listeners {
+		l := &g.Listeners[i]
+		if p.Section != "" && p.Section != l.PortName || p.Port != 0 && p.Port != l.Port {
+			continue
+		}
+		if named = true; !s.admits(l, r.Object) {
+			continue
+		}
+		if admitted = true; slices.ContainsFunc(r.Hosts, func(h mesh.Host) bool { _, ok := rule.Meet(h, l.Hosts[0].Host); return ok }) {
+			listeners = append(listeners, l.PortName)
+		}
+	}
+	reason, format := "", ""
+	switch {
+	case len(listeners) > 0:
+		return listeners, rule.Problem{}
+	case admitted:
+		reason, format = NoMatchingHostname, "no hostname of the route matches a listener of Gateway %s/%s"
+	case named:
+		reason, format = NotAllowed, "no listener of Gateway %s/%s allows this kind of route from this namespace; see its allowedRoutes"
+	default:
+		reason, format = NoMatchingParent, "Gateway %s/%s has no listener with this sectionName and port"
+	}
+	return nil, rule.Problem{Origin: p.Origin, Reason: reason, Message: fmt.Sprintf(format, p.Gateway.Namespace, p.Gateway.Name)}
+}
+
+// Gated returns a route as a Gateway serves it, or nil if it is not attached there. r may be nil.
+func (s State) Gated(r *rule.Route, gateway mesh.ObjectName) *rule.Gated {
+	if r == nil || r.Invalid || s.Own(gateway) == nil {
+		return nil
+	}
+	out := &rule.Gated{Traffic: r.Traffic, Gateways: []mesh.ObjectName{gateway}}
+	for _, p := range r.Parents {
+		if p.Gateway == gateway {
+			listeners, _ := s.attach(r, p)
+			out.Listeners = append(out.Listeners, listeners...)
+		}
+	}
+	if len(out.Listeners) == 0 {
+		return nil
+	}
+	slices.Sort(out.Listeners)
+	out.Listeners = slices.Compact(out.Listeners)
+	out.Traffic = withTargets(r.Traffic, func(t *rule.Target) {
+		if p := s.deniedBackend(t); p.Reason != "" {
+			t.Host, t.Refused = "", "the backend is in another namespace, and no ReferenceGrant permits it"
+		}
+	})
+	return out
+}
+
+// withTargets returns a copy of rules after edit has seen each backend and mirror.
+func withTargets(t rule.Traffic, edit func(*rule.Target)) rule.Traffic {
+	each := func(targets []rule.Target) []rule.Target {
+		targets = slices.Clone(targets)
+		for i := range targets {
+			edit(&targets[i])
+		}
+		return targets
+	}
+	t.HTTP, t.TLS = slices.Clone(t.HTTP), slices.Clone(t.TLS)
+	for i := range t.HTTP {
+		r := &t.HTTP[i]
+		r.Targets, r.Mirrors = each(r.Targets), slices.Clone(r.Mirrors)
+		for j := range r.Mirrors {
+			edit(&r.Mirrors[j].Target)
+		}
+	}
+	for i := range t.TLS {
+		t.TLS[i].Targets = each(t.TLS[i].Targets)
+	}
+	t.TCP = t.TLS // a TLSRoute has the same rules in both
+	return t
+}

@@ -1,0 +1,59 @@
+package attach_test
+
+import (
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// targeting returns a policy whose targets are some Gateways.
+func targeting(kind, id, spec string, gateways ...string) string {
+	var refs []string
+	for _, name := range gateways {
+		refs = append(refs, "{group: gateway.networking.k8s.io, kind: Gateway, name: "+name+"}")
+	}
+	return object(kind, id, "{targetRefs: ["+strings.Join(refs, ", ")+"], "+spec+"}")
+}
+
+func podOf(namespace, gateway string) *mesh.Workload {
+	name := mesh.WorkloadName{Namespace: namespace, Name: gateway}
+	return &mesh.Workload{Name: name, SecretReader: name, Ingress: true, Ready: true, Labels: map[string]string{mesh.LabelGatewayName: gateway}}
+}
+
+func TestPoliciesTargetGateways(t *testing.T) {
+	for _, home := range []string{"edge", mesh.IstioNamespace} { // a root namespace gives a target no wider reach
+		s := apply(t, shop(t), targeting("AuthorizationPolicy", home+"/p", "rules: [{}]", "a", "b")+targeting("Telemetry", home+"/p", "", "a", "b")).Snapshot()
+		for pod, want := range map[*mesh.Workload]bool{podOf(home, "a"): true, podOf(home, "b"): true, podOf(home, "c"): false, podOf("shop", "a"): false} {
+			guarded := len(build.Guard(s, pod).Said) == 1
+			reported := rule.SaidFor(pod.LabelSets(), rule.LevelsOf(pod.Name.Namespace, s.Mesh, s.Reports.At)) != rule.Said{}
+			if guarded != want || reported != want {
+				t.Errorf("policies of %s at Gateway %s: AuthorizationPolicy applies: %v, Telemetry applies: %v; want %v", home, pod.Name, guarded, reported, want)
+			}
+		}
+	}
+}
+
+func TestEveryTargetOfAPolicyIsAnalyzed(t *testing.T) {
+	const listener = "{name: http, port: 80, protocol: HTTP}"
+	deny := func(id string, gateways ...string) string {
+		return targeting("AuthorizationPolicy", id, "action: DENY, rules: [{from: [{source: {ipBlocks: [192.0.2.1]}}]}]", gateways...)
+	}
+	base := shop(t).Apply(mesh.SetWorkload{Workload: podOf("edge", "a")}, mesh.SetWorkload{Workload: podOf("edge", "b")})
+	for _, c := range []struct{ reason, documents, want string }{
+		{"both targets have pods", deny("edge/p", "a", "b"), ""},
+		{"the second target is misspelt", deny("edge/p", "a", "bb"), "AuthorizationPolicy edge/p ISM0124"},
+		{"the target is in another namespace", deny("istio-system/p", "a"), "AuthorizationPolicy istio-system/p ISM0124"},
+		{"plain machines share their gateways", gateway(listener) + deny("edge/p", "web"), "AuthorizationPolicy edge/p ISM0124"},
+		{"a Telemetry's second target is misspelt", targeting("Telemetry", "edge/p", "", "a", "bb"), "Telemetry edge/p ISM0124"},
+		{"two Telemetries share a target", targeting("Telemetry", "edge/p", "", "a", "b") + targeting("Telemetry", "edge/q", "", "b"), "Telemetry edge/q " + mesh.CodeTwoTelemetries},
+		{"JWTs are verified at the second target too", targeting("RequestAuthentication", "edge/jwt", "jwtRules: [{issuer: a, jwksUri: 'https://a.test/keys'}]", "a", "b") +
+			targeting("AuthorizationPolicy", "edge/p", "rules: [{from: [{source: {requestPrincipals: ['*']}}]}]", "b"), ""},
+	} {
+		if got := codes(apply(t, base, c.documents).Snapshot()); got != c.want {
+			t.Errorf("%s: findings %q, want %q", c.reason, got, c.want)
+		}
+	}
+}

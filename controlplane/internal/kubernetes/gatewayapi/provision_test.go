@@ -1,0 +1,47 @@
+package gatewayapi
+
+import (
+	"errors"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/dynamic/fake"
+	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/client-go/tools/cache"
+
+	"isthmus.dev/isthmus/config"
+)
+
+func TestInitialReplicaCountIsRetriedAndSetOnce(t *testing.T) {
+	gateway, _ := stored(t, config.KindAPIGateway, webGateway)
+	client := fake.NewSimpleDynamicClient(runtime.NewScheme())
+	c := New(Config{Client: client, Template: Template{Replicas: 2}})
+	c.watches["Deployment"] = &watched{schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, cache.NewSharedInformer(nil, gateway, 0)}
+	want := &unstructured.Unstructured{Object: c.Template.objects(gateway, nil)["Deployment"]}
+
+	var live *unstructured.Unstructured
+	scaled := 0
+	client.PrependReactor("get", "deployments", func(clienttesting.Action) (bool, runtime.Object, error) { return live != nil, live, nil })
+	client.PrependReactor("patch", "deployments", func(action clienttesting.Action) (_ bool, _ runtime.Object, err error) {
+		switch patch := action.(clienttesting.PatchAction); {
+		case live == nil:
+			live = &unstructured.Unstructured{}
+			err = live.UnmarshalJSON(patch.GetPatch())
+			live.SetGeneration(1)
+		case patch.GetPatchType() == types.MergePatchType:
+			if scaled++; scaled == 1 {
+				return true, nil, errors.New("connection lost")
+			}
+			live.SetGeneration(2)
+		}
+		return true, live, err
+	})
+	for pass, wantScaled := range []int{1, 2, 2} {
+		if _, err := c.apply(t.Context(), "Deployment", want, gateway); (err != nil) != (pass == 0) || scaled != wantScaled {
+			t.Errorf("pass %d: %d patches of the replica count, want %d; error: %v", pass, scaled, wantScaled, err)
+		}
+	}
+}

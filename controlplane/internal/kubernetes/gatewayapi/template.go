@@ -1,0 +1,145 @@
+package gatewayapi
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"isthmus.dev/isthmus/controlplane/internal/attach"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	// labelManaged marks the provisioned objects. Istio uses the same key with its own value.
+	labelManaged, managedBy = "gateway.istio.io/managed", "isthmus.dev-gateway-controller"
+	annotationServiceType   = "networking.istio.io/service-type"
+	// A terminating pod serves for deregistration, while load balancers withdraw it, and then waits up to drain for requests.
+	deregistration, drain = 10 * time.Second, 30 * time.Second
+)
+
+// provisioned are the kinds that a Gateway gets, in the order of their creation.
+var provisioned = []struct {
+	kind     string
+	resource schema.GroupVersionResource
+}{
+	{"ServiceAccount", schema.GroupVersionResource{Version: "v1", Resource: "serviceaccounts"}},
+	{"Service", schema.GroupVersionResource{Version: "v1", Resource: "services"}},
+	{"Deployment", schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}},
+	{"PodDisruptionBudget", schema.GroupVersionResource{Group: "policy", Version: "v1", Resource: "poddisruptionbudgets"}},
+}
+
+// Template has the settings of provisioned gateways. Injection supplies their container.
+type Template struct {
+	// Replicas is the size of a new Deployment. 0 turns provisioning off.
+	Replicas int
+	// Image is that of injected proxies. It is noted in the pods, so that an upgrade rolls them.
+	Image string
+}
+
+type object = map[string]any
+
+// nameFor returns the name of a Gateway's objects. It must suit a Service, which allows less than a Gateway does.
+func nameFor(gateway string) string {
+	name := gateway + "-isthmus"
+	if len(validation.IsDNS1035Label(name)) == 0 {
+		return name
+	}
+	sum := sha256.Sum256([]byte(gateway))
+	return fmt.Sprintf("gw-%.40s-%x-isthmus", strings.ReplaceAll(gateway, ".", "-"), sum[:4])
+}
+
+func stringMap[K, V ~string](written map[K]V, own ...object) object {
+	out := object{}
+	for key, value := range written {
+		out[string(key)] = string(value)
+	}
+	for _, more := range own {
+		maps.Copy(out, more)
+	}
+	return out
+}
+
+// objects returns what a Gateway gets, by kind. The Deployment has no replica count, which users and autoscalers own.
+func (t Template) objects(gateway *unstructured.Unstructured, listeners []attach.ListenerStatus) map[string]object {
+	spec, name := field[gatewayv1.GatewaySpec](gateway, "spec"), nameFor(gateway.GetName())
+	infrastructure := cmp.Or(spec.Infrastructure, &gatewayv1.GatewayInfrastructure{})
+	selector := object{mesh.LabelGatewayName: gateway.GetName(), labelManaged: managedBy}
+	service := object{"type": "LoadBalancer", "selector": selector, "ports": servicePorts(listeners)}
+	if kind := cmp.Or(string(infrastructure.Annotations[annotationServiceType]), gateway.GetAnnotations()[annotationServiceType]); kind != "" {
+		service["type"] = kind
+	}
+	if service["type"] == "LoadBalancer" {
+		service["externalTrafficPolicy"] = "Local" // keeps the clients' addresses for policies
+		if len(spec.Addresses) > 0 && spec.Addresses[0].Value != "" {
+			service["loadBalancerIP"] = spec.Addresses[0].Value
+		}
+	}
+	specs := map[string]object{
+		"Service":             service,
+		"PodDisruptionBudget": {"selector": object{"matchLabels": selector}, "maxUnavailable": int64(1), "unhealthyPodEvictionPolicy": "AlwaysAllow"},
+		"Deployment": {
+			"selector": object{"matchLabels": selector}, "minReadySeconds": int64(deregistration.Seconds()),
+			"strategy": object{"rollingUpdate": object{"maxUnavailable": int64(0), "maxSurge": int64(1)}},
+			"template": t.pod(name, selector, infrastructure),
+		},
+	}
+	out := map[string]object{}
+	for _, p := range provisioned {
+		out[p.kind] = object{"apiVersion": p.resource.GroupVersion().String(), "kind": p.kind, "metadata": object{
+			"name": name, "namespace": gateway.GetNamespace(), "labels": stringMap(infrastructure.Labels, selector), "annotations": stringMap(infrastructure.Annotations),
+			"ownerReferences": []any{object{"apiVersion": gateway.GetAPIVersion(), "kind": gateway.GetKind(), "name": gateway.GetName(), "uid": string(gateway.GetUID()), "controller": true}},
+		}}
+		if specs[p.kind] != nil {
+			out[p.kind]["spec"] = specs[p.kind]
+		}
+	}
+	return out
+}
+
+// pod names no listener port, so a changed listener restarts nothing.
+func (t Template) pod(account string, selector object, infrastructure *gatewayv1.GatewayInfrastructure) object {
+	apart := object{"topologyKey": "kubernetes.io/hostname", "labelSelector": object{"matchLabels": selector}, "matchLabelKeys": []any{"pod-template-hash"}}
+	return object{
+		"metadata": object{
+			"labels":      stringMap(infrastructure.Labels, selector, object{"isthmus.dev/inject": "enabled"}),
+			"annotations": stringMap(infrastructure.Annotations, object{"inject.istio.io/templates": "gateway", "isthmus.dev/gateway-image": t.Image}),
+		},
+		"spec": object{
+			"serviceAccountName": account, "terminationGracePeriodSeconds": int64((deregistration + drain).Seconds()) + 10,
+			"nodeSelector":    object{"kubernetes.io/os": "linux"},
+			"securityContext": object{"sysctls": []any{object{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}}},
+			"affinity":        object{"podAntiAffinity": object{"preferredDuringSchedulingIgnoredDuringExecution": []any{object{"weight": int64(100), "podAffinityTerm": apart}}}},
+			"containers": []any{object{
+				"name": "istio-proxy", "image": "auto", "lifecycle": object{"preStop": object{"sleep": object{"seconds": int64(deregistration.Seconds())}}},
+			}},
+		},
+	}
+}
+
+func servicePorts(listeners []attach.ListenerStatus) (ports []any) {
+	protocols := map[uint32]string{}
+	for _, l := range listeners {
+		if protocols[l.Port] = "http"; l.Encrypted() {
+			protocols[l.Port] = "tls"
+		}
+	}
+	for _, port := range slices.Sorted(maps.Keys(protocols)) {
+		ports = append(ports, object{"name": fmt.Sprint(protocols[port], "-", port), "port": int64(port), "targetPort": int64(port), "protocol": "TCP"})
+	}
+	return ports
+}
+
+func digest(o object) [sha256.Size]byte {
+	text, _ := json.Marshal(o) // it has only JSON's own types
+	return sha256.Sum256(text)
+}

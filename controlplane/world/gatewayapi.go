@@ -1,0 +1,161 @@
+package world
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// OnKubernetes reports whether the registry is Kubernetes. Only that platform's mesh is open by default.
+func (s *Snapshot) OnKubernetes() bool { return s.Mesh != nil && s.Mesh.Open }
+
+// PortsOf returns the ports of a Service or an import, or why the mesh cannot route to it.
+func (s *Snapshot) PortsOf(host mesh.Host) (ports []mesh.Port, why string) {
+	name, set := mesh.ServiceOf(host)
+	imported, service := s.Imports.At(name), s.Services.At(name)
+	switch {
+	case set && imported != nil:
+		return imported.Ports, ""
+	case set:
+		return nil, fmt.Sprintf("ServiceImport %s does not exist: no cluster exports it to this one", name)
+	case service != nil && !service.KubeProxy:
+		return service.Ports, ""
+	case s.Bypassed(name) != nil:
+		return nil, fmt.Sprintf("Service %s is outside the mesh: it %s", name, s.Bypassed(name).Why)
+	}
+	return nil, fmt.Sprintf("Service %s does not exist", name)
+}
+
+// ListenerSecret returns the Secret that a Gateway API listener names, or nil while it has not been read.
+func (s *Snapshot) ListenerSecret(name string) *mesh.SecretState {
+	if s.OnKubernetes() {
+		return s.SecretsOf(mesh.ControlPlaneReader()).At(name)
+	}
+	namespace, short, _ := strings.Cut(name, "/")
+	if c := s.Credentials.At(mesh.CredentialName{Namespace: namespace, Name: short}); c != nil {
+		return &mesh.SecretState{Credential: c}
+	}
+	return &mesh.SecretState{Problem: mesh.SecretMissing}
+}
+
+// ListenerSecrets returns the Secrets that the listeners of Gateway API Gateways name and may use. If gateway is not nil, they are
+// only those that it serves.
+func (s *Snapshot) ListenerSecrets(gateway *mesh.Workload) (names []string) {
+	for _, front := range s.Fronts.All() {
+		if l := front.Listen; l != nil && l.Dedicated && (gateway == nil || l.Configures(gateway)) {
+			for i := range l.Servers {
+				if t := l.Servers[i].TLS; t != nil {
+					names = append(names, t.Credentials...)
+				}
+			}
+		}
+	}
+	return names
+}
+
+// with returns a map with one key set, or deleted for nil. It is the same map if that changes nothing.
+func with[K comparable, V any](m pmap.Map[K, V], key K, value *V) pmap.Map[K, V] {
+	switch {
+	case reflect.DeepEqual(m.At(key), value):
+		return m
+	case value == nil:
+		return m.With(nil, key)
+	}
+	return m.With(map[K]*V{key: value})
+}
+
+func (f *folding) setGatewayClass(u mesh.SetGatewayClass) {
+	controller := &u.Controller
+	if u.Controller == "" {
+		controller = nil
+	}
+	f.state.GatewayAPI.Classes = with(f.state.GatewayAPI.Classes, u.Name, controller)
+}
+
+func (f *folding) setNamespace(u mesh.SetNamespace) {
+	labels := &u.Labels
+	if u.Labels == nil {
+		labels = nil
+	}
+	f.state.GatewayAPI.Namespaces = with(f.state.GatewayAPI.Namespaces, u.Name, labels)
+}
+
+// setGatewayAPI files a route, Gateway or grant. is may be nil or of any other kind.
+func (f *folding) setGatewayAPI(name mesh.ObjectName, was, is *rule.Object) {
+	if was == nil && is == nil {
+		return
+	}
+	api, next := &f.state.GatewayAPI, cmp.Or(is, &rule.Object{})
+	api.Routes, api.Gateways = with(api.Routes, name, next.Route), with(api.Gateways, name, next.Gateway)
+	if next.Grant == nil && (was == nil || was.Grant == nil) {
+		return
+	}
+	had := cmp.Or(api.Grants.At(name.Namespace), &pmap.Map[string, rule.Grant]{})
+	if grants := with(*had, name.Name, next.Grant); grants.Len() == 0 {
+		api.Grants = api.Grants.With(nil, name.Namespace)
+	} else if !grants.Same(*had) {
+		api.Grants = api.Grants.With(map[string]*pmap.Map[string, rule.Grant]{name.Namespace: &grants})
+	}
+}
+
+// joinGatewayAPI links what has changed into Fronts. A changed route is linked alone. Gateways, grants, classes and namespaces
+// change less often, and make it look at every route.
+func (f *folding) joinGatewayAPI() {
+	old, now := f.old.GatewayAPI, f.state.GatewayAPI
+	if old.Same(now) {
+		return
+	}
+	gateways, namespaces, routes := changedKeys(old.Gateways, now.Gateways), changedKeys(old.Namespaces, now.Namespaces), changedKeys(old.Routes, now.Routes)
+	if !old.Grants.Same(now.Grants) || !old.Classes.Same(now.Classes) || (old.Namespaces.Len() == 0) != (now.Namespaces.Len() == 0) {
+		for name := range now.Gateways.Keys() {
+			gateways[name] = true
+		}
+	}
+	for name := range gateways {
+		if next := now.Listen(name); !reflect.DeepEqual(next, cmp.Or(f.old.Fronts.At(name), &rule.Front{}).Listen) {
+			f.front(name, func(front *rule.Front) { front.Listen = next })
+		}
+	}
+	if len(gateways)+len(namespaces) > 0 {
+		for name, r := range now.Routes.All() {
+			if namespaces[name.Namespace] || slices.ContainsFunc(r.Parents, func(p rule.Parent) bool { return gateways[p.Gateway] }) {
+				routes[name] = true
+			}
+		}
+	}
+	for name := range routes {
+		next := now.Routes.At(name)
+		for _, p := range slices.Concat(cmp.Or(old.Routes.At(name), &rule.Route{}).Parents, cmp.Or(next, &rule.Route{}).Parents) {
+			if gated := now.Gated(next, p.Gateway); !reflect.DeepEqual(gated, f.old.gatedAt(p.Gateway, name)) {
+				f.lists.routes.set(p.Gateway, name, gated)
+			}
+		}
+	}
+}
+
+func changedKeys[K comparable, V any](old, now pmap.Map[K, V]) map[K]bool {
+	return maps.Collect(func(yield func(K, bool) bool) {
+		for key := range pmap.Diff(old, now) {
+			yield(key, true)
+		}
+	})
+}
+
+// gatedAt returns a route as it is bound to a Gateway, or nil.
+func (s *Snapshot) gatedAt(gateway, route mesh.ObjectName) *rule.Gated {
+	front := s.Fronts.At(gateway)
+	if front == nil {
+		return nil
+	}
+	if i, ok := slices.BinarySearchFunc(front.Routes, route, func(g *rule.Gated, name mesh.ObjectName) int { return compareObjects(g.Object, name) }); ok {
+		return front.Routes[i]
+	}
+	return nil
+}

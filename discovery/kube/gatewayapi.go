@@ -1,0 +1,108 @@
+package kube
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/tools/cache"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// The cluster-scoped resources that decide which Gateways are ours and which routes they admit.
+var (
+	gatewayClassResource = schema.GroupResource{Group: "gateway.networking.k8s.io", Resource: "gatewayclasses"}
+	namespaceResource    = schema.GroupResource{Resource: "namespaces"}
+)
+
+func isGatewayContext(r schema.GroupResource) bool {
+	return r == gatewayClassResource || r == namespaceResource
+}
+
+// gatewayContext returns those resources if the cluster serves the Gateway API's Gateways.
+func gatewayContext(served []schema.GroupVersionResource) []schema.GroupVersionResource {
+	i := slices.IndexFunc(served, func(r schema.GroupVersionResource) bool {
+		kind, _ := usedKind(r.GroupResource())
+		return kind.Name == config.KindAPIGateway
+	})
+	if i < 0 {
+		return nil
+	}
+	return []schema.GroupVersionResource{gatewayClassResource.WithVersion(served[i].Version), namespaceResource.WithVersion("v1")}
+}
+
+// watchedResources returns the configuration resources and the gateway context, as far as the cluster serves them.
+// The Gateway CRD can exist without the GatewayClass CRD, and start-up must not wait for a list of the latter.
+func (c *Client) watchedResources(ctx context.Context) ([]schema.GroupVersionResource, error) {
+	served, err := resources(ctx, c.connection)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range gatewayContext(served) {
+		if r.GroupResource() == gatewayClassResource {
+			var list metav1.APIResourceList
+			if err := read(ctx, c.core(), "/apis/"+r.GroupVersion().String(), &list); err != nil {
+				return nil, err
+			}
+			if !slices.ContainsFunc(list.APIResources, func(found metav1.APIResource) bool { return found.Name == r.Resource }) {
+				continue
+			}
+		}
+		served = append(served, r)
+	}
+	return served, nil
+}
+
+// contextUpdate returns the update for a GatewayClass or a namespace. u is nil if it was deleted.
+func contextUpdate(r schema.GroupVersionResource, name string, u *unstructured.Unstructured) mesh.Update {
+	class, namespace := mesh.SetGatewayClass{Name: name}, mesh.SetNamespace{Name: name}
+	if u != nil {
+		class.Controller, _, _ = unstructured.NestedString(u.Object, "spec", "controllerName")
+		namespace.Labels = map[string]string{}
+		maps.Copy(namespace.Labels, u.GetLabels())
+	}
+	if r.GroupResource() == gatewayClassResource {
+		return class
+	}
+	return namespace
+}
+
+func (s *Source) contextFeed(r schema.GroupVersionResource) *feed {
+	return &feed{
+		from: s.client.objects(r), kind: &unstructured.Unstructured{}, name: r.GroupResource().String(),
+		set: func(object any) []mesh.Update {
+			u := object.(*unstructured.Unstructured)
+			return []mesh.Update{contextUpdate(r, u.GetName(), u)}
+		},
+		drop: func(name cache.ObjectName) []mesh.Update { return []mesh.Update{contextUpdate(r, name.Name, nil)} },
+	}
+}
+
+// readGatewayContext lists GatewayClasses and namespaces, as far as RBAC allows.
+func (c *Client) readGatewayContext(ctx context.Context, served []schema.GroupVersionResource) (out []mesh.Update, err error) {
+	for _, r := range gatewayContext(served) {
+		err := eachOf(ctx, c.dynamic.Resource(r), func(u *unstructured.Unstructured) error {
+			out = append(out, contextUpdate(r, u.GetName(), u))
+			return nil
+		})
+		if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
+			return nil, explain(err, c.connection.Host, "list "+r.Resource)
+		}
+	}
+	return out, nil
+}
+
+// withRevision notes in a newly compiled Gateway or route which generation it stands for.
+func withRevision(update mesh.SetObject, u *unstructured.Unstructured) mesh.SetObject {
+	if o, _ := update.Value.(*rule.Object); o != nil && (o.Route != nil || o.Gateway != nil) {
+		o.Revision = rule.Revision(string(u.GetUID()), u.GetGeneration())
+	}
+	return update
+}
