@@ -21,7 +21,7 @@ kube-down: kubelab ## take them away without a trace
 .PHONY: test-kube
 test-kube: kube-build binaries ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
 	cd hack/images && go test ./...
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -v -count=1 -timeout 2h -skip '^TestRestrictive$$'
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^TestRestrictive$$'
 	@$(MAKE) test-kube-restrictive
 
 .PHONY: test-kube-restrictive

@@ -41,8 +41,14 @@ func validated(t *testing.T, c *cluster) {
 		err := create(denyPolicy("invalid", "selector: {matchLabels: {app: reviews}}", unknownCondition))
 		return wants(fmt.Sprint(err), nil, "ISM0104 spec.rules[0].when[0].key")
 	})
-	eventually(t, "a policy with targetRefs is admitted with a warning", func() error {
-		err := create(denyPolicy("for-a-gateway", "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]", "{}"))
+	eventually(t, "a policy that targets a Gateway is admitted", func() error {
+		return create(denyPolicy("for-a-gateway", "targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: edge}]", "{}"))
+	})
+	if strings.Contains(warnings.String(), "ISM0124") {
+		t.Errorf("a policy that targets a Gateway got the warning %q, want none", warnings.String())
+	}
+	eventually(t, "a policy that targets a Service is admitted with a warning", func() error {
+		err := create(denyPolicy("for-a-service", `targetRefs: [{group: "", kind: Service, name: reviews}]`, "{}"))
 		return wants(warnings.String(), err, "ISM0124 spec.targetRefs")
 	})
 }
