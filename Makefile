@@ -22,7 +22,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 # The part of RACE that continuous integration runs.
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit)$$
+LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|Flood|Books)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas)
 
 .PHONY: help
@@ -85,9 +85,10 @@ collector:
 prometheus:
 	@hack/prometheus.sh
 
+# The slowest packages wait for Envoy and for timers three quarters of the time, so more packages run at once than there are CPUs.
 .PHONY: unit
 unit: binaries ratelimit prometheus ## unit tests only
-	go test -vet=off -timeout 20m $(UNIT)
+	go test -vet=off -p $$(($$(nproc) + 2)) -timeout 20m $(UNIT)
 
 .PHONY: check
 check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet, lint, format, generated code

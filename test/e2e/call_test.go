@@ -17,9 +17,14 @@ func TestShop(t *testing.T) {
 	t.Run("payroll stays at home", func(t *testing.T) { payrollStays(t, d) })
 	t.Run("canary by the owner's subsets", func(t *testing.T) { canary(t, d) })
 	t.Run("ratings stay near", func(t *testing.T) { ratingsStayNear(t, d) })
-	t.Run("losses are foreseen", func(t *testing.T) { lossesForeseen(t, d) })
 	t.Run("a lost cluster gets no requests", func(t *testing.T) { lostClusterGetsNoRequests(t, d) })
 	t.Run("a rolling restart fails nothing", func(t *testing.T) { rollingRestartFailsNothing(t, d) })
+}
+
+// TestShopUnderFaults removes each cluster and breaks each kind of component, under load.
+func TestShopUnderFaults(t *testing.T) {
+	d := up(t)
+	t.Run("losses are foreseen", func(t *testing.T) { lossesForeseen(t, d) })
 	t.Run("faults cost nothing", func(t *testing.T) { faultsCostNothing(t, d) })
 }
 
