@@ -71,7 +71,10 @@ func (s *salvage) access() *rule.Access {
 // selectFor sets the workloads that a policy applies to.
 func (s *salvage) selectFor(a *rule.Access) {
 	if a.Labels = s.labels("selector", "matchLabels"); len(a.Labels) == 0 && len(s.gateways()) > 0 {
-		a.Gateways, a.Labels = s.gateways(), gatewayLabel(s.gateways())
+		a.Gateways, a.TargetField, a.Labels = s.gateways(), "targetRefs", gatewayLabel(s.gateways())
+		if lookup(s.spec, "targetRefs") == nil {
+			a.TargetField = "targetRef"
+		}
 	}
 }
 

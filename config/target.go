@@ -54,9 +54,9 @@ func (m *maker) attachPolicy(spec proto.Message, o *rule.Object) bool {
 	case len(gateways) == 0:
 		return false
 	case o.Access != nil:
-		o.Access.Gateways, o.Access.Labels = gateways, gatewayLabel(gateways)
+		o.Access.Gateways, o.Access.TargetField, o.Access.Labels = gateways, field, gatewayLabel(gateways)
 	case o.Telemetry != nil:
-		o.Telemetry.Gateways, o.Telemetry.Labels = gateways, gatewayLabel(gateways)
+		o.Telemetry.Gateways, o.Telemetry.TargetField, o.Telemetry.Labels = gateways, field, gatewayLabel(gateways)
 	}
 	return true
 }

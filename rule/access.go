@@ -36,6 +36,8 @@ type Access struct {
 	SNI bool
 	// Gateways are the Gateway API Gateways of its namespace that the object targets. Labels then select the first.
 	Gateways []string
+	// TargetField is the field that names them, "targetRef" or "targetRefs". Findings point to it.
+	TargetField string
 }
 
 // Effect is what becomes of a call. Those that Refuse means are refused; where there is any Admit, so are those that none means.

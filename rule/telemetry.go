@@ -14,11 +14,12 @@ type Telemetry struct {
 	Since int64
 	// Labels pick the workloads of the object's namespace; none: all of it, or for the root namespace those of every one.
 	Labels map[string]string
-	// Gateways is as [Access.Gateways].
-	Gateways []string
-	Tracing  []Tracing
-	Logging  []Logging
-	Metrics  []Counting
+	// Gateways and TargetField are as in [Access].
+	Gateways    []string
+	TargetField string
+	Tracing     []Tracing
+	Logging     []Logging
+	Metrics     []Counting
 }
 
 // Sides are those of a call: the workload makes it, or gets it.

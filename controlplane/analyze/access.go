@@ -19,7 +19,7 @@ func (a *analysis) access(said *rule.Access) {
 	}
 	s := a.selected(namespace, said.Labels)
 	if len(said.Gateways) > 0 {
-		s = a.targeted(at, said.Gateways)
+		s = a.targeted(at, said.TargetField, said.Gateways)
 	} else if len(said.Labels) == 0 || len(s.gateways) == 0 {
 		a.notRoot(at)
 	}

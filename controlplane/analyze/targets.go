@@ -18,12 +18,12 @@ func selectorsOf(labels map[string]string, gateways []string) (out []map[string]
 }
 
 // targeted returns the proxies of the Gateways that a policy targets, and reports each target on which it has no effect.
-func (a *analysis) targeted(policy rule.Origin, gateways []string) *selection {
+func (a *analysis) targeted(policy rule.Origin, field string, gateways []string) *selection {
 	all := &selection{}
 	for i, selector := range selectorsOf(nil, gateways) {
 		s := a.selected(a.object.Namespace, selector)
 		if len(s.workloads) == 0 {
-			a.targetWithoutProxy(at(policy, "spec.targetRefs"), gateways[i])
+			a.targetWithoutProxy(at(policy, "spec."+field), gateways[i])
 		}
 		all.workloads, all.gateways = append(all.workloads, s.workloads...), append(all.gateways, s.gateways...)
 	}

@@ -27,7 +27,7 @@ func (a *analysis) telemetry(said *rule.Telemetry) {
 		}
 	}
 	if len(said.Gateways) > 0 {
-		a.targeted(said.Origin, said.Gateways)
+		a.targeted(said.Origin, said.TargetField, said.Gateways)
 	} else if len(said.Labels) > 0 {
 		a.selectsNothing(at("spec.selector"), "Telemetry", namespace, a.selected(namespace, said.Labels))
 	}

@@ -1,9 +1,11 @@
 package attach_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -54,6 +56,18 @@ func TestEveryTargetOfAPolicyIsAnalyzed(t *testing.T) {
 	} {
 		if got := codes(apply(t, base, c.documents).Snapshot()); got != c.want {
 			t.Errorf("%s: findings %q, want %q", c.reason, got, c.want)
+		}
+	}
+}
+
+func TestMissingTargetIsReportedAtTheFieldAsWritten(t *testing.T) {
+	const ref = "{group: gateway.networking.k8s.io, kind: Gateway, name: missing}"
+	for _, kind := range []string{"AuthorizationPolicy", "RequestAuthentication", "Telemetry"} {
+		for field, value := range map[string]string{"targetRef": ref, "targetRefs": "[" + ref + "]"} {
+			found := analyze.All(apply(t, shop(t), object(kind, "edge/p", "{"+field+": "+value+"}")).Snapshot())
+			if !slices.ContainsFunc(found, func(f mesh.Finding) bool { return f.Code == mesh.CodeNoTarget && f.Path == "spec."+field }) {
+				t.Errorf("%s: findings %+v, want %s at spec.%s", kind, found, mesh.CodeNoTarget, field)
+			}
 		}
 	}
 }
