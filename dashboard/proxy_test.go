@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/dashboard/door"
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 const front = "mesh.example.com"
@@ -103,17 +104,12 @@ func behind(t *testing.T, proxy func(from, to int) *exec.Cmd) {
 		t.Fatal(err)
 	}
 	s, address := serveWith(t, p, Config{Bearer: bearer, Outside: outside})
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listen := free.Addr().(*net.TCPAddr)
-	free.Close()
+	listen := testport.Reserve(t)
 	inner, err := net.ResolveTCPAddr("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := proxy(listen.Port, inner.Port)
+	run := proxy(int(listen.Port()), inner.Port)
 	var log strings.Builder
 	run.Stdout, run.Stderr = &log, &log
 	if err := run.Start(); err != nil {

@@ -16,20 +16,10 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
-
-// free is a port that nobody has.
-func free(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // TestObservers: a real Prometheus reads calls and the control plane's metrics from elsewhere, with nothing but the folder that
 // isthmus observe credential has written.
@@ -47,7 +37,7 @@ func TestObservers(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(run) })
-	config := Config{Dir: t.TempDir(), Run: run, Log: slog.New(slog.DiscardHandler), ObserveListen: free(t)}
+	config := Config{Dir: t.TempDir(), Run: run, Log: slog.New(slog.DiscardHandler), ObserveListen: testport.Reserve(t).String()}
 	var store *telemetry.Store
 	config.Counts = func(s *telemetry.Store) { store = s }
 	ctx, cancel := context.WithCancel(t.Context())
@@ -70,7 +60,7 @@ func TestObservers(t *testing.T) {
 	if err := os.WriteFile(job, bytes.Replace(text, []byte("scrape_interval: 15s"), []byte("scrape_interval: 250ms"), 1), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	address := free(t)
+	address := testport.Reserve(t).String()
 	theirs := exec.CommandContext(ctx, program, "--config.file="+job, "--storage.tsdb.path="+t.TempDir(), "--web.listen-address="+address, "--log.level=warn")
 	theirs.Stderr = t.Output()
 	if err := theirs.Start(); err != nil {

@@ -26,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/remoteadmin"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/trust/ca"
 )
 
@@ -47,16 +48,10 @@ type administered struct {
 	stop   func()
 }
 
-func unusedAddress(t *testing.T) string {
-	l := got(net.Listen("tcp", "127.0.0.1:0"))(t)
-	defer l.Close()
-	return l.Addr().String()
-}
-
 func administer(t *testing.T) *administered {
 	run := got(os.MkdirTemp("", "isthmus"))(t)
 	t.Cleanup(func() { os.RemoveAll(run) })
-	a := &administered{config: Config{Dir: t.TempDir(), Run: run, Listen: unusedAddress(t), AdminListen: unusedAddress(t), Log: slog.New(slog.DiscardHandler)}}
+	a := &administered{config: Config{Dir: t.TempDir(), Run: run, Listen: testport.Reserve(t).String(), AdminListen: testport.Reserve(t).String(), Log: slog.New(slog.DiscardHandler)}}
 	a.config.Now = func() time.Time { return time.Now().Add(time.Duration(a.ahead.Load())) }
 	a.start(t)
 	return a
@@ -208,7 +203,7 @@ func TestUnusableCredentialsAreExplained(t *testing.T) {
 		failsWith(t, what, err, number, code)
 	}
 	foreign, silent, keyless := good, good, good
-	foreign.Address, silent.Address, keyless.Key = other.config.AdminListen, unusedAddress(t), ""
+	foreign.Address, silent.Address, keyless.Key = other.config.AdminListen, testport.Reserve(t).String(), ""
 	try("another cluster", foreign, exit.NotAllowed, "credential_foreign")
 	try("nothing listening", silent, exit.Unreachable, "unreachable")
 	try("no key", keyless, exit.Failed, "credential_damaged")

@@ -10,7 +10,6 @@ import (
 	"io"
 	. "isthmus.dev/isthmus/controlplane/translate"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/netip"
@@ -30,6 +29,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	grpcmeta "google.golang.org/grpc/metadata"
 
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -101,19 +101,7 @@ func newLab(t testing.TB) *lab {
 	return l
 }
 
-// freePort is one below the ephemeral range, so that no client's socket takes it before Envoy does.
-func freePort(t testing.TB) int {
-	t.Helper()
-	for range 100 {
-		port := 10000 + rand.IntN(20000)
-		if ln, err := net.Listen("tcp", fmt.Sprintf("0.0.0.0:%d", port)); err == nil {
-			ln.Close()
-			return port
-		}
-	}
-	t.Fatal("no free port")
-	return 0
-}
+func freePort(t testing.TB) int { return int(testport.Reserve(t).Port()) }
 
 // podIP is a loopback address that no other run of the test uses at the same time.
 func podIP(n int) string {

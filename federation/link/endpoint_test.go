@@ -22,17 +22,10 @@ import (
 	"isthmus.dev/isthmus/federation/internal/testca"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
-
-func free(t testing.TB) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // run starts an endpoint as a control plane of east has it, and gives what ends it.
 func run(t testing.TB, dir string, authority *testca.CA) (*link.Endpoint, func()) {
@@ -65,7 +58,7 @@ func run(t testing.TB, dir string, authority *testca.CA) (*link.Endpoint, func()
 func TestEndpoint(t *testing.T) {
 	authority, dir := testca.New(t), filepath.Join(t.TempDir(), "endpoint")
 	e, stop := run(t, dir, authority)
-	at := free(t)
+	at := testport.Reserve(t).String()
 	east := spiffeid.RequireTrustDomainFromString("east." + string(testca.Federation))
 	known := x509bundle.FromX509Authorities(east, []*x509.Certificate{authority.Root()})
 	bySPIFFE := federation.WithSPIFFEAuth(known, spiffeid.RequireFromPath(east, mesh.PathBundle))
@@ -105,9 +98,9 @@ func TestEndpoint(t *testing.T) {
 	for why, bad := range map[string]link.Serving{
 		"an address that is taken":    {Address: taken.Addr().String(), Profile: pb.Link_HTTPS_SPIFFE},
 		"no port":                     {Address: "localhost", Profile: pb.Link_HTTPS_SPIFFE},
-		"https_web without a key":     {Address: free(t), Profile: pb.Link_HTTPS_WEB, Certificate: asWeb.Certificate},
-		"a key that is of no use":     {Address: free(t), Profile: pb.Link_HTTPS_SPIFFE, Certificate: asWeb.Certificate, Key: asWeb.Key},
-		"certificate and another key": {Address: free(t), Profile: pb.Link_HTTPS_WEB, Certificate: asWeb.Certificate, Key: "x"},
+		"https_web without a key":     {Address: testport.Reserve(t).String(), Profile: pb.Link_HTTPS_WEB, Certificate: asWeb.Certificate},
+		"a key that is of no use":     {Address: testport.Reserve(t).String(), Profile: pb.Link_HTTPS_SPIFFE, Certificate: asWeb.Certificate, Key: asWeb.Key},
+		"certificate and another key": {Address: testport.Reserve(t).String(), Profile: pb.Link_HTTPS_WEB, Certificate: asWeb.Certificate, Key: "x"},
 	} {
 		if err := e.Serve(t.Context(), bad); err == nil || hint.Of(err) == "" {
 			t.Errorf("%s: %v with hint %q", why, err, hint.Of(err))

@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/partner"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/bundle"
 )
@@ -151,10 +152,7 @@ func TestUnreached(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer silent.Close()
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, gone.Close())
-	for why, at := range map[string]string{"nobody listens": gone.Addr().String(), "nothing is said": silent.Addr().String(), "no such name": "nobody.invalid:443"} {
+	for why, at := range map[string]string{"nobody listens": testport.Reserve(t).String(), "nothing is said": silent.Addr().String(), "no such name": "nobody.invalid:443"} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		if _, err := link.Fetch(ctx, linkTo(domain(t, "partner.test"), "https://"+at)); !errors.Is(err, link.ErrUnreached) || hint.Of(err) == "" {
 			t.Errorf("%s: %v", why, err)

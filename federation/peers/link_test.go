@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/partner"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/trust/bundle"
 	"isthmus.dev/isthmus/trust/rotation"
 )
@@ -33,13 +34,8 @@ func linked(t *testing.T, authority *cluster) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = gone.Close()
 	l := document.Link{
-		Name: "partner", Endpoint: "https://" + gone.Addr().String(), Profile: pb.Link_HTTPS_WEB,
+		Name: "partner", Endpoint: "https://" + testport.Reserve(t).String(), Profile: pb.Link_HTTPS_WEB,
 		Bundle: bundle.Bundle{TrustDomain: "partner.test", Roots: theirs.Roots()},
 	}
 	if err := authority.core.Link(t.Context(), l); err != nil {
@@ -119,12 +115,7 @@ func TestEndpointAlarm(t *testing.T) {
 	if check := east.check("bundle-endpoint"); check != (Check{}) {
 		t.Errorf("nothing is to be published: %+v", check)
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := l.Addr().String()
-	_ = l.Close()
+	at := testport.Reserve(t).String()
 	if err := east.core.ServeBundle(t.Context(), link.Serving{Address: at, Profile: pb.Link_HTTPS_SPIFFE}); err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -48,7 +49,7 @@ type cluster struct {
 // start runs a Core on loopback: its listener stands for its gateway, which passes everything on.
 func start(t *testing.T) *cluster {
 	t.Helper()
-	return startIn(t, t.TempDir(), "127.0.0.1:0")
+	return startIn(t, t.TempDir(), testport.Reserve(t).String())
 }
 
 // startIn is start with the data that dir has.

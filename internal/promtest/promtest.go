@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -15,6 +14,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 // Tool is the path of prometheus or promtool.
@@ -36,12 +37,7 @@ func Tool(t testing.TB, name string) string {
 // Start runs one by the prometheus.yml in a folder until the test ends, and gives its address.
 func Start(t testing.TB, folder string) (address string) {
 	t.Helper()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address = free.Addr().String()
-	free.Close()
+	address = testport.Reserve(t).String()
 	ctx, cancel := context.WithCancel(context.Background())
 	command := exec.CommandContext(ctx, Tool(t, "prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path="+t.TempDir(), "--web.listen-address="+address, "--log.level=error")
 	command.Dir, command.Stderr = folder, os.Stderr

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/trust/anchor"
 )
 
@@ -182,10 +183,8 @@ func TestDialTLSPassesFrozenAndStoppedReplicas(t *testing.T) {
 	silent, err := ListenTCP(t.Context(), "127.0.0.1:0") // the kernel accepts connections
 	must(t, err)
 	defer silent.Close()
-	stopped, err := ListenTCP(t.Context(), "127.0.0.1:0")
-	must(t, err)
-	stopped.Close()
-	at, err := Parse(silent.Addr().String() + "," + stopped.Addr().String() + "," + l.at.String())
+	stopped := testport.Reserve(t)
+	at, err := Parse(silent.Addr().String() + "," + stopped.String() + "," + l.at.String())
 	must(t, err)
 	config := anchor.TLS{Verifier: l.trust, Protocols: []string{"h2"}, Allow: anchor.WorkloadOf(td)}.Client()
 	var dialing sync.WaitGroup

@@ -31,6 +31,7 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/proxy/internal/xdsproxy"
@@ -208,7 +209,7 @@ func TestLife(t *testing.T) {
 		appPort: uint32(port.Addr().(*net.TCPAddr).Port), answer: "v1"}
 	cp := newControlPlane(t, dir)
 	names := &fakeNames{}
-	r := start(t, dir, stateDir, cp.token(time.Minute), names, func(c *Config) { c.Metrics = freeAddress(t) })
+	r := start(t, dir, stateDir, cp.token(time.Minute), names, func(c *Config) { c.Metrics = testport.Reserve(t).String() })
 	agentSock := r.agent.sockets.agent
 
 	eventually(t, "the agent's socket", func() error { _, err := ask(agentSock, "/ready"); return err })

@@ -16,6 +16,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/drain"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
@@ -43,20 +44,18 @@ func edgeState(t *testing.T, server net.Addr, listeners map[string]net.Addr) xds
 func TestEdgeServesDespiteARejectedListenerAndDrainsConnections(t *testing.T) {
 	dir := proxytest.Must(os.MkdirTemp("", "isthmus"))(t) // t.TempDir is too long for a socket
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	open := func() net.Listener { return proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t) }
-	server, port, kubelet := open(), open(), open()
+	server := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer server.Close()
-	port.Close()
-	kubelet.Close()
+	port, kubelet := net.TCPAddrFromAddrPort(testport.Reserve(t)), testport.Reserve(t)
 	cp := newControlPlane(t, dir)
 	cp.edge.Store(true)
-	cp.set(edgeState(t, server.Addr(), map[string]net.Addr{"free": port.Addr(), "taken": server.Addr()}))
+	cp.set(edgeState(t, server.Addr(), map[string]net.Addr{"free": port, "taken": server.Addr()}))
 	r := start(t, dir, filepath.Join(dir, "state"), cp.token(time.Minute), nil, func(c *Config) {
-		c.Kind, c.Namespace, c.Instance, c.Kubelet, c.Drain = mesh.Edge, mesh.SystemNamespace, "edge-1", kubelet.Addr().String(), time.Hour
+		c.Kind, c.Namespace, c.Instance, c.Kubelet, c.Drain = mesh.Edge, mesh.SystemNamespace, "edge-1", kubelet.String(), time.Hour
 	})
 	probe := func(want int) func() error {
 		return func() error {
-			response, err := http.Get("http://" + kubelet.Addr().String() + ReadyPath)
+			response, err := http.Get("http://" + kubelet.String() + ReadyPath)
 			if err != nil {
 				return err
 			}
@@ -68,7 +67,7 @@ func TestEdgeServesDespiteARejectedListenerAndDrainsConnections(t *testing.T) {
 	}
 	eventually(t, "a listener is rejected", truth(func() bool { return slices.Equal(cp.typeStatus(xds.ListenerType).Refused, []string{"taken"}) }))
 	eventually(t, "ready", probe(http.StatusOK))
-	client := proxytest.Must(net.Dial("tcp", port.Addr().String()))(t)
+	client := proxytest.Must(net.Dial("tcp", port.String()))(t)
 	defer client.Close()
 	accepted := proxytest.Must(server.Accept())(t)
 	defer accepted.Close()

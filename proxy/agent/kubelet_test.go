@@ -4,12 +4,12 @@ import (
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"testing"
 
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/internal/unjoined"
 	"isthmus.dev/isthmus/mesh"
@@ -26,20 +26,19 @@ func TestOnlyGatewaysAreReadyBeforeTheClusterJoins(t *testing.T) {
 	defer controlPlane.Close()
 	for kind, want := range map[mesh.ProxyKind]int{mesh.EastWest: http.StatusOK, mesh.Ingress: http.StatusOK, mesh.Edge: http.StatusOK, mesh.Sidecar: http.StatusServiceUnavailable} {
 		t.Run(string(kind), func(t *testing.T) {
-			free := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
-			free.Close()
+			free := testport.Reserve(t)
 			run, namespace := t.TempDir(), mesh.SystemNamespace
 			if kind == mesh.Sidecar {
 				namespace = "shop"
 			}
 			a := proxytest.Must(New(Config{
 				Kind: kind, Instance: "a", Namespace: namespace, RunDir: run, StateDir: filepath.Join(run, "state"), Envoy: "/bin/true", Projected: run,
-				Kubelet: free.Addr().String(), ControlPlane: proxytest.Must(transport.Parse(controlPlane.Listener.Addr().String()))(t), Log: slog.New(slog.DiscardHandler),
+				Kubelet: free.String(), ControlPlane: proxytest.Must(transport.Parse(controlPlane.Listener.Addr().String()))(t), Log: slog.New(slog.DiscardHandler),
 			}))(t)
 			ended := make(chan error, 1)
 			go func() { ended <- a.Run(t.Context()) }()
 			eventually(t, "the readiness probe responds", func() error {
-				response, err := http.Get("http://" + free.Addr().String() + ReadyPath)
+				response, err := http.Get("http://" + free.String() + ReadyPath)
 				if err != nil {
 					return err
 				}

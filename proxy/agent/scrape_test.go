@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -21,14 +20,6 @@ import (
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 )
-
-// freeAddress is one of 127.0.0.1 that nobody listened on a moment ago.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	defer l.Close()
-	return l.Addr().String()
-}
 
 // checkCounted has an Envoy's message come to the agent of a proxy that serves, and messages that no Envoy sends, and looks at the
 // page for Prometheus.

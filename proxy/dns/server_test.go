@@ -17,6 +17,7 @@ import (
 	wire "github.com/miekg/dns"
 
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 // start runs a server on loopback with the table of these tests, unless it has none yet.
@@ -90,11 +91,11 @@ func upstream(t *testing.T) (netip.AddrPort, *atomic.Int64) {
 		}
 		_ = w.WriteMsg(reply)
 	})
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	address := testport.Reserve(t)
+	listener, err := net.Listen("tcp", address.String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := listener.Addr().(*net.TCPAddr).AddrPort()
 	packets, err := net.ListenPacket("udp", address.String())
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +185,7 @@ func TestServerReplacesItsTableAtOnce(t *testing.T) {
 
 func TestServerAsksOthersAboutTheRestOnly(t *testing.T) {
 	address, asked := upstream(t)
-	gone := closedPort(t)
+	gone := testport.Reserve(t)
 	s := start(t, Config{Upstreams: []netip.AddrPort{gone, address}, UpstreamTimeout: time.Second}, true)
 	for _, network := range []string{"udp", "tcp"} {
 		before := asked.Load()
@@ -220,19 +221,8 @@ func TestServerTruncatesOverUDPOnly(t *testing.T) {
 	}
 }
 
-// closedPort is a loopback port on which nobody answers.
-func closedPort(t *testing.T) netip.AddrPort {
-	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return listener.Addr().(*net.TCPAddr).AddrPort()
-}
-
 func TestServerFailsWhenNoUpstreamAnswers(t *testing.T) {
-	s := start(t, Config{Upstreams: []netip.AddrPort{closedPort(t)}, UpstreamTimeout: time.Second}, true)
+	s := start(t, Config{Upstreams: []netip.AddrPort{testport.Reserve(t)}, UpstreamTimeout: time.Second}, true)
 	for _, network := range []string{"udp", "tcp"} {
 		reply := lookup(t, s, network, question("www.example.org", wire.TypeA))
 		if reply.Rcode != wire.RcodeServerFailure || len(reply.Question) != 1 {

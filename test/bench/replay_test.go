@@ -3,7 +3,6 @@ package bench
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/demo/call"
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 // replay is the part of two sidecars' configuration that a request from east to reviews in north passes through. It runs in
@@ -231,12 +231,7 @@ func withoutAgent(b *testing.B, bootstrap object, secrets []any) object {
 
 func freePorts(b *testing.B, n int) (ports []int) {
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer func() { _ = l.Close() }()
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+		ports = append(ports, int(testport.Reserve(b).Port()))
 	}
 	return ports
 }

@@ -16,6 +16,7 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/partner"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/test/meshtest"
 )
 
@@ -55,10 +56,7 @@ func TestAcceptLink(t *testing.T) {
 		}
 	}
 
-	nobody, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	address := nobody.Addr().String()
-	must(t, nobody.Close())
+	address := testport.Reserve(t).String()
 	url := strings.Replace("https://"+address, "127.0.0.1", "localhost", 1)
 	bundle, err := first.Bundle().Marshal()
 	must(t, err)

@@ -5,7 +5,6 @@ package machine_test
 import (
 	"context"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -21,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/app"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 // cluster is a real control plane that has founded a federation.
@@ -37,10 +37,7 @@ func newCluster(t *testing.T) *cluster {
 	run, err := os.MkdirTemp("", "run") // short enough for sockets
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(run) })
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, free.Close())
-	c := &cluster{config: app.Config{Dir: filepath.Join(t.TempDir(), "data"), Run: run, Listen: free.Addr().String(), Log: slog.New(slog.DiscardHandler)}}
+	c := &cluster{config: app.Config{Dir: filepath.Join(t.TempDir(), "data"), Run: run, Listen: testport.Reserve(t).String(), Log: slog.New(slog.DiscardHandler)}}
 	c.config.Now = func() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 	c.start(t)
 	t.Cleanup(func() { c.stop() })

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/remoteadmin"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/observer"
 	"isthmus.dev/isthmus/trust/store"
@@ -24,11 +25,9 @@ func TestObserverCertificateDoesNotReachTheAdminAPI(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	check(err)
-	check(free.Close())
+	free := testport.Reserve(t)
 	dir, listening, ended := t.TempDir(), make(chan error, 2), make(chan struct{})
-	port := New(Config{Dir: dir, Listen: free.Addr().String(), Listening: func() { listening <- nil }, Log: slog.New(slog.DiscardHandler)})
+	port := New(Config{Dir: dir, Listen: free.String(), Listening: func() { listening <- nil }, Log: slog.New(slog.DiscardHandler)})
 	unreached := func(ctx context.Context, l net.Listener) error {
 		context.AfterFunc(ctx, func() { l.Close() })
 		if _, err := l.Accept(); err == nil {

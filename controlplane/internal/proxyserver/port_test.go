@@ -17,17 +17,13 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"isthmus.dev/isthmus/controlplane/internal/balance"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 )
 
 func TestDrainedPortEndsStreamsAndRefusesUntilOpened(t *testing.T) {
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	free.Close()
-	log, at := slog.New(slog.DiscardHandler), free.Addr().String()
+	log, at := slog.New(slog.DiscardHandler), testport.Reserve(t).String()
 	p := &Port{
 		config: Config{Socket: filepath.Join(t.TempDir(), "s"), Listen: at}, guard: transport.NewGuard(transport.Bounds{}, log),
 		balancer: balance.New(log), requests: make(chan portRequest),

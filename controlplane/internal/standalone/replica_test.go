@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -34,18 +35,11 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func freeAddress(t *testing.T) netip.AddrPort {
-	l, err := net.Listen("tcp", "127.0.41.1:0")
-	must(t, err)
-	defer l.Close()
-	return netip.MustParseAddrPort(l.Addr().String())
-}
-
 // replicaOf returns the configuration of a replica with an empty data directory.
 func replicaOf(t *testing.T, members *etcdtest.Cluster) Config {
 	c := shortConfig(t)
 	c.Etcd = etcd.ExternalConfig{Endpoints: members.Endpoints, Cert: members.Cert, Key: members.Key, CA: members.CA, DialTimeout: time.Minute}
-	c.ReplicaListen, c.FederationListen = freeAddress(t), freeAddress(t)
+	c.ReplicaListen, c.FederationListen = testport.Reserve(t), testport.Reserve(t)
 	return c
 }
 

@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/proxy/metrics/collector"
@@ -199,7 +200,7 @@ func (a *agent) calls(n uint64, codes ...string) {
 
 // TestOnce: each call counts once, whoever of the two is killed, cut off or started again.
 func TestOnce(t *testing.T) {
-	c := &controlPlane{t: t, address: "127.0.0.1:0"}
+	c := &controlPlane{t: t, address: testport.Reserve(t).String()}
 	c.start()
 	t.Cleanup(c.stop)
 	a := startAgent(t, c)

@@ -23,6 +23,7 @@ import (
 
 	"isthmus.dev/isthmus/demo/shop/answer"
 	"isthmus.dev/isthmus/demo/shop/shopv1"
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 var east = answer.Instance{Service: "ratings", Version: "v1", Cluster: "east", Zone: "eu-a", Instance: "ratings-1"}
@@ -303,16 +304,12 @@ func TestStorefrontReportsWhatAnswered(t *testing.T) {
 	httpAddress, _ := start(t, Config{Instance: east}, HTTP)
 	grpcAddress, _ := start(t, Config{Instance: answer.Instance{Service: "inventory", Cluster: "west", Instance: "inventory-1"}}, GRPC)
 	tcpAddress, _ := start(t, Config{Instance: answer.Instance{Service: "ledger", Cluster: "west", Instance: "ledger-2"}}, TCP)
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	closed.Close()
+	closed := testport.Reserve(t).String()
 	address, _ := start(t, Config{
 		Instance: answer.Instance{Service: "storefront", Instance: "storefront-1"},
 		Calls: []Target{
 			{"ratings", HTTP, httpAddress}, {"inventory", GRPC, grpcAddress}, {"ledger", TCP, tcpAddress},
-			{"reviews", HTTP, closed.Addr().String()}, {"stock", GRPC, closed.Addr().String()}, {"books", TCP, closed.Addr().String()},
+			{"reviews", HTTP, closed}, {"stock", GRPC, closed}, {"books", TCP, closed},
 		},
 	}, HTTP)
 	code, a, _ := ask(t, request(t, "GET", "http://"+address+"/", nil))

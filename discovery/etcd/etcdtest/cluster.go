@@ -2,8 +2,6 @@ package etcdtest
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -14,6 +12,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 // Members is the size of a Cluster.
@@ -35,22 +35,20 @@ type Cluster struct {
 // StartCluster runs a cluster until the test ends. The options apply to every member's client port.
 func StartCluster(t testing.TB, options ...grpc.ServerOption) *Cluster {
 	t.Helper()
-	// No outgoing connection has this source address, so none can take the ports of a stopped member.
-	ip := net.IPv4(127, byte(1+rand.N(250)), byte(rand.N(256)), byte(2+rand.N(250)))
 	c, dir := &Cluster{t: t}, t.TempDir()
-	c.Cert, c.Key, c.CA = pki(t, dir, ip)
-	addresses := freePorts(t, ip, 3*Members)
+	c.Cert, c.Key, c.CA = PKI(t, dir)
 	var initial []string
 	for i := range Members {
 		name := fmt.Sprint("member-", i)
-		client, peer := []url.URL{{Scheme: "https", Host: addresses[3*i]}}, []url.URL{{Scheme: "http", Host: addresses[3*i+1]}}
+		client, peer := []url.URL{{Scheme: "https", Host: testport.Reserve(t).String()}}, []url.URL{{Scheme: "http", Host: testport.Reserve(t).String()}}
+		behindRelay := []url.URL{{Scheme: "https", Host: testport.Reserve(t).String()}}
 		c.Endpoints, initial = append(c.Endpoints, client[0].String()), append(initial, name+"="+peer[0].String())
 		c.configs[i] = func() *embed.Config {
 			config := embed.NewConfig()
 			config.Name, config.Dir, config.InitialCluster = name, filepath.Join(dir, name), strings.Join(initial, ",")
 			config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 			config.ListenPeerUrls, config.AdvertisePeerUrls = peer, peer
-			config.ListenClientUrls, config.AdvertiseClientUrls = []url.URL{{Scheme: "https", Host: addresses[3*i+2]}}, client
+			config.ListenClientUrls, config.AdvertiseClientUrls = behindRelay, client
 			config.ClientTLSInfo.CertFile, config.ClientTLSInfo.KeyFile = c.Cert, c.Key
 			config.ClientTLSInfo.TrustedCAFile, config.ClientTLSInfo.ClientCertAuth = c.CA, true
 			config.TickMs, config.ElectionMs = 50, 500
@@ -137,18 +135,4 @@ func (c *Cluster) Leader() int {
 		}
 	}
 	return -1
-}
-
-// freePorts returns n different addresses of ip that have no listener.
-func freePorts(t testing.TB, ip net.IP, n int) (addresses []string) {
-	t.Helper()
-	for range n {
-		l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ip})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = l.Close() }()
-		addresses = append(addresses, l.Addr().String())
-	}
-	return addresses
 }

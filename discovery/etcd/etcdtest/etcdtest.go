@@ -19,6 +19,8 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 // Server is a running server: what a client has to be told.
@@ -43,7 +45,7 @@ func Start(t testing.TB, options ...grpc.ServerOption) Server {
 	peer := url.URL{Scheme: "unix", Host: "outside:0"}
 	c.ListenPeerUrls = []url.URL{{Scheme: "unix", Host: filepath.Join(sockets, "peer.sock")}}
 	c.AdvertisePeerUrls, c.InitialCluster = []url.URL{peer}, c.Name+"="+peer.String()
-	address := url.URL{Scheme: "https", Host: freePorts(t, net.IPv4(127, 0, 0, 1), 1)[0]}
+	address := url.URL{Scheme: "https", Host: testport.Reserve(t).String()}
 	c.ListenClientUrls, c.AdvertiseClientUrls = []url.URL{address}, []url.URL{address}
 	c.ClientTLSInfo.CertFile, c.ClientTLSInfo.KeyFile = s.Cert, s.Key
 	c.ClientTLSInfo.TrustedCAFile, c.ClientTLSInfo.ClientCertAuth = s.CA, true
@@ -67,11 +69,6 @@ func Start(t testing.TB, options ...grpc.ServerOption) Server {
 // PKI writes an authority and a certificate for 127.0.0.1 and for clients to dir.
 func PKI(t testing.TB, dir string) (cert, key, ca string) {
 	t.Helper()
-	return pki(t, dir, net.IPv4(127, 0, 0, 1))
-}
-
-func pki(t testing.TB, dir string, server net.IP) (cert, key, ca string) {
-	t.Helper()
 	write := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
@@ -91,7 +88,7 @@ func pki(t testing.TB, dir string, server net.IP) (cert, key, ca string) {
 		NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
 	}
 	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "etcd"}, IPAddresses: []net.IP{server}, NotAfter: root.NotAfter,
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "etcd"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: root.NotAfter,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	rootDER, err := x509.CreateCertificate(rand.Reader, root, root, keys[0].Public(), keys[0])

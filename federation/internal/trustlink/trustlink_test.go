@@ -3,7 +3,6 @@ package trustlink
 import (
 	"errors"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/partner"
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/trust/bundle"
 )
 
@@ -43,11 +43,8 @@ func TestUnreachableLinkNeedsAcceptance(t *testing.T) {
 	must(t, err)
 	theirs, err := partner.New("partner.test")
 	must(t, err)
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, closed.Close())
 	l := document.Link{
-		Name: "partner", Endpoint: "https://" + closed.Addr().String(), Profile: docpb.Link_HTTPS_WEB,
+		Name: "partner", Endpoint: "https://" + testport.Reserve(t).String(), Profile: docpb.Link_HTTPS_WEB,
 		Bundle: bundle.Bundle{TrustDomain: "partner.test", Roots: theirs.Roots()},
 	}
 	if err := s.Link(t.Context(), l); !errors.Is(err, membership.ErrAlone) {

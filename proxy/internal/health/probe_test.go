@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/xds"
@@ -112,9 +113,7 @@ func TestLook(t *testing.T) {
 			}
 		})
 	}
-	nobody := proxytest.Must(net.Listen("tcp", "127.0.0.1:0"))(t)
-	nobody.Close()
-	none := netip.MustParseAddrPort(nobody.Addr().String())
+	none := testport.Reserve(t)
 	stuck := serve(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	full := fullListener(t)
 	const http1 = "http:/healthz?deep=1"

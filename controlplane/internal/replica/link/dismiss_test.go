@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"isthmus.dev/isthmus/internal/testport"
 )
 
 func TestSucceedListsTheLatestLeadersAtOtherAddresses(t *testing.T) {
@@ -34,7 +36,7 @@ func TestSucceedListsTheLatestLeadersAtOtherAddresses(t *testing.T) {
 }
 
 func TestDismissRetriesUntilTheLeaderIsGone(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", testport.Reserve(t).String())
 	if err != nil {
 		t.Fatal(err)
 	}
