@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-28T20:35:06Z"
+date: "2026-12-29T00:52:22Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: Isthmus
   project: Isthmus
   url: https://isthmus.dev
-  version: 679fee48
+  version: 9d21f39d
 kind: ConformanceReport
 mode: default
 profiles:
