@@ -2,6 +2,8 @@ package etcdtest
 
 import (
 	"fmt"
+	"math/rand/v2"
+	"net"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -35,20 +37,22 @@ type Cluster struct {
 // StartCluster runs a cluster until the test ends. The options apply to every member's client port.
 func StartCluster(t testing.TB, options ...grpc.ServerOption) *Cluster {
 	t.Helper()
+	// Not 127.0.0.1, so that another network namespace can have a route to it.
+	ip := net.IPv4(127, byte(1+rand.N(250)), byte(rand.N(256)), byte(2+rand.N(250)))
 	c, dir := &Cluster{t: t}, t.TempDir()
-	c.Cert, c.Key, c.CA = PKI(t, dir)
+	c.Cert, c.Key, c.CA = pki(t, dir, ip)
+	addresses := reservePorts(t, ip, 3*Members)
 	var initial []string
 	for i := range Members {
 		name := fmt.Sprint("member-", i)
-		client, peer := []url.URL{{Scheme: "https", Host: testport.Reserve(t).String()}}, []url.URL{{Scheme: "http", Host: testport.Reserve(t).String()}}
-		behindRelay := []url.URL{{Scheme: "https", Host: testport.Reserve(t).String()}}
+		client, peer := []url.URL{{Scheme: "https", Host: addresses[3*i]}}, []url.URL{{Scheme: "http", Host: addresses[3*i+1]}}
 		c.Endpoints, initial = append(c.Endpoints, client[0].String()), append(initial, name+"="+peer[0].String())
 		c.configs[i] = func() *embed.Config {
 			config := embed.NewConfig()
 			config.Name, config.Dir, config.InitialCluster = name, filepath.Join(dir, name), strings.Join(initial, ",")
 			config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 			config.ListenPeerUrls, config.AdvertisePeerUrls = peer, peer
-			config.ListenClientUrls, config.AdvertiseClientUrls = behindRelay, client
+			config.ListenClientUrls, config.AdvertiseClientUrls = []url.URL{{Scheme: "https", Host: addresses[3*i+2]}}, client
 			config.ClientTLSInfo.CertFile, config.ClientTLSInfo.KeyFile = c.Cert, c.Key
 			config.ClientTLSInfo.TrustedCAFile, config.ClientTLSInfo.ClientCertAuth = c.CA, true
 			config.TickMs, config.ElectionMs = 50, 500
@@ -135,4 +139,13 @@ func (c *Cluster) Leader() int {
 		}
 	}
 	return -1
+}
+
+// reservePorts returns n addresses of ip that stay free while a member is stopped.
+func reservePorts(t testing.TB, ip net.IP, n int) (addresses []string) {
+	t.Helper()
+	for range n {
+		addresses = append(addresses, fmt.Sprint(ip, ":", testport.Reserve(t).Port()))
+	}
+	return addresses
 }

@@ -69,6 +69,11 @@ func Start(t testing.TB, options ...grpc.ServerOption) Server {
 // PKI writes an authority and a certificate for 127.0.0.1 and for clients to dir.
 func PKI(t testing.TB, dir string) (cert, key, ca string) {
 	t.Helper()
+	return pki(t, dir, net.IPv4(127, 0, 0, 1))
+}
+
+func pki(t testing.TB, dir string, server net.IP) (cert, key, ca string) {
+	t.Helper()
 	write := func(name, kind string, der []byte) string {
 		path := filepath.Join(dir, name)
 		if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
@@ -88,7 +93,7 @@ func PKI(t testing.TB, dir string) (cert, key, ca string) {
 		NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
 	}
 	leaf := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "etcd"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, NotAfter: root.NotAfter,
+		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "etcd"}, IPAddresses: []net.IP{server}, NotAfter: root.NotAfter,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	rootDER, err := x509.CreateCertificate(rand.Reader, root, root, keys[0].Public(), keys[0])
