@@ -215,7 +215,10 @@ func (c *cluster) apply(t testing.TB, ns, text string, values ...string) {
 			client = c.dynamic.Resource(resource).Namespace(object.GetNamespace())
 		}
 		eventually(t, "apply "+object.GetKind()+" "+object.GetName(), func() error {
-			_, err := client.Apply(t.Context(), object.GetName(), object, metav1.ApplyOptions{FieldManager: "checks", Force: true})
+			stored, err := client.Apply(t.Context(), object.GetName(), object, metav1.ApplyOptions{FieldManager: "checks", Force: true})
+			if err == nil && stored.GetKind() == "Namespace" && stored.GetDeletionTimestamp() != nil {
+				return errors.New("an earlier test's namespace of this name is still terminating")
+			}
 			return err
 		})
 	}
