@@ -18,6 +18,7 @@ const (
 	webService   = "selector: {app: web}, ports: [{name: http, port: 80, targetPort: 8080}]"
 	webParent    = "{group: '', kind: Service, name: web}"
 	importedWeb  = "group: multicluster.x-k8s.io, kind: ServiceImport, name: web, port: 80"
+	gatewayPods  = "gateway.networking.k8s.io/gateway-name=web"
 )
 
 // apiLab has the Service web in two clusters, of which west exports it.
@@ -139,9 +140,12 @@ func (l *apiLab) badInput(t *testing.T) {
 	l.east.reports(t, gateway, listenerReasons("clash"), "ProtocolConflict")
 	l.east.reports(t, gateway, listenerReasons("https"), "RefNotPermitted")
 	l.shared = l.east.kubectl(t, "-n", apiNamespace, "get", gateway, "-o", "jsonpath={.status.addresses[0].value}")
-	if err := fromLink("http://" + l.shared + "/"); err != nil {
-		t.Errorf("the first request after Programmed: %v", err)
+	// Programmed covers the pods. kube-proxy and the load balancer learn of them on their own schedule.
+	node, ip, _ := strings.Cut(l.east.kubectl(t, "-n", apiNamespace, "get", "pods", "-l", gatewayPods, "-o", "jsonpath={.items[0].spec.nodeName} {.items[0].status.podIP}"), " ")
+	if _, err := kubelab("exec", "--name", l.east.lab, strings.Replace(node, "-", "/", 1), "--", "curl", "-sSf", "-m", "3", "http://"+ip+"/"); err != nil {
+		t.Errorf("the first request to the pod after Programmed: %v", err)
 	}
+	l.statuses(t, "200", "/")
 	secure := func(reason string, served bool) {
 		t.Helper()
 		l.east.reports(t, gateway, listenerReasons("https"), reason)
@@ -188,7 +192,7 @@ func (l *apiLab) policy(t *testing.T) {
 
 func (l *apiLab) rollout(t *testing.T) {
 	pods := func() string {
-		return l.east.kubectl(t, "-n", apiNamespace, "get", "pods", "-l", "gateway.networking.k8s.io/gateway-name=web", "-o", "name")
+		return l.east.kubectl(t, "-n", apiNamespace, "get", "pods", "-l", gatewayPods, "-o", "name")
 	}
 	old, done := strings.TrimSpace(pods()), make(chan struct{})
 	var loading sync.WaitGroup
@@ -259,7 +263,7 @@ func (l *apiLab) statusWrites(t *testing.T) {
 }
 
 func (l *apiLab) deletedWhileDraining(t *testing.T) {
-	l.east.kubectl(t, "-n", apiNamespace, "delete", "pod", "--wait=false", "-l", "gateway.networking.k8s.io/gateway-name=web")
+	l.east.kubectl(t, "-n", apiNamespace, "delete", "pod", "--wait=false", "-l", gatewayPods)
 	l.east.kubectl(t, "-n", apiNamespace, "delete", "gtw/web")
 	l.east.reports(t, "httproute/web", "{.status.parents[*].parentRef.name}", "<>")
 	l.east.reports(t, "deployments,poddisruptionbudgets", "{.items[*].metadata.name}", "<>")
