@@ -365,7 +365,8 @@ spec:
 		})
 	}
 	eventually(t, "the ledger drops their certificates", func() error {
-		out, _ := l.tryIsthmus(t, "", "check") // a failed check prints the others too
+		// A canary pod would add a certificate with each attempt.
+		out, _ := l.tryIsthmus(t, "", "check", "--no-canary") // a failed check prints the others too
 		_, line, _ := strings.Cut(out, " ledger: ")
 		var certificates int
 		if _, err := fmt.Sscan(line, &certificates); err != nil || certificates >= pods {
