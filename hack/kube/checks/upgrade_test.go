@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -123,12 +124,12 @@ func TestUpgradeAndRollback(t *testing.T) {
 	}
 
 	east.isthmus(t, "", "upgrade", "--set", "image.tag=1", "--timeout", "5m")
-	east.runs(t, "1")
+	east.runs(t, "1", os.Getenv("ISTHMUS"))
 	east.components(t, "edge", 2)
 	west.coexisting(t, east, func() {
 		west.helm(t, "upgrade", "isthmus", inRepository(t, "deploy/chart"), "--reuse-values", "--set", "image.tag=1")
 	})
-	west.runs(t, "1")
+	west.runs(t, "1", os.Getenv("ISTHMUS"))
 	for _, c := range both {
 		c.green(t)
 		c.routesToReplicas(t)
@@ -137,10 +138,10 @@ func TestUpgradeAndRollback(t *testing.T) {
 	late := west.load(t, "client", "GET", "http://"+east.Name+".shop.svc.clusterset.local/", rps/10)
 
 	west.helm(t, "rollback", "isthmus", "--wait", "--timeout", "5m")
-	west.runs(t, released)
+	west.runs(t, released, old.cli)
 	east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false", "--timeout", "5m") // the release's CLI deletes nothing
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
-	east.runs(t, released)
+	east.runs(t, released, old.cli)
 	if result := late(); result.Failed > 0 {
 		t.Errorf("requests of a client that connected after the upgrade failed: %s", result.text)
 	}
@@ -186,16 +187,44 @@ func (c *cluster) coexisting(t *testing.T, other *cluster, upgrade func()) {
 }
 
 // runs waits until Isthmus runs only images with the tag and with its first values, then gives the server a new sidecar.
-func (c *cluster) runs(t *testing.T, tag string) {
+func (c *cluster) runs(t *testing.T, tag, cli string) {
 	t.Helper()
 	c.onlyTag(t, system, "", tag)
 	args := c.kubectl(t, "-n", system, "get", "deployment/isthmus-controlplane", "-o", "jsonpath={..args}")
 	if !strings.Contains(args, "--log-level=warn") {
 		t.Errorf("%s lost the value controlPlane.logLevel=warn: %s", c.Name, args)
 	}
+	c.gatewaysConnected(t, cli)
 	c.kubectl(t, "-n", "shop", "rollout", "restart", "deployment/server")
 	c.onlyTag(t, "shop", "app=server", tag)
 	t.Logf("%s runs %s", c.Name, tag)
+}
+
+// gatewaysConnected waits until the control plane reports every east-west gateway pod as connected, as the manual directs.
+// An agent of 24c33dad can need 20 s to reach a new leader, and until then its Envoy has the old endpoints.
+func (c *cluster) gatewaysConnected(t *testing.T, cli string) {
+	t.Helper()
+	pods := strings.Fields(c.kubectl(t, "-n", system, "get", "pods", "-l", "app.kubernetes.io/component=gateway", "-o", "jsonpath={.items[*].metadata.name}"))
+	eventually(t, "the gateways of "+c.Name+" are connected", func() error {
+		command := c.command(t, "", "proxy", "status", "-o", "json")
+		command.Path = cli
+		out, err := command.Output()
+		var list struct {
+			Items []struct {
+				Instance  string
+				Connected bool
+			}
+		}
+		err = errors.Join(err, json.Unmarshal(out, &list))
+		missing := slices.Clone(pods)
+		for _, p := range list.Items {
+			missing = slices.DeleteFunc(missing, func(pod string) bool { return p.Connected && strings.Contains(p.Instance, pod) })
+		}
+		if len(missing) > 0 {
+			return errors.Join(fmt.Errorf("%v are not: %s", missing, out), err)
+		}
+		return err
+	})
 }
 
 // onlyTag waits until the selected pods are ready and their Isthmus containers all have the tag.
