@@ -94,7 +94,6 @@ var Rules = []Rule{
 		Name:     "trust stands alone",
 		Reason:   "who audits keys and certificates must be able to read them without the rest",
 		Subjects: []string{"trust/..."},
-		Except:   []string{"trust/spire/spiretest"},
 		Reach:    Own,
 		Forbidden: func(_, path string) bool {
 			return isOwn(path) && !matchesAny(relative(path), []string{"mesh/...", "api/...", "trust/...", "internal/hint", "internal/backoff"})

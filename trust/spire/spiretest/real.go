@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -52,7 +51,7 @@ plugins {
   KeyManager "disk" { plugin_data { keys_path = %q } }
   NodeAttestor "join_token" { plugin_data {} }
   UpstreamAuthority "disk" { plugin_data { cert_file_path = %q, key_file_path = %q, bundle_file_path = %q } }
-}`, testport.Reserve(t).Port(), s.socket, s.td, s.dir, in(s.dir, "data.sqlite3"), in(s.dir, "keys.json"), in(s.files, "upstream.pem"), in(s.files, "upstream.key"), in(s.files, "roots.pem"))
+}`, freePort(t), s.socket, s.td, s.dir, in(s.dir, "data.sqlite3"), in(s.dir, "keys.json"), in(s.files, "upstream.pem"), in(s.files, "upstream.key"), in(s.files, "roots.pem"))
 	if err := os.WriteFile(in(s.dir, "server.conf"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -94,4 +93,15 @@ plugins {
 			t.Fatal("the SPIRE server does not listen after 60 s")
 		}
 	}
+}
+
+// freePort is one for the server's agents. There are none.
+func freePort(t testing.TB) int {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().(*net.TCPAddr).Port
 }
