@@ -8,7 +8,7 @@
 //   - The init container (await.go) holds the pod back until it observes the redirect. While it waits, it listens on a
 //     socket in the pod's network namespace, where the agent finds it and installs the missing rules (repair.go).
 //
-// Only the init container is needed for safety. docs/design/kubernetes.md gives the reasons.
+// Only the init container is needed for safety. docs/design/injection.md gives the reasons.
 package cni
 
 import (

@@ -2,7 +2,7 @@
 // EndpointSlices, and the conditions of ServiceExports.
 //
 // objects.go, slices.go and conditions.go compute them from a snapshot, sync.go writes the differences, and ports.go allocates
-// the edge proxy's ports. docs/design/kubernetes.md gives the reasons.
+// the edge proxy's ports. docs/design/multicluster.md gives the reasons.
 package mcs
 
 import (
