@@ -33,7 +33,10 @@ type OnDemand struct {
 	Routes    []string   `protobuf:"bytes,3,rep,name=routes,proto3" json:"routes,omitempty"`
 	Names     *NameTable `protobuf:"bytes,4,opt,name=names,proto3" json:"names,omitempty"`
 	// Set in the resource "/index" only, which exists while the sidecar loads hosts on demand.
-	Index         *OnDemandIndex `protobuf:"bytes,5,opt,name=index,proto3" json:"index,omitempty"`
+	Index *OnDemandIndex `protobuf:"bytes,5,opt,name=index,proto3" json:"index,omitempty"`
+	// Set in the resource "/short-names" only: the hashes of the hosts whose short name, SERVICE.NAMESPACE, is also a public
+	// domain name. Each has four bytes.
+	ShortNames    []byte `protobuf:"bytes,6,opt,name=short_names,json=shortNames,proto3,oneof" json:"short_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -103,13 +106,22 @@ func (x *OnDemand) GetIndex() *OnDemandIndex {
 	return nil
 }
 
+func (x *OnDemand) GetShortNames() []byte {
+	if x != nil {
+		return x.ShortNames
+	}
+	return nil
+}
+
 // OnDemandIndex tells the agent which names and addresses can belong to a host that is not loaded.
 type OnDemandIndex struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// IPv4 networks, in CIDR notation.
 	Ranges []string `protobuf:"bytes,1,rep,name=ranges,proto3" json:"ranges,omitempty"`
 	// The domains that have hosts, such as "shop.svc.clusterset.local".
-	Domains       []string `protobuf:"bytes,2,rep,name=domains,proto3" json:"domains,omitempty"`
+	Domains []string `protobuf:"bytes,2,rep,name=domains,proto3" json:"domains,omitempty"`
+	// The virtual IPs that hosts have in the range from which agents assign addresses to the names of wildcard hosts.
+	Reserved      []string `protobuf:"bytes,3,rep,name=reserved,proto3" json:"reserved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,20 +170,31 @@ func (x *OnDemandIndex) GetDomains() []string {
 	return nil
 }
 
+func (x *OnDemandIndex) GetReserved() []string {
+	if x != nil {
+		return x.Reserved
+	}
+	return nil
+}
+
 var File_api_workload_ondemand_proto protoreflect.FileDescriptor
 
 const file_api_workload_ondemand_proto_rawDesc = "" +
 	"\n" +
-	"\x1bapi/workload/ondemand.proto\x12\x13isthmus.workload.v1\x1a\x1bapi/workload/workload.proto\"\xc4\x01\n" +
+	"\x1bapi/workload/ondemand.proto\x12\x13isthmus.workload.v1\x1a\x1bapi/workload/workload.proto\"\xfa\x01\n" +
 	"\bOnDemand\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x1c\n" +
 	"\tlisteners\x18\x02 \x03(\tR\tlisteners\x12\x16\n" +
 	"\x06routes\x18\x03 \x03(\tR\x06routes\x124\n" +
 	"\x05names\x18\x04 \x01(\v2\x1e.isthmus.workload.v1.NameTableR\x05names\x128\n" +
-	"\x05index\x18\x05 \x01(\v2\".isthmus.workload.v1.OnDemandIndexR\x05index\"A\n" +
+	"\x05index\x18\x05 \x01(\v2\".isthmus.workload.v1.OnDemandIndexR\x05index\x12$\n" +
+	"\vshort_names\x18\x06 \x01(\fH\x00R\n" +
+	"shortNames\x88\x01\x01B\x0e\n" +
+	"\f_short_names\"]\n" +
 	"\rOnDemandIndex\x12\x16\n" +
 	"\x06ranges\x18\x01 \x03(\tR\x06ranges\x12\x18\n" +
-	"\adomains\x18\x02 \x03(\tR\adomainsB+Z)isthmus.dev/isthmus/api/workload;workloadb\x06proto3"
+	"\adomains\x18\x02 \x03(\tR\adomains\x12\x1a\n" +
+	"\breserved\x18\x03 \x03(\tR\breservedB+Z)isthmus.dev/isthmus/api/workload;workloadb\x06proto3"
 
 var (
 	file_api_workload_ondemand_proto_rawDescOnce sync.Once
@@ -207,6 +230,7 @@ func file_api_workload_ondemand_proto_init() {
 		return
 	}
 	file_api_workload_workload_proto_init()
+	file_api_workload_ondemand_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

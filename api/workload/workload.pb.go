@@ -558,8 +558,12 @@ type NameTable struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Addresses map[string]string      `protobuf:"bytes,1,rep,name=addresses,proto3" json:"addresses,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // fully qualified host → IPv4 address
 	// Names with any number of addresses. They take precedence over addresses; a name without any does not exist.
-	Records       []*AddressRecord `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
-	Services      []*ServiceRecord `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
+	Records  []*AddressRecord `protobuf:"bytes,2,rep,name=records,proto3" json:"records,omitempty"`
+	Services []*ServiceRecord `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
+	// Set for a host of a ServiceEntry: the ports that the mesh handles. Other traffic goes to the name's own address.
+	EntryPorts []uint32 `protobuf:"varint,4,rep,packed,name=entry_ports,json=entryPorts,proto3" json:"entry_ports,omitempty"`
+	// Set if the sidecar sends that host's traffic to the address that DNS gives, so that a name without one is of no use.
+	EntryResolves bool `protobuf:"varint,5,opt,name=entry_resolves,json=entryResolves,proto3" json:"entry_resolves,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +617,20 @@ func (x *NameTable) GetServices() []*ServiceRecord {
 		return x.Services
 	}
 	return nil
+}
+
+func (x *NameTable) GetEntryPorts() []uint32 {
+	if x != nil {
+		return x.EntryPorts
+	}
+	return nil
+}
+
+func (x *NameTable) GetEntryResolves() bool {
+	if x != nil {
+		return x.EntryResolves
+	}
+	return false
 }
 
 // AddressRecord is the A records of one name.
@@ -1358,11 +1376,14 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\vcommon_name\x18\x02 \x01(\tR\n" +
 	"commonName\x12/\n" +
 	"\x13organizational_unit\x18\x03 \x01(\tR\x12organizationalUnit\x12#\n" +
-	"\rserial_number\x18\x04 \x01(\tR\fserialNumber\"\x94\x02\n" +
+	"\rserial_number\x18\x04 \x01(\tR\fserialNumber\"\xdc\x02\n" +
 	"\tNameTable\x12K\n" +
 	"\taddresses\x18\x01 \x03(\v2-.isthmus.workload.v1.NameTable.AddressesEntryR\taddresses\x12<\n" +
 	"\arecords\x18\x02 \x03(\v2\".isthmus.workload.v1.AddressRecordR\arecords\x12>\n" +
-	"\bservices\x18\x03 \x03(\v2\".isthmus.workload.v1.ServiceRecordR\bservices\x1a<\n" +
+	"\bservices\x18\x03 \x03(\v2\".isthmus.workload.v1.ServiceRecordR\bservices\x12\x1f\n" +
+	"\ventry_ports\x18\x04 \x03(\rR\n" +
+	"entryPorts\x12%\n" +
+	"\x0eentry_resolves\x18\x05 \x01(\bR\rentryResolves\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +
