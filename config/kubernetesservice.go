@@ -38,11 +38,6 @@ func lowerKubernetesService(m *maker) any {
 		m.r.at(n, m.item.ID().String()).level(level, mesh.CodeSkipped, "", path, "%s, so the mesh does not handle its traffic", why)("%s", fix)
 		return nil
 	}
-	const (
-		noChange  = "no change is needed"
-		useARule  = "remove the field, and use a DestinationRule for session affinity (consistentHash) or locality (localityLbSetting)"
-		kubeProxy = ", which only kube-proxy implements"
-	)
 	isTCP := func(p corev1.ServicePort) bool { return cmp.Or(p.Protocol, corev1.ProtocolTCP) == corev1.ProtocolTCP }
 	switch {
 	case spec.Type == corev1.ServiceTypeExternalName:
@@ -50,13 +45,9 @@ func lowerKubernetesService(m *maker) any {
 	case len(spec.Ports) == 0 && isHeadless(spec):
 		return outside(mesh.LevelInfo, "clusterIP", "the headless Service has no ports", "to use mTLS for connections to its pods, list their ports")
 	case len(spec.Ports) > 0 && !slices.ContainsFunc(spec.Ports, isTCP):
-		return outside(mesh.LevelInfo, "ports", "the Service has no TCP port", noChange)
+		return outside(mesh.LevelInfo, "ports", "the Service has no TCP port", "no change is needed")
 	case len(spec.Ports) > maxPorts:
 		return outside(mesh.LevelWarning, "ports", "the Service has too many ports", "split it into Services with at most 64 ports each")
-	case cmp.Or(spec.SessionAffinity, corev1.ServiceAffinityNone) != corev1.ServiceAffinityNone:
-		return outside(mesh.LevelWarning, "sessionAffinity", "the Service sets sessionAffinity"+kubeProxy, useARule)
-	case spec.InternalTrafficPolicy != nil && *spec.InternalTrafficPolicy != corev1.ServiceInternalTrafficPolicyCluster:
-		return outside(mesh.LevelWarning, "internalTrafficPolicy", "the Service sets internalTrafficPolicy"+kubeProxy, useARule)
 	case len(spec.IPFamilies) > 0 && spec.IPFamilies[0] != corev1.IPv4Protocol && !isHeadless(spec):
 		return outside(mesh.LevelWarning, "ipFamilies", "the Service's primary address is not IPv4", "list IPv4 first in ipFamilies")
 	}

@@ -1,7 +1,5 @@
 package config
 
-import "isthmus.dev/isthmus/mesh"
-
 // serverFields are those of metadata that belong to the API server an object was read from, and to the controllers that keep it
 // there. With status they are accepted, so that `kubectl get -o yaml` can be applied, and not kept: here they would name owners,
 // writers and versions of another registry. resourceVersion is looked at when an object is applied (Object.ResourceVersion).
@@ -25,9 +23,6 @@ func opaqueMetadata(fields []string) []string {
 // outside notes a field that speaks to those outside of the cluster.
 const outside = "No effect on the mesh: it concerns traffic from outside the cluster."
 
-// leftToKubeProxy describes a field that only kube-proxy implements.
-const leftToKubeProxy = "On Kubernetes, any other value leaves traffic to the cluster-local name to kube-proxy, with warning " + mesh.CodeSkipped
-
 // oneNetwork notes the network of an endpoint.
 const oneNetwork = "No effect: the endpoint is reached at its address. Each cluster is one network, named after the cluster."
 
@@ -45,8 +40,8 @@ var serviceFields = fieldTable([]field{
 	{path: "spec.type", values: []string{"ClusterIP", "NodePort", "LoadBalancer"}, standard: "ClusterIP", note: "The mesh does not expose Services externally.", test: "config testdata/kubectl.txtar"},
 	{path: "spec.clusterIP", note: "On Kubernetes the mesh uses the cluster IP, and headless Services work. Elsewhere the mesh assigns a virtual IP and rejects `None`.", test: "config testdata/kubectl.txtar"},
 	{path: "spec.clusterIPs", note: "See `clusterIP`.", test: "config testdata/kubectl.txtar"},
-	{path: "spec.sessionAffinity", values: []string{"None"}, standard: "None", note: leftToKubeProxy, test: "config testdata/kubectl.txtar"},
-	{path: "spec.internalTrafficPolicy", values: []string{"Cluster"}, standard: "Cluster", note: leftToKubeProxy, test: "config testdata/kubectl.txtar"},
+	{path: "spec.sessionAffinity", values: []string{"None"}, standard: "None", note: "On Kubernetes also `ClientIP`: proxies hash the client's address, unless a DestinationRule sets `loadBalancer`.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.internalTrafficPolicy", values: []string{"Cluster"}, standard: "Cluster", note: "On Kubernetes also `Local`: of this cluster's endpoints, sidecars and ingress gateways use only those on their node. It does not restrict machines or other clusters.", test: "config testdata/kubectl.txtar"},
 	{path: "spec.trafficDistribution", note: "`PreferSameZone`, `PreferClose` and `PreferSameNode` all make clients prefer their own zone. So do the annotations `" + annotationDistribution + "` and `service.kubernetes.io/topology-mode: Auto`. See [Zones](../tasks/traffic.md#keep-requests-in-a-zone).", test: "config TestZonePreference"},
 	{path: "spec.externalTrafficPolicy", values: []string{"Cluster", "Local"}, standard: "Cluster", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.allocateLoadBalancerNodePorts", standard: "true", note: outside, test: "config testdata/kubectl.txtar"},

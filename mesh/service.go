@@ -59,7 +59,7 @@ type Service struct {
 	Outside *Outside `json:",omitempty"`
 	// Address is where clients call it, where somebody else than the mesh has given it one: its cluster IP in Kubernetes.
 	Address netip.Addr `json:",omitzero"`
-	// Listed says that its endpoints are told ([SetEndpoints]). Selector then says only which workloads expect its calls.
+	// Listed says that its endpoints are told ([SetEndpoints]). Selected workloads serve it even before they are listed.
 	Listed bool `json:",omitempty"`
 	// Headless says that it has no address: clients call its workloads by theirs, see [Dialled].
 	Headless bool `json:",omitempty"`
@@ -67,7 +67,9 @@ type Service struct {
 	ZonePreference string `json:",omitempty"`
 	// Traits are set for a Kubernetes Service.
 	Traits *Traits `json:",omitempty"`
-	// KubeProxy is set if only the clusterset name is in the mesh; see [Bypassed].
+	// KubeProxy is never set.
+	//
+	// Deprecated: Proxies implement the session affinity and traffic policy in Traits.
 	KubeProxy bool `json:",omitempty"`
 }
 
@@ -155,6 +157,8 @@ type Workload struct {
 	Ports  map[string]uint32
 	Labels map[string]string
 	Zone   string
+	// Node is the Kubernetes node of a pod.
+	Node string `json:",omitempty"`
 	// Weight relative to the other instances, for callers in this cluster; 0 is 1.
 	Weight uint32 `json:",omitempty"`
 	// Ready is false from the moment the instance is known not to answer.

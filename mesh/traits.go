@@ -141,7 +141,7 @@ type ClusterSetIP struct {
 
 // Bypassed is the value of a [SetObject] for a Kubernetes Service whose cluster-local traffic the mesh does not handle.
 type Bypassed struct {
-	// Service is what an export of it uses; nil if it cannot be exported.
+	// Service is always nil: such a Service cannot be exported.
 	Service *Service
 	// Why it cannot be exported, as a predicate of "the Service".
 	Why string

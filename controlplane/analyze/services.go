@@ -30,6 +30,25 @@ func (a *analysis) service(s *mesh.Service) {
 			"port %d is reserved for the sidecar, so no traffic reaches an application on it", p.TargetPort)
 	}
 	a.leadsToGateway(s)
+	a.plaintextEndpoints(s)
+}
+
+// plaintextEndpoints reports the first pod of another namespace that gets plaintext although it has a sidecar.
+func (a *analysis) plaintextEndpoints(s *mesh.Service) {
+	backends := a.snapshot.Backends.At(s.Name)
+	if backends == nil || !backends.Bare || s.Headless {
+		return
+	}
+	for _, instance := range backends.Instances {
+		pod := a.snapshot.Workloads.At(instance.Name)
+		if !instance.Bare || pod == nil || pod.Bare || pod.Kind() != mesh.Sidecar || pod.Name.Namespace == s.Name.Namespace {
+			continue
+		}
+		fix := "create a Service in namespace " + pod.Name.Namespace + " with the same target ports and protocols for the pod"
+		a.warn(mesh.CodeForeignEndpoint, rule.Origin{Path: "spec.ports"}, fix,
+			"pod %s accepts no mTLS on these ports, so clients use plaintext, which fails under STRICT", pod.Name)
+		return
+	}
 }
 
 // hasSidecars reports whether a Service leads to applications with sidecars, as far as is known.

@@ -9,7 +9,7 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// clientIPAffinity is the load balancing of an import with sessionAffinity: ClientIP. Ring hash needs a sixtieth of the entries of
+// clientIPAffinity is the load balancing of a service with sessionAffinity: ClientIP. Ring hash needs a sixtieth of the entries of
 // Maglev's default table.
 var clientIPAffinity = func() *rule.Part {
 	ring := rule.Encode(&clusterv3.Cluster{LbPolicy: clusterv3.Cluster_RING_HASH})

@@ -222,6 +222,9 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []cand
 	var bare bool
 	var facts rule.Fragment // of both
 	for _, w := range e.Backends.Instances {
+		if h.ClientNode != "" && w.Node != h.ClientNode {
+			continue
+		}
 		port, at := w.TargetPort(own), mesh.Locality{Region: e.Region, Zone: w.Zone}
 		if !w.Serves(port) || !w.Address.IsValid() || !inSubset(part, e.Cluster, at, w.Labels) {
 			continue

@@ -62,6 +62,9 @@ type Host struct {
 	// Headless is set for a headless import, whose endpoints are Pods.
 	Headless bool
 	Pods     []Pod
+	// NodeLocal restricts this cluster's endpoints to those on ClientNode, which is empty for a client on no node.
+	NodeLocal  bool
+	ClientNode string
 	// Exporters are the clusters that serve it, in document order, at least one; of a local name this cluster alone.
 	Exporters []Exporter
 	// Lingering served it until a moment ago: the Envoy cluster keeps them, the endpoints do not.
@@ -98,6 +101,10 @@ func LocalHost(self Self, service *mesh.Service, backends *mesh.Backends, linger
 		VIP:  vip, Ports: self.ports(service.Ports), Exporters: []Exporter{e}, Self: self, Outside: service.Outside,
 	}
 	h.Entered = service.Outside != nil
+	h.NodeLocal = isNodeLocal(service)
+	if service.Traits != nil && service.Traits.AffinitySeconds > 0 {
+		h.Affinity = clientIPAffinity
+	}
 	h.Localities, h.ZonePreference = self.Localities, zonePreference(service)
 	if lingering != nil {
 		if accounts, ok := (*lingering)[self.Cluster]; ok {
@@ -124,6 +131,7 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 		e := Exporter{Exporter: from}
 		if from.Local != nil {
 			e.Backends, e.Reachable, h.ZonePreference = backends, true, zonePreference(from.Local)
+			h.NodeLocal = isNodeLocal(from.Local)
 			served := backends != nil && (backends.Served || len(backends.Instances) > 0)
 			follows := i.Owner != self.Cluster && from.Local.Export.AcceptsRoutes(i.Owner)
 			h.OwnPods, h.Yields = served && !follows, !served && i.Owner != self.Cluster
@@ -139,6 +147,8 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 	}
 	return h
 }
+
+func isNodeLocal(s *mesh.Service) bool { return s.Traits != nil && s.Traits.NodeLocal && !s.Headless }
 
 // zonePreference returns where a Service or ServiceEntry requests zone preference, or nil.
 func zonePreference(s *mesh.Service) *rule.Origin {

@@ -28,6 +28,10 @@ type state struct {
 	zones pmap.Map[string, int]
 	// unselected are the Endpoints that their service does not select.
 	unselected unselected
+	// sidecars are the workloads with a sidecar by address, sorted.
+	sidecars pmap.Map[netip.Addr, []mesh.WorkloadName]
+	// transitions are those of the services that running pods have just left.
+	transitions pmap.Map[mesh.ServiceName, transition]
 	// headless are the services without an address.
 	headless set[mesh.ServiceName]
 	synced   map[mesh.Source]bool

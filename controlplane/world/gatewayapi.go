@@ -25,7 +25,7 @@ func (s *Snapshot) PortsOf(host mesh.Host) (ports []mesh.Port, why string) {
 		return imported.Ports, ""
 	case set:
 		return nil, fmt.Sprintf("ServiceImport %s does not exist: no cluster exports it to this one", name)
-	case service != nil && !service.KubeProxy:
+	case service != nil:
 		return service.Ports, ""
 	case s.Bypassed(name) != nil:
 		return nil, fmt.Sprintf("Service %s is outside the mesh: it %s", name, s.Bypassed(name).Why)

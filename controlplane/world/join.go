@@ -117,9 +117,6 @@ func (f *folding) declared(name mesh.ServiceName) (service *mesh.Service, export
 	if o := f.state.Objects.At(exportObject(name)); o != nil {
 		export, _ = (*o).(*mesh.Export)
 	}
-	if b := f.state.Bypassed(name); b != nil && export != nil {
-		service = b.Service
-	}
 	return service, export
 }
 
@@ -136,27 +133,26 @@ func (f *folding) joinBackends() {
 				f.touched[service.Name] = true
 			}
 		}
-		for service := range s.unselected.listing(name).Keys() {
-			f.touched[service] = true
-		}
 	}
+	for name := range f.redefined {
+		f.restand(f.old.Services.At(name), s.Services.At(name))
+	}
+	f.touchListing()
 	backends := s.Backends.Edit()
 	for name := range f.touched {
 		old, _ := backends.Get(name)
 		service := s.Services.At(name)
 		if service == nil {
 			backends.Drop(name)
-			s.unselected.set(name, nil)
+			f.setUnselected(name, nil)
+			s.setTransition(name, transition{})
 			continue
 		}
-		b, unselected := s.behind(service, old)
-		s.unselected.set(name, unselected)
+		b, unselected := f.behind(service, old)
+		f.setUnselected(name, unselected)
 		if old == nil || !sameBackends(old, b) {
 			backends.Put(name, b)
 		}
-	}
-	for name := range f.redefined {
-		f.restand(f.old.Services.At(name), s.Services.At(name))
 	}
 	s.Backends = backends.Map()
 }
@@ -187,7 +183,8 @@ func (s *state) selecting(w *mesh.Workload) []*mesh.Service {
 }
 
 // behind is the join of one service; old is what it was. It also returns the pods that are listed but not selected.
-func (s *state) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Backends, unselected []mesh.WorkloadName) {
+func (f *folding) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Backends, unselected []mesh.WorkloadName) {
+	s := &f.state
 	b = &mesh.Backends{Service: service.Name}
 	if service.Listed {
 		b.Instances, unselected = s.told(service, old)
@@ -195,7 +192,9 @@ func (s *state) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Backe
 		// A gateway alias also picks pods that have no address yet.
 		b.Instances = slices.DeleteFunc(s.picked(service), func(w *mesh.Workload) bool { return w.ReadsSecrets() && !w.Address.IsValid() })
 	}
-	slices.SortFunc(b.Instances, func(x, y *mesh.Workload) int { return cmp.Compare(x.Name.Name, y.Name.Name) })
+	slices.SortFunc(b.Instances, compareInstances)
+	instances, former := f.transit(service, old, b.Instances)
+	b.Instances, unselected = instances, append(unselected, former...)
 	accounts := map[string]bool{}
 	for _, w := range b.Instances {
 		if b.Bare = b.Bare || w.Bare; w.ServiceAccount != "" && !w.Bare {
@@ -266,13 +265,13 @@ func (f *folding) joinServing() {
 			serving.Drop(name)
 			continue
 		}
-		of := s.selecting(w)
+		of := s.servicesOf(w)
 		slices.SortFunc(of, func(a, b *mesh.Service) int { return compareServices(a.Name, b.Name) })
 		old, had := serving.Get(name)
 		switch {
 		case len(of) == 0:
 			serving.Drop(name)
-		case !had || !slices.Equal(old.Services, of):
+		case !had || !slices.EqualFunc(old.Services, of, sameService):
 			i := slices.IndexFunc(alike[of[0]], func(a *mesh.Serving) bool { return slices.Equal(a.Services, of) })
 			if i < 0 {
 				i, alike[of[0]] = len(alike[of[0]]), append(alike[of[0]], &mesh.Serving{Services: of})

@@ -57,6 +57,7 @@ func (f *folding) joinLingering(names ...map[mesh.ServiceName]bool) {
 
 // pass lets a second pass; changed is false when there is nothing new to see.
 func pass(s state) (next state, changed bool) {
+	s, changed = passTransitions(s)
 	left, lingering := s.left.Edit(), s.Lingering.Edit()
 	for name, old := range s.left.All() {
 		kept := leavers{}
@@ -73,7 +74,7 @@ func pass(s state) (next state, changed bool) {
 	}
 	before := s.Lingering
 	s.left, s.Lingering = left.Map(), lingering.Map()
-	return s, !s.Lingering.Same(before)
+	return s, changed || !s.Lingering.Same(before)
 }
 
 func remember(left *pmap.Edit[mesh.ServiceName, leavers], lingering *pmap.Edit[mesh.ServiceName, mesh.Lingering], name mesh.ServiceName, who leavers) {

@@ -42,15 +42,13 @@ func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.
 		machineAt[w.Address] = true
 	}
 	var ports map[string]uint32 // of the one before: a hundred thousand endpoints have a few hundred of them
-	// Like kube-proxy, use terminating endpoints if none is ready. An exported service fails over to other clusters instead.
-	lastResort := service.Export == nil && !slices.ContainsFunc(*all, func(e mesh.Listed) bool { return e.Ready }) &&
-		!slices.ContainsFunc(machines, func(w *mesh.Workload) bool { return w.Answers(service) })
+	lastResort := lastResorts(service, *all, machines)
 	for i := range *all {
 		e := &(*all)[i]
 		if e.Workload.Name == "" && machineAt[e.Address] {
 			continue // listed by hand, for clients without a sidecar
 		}
-		if lastResort && e.Terminating {
+		if e.Terminating && lastResort(e) {
 			serving := *e
 			serving.Ready, e = true, &serving
 		}
@@ -58,9 +56,18 @@ func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.
 		if known != nil && known.Machine {
 			known = nil // the endpoint is a pod of that name
 		}
+		pod := e.Workload
+		if pod.Name == "" {
+			unselected = append(unselected, addressKey(e.Address))
+			known = s.sidecarAt(e.Address, service.Name.Namespace)
+		}
+		if known != nil {
+			pod = known.Name
+		}
 		expected := selects(service, known)
-		if !expected && e.Workload.Name != "" {
-			unselected = append(unselected, e.Workload)
+		if !expected && pod.Name != "" {
+			unselected = append(unselected, pod)
+			expected = s.acceptsMTLS(service, e, known)
 		}
 		// The control plane and the east-west gateways are pods but no workloads.
 		own := e.Ready && e.Workload.Namespace == mesh.SystemNamespace
@@ -77,12 +84,43 @@ func (s *state) told(service *mesh.Service, before *mesh.Backends) (out []*mesh.
 	return out, unselected
 }
 
+// lastResorts returns a function that reports whether a terminating endpoint gets traffic. As in kube-proxy, it does if
+// its clients have no ready one. An exported service fails over to other clusters instead.
+func lastResorts(service *mesh.Service, all []mesh.Listed, machines []*mesh.Workload) func(*mesh.Listed) bool {
+	scope := func(e *mesh.Listed) string {
+		if service.Traits != nil && service.Traits.NodeLocal {
+			return e.Node
+		}
+		return ""
+	}
+	ready := map[string]bool{"": slices.ContainsFunc(machines, func(w *mesh.Workload) bool { return w.Answers(service) })}
+	for i := range all {
+		if all[i].Ready {
+			ready[scope(&all[i])] = true
+		}
+	}
+	return func(e *mesh.Listed) bool { return service.Export == nil && !ready[scope(e)] }
+}
+
+// acceptsMTLS reports whether a pod, which may be nil, accepts mTLS for a service that lists it without selecting it.
+// A Service of another namespace opens no port in the pod's sidecar.
+func (s *state) acceptsMTLS(service *mesh.Service, e *mesh.Listed, pod *mesh.Workload) bool {
+	if !hasSidecar(pod) || pod.Address != e.Address {
+		return false
+	}
+	if pod.Name.Namespace == service.Name.Namespace {
+		return true
+	}
+	return !service.Headless && s.servedByOthers(service, endpoint(service, e, pod, true, nil))
+}
+
 // endpoint is one that is told, with what is known of its workload; nil: nothing. Ports are shared if they are like its own.
 func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, expected bool, ports map[string]uint32) *mesh.Workload {
 	if expected && known.Address == e.Address && known.Ready == e.Ready && len(known.Down) == 0 && serves(known, service, e) {
 		return known
 	}
 	w := mesh.Workload{Name: mesh.WorkloadName{Namespace: service.Name.Namespace, Name: e.Address.String()}, Zone: e.Zone, Bare: true}
+	w.Node = e.Node
 	if known != nil {
 		w = *known
 		w.Bare = w.Bare || !expected // its sidecar knows nothing of the service

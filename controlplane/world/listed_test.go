@@ -68,8 +68,8 @@ func TestListed(t *testing.T) {
 		t.Error("the same endpoints, told again, are others")
 	}
 
-	s = s.Apply(service(nil)) // their sidecars expect nothing of it any more
-	if b := s.Snapshot().Backends.At(name); len(b.Callable()) != 0 || len(b.Instances) != 4 {
+	s = s.Apply(service(nil))
+	if b := s.Snapshot().Backends.At(name); len(b.Callable()) != 2 || len(b.Instances) != 4 {
 		t.Errorf("without a selector: %+v", b)
 	}
 	s = s.Apply(mesh.SetEndpoints{Service: name}, mesh.SetObject{Name: mesh.ObjectName{Kind: config.KindService, Namespace: "shop", Name: "web"}})

@@ -37,8 +37,8 @@ func TestListedServiceIgnoresEventOrder(t *testing.T) {
 		served    bool
 	}{
 		{"the Service selects the pod", map[string]string{"app": "ratings"}, "shop", true},
-		{"the slice lists a pod that is not selected", map[string]string{"app": "other"}, "shop", false},
-		{"the Service has no selector", nil, "shop", false},
+		{"the slice lists a pod that is not selected", map[string]string{"app": "other"}, "shop", true},
+		{"the Service has no selector", nil, "shop", true},
 		{"the slice lists a pod of another namespace", map[string]string{"app": "ratings"}, "bank", false},
 	} {
 		pod := instance("ratings-1", address.String())

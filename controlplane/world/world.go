@@ -211,7 +211,7 @@ func (o *Owner) publish(updates []mesh.Update) {
 func (o *Owner) store(next state, changed bool) {
 	o.state = next
 	o.published.Store(&next)
-	if o.passAt.IsZero() && next.left.Len() > 0 {
+	if o.passAt.IsZero() && next.left.Len()+next.transitions.Len() > 0 {
 		o.passAt = time.Now().Add(time.Second)
 	}
 	if changed {

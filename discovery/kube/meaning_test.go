@@ -102,12 +102,12 @@ func TestNamesakes(t *testing.T) {
 	}
 }
 
-// TestServices: what is Kubernetes' affair keeps no Service out of the mesh, and one that stays out says so.
+// TestServices: what is Kubernetes' affair keeps no Service out of the mesh.
 func TestServices(t *testing.T) {
 	for field, meshed := range map[string]bool{
 		"publishNotReadyAddresses: true": true, "trafficDistribution: PreferClose": true, "externalIPs: [192.0.2.1]": true, "invented: later": true,
 		"type: LoadBalancer, loadBalancerSourceRanges: [192.0.2.0/24]": true, "ipFamilyPolicy: PreferDualStack, ipFamilies: [IPv4, IPv6]": true,
-		"sessionAffinity: ClientIP": false, "internalTrafficPolicy: Local": false,
+		"sessionAffinity: ClientIP": true, "internalTrafficPolicy: Local": true,
 	} {
 		all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], " + field + "}"))
 		if err != nil {
@@ -118,9 +118,6 @@ func TestServices(t *testing.T) {
 			t.Errorf("%s: analyze reads %v with %v, %v; want in the mesh: %v", field, objects, found, err, meshed)
 		}
 		got := compiled(&config.Compiler{}, all[0])
-		if bypassed, ok := got.Value.(*mesh.Bypassed); ok && (bypassed.Service == nil || !bypassed.Service.KubeProxy) {
-			t.Errorf("%s: %+v cannot be exported", field, bypassed)
-		}
 		if _, ok := got.Value.(*mesh.Service); ok != meshed || (len(got.Findings) == 0) != meshed || config.HasError(got.Findings) {
 			t.Errorf("%s: %v with %v; want in the mesh: %v, and else a warning", field, got.Value, got.Findings, meshed)
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -64,11 +63,8 @@ func eachOf(ctx context.Context, of dynamic.ResourceInterface, each func(*unstru
 }
 
 // ofService are the fields of a Service that say something to a mesh. All others are Kubernetes' affair, also those that are still to be invented:
-// addresses, load balancers, which endpoints are ready.
-var ofService = append([]string{"selector", "ports", "type", "trafficDistribution"}, ofKubeProxy...)
-
-// ofKubeProxy are promises that only kube-proxy keeps: a Service that makes one is left to it.
-var ofKubeProxy = []string{"sessionAffinity", "internalTrafficPolicy"}
+// addresses, load balancers, which endpoints are ready. [traitsOf] reads the session affinity and the traffic policy.
+var ofService = []string{"selector", "ports", "type", "trafficDistribution"}
 
 // meant is what an object says to a mesh.
 func meant(o *unstructured.Unstructured) ([]byte, error) {
@@ -88,15 +84,10 @@ func analyzed(o *unstructured.Unstructured) ([]byte, error) {
 	return jsonOf(o)
 }
 
-// passing is what is worth saying of the findings about a Service: that one passes by the mesh of which nobody would think so.
+// passing returns the findings about a Service that are worth reporting.
 func passing(findings []mesh.Finding) (out []mesh.Finding) {
 	for _, f := range findings {
-		if field := strings.TrimPrefix(f.Path, "spec."); slices.Contains(ofKubeProxy, field) {
-			f.Level, f.Code = mesh.LevelWarning, mesh.CodeSkipped
-			f.Message = "this Service sets " + field + ", so kube-proxy handles its traffic: in plaintext and without mesh routing rules"
-			f.Fix = "remove the field, and use a DestinationRule for session affinity (consistentHash) or locality (localityLbSetting)"
-			out = append(out, f)
-		} else if f.Level != mesh.LevelError && f.Code != mesh.CodeSkipped {
+		if f.Level != mesh.LevelError && f.Code != mesh.CodeSkipped {
 			out = append(out, f) // about an appProtocol or an annotation
 		}
 	}

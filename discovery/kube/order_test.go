@@ -177,10 +177,11 @@ func (m *apiModel) slice(namespace, service string) *discoveryv1.EndpointSlice {
 func (m *apiModel) service(namespace, name string) *unstructured.Unstructured {
 	ip := fmt.Sprintf("10.96.%d.1%s", slices.Index(modelNamespaces, namespace), name[1:])
 	return &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": "Service", "spec": map[string]any{
-		"clusterIP":       pick(m, ip, ip, ip, ip+"0", corev1.ClusterIPNone),
-		"sessionAffinity": pick(m, "None", "None", "None", "None", "None", "ClientIP"),
-		"selector":        pick(m, map[string]any{"app": "web"}, map[string]any{"app": "web"}, map[string]any{"app": "db"}, map[string]any{"app": "web", "version": "v1"}, map[string]any{}),
-		"ports":           []any{map[string]any{"name": pick(m, "http", "http", ""), "port": int64(80), "targetPort": pick[any](m, int64(8080), int64(8080), "web")}},
+		"clusterIP":             pick(m, ip, ip, ip, ip+"0", corev1.ClusterIPNone),
+		"sessionAffinity":       pick(m, "None", "None", "None", "None", "None", "ClientIP"),
+		"internalTrafficPolicy": pick(m, "Cluster", "Cluster", "Local"),
+		"selector":              pick(m, map[string]any{"app": "web"}, map[string]any{"app": "web"}, map[string]any{"app": "db"}, map[string]any{"app": "web", "version": "v1"}, map[string]any{}),
+		"ports":                 []any{map[string]any{"name": pick(m, "http", "http", ""), "port": int64(80), "targetPort": pick[any](m, int64(8080), int64(8080), "web")}},
 	}}}
 }
 

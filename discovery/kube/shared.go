@@ -41,6 +41,7 @@ func (s *shared) word(w string) string { return once(&s.words, w, w) }
 
 func (s *shared) workload(w *mesh.Workload) {
 	w.Name.Namespace, w.ServiceAccount = s.word(w.Name.Namespace), s.word(w.ServiceAccount)
+	w.Node = s.word(w.Node)
 	w.Labels, w.Ports = alike(&s.labels, w.Labels), alike(&s.ports, w.Ports)
 }
 

@@ -32,22 +32,13 @@ func compiledService(by *config.Compiler, u *unstructured.Unstructured) mesh.Set
 	value, findings := compile(by, u)
 	out.Findings = passing(findings)
 	traits := traitsOf(&spec)
-	kubeProxy := traits.AffinitySeconds > 0 || traits.NodeLocal
-	if kubeProxy {
-		for _, field := range ofKubeProxy {
-			delete(fields, field)
-		}
-		value, _ = compile(by, u)
-	}
 	service, _ := value.(*mesh.Service)
 	if service == nil || !traits.Headless && !address.Is4() {
 		out.Value = &mesh.Bypassed{Why: unexportable(&spec, traits)}
 		return out
 	}
-	service.Listed, service.Headless, service.Address, service.Traits, service.KubeProxy = true, traits.Headless, address, traits, kubeProxy
-	if out.Value = service; kubeProxy {
-		out.Value = &mesh.Bypassed{Service: service}
-	}
+	service.Listed, service.Headless, service.Address, service.Traits = true, traits.Headless, address, traits
+	out.Value = service
 	return out
 }
 

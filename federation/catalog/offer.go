@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -64,7 +65,11 @@ func announced(service *mesh.Service, backends *mesh.Backends, known *Known) *me
 		e.Ports = append(e.Ports, p)
 	}
 	if backends != nil {
-		e.Identities, e.Pods = backends.Accounts, backends.Pods
+		e.Pods = backends.Pods
+		// A Service can list pods of other namespaces. Importers would reject it with their identities.
+		e.Identities = slices.DeleteFunc(slices.Clone(backends.Accounts), func(account string) bool {
+			return !strings.HasPrefix(account, e.Name.Namespace+"/")
+		})
 		for _, k := range backends.Slots {
 			e.Slots = append(e.Slots, k.Slot)
 			e.Served = e.Served || k.Slot.Healthy > 0

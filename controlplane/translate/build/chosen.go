@@ -13,7 +13,7 @@ import (
 )
 
 // chosen is what one workload has of hosts whose rules choose it by its labels: routes, and where a policy selects it clusters, endpoints
-// and what it shows to servers outside. It lies over what all others have.
+// and what it shows to servers outside. It lies over what all others have. It also has the endpoints of node-local services.
 type chosen struct {
 	state   xds.State
 	secrets xds.State
@@ -31,7 +31,7 @@ type forSome struct {
 }
 
 // choice is what it depends on.
-type choice struct{ view, zone, matches string }
+type choice struct{ view, zone, node, matches string }
 
 // choose makes what a workload has alone of what it had.
 func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
@@ -39,7 +39,7 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	next.labelled, next.credentials = p.labelled, p.seen.Credentials
 	before := had.chosen.labelled
 	rekeyed := !had.chosen.credentials.Same(p.seen.Credentials) && slices.ContainsFunc(slices.Collect(maps.Values(next.hosts)), func(s *forSome) bool { return len(s.shown) > 0 })
-	if had.workload == nil || had.view != view || had.workload.Zone != w.Zone || !maps.Equal(had.workload.Labels, w.Labels) || rekeyed {
+	if had.workload == nil || had.view != view || !sameLocation(had.workload, w) || !maps.Equal(had.workload.Labels, w.Labels) || rekeyed {
 		next.state, next.secrets, next.hosts, before = xds.State{}, xds.State{}, nil, pmap.Map[mesh.Host, built]{}
 	}
 	if before.Same(p.labelled) {
@@ -72,6 +72,8 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	return next
 }
 
+func sameLocation(a, b *mesh.Workload) bool { return a.Zone == b.Zone && a.Node == b.Node }
+
 // Shows finds what the workloads of a namespace may show to servers outside: secrets of their own namespace, and of no other.
 func Shows(s *world.Snapshot, namespace string) func(name string) *mesh.Credential {
 	return func(name string) *mesh.Credential {
@@ -98,7 +100,8 @@ func (p Plan) secrets(w *mesh.Workload, hosts map[mesh.Host]*forSome) xds.State 
 	return xds.State{}.Apply(xds.SecretType, all, nil)
 }
 
-// forSome is what a workload has alone of a host; nil where no rule chooses it by its labels.
+// forSome is what a workload has alone of a host; nil where no rule chooses it by its labels, and its
+// node does not matter.
 func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	h := *b.host.In(view)
 	if !h.Sees(view) {
@@ -111,7 +114,10 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 			of.matches += fmt.Sprintf("%s: %s", target, there.Selected())
 		}
 	}
-	if of.matches == "" {
+	if h.NodeLocal {
+		of.zone, of.node, h.ClientNode = w.Zone, w.Node, w.Node
+	}
+	if of.matches == "" && of.node == "" {
 		return nil
 	}
 	made := &forSome{resources: map[string][]resource{}}
@@ -127,13 +133,13 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 		return known.(*forSome)
 	}
 	for _, port := range h.Ports {
-		if rules.Selected() != "" {
+		if rules.Selected() != "" || of.node != "" {
 			for _, subset := range rules.Subsets() {
 				made.resources[xds.ClusterType] = append(made.resources[xds.ClusterType], translate.Clusters(&h, port, subset, rules)...)
 				made.resources[xds.EndpointType] = append(made.resources[xds.EndpointType], translate.Endpoints(&h, port, subset, rules, []string{w.Zone})[0]...)
 			}
 		}
-		if !h.VIP.IsValid() {
+		if !h.VIP.IsValid() || of.matches == "" {
 			continue
 		}
 		if port.CarriesHTTP() {

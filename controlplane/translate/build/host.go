@@ -72,7 +72,7 @@ func (st *step) build(h *translate.Host) (*built, *made) {
 		}
 	}
 	b := &built{host: h, common: namesByType(m.common), endpoints: assignmentNames(h, all), namespaces: variants(m)}
-	if h.Labelled() || st.selects(h.Targets()) {
+	if h.Labelled() || h.NodeLocal || st.selects(h.Targets()) {
 		b.chosen = &sync.Map{}
 	}
 	return b, m

@@ -104,7 +104,7 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.secrets, next.originating = p.seen.SecretsOf(w.SecretReader), p.seen.Originating
 	next.listeners = p.seen.SecretsOf(mesh.ControlPlaneReader())
 	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets) || !next.listeners.Same(had.listeners)
-	anew := next.trust != had.trust || w.Zone != had.workload.Zone || !maps.Equal(w.Labels, had.workload.Labels)
+	anew := next.trust != had.trust || !sameLocation(w, had.workload) || !maps.Equal(w.Labels, had.workload.Labels)
 	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
 	if rewired || !next.originating.Same(had.originating) {
 		next.awaitsSecrets = awaitsSecrets(p.seen, w)
@@ -323,13 +323,13 @@ func (p Plan) pick(next *ingress, c *change, host mesh.Host) {
 			c.put(t, selected.resources[t]...)
 			after[t] = selected.names[t]
 		}
-	} else if next.workload.Name.Namespace != mesh.SystemNamespace {
+	} else if b := p.hosts.At(host); next.workload.Name.Namespace != mesh.SystemNamespace || b != nil && b.host.NodeLocal {
 		own := p.unshared(next.workload, host)
 		for t, list := range own {
 			c.put(t, list...)
 		}
 		after = namesByType(own)
-	} else if b := p.hosts.At(host); b != nil {
+	} else if b != nil {
 		seen := xds.Union(p.layers.common, p.layers.zone(next.workload.Zone), p.layers.namespaces[mesh.SystemNamespace], p.layers.places[place{mesh.SystemNamespace, next.workload.Zone}])
 		own := b.namespaces[mesh.SystemNamespace]
 		for t, names := range map[string][]string{

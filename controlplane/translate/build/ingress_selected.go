@@ -39,11 +39,16 @@ func (p Plan) selectedFor(w *mesh.Workload, host mesh.Host) *forSome {
 }
 
 // unshared translates a host's Envoy clusters and endpoints for a gateway outside the mesh's own namespace. The layer of its
-// namespace does not fit, because Sidecars apply to it.
+// namespace does not fit, because Sidecars apply to it. No layer fits a node-local service.
 func (p Plan) unshared(w *mesh.Workload, host mesh.Host) map[string][]resource {
 	h, rules := finder(p.hosts, translate.GatewayView(w.Name.Namespace), nil)(host)
 	if h == nil {
 		return nil
+	}
+	if h.NodeLocal {
+		onNode := *h
+		onNode.ClientNode = w.Node
+		h = &onNode
 	}
 	out := map[string][]resource{}
 	for _, port := range h.Ports {

@@ -54,7 +54,7 @@ func (st *step) renewServiceRecords() {
 		machines.remove(xds.NameTableType, translate.ServiceNamesName(name))
 		pods.remove(xds.NameTableType, translate.ServiceNamesName(name))
 		service := st.new.Services.At(name)
-		if service == nil || !service.Listed || service.KubeProxy {
+		if service == nil || !service.Listed {
 			continue
 		}
 		var members []mesh.Listed

@@ -227,7 +227,7 @@ func (st *step) translate() {
 		st.work.Hosts++
 	}
 	for host := range relist {
-		if b := st.hosts.At(host); !rebuild[host] && b.chosen != nil && b.host.Selects() { // some callers have its endpoints alone
+		if b := st.hosts.At(host); !rebuild[host] && b.chosen != nil && (b.host.Selects() || b.host.NodeLocal) { // some callers have its endpoints alone
 			next := *b
 			next.chosen = &sync.Map{}
 			done.Put(host, &next)
@@ -392,7 +392,7 @@ func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate
 // localHost makes the host of a Service, or of a ServiceEntry with its rivals; nil if there is none.
 func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *translate.Host {
 	service, host := s.Services.At(name), name.LocalHost()
-	if service == nil || service.KubeProxy {
+	if service == nil {
 		return nil
 	}
 	h := translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
@@ -416,6 +416,9 @@ func sameShape(a, b *translate.Host) bool {
 		return false
 	}
 	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
+		return false
+	}
+	if a.NodeLocal != b.NodeLocal {
 		return false
 	}
 	for i := range a.Exporters {
