@@ -23,11 +23,11 @@ func (l *Listen) Configures(w *mesh.Workload) bool {
 	if l.Dedicated {
 		return l.servedBy(w)
 	}
-	if len(l.Labels) == 0 && w.ReadsSecrets() && w.Labels[mesh.LabelGatewayName] != "" {
-		return false // the pod is dedicated to another Gateway
-	}
 	if w.Name.Namespace == mesh.SystemNamespace {
 		return l.Selects(w.Labels)
+	}
+	if w.ReadsSecrets() && w.Labels[mesh.LabelGatewayName] != "" {
+		return false // the pod serves only what its Gateway API Gateway admits
 	}
 	return l.Reaches(w.Name.Namespace) && (len(l.Labels) == 0 || mesh.Selected(l.Labels, w.Labels))
 }

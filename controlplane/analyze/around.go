@@ -95,6 +95,11 @@ func (c *change) rules(o *rule.Object) {
 	if o.Policy != nil {
 		c.host(o.Policy.Host)
 	}
+	if o.Route != nil {
+		for _, host := range o.Route.Hosts {
+			c.gatewayHosts[host] = true
+		}
+	}
 	if o.Gated != nil {
 		for _, host := range o.Gated.Hosts {
 			c.gatewayHosts[host] = true

@@ -114,9 +114,14 @@ func (a *analysis) contestedAtGateways(g *rule.Gated) {
 			a.warn(mesh.CodeNotServed, at(g.Origin, "spec.exportTo"), "add "+name.Namespace+" to exportTo", "the VirtualService is not exported to the namespace of %s or of the gateways, so that Gateway does not serve it", name)
 		}
 	}
+	a.shadowedAtGateways("list NAMESPACE/HOST for each namespace in one Gateway")
+}
+
+// shadowedAtGateways finds the routes of either API that lose to another namespace's. share is how to share a host.
+func (a *analysis) shadowedAtGateways(share string) {
 	a.assemble()
 	for _, lost := range a.gateways.shadowed[a.object] {
-		a.warn(mesh.CodeShadowedRoute, lost.At, "use another host or match; to share a host, list NAMESPACE/HOST for each namespace in one Gateway",
+		a.warn(mesh.CodeShadowedRoute, lost.At, "use another host or match; to share a host, "+share,
 			"%s takes precedence for host %s at the gateway: this route gets no traffic", lost.By, lost.Host)
 	}
 }

@@ -82,6 +82,7 @@ func (a *analysis) apiRoute(r *rule.Route) {
 			a.warn(mesh.CodeNoDestination, p.Origin, "correct the reference, or create a ReferenceGrant in the backend's namespace", "%s: the affected requests fail", p.Message)
 		}
 	}
+	a.shadowedAtGateways("attach the routes to one Gateway whose allowedRoutes admits both namespaces")
 	d := a.destinations()
 	d.failure = "requests to this backend fail"
 	for _, t := range r.InMesh {

@@ -139,7 +139,7 @@ func (z *Analyzer) assemble() map[mesh.ObjectName][]translate.Refused {
 				refused[r.At.Object] = append(refused[r.At.Object], r)
 			}
 			for _, way := range ways {
-				if !hasSeveralNamespaces(way) {
+				if !way.Whole && !hasSeveralNamespaces(way) { // connections can be lost to another server
 					continue
 				}
 				for _, s := range way.Shadowed() {

@@ -62,6 +62,13 @@ func (a *analysis) unbindable(s *rule.Server, gateways []*mesh.Workload) string 
 func (a *analysis) nobodyListens(l *rule.Listen) {
 	place := at(l.Origin, "spec.selector")
 	for _, g := range a.gatewayGroups() {
+		name := g.proxy.Labels[mesh.LabelGatewayName]
+		if name != "" && g.proxy.ReadsSecrets() && mesh.Selected(l.Labels, g.proxy.Labels) {
+			a.warn(mesh.CodeNobodyListens, place, "attach an HTTPRoute to that Gateway, or select another gateway",
+				"the selector matches the pods of Gateway API Gateway %s/%s, which serve no other Gateway, so this one has no effect",
+				g.proxy.Name.Namespace, name)
+			return
+		}
 		if namespace := g.proxy.Name.Namespace; !l.Reaches(namespace) && mesh.Selected(l.Labels, g.proxy.Labels) {
 			a.warn(mesh.CodeNobodyListens, place, "move the Gateway to namespace "+namespace+", and name it NAMESPACE/NAME in VirtualServices",
 				"the selector matches gateways in namespace %s, which serve only the Gateways of that namespace, so the Gateway has no effect", namespace)

@@ -104,19 +104,19 @@ func (q *question) findDoor() (*door, error) {
 // those. Where no port is asked for, one with TLS is meant if there is any. It is nil if there is none.
 func serverFor(fronts []*rule.Front, host mesh.Host, port uint32) *rule.Server {
 	var best *rule.Server
-	rank, first := 0, map[uint32]*rule.Server{}
+	rank := 0
 	_, refused := translate.Ways(fronts)
 	for _, front := range fronts {
 		for i := range front.Listen.Servers {
 			s := &front.Listen.Servers[i]
-			if first[s.Port] == nil {
-				first[s.Port] = s
-			}
-			if port != 0 && port != s.Port && port != s.ExposedPort() || s.Mesh || s.Form() != first[s.Port].Form() { // the first of a port decides, see translate.Ways
+			if port != 0 && port != s.Port && port != s.ExposedPort() || s.Mesh {
 				continue
 			}
 			for _, scope := range s.Hosts {
-				if s.Encrypted() && slices.ContainsFunc(refused, func(r translate.Refused) bool { return r.At == s.Origin && r.Host == scope.Host }) {
+				lost := func(r translate.Refused) bool {
+					return r.At == s.Origin && (r.Host == "" || r.Host == scope.Host && s.Encrypted())
+				}
+				if slices.ContainsFunc(refused, lost) {
 					continue
 				}
 				exact := len(scope.Host)

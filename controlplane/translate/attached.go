@@ -5,12 +5,13 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
-// The Gateway API orders routes by the specificity of their host name, then by the rank of each match, then by age. So a site
-// has one tier for each specificity, with negative numbers, and those tiers precede all VirtualServices.
+// The Gateway API orders routes by the specificity of their host name, then by the rank of each match, then by age. So the
+// routes of one owner have a tier for each specificity.
 
 // specificity is greater for a more specific host name, and at least 1.
 func specificity(host mesh.Host) int {
@@ -32,44 +33,62 @@ func ownsHost(gateway *rule.Listen, s *rule.Server, host mesh.Host) bool {
 // requests never reach the routes of a less specific listener.
 func (a *assembly) attach(w *Way, front *rule.Front, s *rule.Server) {
 	of, own := a.directory(front), s.Hosts[0].Host
-	hosts, seen := []mesh.Host{own}, map[mesh.Host]bool{own: true}
+	// named is the age of the oldest object that names each host. A wildcard route's claim to the host is no older.
+	hosts, named := []mesh.Host{own}, map[mesh.Host]int64{own: front.Listen.Since}
 	for _, e := range of.meeting(own) {
-		if common, ok := rule.Meet(e.host, own); ok && !seen[common] && slices.Contains(e.rules.Listeners, s.PortName) && ownsHost(front.Listen, s, common) {
-			hosts, seen[common] = append(hosts, common), true
+		common, ok := rule.Meet(e.host, own)
+		if !ok || !slices.Contains(e.rules.Listeners, s.PortName) || !ownsHost(front.Listen, s, common) {
+			continue
+		}
+		since, seen := named[common]
+		if !seen {
+			hosts = append(hosts, common)
+		}
+		if !seen || mesh.CompareAge(e.rules.Since, since) < 0 {
+			named[common] = e.rules.Since
 		}
 	}
 	for _, host := range hosts {
-		site := a.site(w, host)
+		a.site(w, host)
 		for _, e := range slices.Concat(of.exact[host], of.wild) {
 			if common, ok := rule.Meet(e.host, host); !ok || common != host || !slices.Contains(e.rules.Listeners, s.PortName) {
 				continue
 			}
-			key := boundAt{siteOf{w, host}, e.rules}
-			at, known := a.bound[key]
-			if !known {
-				at, a.bound[key] = len(site.Routes), len(site.Routes)
-				site.Routes = append(site.Routes, Bound{Rules: e.rules, By: e.rules.Gateways, binding: binding{since: e.rules.Since, namespace: s.Object.Namespace}})
-			}
-			b := &site.Routes[at]
+			claim := owners.Bind(front.Listen.Claim(), e.rules.Claim(), host, true).NotBefore(named[host])
+			b := a.addRoutes(siteOf{w, host}, s, e.rules, claim)
 			b.specificity = max(b.specificity, specificity(e.host))
-			b.tier = -b.specificity
 		}
 	}
 }
 
 func byRank(a, b Linked) int { return rule.ByRank(a.Rule, b.Rule) }
 
-// attachedFirst returns the attached routes in order of precedence, and the others as they are.
-func attachedFirst(all []HostRoutes) (attached, others []HostRoutes) {
-	for _, r := range all {
-		if r.Rules.Attached {
-			attached = append(attached, r)
+// byAPI orders the routes of one tier of owners, which come oldest first. The two APIs do not merge. A namespace's
+// attached routes precede the VirtualServices, unless another namespace's VirtualService is older than all of them.
+func byAPI(routes []HostRoutes) []HostRoutes {
+	var before, virtualServices, after []HostRoutes
+	follows := map[string]bool{}
+	for _, r := range routes {
+		if !r.Rules.Attached {
+			virtualServices = append(virtualServices, r)
+			continue
+		}
+		namespace := r.Rules.Object.Namespace
+		if _, decided := follows[namespace]; !decided {
+			foreign := func(v HostRoutes) bool { return v.Rules.Object.Namespace != namespace }
+			follows[namespace] = slices.ContainsFunc(virtualServices, foreign)
+		}
+		if follows[namespace] {
+			after = append(after, r)
 		} else {
-			others = append(others, r)
+			before = append(before, r)
 		}
 	}
-	slices.SortStableFunc(attached, func(a, b HostRoutes) int {
-		return cmp.Or(cmp.Compare(a.tier, b.tier), mesh.CompareClaims("", a.Rules.Claim(), b.Rules.Claim()))
-	})
-	return attached, others
+	slices.SortStableFunc(before, bySpecificity)
+	slices.SortStableFunc(after, bySpecificity)
+	return slices.Concat(before, virtualServices, after)
+}
+
+func bySpecificity(a, b HostRoutes) int {
+	return cmp.Or(cmp.Compare(b.specificity, a.specificity), mesh.CompareClaims("", a.Rules.Claim(), b.Rules.Claim()))
 }

@@ -190,6 +190,8 @@ type connectionRoute struct {
 	rules rule.Effective
 	asked []string
 	host  mesh.Host
+	// lost are further names of the route, which another namespace routes through another server.
+	lost []Shadowed
 }
 
 // connectionRoutes yields the routes for connections to a gateway with the labels, in order of precedence.
@@ -208,6 +210,7 @@ func (w *Way) connectionRoutes(labels map[string]string) iter.Seq[connectionRout
 				if r.rule, r.asked = &all[k], []string{string(r.host)}; w.Passes {
 					r.asked = r.rule.Names
 				}
+				w.yieldNames(&r, b.claim)
 				if r.rule.For(r.rules.Caller, netip.Addr{}, w.ExposedPort()) && !yield(r) {
 					return
 				}

@@ -1,51 +1,23 @@
 package translate
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
-// Several VirtualServices may route one host at a gateway. They are ordered by age and merged as in Istio, with catch-all routes
-// last. One exception keeps namespaces apart: a namespace that routes a named host through its own Gateway has a tier of its
-// own, which includes its catch-all routes. Newer routes of other namespaces get only the requests that it leaves.
+// Several routes may serve one host at a gateway. Package owners groups them into tiers, and each API then orders its
+// own routes within a tier: VirtualServices by age with catch-all routes last, as in Istio.
 
-// binding is how a VirtualService came to a site.
+// binding is how a route came to a site.
 type binding struct {
-	// since is the age of the newer of the VirtualService and the Gateway, so that an old Gateway lends no age to a new route.
-	since int64
-	// namespace is the Gateway's. owned is set if the routes belong to that namespace's tier.
-	namespace string
-	owned     bool
+	claim owners.Binding
 	// grpcWeb is set if the server's protocol is GRPC-WEB.
 	grpcWeb bool
-	// specificity is that of an attached route's host name.
+	// specificity is that of an attached route's host name, and 0 for a VirtualService.
 	specificity int
-}
-
-// shared reports whether a Gateway's namespace is one of the gateways' own, whose Gateways are for all tenants.
-func shared(namespace string) bool { return mesh.InNamespace(mesh.SystemNamespace, namespace) }
-
-// bindingOf describes routes that a Gateway binds to a host by one entry of a server's hosts. An entry that names a namespace
-// admits that namespace to the Gateway's own tier.
-func bindingOf(gateway *rule.Listen, scope rule.Pattern, routes *rule.Gated, host mesh.Host) binding {
-	b := binding{since: routes.Since, namespace: gateway.Object.Namespace}
-	if mesh.CompareAge(gateway.Since, b.since) > 0 {
-		b.since = gateway.Since
-	}
-	b.owned = host != "*" && !shared(b.namespace) && (routes.Object.Namespace == b.namespace || scope.Namespace != "")
-	return b
-}
-
-// stronger returns the binding that counts for routes that are bound twice.
-func (b binding) stronger(o binding) binding {
-	if o.owned && !b.owned || o.owned == b.owned && mesh.CompareAge(o.since, b.since) < 0 {
-		return o
-	}
-	return b
 }
 
 // HostRoutes are the routes that one VirtualService has for one host of a way.
@@ -56,35 +28,15 @@ type HostRoutes struct {
 
 // ranked returns routes in order of precedence, with their tiers numbered.
 func ranked(all []HostRoutes) []HostRoutes {
-	out, all := attachedFirst(all)
-	slices.SortStableFunc(all, func(a, b HostRoutes) int {
-		return cmp.Or(mesh.CompareAge(a.since, b.since), mesh.CompareClaims("", a.Rules.Claim(), b.Rules.Claim()))
-	})
-	owned, waiting, placed := map[string][]HostRoutes{}, map[string][]HostRoutes{}, map[string]bool{}
-	for _, r := range all {
-		if r.owned {
-			owned[r.namespace] = append(owned[r.namespace], r)
-		}
-	}
-	tier := 0
-	add := func(routes ...HostRoutes) {
-		for _, r := range routes {
+	out, tier := make([]HostRoutes, 0, len(all)), 0
+	for _, routes := range owners.Tiers(all, func(r HostRoutes) owners.Binding { return r.claim }) {
+		routes = byAPI(routes)
+		for i, r := range routes {
+			if i == 0 || r.specificity != routes[i-1].specificity {
+				tier++
+			}
 			r.tier = tier
 			out = append(out, r)
-		}
-	}
-	for _, r := range all {
-		switch ahead := len(owned[r.namespace]) > 0 && !placed[r.namespace]; {
-		case r.owned && ahead:
-			tier++
-			add(owned[r.namespace]...)
-			tier++
-			add(waiting[r.namespace]...)
-			placed[r.namespace] = true
-		case ahead: // a guest of a Gateway follows its owner, whatever its age
-			waiting[r.namespace] = append(waiting[r.namespace], r)
-		case !r.owned:
-			add(r)
 		}
 	}
 	return out
@@ -119,23 +71,38 @@ func (w *Way) Routes() []HostRoutes {
 	return ranked(all)
 }
 
-// heldAgainst returns the routes by which another namespace has served a site since before a Gateway claimed it, or nil.
-// Gateways in the gateways' own namespaces override tenants.
-func (s *Site) heldAgainst(gateway mesh.ObjectName, since int64) *rule.Gated {
-	if shared(gateway.Namespace) {
-		return nil
+// claimHost records a route of the way among the owners of its port.
+func (w *Way) claimHost(host mesh.Host, routes *rule.Gated, claim owners.Binding) {
+	if !w.Passes {
+		w.owners.Route(w.Server, host, claim)
+		return
 	}
-	var holder *Bound
-	for i := range s.Routes {
-		if b := &s.Routes[i]; holder == nil || mesh.CompareAge(b.since, holder.since) < 0 {
-			holder = b
+	for i := range routes.TLS {
+		for _, name := range routes.TLS[i].Names {
+			if common, ok := rule.Meet(mesh.Host(name), host); ok {
+				w.owners.Route(w.Server, common, claim)
+			}
 		}
 	}
-	if holder == nil || holder.namespace == gateway.Namespace || holder.Rules.Object.Namespace == gateway.Namespace ||
-		mesh.CompareClaims("", mesh.Claim{Object: holder.Rules.Object, Since: holder.since}, mesh.Claim{Object: gateway, Since: since}) > 0 {
-		return nil
+}
+
+// yieldNames moves the SNI names that belong to another server of the port from a route's names to its lost ones.
+func (w *Way) yieldNames(r *connectionRoute, claim owners.Binding) {
+	r.lost = nil
+	if w.owners == nil || !w.Encrypted() {
+		return
 	}
-	return holder.Rules
+	r.asked = slices.DeleteFunc(slices.Clone(r.asked), func(name string) bool {
+		common, ok := rule.Meet(mesh.Host(name), r.host)
+		if !ok {
+			return false
+		}
+		holder, held := w.owners.Holder(w.Server, common, claim)
+		if held {
+			r.lost = append(r.lost, Shadowed{r.rule.Origin, holder, common})
+		}
+		return held
+	})
 }
 
 // redirect is a server's request to answer a site's requests with a redirect to HTTPS.
@@ -149,29 +116,17 @@ type redirect struct {
 func (a *assembly) settleRedirects() {
 	for _, r := range a.redirects {
 		site := a.site(r.site.way, r.site.host)
-		holder := site.heldAgainst(r.server.Object, r.since)
-		if holder == nil {
+		gateway := mesh.Claim{Object: r.server.Object, Since: r.since}
+		why := r.site.way.owners.ClaimRedirect(gateway, r.site.way.Server, site.Host)
+		if why == "" {
 			site.Redirect, site.redirectedBy = true, r.server.Origin
 			continue
 		}
-		refused := Refused{At: r.server.Origin, Why: fmt.Sprintf("host %s on port %d is routed by %s, which is older", site.Host, r.server.Port, holder.Object), Host: site.Host}
+		refused := Refused{At: r.server.Origin, Why: why, Host: site.Host}
 		if !slices.Contains(a.refused, refused) {
 			a.refused = append(a.refused, refused)
 		}
 	}
-}
-
-// routedByWildcard returns the routes by which another namespace serves a host through an older TLS server with a wildcard, or
-// nil. A server for the exact name would take those connections.
-func (a *assembly) routedByWildcard(p *port, gateway *rule.Listen, host mesh.Host) *rule.Gated {
-	for _, way := range a.serving[host] {
-		if p.wildcards[way] {
-			if holder := a.site(way, host).heldAgainst(gateway.Object, gateway.Since); holder != nil {
-				return holder
-			}
-		}
-	}
-	return nil
 }
 
 // Shadowed is a route at a gateway that gets no traffic, because one of another namespace takes precedence.
@@ -214,6 +169,7 @@ func (w *Way) shadowedConnections() []Shadowed {
 	var out []Shadowed
 	first := map[mesh.Host]mesh.ObjectName{}
 	for route := range w.connectionRoutes(nil) {
+		out = append(out, route.lost...)
 		for _, name := range route.asked {
 			common, ok := rule.Meet(mesh.Host(name), route.host)
 			if !ok {

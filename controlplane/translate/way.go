@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -34,6 +35,8 @@ type Way struct {
 	Settings rule.GatewaySettings
 	// misdirected and unrouted are hosts of the port's other servers, which get 421 and 404. See [SeparateHosts].
 	misdirected, unrouted []string
+	// owners are those of the hosts on its port.
+	owners *owners.Port
 }
 
 // Encrypted tells whether clients speak TLS there.
@@ -78,7 +81,7 @@ type Refused struct {
 // Ways puts the servers of all gateway objects together that one gateway is chosen by, in the order given: the first that
 // takes a port or a host on it has it.
 func Ways(fronts []*rule.Front) (ways []*Way, refused []Refused) {
-	a := assembly{taken: map[taken]rule.Origin{}, sites: map[siteOf]int{}, serving: map[mesh.Host][]*Way{}, bound: map[boundAt]int{}, names: map[string]int{}}
+	a := assembly{plaintext: map[*owners.Port]*Way{}, sites: map[siteOf]int{}, bound: map[boundAt]int{}, names: map[string]int{}}
 	for _, front := range fronts {
 		for i := range front.Listen.Servers {
 			a.server(front, &front.Listen.Servers[i])
@@ -92,20 +95,14 @@ func Ways(fronts []*rule.Front) (ways []*Way, refused []Refused) {
 	return a.ways, a.refused
 }
 
-type taken struct {
-	port string
-	host mesh.Host
-}
-
 type assembly struct {
-	ways    []*Way
-	refused []Refused
-	taken   map[taken]rule.Origin // hosts of servers in TLS
-	ports   []*port
-	sites   map[siteOf]int
-	serving map[mesh.Host][]*Way // the ways that have a site for a host
-	bound   map[boundAt]int      // indexes into the Routes of sites
-	names   map[string]int       // how many TLS servers have a name
+	ways      []*Way
+	refused   []Refused
+	owners    owners.Gateway
+	plaintext map[*owners.Port]*Way // shared by all plaintext servers of a port
+	sites     map[siteOf]int
+	bound     map[boundAt]int // indexes into the Routes of sites
+	names     map[string]int  // how many TLS servers have a name
 	// redirects are granted once all routes are known.
 	redirects []redirect
 	// hosts are those of the front that was looked at last.
@@ -113,58 +110,34 @@ type assembly struct {
 	hosts *directory
 }
 
-// port is one that a server has taken: the first says what comes there.
-type port struct {
-	first *rule.Server
-	clear *Way // of all its servers where they are not in TLS
-	// wildcards are the TLS servers with a wildcard among their hosts.
-	wildcards map[*Way]bool
-}
-
 func (a *assembly) server(front *rule.Front, s *rule.Server) {
-	at := slices.IndexFunc(a.ports, func(p *port) bool {
-		return p.first.Port == s.Port && (p.first.Bind == s.Bind || p.first.Bind == "" || s.Bind == "")
-	})
-	if at < 0 {
-		at, a.ports = len(a.ports), append(a.ports, &port{first: s, wildcards: map[*Way]bool{}})
-	}
-	p := a.ports[at]
-	refuse := func(format string, args ...any) {
-		a.refused = append(a.refused, Refused{At: s.Origin, Why: fmt.Sprintf(format, args...)})
-	}
-	switch first := where(p.first.Origin, s.Origin); {
-	case p.first.Bind != s.Bind:
-		refuse("port %d is already used by %s with a different bind address", s.Port, first)
-		return
-	case p.first.Form() != s.Form():
-		refuse("port %d already serves %s, as set by %s, and cannot also serve %s", s.Port, p.first.Form(), first, s.Form())
+	p, why := a.owners.ClaimPort(s)
+	if p == nil {
+		a.refused = append(a.refused, Refused{At: s.Origin, Why: why})
 		return
 	}
 	if !s.Encrypted() {
-		if p.clear == nil {
-			p.clear = &Way{Bind: s.Bind, Port: s.Port, ServicePort: s.ServicePort, Name: "http." + portName(s.Bind, s.Port), Whole: s.Whole, Mesh: s.Mesh}
-			a.ways = append(a.ways, p.clear)
+		if a.plaintext[p] == nil {
+			a.plaintext[p] = &Way{
+				Bind: s.Bind, Port: s.Port, ServicePort: s.ServicePort, Name: "http." + portName(s.Bind, s.Port),
+				Whole: s.Whole, Mesh: s.Mesh, owners: p,
+			}
+			a.ways = append(a.ways, a.plaintext[p])
 		}
-		a.bind(p.clear, front, s, s.Hosts)
+		a.bind(a.plaintext[p], front, s, s.Hosts)
 		return
 	}
 	var hosts []rule.Pattern
 	port := portName(s.Bind, s.Port)
 	way := &Way{
 		Bind: s.Bind, Port: s.Port, ServicePort: s.ServicePort, Name: a.tlsName(port, s),
-		Server: s, TLS: s.TLS, Passes: s.Passes, Whole: s.Whole,
+		Server: s, TLS: s.TLS, Passes: s.Passes, Whole: s.Whole, owners: p,
 	}
 	for _, scope := range s.Hosts {
-		at := taken{port, scope.Host}
-		if other, is := a.taken[at]; is && other != s.Origin {
-			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is already served by %s", scope.Host, s.Port, where(other, s.Origin)), scope.Host})
+		if why := p.ClaimName(front.Listen.Claim(), s, scope.Host); why != "" {
+			a.refused = append(a.refused, Refused{s.Origin, why, scope.Host})
 			continue
 		}
-		if holder := a.routedByWildcard(p, front.Listen, scope.Host); holder != nil {
-			a.refused = append(a.refused, Refused{s.Origin, fmt.Sprintf("host %s on port %d is routed by %s, which is older", scope.Host, s.Port, holder.Object), scope.Host})
-			continue
-		}
-		a.taken[at] = s.Origin
 		hosts = append(hosts, scope)
 		if !slices.Contains(way.Names, string(scope.Host)) {
 			way.Names = append(way.Names, string(scope.Host))
@@ -172,9 +145,6 @@ func (a *assembly) server(front *rule.Front, s *rule.Server) {
 	}
 	if len(hosts) == 0 {
 		return
-	}
-	if slices.ContainsFunc(way.Names, func(name string) bool { return name[0] == '*' }) {
-		p.wildcards[way] = true
 	}
 	if slices.Contains(way.Names, "*") {
 		way.Names = nil
@@ -201,21 +171,13 @@ func portName(bind string, port uint32) string {
 	return fmt.Sprintf("%s_%d", bind, port)
 }
 
-// where names a server as seen from another.
-func where(o, from rule.Origin) string {
-	if o.Object == from.Object {
-		return o.Path
-	}
-	return o.Object.String()
-}
-
 // bind puts the rules of a gateway object behind the hosts that a server serves.
 func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule.Pattern) {
 	if s.Attached {
 		a.attach(w, front, s)
 		return
 	}
-	gateway, of := front.Listen.Object, a.directory(front)
+	of := a.directory(front)
 	for _, scope := range scopes {
 		if s.Redirect {
 			a.site(w, scope.Host)
@@ -229,24 +191,32 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 			if !ok {
 				continue
 			}
-			site, how := a.site(w, common), bindingOf(front.Listen, scope, entry.rules, common)
+			claim := owners.Bind(front.Listen.Claim(), entry.rules.Claim(), common, scope.Namespace != "")
 			if s.Redirect {
-				a.redirects = append(a.redirects, redirect{siteOf{w, common}, s, how.since})
+				a.redirects = append(a.redirects, redirect{siteOf{w, common}, s, claim.Since()})
 			}
-			how.grpcWeb = s.GRPCWeb
-			key := boundAt{siteOf{w, common}, entry.rules}
-			at, known := a.bound[key]
-			if !known {
-				a.bound[key] = len(site.Routes)
-				site.Routes = append(site.Routes, Bound{Rules: entry.rules, By: []mesh.ObjectName{gateway}, binding: how})
-				continue
-			}
-			site.Routes[at].binding = site.Routes[at].stronger(how)
-			if !slices.Contains(site.Routes[at].By, gateway) {
-				site.Routes[at].By = append(site.Routes[at].By, gateway)
-			}
+			a.addRoutes(siteOf{w, common}, s, entry.rules, claim)
 		}
 	}
+}
+
+// addRoutes binds the routes of either API to a site through a server. Routes that are bound twice keep the stronger claim.
+func (a *assembly) addRoutes(to siteOf, s *rule.Server, routes *rule.Gated, claim owners.Binding) *Bound {
+	to.way.claimHost(to.host, routes, claim)
+	site, key := a.site(to.way, to.host), boundAt{to, routes}
+	at, known := a.bound[key]
+	if !known {
+		at, a.bound[key] = len(site.Routes), len(site.Routes)
+		site.Routes = append(site.Routes, Bound{Rules: routes})
+	}
+	b := &site.Routes[at]
+	if !known || claim.Stronger(b.claim) {
+		b.claim, b.grpcWeb = claim, s.GRPCWeb
+	}
+	if !slices.Contains(b.By, s.Object) {
+		b.By = append(b.By, s.Object)
+	}
+	return b
 }
 
 // site gives that of a host, made on first use.
@@ -256,7 +226,6 @@ func (a *assembly) site(w *Way, host mesh.Host) *Site {
 	if !known {
 		at = len(w.Sites)
 		a.sites[key], w.Sites = at, append(w.Sites, Site{Host: host})
-		a.serving[host] = append(a.serving[host], w)
 	}
 	return &w.Sites[at]
 }
