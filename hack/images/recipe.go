@@ -1,7 +1,6 @@
 package images
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -134,24 +133,31 @@ func shell(b build, packages []string) (Image, error) {
 	return Image{Cmd: []string{"/bin/sh"}, Env: searchPath, Files: files}, nil
 }
 
-// product builds the product with its Makefile, and returns the directory of its binaries and the path of Envoy.
-func product(b build) (bin, envoy string, err error) {
+// product builds the product with its Makefile, and returns the directory of its binaries.
+func product(b build) (string, error) {
 	root := filepath.Join(b.source, "..", "..")
-	target, bin := "build", filepath.Join(root, "bin")
-	envoy = cmp.Or(os.Getenv("ISTHMUS_ENVOY"), filepath.Join(root, ".tools", "envoy"))
+	target, bin := "binaries", filepath.Join(root, "bin")
 	if b.arch != runtime.GOARCH {
 		target, bin = "cross-"+b.arch, filepath.Join(root, ".cache", "cross", b.arch)
-		envoy = filepath.Join(bin, "envoy")
 	}
 	if out, err := exec.Command("make", "-C", root, target).CombinedOutput(); err != nil {
-		return "", "", fmt.Errorf("make %s: %w: %s", target, err, out)
+		return "", fmt.Errorf("make %s: %w: %s", target, err, out)
 	}
-	return bin, envoy, nil
+	return bin, nil
+}
+
+// checkedEnvoy returns the path of the Envoy that archives and packages get too.
+func checkedEnvoy(b build) (string, error) {
+	root := filepath.Join(b.source, "..", "..")
+	if out, err := exec.Command(filepath.Join(root, "hack", "release", "envoy.py"), b.arch).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("select Envoy for %s: %w: %s", b.arch, err, out)
+	}
+	return filepath.Join(root, ".cache", "cross", b.arch, "envoy"), nil
 }
 
 // controlPlane is the product's control plane, a static program.
 func controlPlane(b build) (Image, error) {
-	bin, _, err := product(b)
+	bin, err := product(b)
 	if err != nil {
 		return Image{}, err
 	}
@@ -164,7 +170,11 @@ func controlPlane(b build) (Image, error) {
 
 // proxy is the product's agent with its Envoy.
 func proxy(b build) (Image, error) {
-	bin, envoy, err := product(b)
+	envoy, err := checkedEnvoy(b)
+	if err != nil {
+		return Image{}, err
+	}
+	bin, err := product(b)
 	if err != nil {
 		return Image{}, err
 	}

@@ -19,23 +19,23 @@ kube-down: kubelab ## take them away without a trace
 	@bin/kubelab down
 
 .PHONY: test-kube
-test-kube: kube-build binaries ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
+test-kube: kube-build build ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
 	cd hack/images && go test ./...
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^TestRestrictive$$'
 	@$(MAKE) test-kube-restrictive
 
 .PHONY: test-kube-restrictive
-test-kube-restrictive: kube-build binaries
+test-kube-restrictive: kube-build build
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -v -count=1 -timeout 45m -run '^TestRestrictive$$' -clusters 2 -restrictive
 
 # The part of test-kube that continuous integration runs: install, join, requests across clusters, ordinary workloads.
 .PHONY: test-kube-short
-test-kube-short: kube-build binaries
+test-kube-short: kube-build build
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test -vet=off ./checks -short -v -count=1 -timeout 30m \
 		-run '^TestInstall$$/^(captured|any_service|service_after_pods|loaded_on_demand|undeclared_ports|balanced|closed|without_sidecars|unusual|validated|as_from_Istio|strict|checked)$$'
 
 .PHONY: bench-kube
-bench-kube: kubelab binaries ## figures of the clusters: build, start, memory, end, twenty rounds; and of isthmus in one (root)
+bench-kube: kubelab build ## figures of the clusters: build, start, memory, end, twenty rounds; and of isthmus in one (root)
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -run '^$$' -bench . -benchtime 1x -v -timeout 90m
 
 .PHONY: test-kube-vm

@@ -2,10 +2,18 @@
 
 # The platforms that make release builds.
 TARGETS := linux/amd64 linux/arm64 darwin/arm64 darwin/amd64 windows/amd64
+HOST_ARCH = $(shell go env GOHOSTARCH)
 
 .PHONY: release
 release: ## write archives, packages, the Helm chart, SBOMs and checksums to dist/ (TARGETS)
 	@VERSION='$(VERSION)' ISTHMUS_LDFLAGS='$(LDFLAGS)' TARGETS='$(TARGETS)' hack/release/release.sh
+
+# The modules whose code is shipped, or builds and pushes the images. The others hold tools and test programs.
+VULN_MODULES := . hack/images hack/images/push
+
+.PHONY: vuln
+vuln: ## scan the Go code for known vulnerabilities with govulncheck (VULNDB, VULN_MODULES)
+	@VULNDB='$(VULNDB)' hack/vuln.sh $(VULN_MODULES)
 
 .PHONY: test-release
 test-release: ## install from a clone and from an archive; check that releases are reproducible
@@ -13,8 +21,9 @@ test-release: ## install from a clone and from an archive; check that releases a
 	go test ./test/release -count=1 -v -timeout 2h
 
 .PHONY: deb
-deb: build ## write a Debian package of bin/ to bin/isthmus.deb, uncompressed
-	@VERSION='$(VERSION)' DEB_COMPRESSION=none hack/release/package.sh deb "$$(go env GOHOSTARCH)" bin "$${ISTHMUS_ENVOY:-.tools/envoy}" bin/isthmus.deb
+deb: binaries ## write a Debian package of bin/ to bin/isthmus.deb, uncompressed
+	@hack/release/envoy.py $(HOST_ARCH)
+	@VERSION='$(VERSION)' DEB_COMPRESSION=none hack/release/package.sh deb $(HOST_ARCH) bin .cache/cross/$(HOST_ARCH)/envoy bin/isthmus.deb
 
 .PHONY: test-machines
 test-machines: deb ## install the package on Debian machines with systemd, in namespaces (root; needs mmdebstrap)
@@ -27,13 +36,14 @@ test-package-vm: deb ## install the package in a virtual Debian machine with its
 
 IMAGES := controlplane proxy echo
 # The architectures of the images. An archive is for a local runtime; a registry may serve any cluster.
-ARCHES = $(shell go env GOHOSTARCH)
+ARCHES = $(HOST_ARCH)
 push: ARCHES := amd64 arm64
 
 .PHONY: images
 images: ## write image archives to .cache/images: make images REGISTRY=... TAG=... (ARCHES)
 	@test -n "$(REGISTRY)" && test -n "$(TAG)" || { echo 'images: error: REGISTRY and TAG are required' >&2; \
 		echo 'images: hint: add REGISTRY=registry.example.com/isthmus TAG=1' >&2; exit 2; }
+	@hack/release/envoy.py $(ARCHES)
 	@mkdir -p .cache/images
 	@for name in $(IMAGES); do \
 		echo "images: building $$name for $(ARCHES)" >&2; \
@@ -46,7 +56,6 @@ images: ## write image archives to .cache/images: make images REGISTRY=... TAG=.
 push: images ## push the images for amd64 and arm64, without Docker: make push REGISTRY=... TAG=... (ARCHES)
 	@go run -C hack/images/push . $(IMAGES:%="$(CURDIR)/.cache/images/%.tar")
 
-# The control plane, the proxy and Envoy for another architecture, in .cache/cross/ARCH. hack/images calls this.
+# The control plane and the proxy for another architecture, in .cache/cross/ARCH. hack/images calls this.
 cross-%:
-	@hack/release/envoy.sh $*
 	GOOS=linux GOARCH=$* go build -ldflags '$(LDFLAGS)' -o .cache/cross/$*/ ./cmd/isthmus-controlplane ./cmd/isthmus-proxy

@@ -21,9 +21,8 @@ for target in $TARGETS; do
 	*) fail "unknown target $target" "choose from: $known" ;;
 	esac
 done
-for target in $TARGETS; do
-	[ "${target%/*}" != linux ] || hack/release/envoy.sh "${target#*/}"
-done
+arches=$(printf '%s\n' $TARGETS | sed -n 's|^linux/||p')
+hack/release/envoy.py $arches
 goreleaser=$(hack/release/tool.sh goreleaser)
 SYFT=$(hack/release/tool.sh syft)
 export SOURCE_DATE_EPOCH COMMIT_DATE SYFT
@@ -35,9 +34,7 @@ go run ./hack/release/chart deploy/chart "$VERSION" "$work/chart"
 TZ=UTC "$goreleaser" release --config hack/release/goreleaser.yaml --snapshot --parallelism 1 --timeout 4h
 
 # GoReleaser cannot read a separate nFPM file, and make deb needs the same description.
-for target in $TARGETS; do
-	[ "${target%/*}" = linux ] || continue
-	arch=${target#*/}
+for arch in $arches; do
 	stem=$work/dist/isthmus_${VERSION}_linux_$arch
 	mkdir "$work/$arch"
 	tar -xzf "$stem.tar.gz" -C "$work/$arch"

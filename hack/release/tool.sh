@@ -1,21 +1,23 @@
 #!/bin/sh
-# Prints the path of a release tool, goreleaser, nfpm or syft, and installs its pinned version into .tools if needed.
+# Prints the path of a release tool, goreleaser, govulncheck, nfpm or syft, and installs its pinned version into .tools if needed.
 # With micromamba it comes from conda-forge. Otherwise the one on PATH is used, or it is compiled, which is slow.
-# nFPM is always compiled: it is small, and not on conda-forge.
+# govulncheck and nFPM are small, and always compiled.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
+prebuilt=true
 case ${1-} in
 goreleaser) version=2.11.2 package=github.com/goreleaser/goreleaser/v2 ;;
-nfpm) version=2.43.0 package=github.com/goreleaser/nfpm/v2/cmd/nfpm ;;
+govulncheck) prebuilt=false version=1.11.0 package=golang.org/x/vuln/cmd/govulncheck ;;
+nfpm) prebuilt=false version=2.43.0 package=github.com/goreleaser/nfpm/v2/cmd/nfpm ;;
 syft) version=1.44.0 package=github.com/anchore/syft/cmd/syft ;;
 *) echo "release: error: unknown tool \"${1-}\"" >&2 && exit 64 ;;
 esac
 home=$root/.tools/$1-$version
 if [ ! -x "$home/bin/$1" ]; then
-	if [ "$1" != nfpm ] && command -v micromamba >/dev/null; then
+	if $prebuilt && command -v micromamba >/dev/null; then
 		echo "release: fetching $1 $version from conda-forge" >&2
 		micromamba create --quiet --yes --prefix "$home" --override-channels --channel conda-forge "$1=$version" >&2
-	elif [ "$1" != nfpm ] && command -v "$1"; then
+	elif $prebuilt && command -v "$1"; then
 		echo "release: warning: using $1 from PATH; checksums are reproducible only with version $version" >&2
 		exit 0
 	else

@@ -12,9 +12,9 @@ trap 'lab down; rm -rf "$work"' EXIT
 
 # hack/images packs the binaries of the checkout that it is in.
 mkdir -p "$work/checkout/hack"
-cp -r "$root/hack/images" "$work/checkout/hack/"
+cp -r "$root/hack/images" "$root/hack/release" "$root/hack/envoy-requirements.txt" "$work/checkout/hack/"
 cp -r "$bin" "$work/checkout/bin"
-echo 'build:' >"$work/checkout/Makefile"
+echo 'binaries:' >"$work/checkout/Makefile"
 lab up --clusters 2
 for image in controlplane proxy; do
 	ISTHMUS_ENVOY=$root/.tools/envoy go run -C "$work/checkout/hack/images" ./cmd/images make $image -o "$work/$image.tar" --work "$root/.cache/images"

@@ -26,7 +26,8 @@ func buildRelease(t *testing.T, into ...*cluster) release {
 	t.Helper()
 	bin, work := output(t, exec.Command(inRepository(t, "hack/compat/build.sh"), released)), t.TempDir()
 	// hack/images packs the binaries of the checkout that it is in.
-	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x; mkdir hack; cp -r "$1/hack/images" hack/; cp -r "$3" bin; echo build: >Makefile`,
+	unpack := exec.Command("sh", "-ec", `git -C "$1" archive "$2" deploy/chart | tar -x; mkdir hack
+		cp -r "$1/hack/images" "$1/hack/release" "$1/hack/envoy-requirements.txt" hack/; cp -r "$3" bin; echo binaries: >Makefile`,
 		"unpack", inRepository(t, "."), released, bin)
 	unpack.Dir = work
 	output(t, unpack)
