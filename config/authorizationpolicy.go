@@ -270,6 +270,9 @@ func (p *policy) one(c condition, values []string, not bool, at []any) piece {
 		switch {
 		case v == "":
 			problem = "the value is empty"
+		case len(v) > maxLiteral:
+			p.invalid(append(slices.Clone(at), i), "the value is %d bytes, the limit is %d", len(v), maxLiteral)(
+				"match its beginning, followed by *")
 		case c.caller != nil:
 			var caller rule.Identity
 			caller, problem = c.caller(v)

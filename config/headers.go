@@ -49,6 +49,8 @@ var (
 	}
 	operators = regexp.MustCompile(`%(%|(` + strings.Join(plainOperators, "|") + `)%|` +
 		`(REQ|RESP)\(:?[-_a-zA-Z0-9]{1,256}(\?:?[-_a-zA-Z0-9]{1,256})?\)(:[0-9]{1,4})?%|START_TIME\([-%a-zA-Z0-9 :.,+/]{1,64}\)%)`)
+	// timeNewline finds strftime's %n, with any flags. Envoy rejects it even after another percent sign.
+	timeNewline = regexp.MustCompile(`^%START_TIME\(.*%[-0-9]*[EO]?n`)
 )
 
 // ofConnections are fields that no request between sidecars may have (RFC 9113 §8.2.2): every one would be answered 502.
@@ -167,6 +169,10 @@ func (m *maker) headerValue(value string, at []any) bool {
 	if rest := operators.ReplaceAllString(value, ""); strings.Contains(rest, "%") {
 		m.invalid(at, "%q has a percent sign that does not start a supported command operator; others can expose the proxy's environment, or make Envoy reject all routes", value)(
 			"use %%%% for a literal percent sign; supported operators include %%REQ(name)%%, %%RESP(name)%%, %%START_TIME%%, %s", "%"+strings.Join(plainOperators[:3], "%, %")+"%")
+		return false
+	}
+	if slices.ContainsFunc(operators.FindAllString(value, -1), timeNewline.MatchString) {
+		m.invalid(at, "%q has %%n in a time format, which is a line break", value)("use %%9f for nanoseconds")
 		return false
 	}
 	return true

@@ -141,6 +141,9 @@ func (m *maker) counted(in *limit.Match, at []any) []*routev3.HeaderMatcher {
 		}
 		out[0] = headerMatch(":method", patternText(strings.Join(all, "|")))
 	}
+	if size := len(strings.Join(in.GetPaths(), "")); size > maxLiteral {
+		m.invalid(below("paths"), "the paths total %d bytes, the limit is %d", size, maxLiteral)("use prefixes such as /a/*")
+	}
 	var paths []string
 	for i, path := range in.GetPaths() {
 		match, problem := pathMatch(path, true) // spelled differently it is counted all the same

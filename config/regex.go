@@ -1,10 +1,20 @@
 package config
 
-import "regexp/syntax"
+import (
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"strings"
+	"unicode"
+)
 
 // maxProgram bounds the size of a regular expression as RE2 compiles it, by the estimate of programSize: beyond it RE2 may
 // run out of the memory that a proxy grants it, and a proxy refuses its whole configuration.
 const maxProgram = 4096
+
+// maxLiteral limits the bytes of a policy's values that are compiled into one regular expression. A slash in a path
+// becomes about 15 instructions, and RE2 runs out of memory at about 700,000.
+const maxLiteral = 32 << 10
 
 // pattern checks a regular expression, and counts it: patterns of a producer have a budget together.
 func (m *maker) pattern(re string, at []any) {
@@ -12,6 +22,9 @@ func (m *maker) pattern(re string, at []any) {
 	parsed, err := syntax.Parse(re, syntax.Perl)
 	if err == nil && namedGroups(re) {
 		err = &syntax.Error{Code: syntax.ErrInvalidNamedCapture, Expr: re}
+	}
+	if err == nil {
+		err = checkEnvoyDialect(re)
 	}
 	if err != nil {
 		m.invalid(at, "regular expression: %v", err)(about)
@@ -22,6 +35,35 @@ func (m *maker) pattern(re string, at []any) {
 		m.invalid(at, "the regular expression compiles to %d instructions, the limit is %d", size, maxProgram)("use fewer or smaller repetition counts such as {100}; the counts of nested repetitions multiply")
 	}
 	m.patterns += size
+}
+
+// escapes finds each escape sequence of a valid expression. Group 1 is a Unicode class, and group 2 a code above 255.
+var escapes = regexp.MustCompile(`(?s)\\(?:Q.*?(?:\\E|$)|[pP](\{.*?\}|.)|(x\{0*[1-9a-fA-F]\w{2,}\}|[4-7][0-7]{2})|.)`)
+
+// checkEnvoyDialect rejects an expression that Go accepts and Envoy does not. Envoy's RE2 knows fewer names of Unicode
+// classes, and reads expressions as Latin-1: each byte is a character.
+func checkEnvoyDialect(re string) error {
+	for _, found := range escapes.FindAllStringSubmatch(re, -1) {
+		if found[1] != "" && !isRE2Class(strings.Trim(found[1], "{^}")) {
+			return fmt.Errorf(`RE2 has no class %s; write a category such as \p{L} or a range such as [a-z]`, found[0])
+		}
+		if found[2] != "" {
+			return fmt.Errorf(`%s is above \xFF, but Envoy matches bytes; write the character's UTF-8 bytes`, found[0])
+		}
+	}
+	latin1 := make([]rune, len(re))
+	for i := range latin1 {
+		latin1[i] = rune(re[i])
+	}
+	if _, err := syntax.Parse(string(latin1), syntax.Perl); err != nil {
+		return fmt.Errorf("each byte is a character to Envoy, so use only ASCII in ranges: %w", err)
+	}
+	return nil
+}
+
+// isRE2Class reports whether RE2 knows a Unicode class by this exact name.
+func isRE2Class(name string) bool {
+	return name == "Any" || unicode.Scripts[name] != nil || unicode.Categories[name] != nil && name != "LC" && name != "Cn"
 }
 
 // patternSize is that of a pattern, 0 for one that is wrong or empty.
