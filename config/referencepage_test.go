@@ -42,7 +42,11 @@ func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 		b.WriteString(importedIntro)
 	}
 	own, policy := splitPolicy(t, k.support.table)
-	writeFields(&b, own, exported)
+	distinct := withoutBackendFilters(own)
+	writeFields(&b, distinct, exported)
+	if len(distinct) < len(own) {
+		b.WriteString("\n`spec.rules.backendRefs.filters` has the fields of `spec.rules.filters`, except those listed below.\n")
+	}
 	if len(policy) > 0 {
 		fmt.Fprintf(&b, "\n### Traffic policy fields\n\nThese fields can appear under:\n\n- `%s`\n", strings.Join(policyPlaces, "`\n- `"))
 		writeFields(&b, policy, exported)
@@ -68,6 +72,15 @@ func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 		}
 	}
 	return b.Bytes()
+}
+
+// withoutBackendFilters omits the fields of a backend's filters that equal those of a rule's filters.
+func withoutBackendFilters(all []field) []field {
+	return slices.DeleteFunc(slices.Clone(all), func(f field) bool {
+		name, ok := strings.CutPrefix(f.path, "spec.rules.backendRefs.filters.")
+		f.path = "spec.rules.filters." + name
+		return ok && slices.ContainsFunc(all, func(other field) bool { return reflect.DeepEqual(other, f) })
+	})
 }
 
 // splitPolicy separates the traffic policy fields from the others, and returns each once, with a path relative to policyPlaces.

@@ -145,21 +145,7 @@ func TestValuesReference(t *testing.T) {
 		}
 	}
 	page := bytes.NewBufferString(valuesIntro)
-	var rows func(keys []*key)
-	rows = func(keys []*key) {
-		for _, k := range keys {
-			if k.children != nil {
-				fmt.Fprintf(page, "| `%s` | | %s |\n", k.path, k.description)
-				rows(k.children)
-			} else {
-				fmt.Fprintf(page, "| `%s` | `%s` | %s |\n", k.path, flow(t, k.fallback), k.description)
-			}
-		}
-	}
-	for _, group := range groups {
-		fmt.Fprintf(page, "\n## %s\n\n%s\n\n| Value | Default | Description |\n|---|---|---|\n", group.name, group.description)
-		rows(group.children)
-	}
+	writeGroups(t, page, groups)
 	page.WriteString("\n## Profiles\n\n`profile` selects one of these sets of defaults.\n\n| Profile | Value | Setting | Reason |\n|---|---|---|---|\n")
 	for _, profile := range profiles(t) {
 		for _, s := range profileSettings(t, root, readYAML(t, "files/profiles/"+profile+".yaml")) {
@@ -167,6 +153,54 @@ func TestValuesReference(t *testing.T) {
 		}
 	}
 	golden.Compare(t, "../../docs/reference/helm-values.md", page.Bytes())
+}
+
+// valueRows returns the table rows for keys and everything below them.
+func valueRows(t *testing.T, keys []*key) (rows []string) {
+	t.Helper()
+	for _, k := range keys {
+		if k.children != nil {
+			rows = append(rows, fmt.Sprintf("| `%s` | | %s |", k.path, k.description))
+			rows = append(rows, valueRows(t, k.children)...)
+		} else {
+			rows = append(rows, fmt.Sprintf("| `%s` | `%s` | %s |", k.path, flow(t, k.fallback), k.description))
+		}
+	}
+	return rows
+}
+
+// writeGroups writes a table for each group, and one for the rows that at least three groups have in common.
+func writeGroups(t *testing.T, page *bytes.Buffer, groups []*key) {
+	t.Helper()
+	relative := func(group *key, row string) string { return strings.Replace(row, "| `"+group.name+".", "| `", 1) }
+	owners := map[string][]string{}
+	var shared []string
+	for _, group := range groups {
+		for _, row := range valueRows(t, group.children) {
+			row = relative(group, row)
+			owners[row] = append(owners[row], group.name)
+			if len(owners[row]) == 3 {
+				shared = append(shared, row)
+			}
+		}
+	}
+	for _, group := range groups {
+		fmt.Fprintf(page, "\n## %s\n\n%s\n\n| Value | Default | Description |\n|---|---|---|\n", group.name, group.description)
+		footer := ""
+		for _, row := range valueRows(t, group.children) {
+			if slices.Contains(shared, relative(group, row)) {
+				footer = "\nSee also the [shared values](#shared-values).\n"
+			} else {
+				fmt.Fprintln(page, row)
+			}
+		}
+		page.WriteString(footer)
+	}
+	page.WriteString("\n## Shared values\n\nSet these for each component, as in `gateway.podLabels`.\n\n")
+	page.WriteString("| Value | Default | Description | Components |\n|---|---|---|---|\n")
+	for _, row := range shared {
+		fmt.Fprintf(page, "%s %s |\n", row, strings.Join(owners[row], ", "))
+	}
 }
 
 func profiles(t *testing.T) (names []string) {
