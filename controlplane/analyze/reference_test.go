@@ -34,28 +34,22 @@ workloads from the selectors of Services, and skips Pods and Deployments. A refe
 | an object of that kind and namespace whose name differs by a typo | warning |
 | other objects of that kind in that namespace | info; none for a delegate |
 | no object of that kind in that namespace | none |
-
-## Codes
-
-| Code | Summary | Istio analyzer code |
-|---|---|---|
 `
 
 // TestCodes checks docs/reference/findings.md against the table of codes, and that the table has every code in the source.
 func TestCodes(t *testing.T) {
-	var index, sections strings.Builder
+	var sections strings.Builder
 	known := map[string]bool{}
 	for _, c := range slices.SortedFunc(slices.Values(mesh.Codes()), func(a, b mesh.Code) int { return strings.Compare(a.ID, b.ID) }) {
 		if c.ID == "" || c.Title == "" || c.About == "" || c.Do == "" || known[c.ID] {
 			t.Errorf("code %q is there twice, or says nothing", c.ID)
 		}
 		known[c.ID] = true
-		fmt.Fprintf(&index, "| [%s](#%s) | %s | %s |\n", c.ID, strings.ToLower(c.ID), c.Title, c.Istio)
 		// The heading is only the code, so that its anchor is #ism0123.
 		fmt.Fprintf(&sections, "\n## %s\n\n**%s.** %s\n\n**Fix:** %s\n", c.ID, c.Title, c.About, c.Do)
 	}
 	intro := regexp.MustCompile(`'(isthmus \w+)'`).ReplaceAllString(findingsIntro, "`$1`")
-	golden.Compare(t, "../../docs/reference/findings.md", []byte(intro+index.String()+sections.String()))
+	golden.Compare(t, "../../docs/reference/findings.md", []byte(intro+sections.String()))
 	code := regexp.MustCompile(`"ISM\d{4}"`)
 	for _, pattern := range []string{"../*/*.go", "../../config/*.go", "../../mesh/*.go", "../../federation/*/*.go", "../../internal/*/*.go"} {
 		files, err := filepath.Glob(pattern)
