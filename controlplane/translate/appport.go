@@ -24,6 +24,9 @@ import (
 
 // appPort is a port of the sidecar's application. If Services disagree about its protocol, it serves each of them: ALPN
 // separates HTTP from TCP, and the content type separates gRPC from other HTTP.
+//
+// Envoy closes the connections of a filter chain that changes. What depends on the set of Services therefore belongs in
+// the matcher, the routes and the clusters, and not in a chain or its name.
 type appPort struct {
 	number uint32
 	// services are those that declare a protocol, and detected those that do not. Each list is sorted by name.
@@ -100,12 +103,15 @@ func (p *appPort) followsClient() bool { return p.detects && !p.declaresHTTP() }
 
 // protocols returns the protocols that the sidecar speaks to the application.
 func (p *appPort) protocols() []mesh.Protocol {
-	out := slices.DeleteFunc([]mesh.Protocol{mesh.HTTP, mesh.GRPC}, func(protocol mesh.Protocol) bool { return !p.declares(protocol) })
+	var out []mesh.Protocol
+	if p.followsClient() || p.declares(mesh.HTTP) {
+		out = append(out, mesh.HTTP)
+	}
+	if p.detects || p.declaresHTTP() {
+		out = append(out, mesh.GRPC)
+	}
 	if p.detects || p.declares(mesh.TCP) {
 		out = append(out, mesh.TCP)
-	}
-	if p.followsClient() {
-		out = append(out, mesh.HTTP, mesh.GRPC)
 	}
 	return out
 }
@@ -120,7 +126,7 @@ func (p *appPort) httpProtocol() mesh.Protocol {
 
 // name returns the name of the application's Envoy cluster for a protocol, which is also that of its mTLS filter chain.
 func (p *appPort) name(protocol mesh.Protocol) string {
-	if protocol == p.protocols()[0] {
+	if protocol == mesh.HTTP {
 		return InboundName(p.number)
 	}
 	return fmt.Sprintf("inbound|%d|%s|", p.number, protocol)
@@ -134,23 +140,36 @@ func (p *appPort) http() []*mesh.Service {
 // tcp returns the Services whose clients can send opaque bytes.
 func (p *appPort) tcp() []*mesh.Service { return slices.Concat(p.services[mesh.TCP], p.detected) }
 
+// Formats of a Service's name, which read the [appPort.serviceNames] of the application's Envoy cluster.
+const (
+	ofOnlyService = `%COALESCE({"operators":[{"command":"CLUSTER_METADATA","param":"` + metadataFilter +
+		`:only"},"REQUESTED_SERVER_NAME"]})%`
+	ofDetectedService = "%CLUSTER_METADATA(" + metadataFilter + ":detected)%"
+)
+
 // asked returns the metric label of the Service that a client called: the only one on the port, or the one in the SNI.
-func (p *appPort) asked(protocol mesh.Protocol) string {
-	services := p.tcp()
+func (p *appPort) asked(protocol mesh.Protocol) string { return askedFor(protocol, ofOnlyService) }
+
+// serviceNames names the only Service for a protocol, if there is just one, and the first that declares none.
+func (p *appPort) serviceNames(protocol mesh.Protocol) *corev3.Metadata {
+	services, names := p.tcp(), map[string]string{}
 	if protocol.IsHTTP() {
 		services = p.http()
 	}
-	if len(services) != 1 {
-		return askedFor(protocol, ofHandshake)
+	if len(services) == 1 {
+		names["only"] = string(services[0].Name.LocalHost())
 	}
-	return askedFor(protocol, services[0].Name.LocalHost())
+	if len(p.detected) > 0 {
+		names["detected"] = string(p.detected[0].Name.LocalHost())
+	} else if p.detects {
+		names["detected"] = inboundPassthrough
+	}
+	return metadata(metadataFilter, names)
 }
 
-func (p *appPort) carriesGRPC() bool { return p.declares(mesh.GRPC) || p.followsClient() }
-
-// keepVersion returns the header mutations that record the client's HTTP version for the routes, if those need it.
+// keepVersion returns the header mutations that record the client's HTTP version for the routes of a Service's port.
 func (p *appPort) keepVersion(format string) []*mutationv3.HeaderMutation {
-	if !p.followsClient() {
+	if p.number == 0 {
 		return nil
 	}
 	return setHeader(keptVersionHeader, format)
@@ -174,7 +193,7 @@ func (p *appPort) routes() []*routev3.Route {
 		}}}
 		out = append(out, appRoute("http2", http2, p.name(mesh.GRPC)))
 	}
-	if p.followsClient() || p.declares(mesh.HTTP) && p.declares(mesh.GRPC) {
+	if p.httpProtocol() == mesh.HTTP { // gRPC requires HTTP/2, whatever the port declares
 		grpc := rule.AnyPath()
 		grpc.Grpc = &routev3.RouteMatch_GrpcRouteMatchOptions{}
 		out = append(out, appRoute("grpc", grpc, p.name(mesh.GRPC)))
@@ -209,6 +228,7 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol, settings r
 		AltStatName:          mesh.InboundStatName(p.number),
 		ClusterDiscoveryType: &clusterv3.Cluster_Type{Type: clusterv3.Cluster_STATIC},
 		ConnectTimeout:       duration(resilience.GiveUpTimeout),
+		Metadata:             p.serviceNames(protocol),
 		CircuitBreakers:      resilience.Breakers(),
 		UpstreamBindConfig:   inboundBind(port),
 		LoadAssignment: &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{

@@ -36,6 +36,9 @@ func (in *inbound) plaintext(p *appPort) *choice {
 		return in.chain(&listenerv3.FilterChain{Name: p.name(p.httpProtocol()) + "clear", Filters: managed(m)})
 	}
 	if p.declaresHTTP() {
+		if p.detects && !in.guard.Protocols.NoDetection {
+			in.plaintextOpaque(p) // for the connections that are older than the Service that declares HTTP
+		}
 		return http()
 	}
 	opaque := in.plaintextOpaque(p)
@@ -84,7 +87,7 @@ func (in *inbound) plaintextManager(p *appPort, calls side, routes string) *hcmv
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(append(fromApplication(), p.keepVersion(versionFromClient)...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE
-	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(p.carriesGRPC())), calls.traced()
+	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(true)), calls.traced()
 	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())})...)
 	return m
 }

@@ -118,10 +118,7 @@ func (in *inbound) inspector(port uint32, wait time.Duration, http, tcp []*liste
 // inspectPort adds the internal listener of a Service's port.
 func (in *inbound) inspectPort(p *appPort, c callers) {
 	at := in.at(p.number)
-	guard, host := httpGuardAt(in.guard, at), mesh.Host(inboundPassthrough)
-	if len(p.detected) > 0 {
-		host = p.detected[0].Name.LocalHost()
-	}
+	guard, host := httpGuardAt(in.guard, at), mesh.Host(ofDetectedService)
 	m := in.plaintextManager(p, inspected(askedFor(mesh.HTTP, host)), InsideName(p.number))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_ALWAYS_FORWARD_ONLY
 	m.EarlyHeaderMutationExtensions = sanitize(slices.Concat(fromApplication(), setHeader(keptVersionHeader, versionFromClient),

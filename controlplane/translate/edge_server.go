@@ -55,7 +55,7 @@ func EdgeServe(t *mesh.Trust, settings *rule.Mesh, service *mesh.Service, target
 	v, out := newView(t), &EdgeExport{Resources: Resources{}}
 	for _, target := range targets {
 		out.Resources.add(xds.ClusterType, target.SNI, edgeCluster(target.SNI, target, http1Only, settings))
-		if p := target.Port; p.Detect || p.Protocol == mesh.GRPC {
+		if target.Port.CarriesHTTP() {
 			out.Resources.add(xds.ClusterType, target.SNI+http2Suffix, edgeCluster(target.SNI+http2Suffix, target, http2Only, settings))
 		}
 	}

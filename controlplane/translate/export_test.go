@@ -27,15 +27,9 @@ func CallerRegex(t *mesh.Trust, services []*mesh.Service) string {
 	return v.callerRegex(v.callers(services, t.Refused))
 }
 
-// SharedName is the application's cluster for a protocol, on a port of which services say all three.
-func SharedName(number uint32, protocol mesh.Protocol) string {
-	p := &appPort{number: number, services: map[mesh.Protocol][]*mesh.Service{mesh.HTTP: {{}}, mesh.GRPC: {{}}, mesh.TCP: {{}}}}
-	return p.name(protocol)
-}
-
-// DetectedName is the application's cluster for a protocol, on a port that declares none.
-func DetectedName(number uint32, protocol mesh.Protocol) string {
-	return (&appPort{number: number, detects: true}).name(protocol)
+// AppName is the application's cluster for a protocol.
+func AppName(number uint32, protocol mesh.Protocol) string {
+	return (&appPort{number: number}).name(protocol)
 }
 
 // Meant are those of some identities that the callers of an object's first rule are: by the regular expression of the RBAC

@@ -261,13 +261,14 @@ func (l *lab) server(s *scene, pod int) (stopApp func()) {
 	httpAddr, stopHTTP := l.httpApp(name)
 	tcpAddr, stopTCP := l.tcpApp(name)
 	grpcAddr, stopGRPC := l.grpcApp(name)
-	apps := map[string]string{
-		InboundName(grpcPort): grpcAddr, InboundName(httpPort): httpAddr, InboundName(bossPort): httpAddr, InboundName(tcpPort): tcpAddr,
-		SharedName(sharedPort, mesh.HTTP): httpAddr, SharedName(sharedPort, mesh.GRPC): grpcAddr, SharedName(sharedPort, mesh.TCP): tcpAddr,
-		DetectedName(detectPort, mesh.HTTP): httpAddr, DetectedName(detectPort, mesh.GRPC): grpcAddr, DetectedName(detectPort, mesh.TCP): tcpAddr,
-	}
-	for port, addr := range l.apps {
-		apps[InboundName(port)] = addr
+	apps := map[string]string{}
+	for protocol, addr := range map[mesh.Protocol]string{mesh.HTTP: httpAddr, mesh.GRPC: grpcAddr, mesh.TCP: tcpAddr} {
+		for _, port := range []uint32{grpcPort, httpPort, bossPort, tcpPort, sharedPort, detectPort} {
+			apps[AppName(port, protocol)] = addr
+		}
+		for port, addr := range l.apps {
+			apps[AppName(port, protocol)] = addr
+		}
 	}
 	for i, c := range b.clusters {
 		if other, ok := l.others[c["name"].(string)]; ok {

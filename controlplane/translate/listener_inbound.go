@@ -40,10 +40,6 @@ type inbound struct {
 	listener *listenerv3.Listener
 	// ports choose a filter chain by destination port, in decimal.
 	ports map[string]*choice
-	// httpPorts need the HTTP inspector.
-	httpPorts []uint32
-	// needsClientHello is set if a filter chain or a policy depends on the ALPN or SNI of an mTLS connection.
-	needsClientHello bool
 }
 
 // inbound adds the server side of a sidecar: a chain for each port the workload serves. Any other port is closed, unless clear
@@ -77,20 +73,27 @@ func (v *view) inbound(out Resources, w *mesh.Workload, ports []*appPort, guard 
 	out.add(xds.ListenerType, inboundListener, l)
 }
 
-// addInspectors adds the listener filters. Envoy closes all connections of a listener when they or their timeout change, so
-// they are the same in every mTLS mode where that is safe. It is not safe where a STRICT workload needs the ClientHello: with
-// the short timeout of protocol detection, a slow client would get the wrong filter chain.
+// addInspectors adds the listener filters. Envoy closes all connections of a listener when they or their timeout change,
+// so they depend on neither the mTLS mode nor the Services, except where an inspector would delay a TCP port's clients.
+// A STRICT workload whose policies read the SNI keeps the long timeout, which a slow client cannot use to hide the SNI.
 func (in *inbound) addInspectors(ports []*appPort, open bool) {
-	l := in.listener
+	l, detects := in.listener, !in.guard.Protocols.NoDetection
+	noTLS, noHTTP := slices.Concat(proxyPorts, mesh.OpaquePorts()), slices.Concat(proxyPorts, mesh.OpaquePorts())
 	var numbers []uint32
 	for _, p := range ports {
 		numbers = append(numbers, p.number)
+		noTLS = slices.DeleteFunc(noTLS, func(n uint32) bool { return n == p.number })
+		if p.declares(mesh.TCP) && !mesh.IsOpaquePort(p.number) {
+			noHTTP = append(noHTTP, p.number)
+		}
 	}
-	if len(numbers) > 0 {
+	if detects || !open {
+		l.ListenerFilters = append(l.ListenerFilters, exceptOnPorts(tlsInspector(), noTLS))
+	} else if len(numbers) > 0 {
 		l.ListenerFilters = append(l.ListenerFilters, onPorts(tlsInspector(), numbers))
 	}
-	if !in.guard.Protocols.NoDetection && (open || !in.needsClientHello) {
-		l.ListenerFilters = append(l.ListenerFilters, in.httpInspectorForAll(ports))
+	if detects && (open || !in.guard.AsksSNI()) {
+		l.ListenerFilters = append(l.ListenerFilters, exceptOnPorts(httpInspector(), noHTTP))
 		l.ContinueOnListenerFiltersTimeout, l.ListenerFiltersTimeout = true, duration(in.guard.Protocols.DetectionTimeout())
 	}
 }
@@ -120,12 +123,9 @@ func (in *inbound) serve(p *appPort) {
 	}
 	to := cmp.Or(http, tcp)
 	if http != nil && tcp != nil {
-		to = nested(firstOf(tcp, when(isHTTP(), http)))
-	}
-	// Metrics and policies need the SNI even where the choice of a chain does not.
-	in.needsClientHello = in.needsClientHello || http != nil && tcp != nil || len(p.tcp()) > 1 || in.guard.AsksSNI()
-	if !p.declaresHTTP() && !p.declares(mesh.TCP) {
-		in.httpPorts = append(in.httpPorts, p.number)
+		// The protocol is unknown if the ClientHello is late. The handshake then fails, and the client connects again.
+		closed := in.chain(&listenerv3.FilterChain{Name: closedChain})
+		to = nested(firstOf(closed, when(isHTTP(), http), when(isTLS(), tcp)))
 	}
 	if mode, _ := in.guard.Mode(p.number); mode == rule.Permissive {
 		to = nested(firstOf(in.plaintext(p), when(isSidecar(), to)))
@@ -181,7 +181,7 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 	guard := in.guard
 	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths, guard.Protocols)
-	serveSidecars(m, atServer(p.asked(p.httpProtocol())), p.carriesGRPC(), p.keepVersion(versionFromSidecar), requestPolicyLogs...)
+	serveSidecars(m, atServer(p.asked(p.httpProtocol())), true, p.keepVersion(versionFromSidecar), requestPolicyLogs...)
 	m.HttpFilters = chain(append([]rule.Filter{
 		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())})},
 		{Place: rule.AuthorizationPlace, HTTP: denyByDefault()},
@@ -268,14 +268,11 @@ func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
 
 // appRoutes returns a route configuration that leads to the application, with per-filter configuration for policies.
 func (in *inbound) appRoutes(p *appPort, name string, policies map[string]*anypb.Any) *routev3.RouteConfiguration {
-	routes, remove := p.routes(), []string{traffic.PeerHeader, saidHeader}
+	routes, remove := p.routes(), []string{traffic.PeerHeader, saidHeader, keptVersionHeader}
 	if p.httpProtocol() == mesh.HTTP { // an application that speaks HTTP/1.1 may be a forward proxy
 		if tunnel := in.inboundConnect(in.guard, p.name(mesh.HTTP)); tunnel != nil {
 			routes = slices.Insert(routes, 0, tunnel)
 		}
-	}
-	if p.followsClient() {
-		remove = append(remove, keptVersionHeader)
 	}
 	return &routev3.RouteConfiguration{
 		Name: name, RequestHeadersToRemove: remove,

@@ -96,6 +96,12 @@ func onPorts(f *listenerv3.ListenerFilter, ports []uint32) *listenerv3.ListenerF
 	return f
 }
 
+// exceptOnPorts disables a listener filter on destination ports, of which there must be at least one.
+func exceptOnPorts(f *listenerv3.ListenerFilter, ports []uint32) *listenerv3.ListenerFilter {
+	f.FilterDisabled = anyPortOf(ports)
+	return f
+}
+
 func anyPortOf(ports []uint32) *listenerv3.ListenerFilterChainMatchPredicate {
 	var ranges []*listenerv3.ListenerFilterChainMatchPredicate
 	for _, port := range ports {

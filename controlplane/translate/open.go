@@ -47,7 +47,8 @@ func (in *inbound) open() *choice {
 	})
 	detected := opaque
 	if !in.guard.Protocols.NoDetection {
-		detected = in.detectOtherPorts(filters(guard), opaque)
+		// The application's own TLS can offer HTTP by ALPN.
+		detected = nested(firstOf(in.detectOtherPorts(filters(guard), opaque), when(isTLS(), opaque)))
 	}
 	pass := func(to *choice) *choice {
 		if in.workload.Address.IsLoopback() {
@@ -80,17 +81,6 @@ func (in *inbound) open() *choice {
 		return closed
 	}
 	return pass(detected)
-}
-
-// httpInspectorForAll returns the HTTP inspector for the ports that no Service names and for those in in.httpPorts.
-func (in *inbound) httpInspectorForAll(named []*appPort) *listenerv3.ListenerFilter {
-	skipped := slices.Concat(proxyPorts, mesh.OpaquePorts())
-	for _, p := range named {
-		skipped = append(skipped, p.number)
-	}
-	f := httpInspector()
-	f.FilterDisabled = anyPortOf(slices.DeleteFunc(skipped, func(port uint32) bool { return slices.Contains(in.httpPorts, port) }))
-	return f
 }
 
 // detectOtherPorts adds the chain for HTTP on ports that no Service names. If an HTTP policy applies, other connections are

@@ -78,7 +78,11 @@ func TestIdleTimeoutReachesTheApplication(t *testing.T) {
 		{"the pod's subset", "subsets: [{name: a, labels: {app: reviews}, trafficPolicy: {" + idle("3s") + "}}]", httpPort, 3 * time.Second},
 		{"not another subset", "subsets: [{name: a, labels: {app: other}, trafficPolicy: {" + idle("3s") + "}}]", httpPort, resilience.ApplicationIdle},
 	} {
-		_, options := clusterUnder(t, reviewsRule("", c.rule), translate.InboundName(c.port))
+		protocol := mesh.HTTP
+		if c.port == grpcPort {
+			protocol = mesh.GRPC
+		}
+		_, options := clusterUnder(t, reviewsRule("", c.rule), translate.AppName(c.port, protocol))
 		if got := options.CommonHttpProtocolOptions.IdleTimeout.AsDuration(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.why, got, c.want)
 		}

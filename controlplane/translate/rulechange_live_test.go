@@ -123,7 +123,7 @@ func echoingMesh(t *testing.T, l *lab, s *scene, gatewayPorts [2]int) (proxies [
 			_, _ = io.Copy(c, c)
 		}
 	})
-	apps := map[any]string{translate.InboundName(httpPort): upgrade.String(), translate.InboundName(tcpPort): echo.String()}
+	apps := map[any]string{translate.InboundName(httpPort): upgrade.String(), translate.AppName(tcpPort, mesh.TCP): echo.String()}
 	ports := map[any]int{}
 	for _, port := range []uint32{8080, 7000, 9090} {
 		ports[translate.ListenerName(s.VIPs[reviews.LocalHost()], port)] = freePort(t)
@@ -152,7 +152,7 @@ func echoingMesh(t *testing.T, l *lab, s *scene, gatewayPorts [2]int) (proxies [
 				}
 			}
 			if name == "east-0" {
-				bindInbound(b, w, s.Config.Services)
+				bindInbound(b, w, map[mesh.ServiceName]*mesh.Service{reviews: s.Config.Services[reviews]})
 			}
 			return b
 		}})
@@ -227,6 +227,12 @@ func TestOpenConnectionsSurviveRuleChanges(t *testing.T) {
 			security("AuthorizationPolicy", "shop", "admin", fmt.Sprintf(`{action: DENY, rules: [{to: [{operation: {ports: ["%d"], paths: [/admin]}}]}]}`, httpPort)),
 		"mode": security("PeerAuthentication", "shop", "default", "{mtls: {mode: PERMISSIVE}}"),
 	})
+	second := mesh.ServiceName{Namespace: "shop", Name: "second"}
+	east.Config.Services[second] = &mesh.Service{Name: second, Selector: east.Config.Services[reviews].Selector, Ports: []mesh.Port{
+		{Name: "a", Number: 1, TargetPort: httpPort, Protocol: mesh.TCP, Detect: true},
+		{Name: "b", Number: 2, TargetPort: tcpPort, Protocol: mesh.TCP, Detect: true},
+	}}
+	step("a second Service", nil)
 	step("TCP weights, and STRICT", map[string]string{"routes": splitRoutes(75, 25, true), "mode": ""})
 	for range 200 {
 		openSession(t, "a weighted connection", tcp["sidecar"], false).Close()
@@ -234,7 +240,8 @@ func TestOpenConnectionsSurviveRuleChanges(t *testing.T) {
 	if n := l.proxies["client"].stat(t, mesh.StatName(7000, "b", reviews.LocalHost())+".upstream_cx_total"); n < 20 || n > 85 {
 		t.Errorf("the subset with weight 25 got %d of 200 connections", n)
 	}
-	step("no TCP route for sidecars, and an idle timeout", map[string]string{
+	delete(east.Config.Services, second)
+	step("no second Service, no TCP route for sidecars, and an idle timeout", map[string]string{
 		"routes":  splitRoutes(0, 100, false),
 		"subsets": networking("DestinationRule", "reviews", "{host: reviews, trafficPolicy: {connectionPool: {tcp: {idleTimeout: 600s}}}, "+subsets+"}"),
 	})
