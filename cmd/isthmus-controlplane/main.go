@@ -62,7 +62,7 @@ with 'isthmus cluster join'. Both commands use the admin socket in the --run dir
 Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgroup's memory limit.`,
 		Example: "  isthmus-controlplane --dir /var/lib/isthmus --run /run/isthmus",
 		Args:    cobra.NoArgs, Version: version.String(),
-		SilenceUsage: true, SilenceErrors: true,
+		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if kubernetes {
 				config.Kubernetes, config.Listen = &inside, cmp.Or(config.Listen, ":15012")
@@ -78,6 +78,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 			return app.Run(cmd.Context(), config)
 		},
 	}
+	cmd.AddCommand(provisionerCommand())
 	f := cmd.Flags()
 	f.StringVar(&config.Dir, "dir", "", "directory for the registry, keys and federation state (required)")
 	f.StringVar(&config.Run, "run", "", "directory for Unix sockets; keep the path short (required)")
@@ -97,7 +98,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&inside.WebhookOnly, "webhook-only", false, "with --kubernetes, serve only the admission webhooks, and never become the leader")
 	f.TextVar(&inside.ClusterDomain, "cluster-domain", inside.ClusterDomain, "with --kubernetes, the DNS `domain` of the cluster's Services (default cluster.local)")
 	f.StringVar(&inside.EdgePorts, "edge-ports", "", "with --kubernetes, the ports FIRST-LAST at which the edge proxy listens for imports (default 20000-29999)")
-	f.IntVar(&inside.GatewayReplicas, "gateway-replicas", 0, "with --kubernetes, give each Gateway API Gateway a Service and a Deployment that starts with this many pods (default: provision nothing)")
+	f.IntVar(&inside.GatewayReplicas, "gateway-replicas", 0, "with --kubernetes, provision Gateways in this process, with this many pods each; needs the RBAC permissions of the provisioner command, so prefer that (default: provision nothing)")
 	f.StringVar(&inside.Pod, "pod", "", "with --kubernetes, the name of this pod")
 	f.TextVar(&inside.Address, "pod-ip", netip.Addr{}, "with --kubernetes, the IP address at which gateways reach this pod")
 	f.StringVar(&inside.Sidecar.Image, "proxy-image", "", "with --kubernetes, the image of injected sidecars")

@@ -74,6 +74,8 @@ controlPlane:
   # Require the Role isthmus-admin for commands that change membership, trust or credentials.
   # If false, permission to port-forward to the control plane is enough. If true, CLI releases that predate this setting cannot run these commands.
   requireAdminPermission: false
+  # Create a ValidatingAdmissionPolicy that keeps the control plane from [widening its own permissions](../security.md#kubernetes-rbac). Set it to false if you may not create such policies.
+  admissionPolicy: true
   # The admission webhooks, which the API server calls.
   webhook:
     # The pod port. Unset means 10250, which the firewalls of private GKE clusters and of common EKS setups allow. With `hostNetwork` it means 9443, because the kubelet has 10250.
@@ -441,8 +443,14 @@ ingress:
 
 # Gateways of the [Gateway API](../tasks/gateway-api.md). Routes that attach to Services need none of these values. `crds.gatewayAPI` installs the CRDs.
 gatewayAPI:
-  # Create the GatewayClass `isthmus`, and a Deployment and a Service for each of its Gateways. The control plane then has RBAC permission to manage Deployments and to read Secrets in all namespaces.
+  # Run the Deployment isthmus-provisioner, which creates the GatewayClass `isthmus`, and a Deployment and a Service for each of its Gateways.
+  # Its pod has the control plane's node selection, priority class, extra labels and annotations.
   gateways: true
+  # The namespaces in which the provisioner may manage Deployments and read Secrets. List those of your Gateways and of their certificates; they must exist. Empty means all.
+  # @schema {items: {type: string, pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}}
+  namespaces: []
+  # The provisioner's resource requests and limits. Unset requests are 10m and 32Mi, and unset limits are the control plane's.
+  resources: {}
   # The number of pods with which a Gateway starts. Scale its Deployment to change that later.
   # @schema {minimum: 1}
   replicas: 2

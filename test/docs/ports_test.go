@@ -50,7 +50,7 @@ var (
 	qualifiedKey = regexp.MustCompile(`^[a-z0-9.-]+\.(io|dev)/[A-Za-z][\w.-]*$`)
 	inChart      = regexp.MustCompile(`\b(?:15\d{3}|10250)\b|(?:key: |")[a-z0-9.-]+\.(?:io|dev)/[A-Za-z][\w.-]*|app\.kubernetes\.io/[\w-]+`)
 	// notLabels look like qualified keys: API versions, the module, appProtocol values, token claims, a condition type and a controller.
-	notLabels = regexp.MustCompile(`/v\d\w*$|^isthmus\.dev/(isthmus|Accepted|Ready|gateway-controller)$|^kubernetes\.io/(h2c|wss?)$|^(authentication|addonmanager)\.kubernetes\.io/`)
+	notLabels = regexp.MustCompile(`/v\d\w*$|^isthmus\.dev/(isthmus|Accepted|Ready|ProvisioningFailed|gateway-controller)$|^kubernetes\.io/(h2c|wss?)$|^(authentication|addonmanager)\.kubernetes\.io/`)
 )
 
 // kubernetesKeys are the constants of Kubernetes' packages that the source uses in place of literals.

@@ -121,7 +121,7 @@ func (l *ListenerStatus) readSecrets(in Mesh) {
 		case state.Problem == mesh.SecretMissing:
 			why = "does not exist"
 		case state.Problem == mesh.SecretForbidden:
-			why = "cannot be read: the control plane lacks RBAC permission, which the Helm value gatewayAPI.gateways grants"
+			why = "cannot be read: the control plane lacks RBAC permission, which the Deployment isthmus-provisioner grants in the namespaces of the Helm value gatewayAPI.namespaces"
 		case state.Problem != "":
 			why = "is " + string(state.Problem) + ": " + state.Detail
 		case state.Credential.OnlyCAs:

@@ -148,8 +148,8 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly(c.imports.Run),
 		platform.LeaderOnly(gatewayapi.New(gatewayapi.Config{
 			Client: c.client.Dynamic(), Snapshot: cp.Served, Acknowledged: cp.Acknowledged, Log: log,
-			Template: gatewayapi.Template{Replicas: max(c.GatewayReplicas, 0), Image: c.Sidecar.Image},
 		}).Run),
+		platform.LeaderOnly(c.provisionGateways),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			return c.source.Persist(ctx, c.secrets, filepath.Join(c.dir, validDir))
 		}),

@@ -14,6 +14,7 @@ cni.podLabels: {"default":{},"ofStrings":true,"type":"object"}
 cni.priorityClassName: {"default":"system-node-critical","type":"string"}
 cni.resources: {"mergedByHelm":true,"type":"object"}
 cni.tolerations: {"default":[{"operator":"Exists"}],"type":"array"}
+controlPlane.admissionPolicy: {"default":true,"type":"boolean"}
 controlPlane.affinity: {"default":{},"type":"object"}
 controlPlane.args: {"default":[],"type":"array"}
 controlPlane.autoscaling.behavior: {"default":{},"type":"object"}
@@ -134,7 +135,9 @@ gateway.type: {"default":"LoadBalancer","type":"string"}
 gateway.volumeMounts: {"default":[],"type":"array"}
 gateway.volumes: {"default":[],"type":"array"}
 gatewayAPI.gateways: {"default":true,"type":"boolean"}
+gatewayAPI.namespaces: {"default":[],"type":"array"}
 gatewayAPI.replicas: {"default":2,"type":"integer"}
+gatewayAPI.resources: {"default":{},"type":"object"}
 image.pullPolicy: {"default":"","type":"string"}
 image.registry: {"default":"isthmus.dev","type":"string"}
 image.tag: {"default":"","type":"string"}

@@ -83,9 +83,6 @@ spec:
         {{- if ne .Values.edge.ports "20000-29999" }}
         - --edge-ports={{ .Values.edge.ports }}
         {{- end }}
-        {{- if and .Values.gatewayAPI.gateways (not $onHost) }}
-        - --gateway-replicas={{ .Values.gatewayAPI.replicas }}
-        {{- end }}
         - --proxy-image={{ include "isthmus.image" (dict "root" . "name" "proxy") }}
         {{- with .Values.image.pullPolicy }}
         - --proxy-pull-policy={{ . }}

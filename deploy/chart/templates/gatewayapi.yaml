@@ -1,14 +1,73 @@
 {{- if .Values.gatewayAPI.gateways }}
-# RBAC permissions with which the control plane provisions the Gateway API's Gateways; docs/security.md lists them.
+{{- $namespaces := .Values.gatewayAPI.namespaces | uniq }}
+{{- if has .Release.Namespace $namespaces }}
+{{- fail "gatewayAPI.namespaces lists isthmus-system, which holds the CA keys and cannot have Gateways: remove it" }}
+{{- end }}
+{{- /* Whatever lets the control plane's pods be admitted and scheduled applies to this pod too. */}}
+{{- $values := pick .Values.controlPlane "nodeSelector" "tolerations" "priorityClassName" "podLabels" "podAnnotations" }}
+{{- $_ := set $values "affinity" (pick .Values.controlPlane.affinity "nodeAffinity") }}
+{{- $resources := pick (.Values.controlPlane.resources | default dict) "limits" | deepCopy }}
+{{- $_ := set $resources "requests" (dict "cpu" "10m" "memory" "32Mi") }}
+{{- $_ := set $values "resources" (mergeOverwrite $resources .Values.gatewayAPI.resources) }}
+{{- $workload := dict "root" . "name" "provisioner" "values" $values }}
+# The provisioner of the Gateway API's Gateways. It has the RBAC permissions that the control plane must not have;
+# docs/security.md lists them.
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "isthmus.metadata" $workload | nindent 2 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: isthmus-provisioner
+  labels: {{- include "isthmus.labels" $workload | nindent 4 }}
+rules:
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses, gateways, referencegrants]
+  verbs: [list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses]
+  verbs: [create]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways/status]
+  verbs: [update]
+# The owner of the Roles that it creates.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [clusterrolebindings]
+  resourceNames: [isthmus-gateways]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: isthmus-provisioner
+  labels: {{- include "isthmus.labels" $workload | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-provisioner}
+subjects:
+- {kind: ServiceAccount, name: isthmus-provisioner, namespace: {{ .Release.Namespace }}}
+---
+# It rolls the gateways once all control-plane pods inject a new image.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- include "isthmus.metadata" $workload | nindent 2 }}
+rules:
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- include "isthmus.metadata" $workload | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: isthmus-provisioner}
+subjects:
+- {kind: ServiceAccount, name: isthmus-provisioner, namespace: {{ .Release.Namespace }}}
+---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: isthmus-gateways
-  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
+  labels: {{- include "isthmus.labels" $workload | nindent 4 }}
 rules:
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses]
-  verbs: [create]
 - apiGroups: [""]
   resources: [serviceaccounts, services]
   verbs: [get, list, watch, create, patch, delete]
@@ -18,17 +77,52 @@ rules:
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch, delete]
-# Each Secret that a listener names is watched by its name. RBAC cannot express that limit.
+- apiGroups: [rbac.authorization.k8s.io]
+  resources: [roles, rolebindings]
+  verbs: [get, list, watch, create, patch, delete]
+# It reads no Secret, but Kubernetes lets it grant only the permissions that it has.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [list, watch]
+{{- range $namespaces | default (list "") }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
+kind: {{ if . }}RoleBinding{{ else }}ClusterRoleBinding{{ end }}
 metadata:
   name: isthmus-gateways
-  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
+  {{- with . }}
+  namespace: {{ quote . }}
+  {{- end }}
+  labels: {{- include "isthmus.labels" $workload | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: isthmus-gateways}
 subjects:
-- {kind: ServiceAccount, name: isthmus-controlplane, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: isthmus-provisioner, namespace: {{ $.Release.Namespace }}}
+{{- end }}
+---
+# One pod suffices: traffic, routes and certificate renewals do not depend on it.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "isthmus.metadata" $workload | nindent 2 }}
+spec:
+  replicas: 1
+  strategy: {type: Recreate} # two releases would undo each other's writes
+  selector:
+    matchLabels: {{ include "isthmus.selector" $workload }}
+  template:
+    metadata: {{- include "isthmus.podMetadata" $workload | nindent 6 }}
+    spec:
+      serviceAccountName: isthmus-provisioner
+      {{- include "isthmus.podSettings" $workload | nindent 6 }}
+      containers:
+      - name: provisioner
+        image: {{ include "isthmus.image" (dict "root" . "name" "controlplane") }}
+        args:
+        - provisioner
+        - --replicas={{ .Values.gatewayAPI.replicas }}
+        {{- with $namespaces }}
+        - --namespaces={{ join "," . }}
+        {{- end }}
+        - --log-level={{ .Values.controlPlane.logLevel }}
+        terminationMessagePolicy: FallbackToLogsOnError
+        {{- include "isthmus.containerSettings" $workload | nindent 8 }}
 {{- end }}

@@ -23,6 +23,10 @@ rules:
 - apiGroups: [""]
   resources: [endpoints]
   verbs: [delete]
+# The size of the Service range limits how many cluster IPs imports may use.
+- apiGroups: [networking.k8s.io]
+  resources: [servicecidrs]
+  verbs: [list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -10,6 +10,7 @@
   {{- if (index $.Values .).enabled }}{{ $_ := set $allowed (print . "gateway") (dict "15020" $metricsFrom) }}{{ end }}
 {{- end }}
 {{- if .Values.edge.enabled }}{{ $_ := set $allowed "edge" (dict "15008" $gateways "15020" $metricsFrom) }}{{ end }}
+{{- if .Values.gatewayAPI.gateways }}{{ $_ := set $allowed "provisioner" (dict) }}{{ end }}
 {{- range $name, $ports := $allowed }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -20,7 +21,9 @@ spec:
     matchLabels: {{ include "isthmus.selector" (dict "name" $name) }}
   policyTypes: [Ingress, Egress]
   egress: [{}] # the addresses of the API server and of other clusters are not known here
+  {{- if $ports }}
   ingress:
+  {{- end }}
   {{- range $port, $from := $ports }}
   - ports: [{protocol: TCP, port: {{ $port }}}]
     {{- with $from }}

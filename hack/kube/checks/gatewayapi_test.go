@@ -162,6 +162,7 @@ func (l *apiLab) badInput(t *testing.T) {
 		certs.kubectl(t, "-n", certs.ns, "delete", withdrawn[0])
 		secure(withdrawn[1], false)
 	}
+	certs.reports(t, "roles,rolebindings", "{.items[*].metadata.name}", "<>")
 
 	l.east.put(t, "HTTPRoute", "regex", "{parentRefs: [{name: web}], rules: [{matches: [{path: {type: RegularExpression, value: '/('}}]}]}")
 	l.east.put(t, "HTTPRoute", "missing", "{parentRefs: [{name: web}], rules: [{matches: [{path: {value: /missing}}], backendRefs: [{name: gone, port: 80}]}]}")

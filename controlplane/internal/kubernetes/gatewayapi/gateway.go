@@ -2,10 +2,13 @@ package gatewayapi
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"strings"
+	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -16,31 +19,51 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
+// provisioningTime is how long a new Gateway's first status waits for the provisioner. Clients look for the Service as soon
+// as the Gateway is accepted.
+const provisioningTime = 10 * time.Second
+
 func trouble(reason gatewayv1.GatewayConditionReason, message string) rule.Problem {
 	return rule.Problem{Reason: string(reason), Message: message}
 }
 
-// reconcileGateway provisions one of our Gateways, and returns the status to write, or nil.
-func (c *Controller) reconcileGateway(ctx context.Context, s *world.Snapshot, u *unstructured.Unstructured) any {
+// accept returns the listeners of a Gateway that get a port, and why the Gateway is rejected if it is.
+func accept(g *rule.Gateway) (usable []rule.Listener, rejected rule.Problem) {
+	rejected = g.Rejected
+	if g.Object.Namespace == mesh.SystemNamespace {
+		rejected = trouble(gatewayv1.GatewayReasonInvalid, "namespace "+mesh.SystemNamespace+" holds the CA keys; create the Gateway in another namespace")
+	}
+	usable = slices.DeleteFunc(slices.Clone(g.Listeners), func(l rule.Listener) bool { return l.Rejected.Reason != "" })
+	if len(usable) == 0 {
+		rejected = cmp.Or(rejected, trouble(gatewayv1.GatewayReasonListenersNotValid, "no listener is valid"))
+	}
+	return usable, rejected
+}
+
+// gatewayStatus returns the status to write for one of our Gateways, or nil.
+func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructured) any {
 	o := compiled(s, config.KindAPIGateway, u)
 	if o == nil || s.GatewayAPI.Own(o.Name) == nil || u.GetDeletionTimestamp() != nil {
 		return nil
 	}
-	front, rejected := s.Fronts.At(o.Name), o.Gateway.Rejected
-	if o.Name.Namespace == mesh.SystemNamespace {
-		rejected = trouble(gatewayv1.GatewayReasonInvalid, "namespace "+mesh.SystemNamespace+" holds the CA keys; create the Gateway in another namespace")
+	if w := c.watches[scope{kind: "Service"}]; w == nil || !w.HasSynced() {
+		c.again = true
+		return nil // a new leader must not withdraw the addresses
 	}
+	front := s.Fronts.At(o.Name)
 	listeners := s.GatewayAPI.ListenerStatuses(o.Gateway, front.Routes, s)
-	usable := slices.DeleteFunc(slices.Clone(listeners), func(l attach.ListenerStatus) bool { return l.Rejected.Reason != "" })
-	if len(usable) == 0 {
-		rejected = cmp.Or(rejected, trouble(gatewayv1.GatewayReasonListenersNotValid, "no listener is valid"))
+	usable, rejected := accept(o.Gateway)
+	service, _ := c.cached("Service", u.GetNamespace(), nameFor(u.GetName()))
+	if service == nil && rejected.Reason == "" && time.Since(u.GetCreationTimestamp().Time) < provisioningTime {
+		c.again = true
+		return nil
 	}
 
 	next := field[gatewayv1.GatewayStatus](u, "status")
 	own := conditions{&next.Conditions, u.GetGeneration()}
 	pending := trouble(gatewayv1.GatewayReasonInvalid, "the Gateway is not accepted")
 	if next.Addresses = nil; rejected.Reason == "" {
-		if next.Addresses, pending = c.provision(ctx, u, usable); pending.Reason == "" {
+		if next.Addresses, pending = awaitService(u, service, usable); pending.Reason == "" {
 			pending = c.awaitProxies(s, front.Listen, listeners, next, u.GetGeneration())
 		}
 	}
@@ -52,6 +75,53 @@ func (c *Controller) reconcileGateway(ctx context.Context, s *world.Snapshot, u 
 	own.unless(programmed, pending)
 	next.Listeners = listenerStatuses(listeners, next.Listeners, pending, u.GetGeneration())
 	return ifChanged(u, next)
+}
+
+// awaitService returns the addresses of a Gateway's Service, which may be nil, and why that does not lead to all listeners yet.
+func awaitService(gateway, service *unstructured.Unstructured, listeners []rule.Listener) ([]gatewayv1.GatewayStatusAddress, rule.Problem) {
+	name := nameFor(gateway.GetName())
+	waiting := trouble(gatewayv1.GatewayReasonPending, "Service "+name+" is not provisioned yet; check the Deployment "+
+		mesh.SystemNamespace+"/isthmus-provisioner, which the Helm value gatewayAPI.gateways installs")
+	var addresses []gatewayv1.GatewayStatusAddress
+	pending := waiting
+	if service != nil && metav1.IsControlledBy(service, gateway) {
+		addresses, pending = addressesOf(service)
+		ports := field[corev1.ServiceSpec](service, "spec").Ports
+		for _, l := range listeners {
+			if !slices.ContainsFunc(ports, func(p corev1.ServicePort) bool { return uint32(p.Port) == l.Port }) {
+				pending = waiting
+			}
+		}
+	}
+	failed := meta.FindStatusCondition(field[gatewayv1.GatewayStatus](gateway, "status").Conditions, provisioningFailed)
+	if failed != nil && failed.ObservedGeneration == gateway.GetGeneration() {
+		pending = trouble(gatewayv1.GatewayReasonNoResources, failed.Message)
+	}
+	return addresses, pending
+}
+
+// addressesOf returns where clients reach a Gateway's Service.
+func addressesOf(service *unstructured.Unstructured) (out []gatewayv1.GatewayStatusAddress, pending rule.Problem) {
+	spec := field[corev1.ServiceSpec](service, "spec")
+	add := func(kind gatewayv1.AddressType, value string) {
+		if value != "" && len(out) < 16 { // the API's limit
+			out = append(out, gatewayv1.GatewayStatusAddress{Type: &kind, Value: value})
+		}
+	}
+	for _, ingress := range field[corev1.ServiceStatus](service, "status").LoadBalancer.Ingress {
+		add(gatewayv1.IPAddressType, ingress.IP)
+		add(gatewayv1.HostnameAddressType, ingress.Hostname)
+	}
+	if spec.Type != corev1.ServiceTypeLoadBalancer {
+		add(gatewayv1.IPAddressType, spec.ClusterIP)
+	}
+	switch {
+	case len(out) == 0:
+		pending = trouble(gatewayv1.GatewayReasonAddressNotAssigned, "the Service has no address yet; without a load balancer controller, annotate the Gateway with "+annotationServiceType+": NodePort")
+	case spec.LoadBalancerIP != "" && !slices.ContainsFunc(out, func(a gatewayv1.GatewayStatusAddress) bool { return a.Value == spec.LoadBalancerIP }):
+		pending = trouble(gatewayv1.GatewayReasonAddressNotUsable, "the load balancer did not assign the requested address "+spec.LoadBalancerIP)
+	}
+	return out, pending
 }
 
 // awaitProxies returns why a Gateway's pods do not serve its listeners yet. Once they have acknowledged a generation with the same

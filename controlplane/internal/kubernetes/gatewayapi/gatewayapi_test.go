@@ -38,7 +38,7 @@ const webGateway = `spec: {gatewayClassName: isthmus, addresses: [{value: 192.0.
 func TestProvisioning(t *testing.T) {
 	u, update := stored(t, config.KindAPIGateway, webGateway)
 	s := world.Folded{}.Apply(update).Snapshot()
-	objects := Template{Replicas: 2}.objects(u, s.GatewayAPI.ListenerStatuses(s.GatewayAPI.Own(update.Name), nil, s))
+	objects := Template{}.objects(u, s.GatewayAPI.Own(update.Name).Listeners)
 	for kind, wants := range map[string][]string{
 		"Service":    {`"loadBalancerIP":"192.0.2.1"`, `"ports":[{"name":"http-80","port":80,"protocol":"TCP","targetPort":80},{"name":"tls-443"`},
 		"Deployment": {`"serviceAccountName":"web-isthmus"`, `"maxUnavailable":0`}, "ServiceAccount": nil,

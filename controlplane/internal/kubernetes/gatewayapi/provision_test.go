@@ -18,9 +18,9 @@ import (
 func TestInitialReplicaCountIsRetriedAndSetOnce(t *testing.T) {
 	gateway, _ := stored(t, config.KindAPIGateway, webGateway)
 	client := fake.NewSimpleDynamicClient(runtime.NewScheme())
-	c := New(Config{Client: client, Template: Template{Replicas: 2}})
-	c.watches["Deployment"] = &watched{schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, cache.NewSharedInformer(nil, gateway, 0)}
-	want := &unstructured.Unstructured{Object: c.Template.objects(gateway, nil)["Deployment"]}
+	c := NewProvisioner(client, ProvisionerConfig{Replicas: 2}, nil)
+	c.watches[scope{kind: "Deployment"}] = &watched{schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, cache.NewSharedInformer(nil, gateway, 0)}
+	want := &unstructured.Unstructured{Object: Template{}.objects(gateway, nil)["Deployment"]}
 
 	var live *unstructured.Unstructured
 	scaled := 0
@@ -40,7 +40,7 @@ func TestInitialReplicaCountIsRetriedAndSetOnce(t *testing.T) {
 		return true, live, err
 	})
 	for pass, wantScaled := range []int{1, 2, 2} {
-		if _, err := c.apply(t.Context(), "Deployment", want, gateway); (err != nil) != (pass == 0) || scaled != wantScaled {
+		if err := c.apply(t.Context(), "Deployment", want, gateway); (err != nil) != (pass == 0) || scaled != wantScaled {
 			t.Errorf("pass %d: %d patches of the replica count, want %d; error: %v", pass, scaled, wantScaled, err)
 		}
 	}

@@ -15,33 +15,38 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 )
 
 const (
 	// labelManaged marks the provisioned objects. Istio uses the same key with its own value.
 	labelManaged, managedBy = "gateway.istio.io/managed", "isthmus.dev-gateway-controller"
+	managedSelector         = labelManaged + "=" + managedBy
+	annotationImage         = "isthmus.dev/gateway-image"
 	annotationServiceType   = "networking.istio.io/service-type"
 	// A terminating pod serves for deregistration, while load balancers withdraw it, and then waits up to drain for requests.
 	deregistration, drain = 10 * time.Second, 30 * time.Second
 )
 
-// provisioned are the kinds that a Gateway gets, in the order of their creation.
-var provisioned = []struct {
+// managedKind is a kind of object that the provisioner writes.
+type managedKind struct {
 	kind     string
 	resource schema.GroupVersionResource
-}{
+}
+
+var services = schema.GroupVersionResource{Version: "v1", Resource: "services"}
+
+// provisioned are the kinds that a Gateway gets, in the order of their creation.
+var provisioned = []managedKind{
 	{"ServiceAccount", schema.GroupVersionResource{Version: "v1", Resource: "serviceaccounts"}},
-	{"Service", schema.GroupVersionResource{Version: "v1", Resource: "services"}},
+	{"Service", services},
 	{"Deployment", schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}},
 	{"PodDisruptionBudget", schema.GroupVersionResource{Group: "policy", Version: "v1", Resource: "poddisruptionbudgets"}},
 }
 
 // Template has the settings of provisioned gateways. Injection supplies their container.
 type Template struct {
-	// Replicas is the size of a new Deployment. 0 turns provisioning off.
-	Replicas int
 	// Image is that of injected proxies. It is noted in the pods, so that an upgrade rolls them.
 	Image string
 }
@@ -70,7 +75,7 @@ func stringMap[K, V ~string](written map[K]V, own ...object) object {
 }
 
 // objects returns what a Gateway gets, by kind. The Deployment has no replica count, which users and autoscalers own.
-func (t Template) objects(gateway *unstructured.Unstructured, listeners []attach.ListenerStatus) map[string]object {
+func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.Listener) map[string]object {
 	spec, name := field[gatewayv1.GatewaySpec](gateway, "spec"), nameFor(gateway.GetName())
 	infrastructure := cmp.Or(spec.Infrastructure, &gatewayv1.GatewayInfrastructure{})
 	selector := object{mesh.LabelGatewayName: gateway.GetName(), labelManaged: managedBy}
@@ -97,7 +102,7 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []attach
 	for _, p := range provisioned {
 		out[p.kind] = object{"apiVersion": p.resource.GroupVersion().String(), "kind": p.kind, "metadata": object{
 			"name": name, "namespace": gateway.GetNamespace(), "labels": stringMap(infrastructure.Labels, selector), "annotations": stringMap(infrastructure.Annotations),
-			"ownerReferences": []any{object{"apiVersion": gateway.GetAPIVersion(), "kind": gateway.GetKind(), "name": gateway.GetName(), "uid": string(gateway.GetUID()), "controller": true}},
+			"ownerReferences": ownedBy(gateway),
 		}}
 		if specs[p.kind] != nil {
 			out[p.kind]["spec"] = specs[p.kind]
@@ -106,13 +111,20 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []attach
 	return out
 }
 
+func ownedBy(owner *unstructured.Unstructured) []any {
+	return []any{object{
+		"apiVersion": owner.GetAPIVersion(), "kind": owner.GetKind(), "name": owner.GetName(),
+		"uid": string(owner.GetUID()), "controller": true,
+	}}
+}
+
 // pod names no listener port, so a changed listener restarts nothing.
 func (t Template) pod(account string, selector object, infrastructure *gatewayv1.GatewayInfrastructure) object {
 	apart := object{"topologyKey": "kubernetes.io/hostname", "labelSelector": object{"matchLabels": selector}, "matchLabelKeys": []any{"pod-template-hash"}}
 	return object{
 		"metadata": object{
 			"labels":      stringMap(infrastructure.Labels, selector, object{"isthmus.dev/inject": "enabled"}),
-			"annotations": stringMap(infrastructure.Annotations, object{"inject.istio.io/templates": "gateway", "isthmus.dev/gateway-image": t.Image}),
+			"annotations": stringMap(infrastructure.Annotations, object{"inject.istio.io/templates": "gateway", annotationImage: t.Image}),
 		},
 		"spec": object{
 			"serviceAccountName": account, "terminationGracePeriodSeconds": int64((deregistration + drain).Seconds()) + 10,
@@ -126,7 +138,7 @@ func (t Template) pod(account string, selector object, infrastructure *gatewayv1
 	}
 }
 
-func servicePorts(listeners []attach.ListenerStatus) (ports []any) {
+func servicePorts(listeners []rule.Listener) (ports []any) {
 	protocols := map[uint32]string{}
 	for _, l := range listeners {
 		if protocols[l.Port] = "http"; l.Encrypted() {

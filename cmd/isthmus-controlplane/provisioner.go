@@ -1,0 +1,35 @@
+package main
+
+import (
+	"log/slog"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/internal/levels"
+)
+
+func provisionerCommand() *cobra.Command {
+	var (
+		replicas   int
+		namespaces []string
+		level      slog.Level
+	)
+	cmd := &cobra.Command{
+		Use:   "provisioner",
+		Short: "Provision Gateway API Gateways on Kubernetes",
+		Long: `Creates a Deployment and a Service for each Gateway, and lets the control plane read the Secrets that
+its listeners name. The Helm chart runs it under a service account of its own. It opens no port.`,
+		Example: "  isthmus-controlplane provisioner --namespaces ingress,certificates",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return app.RunProvisioner(cmd.Context(), replicas, namespaces, levels.New(os.Stderr, level).Logger("controlplane"))
+		},
+	}
+	f := cmd.Flags()
+	f.IntVar(&replicas, "replicas", 2, "number of pods with which a Gateway starts")
+	f.StringSliceVar(&namespaces, "namespaces", nil, "namespaces of the Gateways and their Secrets (default: all)")
+	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error")
+	return cmd
+}
