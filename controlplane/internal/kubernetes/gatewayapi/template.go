@@ -77,7 +77,7 @@ func stringMap[K, V ~string](written map[K]V, own ...object) object {
 // objects returns what a Gateway gets, by kind. The Deployment has no replica count, which users and autoscalers own.
 func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.Listener) map[string]object {
 	spec, name := field[gatewayv1.GatewaySpec](gateway, "spec"), nameFor(gateway.GetName())
-	infrastructure := cmp.Or(spec.Infrastructure, &gatewayv1.GatewayInfrastructure{})
+	infrastructure := infrastructureOf(gateway)
 	selector := object{mesh.LabelGatewayName: gateway.GetName(), labelManaged: managedBy}
 	service := object{"type": "LoadBalancer", "selector": selector, "ports": servicePorts(listeners)}
 	if kind := cmp.Or(string(infrastructure.Annotations[annotationServiceType]), gateway.GetAnnotations()[annotationServiceType]); kind != "" {
