@@ -53,9 +53,7 @@ func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 	}
 	if refusals := slices.Concat(splitPolicy(t, k.support.refusals)); len(refusals) > 0 {
 		fmt.Fprintf(&b, "\n## Rejected fields\n\nAn object with one of these fields is rejected with %s.\n\n| Field | Reason | Alternative |\n|---|---|---|\n", findingLink(mesh.CodeRefused))
-		for _, f := range refusals {
-			fmt.Fprintf(&b, "| `%s` | %s | %s |\n", f.path, sentence(f.refused), sentence(f.instead))
-		}
+		writeRefusals(&b, refusals)
 	}
 	var later []field
 	for _, path := range k.later("", k.schema) {
@@ -121,19 +119,21 @@ func splitPolicy(t *testing.T, all []field) (own, policy []field) {
 	return own, policy
 }
 
-// writeFields writes a table. Adjacent fields with the same description share a row.
+// writeFields writes a table. Adjacent fields with the same description share a row; without one, only siblings do.
 func writeFields(b *bytes.Buffer, fields []field, exported bool) {
 	heads := []string{"Field", "Default", "Description"}
 	if exported {
 		heads = append(heads, "In importing clusters")
 	}
 	var rows [][]string
-	for _, f := range fields {
+	parent := func(f field) string { return f.path[:strings.LastIndex(f.path, ".")+1] }
+	for i, f := range fields {
+		related := f.note != "" || i > 0 && parent(f) == parent(fields[i-1])
 		row := []string{"`" + f.path + "`", defaultOf(f), describeField(f)}
 		if exported {
 			row = append(row, map[producerVerdict]string{quarantine: "whole object", allow: "applies", leave: "ignored"}[f.producer])
 		}
-		if last := len(rows) - 1; last >= 0 && f.note != "" && slices.Equal(rows[last][1:], row[1:]) {
+		if last := len(rows) - 1; last >= 0 && related && slices.Equal(rows[last][1:], row[1:]) {
 			rows[last][0] += "<br>" + row[0]
 			continue
 		}
@@ -142,6 +142,22 @@ func writeFields(b *bytes.Buffer, fields []field, exported bool) {
 	fmt.Fprintf(b, "\n| %s |\n|%s\n", strings.Join(heads, " | "), strings.Repeat("---|", len(heads)))
 	for _, row := range rows {
 		fmt.Fprintf(b, "| %s |\n", strings.Join(row, " | "))
+	}
+}
+
+// writeRefusals writes one row for all fields that have the same reason and alternative.
+func writeRefusals(b *bytes.Buffer, refusals []field) {
+	var order []string
+	paths := map[string][]string{}
+	for _, f := range refusals {
+		cells := sentence(f.refused) + " | " + sentence(f.instead)
+		if paths[cells] == nil {
+			order = append(order, cells)
+		}
+		paths[cells] = append(paths[cells], f.path)
+	}
+	for _, cells := range order {
+		fmt.Fprintf(b, "| `%s` | %s |\n", strings.Join(paths[cells], "`<br>`"), cells)
 	}
 }
 
