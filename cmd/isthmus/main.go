@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/kubelist"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/root"
@@ -21,7 +22,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-var _ client.Identifier = (*kube.Client)(nil)
+var _ client.Identifier = kubelist.Client{}
 
 func main() {
 	runHelper()
@@ -42,7 +43,8 @@ func cliConfig() root.Config {
 		Config:    cli.Config{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket},
 		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster},
 		Platform: func(at cli.Kubernetes) (client.Platform, error) {
-			return kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
+			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
+			return kubelist.Client{Client: api}, err
 		},
 		Commands: []func(*cli.Globals) *cobra.Command{dashboardCommand, manifest.Command, workloadCommand, demoCommand},
 	}

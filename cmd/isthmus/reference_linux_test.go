@@ -43,7 +43,9 @@ func TestReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	b.WriteString("\n## Global flags\n\n")
-	writeFlags(&b, root.PersistentFlags())
+	writeFlags(&b, root.PersistentFlags(), nil)
+	common := commonFlags(root)
+	fmt.Fprintf(&b, "## Common flags\n\nThese apply to the commands that list them.\n\n%s\n", strings.Join(common, ""))
 	b.WriteString("## Exit codes\n\n| Code | Meaning |\n|---|---|\n")
 	for _, e := range exitCodes {
 		fmt.Fprintf(&b, "| %d | %s |\n", e.code, e.meaning)
@@ -51,13 +53,30 @@ func TestReferenceIsCurrent(t *testing.T) {
 	b.WriteString("\nWith `-o json`, the last line of stderr after a failure is `{\"error\":{\"code\":…,\"message\":…,\"hint\":…}}`.\n\n")
 	for _, c := range visibleCommands(root)[1:] {
 		if c.Parent().Name() != "completion" {
-			writeCommand(&b, c)
+			writeCommand(&b, c, common)
 		}
 	}
 	golden.Compare(t, "../../docs/reference/cli.md", []byte(strings.TrimSpace(b.String())+"\n"))
 }
 
-func writeCommand(b *strings.Builder, c *cobra.Command) {
+// commonFlags returns the list items of the flags that at least five commands describe alike.
+func commonFlags(root *cobra.Command) (common []string) {
+	var all strings.Builder
+	for _, c := range visibleCommands(root)[1:] {
+		writeFlags(&all, c.LocalFlags(), nil)
+	}
+	count := map[string]int{}
+	for item := range strings.Lines(all.String()) {
+		count[item]++
+		if count[item] == 5 && item != "\n" {
+			common = append(common, item)
+		}
+	}
+	slices.Sort(common)
+	return common
+}
+
+func writeCommand(b *strings.Builder, c *cobra.Command, common []string) {
 	level := "###"
 	if c.Parent() == c.Root() {
 		level = "##"
@@ -74,12 +93,17 @@ func writeCommand(b *strings.Builder, c *cobra.Command) {
 	if len(c.Aliases) > 0 {
 		fmt.Fprintf(b, "Aliases: `%s`.\n\n", strings.Join(c.Aliases, "`, `"))
 	}
-	hasFlags := writeFlags(b, c.LocalFlags())
+	hasFlags := writeFlags(b, c.LocalFlags(), common)
+	if contextFlag.ReplaceAllString(dedent(c.Example), "") == c.CommandPath() {
+		return // the example repeats the heading
+	}
 	// The example of a mere group repeats one of its subcommands'.
 	if hasFlags || !c.HasAvailableSubCommands() || c.Name() == "completion" {
 		fmt.Fprintf(b, "```bash\n%s\n```\n\n", dedent(c.Example))
 	}
 }
+
+var contextFlag = regexp.MustCompile(` --context \w+`)
 
 var indented = regexp.MustCompile(`(?m)(^  .*\n?)+`)
 
@@ -99,7 +123,7 @@ func writeDescription(b *strings.Builder, text string) {
 }
 
 // writeFlags reports whether there were any flags to write.
-func writeFlags(b *strings.Builder, flags *pflag.FlagSet) bool {
+func writeFlags(b *strings.Builder, flags *pflag.FlagSet, common []string) bool {
 	start := b.Len()
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {
@@ -116,7 +140,11 @@ func writeFlags(b *strings.Builder, flags *pflag.FlagSet) bool {
 		if f.Annotations[cobra.BashCompOneRequiredFlag] != nil && !strings.Contains(usage, "(required)") {
 			usage += " (required)"
 		}
-		fmt.Fprintf(b, "- `%s`: %s\n", strings.TrimSpace(name+" "+kind), inline(usage))
+		item := fmt.Sprintf("- `%s`: %s\n", strings.TrimSpace(name+" "+kind), inline(usage))
+		if slices.Contains(common, item) {
+			item = fmt.Sprintf("- [`%s`](#common-flags)\n", name)
+		}
+		b.WriteString(item)
 	})
 	if b.Len() == start {
 		return false

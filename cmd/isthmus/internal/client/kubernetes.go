@@ -52,6 +52,8 @@ type Platform interface {
 	HelmRelease(context.Context) (string, error)
 	// Object returns an object as decoded JSON, or nil if it does not exist.
 	Object(ctx context.Context, apiVersion, kind, namespace, name string) (map[string]any, error)
+	// List visits the objects of a resource, PLURAL[.GROUP], in all namespaces, as JSON.
+	List(ctx context.Context, resource string, visit func(name string, object []byte)) error
 	// ConfigMap returns the data of a ConfigMap, or nil if it does not exist.
 	ConfigMap(ctx context.Context, namespace, name string) (map[string]string, error)
 	// Write makes changes of objects, all of which are tried before the first is made.

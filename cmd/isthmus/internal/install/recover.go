@@ -52,7 +52,8 @@ type liveObject struct {
 		Type     string
 		Replicas int
 		Template struct {
-			Spec struct {
+			Metadata struct{ Labels map[string]string }
+			Spec     struct {
 				Containers             []liveContainer
 				NodeSelector, Affinity map[string]any
 				Tolerations            []any

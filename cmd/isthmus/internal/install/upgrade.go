@@ -40,9 +40,8 @@ func valuesDocument(values map[string]any) ([]byte, error) {
 }
 
 func newUpgrade(g *cli.Globals, open client.Opener) *cobra.Command {
-	var files, set []string
-	var apis definitions
-	var reset bool
+	var flags upgradeFlags
+	var dryRun bool
 	var dns dnsMode
 	c := &cobra.Command{
 		Use:   "upgrade [--context NAME]",
@@ -51,6 +50,10 @@ func newUpgrade(g *cli.Globals, open client.Opener) *cobra.Command {
 until every workload has rolled out. Objects that the chart no longer renders are deleted. -f and
 --set override only the values that they name. -o yaml prints the manifests and applies nothing.
 
+--dry-run lists the changelog entries since the installed version, with the objects to check, and
+omits those that the cluster's objects rule out. Unless Helm installed Isthmus, it also checks the
+values and prerequisites. It sees only existing pods, not workloads that are scaled to zero.
+
 If an earlier CLI installed Isthmus without storing the values, the command recovers them from the
 running objects and lists them. If Helm installed Isthmus, use 'helm upgrade' instead.
 
@@ -58,45 +61,71 @@ If you set image.tag in an earlier install or upgrade, pass the new tag with --s
 Pods keep their old sidecar until they restart.
 
 ` + dnsHelp,
-		Example: "  isthmus upgrade --context east\n  isthmus upgrade --context east --set image.tag=2",
+		Example: "  isthmus upgrade --context east --dry-run\n  isthmus upgrade --context east --set image.tag=2",
 		Args:    cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) (err error) {
+		RunE: func(c *cobra.Command, _ []string) error {
 			g.Timeout = g.Patience(c, installTimeout)
 			if err := dns.validate(g.Printer.Format); err != nil {
 				return err
 			}
-			values := map[string]any{}
-			if !reset {
-				if values, err = valuesToUpgrade(c.Context(), g, open); err != nil {
-					return err
-				}
+			if dryRun && g.Printer.Format != output.YAML {
+				return previewUpgrade(c.Context(), g, open, flags, dns)
 			}
-			tag, declared := imageTag(values), declaredIn(values)
-			apis.values = values
-			documents, err := manifestsOver(values, files, set)
+			plan, err := flags.plan(c.Context(), g, open)
 			if err != nil {
 				return err
 			}
-			if tag != "" && tag == imageTag(values) {
-				g.Printer.Progressf("image.tag stays %s; to run other images, add --set image.tag=TAG", output.Clean(tag))
-			}
 			if g.Printer.Format == output.YAML {
-				_, err := g.Printer.Out.Write(slices.Concat(apis.documents(), documents))
+				_, err := g.Printer.Out.Write(plan.manifests())
 				return err
 			}
-			var found founding
-			if declaredIn(values) != declared { // an unchanged declaration may be one that the cluster has left since
-				found = declaredIn(values)
-			}
-			return install(c.Context(), g, open, apis, documents, found, dns)
+			return install(c.Context(), g, open, plan.apis, plan.documents, plan.found, dns)
 		},
 	}
-	c.Flags().StringArrayVarP(&files, "values", "f", nil, "YAML file with Helm values; repeatable")
-	c.Flags().StringArrayVar(&set, "set", nil, "Helm value, KEY=VALUE; repeatable")
-	c.Flags().BoolVar(&reset, "reset-values", false, "start from the chart's defaults instead of the installed values")
-	c.Flags().BoolVar(&apis.skip, "skip-crds", false, "do not update the CRDs")
+	c.Flags().StringArrayVarP(&flags.files, "values", "f", nil, "YAML file with Helm values; repeatable")
+	c.Flags().StringArrayVar(&flags.set, "set", nil, "Helm value, KEY=VALUE; repeatable")
+	c.Flags().BoolVar(&flags.reset, "reset-values", false, "start from the chart's defaults instead of the installed values")
+	c.Flags().BoolVar(&flags.skipCRDs, "skip-crds", false, "do not update the CRDs")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the changes that concern this cluster; apply nothing")
 	dns.addFlag(c)
 	return c
+}
+
+// upgradeFlags are the flags that determine the manifests.
+type upgradeFlags struct {
+	files, set      []string
+	reset, skipCRDs bool
+}
+
+// upgradePlan is what an upgrade applies.
+type upgradePlan struct {
+	apis      definitions
+	documents []byte
+	found     founding
+}
+
+func (p upgradePlan) manifests() []byte { return slices.Concat(p.apis.documents(), p.documents) }
+
+// plan renders the chart with the installed values and the flags. It changes nothing.
+func (f upgradeFlags) plan(ctx context.Context, g *cli.Globals, open client.Opener) (plan upgradePlan, err error) {
+	values := map[string]any{}
+	if !f.reset {
+		if values, err = valuesToUpgrade(ctx, g, open); err != nil {
+			return plan, err
+		}
+	}
+	tag, declared := imageTag(values), declaredIn(values)
+	plan.apis = definitions{skip: f.skipCRDs, values: values}
+	if plan.documents, err = manifestsOver(values, f.files, f.set); err != nil {
+		return plan, err
+	}
+	if tag != "" && tag == imageTag(values) {
+		g.Printer.Progressf("image.tag stays %s; to run other images, add --set image.tag=TAG", output.Clean(tag))
+	}
+	if declaredIn(values) != declared { // an unchanged declaration may be one that the cluster has left since
+		plan.found = declaredIn(values)
+	}
+	return plan, nil
 }
 
 // valuesToUpgrade returns the values of the running installation.

@@ -1,0 +1,116 @@
+package install
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/Masterminds/semver/v3"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/upgradenotes"
+	"isthmus.dev/isthmus/deploy/chart"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// upgradePreview is what upgrade --dry-run prints in JSON.
+type upgradePreview struct {
+	From    string              `json:"from"` // the latest release that the installation is known to include
+	Notes   []upgradenotes.Note `json:"notes"`
+	Omitted int                 `json:"omitted"` // entries that match no object
+}
+
+// previewUpgrade prints the changelog entries that concern the cluster, and then checks values and prerequisites.
+// The entries come first, because they may explain why a check fails.
+func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, flags upgradeFlags, dns dnsMode) error {
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	platform, err := open(g.Kubernetes)
+	if err != nil {
+		return err
+	}
+	installed, err := installedVersion(ctx, platform)
+	if err != nil {
+		return err
+	}
+	all, err := upgradenotes.Since(installed)
+	if err != nil {
+		return err
+	}
+	notes := append([]upgradenotes.Note{}, upgradenotes.Select(ctx, platform, all)...) // never null in JSON
+	preview := upgradePreview{From: installed.String(), Notes: notes, Omitted: len(all) - len(notes)}
+	if err := g.Printer.Print(output.View{Doc: preview, Text: preview.print}); err != nil {
+		return err
+	}
+	release, err := platform.HelmRelease(ctx)
+	if err != nil {
+		return err
+	}
+	if release != "" {
+		g.Printer.Progressf("the values of Helm release %s were not checked; use helm upgrade", output.Clean(release))
+		return nil
+	}
+	plan, err := flags.plan(ctx, g, open)
+	if err != nil {
+		return err
+	}
+	if err := prepared(ctx, &g.Printer, platform, plan.manifests()); err != nil {
+		return err
+	}
+	return dns.check(ctx, &g.Printer, platform)
+}
+
+// describeDecoration matches what git describe prints around a version.
+var describeDecoration = regexp.MustCompile(`^v|(-\d+-g[0-9a-f]+)?(-dirty)?$`)
+
+// installedVersion returns the latest release that the installed chart is known to include.
+func installedVersion(ctx context.Context, platform client.Platform) (*semver.Version, error) {
+	deployment, err := readObject(ctx, platform, "apps/v1", "Deployment", chart.Namespace, "isthmus-controlplane")
+	if err != nil {
+		return nil, err
+	}
+	if deployment.Metadata.Name == "" {
+		err := errors.New("nothing to upgrade: Deployment " + chart.Namespace + "/isthmus-controlplane does not exist")
+		return nil, hint.Wrap(hint.Code(err, "not_installed"), "check --context, or run isthmus install")
+	}
+	label := describeDecoration.ReplaceAllString(deployment.Metadata.Labels["app.kubernetes.io/version"], "")
+	if tagged, err := semver.StrictNewVersion(label); err == nil {
+		return tagged, nil
+	}
+	// A build without a Git tag. 0.2.0 is the first release with a chart, and 0.3.0 added this label.
+	if deployment.Spec.Template.Metadata.Labels["isthmus.dev/serves-proxies"] == "" {
+		return semver.NewVersion("0.2.0")
+	}
+	return semver.NewVersion("0.3.0")
+}
+
+func (u upgradePreview) print(p *output.Printer) {
+	const maxNames = 5
+	p.Printf("dry run: %s since %s to review; %d omitted because no object matches\n",
+		output.Count(len(u.Notes), "change"), u.From, u.Omitted)
+	previous := ""
+	for _, note := range u.Notes {
+		if heading := note.Version + ": " + note.Group; heading != previous {
+			p.Printf("\n%s\n", heading)
+			previous = heading
+		}
+		p.Printf("- %s\n", note.Text)
+		if n := len(note.Objects); n > 0 {
+			names := strings.Join(note.Objects[:min(n, maxNames)], ", ")
+			if n > maxNames {
+				names += fmt.Sprintf(" and %d more (-o json lists all)", n-maxNames)
+			}
+			p.Printf("  check: %s\n", output.Clean(names))
+		}
+		for _, reason := range note.Unchecked {
+			p.Printf("  not checked: %s\n", output.Clean(reason))
+		}
+		if len(note.Pages) > 0 {
+			p.Printf("  see: %s\n", strings.Join(note.Pages, ", "))
+		}
+	}
+}

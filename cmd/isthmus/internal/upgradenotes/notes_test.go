@@ -1,0 +1,44 @@
+package upgradenotes
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/Masterminds/semver/v3"
+
+	"isthmus.dev/isthmus/internal/golden"
+)
+
+func TestEmbeddedChangelogIsCurrent(t *testing.T) {
+	want, err := os.ReadFile("../../../../CHANGELOG.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden.Compare(t, "changelog.txt", want)
+}
+
+func TestEveryEntryBecomesAPlainNote(t *testing.T) {
+	notes, err := Since(semver.MustParse("0.1.0"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := strings.Count(changelog, "\n- "); len(notes) < want {
+		t.Errorf("got %d notes for %d list items", len(notes), want)
+	}
+	for _, note := range notes {
+		for _, markup := range []string{"<!--", "](", "###"} {
+			if strings.Contains(note.Text, markup) {
+				t.Errorf("%q is left in %q", markup, note.Text)
+			}
+		}
+	}
+}
+
+func TestInvalidConditionIsRejected(t *testing.T) {
+	for _, entry := range []string{"Text. <!-- if pods,service -->", "Text. <!-- if nodes; pods ( -->"} {
+		if _, err := parseEntry(entry); err == nil {
+			t.Errorf("%s was accepted", entry)
+		}
+	}
+}
