@@ -33,21 +33,26 @@ type leaves struct {
 	// where that file is.
 	unknown time.Time
 	aside   string
+	usage   usage
 }
 
 // add records e, whose number is l.next unless it comes from a file. It fails when the ledger is full of other proxies' unexpired certificates.
-func (l leaves) add(e Leaf, now time.Time) (leaves, error) {
+func (l leaves) add(e Leaf, now time.Time) (leaves, error) { return l.addWithin(e, now, maxPerProxy) }
+
+// addWithin is add, in which e replaces the oldest certificate of a proxy that has limit or more.
+func (l leaves) addWithin(e Leaf, now time.Time, limit int) (leaves, error) {
 	if l.size >= maxLeaves {
 		l = l.prune(now)
 	}
 	before := l
-	var of []Leaf
+	var old, of []Leaf
 	if have := l.of.At(e.ProxyID); have != nil {
+		old = *have
 		l.size -= len(*have)
 		of = slices.DeleteFunc(slices.Clone(*have), func(e Leaf) bool { return now.After(e.NotAfter) })
 	}
 	same := func(o Leaf) bool { return o.Application == e.Application }
-	if oldest := slices.IndexFunc(of, same); oldest >= 0 && count(of, same) >= maxPerProxy {
+	if oldest := slices.IndexFunc(of, same); oldest >= 0 && count(of, same) >= limit {
 		of = slices.Delete(of, oldest, oldest+1)
 	}
 	if l.size+len(of) >= maxLeaves {
@@ -57,6 +62,7 @@ func (l leaves) add(e Leaf, now time.Time) (leaves, error) {
 	of = slices.Insert(of, at, e)
 	l.of = l.of.With(map[mesh.ProxyID]*[]Leaf{e.ProxyID: &of})
 	l.size += len(of)
+	l.usage = l.usage.replace(old, of)
 	l.next = max(l.next, e.Number+1)
 	return l, nil
 }
@@ -72,11 +78,13 @@ func (l leaves) prune(now time.Time) leaves {
 		l.size -= len(*of) - len(kept)
 		switch len(kept) {
 		case len(*of):
+			continue
 		case 0:
 			edit.Drop(id)
 		default:
 			edit.Put(id, &kept)
 		}
+		l.usage = l.usage.replace(*of, kept)
 	}
 	l.of = edit.Map()
 	return l
@@ -88,6 +96,7 @@ func (l leaves) without(gone func(mesh.ProxyID) bool) leaves {
 	for id, of := range l.of.All() {
 		if gone(id) {
 			l.size -= len(*of)
+			l.usage = l.usage.replace(*of, nil)
 			edit.Drop(id)
 		}
 	}

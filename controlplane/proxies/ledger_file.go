@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/identity"
@@ -133,6 +134,9 @@ func (l *Ledger) ForgetDeleted(state func() *world.Snapshot) { l.state = state }
 
 // sweep changes only the memory. The file loses the entries when it is next rewritten, and a successor sweeps them again.
 func (l *Ledger) sweep() {
+	if l.NearLimit() != nil { // expired certificates count until they are pruned
+		l.present.Store(new(l.present.Load().prune(l.now())))
+	}
 	if l.state == nil {
 		return
 	}
@@ -204,9 +208,9 @@ func (l *Ledger) take(batch []keep) {
 	written := batch[:0]
 	for _, k := range batch {
 		leaf := Leaf{Number: next.next, Issued: k.issued}
-		more, err := next.add(leaf, now)
+		more, err := next.admit(leaf, now)
 		if err != nil {
-			k.done <- status.Error(codes.ResourceExhausted, err.Error())
+			k.done <- hint.Wrap(hint.Code(status.Error(codes.ResourceExhausted, err.Error()), quota.Code), hint.Of(err))
 			continue
 		}
 		next, written = more, append(written, k)

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"strconv"
+	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/identity"
 )
@@ -33,6 +35,8 @@ type ledgerLine struct {
 	Ingress bool `json:"ingress,omitempty"`
 	// Edge marks an edge proxy. Its Kind is written as ingress, for the same reason.
 	Edge bool `json:"edge,omitempty"`
+	// Enrollment is the UID of the machine in whose share the certificate counts.
+	Enrollment string `json:"enrollment,omitempty"`
 
 	Unknown int64  `json:"unknownUntil,omitempty"` // leaves.unknown, seconds since 1970
 	Aside   string `json:"aside,omitempty"`        // leaves.aside
@@ -49,6 +53,9 @@ func lineOf(e Leaf) ledgerLine {
 	if e.Kind == mesh.Edge {
 		line.Kind, line.Edge = mesh.Ingress, true
 	}
+	if partyOf(e).IsEnrollment() {
+		line.Enrollment = e.UID
+	}
 	if e.Root != (mesh.RootID{}) {
 		line.Root = hex.EncodeToString(e.Root[:])
 	}
@@ -60,6 +67,9 @@ func (e ledgerLine) leaf() Leaf {
 		Serial: e.Serial, NotAfter: time.Unix(e.NotAfter, 0), Basis: identity.Basis{Epoch: e.Epoch}, Application: e.Application,
 		Record: identity.Record{ProxyID: mesh.ProxyID{Kind: e.Kind, Namespace: e.Namespace, Instance: e.Instance}, Account: e.Account},
 	}}
+	if strings.HasPrefix(e.Enrollment, quota.EnrollmentPrefix) {
+		leaf.UID = e.Enrollment
+	}
 	if e.Ingress {
 		leaf.Kind = mesh.Ingress
 	}

@@ -25,6 +25,8 @@ func Ledger(ledger *proxies.Ledger) health.Check {
 		check.Status = health.Warn
 		check.Message = fmt.Sprintf("the record of issued certificates was corrupt and was moved to %s; unrecorded certificates may be in use until %s", aside, until.UTC().Format(time.RFC3339))
 		check.Hint = "check the disk; no other action is needed, because proxies renew the unrecorded certificates before they expire"
+	default:
+		return health.Unless(ledger.NearLimit(), check.ID, health.Warn, check.Message)
 	}
 	return check
 }

@@ -33,6 +33,7 @@ type backend struct {
 	relay     func(context.Context) (*grpc.ClientConn, error)
 	authority atomic.Pointer[authority]
 	heard     atomic.Pointer[time.Time] // when this replica sent the last report that a leader has confirmed
+	nearLimit atomic.Bool               // update.LedgerNearLimit
 	pending   chan struct{}             // of capacity 1; signals that something should be sent at once
 
 	mu sync.Mutex // guards the following, and changes of authority
@@ -83,9 +84,10 @@ func (b *backend) Call(method string, stream grpc.ServerStream) error {
 	return relay(leader, method, stream)
 }
 
-// Issue signs here, except that only the leader has the bootstrap tokens and the SPIRE server.
+// Issue signs here, except that only the leader has the bootstrap tokens, the SPIRE server and the shares.
 func (b *backend) Issue(ctx context.Context, r *workload.IssueRequest, local workloadrpc.IdentityServer) (*workload.IssueResponse, error) {
-	if len(r.GetTokenId())+len(r.GetTokenSecret()) > 0 || b.authority.Load().data.Delegated {
+	mayExceedShare := r.GetServiceAccountToken() != "" && b.nearLimit.Load() && time.Since(*b.heard.Load()) <= contactTimeout
+	if mayExceedShare || len(r.GetTokenId())+len(r.GetTokenSecret()) > 0 || b.authority.Load().data.Delegated {
 		leader, err := b.relay(ctx)
 		if err != nil {
 			return nil, err

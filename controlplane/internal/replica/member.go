@@ -77,7 +77,9 @@ func (m *member) run(ctx context.Context) error {
 	group.Go(func() error { received = m.receive(ctx); return received })
 	group.Go(func() error { return m.feed(ctx) })
 	group.Go(func() error {
-		return m.stream.beat(ctx.Done(), func() *update { return &update{Confirmed: time.Duration(m.clock.Load())} })
+		return m.stream.beat(ctx.Done(), func() *update {
+			return &update{Confirmed: time.Duration(m.clock.Load()), LedgerNearLimit: m.proxies.Ledger.NearLimit() != nil}
+		})
 	})
 	if hub := m.proxies.Tap(); hub != nil {
 		group.Go(func() error {

@@ -56,6 +56,8 @@ type update struct {
 	Question  *question
 	// Confirmed is the Clock of the last report that the leader has received. Heartbeats have it.
 	Confirmed time.Duration
+	// LedgerNearLimit comes with Confirmed. It is set while the leader may soon refuse certificates.
+	LedgerNearLimit bool
 }
 
 type order struct {

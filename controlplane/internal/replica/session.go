@@ -93,6 +93,9 @@ func (s *session) receive(ctx context.Context, group *errgroup.Group) error {
 			return err
 		}
 		confirmed = max(confirmed, u.Confirmed)
+		if u.Confirmed != 0 {
+			s.backend.nearLimit.Store(u.LedgerNearLimit)
+		}
 		// Until the leader has sent its state, it has replaced nothing that this replica has from an earlier one.
 		if complete = complete || u.Complete; complete {
 			s.backend.heard.Store(new(s.start.Add(confirmed)))

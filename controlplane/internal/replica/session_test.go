@@ -11,6 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"isthmus.dev/isthmus/api/rpc/workloadrpc"
+	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
 	"isthmus.dev/isthmus/controlplane/internal/replica/link"
 	"isthmus.dev/isthmus/controlplane/internal/replica/mirror"
@@ -80,4 +84,32 @@ func TestForwardedConnectionsEndWithTheSession(t *testing.T) {
 	if _, err := io.ReadAll(conn); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("got %v, want a closed connection", err)
 	}
+}
+
+func TestLeaderIssuesFirstCertificatesNearALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		owner, relayed := world.New(world.Config{}), errors.New("relayed")
+		go func() { _ = owner.Run(t.Context()) }()
+		near, far := net.Pipe()
+		defer far.Close()
+		f := &Follower{
+			backend: newBackend(func(context.Context) (*grpc.ClientConn, error) { return nil, relayed }),
+			config:  Config{State: mirror.New(owner), Server: &proxyserver.Server{}, Log: slog.New(slog.DiscardHandler)},
+		}
+		s, leader := &session{Follower: f, stream: newStream[update, report](near), start: time.Now()}, newStream[report, update](far)
+		go func() { _ = s.receive(t.Context(), nil) }()
+		for _, u := range []update{{Complete: true}, {Confirmed: 1, LedgerNearLimit: true}, {Confirmed: 2}} {
+			if err := leader.send(&u); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+			for _, token := range []string{"first", ""} {
+				request := &workload.IssueRequest{ServiceAccountToken: token}
+				_, err := f.backend.Issue(t.Context(), request, workloadrpc.UnimplementedIdentityServer{})
+				if want := u.LedgerNearLimit && token != ""; errors.Is(err, relayed) != want {
+					t.Errorf("token %q after %+v: got %v, want relayed: %t", token, u, err, want)
+				}
+			}
+		}
+	})
 }
