@@ -39,7 +39,8 @@ func importCondition(s *world.Snapshot, i *mesh.Import) (ready metav1.Condition,
 			return ready, false
 		} else if at == 0 {
 			return condition("Ready", false, "EdgePortsExhausted", fmt.Sprintf(
-				"the edge proxy has no free port, so pods without a sidecar cannot reach port %d in other clusters; widen the Helm value edge.ports", number)), true
+				"the edge proxy has no free port in the share of the exporting clusters, "+
+					"so pods without a sidecar cannot reach port %d in other clusters; widen the Helm value edge.ports", number)), true
 		}
 	}
 	return condition("Ready", true, "Ready", ""), true

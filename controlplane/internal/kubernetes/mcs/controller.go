@@ -2,7 +2,8 @@
 // EndpointSlices, and the conditions of ServiceExports.
 //
 // objects.go, slices.go and conditions.go compute them from a snapshot, sync.go writes the differences, and ports.go allocates
-// the edge proxy's ports. docs/design/multicluster.md gives the reasons.
+// the edge proxy's ports. shares.go limits what one member's exports use.
+// docs/design/multicluster.md gives the reasons.
 package mcs
 
 import (
@@ -27,6 +28,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -67,6 +69,9 @@ type Controller struct {
 	changedNamespaces chan string
 	// omitted has the messages of Config.Omitted by the findings' objects.
 	omitted atomic.Pointer[map[string]string]
+	ips     clusterIPs
+	// portWarning is written by follow, which owns the ports.
+	portWarning atomic.Pointer[error]
 
 	mu       sync.Mutex // guards problems
 	problems map[mesh.ServiceName]string
@@ -76,6 +81,7 @@ type Controller struct {
 func New(c Config) *Controller {
 	out := &Controller{Config: c, changedNamespaces: make(chan string, 1024), problems: map[mesh.ServiceName]string{}}
 	out.omitted.Store(&map[string]string{})
+	out.ips.held = quota.NewTable[mesh.ServiceName](ipPool)
 	return out
 }
 
@@ -97,6 +103,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	if !cache.WaitForCacheSync(ctx.Done(), append(synced, func() bool { return c.State.Snapshot().Ready })...) {
 		return nil
 	}
+	c.restoreClusterIPs()
 	for range workers {
 		running.Go(func() {
 			for c.work(ctx) {
@@ -193,8 +200,11 @@ func (c *Controller) report(name mesh.ServiceName, problem string) {
 	}
 }
 
-// Checks reports the imports that are not ready. It returns nothing while all are.
-func (c *Controller) Checks() []health.Check {
+// Checks returns warnings about imports, or nothing.
+func (c *Controller) Checks() []health.Check { return append(c.importChecks(), c.shareChecks()...) }
+
+// importChecks reports the imports that are not ready. It returns nothing while all are.
+func (c *Controller) importChecks() []health.Check {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.problems) == 0 {

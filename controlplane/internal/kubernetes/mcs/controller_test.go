@@ -44,8 +44,8 @@ func newLeaderLab(t *testing.T) *leaderLab {
 	mcs := schema.GroupVersion{Group: mcsv1.GroupName, Version: "v1beta1"}
 	l := &leaderLab{t: t, stop: func() {}, api: fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
 		{Version: "v1", Resource: "namespaces"}: "NamespaceList", {Version: "v1", Resource: "services"}: "ServiceList",
-		{Group: "discovery.k8s.io", Version: "v1", Resource: "endpointslices"}: "EndpointSliceList",
-		mcs.WithResource("serviceimports"):                                     "ServiceImportList", mcs.WithResource("serviceexports"): "ServiceExportList",
+		{Group: "discovery.k8s.io", Version: "v1", Resource: "endpointslices"}: "EndpointSliceList", serviceCIDRs: "ServiceCIDRList",
+		mcs.WithResource("serviceimports"): "ServiceImportList", mcs.WithResource("serviceexports"): "ServiceExportList",
 	})}
 	created := 0 // the fake client serializes its reactors
 	l.api.PrependReactor("create", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {

@@ -36,11 +36,12 @@ func (c *Controller) follow(ctx context.Context) {
 			}
 		case <-poll.C:
 			c.readOmitted()
+			c.portWarning.Store(new(c.Ports.held.Warning()))
 		}
 		s := c.State.Snapshot()
 		c.changes(seen, s, due)
 		seen = s
-		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]uint32, bool) { return c.edgePortsOf(s, name) }, time.Now())
+		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]need, bool) { return c.edgePortsOf(s, name) }, time.Now())
 		if err == nil && len(ports) > 0 {
 			err = c.State.Send(ctx, mesh.SetEdgePorts{Ports: ports})
 		}
@@ -94,13 +95,15 @@ func (c *Controller) changes(old, s *world.Snapshot, due nameSet) {
 }
 
 // edgePortsOf returns the ports of an import that need an edge port. complete is false if it may turn out to have more.
-func (c *Controller) edgePortsOf(s *world.Snapshot, name mesh.ServiceName) (ports []uint32, complete bool) {
+func (c *Controller) edgePortsOf(s *world.Snapshot, name mesh.ServiceName) (ports []need, complete bool) {
 	if !c.hasNamespace(name.Namespace) {
 		return nil, true
 	}
 	complete = s.Identity != nil && !slices.ContainsFunc(s.Identity.Members, func(m mesh.Member) bool { return undecided(s, name, m.Name) })
 	if i := s.Imports.At(name); i != nil {
-		ports = remotePorts(i)
+		for _, number := range remotePorts(i) {
+			ports = append(ports, need{number: number, parties: exportersOf(i, number)})
+		}
 	}
 	return ports, complete
 }

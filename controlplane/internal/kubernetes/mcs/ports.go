@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -47,16 +48,18 @@ type Ports struct {
 	next        uint32
 	// byImport has 0 for a port that could not be allocated.
 	byImport map[mesh.ServiceName]mesh.EdgePorts
-	used     map[uint32]bool
+	// held includes the released ports, so that an exporter cannot exceed its share by changing its ports.
+	held     *quota.Table[uint32]
 	released map[uint32]time.Time
 	// waiting are the imports that lack a port, and unstored those that have changed since the last write.
 	waiting, unstored nameSet
+	retried           time.Time // when waiting was last tried
 }
 
 // Load reads the stored ports. Those outside the range, "FIRST-LAST" or "" for DefaultRange, are allocated again.
 func Load(files Files, portRange string) (*Ports, error) {
 	p := &Ports{
-		files: files, byImport: map[mesh.ServiceName]mesh.EdgePorts{}, used: map[uint32]bool{}, released: map[uint32]time.Time{},
+		files: files, byImport: map[mesh.ServiceName]mesh.EdgePorts{}, released: map[uint32]time.Time{},
 		waiting: nameSet{}, unstored: nameSet{},
 	}
 	portRange = cmp.Or(portRange, DefaultRange)
@@ -73,12 +76,13 @@ func Load(files Files, portRange string) (*Ports, error) {
 		return nil, fmt.Errorf("read the stored edge ports: %w", err)
 	}
 	p.next = stored.Next
+	p.held = quota.NewTable[uint32](portPool.Sized(int(p.last - p.first + 1)))
 	for key, ports := range stored.Imports {
 		maps.DeleteFunc(ports, func(_, at uint32) bool { return at < p.first || at > p.last })
 		namespace, name, _ := strings.Cut(key, "/")
 		p.byImport[mesh.ServiceName{Namespace: namespace, Name: name}] = ports
 		for _, at := range ports {
-			p.used[at] = true
+			p.held.Charge(at, quota.Administrator) // until its exporters are known
 		}
 	}
 	return p, nil
@@ -93,11 +97,35 @@ func (p *Ports) Stored(published iter.Seq[mesh.ServiceName]) mesh.Update {
 	return mesh.SetEdgePorts{Ports: ports}
 }
 
+// need is a port of an import, with the parties that export it.
+type need struct {
+	number  uint32
+	parties []quota.Party
+}
+
 // assign gives some imports, and those that still lack one, the ports that they need. It returns the changes once they are stored.
 // An import keeps ports that it does not need until its needs are complete.
-func (p *Ports) assign(names nameSet, needs func(mesh.ServiceName) (ports []uint32, complete bool), now time.Time) (map[mesh.ServiceName]mesh.EdgePorts, error) {
-	maps.DeleteFunc(p.released, func(_ uint32, at time.Time) bool { return now.Sub(at) >= quarantine })
-	all := slices.AppendSeq(slices.Collect(maps.Keys(names)), maps.Keys(p.waiting))
+func (p *Ports) assign(names nameSet, needs func(mesh.ServiceName) (ports []need, complete bool), now time.Time) (map[mesh.ServiceName]mesh.EdgePorts, error) {
+	retry := now.Sub(p.retried) >= quarantine
+	for at, since := range p.released {
+		if now.Sub(since) >= quarantine {
+			delete(p.released, at)
+			p.held.Release(at)
+			retry = true
+		}
+	}
+	all := slices.Collect(maps.Keys(names))
+	for _, name := range all { // existing ports count before new ones are admitted
+		wanted, _ := needs(name)
+		for _, n := range wanted {
+			if at := p.byImport[name][n.number]; at != 0 {
+				p.held.Charge(at, n.parties...)
+			}
+		}
+	}
+	if retry {
+		all, p.retried = slices.AppendSeq(all, maps.Keys(p.waiting)), now
+	}
 	slices.SortFunc(all, mesh.ServiceName.Compare)
 	for _, name := range all {
 		wanted, complete := needs(name)
@@ -108,7 +136,11 @@ func (p *Ports) assign(names nameSet, needs func(mesh.ServiceName) (ports []uint
 	}
 	stored := storedPorts{Next: p.next, Imports: make(map[string]mesh.EdgePorts, len(p.byImport))}
 	for name, ports := range p.byImport {
-		stored.Imports[name.String()] = ports
+		ports = maps.Clone(ports)
+		maps.DeleteFunc(ports, func(_, at uint32) bool { return at == 0 }) // refused ports must not fill the file
+		if len(ports) > 0 {
+			stored.Imports[name.String()] = ports
+		}
 	}
 	data, err := json.Marshal(stored)
 	if err == nil {
@@ -125,22 +157,21 @@ func (p *Ports) assign(names nameSet, needs func(mesh.ServiceName) (ports []uint
 	return changed, nil
 }
 
-func (p *Ports) assignOne(name mesh.ServiceName, wanted []uint32, complete bool, now time.Time) {
+func (p *Ports) assignOne(name mesh.ServiceName, wanted []need, complete bool, now time.Time) {
 	had, next := p.byImport[name], mesh.EdgePorts{}
 	for number, at := range had {
-		if at != 0 && (!complete || slices.Contains(wanted, number)) {
+		if at != 0 && (!complete || slices.ContainsFunc(wanted, func(n need) bool { return n.number == number })) {
 			next[number] = at
 		} else if at != 0 {
-			delete(p.used, at)
 			p.released[at] = now
 		}
 	}
 	delete(p.waiting, name)
-	for _, number := range wanted {
-		if next[number] == 0 {
-			next[number] = p.take()
+	for _, n := range wanted {
+		if next[n.number] == 0 {
+			next[n.number] = p.take(n.parties)
 		}
-		if next[number] == 0 {
+		if next[n.number] == 0 {
 			p.waiting[name] = true
 		}
 	}
@@ -152,16 +183,16 @@ func (p *Ports) assignOne(name mesh.ServiceName, wanted []uint32, complete bool,
 	}
 }
 
-// take returns a free port, or 0.
-func (p *Ports) take() uint32 {
-	for uint32(len(p.used)+len(p.released)) <= p.last-p.first {
+// take returns a free port from the share of one of the parties, or 0.
+func (p *Ports) take(parties []quota.Party) uint32 {
+	for p.held.Allows(parties...) {
 		if p.next < p.first || p.next > p.last {
 			p.next = p.first
 		}
 		at := p.next
 		p.next++
-		if _, resting := p.released[at]; !resting && !p.used[at] {
-			p.used[at] = true
+		if !p.held.Has(at) {
+			p.held.Charge(at, parties...)
 			return at
 		}
 	}

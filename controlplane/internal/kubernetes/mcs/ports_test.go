@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -43,7 +44,12 @@ func TestEdgePortsAreStoredBeforeUseAndReusedLate(t *testing.T) {
 	type changes = map[mesh.ServiceName]mesh.EdgePorts
 	step := func(why string, names nameSet, want changes) {
 		t.Helper()
-		got, err := ports.assign(names, func(name mesh.ServiceName) ([]uint32, bool) { return needs[name], complete }, now)
+		got, err := ports.assign(names, func(name mesh.ServiceName) (out []need, _ bool) {
+			for _, number := range needs[name] {
+				out = append(out, need{number: number, parties: []quota.Party{"west"}})
+			}
+			return out, complete
+		}, now)
 		if diff := cmp.Diff(want, got); diff != "" || !errors.Is(err, files.failure) {
 			t.Fatalf("%s: error %v, changes (-want +got):\n%s", why, err, diff)
 		}
@@ -56,7 +62,7 @@ func TestEdgePortsAreStoredBeforeUseAndReusedLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	gone := mesh.ServiceName{Namespace: "shop", Name: "gone"}
-	if diff := cmp.Diff(mesh.SetEdgePorts{Ports: changes{a: {80: 20000, 81: 20001}, b: {}, gone: nil}}, ports.Stored(maps.Keys(nameSet{a: true, gone: true}))); diff != "" {
+	if diff := cmp.Diff(mesh.SetEdgePorts{Ports: changes{a: {80: 20000, 81: 20001}, gone: nil}}, ports.Stored(maps.Keys(nameSet{a: true, gone: true}))); diff != "" {
 		t.Errorf("a promoted follower publishes (-want +got):\n%s", diff)
 	}
 	step("a new leader keeps the ports", nameSet{a: true, b: true}, changes{b: {80: 0}})

@@ -21,6 +21,7 @@ import (
 func (c *Controller) sync(ctx context.Context, name mesh.ServiceName) (problem string, err error) {
 	s := c.State.Snapshot()
 	if !c.hasNamespace(name.Namespace) {
+		c.releaseClusterIP(name)
 		return "", nil
 	}
 	problem, err = c.syncImport(ctx, s, name)
@@ -68,6 +69,9 @@ func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mes
 	case foreign:
 		ready = condition("Ready", false, "DerivedServiceConflict", fmt.Sprintf("Service %s was not created by Isthmus, so the import has no IP; delete that Service", name.Derived()))
 		wanted = nil // they would add endpoints to the user's Service
+	case errors.Is(failure, errNoClusterIP):
+		ready = condition("Ready", false, "ClusterIPsExhausted", failure.Error())
+		wanted, failure = nil, nil
 	case transient(failure):
 		return "", failure
 	case failure != nil:
@@ -111,13 +115,20 @@ func (c *Controller) syncService(ctx context.Context, owner *mcsv1.ServiceImport
 		}
 	}
 	if i.Resolution.Headless {
+		c.releaseClusterIP(i.Service)
 		return nil, nil
+	}
+	if !c.takeClusterIP(ctx, i) {
+		return nil, errNoClusterIP
 	}
 	ours := func(s *corev1.Service) bool {
 		return importOf(s) == i.Service || owner != nil && metav1.IsControlledBy(s, owner)
 	}
 	service, err := c.services.ensure(ctx, name, ours, func(s *corev1.Service) { editService(s, owner, i) })
 	if err != nil {
+		if !transient(err) && c.services.get(name) == nil {
+			c.releaseClusterIP(i.Service)
+		}
 		return nil, err
 	}
 	return []string{service.Spec.ClusterIP}, nil
@@ -159,7 +170,11 @@ func (c *Controller) removeImport(ctx context.Context, name mesh.ServiceName) er
 			failures = append(failures, c.slices.remove(ctx, s))
 		}
 	}
-	return errors.Join(failures...)
+	if err := errors.Join(failures...); err != nil {
+		return err
+	}
+	c.releaseClusterIP(name)
+	return nil
 }
 
 // removeForeignEndpoints deletes what other controllers have added to a derived Service, because kube-proxy would use it. The
