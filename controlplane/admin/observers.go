@@ -31,7 +31,7 @@ type observerServer struct {
 }
 
 // IssueCredential certifies a key.
-func (s *observerServer) IssueCredential(_ context.Context, r *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error) {
+func (s *observerServer) IssueCredential(ctx context.Context, r *admin.IssueCredentialRequest) (*admin.IssueCredentialResponse, error) {
 	pub, err := x509.ParsePKIXPublicKey(r.GetPublicKey())
 	if err != nil {
 		return nil, hint.Code(status.Errorf(codes.InvalidArgument, "invalid public key for credential %.80q: %v", r.GetName(), err), "usage")
@@ -44,7 +44,7 @@ func (s *observerServer) IssueCredential(_ context.Context, r *admin.IssueCreden
 	if seconds := r.GetTtlSeconds(); seconds != 0 {
 		life = time.Duration(min(max(seconds, 0), int64(2*observer.MaxLife/time.Second))) * time.Second // a bound that is refused, without an overflow
 	}
-	certificate, err := book.Issue(r.GetName(), pub, life)
+	certificate, err := issue(ctx, book, observer.Request{Name: r.GetName(), Key: pub, Life: life})
 	if err != nil {
 		return nil, err
 	}

@@ -70,6 +70,7 @@ func (c *Config) admitRemote(p remotePeer, method string, request any) (audit.Us
 	default:
 		c.Logger.Info("admin request", "method", method, "user", user.Name, "credential", user.Credential)
 	}
+	limitToken(request, credential)
 	return user, nil
 }
 
@@ -152,7 +153,7 @@ func (s *credentialServer) CreateAdminCredential(ctx context.Context, r *admin.C
 		life = time.Duration(min(max(seconds, 0), int64(100*observer.MaxLife/time.Second))) * time.Second // without an overflow
 	}
 	var created observer.Credential
-	certificate, err := book.IssueWith(observer.Request{
+	certificate, err := issue(ctx, book, observer.Request{
 		Name: r.GetName(), Key: pub, Life: life, ReadOnly: r.GetReadOnly(), CreatedBy: audit.UserFrom(ctx).Name,
 		Record: func(c observer.Credential) error {
 			created = c
@@ -196,6 +197,6 @@ func (s *credentialServer) RevokeAdminCredential(ctx context.Context, r *admin.R
 	if p, ok := remoteFrom(ctx); ok {
 		defer p.Revoking()()
 	}
-	n, err := book.Revoke(r.GetName())
+	n, err := s.config.revoke(book, r.GetName())
 	return &admin.RevokeAdminCredentialResponse{Revoked: uint32(n)}, err
 }

@@ -55,6 +55,8 @@ type Credential struct {
 	// ReadOnly and CreatedBy are those of the [Request].
 	ReadOnly  bool   `json:"readOnly,omitempty"`
 	CreatedBy string `json:"createdBy,omitempty"`
+	// Parent is the serial number of the credential that created this one, if any.
+	Parent string `json:"parent,omitempty"`
 }
 
 // Purpose says what the credentials of a book are for. Each book has its own CA.
@@ -177,6 +179,8 @@ type Request struct {
 	// ReadOnly and CreatedBy are only stored; the server that admits the credential interprets them.
 	ReadOnly  bool
 	CreatedBy string
+	// Parent, if not zero, is the credential that makes the request. The new one expires no later.
+	Parent Credential
 	// Record, if not nil, is called before the credential becomes valid. An error prevents that.
 	Record func(Credential) error
 }
@@ -197,6 +201,9 @@ func (b *Book) IssueWith(r Request) (*x509.Certificate, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
+	if r.Parent.Serial != "" {
+		life = min(life, r.Parent.Ends.Sub(now))
+	}
 	kept := slices.DeleteFunc(slices.Clone(b.credentials), func(c Credential) bool { return !c.Ends.After(now) })
 	if len(kept) >= maxCredentials {
 		return nil, hint.Wrap(fmt.Errorf("create credential %s: the limit of %d credentials is reached", name, len(kept)), "revoke unused credentials with "+b.purpose.Revoke)
@@ -209,6 +216,7 @@ func (b *Book) IssueWith(r Request) (*x509.Certificate, error) {
 		return nil, err
 	}
 	c := Credential{Name: name, Serial: serial(certificate), Created: now.UTC(), Ends: certificate.NotAfter.UTC(), ReadOnly: r.ReadOnly, CreatedBy: r.CreatedBy}
+	c.Parent = r.Parent.Serial
 	if r.Record != nil {
 		if err := r.Record(c); err != nil {
 			return nil, err
@@ -241,12 +249,12 @@ func (b *Book) List() []Credential {
 }
 
 // Revoke takes back all credentials of a name, and gives how many there were. What they have open is told to who has called
-// [Book.OnRevoked]. A serial number in place of the name selects one credential.
+// [Book.OnRevoked]. A serial number in place of the name selects one credential. Their descendants in this book are revoked too.
 func (b *Book) Revoke(name string) (int, error) {
 	b.mu.Lock()
 	var gone []string
 	kept := slices.DeleteFunc(slices.Clone(b.credentials), func(c Credential) bool {
-		selected := c.Name == name || c.Serial == name
+		selected := c.Name == name || c.Serial == name || slices.Contains(gone, c.Parent) // a parent precedes its children
 		if selected {
 			gone = append(gone, c.Serial)
 		}

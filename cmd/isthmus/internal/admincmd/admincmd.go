@@ -93,7 +93,8 @@ func newRevoke(g *cli.Globals) *cobra.Command {
 		Use:   "revoke NAME",
 		Short: "Revoke admin credentials and close their connections",
 		Long: `Revokes all credentials with this name and closes their connections. To revoke only one of them,
-pass its serial number. Credentials that were created with a revoked one stay valid.`,
+pass its serial number. Admin and observer credentials that were created with a revoked one are
+revoked too.`,
 		Example: "  isthmus admin credential revoke alice",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -54,7 +54,9 @@ control plane's address. On another machine, pass the file as --credential or se
 
 The control plane must run with --admin-listen HOST:PORT. Give each person or program its own
 credential, because the audit log records the name. To renew a credential, create another with the
-same name. The old one stays valid until it expires.`,
+same name. The old one stays valid until it expires.
+
+A credential that is created with another one expires no later than that one, and is revoked with it.`,
 		Example: "  isthmus admin credential create alice --out alice.json\n  isthmus admin credential create wall --read-only --address cp.example.com:15016 --out wall.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -140,6 +142,10 @@ func (o *creation) create(ctx context.Context, cp adminrpc.AdminCredentialsClien
 			fix = "choose another --out, and run: isthmus admin credential revoke " + doc.Serial
 		}
 		return hint.Wrap(hint.Code(fmt.Errorf("write the credential to %s: %w", o.out, err), "unwritable_file"), fix)
+	}
+	if doc.Expires.Sub(doc.Created) < o.ttl-time.Minute && o.g.CredentialFile() != "" {
+		o.g.Printer.Progressf("the credential expires with the one that created it; " +
+			"for a longer lifetime, create it on the control plane's machine")
 	}
 	if o.out == "-" {
 		return nil
