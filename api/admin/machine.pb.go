@@ -26,7 +26,7 @@ const (
 // MachineGrant is the identity that an enrollment token gives a machine's proxies.
 type MachineGrant struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
-	Role           string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"` // sidecar, gateway or ingress
+	Role           string                 `protobuf:"bytes,1,opt,name=role,proto3" json:"role,omitempty"` // sidecar, gateway, ingress or egress
 	Namespace      string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	ServiceAccount string                 `protobuf:"bytes,3,opt,name=service_account,json=serviceAccount,proto3" json:"service_account,omitempty"`
 	// A WorkloadGroup of the namespace, which determines the workloads' labels. It may be empty.
@@ -909,7 +909,8 @@ type EnrollRequest struct {
 	Machine       *MachineCredential     `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
 	TokenId       string                 `protobuf:"bytes,2,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	TokenSecret   []byte                 `protobuf:"bytes,3,opt,name=token_secret,json=tokenSecret,proto3" json:"token_secret,omitempty"`
-	Address       string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"` // of the machine, for people to read
+	Address       string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`                                // of the machine
+	AddressFixed  bool                   `protobuf:"varint,5,opt,name=address_fixed,json=addressFixed,proto3" json:"address_fixed,omitempty"` // the user specified the address; otherwise the machine detected it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -970,6 +971,13 @@ func (x *EnrollRequest) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *EnrollRequest) GetAddressFixed() bool {
+	if x != nil {
+		return x.AddressFixed
+	}
+	return false
 }
 
 type EnrollResponse struct {
@@ -1313,12 +1321,13 @@ const file_api_admin_machine_proto_rawDesc = "" +
 	"\x11MachineCredential\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x19\n" +
-	"\bnow_unix\x18\x03 \x01(\x03R\anowUnix\"\xa6\x01\n" +
+	"\bnow_unix\x18\x03 \x01(\x03R\anowUnix\"\xcb\x01\n" +
 	"\rEnrollRequest\x12=\n" +
 	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x12!\n" +
 	"\ftoken_secret\x18\x03 \x01(\fR\vtokenSecret\x12\x18\n" +
-	"\aaddress\x18\x04 \x01(\tR\aaddress\"\x10\n" +
+	"\aaddress\x18\x04 \x01(\tR\aaddress\x12#\n" +
+	"\raddress_fixed\x18\x05 \x01(\bR\faddressFixed\"\x10\n" +
 	"\x0eEnrollResponse\"W\n" +
 	"\x16DescribeMachineRequest\x12=\n" +
 	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\"\xb5\x01\n" +

@@ -129,7 +129,7 @@ func (o *options) workload(registrar machine.Registrar) (*admin.RegisterWorkload
 		Service: r.service, Export: r.export, Labels: map[string]string{},
 	}
 	labels := r.labels
-	if e, _ := registrar.(machine.Enrollment); o.agent.Kind == mesh.Ingress && len(labels) == 0 && e.Group == "" {
+	if e, _ := registrar.(machine.Enrollment); o.agent.Kind == mesh.Ingress && len(labels) == 0 && e.Group == "" && !e.Egress {
 		labels = ingressLabels
 	}
 	for _, text := range labels {

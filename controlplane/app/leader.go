@@ -93,7 +93,7 @@ func (r *process) lead(ctx context.Context) error {
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: r.inspect(), Plan: proxies.XDS.Plan, Secrets: secrets,
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
-		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core),
+		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
 		Remote: remote, Backup: settings.Backup, Record: core.Record,
 	})
 	proxies.Activate()
@@ -194,7 +194,8 @@ func (r *process) newAdminPort(settings platform.Settings, listening func()) (*a
 }
 
 // allChecks lists the checks that follow the admin server's own.
-func (r *process) allChecks(cluster platform.Cluster, local *observability.Cluster, allocator *commit.Committer, core *peers.Core) func(context.Context) []*adminpb.Check {
+func (r *process) allChecks(cluster platform.Cluster, local *observability.Cluster, allocator *commit.Committer, core *peers.Core,
+	enrollment *machines.Service) func(context.Context) []*adminpb.Check {
 	return func(ctx context.Context) []*adminpb.Check {
 		s, p, now := local.State.Snapshot(), local.Proxies, time.Now()
 		var replicas []health.Check
@@ -204,6 +205,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 		return adminrpc.Checks(slices.Concat(replicas, []health.Check{
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
-		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(), cluster.Checks(ctx)))
+		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(), cluster.Checks(ctx),
+			enrollment.Checks(ctx)))
 	}
 }

@@ -27,6 +27,7 @@ import (
 type cluster struct {
 	adminrpc.MachinesClient
 	objects adminrpc.ConfigClient
+	mesh    adminrpc.MeshClient
 	config  app.Config
 	ahead   atomic.Int64 // of its clock, in nanoseconds
 	stop    func()
@@ -46,6 +47,7 @@ func newCluster(t *testing.T) *cluster {
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	c.MachinesClient, c.objects = adminrpc.NewMachinesClient(conn), adminrpc.NewConfigClient(conn)
+	c.mesh = adminrpc.NewMeshClient(conn)
 	_, err = c.CreateMachineToken(t.Context(), &admin.CreateMachineTokenRequest{TtlSeconds: 60})
 	wantCode(t, "a token before cluster init", err, "alone")
 	_, err = adminrpc.NewFederationClient(conn).Init(t.Context(), &admin.InitRequest{Cluster: "east", Federation: "mesh.test", Gateways: []string{"127.0.0.1:15443"}})

@@ -58,8 +58,9 @@ func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
 		return Enrollment{}, err
 	}
 	e := Enrollment{
-		Name: r.Name, Cluster: t.GetCluster(), ControlPlane: t.GetControlPlane(), Role: mesh.ProxyKind(grant.GetRole()), Namespace: grant.GetNamespace(),
+		Name: r.Name, Cluster: t.GetCluster(), ControlPlane: t.GetControlPlane(), Role: KindOf(grant.GetRole()), Namespace: grant.GetNamespace(),
 		ServiceAccount: grant.GetServiceAccount(), Group: grant.GetGroup(), Address: r.Address, Zone: r.Zone, Token: t.GetId(), ServerKey: t.GetServerKey(), Secret: make([]byte, 32),
+		Egress: grant.GetRole() == string(mesh.EgressRole),
 	}
 	if err := checkDistinct(dir, e); err != nil {
 		return Enrollment{}, err
@@ -82,7 +83,9 @@ func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
 	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
 		sent = true
 		address, _ := e.address(local) // only a registration needs one
-		_, err := client.Enroll(ctx, &admin.EnrollRequest{Machine: e.credential(), TokenId: t.GetId(), TokenSecret: t.GetSecret(), Address: address})
+		_, err := client.Enroll(ctx, &admin.EnrollRequest{
+			Machine: e.credential(), TokenId: t.GetId(), TokenSecret: t.GetSecret(), Address: address, AddressFixed: r.Address != "",
+		})
 		return err
 	})
 	switch code := status.Code(err); {

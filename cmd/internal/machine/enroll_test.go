@@ -151,8 +151,8 @@ func keepsToItsIdentity(t *testing.T, c *cluster) {
 		}
 	}
 	_, err = other.Register(t.Context(), &admin.RegisterWorkloadRequest{Name: "other-1", Address: "192.0.2.8"})
-	must(t, err)
-	wantIn(t, c.entry(t, "other-1"), "192.0.2.8", `"serviceAccount":"web"`)
+	wantCode(t, "another address than the enrolled one", err, "not_allowed")
+	wantIn(t, c.entry(t, "other-1"), "192.0.2.7", `"serviceAccount":"web"`)
 }
 
 func wantIn(t *testing.T, text string, parts ...string) {
@@ -186,7 +186,8 @@ func groupFixesLabels(t *testing.T, c *cluster) {
 func adoptsEntry(t *testing.T, c *cluster) {
 	c.apply(t, `{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: vm-1}, spec: {address: 192.0.2.7, serviceAccount: web, labels: {by: user}}}`)
 	e := c.enrolled(t, "vm", web)
-	_, err := e.Register(t.Context(), &admin.RegisterWorkloadRequest{Name: "vm-1", Address: "192.0.2.9"})
+	c.apply(t, `{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: vm-2}, spec: {address: 192.0.2.9, serviceAccount: web}}`)
+	_, err := e.Register(t.Context(), &admin.RegisterWorkloadRequest{Name: "vm-2"})
 	wantCode(t, "another address", err, "already_exists")
 	for range 2 {
 		_, err = e.Register(t.Context(), &admin.RegisterWorkloadRequest{Name: "vm-1"})

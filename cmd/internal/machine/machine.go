@@ -44,6 +44,14 @@ func User(role mesh.ProxyKind) string {
 	return "isthmus-" + string(role)
 }
 
+// KindOf returns the kind of proxy that a token's role runs.
+func KindOf(role string) mesh.ProxyKind {
+	if role == string(mesh.EgressRole) {
+		return mesh.Ingress
+	}
+	return mesh.ProxyKind(role)
+}
+
 // Enrollment is one identity that this machine may give to its proxies. Its file contains a secret.
 type Enrollment struct {
 	Name           string         `json:"name"`
@@ -53,6 +61,8 @@ type Enrollment struct {
 	Namespace      string         `json:"namespace"`
 	ServiceAccount string         `json:"serviceAccount"`
 	Group          string         `json:"group,omitempty"`
+	// Egress is set for an egress gateway, whose Role is mesh.Ingress. The control plane chooses its labels.
+	Egress bool `json:"egress,omitempty"`
 	// Address is where others reach this machine. If it is empty, it is detected at each registration.
 	Address string `json:"address,omitempty"`
 	Zone    string `json:"zone,omitempty"`

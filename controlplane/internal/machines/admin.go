@@ -70,6 +70,9 @@ func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachi
 // checkGrant fills in defaults, and rejects an identity that no proxy could have.
 func (s *Service) checkGrant(ctx context.Context, r *adminpb.MachineGrant) (grant, error) {
 	g := grant{Role: cmp.Or(mesh.ProxyKind(r.GetRole()), mesh.Sidecar), Namespace: r.GetNamespace(), Account: r.GetServiceAccount(), Group: r.GetGroup()}
+	if role := mesh.GatewayRole(g.Role); role == mesh.IngressRole || role == mesh.EgressRole {
+		g.Role, g.GatewayRole = mesh.Ingress, role
+	}
 	sidecar := g.Role == mesh.Sidecar
 	if sidecar {
 		g.Namespace = cmp.Or(g.Namespace, "default")
@@ -80,21 +83,24 @@ func (s *Service) checkGrant(ctx context.Context, r *adminpb.MachineGrant) (gran
 	}
 	switch {
 	case defaultAccounts[g.Role] == "":
-		return invalid("unknown role %.40q: use sidecar, gateway or ingress", g.Role)
+		return invalid("unknown role %.40q: use sidecar, gateway, ingress or egress", g.Role)
 	case !mesh.IsLabel(g.Namespace):
 		return invalid("namespace %.80q is not a DNS-1123 label", g.Namespace)
 	case sidecar == (g.Namespace == mesh.SystemNamespace):
-		return invalid("role %s cannot be used in namespace %s: gateways run in %s, and sidecars elsewhere", g.Role, g.Namespace, mesh.SystemNamespace)
+		return invalid("role %s cannot be used in namespace %s: gateways run in %s, and sidecars elsewhere", g.role(), g.Namespace, mesh.SystemNamespace)
 	case g.Account != "" && !mesh.IsSubdomain(g.Account):
 		return invalid("service account %.80q is not a DNS-1123 name", g.Account)
 	case g.Group != "" && !mesh.IsObjectName(g.Group):
 		return invalid("WorkloadGroup %.80q is not a DNS-1123 name", g.Group)
 	}
-	if err := s.config.CheckRole(g.Role); err != nil {
+	if err := s.config.CheckRole(mesh.ProxyKind(g.role())); err != nil {
 		return grant{}, err
 	}
 	group, err := s.group(ctx, g)
-	g.Account = cmp.Or(g.Account, group.Account, defaultAccounts[g.Role])
+	if err == nil && g.Group != "" && g.GatewayRole == mesh.EgressRole && roleOf(group.Labels) != mesh.EgressRole {
+		return invalid("WorkloadGroup %s/%s describes an ingress gateway: give it the label istio: egressgateway", g.Namespace, g.Group)
+	}
+	g.Account = cmp.Or(g.Account, group.Account, string(g.GatewayRole), defaultAccounts[g.Role])
 	return g, err
 }
 

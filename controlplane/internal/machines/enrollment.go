@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,10 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 	if address, err := netip.ParseAddr(r.GetAddress()); err == nil && address.Is4() {
 		m.Address = address.String()
 	}
+	if r.GetAddressFixed() {
+		m.Binding = fixed
+	}
+	m = m.seenAt(sourceOf(ctx))
 	err := s.config.Store.update(m.Enrolled, func(next *state) error {
 		if repeated, err := next.admit(r, m.Enrolled); err != nil || repeated {
 			return err
@@ -98,11 +103,78 @@ func (s *Service) Register(ctx context.Context, r *adminpb.RegisterOnMachineRequ
 	if err != nil {
 		return nil, err
 	}
-	w, err := granted(r.GetMachine().GetName(), m.grant, group, r.GetWorkload())
+	name := r.GetMachine().GetName()
+	if err := s.shares.pace(name); err != nil {
+		return nil, err
+	}
+	w, err := granted(name, m.grant, group, r.GetWorkload())
 	if err != nil {
 		return nil, err
 	}
-	return s.register(ctx, w, admin.Owner{Machine: r.GetMachine().GetName(), Enrollment: m.UID, Ports: group.Ports, Weight: group.Weight})
+	next, err := s.confine(ctx, name, m, w)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.remember(name, m, next); err != nil {
+		return nil, err
+	}
+	return s.register(ctx, w, admin.Owner{Machine: name, Enrollment: m.UID, Ports: group.Ports, Weight: group.Weight})
+}
+
+// confine holds a workload to its machine's gateway role and address, and returns the machine's next record.
+// What the workload's entry already has is allowed: a user wrote it, or it was accepted before.
+func (s *Service) confine(ctx context.Context, name string, m machine, w *adminpb.RegisterWorkloadRequest) (machine, error) {
+	stored, err := s.entry(ctx, m, w.GetName())
+	var existing mesh.Workload
+	if err == nil {
+		existing = workloadOf(stored)
+	} else if !errors.Is(err, config.ErrNotFound) {
+		return m, err
+	}
+	if m, err = s.withRole(ctx, name, m); err != nil {
+		return m, err
+	}
+	if m.choosesGatewayLabels() && (existing.UID != m.UID || !maps.Equal(existing.Labels, w.Labels)) {
+		m.GatewayRole = cmp.Or(m.GatewayRole, roleOf(w.Labels))
+		if w.Labels, err = gatewayLabels(name, m.GatewayRole, w.Labels); err != nil {
+			return m, err
+		}
+	}
+	source := sourceOf(ctx)
+	m = m.seenAt(source)
+	if w.Address == "" || w.Address == existing.Address.String() && w.Address != source {
+		return m, nil
+	}
+	next, err := m.at(name, w.Address, source, func(address netip.Addr) string {
+		return s.config.Store.current.Load().userOf(s.config.State.Snapshot(), m, address)
+	})
+	if w.Address == existing.Address.String() {
+		return next, nil
+	}
+	return next, err
+}
+
+// remember stores a machine's next record, if it differs. If a concurrent request has changed the record in another
+// way, the error makes the proxy retry.
+func (s *Service) remember(name string, old, next machine) error {
+	if reflect.DeepEqual(old, next) {
+		return nil
+	}
+	return s.config.Store.update(s.config.Now(), func(st *state) error {
+		if now := st.Machines[name]; !reflect.DeepEqual(now, old) && !reflect.DeepEqual(now, next) {
+			return reject(codes.Aborted, "conflict", "try again", "machine %s is being modified concurrently", name)
+		}
+		st.Machines[name] = next
+		return nil
+	})
+}
+
+// entry reads a WorkloadEntry of a machine's namespace.
+func (s *Service) entry(ctx context.Context, m machine, name string) (config.Stored, error) {
+	if !mesh.IsLabel(name) {
+		return config.Stored{}, reject(codes.InvalidArgument, "invalid", "", "instance name %.80q is not a DNS-1123 label", name)
+	}
+	return s.config.Registry.Get(ctx, mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: m.Namespace, Name: name})
 }
 
 // granted returns a request with the identity of a grant and the settings of its group. It rejects a request for anything else.
@@ -146,7 +218,8 @@ func (s *Service) register(ctx context.Context, request *adminpb.RegisterWorkloa
 	if _, err := s.trust(ctx); err != nil {
 		return nil, err
 	}
-	proxy, account, err := admin.RegisterOwned(ctx, s.config.Registry, s.config.State.Snapshot(), request, owner)
+	registry := machineRegistry{Registry: s.config.Registry, shares: s.shares, machine: owner.Machine}
+	proxy, account, err := admin.RegisterOwned(ctx, registry, s.config.State.Snapshot(), request, owner)
 	if err != nil {
 		return nil, err
 	}
@@ -163,12 +236,17 @@ func (s *Service) Deregister(ctx context.Context, r *adminpb.DeregisterOnMachine
 	if err != nil {
 		return nil, err
 	}
-	if !mesh.IsLabel(r.GetName()) {
-		return nil, reject(codes.InvalidArgument, "invalid", "", "instance name %.80q is not a DNS-1123 label", r.GetName())
+	next, err := s.withRole(ctx, r.GetMachine().GetName(), m) // while the entry still shows it
+	if err != nil {
+		return nil, err
 	}
-	stored, err := s.config.Registry.Get(ctx, mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: m.Namespace, Name: r.GetName()})
+	if err := s.remember(r.GetMachine().GetName(), m, next); err != nil {
+		return nil, err
+	}
+	stored, err := s.entry(ctx, m, r.GetName())
 	if err == nil && ownership.Of(stored).Enrollment == m.UID {
 		err = s.release(ctx, stored)
+		s.shares.deleted(ctx, stored.Name)
 	}
 	if err != nil && !errors.Is(err, config.ErrNotFound) {
 		return nil, err

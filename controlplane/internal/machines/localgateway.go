@@ -39,6 +39,9 @@ func (s *Service) ServeLocalGateway(ctx context.Context, listener net.Listener) 
 
 // RegisterGateway implements adminrpc.LocalGatewayServer.
 func (s *Service) RegisterGateway(ctx context.Context, r *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error) {
+	if err := s.shares.pace(""); err != nil {
+		return nil, err
+	}
 	return s.register(ctx, &adminpb.RegisterWorkloadRequest{Kind: string(mesh.EastWest), Namespace: mesh.SystemNamespace, Name: r.GetName(), Zone: r.GetZone()}, admin.Owner{})
 }
 

@@ -62,12 +62,13 @@ type Service struct {
 	adminrpc.UnimplementedEnrollmentServer
 	adminrpc.UnimplementedLocalGatewayServer
 	config Config
+	shares *shares
 	// registering is read-locked during a registration, so that a revocation sees every entry of its machine.
 	registering sync.RWMutex
 }
 
 // New returns a Service.
-func New(c Config) *Service { return &Service{config: c} }
+func New(c Config) *Service { return &Service{config: c, shares: newShares(c)} }
 
 // trust returns this cluster's view of the federation, without which it issues no certificates. Right after a start or a join,
 // it waits until the state has it.
@@ -91,7 +92,7 @@ func (s *Service) trust(ctx context.Context) (*mesh.Trust, error) {
 
 // record appends to the audit log. It is called before the change is stored.
 func (s *Service) record(ctx context.Context, action audit.Action, object string, g grant) error {
-	e := audit.Entry{Action: action, Object: object, Detail: map[string]string{"role": string(g.Role), "namespace": g.Namespace, "serviceAccount": g.Account}}
+	e := audit.Entry{Action: action, Object: object, Detail: map[string]string{"role": g.role(), "namespace": g.Namespace, "serviceAccount": g.Account}}
 	if t := s.config.State.Snapshot().Trust; t != nil {
 		e.Actor = string(t.Self)
 	}
@@ -146,6 +147,7 @@ func (s *Service) revoke(ctx context.Context, name string) (*adminpb.RevokeMachi
 		if err != nil {
 			return nil, err
 		}
+		s.shares.limiters.Delete(name)
 		s.config.Log.Info("machine revoked", "machine", name)
 	}
 	const again = "the machine is revoked; to remove its workloads, run: isthmus machine revoke %s"
@@ -161,6 +163,7 @@ func (s *Service) revoke(ctx context.Context, name string) (*adminpb.RevokeMachi
 		if err := s.release(ctx, stored); err != nil {
 			return nil, hint.Wrapf(err, again, name)
 		}
+		s.shares.deleted(ctx, stored.Name)
 		response.Workloads = append(response.Workloads, stored.Name.Name)
 		proxy := mesh.ProxyID{Kind: ownership.Of(stored).Kind, Namespace: stored.Name.Namespace, Instance: stored.Name.Name}
 		response.CertificatesExpireUnix = max(response.CertificatesExpireUnix, s.config.Proxies.CertificateExpiry(proxy).Unix())

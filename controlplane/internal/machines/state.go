@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"maps"
@@ -38,10 +39,15 @@ type grant struct {
 	Namespace string         `json:"namespace"`
 	Account   string         `json:"serviceAccount"`
 	Group     string         `json:"group,omitempty"`
+	// GatewayRole is set if Role is mesh.Ingress, except by earlier releases.
+	GatewayRole mesh.GatewayRole `json:"gatewayRole,omitempty"`
 }
 
+// role returns the role as users name it.
+func (g grant) role() string { return cmp.Or(string(g.GatewayRole), string(g.Role)) }
+
 func (g grant) proto() *adminpb.MachineGrant {
-	return &adminpb.MachineGrant{Role: string(g.Role), Namespace: g.Namespace, ServiceAccount: g.Account, Group: g.Group}
+	return &adminpb.MachineGrant{Role: g.role(), Namespace: g.Namespace, ServiceAccount: g.Account, Group: g.Group}
 }
 
 // secretHash is the SHA-256 of a random secret.
@@ -84,6 +90,9 @@ type machine struct {
 	Token    string     `json:"token"`
 	Address  string     `json:"address,omitempty"`
 	Enrolled time.Time  `json:"enrolled"`
+	// Binding decides whether Address can change. Previous is the address before the last change.
+	Binding  binding `json:"binding,omitempty"`
+	Previous string  `json:"previous,omitempty"`
 }
 
 // state is what the control plane stores. It is one value, so that using a token and enrolling a machine are one write.

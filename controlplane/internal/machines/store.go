@@ -24,6 +24,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/store"
@@ -34,7 +35,7 @@ const (
 	stateFile = "machines.json"
 	keyFile   = "server-key.pem"
 	// uidPrefix distinguishes the UIDs of enrollments from those of pods.
-	uidPrefix = "machine-"
+	uidPrefix = quota.EnrollmentPrefix
 )
 
 // Store holds the tokens, the machines and the key that the control plane presents to them.

@@ -65,6 +65,13 @@ func Claim(stored config.Stored, wanted []byte, owner Owner) (config.Change, err
 	return annotate(stored, stored.JSON, owner)
 }
 
+// Attribute returns the write of a new object of any kind, annotated with the machine that creates it.
+func Attribute(change config.Change, machine string) (config.Change, error) {
+	owner := Of(config.Stored{JSON: change.JSON})
+	owner.Machine = machine
+	return annotate(config.Stored{Name: change.Name}, change.JSON, owner)
+}
+
 // Release returns the write that ends a machine's registration.
 func Release(stored config.Stored) (config.Change, error) {
 	if Of(stored).Adopted {

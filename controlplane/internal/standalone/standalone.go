@@ -155,7 +155,8 @@ func (c *cluster) Load(context.Context) error { return nil }
 func (c *cluster) Settings() platform.Settings {
 	return c.afterRestore(platform.Settings{
 		Objects: c.objects, Allocations: c.objects, SendHealth: c.state.Send, DefaultNamespaces: []string{"*"},
-		MetricsAddress: c.socket(MetricsSocket), Machines: c.objects, MachineAddress: c.machineAddress, MachineRole: c.machineRole, Backup: c.backUp,
+		MetricsAddress: c.socket(MetricsSocket), MachineAddress: c.machineAddress, MachineRole: c.machineRole, Backup: c.backUp,
+		Machines: unreserved{Registry: c.objects, space: c.space},
 	})
 }
 
@@ -216,7 +217,7 @@ func (c *cluster) CheckStorage(ctx context.Context) health.Check {
 
 // Checks warns while other clusters cannot reach this one, or the client key of an external etcd does not load or is not private.
 func (c *cluster) Checks(ctx context.Context) []health.Check {
-	checks := c.checkGateway(ctx)
+	checks := append(c.checkGateway(ctx), c.checkReserve(ctx)...)
 	if c.embedded != nil {
 		return checks
 	}

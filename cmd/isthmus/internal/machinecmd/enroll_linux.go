@@ -73,7 +73,7 @@ If the command is interrupted, run it again with the same token.`,
 	set := c.Flags()
 	set.StringVar(&f.token, "token", "", "enrollment token, or - to read it from stdin")
 	set.StringVar(&f.name, "name", "", "name of the enrollment, unique in the cluster (default: the host name)")
-	set.StringVar(&f.role, "role", "", "fail unless the token is for this role: sidecar, gateway or ingress")
+	set.StringVar(&f.role, "role", "", "fail unless the token is for this role: sidecar, gateway, ingress or egress")
 	set.StringVar(&f.address, "address", "", "IPv4 address at which the cluster's other proxies reach this machine (default: the one from which it reaches the control plane)")
 	set.StringVar(&f.zone, "zone", "", "zone of the machine's workloads")
 	cli.Must(c.MarkFlagRequired("token"))
@@ -88,7 +88,7 @@ func (d enrolledDoc) print(p *output.Printer) {
 	case d.Role == string(mesh.Sidecar):
 		p.Progressf("next, add a service with 'isthmus workload add', or run a command with 'isthmus workload run'")
 	default:
-		p.Progressf("next, start the gateway: isthmus-proxy %s --machine --run DIR --dir DIR", d.Role)
+		p.Progressf("next, start the gateway: isthmus-proxy %s --machine --run DIR --dir DIR", machine.KindOf(d.Role))
 	}
 }
 
@@ -125,7 +125,7 @@ func (f enrollFlags) request(g *cli.Globals) (machine.Request, error) {
 				"the token is still unused; create another with: isthmus machine token create --%s %s", what, want)
 		}
 	}
-	if u, err := user.Lookup(machine.User(mesh.ProxyKind(grant.GetRole()))); err == nil && os.Geteuid() == 0 {
+	if u, err := user.Lookup(machine.User(machine.KindOf(grant.GetRole()))); err == nil && os.Geteuid() == 0 {
 		r.UID, _ = strconv.Atoi(u.Uid) // always numbers on Linux
 		r.GID, _ = strconv.Atoi(u.Gid)
 	}

@@ -66,8 +66,8 @@ workloads. Without it, the machine chooses its labels, so it can join any Servic
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&request.Grant.Role, "role", "sidecar", "what the machine may run: sidecar, gateway (east-west) or ingress")
-	f.StringVar(&request.Grant.ServiceAccount, "service-account", "", "service account in the proxies' SPIFFE ID (default: the WorkloadGroup's, else default, gateway or ingress)")
+	f.StringVar(&request.Grant.Role, "role", "sidecar", "what the machine may run: sidecar, gateway (east-west), ingress or egress")
+	f.StringVar(&request.Grant.ServiceAccount, "service-account", "", "service account in the proxies' SPIFFE ID (default: the WorkloadGroup's, else default, gateway, ingress or egress)")
 	f.StringVar(&request.Grant.Group, "group", "", "WorkloadGroup that describes the machine's workloads")
 	f.StringVar(&request.ControlPlane, "control-plane", "", "HOST:PORT at which the machine reaches the control plane's port for proxies; for replicas, a DNS name for all of them or a comma-separated list (default: the control plane's own address)")
 	f.DurationVar(&ttl, "ttl", 15*time.Minute, "lifetime of the token, at most 24h")
