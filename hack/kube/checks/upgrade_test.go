@@ -124,6 +124,12 @@ func TestUpgradeAndRollback(t *testing.T) {
 		loads = append(loads, c.load(t, "client", "GET", url, rps/2))
 	}
 
+	for _, c := range both {
+		notes := c.isthmus(t, "", "upgrade", "--dry-run")
+		if !strings.Contains(notes, "check: ServiceExport shop/"+c.Name) || strings.Contains(notes, "not checked: ") {
+			t.Errorf("upgrade --dry-run in %s did not list every resource, or missed the export:\n%s", c.Name, notes)
+		}
+	}
 	east.isthmus(t, "", "upgrade", "--set", "image.tag=1", "--timeout", "5m")
 	east.runs(t, "1", os.Getenv("ISTHMUS"))
 	east.components(t, "edge", 2)
@@ -140,7 +146,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 
 	west.helm(t, "rollback", "isthmus", "--wait", "--timeout", "5m")
 	west.runs(t, released, old.cli)
-	east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false", "--timeout", "5m") // the release's CLI deletes nothing
+	east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false,gatewayAPI.gateways=false", "--timeout", "5m") // the release's CLI deletes nothing
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
 	east.runs(t, released, old.cli)
 	if result := late(); result.Failed > 0 {
