@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -157,7 +158,11 @@ func opensWhole(t *testing.T, dir string, recorded time.Time) {
 func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 	for _, release := range releases(t, `\d+`) {
 		dir, recorded := unpack(t, release)
-		for _, cluster := range []string{"east", "west"} {
+		clusters := []string{"east", "west"}
+		if !slices.Contains(releases(t, `[12]`), release) {
+			clusters = append(clusters, "plant") // has enrolled machines
+		}
+		for _, cluster := range clusters {
 			// The second start reads what the first one has migrated.
 			for _, which := range []string{"first start", "second start"} {
 				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded) })

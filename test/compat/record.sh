@@ -52,6 +52,9 @@ for cluster in east west; do
 	done
 	more=
 done
+if [ "$format" -ge 3 ]; then
+	unshare --map-root-user --net "$here/record-machines.sh" "$work/fixture/plant"
+fi
 date -u +%FT%TZ >"$work/fixture/time"
 for cluster in east west; do
 	isthmus demo fault kill $cluster/controlplane
