@@ -45,7 +45,7 @@ var poolFields = []field{
 	{path: "connectionPool.http.http1MaxPendingRequests", standard: "2^32-1", producer: allow, note: "When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.http2MaxRequests", standard: "2^32-1", producer: allow, note: "When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.maxRequestsPerConnection", standard: "2^29", producer: allow, note: "When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.maxConcurrentStreams", standard: "2^31-1", producer: allow, note: "Per connection. When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
+	{path: "connectionPool.http.maxConcurrentStreams", standard: "2^31-1", ours: "500", producer: allow, note: "Per connection, and at most 500; further requests open another connection. When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.maxRetries", standard: "2^32-1", producer: allow,
 		note: "Concurrent retries, including those of failed connections. The built-in [retry budget](virtualservice.md) also applies. When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.idleTimeout", standard: "1h", producer: allow, note: "Also applies from the server's sidecar to its application, where the default for HTTP/1.1 is 1 s. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
@@ -110,7 +110,7 @@ func (m *maker) poolUnder(profile resilience.Profile, p limits, at []any) *rule.
 		options.CommonHttpProtocolOptions.MaxRequestsPerConnection = n
 	}
 	if n := m.count(http.GetMaxConcurrentStreams(), steps("http", "maxConcurrentStreams")); n.Value != resilience.Unlimited {
-		http2.MaxConcurrentStreams = n
+		http2.MaxConcurrentStreams.Value = min(n.Value, http2.MaxConcurrentStreams.Value) // more could fill the connection's window
 	} else if tcp.GetMaxConnections() > 0 && http.GetH2UpgradePolicy() != istio.ConnectionPoolSettings_HTTPSettings_UPGRADE {
 		http2.MaxConcurrentStreams = wrapperspb.UInt32(1)
 	}

@@ -211,7 +211,11 @@ func preflight(r *routev3.Route, asked request) (string, error) {
 func copies(a *routev3.RouteAction) string {
 	var out []string
 	for _, m := range a.GetRequestMirrorPolicies() {
-		out = append(out, fmt.Sprintf("%s of requests are mirrored to %s", percent(fractionOf(m.GetRuntimeFraction().GetDefaultValue())), target{cluster: m.GetCluster()}))
+		to := m.GetCluster()
+		for _, header := range m.GetRequestHeadersMutations() { // the last one tells the mirror queue the destination
+			to = header.GetAppend().GetHeader().GetValue()
+		}
+		out = append(out, fmt.Sprintf("%s of requests are mirrored to %s", percent(fractionOf(m.GetRuntimeFraction().GetDefaultValue())), target{cluster: to}))
 	}
 	return strings.Join(out, ", ")
 }

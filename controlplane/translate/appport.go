@@ -17,6 +17,7 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -244,6 +245,8 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol, settings r
 		v := http1Only
 		if protocol == mesh.GRPC {
 			v = http2Only
+			// The application's connection window may be small. As without a mesh, a client then stalls only its own requests.
+			c.ConnectionPoolPerDownstreamConnection = true
 		}
 		c.TypedExtensionProtocolOptions = appOptions(v, settings, p.idle)
 	}
@@ -259,7 +262,7 @@ func appOptions(v httpVersions, settings rule.Protocols, idle time.Duration) map
 	if idle > 0 {
 		options.CommonHttpProtocolOptions.IdleTimeout = duration(idle)
 	}
-	v.set(options, &corev3.Http1ProtocolOptions{EnableTrailers: true, HeaderKeyFormat: headerCase(settings)}, &corev3.Http2ProtocolOptions{})
+	v.set(options, &corev3.Http1ProtocolOptions{EnableTrailers: true, HeaderKeyFormat: headerCase(settings)}, flowcontrol.Application())
 	return map[string]*anypb.Any{resilience.HTTPOptions: pack(options)}
 }
 

@@ -2,6 +2,7 @@ package translate
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	xdsmatcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
@@ -27,18 +28,19 @@ import (
 type httpGuard struct {
 	// applies is set if a policy evaluates requests.
 	applies bool
-	// waits is set if the port is known to be meant for HTTP, or if a late request must not escape JWT validation.
+	// waits is set if the port is known to be meant for HTTP.
 	waits bool
-	// closes is set if opaque bytes are denied, because they could be a request with forged claim headers.
+	// closes is set if opaque bytes are denied. JWT rules and rate limits have no meaning for a connection, and the application
+	// may accept as a request what Envoy does not.
 	closes bool
 }
 
 func httpGuardAt(g rule.Guard, at place) httpGuard {
 	var out httpGuard
 	for _, a := range g.Said {
-		out.applies = out.applies || len(a.Limits) > 0 || len(a.Issuers) > 0
-		out.waits = out.waits || len(a.Issuers) > 0
-		out.closes = out.closes || slices.ContainsFunc(a.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders })
+		if len(a.Limits) > 0 || len(a.Issuers) > 0 {
+			return httpGuard{applies: true, waits: true, closes: true}
+		}
 		for i := range a.Rules {
 			r := &a.Rules[i]
 			if r.HTTP == nil || r.Unknowable.Path == "" && a.Effect != rule.Ask || at.holds(r.HTTP.What, always) == never {
@@ -95,13 +97,9 @@ const httpChain, tcpChain = "http", "tcp"
 // inspector adds the internal listener of a port, or of all ports without a Service if port is 0. opaque are the matcher's
 // branches for connections that are not HTTP, and otherwise gets those that match none.
 func (in *inbound) inspector(port uint32, wait time.Duration, http, tcp []*listenerv3.Filter, otherwise *choice, opaque ...*branch) {
-	l := &listenerv3.Listener{
-		Name: InsideName(port), TrafficDirection: corev3.TrafficDirection_INBOUND,
-		ListenerSpecifier:      &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
-		ListenerFilters:        []*listenerv3.ListenerFilter{originalDst(), httpInspector()},
-		ListenerFiltersTimeout: duration(wait), ContinueOnListenerFiltersTimeout: true,
-		FilterChains: []*listenerv3.FilterChain{{Name: httpChain, Filters: http}, {Name: tcpChain, Filters: tcp}, {Name: closedChain}},
-	}
+	l := insideListener(port, http, tcp)
+	l.ListenerFilters = append(l.ListenerFilters, httpInspector())
+	l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = duration(wait), true
 	l.FilterChainMatcher = firstOf(otherwise, append([]*branch{when(isHTTP(), take(httpChain))}, opaque...)...)
 	if in.guard.AsksSNI() { // the application's own TLS can offer HTTP by ALPN
 		l.ListenerFilters = slices.Insert(l.ListenerFilters, 1, tlsInspector())
@@ -111,6 +109,20 @@ func (in *inbound) inspector(port uint32, wait time.Duration, http, tcp []*liste
 		}
 		l.FilterChainMatcher = firstOf(nested(l.FilterChainMatcher), when(isTLS(), notHTTP))
 	}
+	in.addInside(port, l)
+}
+
+// insideListener returns the internal listener of a port, without a matcher.
+func insideListener(port uint32, http, tcp []*listenerv3.Filter) *listenerv3.Listener {
+	return &listenerv3.Listener{
+		Name: InsideName(port), TrafficDirection: corev3.TrafficDirection_INBOUND,
+		ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
+		ListenerFilters:   []*listenerv3.ListenerFilter{originalDst()},
+		FilterChains:      []*listenerv3.FilterChain{{Name: httpChain, Filters: http}, {Name: tcpChain, Filters: tcp}, {Name: closedChain}},
+	}
+}
+
+func (in *inbound) addInside(port uint32, l *listenerv3.Listener) {
 	in.out.add(xds.ListenerType, l.Name, l)
 	in.out.add(xds.ClusterType, l.Name, insideCluster(port))
 }
@@ -125,25 +137,57 @@ func (in *inbound) inspectPort(p *appPort, c callers) {
 		setHeader("x-forwarded-client-cert", "%FILTER_STATE("+xfccKey+":PLAIN)%")))
 	in.out.add(xds.RouteType, InsideName(p.number), in.appRoutes(p, InsideName(p.number), in.accessOfRoute(in.guard, p.http(), false)))
 
-	// RBAC waits for the client's first byte. A server that speaks first must not greet a client that it will deny.
-	otherwise, opaque := take(closedChain), []*branch(nil)
-	if guard.closes || passes(in.guard, at, func(*rule.Callers) string { return "?" }) == never {
-		guard.waits = true
-	} else {
-		if admitsPlaintext(in.guard, at) {
-			otherwise = take(tcpChain)
-		}
-		identity := &networkv3.FilterStateInput{Key: peerKey}
-		if script := in.admitted(c, in.guard, at).GetCustom(); script != nil {
-			admitted := &xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Custom{Custom: script}}
-			opaque = []*branch{when(inputMatches(identity, admitted), take(tcpChain)), when(inputContains(identity, "spiffe://"), take(closedChain))}
-		}
-	}
 	var tcp []*listenerv3.Filter
 	if !guard.closes {
 		tcp = in.plaintextTCP(connectionGuard(in.guard, []uint32{p.number}), mesh.InboundStatName(p.number), p.name(mesh.TCP), inspected(askedFor(mesh.TCP, host)).unsaid())
 	}
-	in.inspector(p.number, guard.timeout(in.guard.Protocols), managed(m), tcp, otherwise, opaque...)
+	switch {
+	case guard.closes || passes(in.guard, at, anyIdentity) == never:
+		in.inspector(p.number, untilFirstBytes, managed(m), tcp, take(closedChain))
+	case identityDecides(in.guard, at) && !in.guard.AsksSNI():
+		// A client that may open a TCP connection may also send any request. It needs no inspector, which would discard the
+		// bytes of one that closes at once. The other clients may only send requests.
+		l := insideListener(p.number, managed(m), tcp)
+		plaintext, identified := in.byIdentity(c, at, take(httpChain))
+		l.FilterChainMatcher = &xdsmatcherv3.Matcher{OnNoMatch: plaintext}
+		if len(identified) > 0 {
+			l.FilterChainMatcher = firstOf(plaintext, identified...)
+		}
+		in.addInside(p.number, l)
+	default:
+		// RBAC waits for the client's first byte. A server that speaks first must not greet a client that it will deny.
+		plaintext, identified := in.byIdentity(c, at, take(closedChain))
+		in.inspector(p.number, guard.timeout(in.guard.Protocols), managed(m), tcp, plaintext, identified...)
+	}
+}
+
+// byIdentity selects the TCP chain for the clients that the policies may allow there, and denied for the others.
+func (in *inbound) byIdentity(c callers, at place, denied *choice) (plaintext *choice, identified []*branch) {
+	plaintext = denied
+	if admitsPlaintext(in.guard, at) {
+		plaintext = take(tcpChain)
+	}
+	if script := in.admitted(c, in.guard, at).GetCustom(); script != nil {
+		identity := &networkv3.FilterStateInput{Key: peerKey}
+		admitted := &xdsmatcherv3.StringMatcher{MatchPattern: &xdsmatcherv3.StringMatcher_Custom{Custom: script}}
+		identified = []*branch{when(inputMatches(identity, admitted), take(tcpChain)), when(inputContains(identity, "spiffe://"), denied)}
+	}
+	return plaintext, identified
+}
+
+func anyIdentity(*rule.Callers) string { return "?" }
+
+// identityDecides reports whether the policies allow or deny a TCP connection by the client's identity only.
+func identityDecides(g rule.Guard, at place) bool {
+	const other = "address"
+	for _, a := range slices.Concat(g.Of(rule.Admit), refusing(g)) {
+		for _, r := range a.Rules {
+			if r.TCP != nil && strings.Contains(allOf(at.holds(r.TCP.What, other), from(r.TCP.Peers, other, anyIdentity)), other) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // inspected counts traffic at an internal listener, where the client's certificate is known only from filter state.

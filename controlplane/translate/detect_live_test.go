@@ -213,7 +213,7 @@ func TestDetectedRequestsReachASidecarThatTreatsThePortAsTCP(t *testing.T) {
 	}
 }
 
-func serveHTTP(t *testing.T, s *http.Server) string {
+func serveHTTP(t testing.TB, s *http.Server) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

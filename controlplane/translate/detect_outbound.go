@@ -14,7 +14,8 @@ import (
 )
 
 // A client's sidecar detects HTTP on a port that declares no protocol. Requests and opaque connections share one Envoy
-// cluster, and the server's sidecar separates them by ALPN. See docs/design/routing.md#protocol-detection.
+// cluster, and the server's sidecar separates them by ALPN. The agent replaces the inspector with its own detection
+// (proxy/internal/detect). See docs/design/routing.md#protocol-detection.
 
 // untilFirstBytes is the listener filter timeout with which Envoy waits for as long as the client keeps the connection open.
 const untilFirstBytes time.Duration = 0
@@ -39,14 +40,15 @@ func (s Self) ports(all []mesh.Port) []mesh.Port {
 // for the default chain; the result replaces it.
 func detectHTTP(l *listenerv3.Listener, set *chainSet, opaque *choice, h *Host, p mesh.Port, rules rule.Effective) *choice {
 	routed, named := routesPort(h, p, rules)
-	if !routed && (TCPRule(h, p, rules) != nil || rules.Settings(p.Number, "", h.Self.Cluster).Tunnel != nil) {
+	settings := rules.Settings(p.Number, "", h.Self.Cluster)
+	if !routed && (TCPRule(h, p, rules) != nil || settings.Tunnel != nil) {
 		return opaque
 	}
 	wait := h.Self.Protocols.DetectionTimeout()
 	switch {
 	case named:
 		wait = untilFirstBytes
-	case routed || len(set.bySNI) > 0:
+	case routed || len(set.bySNI) > 0 || settings.Hashed(true) && !settings.Hashed(false):
 		wait = max(wait, firstBytes)
 	}
 	l.ListenerFilters = append(l.ListenerFilters, httpInspector())

@@ -22,6 +22,7 @@ func Ingress(t *mesh.Trust) Resources {
 	v.secrets(out)
 	out.add(xds.ClusterType, BlackHole, emptyCluster(BlackHole))
 	v.egress(out)
+	addMirrorQueue(out)
 	return out
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
@@ -49,8 +48,7 @@ func limitClients(m *hcmv3.HttpConnectionManager, guard rule.Guard, client clien
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostOfHTTP10
 	if client == meshClient {
 		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromApplication()), true
-		// Sidecars send a WebSocket as an extended CONNECT (RFC 8441).
-		m.Http2ProtocolOptions = &corev3.Http2ProtocolOptions{AllowConnect: true, OverrideStreamErrorOnInvalidHttpMessage: yes()}
+		m.Http2ProtocolOptions = http2FromProxies()
 		m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	} else {
 		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromOutside(s.KeepTrace)), s.KeepRequestID

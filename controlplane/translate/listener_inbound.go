@@ -192,8 +192,7 @@ func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 
 // serveSidecars prepares a connection manager for requests that arrive over mTLS. keep copies headers before they are sanitized.
 func serveSidecars(m *hcmv3.HttpConnectionManager, calls side, grpc bool, keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
-	// A request that is malformed, for example by a rule of its caller, ends alone and not with all others of its connection.
-	m.Http2ProtocolOptions = &corev3.Http2ProtocolOptions{AllowConnect: true, OverrideStreamErrorOnInvalidHttpMessage: yes()}
+	m.Http2ProtocolOptions = http2FromProxies()
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(append(keep, fromSidecar()...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET

@@ -12,6 +12,7 @@ import (
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -145,6 +146,7 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 			Rds: &hcmv3.Rds{ConfigSource: ads(), RouteConfigName: routes},
 		},
 		HttpProtocolOptions:        http1,
+		Http2ProtocolOptions:       flowcontrol.Application(),
 		CommonHttpProtocolOptions:  &corev3.HttpProtocolOptions{MaxHeadersCount: u32(resilience.HeaderFields)},
 		MaxRequestHeadersKb:        u32(resilience.HeaderKB),
 		ServerHeaderTransformation: hcmv3.HttpConnectionManager_PASS_THROUGH,
@@ -156,9 +158,9 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 		UpgradeConfigs:    upgrades(),
 		// A client that never completes its headers would hold a connection and 64 KiB for ever.
 		RequestHeadersTimeout: duration(resilience.HeaderTimeout),
-		// Envoy discards the end of a response if the client reads nothing for this long while the connection closes, by default
-		// 1 s. It also waits this long for a client to close after a rejection.
-		DelayedCloseTimeout: duration(resilience.GiveUpTimeout),
+		// With a timeout, Envoy delays a close by that long, and discards the end of a response if the client pauses for as long.
+		// Without one, it closes as soon as it has written everything.
+		DelayedCloseTimeout: duration(0),
 	}
 }
 

@@ -47,8 +47,7 @@ func (in *inbound) open() *choice {
 	})
 	detected := opaque
 	if !in.guard.Protocols.NoDetection {
-		// The application's own TLS can offer HTTP by ALPN.
-		detected = nested(firstOf(in.detectOtherPorts(filters(guard), opaque), when(isTLS(), opaque)))
+		detected = in.detectOtherPorts(filters(guard), opaque)
 	}
 	pass := func(to *choice) *choice {
 		if in.workload.Address.IsLoopback() {
@@ -101,9 +100,14 @@ func (in *inbound) detectOtherPorts(tcp []*listenerv3.Filter, opaque *choice) *c
 	for _, a := range in.guard.Said { // a rule that lists ports may list one of these
 		guard.applies = guard.applies || slices.ContainsFunc(a.Rules, func(r rule.Calls) bool { return r.Unknowable.Path != "" || a.Effect == rule.Ask })
 	}
+	tls, notHTTP := opaque, take(tcpChain)
+	if guard.closes {
+		tls, notHTTP, tcp = take(closedChain), take(closedChain), nil
+	}
 	if guard.applies {
-		in.inspector(0, guard.timeout(in.guard.Protocols), managed(m), tcp, take(tcpChain))
+		in.inspector(0, guard.timeout(in.guard.Protocols), managed(m), tcp, notHTTP)
 		opaque = in.chain(&listenerv3.FilterChain{Name: inboundPassthrough + inspectSuffix, Filters: toInspector(0)})
 	}
-	return nested(firstOf(opaque, when(isHTTP(), in.chain(&listenerv3.FilterChain{Name: inboundPassthrough + "|http", Filters: managed(m)}))))
+	// The application's own TLS can offer HTTP by ALPN.
+	return nested(firstOf(opaque, when(isTLS(), tls), when(isHTTP(), in.chain(&listenerv3.FilterChain{Name: inboundPassthrough + "|http", Filters: managed(m)}))))
 }

@@ -59,7 +59,6 @@ var (
 	action       = struct{ cluster, weighted, mirror fieldNumber }{
 		number(&routev3.RouteAction{}, "cluster"), number(&routev3.RouteAction{}, "weighted_clusters"), number(&routev3.RouteAction{}, "request_mirror_policies"),
 	}
-	mirrorTo = number(&routev3.RouteAction_RequestMirrorPolicy{}, "cluster")
 	weighted = number(&routev3.WeightedCluster{}, "clusters")
 	share    = struct{ name, weight, filters fieldNumber }{
 		number(&routev3.WeightedCluster_ClusterWeight{}, "name"), number(&routev3.WeightedCluster_ClusterWeight{}, "weight"),
@@ -213,7 +212,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	for i := range r.Mirrors {
 		if r.Mirrors[i].Problem == "" {
 			copies := l.open(action.mirror)
-			l.text(mirrorTo, r.Mirrors[i].Cluster)
+			l.fragment(mirrorTo(r.Mirrors[i].Cluster))
 			l.fragment(r.Rule.Mirrors[i].Part)
 			l.close(copies)
 		}

@@ -13,6 +13,7 @@
 //	dialled.go                workloads that are called by their own addresses
 //	outside.go                hosts outside of the mesh
 //	route.go                  RDS of the outbound side
+//	mirror.go                 the queue between a request and its mirrors
 //	connection.go             where whole connections go, encrypted by the application or not
 //	egress.go                 internal listeners towards the gateways of other clusters
 //	detect_*.go, versions.go  protocol detection, and the HTTP version of each hop
@@ -71,6 +72,7 @@ func Common(t *mesh.Trust) Resources {
 	out.add(xds.ClusterType, Passthrough, originalDestination())
 	out.add(xds.ClusterType, BlackHole, emptyCluster(BlackHole))
 	v.egress(out)
+	addMirrorQueue(out)
 	return out
 }
 

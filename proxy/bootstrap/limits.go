@@ -87,9 +87,11 @@ func overload(kind mesh.ProxyKind, connections uint64) *overloadv3.OverloadManag
 	m.ResourceMonitors = append(m.ResourceMonitors, &overloadv3.ResourceMonitor{
 		Name: heap, ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(&heapv3.FixedHeapConfig{MaxHeapSizeBytes: ingressHeap})},
 	})
-	m.Actions = []*overloadv3.OverloadAction{{Name: "envoy.overload_actions.stop_accepting_connections", Triggers: []*overloadv3.Trigger{{
-		Name: heap, TriggerOneof: &overloadv3.Trigger_Threshold{Threshold: &overloadv3.ThresholdTrigger{Value: 1}},
-	}}}}
+	for _, what := range []string{"connections", "requests"} { // each request of an open connection may buffer a stream window
+		m.Actions = append(m.Actions, &overloadv3.OverloadAction{Name: "envoy.overload_actions.stop_accepting_" + what, Triggers: []*overloadv3.Trigger{{
+			Name: heap, TriggerOneof: &overloadv3.Trigger_Threshold{Threshold: &overloadv3.ThresholdTrigger{Value: 1}},
+		}}})
+	}
 	return m
 }
 

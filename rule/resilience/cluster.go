@@ -9,6 +9,8 @@ import (
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/types/known/anypb"
+
+	"isthmus.dev/isthmus/internal/flowcontrol"
 )
 
 // Timeouts of the [Fast] profile, and the outlier detection of both profiles (docs/design/routing.md#failure-detection).
@@ -85,10 +87,8 @@ const HTTPOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 // HTTP2 is HTTP/2 to another sidecar, with the keepalive of the [Fast] profile.
 // The second result is the part of the first that HTTP/2 has to itself.
 func HTTP2(connect time.Duration) (*httpv3.HttpProtocolOptions, *corev3.Http2ProtocolOptions) {
-	http2 := &corev3.Http2ProtocolOptions{
-		AllowConnect:        true, // upgrades (WebSocket) travel as extended CONNECT, RFC 8441
-		ConnectionKeepalive: Keepalive(connect),
-	}
+	http2 := flowcontrol.Mesh()
+	http2.MaxConcurrentStreams, http2.ConnectionKeepalive = u32(flowcontrol.MeshStreams), Keepalive(connect)
 	return &httpv3.HttpProtocolOptions{
 		CommonHttpProtocolOptions: answers(&corev3.HttpProtocolOptions{MaxConnectionDuration: duration(ConnectionLife)}, PassedHeaderFields, PassedHeaderKB),
 		UpstreamProtocolOptions: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_{

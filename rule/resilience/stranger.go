@@ -6,6 +6,8 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"isthmus.dev/isthmus/internal/flowcontrol"
 )
 
 // Bounds of what callers from outside send and of how long they may take, as Envoy advises at the edge
@@ -35,7 +37,7 @@ func Stranger() *corev3.HttpProtocolOptions {
 func StrangerHTTP2() *corev3.Http2ProtocolOptions {
 	return &corev3.Http2ProtocolOptions{
 		MaxConcurrentStreams: wrapperspb.UInt32(100), InitialStreamWindowSize: wrapperspb.UInt32(64 << 10),
-		InitialConnectionWindowSize: wrapperspb.UInt32(1 << 20), OverrideStreamErrorOnInvalidHttpMessage: wrapperspb.Bool(true),
+		InitialConnectionWindowSize: wrapperspb.UInt32(flowcontrol.ConnectionWindow), OverrideStreamErrorOnInvalidHttpMessage: wrapperspb.Bool(true),
 	}
 }
 
@@ -43,6 +45,7 @@ func StrangerHTTP2() *corev3.Http2ProtocolOptions {
 func StrangerQUIC() *corev3.QuicProtocolOptions {
 	http2 := StrangerHTTP2()
 	return &corev3.QuicProtocolOptions{
-		MaxConcurrentStreams: http2.MaxConcurrentStreams, InitialStreamWindowSize: http2.InitialStreamWindowSize, InitialConnectionWindowSize: http2.InitialConnectionWindowSize,
+		MaxConcurrentStreams: http2.MaxConcurrentStreams, InitialStreamWindowSize: http2.InitialStreamWindowSize,
+		InitialConnectionWindowSize: wrapperspb.UInt32(24 << 20), // the most that Envoy allows
 	}
 }
