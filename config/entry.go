@@ -148,7 +148,7 @@ func (c *Compiler) instance(o Object) (w *mesh.Workload, ok bool) {
 		return nil, false
 	}
 	w, faults := e.workload(mesh.WorkloadName{Namespace: namespace, Name: name})
-	w.UID = enrollment
+	w.UID, w.Entry, w.Since = enrollment, true, o.Created
 	return w, len(faults) == 0
 }
 

@@ -52,6 +52,7 @@ func lowerWorkload(m *maker) any {
 		}
 	}
 	w.UID, w.Ingress, w.Bare = m.meta.Annotations[AnnotationEnrollment], kind == mesh.Ingress, kind == "" && !e.declaresSidecar()
+	w.Entry, w.Since = true, m.item.Created
 	switch {
 	case m.bad:
 	case w.Bare: // no handshake proves that the address is the workload's

@@ -24,14 +24,20 @@ type Backends struct {
 	// Pods are the records of an exported headless Service, by hostname. OmittedPods counts those beyond [MaxPodRecords].
 	Pods        []PodRecord
 	OmittedPods int
+	// Foreign are the addresses of Instances that an exported service may not export, with the objects that own them.
+	Foreign map[netip.Addr]ObjectName `json:",omitempty"`
 }
 
-// Callable are the instances that other clusters may call: those for which a sidecar or the edge proxy terminates mTLS.
+// Callable are the instances that other clusters may call: those for which a sidecar or the edge proxy terminates mTLS,
+// and whose address is not in Foreign.
 func (b *Backends) Callable() []*Workload {
-	if !b.Bare || b.Edge {
+	if (!b.Bare || b.Edge) && len(b.Foreign) == 0 {
 		return b.Instances
 	}
-	return slices.DeleteFunc(slices.Clone(b.Instances), func(w *Workload) bool { return w.Bare })
+	return slices.DeleteFunc(slices.Clone(b.Instances), func(w *Workload) bool {
+		_, foreign := b.Foreign[w.Address]
+		return foreign || w.Bare && !b.Edge
+	})
 }
 
 // Placement is which pods are behind which slot of a service, as it is written down before it is published.

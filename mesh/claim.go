@@ -7,7 +7,7 @@ type Claim struct {
 	Object ObjectName
 	// Since is the object's age, see [CompareAge]. It is the registry's creation time or revision, so edits and restarts keep it.
 	Since int64
-	// Service is set where the name or address is that of a Service or of one of the cluster's workloads.
+	// Service is set where the name or address was assigned to a Service or a pod.
 	Service bool
 }
 
@@ -38,6 +38,8 @@ const KindWorkload = "Workload"
 
 // Excludes reports whether the owner of an address keeps a ServiceEntry from using it. A ServiceEntry may give a name to a
 // workload of its own namespace.
+//
+// Deprecated: It ignores the client's namespace. Use build.AddressWinner.
 func (c *Claim) Excludes(entry Claim) bool {
 	if c == nil || c.Object.Kind == KindWorkload && c.Object.Namespace == entry.Object.Namespace {
 		return false

@@ -90,6 +90,8 @@ const (
 	CodeSuspicious = "ISM0131"
 	CodeAnnotation = "ISM0132"
 
+	CodeAddressOwned = "ISM0133"
+
 	CodeExportNotGranted = "ISM0301"
 	CodeExportInvalid    = "ISM0302"
 	CodeExportReduced    = "ISM0303"
@@ -214,11 +216,12 @@ func tenancyCodes() []Code {
 	return []Code{
 		{CodeTwoRoutings, "Conflicting VirtualServices", "IST0109", "Several VirtualServices in one namespace route the same host. The oldest applies, and the others have no effect on that host.", "Merge the routes for the host into one VirtualService."},
 		{CodeOtherRoot, "istio-system is not the root namespace", "", "The object is in `istio-system`, but `rootNamespace` in MeshSettings is another namespace. The object applies only to gateways and to workloads in `istio-system`.", "Move the object to the root namespace, or change or remove `rootNamespace` in MeshSettings."},
-		{CodeSecondEntry, "ServiceEntry host or address is already defined", "IST0177", "Another object defines the same host or address as a ServiceEntry. A Service always takes precedence, then a ServiceEntry in the client's namespace, then the oldest ServiceEntry that is exported to the client. ServiceEntries in one namespace merge if they agree on `resolution`, `workloadSelector`, `addresses` and `exportTo`.", "Remove the host or address from one of the two objects, or limit the ServiceEntries with `exportTo`."},
+		{CodeSecondEntry, "ServiceEntry host or address is already defined", "IST0177", "Another object defines the same host or address as a ServiceEntry. A Service or pod always takes precedence, then an entry in the client's namespace, then the oldest entry that is exported to the client. ServiceEntries in one namespace merge if they agree on `resolution`, `workloadSelector`, `addresses` and `exportTo`.", "Remove the host or address from one of the two objects, or limit the ServiceEntries with `exportTo`."},
+		{CodeAddressOwned, "Endpoint address belongs to another object", "", "A WorkloadEntry or an EndpointSlice lists an address that belongs to a Service, or to another namespace's pod, machine or ServiceEntry. Clients that connect to the address reach its owner. The addresses of Services, and of other namespaces' pods and machines, are also not exported. See [the order of precedence](namespaces.md).", "Correct the address, or create the Service and its ServiceExport in the owner's namespace."},
 		{CodeServerTaken, "Conflicting Gateway servers", "IST0145", "Several servers of one gateway claim the same host and port, or different protocols on one port. The oldest Gateway takes precedence, and the other server is ignored. If another namespace already routes a host, a newer Gateway also cannot redirect that host or claim its SNI. On Kubernetes, a server is also ignored if it uses a port of the gateway's agent or binds an address that the pod does not have.", "Serve the host in one Gateway, or use another port."},
 		{CodeTwoScopes, "Conflicting Sidecars", "IST0110, IST0111", "Several Sidecars select the same workloads. The oldest applies, and the others have no effect on those workloads.", "Keep only one of the Sidecars, or change their selectors so that they select different workloads."},
 		{CodeUnknownTrustDomain, "Principal has an unknown trust domain", "", "An AuthorizationPolicy refers to a trust domain that is not a federation member, a trust-domain link or an alias. No client can have an identity in that trust domain, so the principal matches no client.", "Use `cluster.local` for this cluster, or add a former trust domain to `trustDomainAliases` in MeshSettings."},
-		{CodeShadowedRoute, "Route is shadowed by another namespace", "IST0109", "Another namespace routes the same host and takes precedence, so some or all of the host's traffic does not reach this route. This happens when the other namespace has an older VirtualService, contains the Gateway, or has its own ServiceEntry for its clients. See [the order of precedence](namespaces.md).", "Use another host or match, or limit the VirtualService with `exportTo`. To share a host at a gateway, list `NAMESPACE/HOST` for each namespace in one Gateway."},
+		{CodeShadowedRoute, "Route is shadowed by another namespace", "IST0109", "Another namespace routes the same host and takes precedence, so some or all of the host's traffic does not reach this route. This happens when the other namespace has an older route, contains the Gateway, or has its own ServiceEntry for its clients. See [the order of precedence](namespaces.md).", "Use another host or match, or limit the VirtualService with `exportTo`. To share a host at a gateway, list `NAMESPACE/HOST` for each namespace in one Gateway, or admit the namespaces in its `allowedRoutes`."},
 	}
 }
 

@@ -140,6 +140,11 @@ type Workload struct {
 	Bare bool `json:",omitempty"`
 	// Machine is set on Kubernetes for a workload that a WorkloadEntry describes. It has no kubelet, kube-proxy or cluster DNS.
 	Machine bool `json:",omitempty"`
+	// Entry is set on every platform for a workload that a WorkloadEntry describes. Since is its age, see [CompareAge].
+	Entry bool  `json:"-"`
+	Since int64 `json:"-"`
+	// HostNetwork is set for a pod whose address is its node's.
+	HostNetwork bool `json:",omitempty"`
 	// PreserveSource is set if the pod has the nftables rules for source preservation.
 	PreserveSource bool `json:",omitempty"`
 	// Ingress says that it is no application but a gateway: for callers from outside, or for workloads that call what is outside.

@@ -145,4 +145,6 @@ type Bypassed struct {
 	Service *Service
 	// Why it cannot be exported, as a predicate of "the Service".
 	Why string
+	// Address is its IPv4 cluster IP, if it has one.
+	Address netip.Addr
 }

@@ -41,7 +41,7 @@ func Objects(s *world.Snapshot) map[mesh.ObjectName][]mesh.Finding { return New(
 
 func (z *Analyzer) objects() map[mesh.ObjectName][]mesh.Finding {
 	out := map[mesh.ObjectName][]mesh.Finding{}
-	for _, names := range []iter.Seq[mesh.ObjectName]{z.snapshot.Objects.Keys(), z.snapshot.Findings.Keys()} {
+	for _, names := range []iter.Seq[mesh.ObjectName]{z.snapshot.Objects.Keys(), z.snapshot.Findings.Keys(), z.displacedEntries} {
 		for name := range names {
 			if out[name] != nil {
 				continue

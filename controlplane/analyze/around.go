@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -45,6 +46,11 @@ func (c *change) add(name mesh.ObjectName) {
 		c.gateways = true
 		for _, routes := range front.Routes {
 			c.found[routes.Object] = true
+		}
+	}
+	if name.Kind == config.KindWorkloadEntry {
+		if w := s.Workloads.At(mesh.WorkloadName{Namespace: name.Namespace, Name: name.Name}); w != nil {
+			c.claims[w.Address.String()] = true
 		}
 	}
 	value := s.Objects.At(name)

@@ -45,9 +45,12 @@ func (a *analysis) enteredAddresses(s *mesh.Service, own *translate.Host) {
 	const fix = "remove the address: clients that connect by host name do not need it"
 	at := rule.Origin{Path: "spec.addresses"}
 	for _, address := range s.Outside.Addresses {
-		owner := a.snapshot.AddressOwners.At(address)
-		if owner.Excludes(own.Outside.Claim()) {
-			a.warn(mesh.CodeSecondEntry, at, fix, "%s is the address of %s, so it is ignored here", address, owner.Object)
+		if owner, view := a.ownerAgainst(own, address, s.Ports); owner != nil {
+			where := "here"
+			if !owner.Service {
+				where = forClients(view)
+			}
+			a.warn(mesh.CodeSecondEntry, at, fix, "%s is the address of %s, so it is ignored %s", address, owner.Object, where)
 			continue
 		}
 		for _, p := range s.Ports {
@@ -67,12 +70,16 @@ func (a *analysis) losesTo(own *translate.Host, winner func(view string) *transl
 		if by == nil || !own.Sees(view) || by.Outside.Object == own.Outside.Object {
 			continue
 		}
-		if view == "" {
-			return by, "for clients in namespaces without their own ServiceEntry"
-		}
-		return by, "for clients in namespace " + view
+		return by, forClients(view)
 	}
 	return nil, ""
+}
+
+func forClients(namespace string) string {
+	if namespace == "" {
+		return "for clients in namespaces without their own ServiceEntry"
+	}
+	return "for clients in namespace " + namespace
 }
 
 // foreignRouting finds routes for the mesh that lose to an older VirtualService of a third namespace, or that a namespace's own

@@ -129,7 +129,7 @@ func (z *Analyzer) addressWinner(address netip.Addr, port uint32, namespace stri
 		if len(hosts) == 1 {
 			hosts = []*translate.Host{z.hostIn(hosts[0].Name, namespace)}
 		}
-		return build.AddressWinner(hosts, z.snapshot.AddressOwners.At(address), address, port, namespace)
+		return build.AddressWinner(hosts, z.addressOwner(address, port, namespace), address, port, namespace)
 	})
 }
 

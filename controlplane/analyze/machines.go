@@ -22,6 +22,7 @@ func sidecarFix(w *mesh.Workload) string {
 
 // exportedEntries checks the WorkloadEntries of an exported service.
 func (a *analysis) exportedEntries(service *mesh.Service) {
+	a.foreignEndpoints(service)
 	var names []string
 	var fix string
 	for _, w := range a.snapshot.Backends.At(service.Name).Instances {
@@ -38,6 +39,9 @@ func (a *analysis) exportedEntries(service *mesh.Service) {
 // workloadEntry checks a WorkloadEntry against the services that select it.
 func (a *analysis) workloadEntry(name mesh.WorkloadName) {
 	w, serving := a.snapshot.Workloads.At(name), a.snapshot.Serving.At(name)
+	if w != nil {
+		a.entryAddress(w)
+	}
 	if w == nil || serving == nil {
 		return
 	}

@@ -2,6 +2,7 @@ package world
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -14,7 +15,7 @@ import (
 // joinDialled finds where workloads are called by their own addresses, if a headless service was touched. It costs what the headless
 // services of the cluster have of workloads.
 func (f *folding) joinDialled() {
-	s, changed := &f.state, false
+	s, changed := &f.state, !f.old.Owners.Ranges.Same(f.state.Owners.Ranges)
 	edit := s.headless.Edit()
 	for name := range f.touched {
 		_, was := edit.Get(name)
@@ -30,66 +31,112 @@ func (f *folding) joinDialled() {
 		return
 	}
 	s.headless = edit.Map()
-	next := &mesh.Dialled{}
-	var pods map[netip.Addr]bool
-	taken := map[netip.AddrPort]bool{} // several services may have a workload: the first leads to it
 	names := slices.SortedFunc(s.headless.Keys(), compareServices)
-	if s.Machines.Len() > 0 { // a WorkloadEntry can name any address, so it must not take a pod's
-		pods = s.podAddresses(names)
+	next, local := s.dialledFrom("", names), map[string]*mesh.Dialled{}
+	for namespace := range s.diallingOtherwise(names) {
+		local[namespace] = unlessEqual(s.Owners.Dialled[namespace], s.dialledFrom(namespace, names))
 	}
-	for _, name := range names {
-		next.Ports = append(next.Ports, dialled(s.Services.At(name), s.Backends.At(name), taken, pods)...)
-	}
-	if len(next.Ports) == 0 {
+	if len(next.Ports) == 0 && len(local) == 0 {
 		next = nil
 	}
-	if !reflect.DeepEqual(next, s.Dialled) {
-		s.Dialled = next
-	}
+	s.Dialled, s.Owners.Dialled = unlessEqual(s.Dialled, next), local
 }
 
-// podAddresses returns the addresses of the pods of some services.
-func (s *state) podAddresses(services []mesh.ServiceName) map[netip.Addr]bool {
-	out := map[netip.Addr]bool{}
-	for _, name := range services {
-		for _, w := range s.Backends.At(name).Instances {
-			if !w.Machine && w.UID != "" {
-				out[w.Address] = true
+// unlessEqual returns next, or old if it is equal, because readers compare pointers.
+func unlessEqual(old, next *mesh.Dialled) *mesh.Dialled {
+	if reflect.DeepEqual(old, next) {
+		return old
+	}
+	return next
+}
+
+// diallingOtherwise returns the namespaces for which an endpoint of some services has another owner than for the rest.
+func (s *state) diallingOtherwise(services []mesh.ServiceName) map[string]bool {
+	out := map[string]bool{}
+	for e := range s.dialledEndpoints(services) {
+		if e.claim.Service {
+			continue
+		}
+		usual := s.Owners.Dials(e.at, e.claim, "")
+		for _, namespace := range s.Owners.Namespaces(e.at.Addr()) {
+			if s.Owners.Dials(e.at, e.claim, namespace) != usual {
+				out[namespace] = true
 			}
 		}
 	}
 	return out
 }
 
-// dialled are the ports of one service, without those that are taken, and without machines at the addresses of pods.
-func dialled(service *mesh.Service, b *mesh.Backends, taken map[netip.AddrPort]bool, pods map[netip.Addr]bool) []mesh.DialledPort {
+// dialledEndpoint is where an instance with a sidecar serves one port of a headless service.
+type dialledEndpoint struct {
+	service  mesh.ServiceName
+	instance *mesh.Workload
+	port     uint32
+	at       netip.AddrPort
+	claim    mesh.Claim
+}
+
+func (s *state) dialledEndpoints(services []mesh.ServiceName) iter.Seq[dialledEndpoint] {
+	return func(yield func(dialledEndpoint) bool) {
+		for _, name := range services {
+			service := s.Services.At(name)
+			for _, w := range s.Backends.At(name).Instances {
+				if w.Bare || !w.Address.IsValid() {
+					continue
+				}
+				claim := s.endpointClaim(service, w)
+				for _, p := range service.Ports {
+					at := netip.AddrPortFrom(w.Address, uint16(w.TargetPort(p)))
+					if at.Port() != 0 && !yield(dialledEndpoint{name, w, p.Number, at, claim}) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// dialledFrom returns the endpoints of some headless services for the clients of a namespace.
+func (s *state) dialledFrom(namespace string, services []mesh.ServiceName) *mesh.Dialled {
+	winners := map[netip.AddrPort]dialledEndpoint{} // several services may have a workload: the first leads to it
+	for e := range s.dialledEndpoints(services) {
+		if had, taken := winners[e.at]; taken && mesh.CompareClaims(namespace, had.claim, e.claim) <= 0 {
+			continue
+		}
+		if e.claim.Service || s.Owners.Dials(e.at, e.claim, namespace) {
+			winners[e.at] = e
+		}
+	}
+	byService := map[mesh.ServiceName][]dialledEndpoint{}
+	for _, e := range winners {
+		byService[e.service] = append(byService[e.service], e)
+	}
+	out := &mesh.Dialled{}
+	for _, name := range services {
+		out.Ports = append(out.Ports, dialled(name, byService[name])...)
+	}
+	return out
+}
+
+// dialled groups the endpoints of one service.
+func dialled(service mesh.ServiceName, endpoints []dialledEndpoint) []mesh.DialledPort {
 	type key struct {
 		port, target      uint32
 		account, workload string
 	}
 	by := map[key][]netip.Addr{}
-	for _, w := range b.Instances {
-		if w.Bare || !w.Address.IsValid() || w.Machine && pods[w.Address] {
-			continue
-		}
-		name := traffic.Of("", w).Name()
-		for _, p := range service.Ports {
-			at := netip.AddrPortFrom(w.Address, uint16(w.TargetPort(p)))
-			if at.Port() == 0 || taken[at] {
-				continue
-			}
-			taken[at] = true
-			k := key{p.Number, uint32(at.Port()), w.Name.Namespace + "/" + w.ServiceAccount, name}
-			by[k] = append(by[k], w.Address)
-		}
+	for _, e := range endpoints {
+		w := e.instance
+		k := key{e.port, uint32(e.at.Port()), w.Name.Namespace + "/" + w.ServiceAccount, traffic.Of("", w).Name()}
+		by[k] = append(by[k], w.Address)
 	}
 	var out []mesh.DialledPort
 	for k, addresses := range maps.All(by) {
 		slices.SortFunc(addresses, netip.Addr.Compare)
-		out = append(out, mesh.DialledPort{Service: service.Name, Port: k.port, Target: k.target, Account: k.account, Workload: k.workload, Addresses: addresses})
+		out = append(out, mesh.DialledPort{Service: service, Port: k.port, Target: k.target, Account: k.account, Workload: k.workload, Addresses: addresses})
 	}
 	slices.SortFunc(out, func(a, b mesh.DialledPort) int {
-		return cmp.Or(cmp.Compare(a.Target, b.Target), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Workload, b.Workload))
+		return cmp.Or(cmp.Compare(a.Target, b.Target), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Workload, b.Workload), cmp.Compare(a.Port, b.Port))
 	})
 	return out
 }

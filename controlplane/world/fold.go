@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -28,8 +29,8 @@ type state struct {
 	zones pmap.Map[string, int]
 	// unselected are the Endpoints that their service does not select.
 	unselected unselected
-	// sidecars are the workloads with a sidecar by address, sorted.
-	sidecars pmap.Map[netip.Addr, []mesh.WorkloadName]
+	// endpointRows are the claims of each service's endpoints in Snapshot.Owners.
+	endpointRows pmap.Map[mesh.ServiceName, []owners.Row]
 	// transitions are those of the services that running pods have just left.
 	transitions pmap.Map[mesh.ServiceName, transition]
 	// headless are the services without an address.
@@ -231,6 +232,10 @@ func (f *folding) setObject(u mesh.SetObject) {
 // know it. That ends when another party decides the health: the kubelet, a sidecar, or none.
 func (f *folding) setWorkload(w *mesh.Workload) {
 	old, known := f.instances.Get(w.Name)
+	if known && w.Entry && w.Since == 0 { // a dry run: an edit keeps the entry's age
+		aged := *w
+		aged.Since, w = old.Since, &aged
+	}
 	if known && old.Address == w.Address && old.Bare == w.Bare && old.Machine == w.Machine {
 		next := *w
 		if next.Ready, next.Down = old.Ready, old.Down; reflect.DeepEqual(*old, next) {

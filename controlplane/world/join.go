@@ -28,11 +28,12 @@ func (f *folding) finish() (state, bool) {
 	s.services, s.workloads = f.services.close(), f.workloads.close()
 	s.Machines, s.machineLabels = f.machines.Map(), f.machineLabels.close()
 	f.joinEdges()
+	f.joinOwners()
 	f.joinBackends()
+	f.joinEndpointOwners()
 	f.joinDialled()
 	f.joinServing()
 	f.joinGatewayAccounts()
-	f.joinAddressOwners()
 	f.joinLingering(f.touched, f.joinImports())
 	f.joinImportRules()
 	if zones := f.zones.Map(); !zones.Same(s.zones) {
@@ -202,6 +203,7 @@ func (f *folding) behind(service *mesh.Service, old *mesh.Backends) (b *mesh.Bac
 		}
 	}
 	b.Accounts = slices.Sorted(maps.Keys(accounts))
+	b.Foreign = s.foreignEndpoints(service, b.Instances)
 	b.Edge = b.Bare && service.Export != nil && len(s.Edges) > 0
 	if service.Headless && service.Export != nil {
 		b.Pods, b.OmittedPods = s.podRecords(service, b)
@@ -251,7 +253,7 @@ func SubsetKeys(s *Snapshot, name mesh.ServiceName) []string {
 
 func sameBackends(a, b *mesh.Backends) bool {
 	return slices.Equal(a.Instances, b.Instances) && slices.Equal(a.Accounts, b.Accounts) && a.Bare == b.Bare && a.Served == b.Served && reflect.DeepEqual(a.Slots, b.Slots) &&
-		a.Edge == b.Edge && a.OmittedPods == b.OmittedPods && reflect.DeepEqual(a.Pods, b.Pods)
+		a.Edge == b.Edge && a.OmittedPods == b.OmittedPods && reflect.DeepEqual(a.Pods, b.Pods) && maps.Equal(a.Foreign, b.Foreign)
 }
 
 // joinServing finds the services of the workloads that changed. Those that stand behind the same share what says so.

@@ -3,6 +3,7 @@ package world
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -47,12 +48,24 @@ func (f *folding) joinLingering(names ...map[mesh.ServiceName]bool) {
 			for of := range servers(after, name) {
 				delete(next, of)
 			}
+			next.keepToOwner(after.Services.At(name))
 			if !maps.Equal(old, next) {
 				remember(left, lingering, name, next)
 			}
 		}
 	}
 	s.left, s.Lingering = left.Map(), lingering.Map()
+}
+
+// keepToOwner forgets the identities of a host's previous owner when it passes to another namespace's ServiceEntry.
+func (l leavers) keepToOwner(service *mesh.Service) {
+	if service == nil || service.Outside == nil {
+		return
+	}
+	maps.DeleteFunc(l, func(of server, _ int) bool {
+		namespace, _, hasAccount := strings.Cut(of.account, "/")
+		return hasAccount && !mesh.InNamespace(namespace, service.Home())
+	})
 }
 
 // pass lets a second pass; changed is false when there is nothing new to see.

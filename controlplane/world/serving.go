@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -86,7 +87,7 @@ func addressKey(address netip.Addr) mesh.WorkloadName {
 	return mesh.WorkloadName{Name: address.String()}
 }
 
-// touchListing updates the index of sidecars, and marks the services that list a changed workload or its address.
+// touchListing marks the services that list a changed workload or its address.
 func (f *folding) touchListing() {
 	s := &f.state
 	touch := func(key mesh.WorkloadName) {
@@ -94,53 +95,26 @@ func (f *folding) touchListing() {
 			f.touched[service] = true
 		}
 	}
-	index := s.sidecars.Edit()
 	for name := range f.moved {
 		touch(name)
-		was, is := sidecarAddress(f.old.Workloads.At(name)), sidecarAddress(s.Workloads.At(name))
-		if is.IsValid() {
-			touch(addressKey(is))
-		}
-		if was == is {
-			continue
-		}
-		if had, ok := index.Get(was); ok {
-			touch(addressKey(was))
-			rest := slices.DeleteFunc(slices.Clone(*had), func(n mesh.WorkloadName) bool { return n == name })
-			index.Put(was, &rest)
-			if len(rest) == 0 {
-				index.Drop(was)
+		for _, w := range []*mesh.Workload{f.old.Workloads.At(name), s.Workloads.At(name)} {
+			if hasSidecar(w) && w.Address.IsValid() {
+				touch(addressKey(w.Address))
 			}
 		}
-		if is.IsValid() {
-			names := []mesh.WorkloadName{name}
-			if had, ok := index.Get(is); ok {
-				names = append(names, *had...)
-			}
-			slices.SortFunc(names, mesh.WorkloadName.Compare)
-			index.Put(is, &names)
-		}
 	}
-	s.sidecars = index.Map()
-}
-
-func sidecarAddress(w *mesh.Workload) netip.Addr {
-	if !hasSidecar(w) {
-		return netip.Addr{}
-	}
-	return w.Address
 }
 
 // sidecarAt returns the workload with a sidecar at an address, or nil. A WorkloadEntry can name any address, so it
 // applies only in its own namespace, and after pods. Of two pods, the unready one has usually given up the address.
 func (s *state) sidecarAt(address netip.Addr, namespace string) *mesh.Workload {
-	names := s.sidecars.At(address)
-	if names == nil {
-		return nil
-	}
 	var found *mesh.Workload
-	for _, name := range *names {
+	for row := range s.Owners.Rows(address) {
+		name := mesh.WorkloadName{Namespace: row.Object.Namespace, Name: row.Object.Name}
 		w := s.Workloads.At(name)
+		if row.Kind != owners.Pod && row.Kind != owners.Machine || !hasSidecar(w) {
+			continue
+		}
 		if !w.Machine && w.Ready {
 			return w
 		}

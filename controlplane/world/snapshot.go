@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"isthmus.dev/isthmus/controlplane/internal/attach"
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -42,7 +43,11 @@ type Snapshot struct {
 	Senders pmap.Map[mesh.Host, pmap.Map[mesh.ObjectName, struct{}]]
 	// Entries are the ServiceEntries that claim a host or an address, one service for each of their hosts, the oldest first.
 	Entries pmap.Map[string, []*mesh.Service]
-	// AddressOwners are the Services and workloads that have one of those addresses.
+	// Owners decides which object has an address. Everything that acts on an address consults it.
+	Owners owners.Table
+	// AddressOwners are the Services and workloads that have an address of Entries.
+	//
+	// Deprecated: The owner depends on the client and the port. Use Owners.
 	AddressOwners pmap.Map[netip.Addr, mesh.Claim]
 	// Mesh is what counts for the whole mesh of this cluster; nil where nothing is said.
 	Mesh *rule.Mesh

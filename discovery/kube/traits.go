@@ -34,12 +34,22 @@ func compiledService(by *config.Compiler, u *unstructured.Unstructured) mesh.Set
 	traits := traitsOf(&spec)
 	service, _ := value.(*mesh.Service)
 	if service == nil || !traits.Headless && !address.Is4() {
-		out.Value = &mesh.Bypassed{Why: unexportable(&spec, traits)}
+		out.Value = &mesh.Bypassed{Why: unexportable(&spec, traits), Address: clusterIPv4(&spec)}
 		return out
 	}
 	service.Listed, service.Headless, service.Address, service.Traits = true, traits.Headless, address, traits
 	out.Value = service
 	return out
+}
+
+// clusterIPv4 returns a Service's primary or secondary IPv4 address, or the zero value.
+func clusterIPv4(spec *corev1.ServiceSpec) netip.Addr {
+	for _, text := range append([]string{spec.ClusterIP}, spec.ClusterIPs...) {
+		if address, err := netip.ParseAddr(text); err == nil && address.Is4() {
+			return address
+		}
+	}
+	return netip.Addr{}
 }
 
 func traitsOf(spec *corev1.ServiceSpec) *mesh.Traits {

@@ -94,9 +94,13 @@ func (t Table) Dials(to netip.AddrPort, endpoint mesh.Claim, namespace string) b
 // ForbidsExport returns the claim that keeps an endpoint with a written address from being exported, or nil. An
 // endpoint with a sidecar proves its identity, so only one without can stand in for another namespace's machine.
 func (t Table) ForbidsExport(address netip.Addr, endpoint mesh.Claim, sidecar bool) *mesh.Claim {
+	// While a pod IP is being reused it has two pods, and that of the endpoint's namespace applies.
 	owner := t.strongest(address, endpoint.Object.Namespace, func(r Row) bool {
-		return r.Kind == VIP || r.Kind == Bypassed || r.Kind == Pod || r.Kind == Machine && !sidecar
+		return r.Kind == VIP || r.Kind == Bypassed || r.Kind == Pod
 	})
+	if owner == nil && !sidecar {
+		owner = t.strongest(address, "", func(r Row) bool { return r.Kind == Machine })
+	}
 	if !Beats(owner, endpoint, "") {
 		return nil
 	}

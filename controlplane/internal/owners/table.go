@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/internal/sortedlist"
 	"isthmus.dev/isthmus/mesh"
@@ -46,6 +47,17 @@ type Claim struct {
 	Entry *mesh.Service
 }
 
+// OfWorkload returns a workload's claim to its address: assigned for a pod, written for a WorkloadEntry. That includes
+// the entries that machines register, because a machine reports its own address.
+func OfWorkload(w *mesh.Workload) mesh.Claim {
+	name := mesh.ObjectName{Kind: mesh.KindWorkload, Namespace: w.Name.Namespace, Name: w.Name.Name}
+	if !w.Entry && !w.Machine {
+		return mesh.Claim{Object: name, Service: true}
+	}
+	name.Kind = config.KindWorkloadEntry
+	return mesh.Claim{Object: name, Since: w.Since}
+}
+
 // Row is a claim with its address or range.
 type Row struct {
 	Prefix netip.Prefix
@@ -70,7 +82,7 @@ type Table struct {
 // Changes counts the rows to add to a table, or if negative to remove.
 type Changes map[Row]int
 
-// Swap replaces the rows of one object. It ignores rows without an address.
+// Swap replaces the rows of one object.
 func (c Changes) Swap(before, after []Row) {
 	if slices.Equal(before, after) {
 		return
@@ -83,7 +95,7 @@ func (c Changes) Swap(before, after []Row) {
 	}
 }
 
-// With returns the changed table.
+// With returns the changed table. It ignores rows without an address.
 func (t Table) With(changes Changes) Table {
 	vips, others, ranges := counts[netip.Addr]{}, counts[netip.Addr]{}, counts[netip.Prefix]{}
 	for row, n := range changes {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -22,13 +23,13 @@ type claimed struct {
 }
 
 // AddressWinner returns the host that callers with a view reach at an address and port, or nil. hosts are those whose
-// ServiceEntries may list the address, and owner is the Service or workload that has it, or nil.
+// ServiceEntries may list the address, and owner is its owner for those callers in [world.Snapshot.Owners], or nil.
 func AddressWinner(hosts []*translate.Host, owner *mesh.Claim, address netip.Addr, port uint32, view string) *translate.Host {
 	namespace, _, _ := strings.Cut(view, "/")
 	var best *translate.Host
 	for _, h := range hosts {
 		h = h.In(view)
-		if _, ok := h.Port(port); !ok || !h.Sees(view) || !slices.Contains(h.Outside.Claimed(), address) || owner.Excludes(h.Outside.Claim()) {
+		if _, ok := h.Port(port); !ok || !h.Sees(view) || !slices.Contains(h.Outside.Claimed(), address) || owners.Beats(owner, h.Outside.Claim(), namespace) {
 			continue
 		}
 		if best == nil || mesh.CompareClaims(namespace, h.Outside.Claim(), best.Outside.Claim()) < 0 {
@@ -36,6 +37,12 @@ func AddressWinner(hosts []*translate.Host, owner *mesh.Claim, address netip.Add
 		}
 	}
 	return best
+}
+
+// owner returns the owner of an address and port for callers with a view, or nil.
+func (p Plan) owner(address netip.Addr, port uint32, view string) *mesh.Claim {
+	namespace, _, _ := strings.Cut(view, "/")
+	return p.seen.Owners.Owner(address, port, owners.Client{Namespace: namespace, Scope: p.self.Scope(view)})
 }
 
 // claimants returns the built hosts whose ServiceEntries list an address, by name.
@@ -58,7 +65,7 @@ func (p Plan) addressesWon(h *translate.Host, port uint32, view string) []*trans
 	}
 	var out []*translate.Host
 	for _, address := range h.Outside.Claimed() {
-		if winner := AddressWinner(p.claimants(address), p.seen.AddressOwners.At(address), address, port, view); winner != nil && winner.Name == h.Name {
+		if winner := AddressWinner(p.claimants(address), p.owner(address, port, view), address, port, view); winner != nil && winner.Name == h.Name {
 			out = append(out, h.At(address))
 		}
 	}
@@ -93,8 +100,10 @@ func (st *step) listenAtAddresses(before pmap.Map[mesh.Host, built], rebuilt map
 			}
 		}
 	}
-	for address := range pmap.Diff(st.old.AddressOwners, st.new.AddressOwners) {
-		touch(address)
+	for _, address := range owners.Changed(st.old.Owners, st.new.Owners, st.addresses.Keys()) {
+		if st.addresses.At(address) != nil {
+			touch(address)
+		}
 	}
 	if len(stale) == 0 {
 		return
@@ -128,6 +137,9 @@ func (st *step) forgetChoices(name mesh.Host) {
 // buildAddress computes the listeners of an address for all callers, and what differs for some views.
 func (st *step) buildAddress(address netip.Addr) *made {
 	hosts, views, ports := st.claimants(address), map[string]bool{}, map[uint32]bool{}
+	for _, namespace := range st.new.Owners.Namespaces(address) {
+		views[namespace] = true
+	}
 	for _, h := range hosts {
 		for _, view := range st.namespacesOf(h) {
 			views[view] = true
@@ -142,7 +154,7 @@ func (st *step) buildAddress(address netip.Addr) *made {
 		out := map[string][]resource{}
 		for _, number := range slices.Sorted(maps.Keys(ports)) {
 			// Routes exist only once the host has a virtual address.
-			if h := AddressWinner(hosts, st.new.AddressOwners.At(address), address, number, view); h != nil && h.VIP.IsValid() {
+			if h := AddressWinner(hosts, st.owner(address, number, view), address, number, view); h != nil && h.VIP.IsValid() {
 				p, _ := h.Port(number)
 				out[xds.ListenerType] = append(out[xds.ListenerType], translate.Listener(h.At(address), p, h.For(view), finder(st.hosts, view, nil)))
 				st.work.Listeners++

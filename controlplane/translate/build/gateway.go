@@ -149,7 +149,7 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 		add(backends.Instances[at:at+1], func(port uint32) string { return mesh.PodSNI(record.Hostname, port, host) })
 	}
 	if slices.ContainsFunc(s.Identity.Links, func(l mesh.Link) bool { return l.Calls(service) }) {
-		meshed := slices.DeleteFunc(slices.Clone(backends.Instances), func(w *mesh.Workload) bool { return w.Bare })
+		meshed := slices.DeleteFunc(slices.Clone(backends.Callable()), func(w *mesh.Workload) bool { return w.Bare })
 		add(meshed, func(port uint32) string { return mesh.SNI(port, "", host) })
 	}
 	return out

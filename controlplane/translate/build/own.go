@@ -138,13 +138,18 @@ func (c catchAll) visible() *mesh.Dialled {
 	return d
 }
 
-// confine replaces the shared catch-all listener if the workload's Sidecar sets an outbound policy, or if it sees address ranges.
+// confine replaces the shared catch-all listener if the workload's Sidecar sets an outbound policy, if it sees address ranges,
+// or if a headless endpoint has another owner for its namespace.
 func (o *Own) confine(s *world.Snapshot, scope *rule.Scope, ranges *translate.Ranges, namespace string, had Own) {
 	ownPolicy := scope != nil && scope.Closed != nil
-	if !ownPolicy && ranges == nil {
+	dialled := s.Owners.Dialled[namespace]
+	if !ownPolicy && ranges == nil && dialled == nil {
 		return
 	}
 	o.rest = catchAllOf(s)
+	if dialled != nil {
+		o.rest.dialled = dialled
+	}
 	if o.rest.ranges = ranges; ownPolicy {
 		if o.rest.closed = *scope.Closed; o.rest.closed {
 			o.rest.scope, o.rest.namespace = scope, namespace
