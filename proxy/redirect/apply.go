@@ -65,7 +65,7 @@ func Remove() error {
 	if err != nil {
 		return explain(fmt.Errorf("open nftables: %w", err))
 	}
-	for _, name := range []string{table, revokeTable, sourceTable} {
+	for _, name := range []string{table, revokeTable, sourceTable, externalTable} {
 		kernel := &nftables.Table{Family: nftables.TableFamilyIPv4, Name: name}
 		conn.AddTable(kernel)
 		conn.DelTable(kernel)

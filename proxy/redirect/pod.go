@@ -139,6 +139,9 @@ func (p *Pod) Install(dnsServers []string, warn func(error)) error {
 	if err := AllowRevoke(p.config); err != nil {
 		warn(hint.Wrap(fmt.Errorf("evicting a cluster will not close its open connections: %w", err), hint.Of(err)))
 	}
+	if err := TranslateExternal(p.config); err != nil {
+		warn(err)
+	}
 	// Last, because a pod that waits for the CNI plugin starts as soon as this table is in effect.
 	return Apply(plan)
 }

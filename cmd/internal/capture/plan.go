@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/internal/vipnat"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -33,6 +34,8 @@ type Host struct {
 type Plan struct {
 	table  string
 	chains []chain
+	// external is a second table, of the family ip, whose addresses outlast a new plan.
+	external vipnat.Config
 }
 
 // chain is a base chain if it has a hook. It follows the chains that it jumps to.
@@ -108,7 +111,11 @@ func NewPlan(f sidecar.File, h Host) Plan {
 	if f.Loopback {
 		chains = append(chains, chain{"postrouting", "nat", "postrouting", sourcePriority, each(f.Declared(), tcp.port, user(h.Sidecar), from(toApplication), sourceNAT(localhost))})
 	}
-	return Plan{table: tablePrefix + f.Name, chains: chains}
+	external := vipnat.Config{Table: tablePrefix + f.Name, User: h.Sidecar, Port: p.ports.Inbound, Priority: priority + 1, SkipTCP: true}
+	if !f.AllUsers {
+		external.Clients = h.Users
+	}
+	return Plan{table: tablePrefix + f.Name, chains: chains, external: external}
 }
 
 // inbound applies an action to the captured ports. The packet is addressed to the machine.

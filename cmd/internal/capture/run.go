@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/vipnat"
 )
 
 // inspectEvery is how soon the rules follow resolv.conf, sshd's configuration and the other sidecars.
@@ -141,6 +142,9 @@ func (k *keeper) restore() error {
 func (k *keeper) install() error {
 	if err := k.plan.apply(); err != nil {
 		return err
+	}
+	if err := vipnat.Install(k.plan.external); err != nil {
+		k.cfg.Log.Warn("UDP will not reach the hosts of ServiceEntries", "err", err, "hint", hint.Of(explain(err)))
 	}
 	k.installed, _ = k.plan.installed() // if it has changed again, another event follows
 	return nil

@@ -45,7 +45,7 @@ func explain(err error) error {
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
 		return hint.Wrap(hint.Code(err, exit.CodeNotAllowed), "run the command with sudo; it needs CAP_NET_ADMIN")
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.EPROTONOSUPPORT):
-		return hint.Wrap(err, "the kernel may lack modules; as root: modprobe -a nf_tables nft_chain_nat nft_redir nft_nat nft_ct nft_fib_inet nft_reject_inet veth")
+		return hint.Wrap(err, "the kernel may lack modules; as root: modprobe -a nf_tables nft_chain_nat nft_redir nft_nat nft_masq nft_ct nft_fib_inet nft_reject_inet veth")
 	}
 	return err
 }
@@ -124,8 +124,10 @@ func Remove(name string) error {
 	}
 	defer conn.CloseLasting()
 	table := tableNamed(tablePrefix + name)
-	conn.AddTable(table)
-	conn.DelTable(table)
+	for _, t := range []*nftables.Table{table, {Family: nftables.TableFamilyIPv4, Name: table.Name}} {
+		conn.AddTable(t)
+		conn.DelTable(t)
+	}
 	if err := conn.Flush(); err != nil {
 		return explain(fmt.Errorf("remove nftables table inet %s: %w", table.Name, err))
 	}

@@ -1,0 +1,190 @@
+//go:build linux
+
+// Package vipnat translates the virtual IP of an external host to its real address, for the packets that bypass the
+// sidecar: UDP, ICMP and TCP on excluded ports.
+//
+// A sidecar has no CAP_NET_ADMIN, so it fills the map with datagrams that the rules read:
+//
+//	map real { type ipv4_addr : ipv4_addr; flags dynamic; }
+//	chain learn {
+//		type filter hook output priority raw - 2
+//		SIDECAR @th,128,8 1 delete @real { @th,64,32 : @th,96,32 }
+//		SIDECAR add @real { @th,64,32 : @th,96,32 } drop
+//	}
+//	chain translate { type nat hook output priority PRIORITY; dnat to ip daddr map @real }
+//	chain source { type nat hook postrouting priority srcnat - 1; ct original ip daddr @real oif != lo masquerade }
+//
+// SIDECAR matches the sidecar's datagrams to 127.0.0.1 and [Config.Port].
+package vipnat
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// Config describes the rules of one sidecar.
+type Config struct {
+	// Table is the name of a table of the family ip.
+	Table string
+	// Mark identifies the sidecar's sockets. If it is 0, User does.
+	Mark, User uint32
+	// Port is the sidecar's inbound port, which tells the sidecars of a machine apart.
+	Port uint16
+	// Priority must follow that of the chain that redirects connections to the sidecar.
+	Priority int32
+	// Clients are the users whose packets are translated; empty means all.
+	Clients []uint32
+	// SkipTCP is for a sidecar that gets every TCP connection to a virtual IP.
+	SkipTCP bool
+}
+
+// Offsets from the start of the UDP header, and of the IPv4 header.
+const (
+	portOffset        = 2
+	virtualOffset     = 8
+	realOffset        = 12
+	replaceOffset     = 16
+	destinationOffset = 16
+)
+
+const (
+	key, value     = unix.NFT_REG_1, unix.NFT_REG_2
+	dynsetDelete   = 2 // NFT_DYNSET_OP_DELETE, since Linux 5.4
+	loopbackIndex  = 1
+	maxAddresses   = 1<<16 - 1
+	learnPriority  = -302
+	sourcePriority = 99
+)
+
+var localhost = [4]byte{127, 0, 0, 1}
+
+// Install installs the rules in the network namespace of the calling thread. It retains the addresses of an earlier call.
+func Install(c Config) error {
+	conn, err := nftables.New()
+	if err != nil {
+		return fmt.Errorf("open nftables: %w", err)
+	}
+	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: c.Table})
+	set := &nftables.Set{
+		Table: table, Name: "real", KeyType: nftables.TypeIPAddr, DataType: nftables.TypeIPAddr,
+		IsMap: true, Dynamic: true, Size: maxAddresses,
+	}
+	if err := conn.AddSet(set, nil); err != nil {
+		return fmt.Errorf("add nftables map %s: %w", set.Name, err)
+	}
+	replace := func(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority int32, rules ...[]expr.Any) {
+		chain := &nftables.Chain{Table: table, Name: name}
+		conn.AddChain(chain) // deleting a missing chain is an error
+		conn.FlushChain(chain)
+		conn.DelChain(chain)
+		chain.Type, chain.Hooknum, chain.Priority = kind, hook, new(nftables.ChainPriority(priority))
+		conn.AddChain(chain)
+		for _, rule := range rules {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: rule})
+		}
+	}
+	replace("learn", nftables.ChainTypeFilter, nftables.ChainHookOutput, learnPriority, c.learn(set)...)
+	replace("translate", nftables.ChainTypeNAT, nftables.ChainHookOutput, c.Priority, c.translate(set)...)
+	// The kernel chose the source address for the virtual IP, and the real one may be behind another interface.
+	replace("source", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, sourcePriority, []expr.Any{
+		&expr.Ct{Key: expr.CtKeyDST, Register: key},
+		&expr.Lookup{SourceRegister: key, DestRegister: value, IsDestRegSet: true, SetName: set.Name, SetID: set.ID},
+		&expr.Meta{Key: expr.MetaKeyOIF, Register: key},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: key, Data: binaryutil.NativeEndian.PutUint32(loopbackIndex)},
+		&expr.Masq{},
+	})
+	if err := conn.Flush(); err != nil {
+		return fmt.Errorf("apply nftables table ip %s: %w", c.Table, err)
+	}
+	return nil
+}
+
+func (c Config) learn(set *nftables.Set) [][]expr.Any {
+	owner := metaIs(expr.MetaKeySKUID, c.User)
+	if c.Mark != 0 {
+		owner = metaIs(expr.MetaKeyMARK, c.Mark)
+	}
+	sidecar := slices.Concat(protocolIs(unix.IPPROTO_UDP), owner, equal(destination(), localhost[:]),
+		equal(transport(key, portOffset, 2), binaryutil.BigEndian.PutUint16(c.Port)))
+	change := func(operation uint32) []expr.Any {
+		return []expr.Any{
+			transport(key, virtualOffset, 4), transport(value, realOffset, 4),
+			&expr.Dynset{SrcRegKey: key, SrcRegData: value, SetName: set.Name, SetID: set.ID, Operation: operation},
+		}
+	}
+	return [][]expr.Any{
+		slices.Concat(sidecar, equal(transport(key, replaceOffset, 1), []byte{1}), change(dynsetDelete)),
+		slices.Concat(sidecar, change(unix.NFT_DYNSET_OP_ADD), []expr.Any{&expr.Verdict{Kind: expr.VerdictDrop}}),
+	}
+}
+
+func (c Config) translate(set *nftables.Set) (rules [][]expr.Any) {
+	if c.SkipTCP {
+		rules = append(rules, append(protocolIs(unix.IPPROTO_TCP), &expr.Verdict{Kind: expr.VerdictReturn}))
+	}
+	dnat := []expr.Any{
+		destination(),
+		&expr.Lookup{SourceRegister: key, DestRegister: key, IsDestRegSet: true, SetName: set.Name, SetID: set.ID},
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: key},
+	}
+	if len(c.Clients) == 0 {
+		return append(rules, dnat)
+	}
+	for _, user := range c.Clients {
+		rules = append(rules, slices.Concat(metaIs(expr.MetaKeySKUID, user), dnat))
+	}
+	return rules
+}
+
+func equal(load expr.Any, want []byte) []expr.Any {
+	return []expr.Any{load, &expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: want}}
+}
+
+func metaIs(what expr.MetaKey, want uint32) []expr.Any {
+	return equal(&expr.Meta{Key: what, Register: key}, binaryutil.NativeEndian.PutUint32(want))
+}
+
+func protocolIs(protocol byte) []expr.Any {
+	return equal(&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: key}, []byte{protocol})
+}
+
+func destination() expr.Any {
+	return &expr.Payload{DestRegister: key, Base: expr.PayloadBaseNetworkHeader, Offset: destinationOffset, Len: 4}
+}
+
+func transport(register, offset, length uint32) expr.Any {
+	return &expr.Payload{DestRegister: register, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: length}
+}
+
+// Set translates the IPv4 address virtual to actual, for new flows. It uses only c.Mark and c.Port, and must run as the
+// sidecar. An existing translation changes only if replace is set, which leaves a moment without any.
+func (c Config) Set(virtual, actual netip.Addr, replace bool) error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("open a socket: %w", err)
+	}
+	defer unix.Close(fd)
+	if c.Mark != 0 {
+		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, int(c.Mark)); err != nil {
+			return fmt.Errorf("mark a socket: %w", err)
+		}
+	}
+	datagram := slices.Concat(virtual.AsSlice(), actual.AsSlice(), []byte{0})
+	if replace {
+		datagram[len(datagram)-1] = 1
+	}
+	switch err := unix.Sendto(fd, datagram, 0, &unix.SockaddrInet4{Addr: localhost, Port: int(c.Port)}); {
+	case errors.Is(err, unix.EPERM): // the rule has recorded the addresses and dropped the datagram
+		return nil
+	case err != nil:
+		return fmt.Errorf("update the nftables map: %w", err)
+	}
+	return errors.New("the nftables rules that translate virtual IPs are missing")
+}

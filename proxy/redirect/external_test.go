@@ -1,0 +1,32 @@
+package redirect
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/internal/vipnat"
+)
+
+func TestKernelExcludedPortReachesTheRealAddress(t *testing.T) {
+	network(t).do(t, func() error { listen(t, "remote", remoteAddress+":8080"); return nil })
+	config := Config{ExcludeOutbound: []uint16{8080}}
+	sidecar(t, config)
+	nat, vip := vipnat.Config{Mark: DefaultMark, Port: DefaultInboundPort}, netip.MustParseAddr("240.240.0.9")
+	if err := nat.Set(vip, netip.MustParseAddr(remoteAddress), false); err == nil {
+		t.Error("a translation without its rules reports no error")
+	}
+	for _, address := range []string{podAddress, remoteAddress} { // the name moves
+		if err := TranslateExternal(config); err != nil {
+			t.Fatal(err)
+		}
+		if err := nat.Set(vip, netip.MustParseAddr(address), true); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for address, want := range map[string]string{"240.240.0.9:8080": "remote ", "240.240.0.9:80": "outbound 240.240.0.9:80"} {
+		if got := ask(address, caller{}); !strings.HasPrefix(got, want) {
+			t.Errorf("%s: got %q, want %q", address, got, want)
+		}
+	}
+}
