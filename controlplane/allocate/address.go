@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -217,7 +218,7 @@ func offset(a netip.Addr) uint32 {
 	return binary.BigEndian.Uint32(b[:]) % size
 }
 
-// free is the first usable address that is not taken, from the host's hash on.
+// free is the first usable address that is not taken, from the host's hash on. It avoids those that agents assign.
 func (t *Table) free(h mesh.Host) (netip.Addr, bool) {
 	sum := sha256.Sum256([]byte(h))
 	start := binary.BigEndian.Uint32(sum[:]) % size
@@ -225,7 +226,7 @@ func (t *Table) free(h mesh.Host) (netip.Addr, bool) {
 	base := binary.BigEndian.Uint32(b[:])
 	for i := range uint32(size) {
 		binary.BigEndian.PutUint32(b[:], base+(start+i)%size)
-		if a := netip.AddrFrom4(b); Usable(a) && t.taken[a] == "" {
+		if a := netip.AddrFrom4(b); Usable(a) && t.taken[a] == "" && !hostindex.Aliases.Contains(a) {
 			return a, true
 		}
 	}

@@ -2,15 +2,20 @@ package translate
 
 import (
 	"cmp"
+	"slices"
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
 )
 
 // Names is what the agent's DNS answers for one host. Each host has a resource of its own, so that a new one costs its own size.
 // Agents of earlier releases read only Addresses, so they resolve a headless import to its VIP.
-func Names(h *Host) xds.Resource {
+func Names(h *Host) xds.Resource { return NamesUnder(h, h.For("")) }
+
+// NamesUnder is [Names] for the clients with some rules.
+func NamesUnder(h *Host, rules rule.Effective) xds.Resource {
 	table := &workload.NameTable{Addresses: map[string]string{string(h.Name): cmp.Or(h.ClusterSetIP, h.VIP).String()}}
 	if h.Headless {
 		all := &workload.AddressRecord{Name: string(h.Name)}
@@ -26,7 +31,28 @@ func Names(h *Host) xds.Resource {
 	} else if h.ClusterSetIP.IsValid() {
 		table.Services = h.serviceRecords(h.Name, func(p mesh.Port) uint32 { return p.Number })
 	}
+	if h.Outside != nil {
+		table.EntryResolves = h.resolvesItself(rules)
+		for _, p := range h.Ports {
+			table.EntryPorts = append(table.EntryPorts, p.Number)
+		}
+	}
 	return resource(string(h.Name), table)
+}
+
+// resolvesItself reports whether all traffic for a ServiceEntry's host goes to the address that DNS has for the name.
+func (h *Host) resolvesItself(rules rule.Effective) bool {
+	if len(h.Outside.Endpoints) == 0 || rules.Traffic != nil && !onlyForwards(rules.Traffic, h.Name) {
+		return false
+	}
+	return !slices.ContainsFunc(h.Outside.Endpoints, func(e mesh.Endpoint) bool { return e.Address != string(h.Name) })
+}
+
+// onlyForwards reports whether every route leads to a host, and none responds by itself.
+func onlyForwards(routes *rule.Traffic, host mesh.Host) bool {
+	targets := map[mesh.Host]bool{host: true}
+	routes.AddTargets(targets)
+	return len(targets) == 1 && !slices.ContainsFunc(routes.HTTP, func(r rule.HTTP) bool { return len(r.Targets) == 0 })
 }
 
 // serviceRecords returns the SRV records that lead to one target. at returns its port, or 0 if it does not serve p.

@@ -31,6 +31,8 @@ type OnDemand struct {
 	Load []netip.Prefix
 	// Except are addresses in those networks that are known to get no listener.
 	Except []netip.Addr
+	// Entries is set if ServiceEntries have virtual IPs. The agent replaces those with real addresses on unlisted ports.
+	Entries bool
 }
 
 // Resources returns the catch-all listener, and the resources that lead to the agent and back.
@@ -40,6 +42,9 @@ func (o OnDemand) Resources() Resources {
 
 	first := catchAllListener(o.Self, o.Federation, o.Closed, o.Dialled, o.Ranges)
 	first.FilterChains = append(first.FilterChains, agentChain())
+	if o.Entries && len(o.Load) == 0 {
+		o.Load = []netip.Prefix{mesh.Virtual}
+	}
 	if len(o.Load) > 0 {
 		// The branches for headless endpoints are more specific, and a ServiceEntry's range must not take a Service's traffic.
 		list := first.FilterChainMatcher.GetMatcherList()
@@ -54,7 +59,11 @@ func (o OnDemand) Resources() Resources {
 
 	loaded := &listenerv3.Listener{DefaultFilterChain: agentChain()}
 	out.add(xds.ListenerType, xds.LoadedListener, fromAgent(loaded, xds.LoadedListener, xds.LoadedSocket))
-	unlisted := catchAllListener(o.Self, o.Federation, o.Closed, nil, o.Ranges)
+	var dialled *mesh.Dialled
+	if o.Entries { // a real address may be that of a headless Service's pod
+		dialled = o.Dialled
+	}
+	unlisted := catchAllListener(o.Self, o.Federation, o.Closed, dialled, o.Ranges)
 	out.add(xds.ListenerType, xds.UnlistedListener, fromAgent(unlisted, xds.UnlistedListener, xds.UnlistedSocket))
 	return out
 }

@@ -159,7 +159,7 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 		out[t] = append(out[t], list...)
 	}
 	if h.Named() && len(h.Ports) > 0 {
-		out[xds.NameTableType] = []resource{translate.Names(h)}
+		out[xds.NameTableType] = []resource{translate.NamesUnder(h, rules)}
 		st.work.Names++
 	}
 	return out

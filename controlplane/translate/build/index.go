@@ -27,8 +27,10 @@ type index struct {
 	domains pmap.Map[string, int]
 	// state has ranges and domains as a resource.
 	state xds.State
-	// eager are the ServiceEntry hosts that list addresses or ranges. Every sidecar loads them, because the addresses are not in ranges.
-	eager hostSet
+	// eager are the hosts that every sidecar loads: those outside the mesh, and those of ServiceEntries that list addresses or
+	// ranges, because these are not in ranges.
+	eager    hostSet
+	external externalIndex
 	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
 	entryNames layers
 	// base is the part of the common layer that belongs to no host.
@@ -45,8 +47,10 @@ func (st *step) reindex(before Plan) {
 		ranges := coverRanges(x.owners)
 		rangesChanged, x.ranges = !slices.Equal(ranges, x.ranges), ranges
 	}
-	if domainsChanged := x.trackHosts(before.hosts, st.hosts, st.done); domainsChanged || rangesChanged {
-		x.state = indexState(x.ranges, slices.Sorted(x.domains.Keys()))
+	reservedChanged := x.external.trackVIPs(st.old, st.new)
+	x.external.trackShortNames(st.hosts, st.done)
+	if domainsChanged := x.trackHosts(before.hosts, st.hosts, st.done); domainsChanged || rangesChanged || reservedChanged {
+		x.state = indexState(x.ranges, slices.Sorted(x.domains.Keys()), x.external.reservedAddresses())
 	}
 	catchAllChanged := st.old.Identity != st.new.Identity || catchAllOf(st.old) != catchAllOf(st.new)
 	if st.old.Identity != st.new.Identity || (st.old.Dialled == nil) != (st.new.Dialled == nil) {
@@ -131,7 +135,7 @@ func (x *index) trackHosts(before, after pmap.Map[mesh.Host, built], changed map
 		if is.namedOnDemand() {
 			moved[domain]++
 		}
-		if is == nil || len(is.host.Addresses()) == 0 && !is.host.HasRanges() {
+		if is == nil || len(is.host.Addresses()) == 0 && !is.host.HasRanges() && !outsideMesh(is.host) {
 			eager.Drop(name)
 		} else if x.eager.At(name) == nil {
 			eager.Put(name, present)
@@ -155,8 +159,8 @@ func (x *index) trackHosts(before, after pmap.Map[mesh.Host, built], changed map
 // namedOnDemand reports whether the agent learns the host's name by loading it. b may be nil.
 func (b *built) namedOnDemand() bool { return b != nil && b.host.Outside == nil && b.host.Named() }
 
-func indexState(ranges []netip.Prefix, domains []string) xds.State {
-	x := &workload.OnDemandIndex{Domains: domains}
+func indexState(ranges []netip.Prefix, domains, reserved []string) xds.State {
+	x := &workload.OnDemandIndex{Domains: domains, Reserved: reserved}
 	for _, r := range ranges {
 		x.Ranges = append(x.Ranges, r.String())
 	}
@@ -190,7 +194,7 @@ func (e *edits) putNames(m *made) {
 // catchAllKey is what the catch-all listener of a sidecar depends on, apart from the index.
 type catchAllKey struct {
 	catchAll
-	load bool
+	load, entries bool
 }
 
 // onDemandCatchAll returns the catch-all listener and the way through the agent. load is whether the listener uses that way.
@@ -199,6 +203,7 @@ func (p Plan) onDemandCatchAll(key catchAllKey, except []netip.Addr) xds.State {
 		return cached.(xds.State)
 	}
 	o := translate.OnDemand{Self: key.self, Federation: key.federation, Closed: key.closed, Dialled: key.visible(), Ranges: key.ranges, Except: except}
+	o.Entries = key.entries
 	if key.load {
 		o.Load = p.index.ranges
 	}

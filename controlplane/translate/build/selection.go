@@ -91,7 +91,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		return xds.Union(all, p.selectCatchAll(&s, false)), s
 	}
 	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
-	if s.preload(id.Namespace, had) || s.affected(had) {
+	if s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had) {
 		s.reselect(all, had)
 	}
 	catchAll := p.selectCatchAll(&s, true)
@@ -103,7 +103,7 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 }
 
 func (p Plan) selectCatchAll(s *Selection, load bool) xds.State {
-	key, c := catchAllKey{s.own.rest, load}, &s.catchAll
+	key, c := catchAllKey{s.own.rest, load, p.index.external.entryVIPs > 0}, &s.catchAll
 	if key.catchAll == (catchAll{}) {
 		key.catchAll = catchAllOf(p.seen)
 	}
@@ -306,6 +306,7 @@ func (s *Selection) answer() {
 			answers[string(name)] = *part.answer
 		}
 	}
+	s.answerExternal(answers)
 	slices.Sort(s.loaded)
 	slices.SortFunc(s.except, netip.Addr.Compare)
 	s.used, s.answers = slices.Sorted(maps.Keys(used)), s.answers.With(xds.OnDemandType, answers)
