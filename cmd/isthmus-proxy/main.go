@@ -211,6 +211,9 @@ func run(o options) error {
 		if err := redirect.Apply(plan); err != nil {
 			return err
 		}
+		if err := redirect.TranslateExternal(config); err != nil {
+			log.Warn("the traffic redirect is incomplete", "err", err, "hint", hint.Of(err))
+		}
 	}
 	proxy, err := agent.New(o.agent)
 	if err != nil {
@@ -332,6 +335,7 @@ func (o *options) nameServer(address string) (*dns.Server, error) {
 	usual := netip.MustParseAddrPort(address)
 	address = netip.AddrPortFrom(usual.Addr(), usual.Port()+o.agent.PortOffset).String()
 	config := dns.Config{Address: address, Namespace: o.agent.Namespace, Kubernetes: o.kubernetes != "", Log: levels.Of(o.agent.Log, "agent_dns")}
+	config.Search = dns.SearchList(resolvConf)
 	if config.Kubernetes {
 		config.ClusterDomain = dns.ClusterDomain(resolvConf)
 	}

@@ -14,7 +14,7 @@ import (
 // wireLoader builds the part that loads a sidecar's hosts on demand. It returns nil for a gateway, and for a sidecar whose DNS
 // server must be given every name.
 func (a *Agent) wireLoader() xdsproxy.Demand {
-	a.loader = ondemand.New(ondemand.Config{Dir: a.sockets.dir, Log: a.cfg.Log})
+	a.loader = ondemand.New(ondemand.Config{Dir: a.sockets.dir, External: a.external, Log: a.cfg.Log})
 	names, loads := a.cfg.Names.(interface{ SetLoader(dns.Loader) })
 	if a.onDemand = a.cfg.Kind == mesh.Sidecar && loads; !a.onDemand {
 		return nil

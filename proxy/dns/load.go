@@ -80,7 +80,7 @@ func (s *Server) respond(query *wire.Msg, udp bool) (reply *wire.Msg, later func
 	return nil, func(ctx context.Context) *wire.Msg {
 		defer s.waiting.Release(1)
 		if wait(ctx) != nil {
-			return failure
+			return s.withoutHost(ctx, query, failure, udp)
 		}
 		reply, later := s.fromTable(query, udp, false)
 		if later != nil {
@@ -92,9 +92,21 @@ func (s *Server) respond(query *wire.Msg, udp bool) (reply *wire.Msg, later func
 
 // fromTable is respond for a query whose host need not be loaded. load is whether to load the addresses that the table gives.
 func (s *Server) fromTable(query *wire.Msg, udp, load bool) (*wire.Msg, func(context.Context) *wire.Msg) {
-	reply, what := s.table.Load().reply(query)
+	t := s.table.Load()
+	reply, what := t.reply(query)
 	if what == ignored {
 		return nil, nil
+	}
+	entry := reply.Rcode == wire.RcodeSuccess && t.isEntry(wire.CanonicalName(query.Question[0].Name))
+	if entry && len(s.upstreams()) > 0 {
+		if !s.waiting.TryAcquire(1) {
+			failure, _ := (*table)(nil).reply(query)
+			return failure, nil
+		}
+		return nil, func(ctx context.Context) *wire.Msg {
+			defer s.waiting.Release(1)
+			return s.awaitAddresses(ctx, s.answerEntry(ctx, query, reply, udp))
+		}
 	}
 	if what != elsewhere || len(s.upstreams()) == 0 {
 		if load {
@@ -107,13 +119,18 @@ func (s *Server) fromTable(query *wire.Msg, udp, load bool) (*wire.Msg, func(con
 		return withCode(reply, wire.RcodeServerFailure), nil
 	}
 	return nil, func(ctx context.Context) *wire.Msg {
-		forwarded := s.forward(ctx, query, reply, udp)
+		forwarded := s.forwardReverse(ctx, query, reply, udp)
 		release()
-		if _, later := s.afterAddresses(forwarded); later != nil {
-			return later(ctx)
-		}
-		return forwarded
+		return s.awaitAddresses(ctx, forwarded)
 	}
+}
+
+// awaitAddresses is afterAddresses for a caller that may wait.
+func (s *Server) awaitAddresses(ctx context.Context, reply *wire.Msg) *wire.Msg {
+	if _, later := s.afterAddresses(reply); later != nil {
+		return later(ctx)
+	}
+	return reply
 }
 
 // afterAddresses loads the hosts at the addresses of a response, and returns the response as respond does.

@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -27,6 +28,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/proxy/internal/external"
 )
 
 // Defaults and bounds.
@@ -50,6 +52,8 @@ type Config struct {
 	Kubernetes bool
 	// ClusterDomain is the DNS domain of the Kubernetes cluster. No wildcard covers a name below it.
 	ClusterDomain string
+	// Search is the search list of the clients. A wildcard that covers one of its domains does not end their search.
+	Search []string
 	// Upstreams are asked, in order, about names that are not the mesh's; IP:port each. None: such names do not exist.
 	Upstreams []netip.AddrPort
 	// UpstreamTimeout bounds one question to one upstream. 0: DefaultUpstreamTimeout.
@@ -85,6 +89,7 @@ type Server struct {
 	config   Config
 	table    atomic.Pointer[table]
 	loader   atomic.Pointer[Loader]
+	external atomic.Pointer[external.Hosts]
 	replaced atomic.Pointer[[]netip.AddrPort] // see SetUpstreams
 	waiting  *semaphore.Weighted              // counts up to maxWaiting
 	forwards chan struct{}                    // a place for each question to upstreams under way
@@ -350,8 +355,8 @@ func (s *Server) place() (free bool, release func()) {
 	}
 }
 
-// forward asks the upstreams in order and returns what the first one answers, under the query's id; fallback, as
-// SERVFAIL, if none does.
+// forward asks the upstreams in order and returns the first usable response, under the query's id. Like glibc, it moves on
+// after SERVFAIL, REFUSED and NOTIMP. If all fail it returns the last such response, or fallback as SERVFAIL.
 func (s *Server) forward(ctx context.Context, query, fallback *wire.Msg, udp bool) *wire.Msg {
 	client := &wire.Client{Net: "tcp", Timeout: s.config.UpstreamTimeout, Dialer: s.dialer()}
 	if udp {
@@ -359,16 +364,26 @@ func (s *Server) forward(ctx context.Context, query, fallback *wire.Msg, udp boo
 	}
 	question := query.Copy()
 	question.Id = wire.Id() // not the client's: whoever can see that one must not be able to forge the answer
+	last := withCode(fallback, wire.RcodeServerFailure)
 	for _, upstream := range s.upstreams() {
 		reply, err := ask(ctx, client, question, upstream.String())
-		if err == nil {
-			reply.Id = query.Id
-			reply.Compress = true
+		if err != nil {
+			s.config.Log.Debug("upstream DNS server is not responding", "upstream", upstream, "err", err)
+			continue
+		}
+		reply.Id, reply.Compress = query.Id, true
+		// A client would use additional addresses, such as those of SRV targets, without the rules of their ServiceEntry.
+		reply.Extra = slices.DeleteFunc(reply.Extra, func(r wire.RR) bool {
+			return isAddress(r) && s.table.Load().isEntry(wire.CanonicalName(r.Header().Name))
+		})
+		switch reply.Rcode {
+		case wire.RcodeServerFailure, wire.RcodeRefused, wire.RcodeNotImplemented:
+			last = reply
+		default:
 			return reply
 		}
-		s.config.Log.Debug("upstream DNS server is not responding", "upstream", upstream, "err", err)
 	}
-	return withCode(fallback, wire.RcodeServerFailure)
+	return last
 }
 
 // ask puts question to one upstream, for at most the client's timeout and not beyond ctx.

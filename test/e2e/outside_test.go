@@ -46,15 +46,17 @@ func playOutside(address string) error {
 			_ = c.Close()
 		}
 	}()
-	names := &dns.Server{Addr: fmt.Sprintf("%s:%d", address, outsideNames), Net: "udp", Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
-		reply := new(dns.Msg).SetReply(query)
-		if q := query.Question[0]; q.Qtype == dns.TypeA {
-			reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET, Ttl: 5}, A: net.ParseIP(address)}}
-		}
-		_ = w.WriteMsg(reply)
-	})}
+	names := &dns.Server{Addr: fmt.Sprintf("%s:%d", address, outsideNames), Net: "udp", Handler: dns.HandlerFunc(serveOutsideDNS)}
+	datagrams, err := net.ListenPacket("udp", fmt.Sprintf("%s:%d", address, outsideRaw))
+	if err != nil {
+		return err
+	}
+	go echoDatagrams(datagrams)
 	go func() { _ = names.ListenAndServe() }()
-	accept := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) })
+	accept := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Seen-Host", r.Host)
+		w.WriteHeader(http.StatusAccepted)
+	})
 	secure := httptest.NewUnstartedServer(accept) // its certificate is vouched for by nobody
 	if secure.Listener, err = net.Listen("tcp", fmt.Sprintf("%s:%d", address, outsideTLS)); err != nil {
 		return err

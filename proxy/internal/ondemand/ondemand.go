@@ -17,6 +17,8 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/proxy/internal/external"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -46,7 +48,9 @@ type Config struct {
 	Dir string
 	// Peers returns the remote addresses of the network namespace's TCP sockets; nil means the kernel's.
 	Peers func() (map[netip.Addr]bool, error)
-	Log   *slog.Logger
+	// External is nil if the sidecar resolves no external names.
+	External *external.Hosts
+	Log      *slog.Logger
 }
 
 // Loader decides which hosts one sidecar has.
@@ -60,6 +64,9 @@ type Loader struct {
 
 	mu    sync.Mutex // guards the rest
 	hosts hostSet
+	// aliases are by address. outdated is set if they have changed since the last Apply.
+	aliases  map[netip.Addr]*alias
+	outdated bool
 	// changed is closed and replaced when a waiting load may have ended.
 	changed  chan struct{}
 	link     Link
@@ -75,6 +82,8 @@ type Link struct {
 	Advanced bool
 	// Applying is set while Envoy owes an acknowledgement. ApplyingRoutes is the same for listeners and routes only.
 	Applying, ApplyingRoutes bool
+	// Current is set if Envoy has responded to the listeners and routes of the last Apply.
+	Current bool
 }
 
 // New returns a Loader that has no hosts.
@@ -82,7 +91,10 @@ func New(cfg Config) *Loader {
 	if cfg.Peers == nil {
 		cfg.Peers = tcpPeers
 	}
-	return &Loader{cfg: cfg, hosts: newHostSet(), changed: make(chan struct{}), warn: rate.Sometimes{Interval: time.Second}}
+	return &Loader{
+		cfg: cfg, hosts: newHostSet(), aliases: map[netip.Addr]*alias{},
+		changed: make(chan struct{}), warn: rate.Sometimes{Interval: time.Second},
+	}
 }
 
 // Watch signals when Subscriptions may have something new or the workload waits, as bell.Bell.Watch does.
@@ -107,7 +119,8 @@ func (l *Loader) Observe(state xds.State, link Link) {
 	if link.Advanced {
 		l.progress = now
 	}
-	if link.Advanced || link.Applying != l.link.Applying {
+	confirmed := link.Current && l.confirmAliases()
+	if confirmed || link.Advanced || link.Applying != l.link.Applying {
 		close(l.changed)
 		l.changed = make(chan struct{})
 	}
@@ -123,7 +136,11 @@ func (l *Loader) Subscriptions(restart bool) (add, drop []string) {
 		l.scan(now)
 		l.hosts.evict(now)
 	}
-	return l.hosts.subscriptions(restart)
+	add, drop = l.hosts.subscriptions(restart)
+	if restart && l.cfg.External != nil {
+		add = append(add, hostindex.ShortNamesKey)
+	}
+	return add, drop
 }
 
 // scan marks the hosts with a connection as used. l.mu must be held.
@@ -134,6 +151,7 @@ func (l *Loader) scan(now time.Time) (ok bool) {
 	}
 	for address := range peers {
 		l.hosts.connected(address, now)
+		l.connectedExternal(address, now)
 	}
 	return err == nil
 }
@@ -149,9 +167,11 @@ func (l *Loader) Run(ctx context.Context) error {
 		case <-ticker.C:
 		}
 		l.mu.Lock()
-		// Without a control plane, a dropped host could not be loaded again.
-		if now := time.Now(); len(l.hosts.entries) > 0 && l.scan(now) && l.link.Connected {
-			l.hosts.expire(now)
+		if now := time.Now(); len(l.hosts.entries)+len(l.aliases) > 0 && l.scan(now) {
+			l.expireAliases(now)
+			if l.link.Connected { // without a control plane, a dropped host could not be loaded again
+				l.hosts.expire(now)
+			}
 			l.due.Ring()
 		}
 		l.mu.Unlock()
@@ -227,9 +247,17 @@ func (l *Loader) LoadHost(host string) (wait func(context.Context) error) {
 // LoadAddress implements dns.Loader. The wait never fails, because a connection to the address loads it too.
 func (l *Loader) LoadAddress(address netip.Addr) (wait func(context.Context)) {
 	start := time.Now()
+	var a *alias
+	if to, ok := l.cfg.External.At(address); ok && to.Alias && to.Entry != nil {
+		a = l.useAlias(address, to)
+		address = to.Entry.VIP
+	}
 	e, _ := l.use("", address) // over the limit there is no entry
 	if l.settled(e) {
-		return nil
+		if a == nil {
+			return nil
+		}
+		return func(ctx context.Context) { l.awaitAlias(ctx, a, dnsWait) }
 	}
 	return func(ctx context.Context) { l.awaitEnvoy(ctx, e, start) }
 }

@@ -94,7 +94,9 @@ func (l *Loader) splice(ctx context.Context, client net.Conn) {
 	}
 	returns := l.splices.enter(c)
 	defer l.splices.leave(c)
-	server, err := l.dial(ctx, c.to, returns)
+	to := l.retarget(ctx, c.to)
+	header = fmt.Sprintf("PROXY TCP4 %s %s %d %d\r\n", c.from.Addr(), to.Addr(), c.from.Port(), to.Port())
+	server, err := l.dial(ctx, to, returns)
 	if err != nil {
 		_ = l.fail(c.to.Addr().String(), err) // the workload sees the connection close
 		return
@@ -118,6 +120,9 @@ func (l *Loader) dial(ctx context.Context, to netip.AddrPort, returns int) (net.
 	}
 	if returns > 0 && !backoff.Sleep(ctx, time.Millisecond<<(returns-1)) {
 		return nil, ctx.Err()
+	}
+	if l.aliasListens(to) {
+		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(l.cfg.Dir, xds.LoadedSocket))
 	}
 	e, err := l.use("", to.Addr())
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 // Demand chooses the hosts of a sidecar. *ondemand.Loader implements and documents it.
 type Demand interface {
 	Apply(xds.State) xds.State
+	Outdated() bool
 	Watch(context.Context) <-chan struct{}
 	Observe(xds.State, ondemand.Link)
 	Subscriptions(restart bool) (add, drop []string)
@@ -37,17 +38,32 @@ func (h *Proxy) firstRequests() []xds.Request {
 	return slices.Insert(slices.Delete(requests, at, at+1), 0, hosts)
 }
 
+// envoyIsCurrent reports whether Envoy has responded to the listeners and routes of the latest publication.
+func (h *Proxy) envoyIsCurrent() bool {
+	report, latest := h.envoyLive.Load(), h.published.Load()
+	if report == nil || latest == nil || report.sequence != latest.sequence {
+		return false
+	}
+	return !slices.ContainsFunc(report.types, func(t xds.TypeStatus) bool {
+		return !t.Settled && (t.TypeURL == xds.ListenerType || t.TypeURL == xds.RouteType)
+	})
+}
+
 // followDemand reports the stream's state to the Demand, and sends its subscriptions. advanced is whether a response has just been
 // acknowledged.
 func (h *Proxy) followDemand(advanced bool) {
 	if h.cfg.Demand == nil {
 		return
 	}
+	if h.cfg.Demand.Outdated() {
+		h.publishKnown()
+	}
 	received := h.counters.fromControlPlane.Load()
 	h.cfg.Demand.Observe(h.client.State(), ondemand.Link{
 		Connected: h.Connected(), Advanced: advanced || received != h.reported,
 		Applying:       h.link.up != nil && slices.ContainsFunc(envoyTypes, h.client.Pending),
 		ApplyingRoutes: h.client.Pending(xds.ListenerType) || h.client.Pending(xds.RouteType),
+		Current:        h.envoyIsCurrent(),
 	})
 	if h.reported = received; h.link.up == nil {
 		return
