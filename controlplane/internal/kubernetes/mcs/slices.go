@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -19,15 +20,15 @@ const maxEndpoints = 1000
 // slice is the content of one EndpointSlice.
 type slice struct {
 	name      string
+	service   string // see serviceLabel
 	cluster   mesh.ClusterName
 	ports     []discoveryv1.EndpointPort
 	endpoints []discoveryv1.Endpoint
 }
 
 func (want slice) edit(s *discoveryv1.EndpointSlice, owner *mcsv1.ServiceImport) {
-	// CoreDNS needs the Service label for the PTR records of a headless import too, which has no Service.
 	adopt(s, owner.Name, owner, map[string]string{
-		discoveryv1.LabelServiceName: mesh.ServiceName{Name: owner.Name}.Derived().Name,
+		discoveryv1.LabelServiceName: want.service,
 		discoveryv1.LabelManagedBy:   mesh.SliceManager, mcsv1.LabelSourceCluster: string(want.cluster),
 	})
 	s.AddressType, s.Ports, s.Endpoints = discoveryv1.AddressTypeIPv4, want.ports, want.endpoints
@@ -66,8 +67,19 @@ func (s *slicer) add(e discoveryv1.Endpoint, target func(mesh.DeclaredPort) uint
 func (s *slicer) open(ports []discoveryv1.EndpointPort) int {
 	sum := sha256.Sum256([]byte(s.cluster))
 	name := fmt.Sprintf("%s-%x-%d", s.of.Service.Derived().Name, sum[:5], len(s.slices))
-	s.slices = append(s.slices, slice{name: name, cluster: s.cluster, ports: ports})
+	s.slices = append(s.slices, slice{name: name, service: s.serviceLabel(), cluster: s.cluster, ports: ports})
 	return len(s.slices) - 1
+}
+
+// serviceLabel returns the value of kubernetes.io/service-name. CoreDNS gives each endpoint with a hostname the PTR record
+// HOSTNAME.LABEL.NAMESPACE.svc, whether that Service exists or not. For this cluster's pods, the Service's name in upper case
+// is the DNS name that they already have. Its exact name would add this slice, which can be stale, to the Service's endpoints.
+func (s *slicer) serviceLabel() string {
+	upper := strings.ToUpper(s.of.Service.Name)
+	if s.of.Resolution.Headless && s.of.Exporter(s.cluster).Local != nil && upper != s.of.Service.Name {
+		return upper
+	}
+	return s.of.Service.Derived().Name
 }
 
 // slicesOf returns the EndpointSlices of an import, which may be nil. Each exporter has at least one.
@@ -99,7 +111,10 @@ func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed) {
 	distribution := s.of.Resolution.Distribution
 	for _, e := range endpoints {
 		out := endpoint(e.Address.String(), e.Ready, e.Terminating)
-		out.Hostname, out.NodeName, out.Zone = optional(e.Hostname), optional(e.Node), optional(e.Zone)
+		out.NodeName, out.Zone = optional(e.Node), optional(e.Zone)
+		if s.of.Resolution.Headless { // otherwise its only effect is a second PTR record
+			out.Hostname = optional(e.Hostname)
+		}
 		if distribution != "" && e.Zone != "" { // kube-proxy reads hints, not the Service's field
 			out.Hints = &discoveryv1.EndpointHints{ForZones: []discoveryv1.ForZone{{Name: e.Zone}}}
 			if distribution == corev1.ServiceTrafficDistributionPreferSameNode && e.Node != "" {
