@@ -12,17 +12,17 @@ import (
 
 // serviceEntryFields says what is done with each field of networking.istio.io ServiceEntry. Its hosts become services as others are.
 var serviceEntryFields = fieldTable([]field{
-	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard covers only the matching names that are not defined as hosts of their own. Those names share one virtual IP, and routes for the wildcard apply only to them. If several ServiceEntries define a host, the one in the client's namespace applies. If that namespace has none, the oldest applies. ServiceEntries in the same namespace are merged (see [namespaces](namespaces.md)). Names of Services, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
+	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard covers only the matching names that are not defined as hosts of their own. Routes for the wildcard apply only to those names. If several ServiceEntries define a host, the one in the client's namespace applies. If that namespace has none, the oldest applies. ServiceEntries in the same namespace are merged (see [namespaces](namespaces.md)). Names of Services, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
 	{path: "spec.addresses", note: "IPv4 addresses and CIDR ranges, for clients that connect by IP. Connections to them count for the first entry of `hosts`. " +
 		"With resolution NONE, a range, a link-local address or several addresses keep each connection's destination, and are proxied as TCP without routes or DestinationRules. " +
 		"With STATIC, a range leads to the endpoints, but only for clients in the ServiceEntry's namespace unless that is a root namespace. " +
 		"Services keep their addresses. A single address of a workload in another namespace is ignored, and so is IPv6. DNS always returns the host's virtual IP.", test: "translate testdata/outside.txtar"},
-	{path: "spec.ports.number", note: "A ServiceEntry without ports has no effect, and gets a warning.", test: "translate testdata/outside.txtar"},
+	{path: "spec.ports.number", note: "`outboundTrafficPolicy` applies to other ports. A ServiceEntry without ports has no effect, and gets a warning.", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.name", test: "translate testdata/outside.txtar"},
 	{path: "spec.ports.protocol", standard: "from the port name, else detected", note: "A [protocol name](protocols.md) in any letter case. HTTP_PROXY is proxied as TCP, and UDP ports are skipped.", test: "config TestServiceEntryVariants"},
 	{path: "spec.ports.targetPort", standard: "number", test: "translate testdata/outside.txtar"},
 	{path: "spec.location", note: "No effect. Traffic to `endpoints` does not use mesh mTLS, and traffic to workloads selected by `workloadSelector` always does.", test: "config testdata/entries.txtar"},
-	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names with the DNS server in its `--dns-upstream` flag. For a wildcard host, NONE and DYNAMIC_DNS resolve the request's host, or the SNI on a TLS port.", test: "translate testdata/outside.txtar"},
+	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names with the DNS server in its `--dns-upstream` flag. For a wildcard host, NONE and DYNAMIC_DNS connect to the name that the client resolved.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.address", note: "An IPv4 address, or a host name if the ServiceEntry uses DNS resolution. Unix sockets are not supported.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.ports", note: "Keyed by the port name in `spec.ports`.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.labels", note: "Used by subsets.", test: "translate testdata/outside.txtar"},
