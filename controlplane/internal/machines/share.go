@@ -7,14 +7,15 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc/codes"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/admin"
@@ -218,10 +219,10 @@ func checkObject(old, next config.Stored) error {
 	labels, _ := specOf(next)["labels"].(map[string]any)
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		value, _ := labels[key].(string)
-		problems := append(validation.IsQualifiedName(key), validation.IsValidLabelValue(value)...)
-		if len(problems) > 0 && had[key] != value {
-			return reject(codes.InvalidArgument, "invalid", "use a label that Kubernetes would accept",
-				"%s: label %.80q with value %.80q: %s", next.Name, key, value, problems[0])
+		if !validLabel(key, value) && had[key] != value {
+			const fix = "as in Kubernetes, a label's name and value have at most 63 letters, digits, '-', '_' and '.', " +
+				"and start and end with a letter or digit; the name can have a DNS prefix"
+			return reject(codes.InvalidArgument, "invalid", fix, "%s: invalid label %.80q with value %.80q", next.Name, key, value)
 		}
 	}
 	if len(next.JSON) > max(maxObjectBytes, len(old.JSON)) {
@@ -229,4 +230,13 @@ func checkObject(old, next config.Stored) error {
 			"%s has %d bytes, and a machine may register at most %d", next.Name, len(next.JSON), maxObjectBytes)
 	}
 	return nil
+}
+
+var labelPart = regexp.MustCompile(`^[[:alnum:]]([-\w.]{0,61}[[:alnum:]])?$`)
+
+func validLabel(key, value string) bool {
+	if prefix, name, ok := strings.Cut(key, "/"); ok && mesh.IsObjectName(prefix) {
+		key = name
+	}
+	return labelPart.MatchString(key) && (value == "" || labelPart.MatchString(value))
 }
