@@ -2,6 +2,7 @@ package build
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"math/bits"
 	"net/netip"
@@ -10,6 +11,7 @@ import (
 	"sync"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -19,9 +21,9 @@ import (
 
 // index is what a plan needs to serve sidecars that load hosts on demand.
 type index struct {
-	// owners are the hosts at each address, sorted. There are several only while the registry changes.
-	owners pmap.Map[netip.Addr, []mesh.Host]
-	// ranges contain all keys of owners.
+	// owners has the host of each assigned address.
+	owners owners.Table
+	// ranges contain those addresses.
 	ranges []netip.Prefix
 	// domains counts the hosts in each domain for which the agent's DNS must ask.
 	domains pmap.Map[string, int]
@@ -42,9 +44,9 @@ type index struct {
 // reindex follows the snapshot and the rebuilt hosts. before is the plan at the start of the step.
 func (st *step) reindex(before Plan) {
 	x := &st.index
-	rangesChanged := x.trackOwners(st.old, st.new) || before.index.catchAlls == nil
+	rangesChanged := x.trackOwners(st.new) || before.index.catchAlls == nil
 	if rangesChanged {
-		ranges := coverRanges(x.owners)
+		ranges := coverRanges(x.owners.VIPs.Keys())
 		rangesChanged, x.ranges = !slices.Equal(ranges, x.ranges), ranges
 	}
 	reservedChanged := x.external.trackVIPs(st.old, st.new)
@@ -52,7 +54,8 @@ func (st *step) reindex(before Plan) {
 	if domainsChanged := x.trackHosts(before.hosts, st.hosts, st.done); domainsChanged || rangesChanged || reservedChanged {
 		x.state = indexState(x.ranges, slices.Sorted(x.domains.Keys()), x.external.reservedAddresses())
 	}
-	catchAllChanged := st.old.Identity != st.new.Identity || catchAllOf(st.old) != catchAllOf(st.new)
+	catchAllChanged := st.old.Identity != st.new.Identity || catchAllOf(st.old) != catchAllOf(st.new) ||
+		!maps.Equal(st.old.Owners.Dialled, st.new.Owners.Dialled)
 	if st.old.Identity != st.new.Identity || (st.old.Dialled == nil) != (st.new.Dialled == nil) {
 		c, id := newChange(), st.new.Identity
 		c.swap(nil, translate.Common(id))
@@ -67,47 +70,23 @@ func (st *step) reindex(before Plan) {
 }
 
 // trackOwners reports whether the ranges may have changed.
-func (x *index) trackOwners(old, new *world.Snapshot) (recompute bool) {
-	owners := x.owners.Edit()
-	move := func(host mesh.Host, from, to *netip.Addr) {
-		if from != nil {
-			had, _ := owners.Get(*from)
-			at := slices.Index(*had, host)
-			if rest := slices.Delete(slices.Clone(*had), at, at+1); len(rest) > 0 {
-				owners.Put(*from, &rest)
-			} else {
-				owners.Drop(*from)
-			}
-			recompute = recompute || !mesh.Virtual.Contains(*from)
-		}
-		if to != nil {
-			all := []mesh.Host{host}
-			if had, ok := owners.Get(*to); ok {
-				all = slices.Sorted(slices.Values(append(all, *had...)))
-			}
-			owners.Put(*to, &all)
-			recompute = recompute || !slices.ContainsFunc(x.ranges, func(r netip.Prefix) bool { return r.Contains(*to) })
+func (x *index) trackOwners(s *world.Snapshot) (recompute bool) {
+	before := x.owners
+	x.owners = s.Owners
+	for address := range pmap.Diff(before.VIPs, x.owners.VIPs) {
+		released := x.owners.Host(address) == "" && !mesh.Virtual.Contains(address)
+		if released || !slices.ContainsFunc(x.ranges, func(r netip.Prefix) bool { return r.Contains(address) }) {
+			return true
 		}
 	}
-	for name := range pmap.Diff(old.VIPs, new.VIPs) {
-		host := name
-		if service, ok := mesh.ServiceOfPodHost(name); ok {
-			host = service.ClusterSetHost()
-		}
-		move(host, old.VIPs.At(name), new.VIPs.At(name))
-	}
-	for name := range pmap.Diff(old.ClusterSetIPs, new.ClusterSetIPs) {
-		move(name.ClusterSetHost(), old.ClusterSetIPs.At(name), new.ClusterSetIPs.At(name))
-	}
-	x.owners = owners.Map()
-	return recompute
+	return false
 }
 
 // coverRanges returns the range of virtual IPs, and for each /16 the smallest network that contains its cluster IPs. Kubernetes
 // allocates those at random, so the result soon equals the Service CIDR and then stops changing.
-func coverRanges(owners pmap.Map[netip.Addr, []mesh.Host]) []netip.Prefix {
+func coverRanges(addresses iter.Seq[netip.Addr]) []netip.Prefix {
 	covers := map[[2]byte]netip.Prefix{}
-	for address := range owners.Keys() {
+	for address := range addresses {
 		if !address.Is4() || mesh.Virtual.Contains(address) {
 			continue
 		}

@@ -160,7 +160,7 @@ func (s *Selection) affected(had Selection) bool {
 			return true
 		}
 	}
-	for address := range pmap.Diff(had.index.owners, s.index.owners) {
+	for address := range pmap.Diff(had.index.owners.VIPs, s.index.owners.VIPs) {
 		if _, requested := s.from.demand.Keys[address.String()]; requested {
 			return true
 		}
@@ -174,10 +174,7 @@ func (s *Selection) hostOf(key string) (mesh.Host, netip.Addr) {
 	if err != nil {
 		return mesh.Host(key), netip.Addr{}
 	}
-	if owners := s.index.owners.At(address); owners != nil {
-		return (*owners)[0], address
-	}
-	return "", address
+	return s.index.owners.Host(address), address
 }
 
 // wanted returns the hosts that the sidecar needs, and for each whether it needs the whole host.

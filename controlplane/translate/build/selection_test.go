@@ -34,7 +34,7 @@ func everyKey(p Plan) []string {
 	for host := range p.hosts.Keys() {
 		keys = append(keys, string(host))
 	}
-	for address := range p.index.owners.Keys() {
+	for address := range p.index.owners.VIPs.Keys() {
 		keys = append(keys, address.String())
 	}
 	slices.Sort(keys)
@@ -198,7 +198,7 @@ func TestCoverRanges(t *testing.T) {
 		for _, text := range strings.Fields(addresses) {
 			owners[netip.MustParseAddr(text)] = &[]mesh.Host{"a"}
 		}
-		if got := fmt.Sprint(coverRanges(pmap.From(owners))); got != want {
+		if got := fmt.Sprint(coverRanges(pmap.From(owners).Keys())); got != want {
 			t.Errorf("%q: got %s, want %s", addresses, got, want)
 		}
 	}

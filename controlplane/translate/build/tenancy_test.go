@@ -35,7 +35,7 @@ var shopAddresses = map[string]bool{
 	"10.0.0.10":    true,  // the control plane's pod
 }
 
-var shopSidecar = mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "w1"}
+var shopClient = mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "w1"}
 
 // platformAddresses adds the assigned addresses that shopBase lacks, and an edge proxy.
 func platformAddresses() []mesh.Update {
@@ -98,7 +98,7 @@ func anyShop(t *rapid.T) []mesh.Update {
 
 // anyEndpointSlice lists one of shop's addresses in a tenant's Service, under the name of any pod or of none.
 func anyEndpointSlice(t *rapid.T, namespace string) mesh.Update {
-	pods := []mesh.WorkloadName{{}, {Namespace: namespace, Name: "w1"}, shopSidecar.Workload()}
+	pods := []mesh.WorkloadName{{}, {Namespace: namespace, Name: "w1"}, shopClient.Workload()}
 	return mesh.SetEndpoints{Service: mesh.ServiceName{Namespace: namespace, Name: "base"}, Endpoints: []mesh.Listed{{
 		Workload: rapid.SampledFrom(pods).Draw(t, "targetRef"), Address: netip.MustParseAddr(fill(t, anyAddress)),
 		Ports: map[string]uint32{"http": 80}, Ready: true,
@@ -147,13 +147,13 @@ func firstRoute(t rapid.TB, host *routev3.VirtualHost) *routev3.Route {
 
 // declaredByShop is what shop's own objects come to in every kind of proxy.
 func declaredByShop(t *rapid.T, plan Plan) map[string]string {
-	sidecar, _ := plan.For(shopSidecar, Own{})
+	sidecar, _ := plan.For(shopClient, Own{})
 	out := content(sidecar)
 	maps.DeleteFunc(out, func(name, _ string) bool {
 		parts := []string{"pay.example.com", "240.240.0.1_", "web.shop", "10.96.0.", "10.0.0.", "inbound", " outbound_"}
 		return !slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(name, part) })
 	})
-	unloaded, _ := plan.Select(shopSidecar, demandOf(), Selection{})
+	unloaded, _ := plan.Select(shopClient, demandOf(), Selection{})
 	out["addresses"], out["addresses on demand"] = fmt.Sprint(destinations(t, sidecar)), fmt.Sprint(destinations(t, unloaded))
 	out["observers"] = fmt.Sprint(plan.seen.Observers())
 
@@ -217,4 +217,34 @@ func TestNamespaceKeepsWhatItDeclared(t *testing.T) {
 		}
 		add("EndpointSlice", anyEndpointSlice(t, fill(t, "<aaa|bank>")))
 	})
+}
+
+func TestWrittenAddressGoesToTheClientsNamespaceThenByAge(t *testing.T) {
+	const address = "192.0.2.99"
+	machine := func(namespace string, age int) mesh.Update {
+		return delivered(stored(t, "WorkloadEntry", namespace+"/vm", age,
+			"{address: "+address+", labels: {app: x}, serviceAccount: vm}"))
+	}
+	entry := func(addresses string, age int) mesh.Update {
+		return stored(t, "ServiceEntry", "shop/e", age,
+			"{hosts: [pay.example.com], addresses: ["+addresses+"], ports: [{number: 80, name: tcp}]}")
+	}
+	for _, c := range []struct {
+		reason string
+		claims []mesh.Update
+		want   [3]string // for clients in shop, aaa and bank
+	}{
+		{"two machines", []mesh.Update{machine("shop", 5), machine("aaa", 6)}, [3]string{"shop/vm", "aaa/vm", "shop/vm"}},
+		{"an older entry", []mesh.Update{entry(address, 5), machine("aaa", 6)}, [3]string{"listener", "aaa/vm", "listener"}},
+		{"a newer entry", []mesh.Update{entry(address, 7), machine("aaa", 6)}, [3]string{"listener", "aaa/vm", "aaa/vm"}},
+		{"an allowed network", []mesh.Update{entry("192.0.2.0/24", 5), machine("aaa", 6)}, [3]string{"aaa/vm", "aaa/vm", "aaa/vm"}},
+	} {
+		plan := From(world.Folded{}.Apply(slices.Concat(shopBase(t), tenantBase(t, "aaa"), c.claims)...).Snapshot(), options)
+		for i, namespace := range []string{"shop", "aaa", "bank"} {
+			state, _ := plan.Select(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: namespace, Instance: "w1"}, demandOf(), Selection{})
+			if got := destinations(t, state)[address]; !strings.Contains(got, c.want[i]) {
+				t.Errorf("%s: a client in %s reaches %q, want %s", c.reason, namespace, got, c.want[i])
+			}
+		}
+	}
 }

@@ -80,6 +80,9 @@ func exportReady(s *world.Snapshot, name mesh.ServiceName, failure string) metav
 		failure = fmt.Sprintf("cluster %s is not granted namespace %s; run on the authority cluster: isthmus cluster grant %[1]s %[2]s", s.Trust.Self, name.Namespace)
 	case b.Bare && !b.Edge:
 		failure = cmp.Or(failure, "no edge proxy is ready, so other clusters cannot reach the pods without a sidecar; check the Deployment isthmus-edge, or inject sidecars")
+	case len(b.Foreign) > 0:
+		failure = cmp.Or(failure, "endpoints at the address of a Service or of another namespace's workload are omitted; "+
+			"isthmus analyze lists them under "+mesh.CodeAddressOwned)
 	case b.OmittedPods > 0:
 		failure = cmp.Or(failure, fmt.Sprintf("a headless Service exports at most %d endpoints, so %d are omitted; split the Service, or give it a cluster IP", mesh.MaxPodRecords, b.OmittedPods))
 	}

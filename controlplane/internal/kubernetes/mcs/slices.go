@@ -92,7 +92,7 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
 		switch {
 		case e.Local != nil:
-			s.addLocal(e.Local, snapshot.Members(e.Local))
+			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local))
 		case e.Withdrawn:
 		case i.Resolution.Headless:
 			s.addPods(e.Remote)
@@ -105,6 +105,19 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		out = append(out, s.slices...)
 	}
 	return out
+}
+
+// exportedEndpoints returns a Service's endpoints without those whose address has another owner. Otherwise a user who
+// may write only WorkloadEntries could have the control plane write an EndpointSlice for another namespace's pod.
+func exportedEndpoints(snapshot *world.Snapshot, service *mesh.Service) []mesh.Listed {
+	all, backends := snapshot.Members(service), snapshot.Backends.At(service.Name)
+	if backends == nil || len(backends.Foreign) == 0 {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(e mesh.Listed) bool {
+		_, foreign := backends.Foreign[e.Address]
+		return foreign
+	})
 }
 
 func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed) {
