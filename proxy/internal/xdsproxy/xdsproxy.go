@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/xdsprobe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/xds"
@@ -329,7 +330,7 @@ func (h *Proxy) answers() []xds.Request {
 	for _, t := range h.cfg.types() {
 		if !h.client.Pending(t) {
 			if refused, why := h.verdict.afterthought(t); len(refused) > 0 {
-				if req, ok := h.client.Nack(t, why); ok {
+				if req, ok := h.rejectLate(t, refused, why); ok {
 					out = append(out, req)
 					h.verdict.note(t, refused)
 				}
@@ -358,6 +359,20 @@ func (h *Proxy) answers() []xds.Request {
 		h.publishKnown() // without what Envoy refused
 	}
 	return out
+}
+
+// rejectLate returns the request that reports resources which Envoy rejected after they were acknowledged or cached.
+// A NACK can name only the last response, which need not have them. So it requests them again, to reject that response.
+func (h *Proxy) rejectLate(typeURL string, refused []string, why string) (xds.Request, bool) {
+	if typeURL == xds.SecretType { // some are the agent's own
+		return h.client.Nack(typeURL, why)
+	}
+	again := slices.DeleteFunc(slices.Clone(refused), func(name string) bool {
+		_, has := h.client.State().Get(typeURL, name)
+		return !has
+	})
+	// The server resends a name that is unsubscribed while the wildcard covers it.
+	return xds.Request{TypeURL: typeURL, Unsubscribe: again}, len(again) > 0
 }
 
 // tellDoubt makes the types in doubt known to whoever reports them.
@@ -420,7 +435,7 @@ func (h *Proxy) Listeners() error {
 	switch s, ok := report.status(xds.ListenerType); {
 	case !ok:
 		return errors.New("envoy has not requested listeners yet")
-	case len(s.Refused) > 0:
+	case slices.ContainsFunc(s.Refused, func(name string) bool { return name != xdsprobe.Name }):
 		return fmt.Errorf("envoy rejected listeners %v: %s", s.Refused, s.Nack)
 	case s.Acked == "" && s.Version != "":
 		return errors.New("envoy has not accepted its listeners yet")

@@ -304,6 +304,13 @@ func TestTruth(t *testing.T) {
 				}
 			}
 		}
+		for _, s := range c.up.Status(nil) {
+			for r := range c.state.All(s.TypeURL) {
+				if bad := string(r.Body.Value) == "bad"; bad != slices.Contains(s.Refused, r.Name) {
+					t.Fatalf("%s %s is at %s, and the control plane has these as rejected: %v", s.TypeURL, r.Name, r.Version, s.Refused)
+				}
+			}
+		}
 	})
 }
 
