@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/identity"
+	"isthmus.dev/isthmus/proxy/internal/priority"
 	proxyid "isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/xds"
 )
@@ -43,9 +44,11 @@ type publisher struct {
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
 	ports   *relocator
-	dirty   time.Duration // how long the disk has been behind; 0: it is not
-	names   string        // version of the name table in use, if named
-	named   bool          // the name server has one, which may be empty
+	padder  *priority.Padder
+	unpad   <-chan time.Time // fires when the padder needs another publication; nil: it does not
+	dirty   time.Duration    // how long the disk has been behind; 0: it is not
+	names   string           // version of the name table in use, if named
+	named   bool             // the name server has one, which may be empty
 	decoded nameCache
 	anchors struct{ version, hash string } // of the secret that was published last
 	own     struct {
@@ -79,6 +82,7 @@ func (p *publisher) publish(state xds.State) {
 	if p.cfg.Secrets != nil {
 		state = p.cfg.Secrets.Apply(state)
 	}
+	state = p.pad(state)
 	next := &publication{sequence: 1, at: time.Now(), state: state, secretIDs: secretIDs{anchors: p.hashAnchors(state), serial: proxyid.Serial(own.Chain[0])}}
 	if before := p.published.Load(); before != nil {
 		next.sequence = before.sequence + 1
@@ -86,6 +90,16 @@ func (p *publisher) publish(state xds.State) {
 	p.published.Store(next)
 	p.dirty = max(p.dirty, 1)
 	p.changed.Ring()
+}
+
+// pad must be the last change of a state, because the others may remove endpoints.
+func (p *publisher) pad(state xds.State) xds.State {
+	state, again := p.padder.Apply(state, time.Now())
+	p.unpad = nil
+	if again > 0 {
+		p.unpad = time.After(again)
+	}
+	return state
 }
 
 // hashAnchors names the anchors of a state. They are read only when they are others than before.

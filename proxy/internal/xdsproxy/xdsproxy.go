@@ -25,6 +25,7 @@ import (
 	"isthmus.dev/isthmus/internal/xdsprobe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/identity"
+	"isthmus.dev/isthmus/proxy/internal/priority"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 )
@@ -111,7 +112,7 @@ type Stats struct {
 // New returns a Proxy that has no configuration yet.
 func New(cfg Config) *Proxy {
 	h := &Proxy{
-		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), ports: newRelocator(cfg.PortOffset), save: make(chan xds.State, 1)},
+		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), ports: newRelocator(cfg.PortOffset), padder: priority.New(), save: make(chan xds.State, 1)},
 		link:      newLink(cfg.Identity.Dial, cfg.Log),
 		reports:   make(chan envoyReport),
 		client:    newClient(xds.State{}, cfg.types()),
@@ -213,6 +214,8 @@ func (h *Proxy) run(ctx context.Context) error {
 			h.publishKnown()
 			h.link.renew()
 		case <-overlaid:
+			h.publishKnown()
+		case <-h.unpad:
 			h.publishKnown()
 		case <-rekeyed:
 			h.publishKnown()
