@@ -151,7 +151,7 @@ func inspected(state xds.State, chain *listenerv3.FilterChain, c caller, so ruli
 	if c.http {
 		conn.protocols = []string{"http/1.1"}
 	}
-	if chain, err = matched(l, conn); err != nil || len(chain.GetFilters()) == 0 {
+	if chain, err = matched(l, conn); err != nil || len(chain.GetFilters()) == 0 || !c.http && chain.GetName() == "http" {
 		return ruling{reason: fmt.Sprintf("the policies allow this client only HTTP requests on port %d, which declares no protocol", c.server.Port())}, err
 	}
 	return filters(state, chain, c)

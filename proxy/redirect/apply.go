@@ -11,6 +11,7 @@ import (
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
+	"isthmus.dev/isthmus/internal/finhold"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -52,10 +53,27 @@ func Apply(plan Plan) error {
 			conn.AddRule(&nftables.Rule{Table: kernel, Chain: added, Exprs: expressions(rule)})
 		}
 	}
+	if port := plan.inboundPort(); port != 0 {
+		if err := finhold.Add(conn, kernel, port); err != nil {
+			return err
+		}
+	}
 	if err := conn.Flush(); err != nil {
 		return explain(fmt.Errorf("apply nftables table ip %s: %w", plan.Table, err))
 	}
 	return nil
+}
+
+// inboundPort returns the port to which arriving connections are redirected, or 0.
+func (p Plan) inboundPort() uint16 {
+	for _, chain := range p.Chains {
+		for _, rule := range chain.Rules {
+			if chain.Hook == Prerouting && rule.RedirectTo != 0 {
+				return rule.RedirectTo
+			}
+		}
+	}
+	return 0
 }
 
 // Remove takes the sidecar's table out of the network namespace of the calling thread. It is no error if there is

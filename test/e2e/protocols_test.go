@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/net/websocket"
 )
@@ -215,6 +216,7 @@ func TestProtocols(t *testing.T) {
 		}
 	}
 	t.Run("route on an undeclared port", func(t *testing.T) { routesUndeclaredPort(t, d, clients) })
+	t.Run("late request on an undeclared port", func(t *testing.T) { detectsLateRequest(t, clients["east"]) })
 	t.Run("metrics on an undeclared port", func(t *testing.T) { countsUndeclaredPort(t, d, clients) })
 
 	d.apply(t, "west", security("PeerAuthentication", "shop", "default", "{mtls: {mode: PERMISSIVE}}"))
@@ -244,6 +246,19 @@ func routesUndeclaredPort(t *testing.T, d *demo, clients map[string]clientPod) {
 		eventuallyReturns(t, "HTTP/1.1 /new\nHTTP/1.1 /other\n", func() (string, error) {
 			return from.curl(t, "--write-out", "\n", "http://"+host+"/{old,other}")
 		})
+	}
+}
+
+// detectsLateRequest uses a connection after the detection timeout, as a pool does. Only a proxy turns HTTP/1.0 into HTTP/1.1.
+func detectsLateRequest(t *testing.T, from clientPod) {
+	conn, err := from.dial(t, from.host("web")+":8100")
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(time.Second)
+	_, _ = io.WriteString(conn, "\r\nGET /late HTTP/1.0\r\n\r\n")
+	if got, err := io.ReadAll(conn); !bytes.HasSuffix(got, []byte("HTTP/1.1 /late")) {
+		t.Errorf("got %q (error: %v), want the response to a proxied request", got, err)
 	}
 }
 

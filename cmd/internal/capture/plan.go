@@ -32,8 +32,9 @@ type Host struct {
 
 // Plan is a sidecar's nftables table.
 type Plan struct {
-	table  string
-	chains []chain
+	table       string
+	chains      []chain
+	inboundPort uint16
 	// external is a second table, of the family ip, whose addresses outlast a new plan.
 	external vipnat.Config
 }
@@ -115,7 +116,7 @@ func NewPlan(f sidecar.File, h Host) Plan {
 	if !f.AllUsers {
 		external.Clients = h.Users
 	}
-	return Plan{table: tablePrefix + f.Name, chains: chains, external: external}
+	return Plan{table: tablePrefix + f.Name, chains: chains, inboundPort: p.ports.Inbound, external: external}
 }
 
 // inbound applies an action to the captured ports. The packet is addressed to the machine.

@@ -17,6 +17,7 @@ import (
 
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
 	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/finhold"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -70,6 +71,9 @@ func (p Plan) apply() error {
 		Dynamic: true, HasTimeout: true, Timeout: revokedFor, Size: maxRevoked,
 	}, nil); err != nil {
 		return fmt.Errorf("add nftables set %s: %w", revokedSet, err)
+	}
+	if err := finhold.Add(conn, table, p.inboundPort); err != nil {
+		return err
 	}
 	hooks := map[string]*nftables.ChainHook{
 		"prerouting": nftables.ChainHookPrerouting, "input": nftables.ChainHookInput, "output": nftables.ChainHookOutput, "postrouting": nftables.ChainHookPostrouting,

@@ -56,6 +56,10 @@ func updatesInPlace(before, after *listenerv3.Listener) bool {
 	frame := func(l *listenerv3.Listener) *listenerv3.Listener {
 		l = proto.CloneOf(l)
 		l.FilterChains, l.DefaultFilterChain, l.FilterChainMatcher = nil, nil, nil
+		detects := func(f *listenerv3.ListenerFilter) bool { return strings.HasSuffix(f.GetName(), ".http_inspector") }
+		if l.GetBindToPort() != nil && slices.ContainsFunc(l.ListenerFilters, detects) { // the agent removes these
+			l.ListenerFilters, l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = nil, nil, false
+		}
 		return l
 	}
 	return proto.Equal(frame(before), frame(after))

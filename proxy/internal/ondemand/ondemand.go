@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/proxy/internal/detect"
 	"isthmus.dev/isthmus/proxy/internal/external"
 	"isthmus.dev/isthmus/xds"
 )
@@ -61,6 +62,8 @@ type Loader struct {
 	sockets socketPaths // owned by the caller of Apply
 	splices splices
 	warn    rate.Sometimes
+	// detecting sends the connections to ports without a declared protocol through the agent too.
+	detecting detect.Listeners
 
 	mu    sync.Mutex // guards the rest
 	hosts hostSet

@@ -120,7 +120,7 @@ func TestConnectionWaitsWhileLoadProgresses(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			f.Observe(f.state, connected) // Envoy has the clusters; then the control plane freezes
 		}()
-		if _, err := f.dial(t.Context(), netip.AddrPortFrom(addressAt(1), 80), 0); !errors.Is(err, errSilent) || time.Since(start) != 3*time.Second+silenceLimit {
+		if _, err := f.socketFor(t.Context(), netip.AddrPortFrom(addressAt(1), 80), 0); !errors.Is(err, errSilent) || time.Since(start) != 3*time.Second+silenceLimit {
 			t.Errorf("got %v after %s", err, time.Since(start))
 		}
 	})
@@ -136,7 +136,7 @@ func TestConnectionToHostNeverGetsOutboundPolicy(t *testing.T) {
 		for _, c := range []struct {
 			to      netip.AddrPort
 			returns int
-			want    string // in the error, because nothing listens
+			want    string // the socket or the error
 		}{
 			{netip.AddrPortFrom(addressAt(1), 80), 0, xds.LoadedSocket},
 			{netip.AddrPortFrom(addressAt(1), 80), maxReturns, xds.LoadedSocket},
@@ -144,8 +144,8 @@ func TestConnectionToHostNeverGetsOutboundPolicy(t *testing.T) {
 			{netip.AddrPortFrom(addressAt(1), 81), 0, xds.UnlistedSocket},
 			{netip.AddrPortFrom(addressAt(2), 80), 0, xds.UnlistedSocket},
 		} {
-			if _, err := f.dial(t.Context(), c.to, c.returns); err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%s after %d returns: %v, want %s", c.to, c.returns, err, c.want)
+			if got, err := f.socketFor(t.Context(), c.to, c.returns); err == nil && got != c.want || err != nil && err.Error() != c.want {
+				t.Errorf("%s after %d returns: %q, %v, want %s", c.to, c.returns, got, err, c.want)
 			}
 		}
 	})

@@ -39,7 +39,7 @@ func (l *Loader) Apply(state xds.State) xds.State {
 		}
 		state = state.Apply(of.typeURL, []xds.Resource{cached.resource}, nil)
 	}
-	return l.withAliases(state)
+	return l.detecting.Apply(l.withAliases(state))
 }
 
 // withSocket sets the Unix socket of a listener or a cluster. It returns an invalid resource unchanged, for Envoy to reject.

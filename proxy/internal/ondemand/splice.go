@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/proxy/internal/relay"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -21,8 +21,8 @@ const (
 	// maxReturns is how often Envoy may return a connection because a listener that it has acknowledged is not in every worker yet.
 	// The pause before each new attempt doubles from 1 ms, to 4 s in all.
 	maxReturns = 12
-	// bufferSize is that of each direction of a connection, in bytes.
-	bufferSize = 8 << 10
+	// headerSize exceeds that of a PROXY protocol header, in bytes.
+	headerSize = 256
 	// acceptPause follows a failed accept, as when the file descriptors have run out.
 	acceptPause = 50 * time.Millisecond
 )
@@ -55,7 +55,8 @@ func (s *splices) leave(c ends) {
 	}
 }
 
-// Serve accepts the connections that Envoy has no listener for, until ctx ends. Envoy's connection limit bounds their number.
+// Serve accepts from a Unix socket the connections that need a listener or protocol detection, until ctx ends.
+// Envoy's connection limit bounds their number.
 func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 	var open sync.WaitGroup
 	defer open.Wait()
@@ -66,7 +67,7 @@ func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 		conn, err := listener.Accept()
 		switch {
 		case err == nil:
-			open.Go(func() { l.splice(ctx, conn) })
+			open.Go(func() { l.splice(ctx, conn.(*net.UnixConn)) })
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.Is(err, net.ErrClosed):
@@ -78,55 +79,74 @@ func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 }
 
 // splice loads the host of one connection and hands the connection back to Envoy, or closes it.
-func (l *Loader) splice(ctx context.Context, client net.Conn) {
+func (l *Loader) splice(ctx context.Context, client *net.UnixConn) {
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
-	in := bufio.NewReaderSize(client, bufferSize)
+	in := bufio.NewReaderSize(client, headerSize)
 	line, err := in.ReadSlice('\n')
 	if err != nil {
 		return // the workload has closed it already
 	}
-	header := string(line)
-	c, err := parseHeader(header)
+	c, err := parseHeader(string(line))
 	if err != nil {
 		l.cfg.Log.Warn("closing a connection from envoy", "err", err)
 		return
 	}
 	returns := l.splices.enter(c)
 	defer l.splices.leave(c)
-	to := l.retarget(ctx, c.to)
-	header = fmt.Sprintf("PROXY TCP4 %s %s %d %d\r\n", c.from.Addr(), to.Addr(), c.from.Port(), to.Port())
-	server, err := l.dial(ctx, to, returns)
+	first, _ := in.Peek(in.Buffered())
+	server, first, err := l.open(ctx, client, first, ends{c.from, l.retarget(ctx, c.to)}, returns)
 	if err != nil {
 		_ = l.fail(c.to.Addr().String(), err) // the workload sees the connection close
 		return
 	}
 	defer server.Close()
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
-	if _, err := io.WriteString(server, header); err != nil {
-		return
-	}
-	var back sync.WaitGroup
-	back.Go(func() { relay(client, bufio.NewReaderSize(server, bufferSize), server) })
-	relay(server, in, client)
-	back.Wait()
+	relay.Join(client, server, first)
 }
 
-// dial waits until a destination is loaded, and connects to the listener of Envoy that can take a connection to it. The choice
+// open connects to Envoy on behalf of a client whose first bytes have been read. It returns those that are still to be sent.
+func (l *Loader) open(ctx context.Context, client *net.UnixConn, first []byte, c ends, returns int) (*net.UnixConn, []byte, error) {
+	socket, err := l.socketFor(ctx, c.to, returns)
+	if err != nil {
+		return nil, nil, err
+	}
+	dial := func(socket string) (*net.UnixConn, error) { return l.dial(socket, c) }
+	if port, detects := l.detecting.Port(c.to); detects {
+		return port.Open(client, first, dial)
+	}
+	server, err := dial(socket)
+	return server, first, err
+}
+
+// dial connects to one of Envoy's sockets, and sends the connection's addresses.
+func (l *Loader) dial(socket string, c ends) (*net.UnixConn, error) {
+	server, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: filepath.Join(l.cfg.Dir, socket)})
+	if err != nil {
+		return nil, err
+	}
+	_, err = fmt.Fprintf(server, "PROXY TCP4 %s %s %d %d\r\n", c.from.Addr(), c.to.Addr(), c.from.Port(), c.to.Port())
+	if err != nil {
+		return nil, errors.Join(err, server.Close())
+	}
+	return server, nil
+}
+
+// socketFor waits until a destination is loaded, and names the socket of Envoy that can take a connection to it. The choice
 // follows the control plane's answer, not what Envoy has: a connection to a host must never reach the outbound traffic policy.
-func (l *Loader) dial(ctx context.Context, to netip.AddrPort, returns int) (net.Conn, error) {
+func (l *Loader) socketFor(ctx context.Context, to netip.AddrPort, returns int) (string, error) {
 	if returns > maxReturns {
-		return nil, errNoListener
+		return "", errNoListener
 	}
 	if returns > 0 && !backoff.Sleep(ctx, time.Millisecond<<(returns-1)) {
-		return nil, ctx.Err()
+		return "", ctx.Err()
 	}
-	if l.aliasListens(to) {
-		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(l.cfg.Dir, xds.LoadedSocket))
+	if _, detects := l.detecting.Port(to); detects && returns == 0 || l.aliasListens(to) {
+		return xds.LoadedSocket, nil
 	}
 	e, err := l.use("", to.Addr())
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	socket := xds.UnlistedSocket // without an entry, the sidecar has every host at that address
 	if e != nil {
@@ -137,30 +157,7 @@ func (l *Loader) dial(ctx context.Context, to netip.AddrPort, returns int) (net.
 			return e.loaded
 		})
 	}
-	if err != nil {
-		return nil, err
-	}
-	return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(l.cfg.Dir, socket))
-}
-
-// relay copies one direction, and passes on its end. An error ends both directions.
-func relay(to net.Conn, buffered *bufio.Reader, from net.Conn) {
-	for {
-		_, err := buffered.Peek(1)
-		if half, ok := to.(*net.UnixConn); ok && errors.Is(err, io.EOF) {
-			_ = half.CloseWrite() // it fails only if the other direction has ended too
-			return
-		}
-		if err == nil {
-			data, _ := buffered.Peek(buffered.Buffered())
-			_, err = to.Write(data)
-			_, _ = buffered.Discard(len(data))
-		}
-		if err != nil {
-			_, _ = from.Close(), to.Close()
-			return
-		}
-	}
+	return socket, err
 }
 
 // parseHeader reads the line "PROXY TCP4 SOURCE DESTINATION SOURCEPORT DESTINATIONPORT" of the PROXY protocol, version 1.

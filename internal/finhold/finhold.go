@@ -1,0 +1,109 @@
+// Package finhold keeps a plaintext client's FIN from a sidecar while Envoy inspects the connection.
+//
+// The inbound listener must read the first bytes to recognize mTLS, and Envoy discards a connection whose FIN arrives meanwhile,
+// together with its bytes. These rules drop a FIN in a connection's first second, unless Envoy has sent data. The client's kernel
+// retransmits it.
+//
+//	set young, answered { type ipv4_addr . inet_service; flags dynamic,timeout; timeout 1s; }
+//	chain hold_fin {
+//		type filter hook input priority srcnat + 2
+//		tcp dport PORT tcp flags syn update @young { ip saddr . tcp sport }
+//		tcp dport PORT tcp flags fin ip saddr . tcp sport @young ip saddr . tcp sport != @answered drop
+//	}
+//	chain release_fin {
+//		type filter hook output priority raw
+//		tcp sport PORT tcp flags psh,fin ip daddr . tcp dport @young update @answered { ip daddr . tcp dport }
+//	}
+package finhold
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// hold exceeds the default detection timeout of 200 ms by enough for a busy Envoy.
+	hold = time.Second
+	// maxConnections limits each set. The FIN of a further connection passes.
+	maxConnections = 1 << 16
+)
+
+// Offsets in the IPv4 and TCP headers, and TCP flags (RFC 791, RFC 9293).
+const (
+	sourceIP, destinationIP     = 12, 16
+	sourcePort, destinationPort = 0, 2
+	flags                       = 13
+	fin, syn, push              = 0x01, 0x02, 0x08
+)
+
+// key is the first of the two registers for a client's address and port.
+const key = unix.NFT_REG32_00
+
+// Add adds the rules for a sidecar's inbound port to a transaction that creates table.
+func Add(conn *nftables.Conn, table *nftables.Table, port uint16) error {
+	young, answered := clients(table, "young"), clients(table, "answered")
+	for _, set := range []*nftables.Set{young, answered} {
+		if err := conn.AddSet(set, nil); err != nil {
+			return fmt.Errorf("add nftables set %s: %w", set.Name, err)
+		}
+	}
+	chain := func(name string, hook *nftables.ChainHook, priority nftables.ChainPriority, rules ...[]expr.Any) {
+		c := &nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: &priority}
+		conn.AddChain(c)
+		for _, rule := range rules {
+			conn.AddRule(&nftables.Rule{Table: table, Chain: c, Exprs: rule})
+		}
+	}
+	sender, receiver := loadKey(sourceIP, sourcePort), loadKey(destinationIP, destinationPort)
+	drop := []expr.Any{lookup(young, true), lookup(answered, false), &expr.Verdict{Kind: expr.VerdictDrop}}
+	// Both chains see the addresses of Envoy's socket: one runs after NAT, the other before it.
+	chain("hold_fin", nftables.ChainHookInput, *nftables.ChainPriorityNATSource+2,
+		slices.Concat(segment(destinationPort, port, syn), sender, []expr.Any{update(young)}),
+		slices.Concat(segment(destinationPort, port, fin), sender, drop))
+	chain("release_fin", nftables.ChainHookOutput, *nftables.ChainPriorityRaw,
+		slices.Concat(segment(sourcePort, port, push|fin), receiver, []expr.Any{lookup(young, true), update(answered)}))
+	return nil
+}
+
+func clients(table *nftables.Table, name string) *nftables.Set {
+	return &nftables.Set{
+		Table: table, Name: name, KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService),
+		Dynamic: true, HasTimeout: true, Timeout: hold, Size: maxConnections,
+	}
+}
+
+// segment matches TCP over IPv4 with a port at an offset, and with any of some flags.
+func segment(offset uint32, port uint16, anyOf byte) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: key},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: []byte{unix.NFPROTO_IPV4}},
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: key},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: []byte{unix.IPPROTO_TCP}},
+		&expr.Payload{DestRegister: key, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: binaryutil.BigEndian.PutUint16(port)},
+		&expr.Payload{DestRegister: key, Base: expr.PayloadBaseTransportHeader, Offset: flags, Len: 1},
+		&expr.Bitwise{SourceRegister: key, DestRegister: key, Len: 1, Mask: []byte{anyOf}, Xor: []byte{0}},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: key, Data: []byte{0}},
+	}
+}
+
+func loadKey(ip, port uint32) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: key, Base: expr.PayloadBaseNetworkHeader, Offset: ip, Len: 4},
+		&expr.Payload{DestRegister: key + 1, Base: expr.PayloadBaseTransportHeader, Offset: port, Len: 2},
+	}
+}
+
+func lookup(set *nftables.Set, present bool) expr.Any {
+	return &expr.Lookup{SourceRegister: key, SetName: set.Name, SetID: set.ID, Invert: !present}
+}
+
+func update(set *nftables.Set) expr.Any {
+	return &expr.Dynset{SrcRegKey: key, SetName: set.Name, SetID: set.ID, Operation: unix.NFT_DYNSET_OP_UPDATE}
+}

@@ -1,0 +1,158 @@
+package detect
+
+import (
+	"bytes"
+	"maps"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
+	matcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
+	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"isthmus.dev/isthmus/xds"
+)
+
+const (
+	// inspectListener is like xds.LoadedListener, but runs Envoy's inspectors, on whose results the filter chain matchers rely.
+	inspectListener = "on_demand_inspect"
+	inspectSocket   = "http.sock"
+
+	httpInspector = "envoy.filters.listener.http_inspector"
+	tlsInspector  = "envoy.filters.listener.tls_inspector"
+	extensions    = "type.googleapis.com/envoy.extensions."
+)
+
+// Listeners moves protocol detection from a sidecar's outbound listeners to the agent. The zero value is ready.
+type Listeners struct {
+	ports atomic.Pointer[map[netip.AddrPort]Port]
+
+	// Owned by the caller of Apply.
+	last      xds.State
+	rewritten map[string]rewrite // by listener name
+	resources []xds.Resource
+}
+
+type rewrite struct {
+	resource xds.Resource
+	address  netip.AddrPort // invalid if the listener no longer detects
+	port     Port
+}
+
+// Port returns the detection at a destination, if it has any.
+func (ls *Listeners) Port(to netip.AddrPort) (p Port, ok bool) {
+	if ports := ls.ports.Load(); ports != nil {
+		p, ok = (*ports)[to]
+	}
+	return p, ok
+}
+
+// Apply returns the configuration that Envoy should get in place of state, whose xds.LoadedListener must have its full path.
+func (ls *Listeners) Apply(state xds.State) xds.State {
+	if changed, removed := xds.Diff(ls.last, state, xds.ListenerType); len(changed)+len(removed) > 0 {
+		loaded := decode(state, xds.LoadedListener)
+		if loaded.GetAddress().GetPipe() == nil {
+			return state // there is no way through the agent
+		}
+		ls.update(state, loaded, changed, removed)
+	}
+	ls.last = state
+	return state.Apply(xds.ListenerType, ls.resources, nil)
+}
+
+func (ls *Listeners) update(state xds.State, loaded *listenerv3.Listener, changed, removed []string) {
+	before := ls.rewritten
+	ls.rewritten = map[string]rewrite{}
+	maps.Copy(ls.rewritten, before)
+	for _, name := range slices.Concat(removed, changed) {
+		delete(ls.rewritten, name)
+		// A listener that stops detecting keeps the chain to the agent, and so the connections that took it.
+		_, had := before[name]
+		if r, _ := state.Get(xds.ListenerType, name); !had && !bytes.Contains(r.Body.GetValue(), []byte(httpInspector)) {
+			continue
+		}
+		l := decode(state, name)
+		if l.GetBindToPort() != nil && !l.BindToPort.Value && l.FilterChainMatcher != nil {
+			ls.rewritten[name] = viaAgent(l, loaded.DefaultFilterChain)
+		}
+	}
+	ports, resources := map[netip.AddrPort]Port{}, []xds.Resource{inspecting(loaded)}
+	for _, r := range ls.rewritten {
+		ports[r.address] = r.port
+		resources = append(resources, r.resource)
+	}
+	ls.ports.Store(&ports)
+	ls.resources = resources
+}
+
+// viaAgent makes a listener send the workload's connections to the agent. Those that return get the original matcher.
+func viaAgent(l *listenerv3.Listener, toAgent *listenerv3.FilterChain) (out rewrite) {
+	has := func(name string) bool {
+		return slices.ContainsFunc(l.ListenerFilters, func(f *listenerv3.ListenerFilter) bool { return f.Name == name })
+	}
+	l.FilterChains = append(l.FilterChains, toAgent)
+	at := l.GetAddress().GetSocketAddress()
+	if ip, err := netip.ParseAddr(at.GetAddress()); err == nil && has(httpInspector) {
+		out.address = netip.AddrPortFrom(ip, uint16(at.GetPortValue()))
+		out.port = Port{Silence: l.ListenerFiltersTimeout.AsDuration(), SNI: has(tlsInspector)}
+		l.ListenerFilters, l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = nil, nil, false
+		l.FilterChainMatcher = fromWorkload(toAgent.GetName(), l.FilterChainMatcher)
+	}
+	out.resource, _ = xds.New(l.Name, l) // what was decoded can be encoded
+	return out
+}
+
+// fromWorkload selects a chain if the socket's peer has an IP address. The agent's is a Unix socket.
+func fromWorkload(chain string, otherwise *matcherv3.Matcher) *matcherv3.Matcher {
+	name, _ := anypb.New(wrapperspb.String(chain))
+	peer := &anypb.Any{TypeUrl: extensions + "matching.common_inputs.network.v3.DirectSourceIPInput"}
+	hasIP := &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate{
+		Input: &xdscorev3.TypedExtensionConfig{Name: "peer", TypedConfig: peer},
+		Matcher: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate_ValueMatch{
+			ValueMatch: &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Contains{Contains: "."}},
+		},
+	}
+	branch := &matcherv3.Matcher_MatcherList_FieldMatcher{
+		Predicate: &matcherv3.Matcher_MatcherList_Predicate{
+			MatchType: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate_{SinglePredicate: hasIP},
+		},
+		OnMatch: &matcherv3.Matcher_OnMatch{OnMatch: &matcherv3.Matcher_OnMatch_Action{
+			Action: &xdscorev3.TypedExtensionConfig{Name: chain, TypedConfig: name},
+		}},
+	}
+	return &matcherv3.Matcher{
+		MatcherType: &matcherv3.Matcher_MatcherList_{MatcherList: &matcherv3.Matcher_MatcherList{
+			Matchers: []*matcherv3.Matcher_MatcherList_FieldMatcher{branch},
+		}},
+		OnNoMatch: &matcherv3.Matcher_OnMatch{OnMatch: &matcherv3.Matcher_OnMatch_Matcher{Matcher: otherwise}},
+	}
+}
+
+// inspecting turns xds.LoadedListener into inspectListener.
+func inspecting(l *listenerv3.Listener) xds.Resource {
+	filter := func(name, message string) *listenerv3.ListenerFilter {
+		config := &anypb.Any{TypeUrl: extensions + "filters.listener." + message}
+		return &listenerv3.ListenerFilter{Name: name, ConfigType: &listenerv3.ListenerFilter_TypedConfig{TypedConfig: config}}
+	}
+	pipe := l.Address.GetPipe()
+	l.Name, pipe.Path = inspectListener, filepath.Join(filepath.Dir(pipe.Path), inspectSocket)
+	l.ListenerFilters = append(l.ListenerFilters,
+		filter(tlsInspector, "tls_inspector.v3.TlsInspector"), filter(httpInspector, "http_inspector.v3.HttpInspector"))
+	l.ListenerFiltersTimeout, l.ContinueOnListenerFiltersTimeout = durationpb.New(stallLimit), true
+	r, _ := xds.New(l.Name, l) // what was decoded can be encoded
+	return r
+}
+
+// decode returns nil for a listener that is missing or invalid. Envoy reports an invalid one.
+func decode(state xds.State, name string) *listenerv3.Listener {
+	l := &listenerv3.Listener{}
+	if r, ok := state.Get(xds.ListenerType, name); !ok || r.Body.UnmarshalTo(l) != nil {
+		return nil
+	}
+	return l
+}
