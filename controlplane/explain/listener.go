@@ -79,6 +79,11 @@ func (q *question) listen(to netip.AddrPort) (*flow, error) {
 		return f, nil
 	}
 	why := fmt.Sprintf("%s has no port %d", q.out.Host, to.Port())
+	if q.Snapshot.Services.At(mesh.OutsideName(q.out.Host)) != nil {
+		q.step(Listener, Origin{}, nil, "unlisted port", why+", so outboundTrafficPolicy applies: "+
+			"ALLOW_ANY passes the connection to the name's address in DNS, and REGISTRY_ONLY resets it")
+		return nil, nil
+	}
 	if chain.GetName() == translate.Passthrough {
 		why = fmt.Sprintf("%s belongs to no service, and outboundTrafficPolicy is REGISTRY_ONLY", to)
 	}
