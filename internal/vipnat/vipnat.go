@@ -12,7 +12,7 @@
 //		SIDECAR add @real { @th,64,32 : @th,96,32 } drop
 //	}
 //	chain translate { type nat hook output priority PRIORITY; dnat to ip daddr map @real }
-//	chain source { type nat hook postrouting priority srcnat - 1; ct original ip daddr @real oif != lo masquerade }
+//	chain source { type nat hook postrouting priority srcnat - 1; ct original ip daddr VIRTUAL oif != lo masquerade }
 //
 // SIDECAR matches the sidecar's datagrams to 127.0.0.1 and [Config.Port].
 package vipnat
@@ -20,6 +20,7 @@ package vipnat
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 
@@ -33,6 +34,8 @@ import (
 type Config struct {
 	// Table is the name of a table of the family ip.
 	Table string
+	// Virtual is the range of virtual IPs.
+	Virtual netip.Prefix
 	// Mark identifies the sidecar's sockets. If it is 0, User does.
 	Mark, User uint32
 	// Port is the sidecar's inbound port, which tells the sidecars of a machine apart.
@@ -95,7 +98,8 @@ func Install(c Config) error {
 	// The kernel chose the source address for the virtual IP, and the real one may be behind another interface.
 	replace("source", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, sourcePriority, []expr.Any{
 		&expr.Ct{Key: expr.CtKeyDST, Register: key},
-		&expr.Lookup{SourceRegister: key, DestRegister: value, IsDestRegSet: true, SetName: set.Name, SetID: set.ID},
+		&expr.Bitwise{SourceRegister: key, DestRegister: key, Len: 4, Mask: net.CIDRMask(c.Virtual.Bits(), 32), Xor: make([]byte, 4)},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: c.Virtual.Addr().AsSlice()},
 		&expr.Meta{Key: expr.MetaKeyOIF, Register: key},
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: key, Data: binaryutil.NativeEndian.PutUint32(loopbackIndex)},
 		&expr.Masq{},

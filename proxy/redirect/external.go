@@ -5,6 +5,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/vipnat"
+	"isthmus.dev/isthmus/mesh"
 )
 
 const externalTable = "isthmus_external"
@@ -14,7 +15,8 @@ const externalTable = "isthmus_external"
 func TranslateExternal(config Config) error {
 	config = config.withDefaults()
 	err := vipnat.Install(vipnat.Config{
-		Table: externalTable, Mark: config.Mark, User: config.User, Port: config.InboundPort, Priority: outputPriority + 1,
+		Table: externalTable, Virtual: mesh.Virtual,
+		Mark: config.Mark, User: config.User, Port: config.InboundPort, Priority: outputPriority + 1,
 	})
 	if err != nil {
 		return hint.Wrap(fmt.Errorf("UDP and excluded ports will not reach the hosts of ServiceEntries: %w", err),

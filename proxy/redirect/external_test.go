@@ -2,6 +2,7 @@ package redirect
 
 import (
 	"net/netip"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -28,5 +29,27 @@ func TestKernelExcludedPortReachesTheRealAddress(t *testing.T) {
 		if got := ask(address, caller{}); !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %q, want %q", address, got, want)
 		}
+	}
+}
+
+// Administrators save and restore a machine's rules with nft(8), which aborts on a rule that it cannot decode.
+func TestKernelTranslationCanBeSavedAndRestored(t *testing.T) {
+	network(t)
+	if err := TranslateExternal(Config{}); err != nil {
+		t.Fatal(err)
+	}
+	nat := vipnat.Config{Mark: DefaultMark, Port: DefaultInboundPort}
+	if err := nat.Set(netip.MustParseAddr("240.240.0.9"), netip.MustParseAddr(remoteAddress), false); err != nil {
+		t.Fatal(err)
+	}
+	const script = `PATH=$PATH:/usr/sbin; saved=$(nft list table ip $0); nft delete table ip $0; echo "$saved" | nft -f -; nft list table ip $0`
+	out, err := exec.Command("sh", "-ec", script, externalTable).CombinedOutput()
+	for _, want := range []string{"240.240.0.9 : " + remoteAddress, "daddr 240.240.0.0/12"} {
+		if err != nil || !strings.Contains(string(out), want) {
+			t.Fatalf("want %q (error: %v):\n%s", want, err, out)
+		}
+	}
+	if err := TranslateExternal(Config{}); err != nil {
+		t.Errorf("over the restored table: %v", err)
 	}
 }

@@ -112,7 +112,10 @@ func NewPlan(f sidecar.File, h Host) Plan {
 	if f.Loopback {
 		chains = append(chains, chain{"postrouting", "nat", "postrouting", sourcePriority, each(f.Declared(), tcp.port, user(h.Sidecar), from(toApplication), sourceNAT(localhost))})
 	}
-	external := vipnat.Config{Table: tablePrefix + f.Name, User: h.Sidecar, Port: p.ports.Inbound, Priority: priority + 1, SkipTCP: true}
+	external := vipnat.Config{
+		Table: tablePrefix + f.Name, Virtual: mesh.Virtual,
+		User: h.Sidecar, Port: p.ports.Inbound, Priority: priority + 1, SkipTCP: true,
+	}
 	if !f.AllUsers {
 		external.Clients = h.Users
 	}
