@@ -63,10 +63,11 @@ func TestPoolOfOne(t *testing.T) {
 	}{
 		{`{"connectionPool":{"tcp":{"maxConnections":1},"http":{"http1MaxPendingRequests":1}}}`, 1, 1, 1},
 		{`{"connectionPool":{"tcp":{"maxConnections":100},"http":{"h2UpgradePolicy":"DEFAULT"}}}`, 100, resilience.Unlimited, 1},
-		{`{"connectionPool":{"tcp":{"maxConnections":1},"http":{"h2UpgradePolicy":"UPGRADE"}}}`, 1, resilience.Unlimited, 0},
-		{`{"connectionPool":{"http":{"http1MaxPendingRequests":5}}}`, resilience.Unlimited, 5, 0},
+		{`{"connectionPool":{"tcp":{"maxConnections":1},"http":{"h2UpgradePolicy":"UPGRADE"}}}`, 1, resilience.Unlimited, 500},
+		{`{"connectionPool":{"http":{"http1MaxPendingRequests":5}}}`, resilience.Unlimited, 5, 500},
 		{`{"connectionPool":{"tcp":{"maxConnections":2},"http":{"h2UpgradePolicy":"DO_NOT_UPGRADE"}}}`, 2, resilience.Unlimited, 1},
 		{`{"connectionPool":{"tcp":{"maxConnections":2},"http":{"maxConcurrentStreams":7}}}`, 2, resilience.Unlimited, 7},
+		{`{"connectionPool":{"http":{"maxConcurrentStreams":5000}}}`, resilience.Unlimited, resilience.Unlimited, 500},
 	} {
 		cluster := clusterOf(t, c.policy, true)
 		limit := cluster.CircuitBreakers.Thresholds[0]

@@ -463,8 +463,8 @@ func TestKernelReapplyChangesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := ruleCount(t); got != want || want != 11 {
-		t.Errorf("%d rules after applying four times, %d after once; want 11", got, want)
+	if got := ruleCount(t); got != want || want != 14 {
+		t.Errorf("%d rules after applying four times, %d after once; want 14", got, want)
 	}
 	fmt.Fprint(conn, "still there?")
 	if got := firstLine(conn); got != "still there?" {
@@ -486,8 +486,8 @@ func TestKernelApplyReplacesAnotherPlan(t *testing.T) {
 	if got := ask("240.240.0.10:80", caller{}); got != "new 240.240.0.10:80" {
 		t.Errorf("after another plan: %q", got)
 	}
-	if n := ruleCount(t); n != 11 {
-		t.Errorf("%d rules, want the new plan's 11", n)
+	if n := ruleCount(t); n != 14 {
+		t.Errorf("%d rules, want the new plan's 14", n)
 	}
 }
 

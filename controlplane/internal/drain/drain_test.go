@@ -97,6 +97,9 @@ func keepsChains(t *testing.T, before, after xds.State) bool {
 		}
 		old, kept := append(a.FilterChains, a.DefaultFilterChain), append(b.FilterChains, b.DefaultFilterChain)
 		a.FilterChains, a.DefaultFilterChain, a.FilterChainMatcher = b.FilterChains, b.DefaultFilterChain, b.FilterChainMatcher
+		if a.BindToPort != nil && len(a.ListenerFilters) > 0 { // the agent applies this timeout, not Envoy
+			a.ListenerFiltersTimeout = b.ListenerFiltersTimeout
+		}
 		if len(b.FilterChains) == 0 || !proto.Equal(a, b) {
 			kept = nil
 		}

@@ -63,8 +63,6 @@
     - {match: [{uri: {prefix: /team}}], delegate: {name: delegate, namespace: shop}}
 
 - about: an HTTP route changes how long the client's sidecar waits to detect HTTP
-  adds: &undeclared outbound .* to misc.shop.svc.cluster.local:7000
-  changes: *undeclared
   kind: VirtualService
   spec: {hosts: [misc], http: [{route: [{destination: {host: misc}}]}]}
 
@@ -339,6 +337,7 @@
 - {about: JWT verification at waypoints, kind: RequestAuthentication, keep: true, spec: {targetRefs: [*target], jwtRules: [*issuer]}}
 
 - about: rate limits
+  adds: *inspected
   changes: *inspected
   kind: RateLimit
   spec:
