@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
@@ -88,8 +89,21 @@ func (d *destinations) check(all []translate.Resolved, from *translate.Host, nam
 			d.missing(r, namespace, effect)
 		case effect == failsRequests && d.first(r.Target, string(r.Host.Name)):
 			d.away(r)
+			d.grpcWithoutSidecar(r)
 		}
 	}
+}
+
+// grpcWithoutSidecar reports a GRPCRoute's backend that can get HTTP/1.1, because no sidecar chooses the version.
+func (d *destinations) grpcWithoutSidecar(r translate.Resolved) {
+	port, _ := r.Host.Port(r.Target.Port)
+	setByRule := r.Said.Pool != nil && (r.Said.Pool.Speech == rule.HTTP2 || r.Said.Pool.Speech == rule.AsCalled)
+	if r.Target.Object.Kind != config.KindGRPCRoute || !r.Host.Bare() || port.Protocol == mesh.GRPC || setByRule {
+		return
+	}
+	d.warn(mesh.CodeNoProtocol, r.Target.Origin, "set the port's appProtocol to kubernetes.io/h2c, or inject sidecars",
+		"port %d of service %s does not declare HTTP/2, so gRPC requests to its pods without a sidecar can fail",
+		port.Number, r.Host.Name)
 }
 
 // unlinked checks the destinations that the linker has not resolved: those without weight, and those of routes whose host or
