@@ -6,6 +6,7 @@ import "slices"
 var servers = []string{
 	"nginx", "nginx-common", "redis-server", "redis-tools", "postgresql-15", "postgresql-client-15", "openssl",
 	"libpq5", "libuuid1", "liblzf1", "libatomic1", "libpam0g", "libaudit1", "libcap-ng0", "libc-bin", "tzdata",
+	"bsdutils", // logger
 }
 
 // apps has Debian's nginx, Redis and PostgreSQL with their clients, as workloads for tests. PostgreSQL needs a user that

@@ -36,15 +36,15 @@ func loadedOnDemand(t *testing.T, c *cluster) {
 		}
 	}
 
-	// A Service that is left to kube-proxy is in the same range, and gets no listener.
+	// A Service that is hidden from the client is in the same range, and gets no listener.
 	c.apply(t, "shop", `
 apiVersion: v1
 kind: Service
-metadata: {name: sticky, namespace: NS}
-spec: {selector: {app: reviews}, sessionAffinity: ClientIP, ports: [{name: http, port: 80, targetPort: 8080}]}
+metadata: {name: hidden, namespace: NS, annotations: {networking.istio.io/exportTo: other}}
+spec: {selector: {app: reviews}, ports: [{name: http, port: 80, targetPort: 8080}]}
 `)
-	defer c.kubectl(t, "-n", "shop", "delete", "service", "sticky")
-	for _, host := range []string{strings.TrimSpace(c.kubectl(t, "-n", "shop", "get", "service", "sticky", "-o", "jsonpath={.spec.clusterIP}")), "sticky"} {
+	defer c.kubectl(t, "-n", "shop", "delete", "service", "hidden")
+	for _, host := range []string{strings.TrimSpace(c.kubectl(t, "-n", "shop", "get", "service", "hidden", "-o", "jsonpath={.spec.clusterIP}")), "hidden"} {
 		c.shell(t, "shop", "tools/tools", "curl -sSf -m 5 http://"+host+"/", c.Name)
 	}
 	c.shell(t, "shop", "tools/tools", `curl -sk -m 5 "https://$KUBERNETES_SERVICE_HOST/version"`, "gitVersion")
