@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/hostindex"
+	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -117,7 +118,8 @@ func (t *Table) Take(h mesh.Host) (netip.Addr, error) {
 	if e.addr.IsValid() {
 		return e.addr, nil
 	}
-	if e.holder != "" && (t.held[e.holder] >= t.each || len(t.taken) >= t.all) {
+	pool := quota.Pool{Size: usable, Reserve: usable - t.all, Share: t.each}
+	if !pool.Allows(quota.Party(e.holder), t.held[e.holder], len(t.taken), 1) {
 		return netip.Addr{}, fmt.Errorf("host %q of cluster %q: %w", h, e.holder, ErrFull)
 	}
 	a, ok := t.free(h)

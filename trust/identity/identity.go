@@ -28,7 +28,6 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	pb "isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -110,7 +109,6 @@ type Issuer struct {
 // waiting is a token that has not been used.
 type waiting struct {
 	record  Record
-	party   quota.Party
 	secret  [32]byte // SHA-256 of it
 	expires time.Time
 }
@@ -183,19 +181,15 @@ func (i *Issuer) Mint(r Record) (*pb.Token, error) {
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	party, held := quota.OfProxy(r.Namespace, r.UID, r.Namespace == mesh.SystemNamespace), 0
 	for id, w := range i.tokens {
 		if !now.Before(w.expires) {
 			delete(i.tokens, id)
-		} else if w.party == party {
-			held++
 		}
 	}
-	pool := quota.Pool{Unit: "unused bootstrap tokens"}.Sized(maxTokens)
-	if err := pool.Admit(party, held, len(i.tokens), 1); err != nil {
-		return nil, hint.Code(status.Errorf(codes.ResourceExhausted, "create token for %s: %v", r, err), quota.Code)
+	if len(i.tokens) >= maxTokens {
+		return nil, status.Errorf(codes.ResourceExhausted, "create token for %s: the limit of %d unused bootstrap tokens is reached", r, maxTokens)
 	}
-	i.tokens[string(t.Id)] = waiting{record: r, party: party, secret: sha256.Sum256(t.Secret), expires: now.Add(TokenLife)}
+	i.tokens[string(t.Id)] = waiting{record: r, secret: sha256.Sum256(t.Secret), expires: now.Add(TokenLife)}
 	return t, nil
 }
 

@@ -373,17 +373,3 @@ func must(t testing.TB, err error) {
 		t.Fatal(err)
 	}
 }
-
-func TestMachineKeepsToItsShareOfBootstrapTokens(t *testing.T) {
-	c, greedy := newCluster(t, "tcp"), reviews
-	greedy.UID = "machine-a"
-	var err error
-	for i := 0; err == nil && i < 5000; i++ {
-		_, err = c.issuer.Mint(greedy)
-	}
-	if status.Code(err) != codes.ResourceExhausted {
-		t.Errorf("after half of all tokens: got %v, want a refusal", err)
-	}
-	_, err = c.issuer.Mint(reviews)
-	must(t, err)
-}

@@ -77,14 +77,9 @@ func (s *state) userOf(snapshot *world.Snapshot, m machine, address netip.Addr) 
 	if len(snapshot.EntriesFor(address.String())) > 0 {
 		return "a ServiceEntry"
 	}
-	for _, service := range snapshot.Services.All() {
-		if service.Address == address {
-			return "a Service"
-		}
-	}
-	for _, ip := range snapshot.ClusterSetIPs.All() {
-		if *ip == address {
-			return "a ServiceImport"
+	for row := range snapshot.Owners.Rows(address) {
+		if row.Service { // assigned by the platform
+			return "a Service or a pod"
 		}
 	}
 	own := map[string]bool{m.UID: true}

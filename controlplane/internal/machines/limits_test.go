@@ -23,6 +23,7 @@ func TestMachineRegistersOnlyItsOwnAddress(t *testing.T) {
 	for _, at := range []string{pod, online, offline, sibling} {
 		folded = folded.Apply(mesh.SetWorkload{Workload: &mesh.Workload{
 			Name: mesh.WorkloadName{Namespace: "bank", Name: at}, UID: at, Address: netip.MustParseAddr(at), Ready: at != offline,
+			Entry: at != pod,
 		}})
 	}
 	for _, c := range []struct {

@@ -29,7 +29,7 @@ import (
 const (
 	// maxObjectBytes and objectPool keep all machines within half of the embedded etcd.
 	maxObjectBytes = 8 << 10
-	// A machine's rate of registrations limits the history that it leaves in etcd. The burst allows a reboot.
+	// A machine's rate limits its history in etcd and its unused bootstrap tokens. The burst allows a reboot.
 	registrationsPerSecond, registrationBurst = 2, 512
 	// recountAfter limits how often the registry is listed to find objects that users have deleted.
 	recountAfter = 5 * time.Second
