@@ -26,6 +26,11 @@ func (l *mcsLab) headless(t *testing.T) {
 	const name = "db" // the pods' subdomain
 	host := l.east.host(name)
 	l.east.exportService(t, name, headlessSpec)
+	localIP := l.east.started(t, "db-0").Status.PodIP
+	l.plain.resolves(t, "db-0.east."+host, localIP)
+	l.plain.until(t, "dig +short -x "+localIP+" | tr A-Z a-z | grep ^db-0 | sort -u", func(out string) error {
+		return equal("the pod's reverse names", strings.TrimSpace(out), "db-0.db."+l.east.ns+".svc.cluster.local.")
+	})
 	l.west.exportService(t, name, headlessSpec)
 	for _, n := range []mcsNamespace{l.east, l.west} {
 		n.imports(t, name, hasType("Headless"), hasClusters("east", "west"))
