@@ -79,6 +79,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	m.tenancy(spec, out)
 	out.Protocols, out.FailureDetection = m.protocolSettings(spec), m.failureDetection()
 	out.LoadAllHosts = m.loadsAllHosts()
+	out.TrustEdge = m.trustsEdge()
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not

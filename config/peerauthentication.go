@@ -12,7 +12,7 @@ import (
 // peerAuthenticationFields says what is done with each field of security.istio.io PeerAuthentication.
 var peerAuthenticationFields = fieldTable([]field{
 	{path: "spec.selector.matchLabels", note: "Without a selector, the object applies to every workload in its namespace. In the root namespace it applies to all namespaces. A PeerAuthentication in the root namespace that has a selector has no effect.", test: "rule TestGuardOf"},
-	{path: "spec.mtls.mode", standard: "PERMISSIVE", ours: "PERMISSIVE on Kubernetes, STRICT elsewhere (as in the demo)", note: "DISABLE behaves like PERMISSIVE: sidecars use mTLS with each other, unless a DestinationRule sets another `tls.mode`.", test: "translate TestClearText"},
+	{path: "spec.mtls.mode", standard: "PERMISSIVE", ours: "PERMISSIVE on Kubernetes, STRICT elsewhere (as in the demo)", note: "STRICT also denies [edge proxies](../security.md#pods-without-sidecars), unless the ServiceExport accepts them. DISABLE behaves like PERMISSIVE: sidecars use mTLS with each other, unless a DestinationRule sets another `tls.mode`.", test: "translate TestClearText"},
 	{path: "spec.portLevelMtls.mode", note: "Keyed by the workload's port. Requires a selector.", test: "translate TestClearText"},
 })
 

@@ -140,6 +140,7 @@ func lowerExport(m *maker) any {
 		return nil
 	}
 	export := &mesh.Export{RoutesFrom: m.acceptedRoutes(), RequireSidecar: m.requiresSidecar()}
+	export.AcceptEdge = m.meta.Annotations[mesh.AnnotationRequireSidecar] == "false"
 	export.Labels, export.Annotations = m.exportedMetadata()
 	for _, c := range strings.Split(m.meta.Annotations[AnnotationExportTo], ",") {
 		if c = strings.TrimSpace(c); c == "" {

@@ -80,6 +80,7 @@ const (
 	CodeNoNamespace        = "ISM0227"
 	CodeClosesConnections  = "ISM0228"
 	CodeJWTOnTCP           = "ISM0244"
+	CodeEdgeEvadesDeny     = "ISM0245"
 	CodeForgeableHeaders   = "ISM0247"
 	CodeSubsetBypassed     = "ISM0267"
 	CodeStrictConflict     = "ISM0274"
@@ -253,6 +254,7 @@ func analyzerCodes() []Code {
 		{CodeDetached, "Route is not attached", "", "An HTTPRoute, GRPCRoute or TLSRoute has no effect at one of its parents. The parent lacks the port or listener, its `allowedRoutes` exclude the route, or their hostnames do not overlap.", "Correct `parentRefs` or `hostnames`, or change the Gateway's listener."},
 		{CodeListener, "Gateway API listener is not served", "", "A listener conflicts with another, uses an unsupported protocol or route kind, or names a Secret that is missing, invalid or not granted. The Gateway's other listeners continue. A Gateway of another controller's class is ignored altogether.", "Correct the listener, or create the Secret or the ReferenceGrant."},
 		{CodeTwoAPIs, "VirtualService and Gateway API route for one host", "", "A VirtualService and an HTTPRoute or GRPCRoute route the same service. For the clients that both apply to, the VirtualService has no effect on that host, on any port.", "Keep the host's routes in one of the two APIs."},
+		{CodeEdgeEvadesDeny, "DENY rule can be evaded through an edge proxy", "", "A DENY rule names clients by identity, and an export of a selected workload accepts edge proxies. An edge proxy hides its client's identity, so a denied pod in another Kubernetes cluster can connect through it.", "Annotate the ServiceExport with `isthmus.dev/require-sidecar: \"true\"`, or list the permitted clients in an ALLOW policy."},
 		{CodeStrictConflict, "TLS mode conflicts with STRICT mTLS", "IST0113", "A DestinationRule sets the TLS mode DISABLE, SIMPLE or MUTUAL for endpoints that require mTLS. Clients then connect without their mesh certificate, and the server's sidecar closes the connection.", "Remove `tls` or set `mode: ISTIO_MUTUAL`. Or make the server's port PERMISSIVE in a PeerAuthentication."},
 	}
 }

@@ -9,8 +9,17 @@ const (
 	// EdgePort is where it accepts mTLS from the east-west gateway.
 	EdgePort = 15008
 	// AnnotationRequireSidecar, with the value "true" on a ServiceExport, denies the edge proxies of all clusters.
+	// With "false" it accepts them even at STRICT ports.
 	AnnotationRequireSidecar = "isthmus.dev/require-sidecar"
 )
+
+// AdmitsEdge reports whether edge proxies may use the export at a port. strict is set if the port requires an identity.
+func (e *Export) AdmitsEdge(strict bool) bool { return !e.RequireSidecar && (e.AcceptEdge || !strict) }
+
+// SetUpgraded reports whether the cluster keeps the security defaults of release 0.3.0, because it was installed with them.
+type SetUpgraded struct{ Upgraded bool }
+
+func (SetUpgraded) update() {}
 
 // Clients is which proxies of other clusters an exported service accepts.
 type Clients uint8

@@ -91,8 +91,9 @@ type Export struct {
 	// RoutesFrom lists the clusters whose exported routes this cluster follows although it has endpoints of its own, sorted.
 	// Only the cluster that owns the service is ever followed. The list is not sent to other clusters.
 	RoutesFrom []ClusterName `json:",omitempty"`
-	// RequireSidecar is set by [AnnotationRequireSidecar].
+	// RequireSidecar and AcceptEdge are the two values of [AnnotationRequireSidecar].
 	RequireSidecar bool `json:",omitempty"`
+	AcceptEdge     bool `json:",omitempty"`
 	// Created is the creation time of a Kubernetes ServiceExport, in seconds since 1970.
 	Created int64 `json:",omitempty"`
 	// Labels and Annotations are exported to the ServiceImports.

@@ -144,6 +144,8 @@ type Callers struct {
 	// Wide says that what names no trust domain means the workloads of any: where a name keeps callers out. Where it lets
 	// them in, those of this cluster alone are meant.
 	Wide bool
+	// ExceptEdge is set if an edge proxy matches only those of Any that name it; see [Identity.NamesEdge].
+	ExceptEdge bool `json:",omitempty"`
 }
 
 // Identity names workloads by their identity, which is a trust domain and a path.
@@ -206,6 +208,7 @@ type Guard struct {
 	open      bool // that of Mesh
 	// principals is what resolved some of Said; zero where it changed nothing.
 	principals Principals
+	trustEdge  bool // that of Principals
 }
 
 // GuardOf chooses what is in force for a workload, from what its namespace says and the root namespace, which is the same for
@@ -279,7 +282,7 @@ func GuardFor(labels []map[string]string, gates Levels[Gate], m *Mesh) Guard {
 
 // Same tells whether two are made of the same objects.
 func (g Guard) Same(o Guard) bool {
-	return g.Proxies == o.Proxies && g.Gateway == o.Gateway && g.Paths == o.Paths && g.Protocols == o.Protocols && g.open == o.open && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
+	return g.Proxies == o.Proxies && g.Gateway == o.Gateway && g.Paths == o.Paths && g.Protocols == o.Protocols && g.open == o.open && g.trustEdge == o.trustEdge && g.principals == o.principals && slices.Equal(g.forms, o.forms) && slices.EqualFunc(g.Said, o.Said, func(a, b *Access) bool {
 		return a == b || a.of != nil && a.of == b.of && a.Server == b.Server
 	})
 }

@@ -19,12 +19,15 @@ type Principals struct {
 	// Mesh has the trust domain aliases. Mesh and Gateways may be nil.
 	Mesh     *Mesh
 	Gateways *GatewayAccounts
+	// TrustEdge treats an edge proxy like any workload with a certificate. Otherwise it is a client without identity.
+	TrustEdge bool
 }
 
 // Resolve returns the guard with every identity added that its principals also mean: those of trust domain aliases, and
 // this mesh's gateways where a principal matches an Istio gateway of the same role.
 func (p Principals) Resolve(g Guard) Guard {
 	g.Said = slices.Clone(g.Said)
+	g.trustEdge = p.TrustEdge
 	for i, a := range g.Said {
 		rules, changed := mapChanged(a.Rules, p.calls)
 		if !changed {
@@ -55,7 +58,7 @@ func mapChanged[T any](all []T, f func(T) (T, bool)) (out []T, changed bool) {
 
 func (p Principals) calls(c Calls) (Calls, bool) {
 	next := c
-	next.HTTP, next.TCP = p.meant(c.HTTP), p.meant(c.TCP)
+	next.HTTP, next.TCP, next.Connect = p.meant(c.HTTP), p.meant(c.TCP), p.meant(c.Connect)
 	return next, next.HTTP != c.HTTP || next.TCP != c.TCP
 }
 
@@ -91,7 +94,9 @@ func (p Principals) callers(c Callers) (Callers, bool) {
 			}
 		}
 	}
-	return c, len(c.Any) > written
+	// A wildcard that denies still matches, or the edge proxy would be a way around a DENY for its whole cluster.
+	c.ExceptEdge = !p.TrustEdge && !c.Wide && slices.ContainsFunc(c.Any, Identity.coversEdge)
+	return c, len(c.Any) > written || c.ExceptEdge
 }
 
 func (p Principals) aliases() []string {

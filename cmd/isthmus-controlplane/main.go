@@ -65,6 +65,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if kubernetes {
+				inside.WaiveAdminPermission = cmd.Flags().Changed("require-admin-permission") && !inside.RequireAdminPermission
 				config.Kubernetes, config.Listen = &inside, cmp.Or(config.Listen, ":15012")
 			}
 			config.OTLP = config.OTLP.FromEnvironment(os.Getenv)
@@ -89,7 +90,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&config.ObserveListen, "observe-listen", "", "serve telemetry on HOST:PORT to clients with a certificate from 'isthmus observe credential' (default: off)")
 	f.StringVar(&config.AdminListen, "admin-listen", "", "serve the admin API on HOST:PORT to clients with a file from 'isthmus admin credential create' (default: off)")
 	f.BoolVar(&kubernetes, "kubernetes", false, "run in Kubernetes, as the Helm chart does: read configuration from the API server, store keys and federation state in Secrets")
-	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials")
+	f.BoolVar(&inside.RequireAdminPermission, "require-admin-permission", false, "with --kubernetes, require Role isthmus-admin for commands that change membership, trust or credentials (default: true, unless the cluster joined its federation with release 0.3.0 or earlier)")
 	f.StringVar(&inside.Federation.Name, "federation", "", "with --kubernetes and --cluster, create a federation with this DNS name unless the cluster is already in one")
 	f.StringVar(&inside.Federation.Cluster, "cluster", "", "with --kubernetes, the name of this cluster in --federation")
 	f.StringVar(&inside.Federation.Region, "region", "", "with --federation or --join-token-secret, the region of this cluster")

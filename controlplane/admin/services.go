@@ -322,8 +322,8 @@ func exportObject(name mesh.ServiceName, to []string, present *mesh.Export) ([]b
 		if len(routesFrom) > 0 {
 			annotations[mesh.AnnotationAcceptRoutes] = strings.Join(routesFrom, ",")
 		}
-		if present.RequireSidecar {
-			annotations[mesh.AnnotationRequireSidecar] = "true"
+		if present.RequireSidecar || present.AcceptEdge {
+			annotations[mesh.AnnotationRequireSidecar] = fmt.Sprint(present.RequireSidecar)
 		}
 		spec := map[string]map[string]string{"exportedLabels": present.Labels, "exportedAnnotations": present.Annotations}
 		if maps.DeleteFunc(spec, func(_ string, m map[string]string) bool { return len(m) == 0 }); len(spec) > 0 {

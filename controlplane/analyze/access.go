@@ -53,6 +53,9 @@ func (a *analysis) access(said *rule.Access) {
 		a.onlyHTTP(said, s)
 		a.untold(said, s)
 	}
+	if said.Effect == rule.Refuse {
+		a.evadedByEdge(said, s)
+	}
 	if said.Effect == rule.Admit {
 		a.strangers(said, s.gateways)
 		a.moved(said, s)

@@ -19,6 +19,7 @@ type Analyzer struct {
 	selectors   cache[kindIn, *selectorIndex[mesh.ObjectName]]
 	overlaps    cache[overlapKey, *overlaps]
 	authn       cache[string, *selectorIndex[*rule.Access]] // by namespace
+	edgeGuards  cache[string, *selectorIndex[*rule.Access]] // by namespace
 	guards      cache[*mesh.Workload, rule.Guard]
 	telemetries cache[string, rule.Said] // by namespace
 }

@@ -32,6 +32,7 @@ type selection struct {
 
 	ports      lazy[*portSummary]
 	exported   lazy[[]string]
+	openToEdge lazy[[]string]
 	withoutJWT lazy[*mesh.Workload]
 }
 

@@ -77,6 +77,8 @@ type Kubernetes struct {
 	WebhookListen string
 	// RequireAdminPermission denies privileged admin requests from users who may only forward a port.
 	RequireAdminPermission bool
+	// WaiveAdminPermission allows them. If neither is set, they are allowed only in a cluster that was upgraded from 0.3.0 or earlier.
+	WaiveAdminPermission bool
 	// Federation is founded or joined by the leader, unless the cluster is already a member of one.
 	Federation Declaration
 	// WebhookOnly keeps the replica out of the leader election. It serves the webhooks and opens no admin port, so it may use a node's network.

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/adminapi"
 	"isthmus.dev/isthmus/controlplane/internal/adminport"
 	"isthmus.dev/isthmus/controlplane/internal/checks"
+	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
@@ -45,6 +46,9 @@ func (r *process) lead(ctx context.Context) error {
 	settings := cluster.Settings()
 	stored, err := peers.Open(peers.StateConfig{Dir: c.Dir, Keeper: settings.Keeper, Now: c.Now, Log: levels.Of(c.Log, "federation")})
 	if err != nil {
+		return err
+	}
+	if err := defaults.Load(ctx, c.Dir, &settings, state); err != nil {
 		return err
 	}
 	listening := afterCalls(3, r.ready) // the admin socket, the admin port and the port for proxies
@@ -170,6 +174,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{
 				Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules, Reconnects: gateways.Reconnects, Draining: gateways.Draining,
+				Strict: s.StrictExports,
 			}, s.Ready
 		},
 		WatchGateways: local.Proxies.Tracker.WatchGateways,
@@ -205,7 +210,8 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 		return adminrpc.Checks(slices.Concat(replicas, []health.Check{
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
-		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(), cluster.Checks(ctx),
+		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(),
+			defaults.Checks(s, cluster.Settings()), cluster.Checks(ctx),
 			enrollment.Checks(ctx)))
 	}
 }

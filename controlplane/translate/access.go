@@ -234,15 +234,25 @@ func (v *view) rules(all []*rule.Access, action rule.Fragment, form func(*rule.C
 
 // named matches the identities that callers are named by.
 func (v *view) named(c *rule.Callers) *rbacv3.Principal {
+	principal := peerLike(v.identities(c))
+	if c.ExceptEdge {
+		both := []*rbacv3.Principal{principal, noEdgeExcept(v.namedEdges(c))}
+		principal = &rbacv3.Principal{Identifier: &rbacv3.Principal_AndIds{AndIds: &rbacv3.Principal_Set{Ids: both}}}
+	}
+	if c.Not {
+		return &rbacv3.Principal{Identifier: &rbacv3.Principal_NotId{NotId: principal}}
+	}
+	return principal
+}
+
+// peerLike matches a client with one of the identities; see patternOf. It overwrites them.
+func peerLike(all []string) *rbacv3.Principal {
 	re := regexp.QuoteMeta(nobody)
-	if all := v.identities(c); len(all) > 0 {
+	if len(all) > 0 {
 		for i := range all {
 			all[i] = patternOf(all[i], regexp.QuoteMeta, `[a-z0-9-]+`)
 		}
 		re = "spiffe://(" + strings.Join(all, "|") + ")"
-	}
-	if c.Not {
-		return &rbacv3.Principal{Identifier: &rbacv3.Principal_NotId{NotId: peer(re)}}
 	}
 	return peer(re)
 }

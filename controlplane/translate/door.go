@@ -78,7 +78,7 @@ func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Gua
 	}
 	inspect(l, encrypted)
 	if len(d.Services) > 0 {
-		strangers.route(sidecarNames(d.Services), strangers.add(v.fromMesh(d)))
+		strangers.route(sidecarNames(d.Services), strangers.add(v.fromMesh(d, guard)))
 		if inspect(l, true); !encrypted && d.Ways[0].Whole && !d.Ways[0].Mesh {
 			l.ContinueOnListenerFiltersTimeout, l.ListenerFiltersTimeout = true, duration(silence)
 		}
@@ -260,12 +260,14 @@ const meshChain = "mesh"
 
 // fromMesh takes the connections of sidecars, which ask for a name that nobody else does, from those whom the lists of exports let in.
 // Who calls is known behind it too, where policies ask.
-func (v *view) fromMesh(d *Door) *listenerv3.FilterChain {
-	callers, stat := v.callers(d.Services, nil), mesh.IngressStatName(d.Port)
+func (v *view) fromMesh(d *Door, guard rule.Guard) *listenerv3.FilterChain {
+	// The TLS mode ISTIO_MUTUAL is to a gateway what STRICT is to a sidecar.
+	strict := !guard.TrustsEdge() && slices.ContainsFunc(d.Ways, func(w *Way) bool { return w.Mesh })
+	callers, stat := v.callersAt(strict, d.Services, nil), mesh.IngressStatName(d.Port)
 	proxy := proxyAfterHandshake(stat, InsideName(d.Port))
 	return &listenerv3.FilterChain{
 		Name:            meshChain,
-		TransportSocket: transportSocket(v.inboundTCPContext(callers, regex(v.callerRegex(callers)))), TransportSocketConnectTimeout: duration(HandshakeTimeout),
+		TransportSocket: transportSocket(v.inboundTCPContext(callers, v.exportedTo(callers))), TransportSocketConnectTimeout: duration(HandshakeTimeout),
 		Filters: []*listenerv3.Filter{
 			filter("envoy.filters.network.set_filter_state", &statev3.Config{OnDownstreamTlsHandshake: kept()}),
 			filter("envoy.filters.network.rbac", &rbacv3.RBAC{StatPrefix: stat, Rules: v.rbac(callers)}),

@@ -77,7 +77,7 @@ func EdgeServe(t *mesh.Trust, settings *rule.Mesh, service *mesh.Service, target
 		}
 		if p.CarriesTCP() {
 			c := v.callers(services, nil)
-			chain(name+"|tcp", nil, transportSocket(v.inboundTCPContext(c, regex(v.callerRegex(c)))), v.edgeTCP(service, c))
+			chain(name+"|tcp", nil, transportSocket(v.inboundTCPContext(c, v.exportedTo(c))), v.edgeTCP(service, c))
 		}
 	}
 	out.Chains = rule.Encode(l)

@@ -159,7 +159,15 @@ func (p place) permitted(x *rbacv3.Permission, unknown string) string {
 
 // admitted matches the identities that the lists of exports and the policies may let in at a TCP port.
 func (v *view) admitted(c callers, g rule.Guard, at place) *matcherv3.StringMatcher {
-	expression := passes(g, at, func(c *rule.Callers) string { return likeOne(v.identities(c)) })
+	expression := passes(g, at, func(c *rule.Callers) string {
+		if c.ExceptEdge {
+			return allOf(likeOne(v.identities(c)), luaNoEdgeExcept(v.namedEdges(c)))
+		}
+		return likeOne(v.identities(c))
+	})
+	if c.noEdge {
+		expression = allOf(expression, luaNoEdgeExcept(v.acceptedEdges(c)))
+	}
 	if expression == always {
 		return regex(v.callerRegex(c))
 	}

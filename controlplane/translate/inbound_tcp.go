@@ -30,7 +30,7 @@ func (in *inbound) inboundTCP(p *appPort) *choice {
 	if p.inspects(in.guard, in.at(p.number)) {
 		in.inspectPort(p, all)
 	}
-	exported := in.opaqueChains(p, p.name(mesh.TCP), all)
+	exported := in.exportChains(p, all)
 	local := in.opaqueChains(p, p.name(mesh.TCP)+localSuffix, in.callers(nil, nil))
 	return nested(firstOf(exported, when(inputContains(&networkv3.ServerNameInput{}, ".svc.cluster.local"), local)))
 }
@@ -54,7 +54,7 @@ func (in *inbound) opaqueChains(p *appPort, name string, c callers) *choice {
 		in.withPolicies(p.number, name, direct) // for the connections that are older than the HTTP policy
 	}
 	proxy := filter("envoy.filters.network.tcp_proxy", proxyAfterHandshake(InsideName(p.number), InsideName(p.number)))
-	return in.mtlsChain(name+inspectSuffix, in.inboundTCPContext(c, regex(in.callerRegex(c))), []*listenerv3.Filter{keepConnection(true), allowed, proxy})
+	return in.mtlsChain(name+inspectSuffix, in.inboundTCPContext(c, in.exportedTo(c)), []*listenerv3.Filter{keepConnection(true), allowed, proxy})
 }
 
 // proxyAfterHandshake connects only for clients that pass the TLS handshake, and reports their connections to the agent.

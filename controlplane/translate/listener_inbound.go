@@ -261,7 +261,8 @@ func refused() *accesslogv3.AccessLogFilter {
 // acts on the next request of a connection that lives on.
 func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
 	asks := in.accessOfRoute(in.guard, p.http(), false)
-	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: in.rbac(in.callers(p.http(), in.trust.Refused))}})
+	allowed := in.callersAt(in.guard.DeniesEdge(p.number), p.http(), in.trust.Refused)
+	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: in.rbac(allowed)}})
 	return in.appRoutes(p, InboundName(p.number), asks)
 }
 

@@ -27,17 +27,27 @@ type callers struct {
 	refused []mesh.ClusterName
 	// links are the trust domains of others whose workloads may call.
 	links []mesh.Link
-	// noEdge denies the edge proxies of all clusters, because every export requires a sidecar.
+	// noEdge denies edge proxies, except those among edges, which may be nil.
 	noEdge bool
+	edges  *callers
 }
 
 // callers may be any member where one of the services is exported without a list, but those refused.
 func (v *view) callers(services []*mesh.Service, refused []mesh.ClusterName) callers {
+	return v.callersAt(false, services, refused)
+}
+
+// callersAt is [view.callers] for a port that requires an identity if strict is set.
+func (v *view) callersAt(strict bool, services []*mesh.Service, refused []mesh.ClusterName) callers {
 	names := map[mesh.ClusterName]bool{}
 	self, _ := v.trust.Member(v.self)
 	exports := slices.DeleteFunc(slices.Clone(services), func(s *mesh.Service) bool { return self == nil || !self.Exports(s) })
 	c := callers{links: v.linked(exports)}
-	c.noEdge = len(exports) > 0 && !slices.ContainsFunc(exports, func(s *mesh.Service) bool { return !s.Export.RequireSidecar })
+	accepting := slices.DeleteFunc(slices.Clone(exports), func(s *mesh.Service) bool { return !s.Export.AdmitsEdge(strict) })
+	c.noEdge = len(accepting) < len(exports)
+	if c.noEdge && len(accepting) > 0 {
+		c.edges = new(v.callers(accepting, refused))
+	}
 	for _, svc := range exports {
 		if len(svc.Export.To) == 0 {
 			c.any, c.refused = true, slices.Sorted(slices.Values(refused))
@@ -103,7 +113,7 @@ func (v *view) rbac(c callers) *rbacv3.RBAC {
 		deny(v.identityRegex(c.refused))
 	}
 	if c.noEdge {
-		deny(`spiffe://[^/]+/ns/` + mesh.SystemNamespace + `/sa/` + mesh.EdgeAccount)
+		ids = append(ids, noEdgeExcept(v.acceptedEdges(c)))
 	}
 	if len(ids) > 1 {
 		principal = &rbacv3.Principal{Identifier: &rbacv3.Principal_AndIds{AndIds: &rbacv3.Principal_Set{Ids: ids}}}

@@ -153,6 +153,8 @@ func (f *folding) apply(u mesh.Update) {
 		f.setSlots(u)
 	case mesh.SetEdgePorts:
 		f.setEdgePorts(u)
+	case mesh.SetUpgraded:
+		f.state.Upgraded = u.Upgraded
 	case mesh.SetKeys:
 		f.setKeys(u)
 	case mesh.SetCredential:

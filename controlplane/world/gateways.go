@@ -16,7 +16,7 @@ func (s *Snapshot) IsRoot(namespace string) bool { return slices.Contains(s.Root
 
 // Principals returns what the principals of policies mean in this cluster.
 func (s *Snapshot) Principals() rule.Principals {
-	p := rule.Principals{Mesh: s.Mesh, Gateways: s.GatewayAccounts}
+	p := rule.Principals{Mesh: s.Mesh, Gateways: s.GatewayAccounts, TrustEdge: s.trustsEdge()}
 	if t := s.Identity; t != nil {
 		p.Federation, p.Domain = t.Federation, mesh.TrustDomainOf(t.Self, t.Federation)
 	}

@@ -34,6 +34,10 @@ type Snapshot struct {
 	EdgePorts     pmap.Map[mesh.ServiceName, mesh.EdgePorts]
 	// Edges are the ready edge proxies among Workloads, by name.
 	Edges []*mesh.Workload
+	// StrictExports are the exported Services that deny edge proxies because all their ports are STRICT.
+	StrictExports pmap.Map[mesh.ServiceName, struct{}]
+	// Upgraded is that of [mesh.SetUpgraded].
+	Upgraded bool
 	// Lingering are the servers that have just gone, of each service that has any.
 	Lingering pmap.Map[mesh.ServiceName, mesh.Lingering]
 	// Rules are this cluster's, by each host they may govern: of a service's clusterset name those for its local one too.

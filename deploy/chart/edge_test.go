@@ -35,6 +35,9 @@ func TestEdgeProxyValues(t *testing.T) {
 			"NetworkPolicy/isthmus-edge spec.ingress.0.from":  "component:gateway",
 			"NetworkPolicy/isthmus-edge spec.ingress.2":       "map[ports:[map[endPort:32767 port:16000 ",
 		}},
+		{"limited clients", "networkPolicy: {enabled: true, edgeFrom: [{namespaceSelector: {}}]}", false, map[string]string{
+			"NetworkPolicy/isthmus-edge spec.ingress.2.from": "namespaceSelector",
+		}},
 		{"autoscaler", "edge: {autoscaling: {enabled: true}, resources: {limits: {memory: 1Gi}}}", false, map[string]string{
 			"Deployment/isthmus-edge spec.replicas":     "",
 			"HorizontalPodAutoscaler/isthmus-edge spec": "name:isthmus-edge",

@@ -101,6 +101,16 @@ func TestProvisionerIsScheduledLikeTheControlPlane(t *testing.T) {
 	})
 }
 
+func TestAdminPermissionIsLeftToTheControlPlaneUnlessSet(t *testing.T) {
+	for value, want := range map[string]string{"null": "", "true": "\n", "false": "=false\n"} {
+		rendered, err := renderFile(t, "controlPlane: {requireAdminPermission: "+value+"}")
+		_, rest, found := strings.Cut(rendered, "--require-admin-permission")
+		if err != nil || found != (want != "") || !strings.HasPrefix(rest, want) {
+			t.Errorf("%s: the flag continues with %.10q, want %q; error: %v", value, rest, want, err)
+		}
+	}
+}
+
 // whatOf is what a rule is about, in the table's words.
 func whatOf(r rbacv1.PolicyRule) string {
 	groups := strings.Join(r.APIGroups, ", ")

@@ -73,7 +73,9 @@ controlPlane:
   logLevel: info
   # Require the Role isthmus-admin for commands that change membership, trust or credentials.
   # If false, permission to port-forward to the control plane is enough. If true, CLI releases that predate this setting cannot run these commands.
-  requireAdminPermission: false
+  # Unset means true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters).
+  # @schema {type: boolean}
+  requireAdminPermission:
   # Create a ValidatingAdmissionPolicy that keeps the control plane from [widening its own permissions](../security.md#kubernetes-rbac). Set it to false if you may not create such policies.
   admissionPolicy: true
   # The admission webhooks, which the API server calls.
@@ -546,6 +548,9 @@ networkPolicy:
   # Who may read the metrics ports, as in a NetworkPolicy's `from`. Empty means everyone.
   # @schema {items: {type: object, minProperties: 1, additionalProperties: false, properties: {namespaceSelector: {}, podSelector: {}, ipBlock: {}}}}
   metricsFrom: []
+  # Who may reach other clusters through the edge proxy, as in a NetworkPolicy's `from`. Empty means everyone, including hosts outside the cluster that can route to pods.
+  # @schema {items: {type: object, minProperties: 1, additionalProperties: false, properties: {namespaceSelector: {}, podSelector: {}, ipBlock: {}}}}
+  edgeFrom: []
 
 # PodMonitors for the Prometheus Operator, whose CRDs must be installed first.
 podMonitor:

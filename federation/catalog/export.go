@@ -18,6 +18,8 @@ type View struct {
 	Services pmap.Map[mesh.ServiceName, mesh.Service]
 	Backends pmap.Map[mesh.ServiceName, mesh.Backends]
 	Rules    pmap.Map[mesh.Host, rule.Set]
+	// Strict are the services whose mTLS mode denies edge proxies, which then use other exporters.
+	Strict pmap.Map[mesh.ServiceName, struct{}]
 	// Known is what was announced before; see [Exports.Known].
 	Known pmap.Map[mesh.ServiceName, Known]
 	// Reconnects is added to the generation of every slot, so a change makes all clients replace their connections.
@@ -175,6 +177,9 @@ func changes(old, new View, offers []*offer) map[mesh.ServiceName]bool {
 		changed[name] = true
 	}
 	for name := range pmap.Diff(old.Backends, new.Backends) {
+		changed[name] = true
+	}
+	for name := range pmap.Diff(old.Strict, new.Strict) {
 		changed[name] = true
 	}
 	for name := range pmap.Diff(old.Known, new.Known) {

@@ -30,6 +30,9 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))
 	e.Draining = v.Draining
+	if v.Strict.At(name) != nil {
+		e.Clients = mesh.SidecarClients
+	}
 	for i := range e.Slots {
 		e.Slots[i].Generation += v.Reconnects * reconnectStride
 	}

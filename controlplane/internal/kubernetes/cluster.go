@@ -116,7 +116,8 @@ func (c *cluster) Settings() platform.Settings {
 			return c.leaders.Write(announcementFile, announcement)
 		},
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
-		DefaultNamespaces: nil,
+		DefaultNamespaces:  nil,
+		DefaultAdminAccess: !c.RequireAdminPermission && !c.WaiveAdminPermission,
 	}
 }
 

@@ -29,6 +29,7 @@ type Config struct {
 	Sidecar                inject.Config
 	WebhookListen          string
 	RequireAdminPermission bool
+	WaiveAdminPermission   bool
 	Federation             Declaration
 	WebhookOnly            bool
 	ClusterDomain          mesh.ClusterDomain

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/internal/adminport"
+	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/trust/store"
@@ -20,7 +21,7 @@ const leadersDir = "leader"
 
 // keptDirs are the directories of the data directory whose files are written to etcd before they are used. Other
 // directories may be the user's, so they are neither read nor changed.
-var keptDirs = []string{"trust", "federation", "audit", "audit-own", "endpoint", "machines", "credentials", "observers", adminport.Directory, "spire", leadersDir}
+var keptDirs = []string{"trust", "federation", "audit", "audit-own", "endpoint", "machines", "credentials", "observers", adminport.Directory, "spire", defaults.Directory, leadersDir}
 
 // kept reports whether a directory, given by its path below the data directory, is written through to etcd.
 // Each leader signs its own catalogue, so federation/own is not.

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/hint"
@@ -79,7 +80,9 @@ func (c *cluster) checkOrigin(ctx context.Context) (replicaRecord, etcd.Usage, e
 	exists := func(name string) bool { _, err := os.Stat(filepath.Join(c.Dir, name)); return err == nil }
 	return record, usage, origin{
 		dir: c.Dir, record: record, restoring: exists(backup.RegistryFile), started: slices.Contains(folders, "trust"), embedded: exists("etcd/member"),
-		hasState: slices.ContainsFunc(files, func(file string) bool { return filepath.Dir(file) != leadersDir }),
+		hasState: slices.ContainsFunc(files, func(file string) bool {
+			return filepath.Dir(file) != leadersDir && filepath.Dir(file) != defaults.Directory
+		}),
 	}.check(usage)
 }
 

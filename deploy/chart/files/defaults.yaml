@@ -35,7 +35,7 @@ controlPlane.podDisruptionBudget.minAvailable: {"type":"any"}
 controlPlane.podLabels: {"default":{},"ofStrings":true,"type":"object"}
 controlPlane.priorityClassName: {"default":"system-cluster-critical","type":"string"}
 controlPlane.replicas: {"type":"integer"}
-controlPlane.requireAdminPermission: {"default":false,"type":"boolean"}
+controlPlane.requireAdminPermission: {"type":"boolean"}
 controlPlane.resources: {"mergedByHelm":true,"type":"object"}
 controlPlane.tolerations: {"default":[],"type":"array"}
 controlPlane.topologySpreadConstraints: {"default":[],"type":"array"}
@@ -185,6 +185,7 @@ machines.loadBalancerIP: {"default":"","type":"string"}
 machines.loadBalancerSourceRanges: {"default":[],"type":"array"}
 machines.nodePort: {"default":0,"type":"integer"}
 machines.type: {"default":"LoadBalancer","type":"string"}
+networkPolicy.edgeFrom: {"default":[],"type":"array"}
 networkPolicy.enabled: {"default":false,"type":"boolean"}
 networkPolicy.metricsFrom: {"default":[],"type":"array"}
 podMonitor.enabled: {"default":false,"type":"boolean"}

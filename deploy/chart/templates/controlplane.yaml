@@ -97,6 +97,8 @@ spec:
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if .Values.controlPlane.requireAdminPermission }}
         - --require-admin-permission
+        {{- else if hasKey .Values.controlPlane "requireAdminPermission" }}
+        - --require-admin-permission=false
         {{- end }}
         {{- with .Values.controlPlane.args }}
         {{- toYaml . | nindent 8 }}

@@ -32,7 +32,10 @@ spec:
   {{- end }}
   {{- if eq $name "edge" }}
   {{- $range := splitList "-" $.Values.edge.ports }}
-  - ports: [{protocol: TCP, port: {{ first $range }}, endPort: {{ last $range }}}] # imported services, for every client
+  - ports: [{protocol: TCP, port: {{ first $range }}, endPort: {{ last $range }}}] # imported services
+    {{- with $.Values.networkPolicy.edgeFrom }}
+    from: {{ toJson . }}
+    {{- end }}
   {{- end }}
   {{- if has $name (list "ingressgateway" "egressgateway") }}
   - ports: # Gateway objects decide which ports are open

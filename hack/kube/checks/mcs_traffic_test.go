@@ -124,6 +124,7 @@ func (l *mcsLab) portUnion(t *testing.T) {
 }
 
 // restrictedExport denies first the edge proxy and then the whole cluster, for servers with and without a sidecar.
+// Then STRICT denies the edge proxy until the export accepts it.
 func (l *mcsLab) restrictedExport(t *testing.T) {
 	servers := map[string]string{"strict-plain": "db-0", "strict-meshed": "db-1"}
 	// expect applies the annotations and waits until exactly the allowed clients reach both servers.
@@ -150,6 +151,20 @@ func (l *mcsLab) restrictedExport(t *testing.T) {
 	expect("", l.plain, l.meshed)
 	expect(`isthmus.dev/require-sidecar: "true"`, l.meshed)
 	expect("isthmus.dev/export-to: west")
+	expect("", l.plain, l.meshed)
+
+	servers = map[string]string{"strict-mtls": "strict"} // a server of its own, because other tests run at the same time
+	l.west.startServer(t, "strict", "strict", injectOn)
+	l.west.service(t, "strict-mtls", "selector: {app: strict}, "+echoPorts)
+	l.west.applyGateways(t, l.west.ns, `
+apiVersion: security.istio.io/v1
+kind: PeerAuthentication
+metadata: {name: strict, namespace: NS}
+spec: {selector: {matchLabels: {app: strict}}, mtls: {mode: STRICT}}
+`)
+	expect("", l.meshed)
+	expect(`isthmus.dev/require-sidecar: "false"`, l.plain, l.meshed)
+	l.west.kubectl(t, "-n", l.west.ns, "delete", "peerauthentication", "strict")
 	expect("", l.plain, l.meshed)
 }
 

@@ -27,6 +27,7 @@ type Change struct {
 // The kinds of entries.
 const (
 	kindTrust      = "trust"
+	kindUpgraded   = "upgraded"
 	kindVIP        = "vip"
 	kindSlots      = "slots"
 	kindEdgePorts  = "edge-ports"
@@ -80,6 +81,9 @@ func Diff(old, next *world.Snapshot, kubeletHealth bool) ([]Change, error) {
 			value.Identity = next.Identity
 		}
 		put(&e, kindTrust, "", &value)
+	}
+	if !old.Ready || old.Upgraded != next.Upgraded { // a complete state always has this entry
+		put(&e, kindUpgraded, "", &next.Upgraded)
 	}
 	diff(&e, kindVIP, old.AllocatedVIPs, next.AllocatedVIPs)
 	diff(&e, kindSlots, old.Placements, next.Placements)

@@ -94,6 +94,7 @@ func (s *State) Apply(ctx context.Context, changes []Change, complete bool) erro
 	defer s.mu.Unlock()
 	b := batch{State: s, catalogues: map[mesh.ClusterName]*mesh.Catalogue{}}
 	if complete {
+		b.emit(mesh.SetUpgraded{Upgraded: true}) // stays if the leader's release does not know that entry
 		gone := maps.Clone(s.entries)
 		for _, c := range changes {
 			delete(gone, c.Entry)
@@ -165,6 +166,8 @@ func (b *batch) add(c Change) error {
 			}
 			b.emit(mesh.SetTrust{Trust: orZero(t).Trust})
 		})
+	case kindUpgraded:
+		return decode(c, func(_ string, upgraded *bool) { b.emit(mesh.SetUpgraded{Upgraded: upgraded == nil || *upgraded}) })
 	case kindVIP:
 		return decode(c, func(host mesh.Host, vip *netip.Addr) {
 			b.emit(mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{host: orZero(vip)}})

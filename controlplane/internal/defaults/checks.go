@@ -1,0 +1,98 @@
+package defaults
+
+import (
+	"maps"
+	"slices"
+
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// maxNamed limits the objects in one message.
+const maxNamed = 20
+
+// Checks warns of each earlier default that is in force without the user's choice, and names what the new one would deny.
+func Checks(s *world.Snapshot, settings platform.Settings) (checks []health.Check) {
+	if !s.Upgraded {
+		return nil
+	}
+	if settings.DefaultAdminAccess {
+		checks = append(checks, health.Check{
+			ID: "admin-permission", Status: health.Warn,
+			Message: "every user who may forward ports in " + mesh.SystemNamespace + " can change membership, trust and " +
+				"credentials; a new installation denies that to users without the Role isthmus-admin, and to the CLI of 0.2.0",
+			Hint: "bind the administrators to that Role, and set the Helm value controlPlane.requireAdminPermission=true",
+		})
+	}
+	if s.Mesh != nil && s.Mesh.TrustEdge != nil {
+		return checks
+	}
+	if names := relyOnEdgeTrust(s); len(names) > 0 {
+		checks = append(checks, health.Check{
+			ID: "edge-trust", Status: health.Warn,
+			Message: "any pod of another Kubernetes cluster passes STRICT and wildcard principals through its edge proxy; " +
+				"a new installation would deny that at " + several.Of(names, maxNamed),
+			Hint: "where pods without a sidecar need access, annotate the ServiceExport with " + mesh.AnnotationRequireSidecar +
+				"=false and name the edge proxy in the policy; then annotate MeshSettings with isthmus.dev/trust-edge=false",
+		})
+	}
+	return checks
+}
+
+// relyOnEdgeTrust returns the exports and policies that admit edge proxies only because the cluster trusts them, sorted.
+func relyOnEdgeTrust(s *world.Snapshot) []string {
+	principals := s.Principals()
+	principals.TrustEdge = false
+	names := map[string]bool{}
+	for name, service := range s.Services.All() {
+		if service.Export == nil || service.Export.RequireSidecar {
+			continue
+		}
+		for _, w := range s.Backends.At(name).Instances {
+			if w.Bare {
+				continue
+			}
+			levels := rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At)
+			guard := principals.Resolve(rule.GuardFor(w.LabelSets(), levels, s.Mesh))
+			for _, port := range service.Ports {
+				strict := guard.DeniesEdge(service.TargetPortAt(w, port))
+				if w.Ingress {
+					strict = requiresMeshTLS(s, w)
+				}
+				if !service.Export.AdmitsEdge(strict) {
+					names["ServiceExport "+name.String()] = true
+				}
+			}
+			for _, policy := range guard.Said {
+				if slices.ContainsFunc(policy.Rules, hasEdgeWildcard) {
+					names[policy.Object.String()] = true
+				}
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// requiresMeshTLS reports whether a gateway has a server with the TLS mode ISTIO_MUTUAL.
+func requiresMeshTLS(s *world.Snapshot, gateway *mesh.Workload) bool {
+	for _, front := range s.Fronts.All() {
+		l := front.Listen
+		if l != nil && l.Configures(gateway) && slices.ContainsFunc(l.Servers, func(s rule.Server) bool { return s.Mesh }) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasEdgeWildcard reports whether a resolved rule has a wildcard that excludes edge proxies, and names none beside it.
+func hasEdgeWildcard(r rule.Calls) bool {
+	return r.HTTP != nil && slices.ContainsFunc(r.HTTP.Peers, func(p rule.Peer) bool {
+		return slices.ContainsFunc(p.Callers, func(c rule.Callers) bool {
+			return c.ExceptEdge && !slices.ContainsFunc(c.Any, rule.Identity.NamesEdge)
+		})
+	})
+}

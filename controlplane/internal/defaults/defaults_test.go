@@ -1,0 +1,116 @@
+package defaults
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/mesh"
+)
+
+type state struct{ world.Folded }
+
+func (*state) Watch(context.Context) <-chan struct{} { return nil }
+
+func (s *state) Send(_ context.Context, updates ...mesh.Update) error {
+	s.Folded = s.Apply(updates...)
+	return nil
+}
+
+func TestFirstStartDecidesForGood(t *testing.T) {
+	for _, upgraded := range []bool{false, true} {
+		dir := t.TempDir()
+		for _, member := range []bool{upgraded, !upgraded, upgraded} {
+			path := filepath.Join(dir, membership.MemberFile)
+			err := os.RemoveAll(path)
+			if member {
+				err = os.MkdirAll(path, 0o700)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, unset := range []bool{true, false} {
+				settings, s := platform.Settings{DefaultAdminAccess: unset}, &state{}
+				if err := Load(t.Context(), dir, &settings, s); err != nil {
+					t.Fatal(err)
+				}
+				got := [3]bool{s.Snapshot().Upgraded, settings.AdminAccess.Required, len(Checks(s.Snapshot(), settings)) > 0}
+				if want := [3]bool{upgraded, unset && !upgraded, unset && upgraded}; got != want {
+					t.Errorf("member %t, flag unset %t: upgraded, required and warned are %v, want %v", member, unset, got, want)
+				}
+			}
+		}
+	}
+}
+
+// Each step changes one cluster, in which shop/web is STRICT by default.
+func TestCheckCatalogueAndFindingFollowEdgeTrust(t *testing.T) {
+	object := func(group, kind, metadata, spec string) mesh.Update {
+		text := "{apiVersion: " + group + ", kind: " + kind + ", metadata: {" + metadata + "}, spec: {" + spec + "}}"
+		objects, findings := config.Decode([]config.File{{Name: "test.yaml", Data: []byte(text)}}, "shop")
+		if len(objects) != 1 {
+			t.Fatalf("%s: %v", text, findings)
+		}
+		return mesh.SetObject{Name: objects[0].ID(), Value: objects[0].Value}
+	}
+	export := func(annotations string) mesh.Update {
+		return object("multicluster.x-k8s.io/v1beta1", "ServiceExport", "name: web, annotations: {"+annotations+"}", "")
+	}
+	security := func(kind, name, spec string) mesh.Update {
+		return object("security.istio.io/v1", kind, "name: "+name, spec)
+	}
+	allow := func(principals string) mesh.Update {
+		return security("AuthorizationPolicy", "allow", "rules: [{from: [{source: {principals: ["+principals+"]}}]}]")
+	}
+	trust := func(value string) mesh.Update {
+		metadata := "name: default, namespace: isthmus-system, annotations: {isthmus.dev/trust-edge: '" + value + "'}"
+		return object("isthmus.dev/v1alpha1", "MeshSettings", metadata, "")
+	}
+	members := []mesh.Member{{Name: "east"}, {Name: "west", Namespaces: []string{"*"}}}
+	folded := world.Folded{}.Apply(
+		mesh.SetTrust{Trust: &mesh.Trust{Federation: "fed.test", Self: "west", Members: members}},
+		object("v1", "Service", "name: web", "selector: {app: web}, ports: [{name: http, port: 80}]"),
+		security("AuthorizationPolicy", "deny", "action: DENY, rules: [{from: [{source: {namespaces: [bad]}}]}]"),
+		mesh.SetWorkload{Workload: &mesh.Workload{
+			Name:   mesh.WorkloadName{Namespace: "shop", Name: "pod"},
+			Labels: map[string]string{"app": "web"}, Address: netip.MustParseAddr("10.0.0.1"),
+		}})
+	for _, step := range []struct {
+		why            string
+		update         mesh.Update
+		named          string
+		strict, evaded bool
+	}{
+		{"a new cluster", export(""), "", true, false},
+		{"an upgraded one", mesh.SetUpgraded{Upgraded: true}, "ServiceExport shop/web", false, true},
+		{"the export requires a sidecar", export("isthmus.dev/require-sidecar: 'true'"), "", false, false},
+		{"the export accepts the edge", export("isthmus.dev/require-sidecar: 'false'"), "", false, true},
+		{"a wildcard", allow("'fed.test/*'"), "AuthorizationPolicy shop/allow", false, true},
+		{"the user keeps the behavior", trust("true"), "", false, true},
+		{"the user changes it", trust("false"), "", false, false},
+		{"the policy names the edge", allow("fed.test/ns/isthmus-system/sa/isthmus-edge"), "", false, true},
+		{"the export no longer accepts it", export(""), "", true, false},
+		{"PERMISSIVE", security("PeerAuthentication", "default", "mtls: {mode: PERMISSIVE}"), "", false, true},
+	} {
+		folded = folded.Apply(step.update)
+		s, named, evaded := folded.Snapshot(), "", false
+		for _, check := range Checks(s, platform.Settings{}) {
+			_, named, _ = strings.Cut(check.Message, "deny that at ")
+		}
+		for _, finding := range analyze.All(s) {
+			evaded = evaded || finding.Code == mesh.CodeEdgeEvadesDeny
+		}
+		if strict := s.StrictExports.Len() > 0; named != step.named || strict != step.strict || evaded != step.evaded {
+			t.Errorf("%s: check names %q, strict %t, evaded %t; want %q, %t, %t",
+				step.why, named, strict, evaded, step.named, step.strict, step.evaded)
+		}
+	}
+}

@@ -1,0 +1,22 @@
+package mirror
+
+import (
+	"testing"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+func TestFollowerHasTheLeadersDefaults(t *testing.T) {
+	p := newPair(t)
+	for _, upgraded := range []bool{false, true, false} {
+		if err := p.follower.Apply(t.Context(), nil, true); err != nil || !p.follower.Snapshot().Upgraded {
+			t.Fatalf("under a leader of an earlier release, the follower lacks that release's defaults; error: %v", err)
+		}
+		p.sent = nil
+		p.lead(mesh.SetUpgraded{Upgraded: upgraded})
+		p.sync()
+		if got := p.follower.Snapshot().Upgraded; got != upgraded {
+			t.Errorf("the follower has Upgraded %t, and the leader %t", got, upgraded)
+		}
+	}
+}
