@@ -85,7 +85,7 @@ var portTables = []struct {
 	{"## Annotations on other objects", "Annotation | On | Effect", [][3]string{
 		{"isthmus.dev/export-to", "[ServiceExport](serviceexport.md)", "Comma-separated clusters that may call the service. The default is every member."},
 		{"isthmus.dev/accept-routes-from", "[ServiceExport](serviceexport.md)", "Comma-separated clusters. If one of them owns the service, this cluster follows its [exported routes](../tasks/traffic.md#shift-traffic-between-clusters) although it has endpoints of its own."},
-		{"isthmus.dev/require-sidecar", "[ServiceExport](serviceexport.md)", "`true` denies the edge proxies of all clusters, so clients in other clusters need a sidecar."},
+		{"isthmus.dev/require-sidecar", "[ServiceExport](serviceexport.md)", "`true` denies the edge proxies of all clusters, so clients in other clusters need a sidecar. `false` accepts them even under STRICT."},
 		{"openshift.io/sa.scc.uid-range", "Namespace", "Sidecars run as the last user ID of this range instead of 1337."},
 		{"isthmus.dev/cni-namespace", "MutatingWebhookConfiguration", "Set by the chart while the [CNI plugin](../tasks/cni.md) is enabled. `isthmus check` looks for the node agents in this namespace."},
 		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
@@ -94,6 +94,7 @@ var portTables = []struct {
 		{"isthmus.dev/gateway-image", "A Gateway API Gateway's pods", "The proxy image. Isthmus sets it, so that an upgrade replaces the pods."},
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
 		{"isthmus.dev/failure-detection", "[MeshSettings](meshsettings.md), [DestinationRule](destinationrule.md)", "`Patient` (default) or `Fast`: the [failure detection profile](timeouts.md#failure-detection-profiles)."},
+		{"isthmus.dev/trust-edge", "[MeshSettings](meshsettings.md)", "`true` lets edge proxies pass STRICT and match wildcard principals. The default is `false`, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)."},
 		{"isthmus.dev/load-hosts", "[MeshSettings](meshsettings.md)", "`OnDemand` (default) or `All`: whether a sidecar [loads a host](../operations/load-on-demand.md) at its first use, or has every host."},
 		{"isthmus.dev/unreachable-exporters", "[MeshSettings](meshsettings.md)", "`Demote` (default), `Serve` or `Withdraw`: what happens to the endpoints of an [unreachable exporter](../tasks/traffic.md#unreachable-exporters)."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
