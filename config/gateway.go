@@ -2,8 +2,8 @@ package config
 
 import (
 	"encoding/base64"
-	"encoding/hex"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -192,6 +192,8 @@ func (m *maker) terminate(tls *istio.ServerTLSSettings, whole bool, at func(...a
 	switch {
 	case len(out.Credentials) == 0:
 		m.invalid(at("tls", "credentialName"), "the server has no certificate")("set credentialName; create the secret with: isthmus secret create tls NAME --cert FILE --key FILE")
+	case slices.Contains(out.Credentials, ""):
+		m.invalid(at("tls", "credentialNames"), "a secret name is empty")("name a secret, or remove the entry")
 	case len(out.Credentials) > 2 || tls.CredentialName != "" && len(tls.CredentialNames) > 0:
 		m.invalid(at("tls", "credentialNames"), "the server lists %d certificates", len(out.Credentials))("use credentialName for one certificate, or credentialNames for one RSA and one ECDSA certificate")
 	}
@@ -226,6 +228,9 @@ func (m *maker) terminate(tls *istio.ServerTLSSettings, whole bool, at func(...a
 	return out
 }
 
+// certificateHash matches a SHA-256 hash as Envoy accepts it: with a colon between all bytes, or with none.
+var certificateHash = regexp.MustCompile(`^([[:xdigit:]]{64}|[[:xdigit:]]{2}(:[[:xdigit:]]{2}){31})$`)
+
 // clients says which certificates of clients a server takes.
 func (m *maker) clients(tls *istio.ServerTLSSettings, out *rule.Terminate, context *tlsv3.DownstreamTlsContext, at func(...any) []any) {
 	named := len(tls.SubjectAltNames) + len(tls.VerifyCertificateSpki) + len(tls.VerifyCertificateHash)
@@ -243,12 +248,12 @@ func (m *maker) clients(tls *istio.ServerTLSSettings, out *rule.Terminate, conte
 	}
 	verify := &tlsv3.CertificateValidationContext{VerifyCertificateSpki: tls.VerifyCertificateSpki, VerifyCertificateHash: tls.VerifyCertificateHash}
 	for i, hash := range tls.VerifyCertificateSpki {
-		if sum, err := base64.StdEncoding.DecodeString(hash); err != nil || len(sum) != 32 {
+		if sum, err := base64.StdEncoding.Strict().DecodeString(hash); err != nil || len(sum) != 32 || !printable(hash) {
 			m.invalid(at("tls", "verifyCertificateSpki", i), "%q is not a base64 SHA-256 hash", hash)
 		}
 	}
 	for i, hash := range tls.VerifyCertificateHash {
-		if sum, err := hex.DecodeString(strings.ReplaceAll(hash, ":", "")); err != nil || len(sum) != 32 {
+		if !certificateHash.MatchString(hash) {
 			m.invalid(at("tls", "verifyCertificateHash", i), "%q is not a hexadecimal SHA-256 hash", hash)
 		}
 	}

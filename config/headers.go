@@ -49,6 +49,8 @@ var (
 	}
 	operators = regexp.MustCompile(`%(%|(` + strings.Join(plainOperators, "|") + `)%|` +
 		`(REQ|RESP)\(:?[-_a-zA-Z0-9]{1,256}(\?:?[-_a-zA-Z0-9]{1,256})?\)(:[0-9]{1,4})?%|START_TIME\([-%a-zA-Z0-9 :.,+/]{1,64}\)%)`)
+	// legacyOperator finds what Envoy rewrites before it parses a value, even after an escaped percent sign.
+	legacyOperator = regexp.MustCompile(`%(PER_REQUEST_STATE|(UPSTREAM|DYNAMIC)_METADATA)\(.*\)%`)
 	// timeNewline finds strftime's %n, with any flags. Envoy rejects it even after another percent sign.
 	timeNewline = regexp.MustCompile(`^%START_TIME\(.*%[-0-9]*[EO]?n`)
 )
@@ -166,7 +168,7 @@ func (m *maker) headerValue(value string, at []any) bool {
 		m.invalid(at, "a header value must have at most %d bytes and no control characters", maxHeaderValue)
 		return false
 	}
-	if rest := operators.ReplaceAllString(value, ""); strings.Contains(rest, "%") {
+	if rest := operators.ReplaceAllString(value, ""); strings.Contains(rest, "%") || legacyOperator.MatchString(value) {
 		m.invalid(at, "%q has a percent sign that does not start a supported command operator; others can expose the proxy's environment, or make Envoy reject all routes", value)(
 			"use %%%% for a literal percent sign; supported operators include %%REQ(name)%%, %%RESP(name)%%, %%START_TIME%%, %s", "%"+strings.Join(plainOperators[:3], "%, %")+"%")
 		return false

@@ -164,6 +164,9 @@ func (m *maker) counted(in *limit.Match, at []any) []*routev3.HeaderMatcher {
 	return out
 }
 
+// maxClaimDepth limits the nesting of a claim, because Envoy limits that of the CEL expression which reads it.
+const maxClaimDepth = 16
+
 // limitKey has what tells callers apart read into the metadata of the limits, and gives its name there.
 func (m *maker) limitKey(k *limit.Key, out *rule.Limit, at []any) string {
 	header, name, read := strings.ToLower(k.GetHeader()), "", &headersv3.Config_Rule{}
@@ -171,6 +174,9 @@ func (m *maker) limitKey(k *limit.Key, out *rule.Limit, at []any) string {
 	switch set := min(len(header), 1) + min(len(k.GetClaim()), 1); {
 	case set > 1 || set == 1 && k.GetPeerCluster() || set == 0 && !k.GetPeerCluster():
 		m.invalid(at, "a key must set exactly one of header, claim and peerCluster")("to combine them, list several keys")
+		return ""
+	case len(k.GetClaim()) > maxPattern || strings.Count(k.GetClaim(), ".") >= maxClaimDepth:
+		m.invalid(append(at, "claim"), "a claim name must have at most %d characters and %d levels", maxPattern, maxClaimDepth)
 		return ""
 	case k.GetClaim() != "":
 		if !printable(k.GetClaim()) || strings.Contains("."+k.GetClaim()+".", "..") || strings.ContainsAny(k.GetClaim(), `'()%\`) {
