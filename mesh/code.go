@@ -114,6 +114,8 @@ const (
 	CodeDetached         = "ISM0320"
 	CodeListener         = "ISM0321"
 	CodeTwoAPIs          = "ISM0322"
+	CodeProxyRejected    = "ISM0291"
+	CodeResourceRejected = "ISM0292"
 )
 
 // Code is what a code of findings means.
@@ -231,6 +233,8 @@ func tenancyCodes() []Code {
 func admissionCodes() []Code {
 	return []Code{
 		{CodeLastValid, "Last valid version stays in force", "", "Kubernetes stored an invalid version of the object, for example while the validating webhook was unreachable. The control plane keeps enforcing the last valid version that it saw, also after a restart.", "Correct the errors that the object's other findings name. Deleting the object removes the last valid version too."},
+		{CodeProxyRejected, "Envoy rejected the object", "", "The object passed validation, but the Envoy of the named proxies rejected it. It is disabled in those proxies, and other objects keep working. Routes are ignored. A DestinationRule loses its connection pool, outlier detection and load balancer settings. A Gateway's TLS and TCP servers on the affected port are closed. An ALLOW policy allows nothing. A DENY or CUSTOM policy, a RequestAuthentication, and a RateLimit that fails closed deny everything. Other RateLimits, AUDIT policies and dry runs are ignored.", "Correct what Envoy's error names, or delete the object. Every edit is tried again. Report the error as a bug, because validation should have found it."},
+		{CodeResourceRejected, "Envoy rejected the object's listener or cluster", "", "Envoy rejected a Gateway's port or a DestinationRule's Envoy cluster, and disabling objects does not help. For example, another process uses the port. The proxy keeps the previous version of that listener or cluster, if it has one.", "Correct what Envoy's error names, or delete the object."},
 		{CodeNoTarget, "Policy with targetRefs selects no workload", "", "`targetRef` or `targetRefs` names a Gateway that does not exist in the policy's namespace, or that has no Isthmus proxies of its own. Or it names another kind, which needs a waypoint. Isthmus runs no waypoints, and sidecars ignore such a target, as in Istio.", "Use `selector.matchLabels` to apply the policy to sidecars, or target a Gateway of class `isthmus` from its namespace."},
 		{CodeListenerIgnored, "Sidecar listener setting is ignored", "", "An `ingress` or `egress` listener of a Sidecar needs something that Isthmus lacks, such as a Unix socket, TLS termination or an HTTP proxy port. That listener or field is ignored, and the rest of the Sidecar applies.", "Change the listener as the finding describes."},
 	}

@@ -28,6 +28,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
 		out = append(out, checkProxies(expectedProxies(snapshot, proxies), s.config.Proxies()))
+		out = append(out, checkRejected(snapshot)...)
 		out = append(out, checkVersions(version.String(), s.config.Proxies())...)
 	}
 	if s.config.Proxies != nil && s.config.Traffic != nil && snapshot.Trust != nil {

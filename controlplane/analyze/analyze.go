@@ -70,6 +70,7 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 		a.out = slices.Clone(*own)
 	}
 	if value := z.snapshot.Objects.At(name); value != nil {
+		a.out = append(a.out, rejected(z.snapshot, name, false)...)
 		switch v := (*value).(type) {
 		case *rule.Object:
 			a.rules(z.snapshot.Mesh.Defaults().Apply(v))

@@ -17,7 +17,7 @@ func Planned(state world.Folded, set []config.Object, gone ...mesh.ObjectName) [
 
 // Applied returns the state with some objects set and others deleted.
 func Applied(state world.Folded, set []config.Object, gone ...mesh.ObjectName) world.Folded {
-	updates := updatesOf(set)
+	updates := append(updatesOf(set), mesh.SetRejected{}) // no proxy has judged that state yet
 	for _, name := range gone {
 		updates = append(updates, mesh.SetObject{Name: name})
 	}

@@ -31,6 +31,9 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 		}
 		out = append(out, differing(h)...)
 	}
+	for name := range s.Rejected.Keys() {
+		out = append(out, rejected(s, name, true)...)
+	}
 	return sorted(out)
 }
 

@@ -175,7 +175,7 @@ func (s *step) proxies() {
 		switch {
 		case now.Refused == before.Refused || !now.Connected:
 		case now.Refused != "":
-			s.add(Warning, ConfigRefused, about, "Envoy rejected the update and keeps its previous configuration: %s", now.Refused)
+			s.add(Warning, ConfigRefused, about, "Envoy rejected the update: %s", now.Refused)
 		default:
 			s.add(Normal, ConfigAccepted, about, "Envoy accepted its configuration again")
 		}

@@ -167,7 +167,7 @@ var happenings = []happening{
 	{"nobody is sure", member(Unsure), "", ""},
 
 	{"a proxy refuses its configuration", standing(side, mesh.Standing{Connected: true, Refused: "no such filter"}),
-		"Warning ConfigRefused Proxy shop/web-1 (east): Envoy rejected the update and keeps its previous configuration: no such filter", "Normal ConfigAccepted Proxy shop/web-1 (east): Envoy accepted its configuration again"},
+		"Warning ConfigRefused Proxy shop/web-1 (east): Envoy rejected the update: no such filter", "Normal ConfigAccepted Proxy shop/web-1 (east): Envoy accepted its configuration again"},
 	{"a proxy is lost", standing(side, mesh.Standing{}),
 		"Warning Disconnected Proxy shop/web-1 (east): sidecar proxy disconnected; if it is still running, it keeps its last configuration", "Normal Connected Proxy shop/web-1 (east): sidecar proxy connected"},
 	{"a gateway is lost, which is no workload", standing(gate, mesh.Standing{}),

@@ -165,6 +165,8 @@ func (f *folding) apply(u mesh.Update) {
 		f.setGatewayClass(u)
 	case mesh.SetNamespace:
 		f.setNamespace(u)
+	case mesh.SetRejected:
+		f.setRejected(u)
 	case mesh.Synced:
 		if !f.state.synced[u.Source] {
 			f.state.synced = maps.Clone(f.state.synced)

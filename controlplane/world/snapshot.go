@@ -85,6 +85,8 @@ type Snapshot struct {
 	Objects pmap.Map[mesh.ObjectName, any]
 	// Findings are those about each object alone; what shows only among others is package analyze's to find.
 	Findings pmap.Map[mesh.ObjectName, []mesh.Finding]
+	// Rejected are the findings of [mesh.SetRejected]. Only the leader has them.
+	Rejected pmap.Map[mesh.ObjectName, []mesh.Finding]
 	// Zones are those that workloads are in, sorted.
 	Zones []string
 	// Remote are the verified catalogues of the other members.

@@ -109,6 +109,10 @@ func (s *Server) importConnected(replica string, c *Change) {
 	}
 	old := p.remote[replica]
 	next := record{connected: true, since: status.Since, version: status.Version, types: status.Types, onDemand: status.OnDemand, hosts: old.hosts}
+	next.rejected = status.Rejected
+	if !slices.Equal(p.current().rejected, next.rejected) {
+		s.stood.Ring()
+	}
 	if c.HasHosts {
 		next.hosts, p.used, p.replicaSet = status.Hosts, c.Used, s.replicaSet(id)
 	}
@@ -118,7 +122,7 @@ func (s *Server) importConnected(replica string, c *Change) {
 	p.remote[replica] = next
 	s.stand(id, func(m *mesh.Standing) {
 		m.Connected, m.Draining = true, m.Draining && old.since.Equal(next.since)
-		if refused, known := refusal(p.current().types); known {
+		if refused, known := p.current().refusal(); known {
 			m.Refused = refused
 		}
 	})

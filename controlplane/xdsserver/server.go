@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/controlplane/internal/quarantine"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -219,6 +220,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	introduce := func(version string) { s.introduce(id, p, number, version) }
 	var selection build.Selection
 	var course course
+	var rejected quarantine.Quarantine
 	var seen *build.Plan
 	// A proxy that returns with the current configuration gets no response. The headers tell it that it is served.
 	greet := sync.OnceFunc(func() { _ = client.SendHeader(nil) }) // Serve notices a broken stream
@@ -235,11 +237,12 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 			}
 			seen = plan
 			state, selection = plan.Select(id, demand.current, selection)
+			state = rejected.Apply(quarantine.Source{Proxy: id, Plan: *plan, Demand: demand.current, Selection: selection}, state)
 			demand.selected(selection)
 			s.recordHosts(id, p, number, selection)
 			return state, !selection.Incomplete()
 		},
-		Rewrite: demand.request, Outdated: demand.takeOutdated,
+		Rewrite: demand.request, Outdated: func() bool { return demand.takeOutdated() || rejected.TakeOutdated() },
 		Allowed: func() error {
 			if err := who.Still(); err != nil {
 				return status.Errorf(codes.Unauthenticated, "%s/%s is no longer a proxy of this cluster; restart it to get a new identity: %v", id.Namespace, id.Instance, err)
@@ -262,7 +265,8 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 				log.Debug("proxy is up to date", "took", took)
 			}
 			demand.observed(selection, types)
-			s.report(id, p, number, types)
+			rejected.Observe(types)
+			s.report(id, p, number, rejected.Status(types), rejected.Rejections())
 		},
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/controlplane/internal/quarantine"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
@@ -25,6 +26,7 @@ type record struct {
 	types     []xds.TypeStatus
 	onDemand  bool
 	hosts     []mesh.Host
+	rejected  []quarantine.Rejection
 }
 
 // ProxyStatus is how far one proxy is with its configuration.
@@ -40,10 +42,15 @@ type ProxyStatus struct {
 	// OnDemand is set for a sidecar that loads hosts on demand. Hosts are those that it has, sorted; they must not be changed.
 	OnDemand bool
 	Hosts    []mesh.Host
+	// Rejected are the objects that its Envoy has rejected; they must not be changed.
+	Rejected []quarantine.Rejection
 }
 
 func (r record) status(id mesh.ProxyID) ProxyStatus {
-	return ProxyStatus{ID: id, Connected: r.connected, Since: r.since, Version: r.version, Types: slices.Clone(r.types), OnDemand: r.onDemand, Hosts: r.hosts}
+	return ProxyStatus{
+		ID: id, Connected: r.connected, Since: r.since, Version: r.version, Types: slices.Clone(r.types),
+		OnDemand: r.onDemand, Hosts: r.hosts, Rejected: r.rejected,
+	}
 }
 
 // Type returns the status of one type URL; zero if the proxy never asked for it.
@@ -104,7 +111,7 @@ func (s *Server) disconnect(id mesh.ProxyID, p *proxy) {
 }
 
 // report keeps what the newest stream of a proxy says; an older one that lingers says nothing any more.
-func (s *Server) report(id mesh.ProxyID, p *proxy, stream uint64, types []xds.TypeStatus) {
+func (s *Server) report(id mesh.ProxyID, p *proxy, stream uint64, types []xds.TypeStatus, rejected []quarantine.Rejection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.latest != stream {
@@ -114,9 +121,22 @@ func (s *Server) report(id mesh.ProxyID, p *proxy, stream uint64, types []xds.Ty
 		s.touch(id, false)
 	}
 	p.record.types = append(p.record.types[:0], types...)
-	if refused, known := refusal(types); known {
+	if !slices.Equal(p.record.rejected, rejected) {
+		p.record.rejected = rejected
+		s.touch(id, false)
+		s.stood.Ring()
+	}
+	if refused, known := p.record.refusal(); known {
 		s.stand(id, func(m *mesh.Standing) { m.Refused = refused })
 	}
+}
+
+// refusal names the objects that the proxy has rejected, or else gives its last error.
+func (r record) refusal() (said string, known bool) {
+	if len(r.rejected) > 0 {
+		return quarantine.Summary(r.rejected), true
+	}
+	return refusal(r.types)
 }
 
 // refusal is what a proxy said when it refused something that it is still to have; "" if it has accepted everything. It is not
@@ -161,7 +181,8 @@ func (s *Server) Standings() pmap.Map[mesh.ProxyID, mesh.Standing] {
 	return s.standings
 }
 
-// WatchStandings gives a value at the start and after each change of Standings, several at once to a slow reader, until ctx ends.
+// WatchStandings gives a value at the start and after each change of Standings or of a proxy's rejected objects,
+// several at once to a slow reader, until ctx ends.
 func (s *Server) WatchStandings(ctx context.Context) <-chan struct{} { return s.stood.Watch(ctx) }
 
 // introduce keeps the version that the newest stream of a proxy gives.

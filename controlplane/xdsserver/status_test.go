@@ -18,7 +18,7 @@ func TestStandings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	said := func(types ...xds.TypeStatus) func() { return func() { s.report(id, p, number, types) } }
+	said := func(types ...xds.TypeStatus) func() { return func() { s.report(id, p, number, types, nil) } }
 	for _, step := range []struct {
 		why  string
 		do   func()

@@ -20,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
 )
 
 var allInputs = flag.Bool("all-inputs", false, "send Envoy every generated input instead of a sample; takes minutes")
@@ -143,6 +144,7 @@ func TestEnvoyAcceptsGeneratedExpressions(t *testing.T) {
 	for _, format := range generate(`% % % n s f E O - 0 3 .`, 200) {
 		x.tryAt(header, "%START_TIME("+format+")%")
 	}
+	x.tryAt(header, "%%PER_REQUEST_STATE(a)%REQ(a)%")
 	if !x.tryAt(header, "%START_TIME(%s.%3f on %d)% 100%%n") {
 		t.Error("a time format without a line break is invalid")
 	}
@@ -191,12 +193,41 @@ func TestEnvoyAcceptsLargePolicies(t *testing.T) {
 			t.Errorf("paths of %d bytes: RateLimit valid %t, AuthorizationPolicy valid %t", size, limited, denied)
 		}
 	}
+	claim := place{"RateLimit", `{selector: {matchLabels: {app: db}}, limits: [{requests: 1, unit: MINUTE, per: [{claim: VALUE}]}]}`}
+	for _, name := range []string{strings.Repeat("a", 17_000), strings.Repeat("a.", 15) + "a", strings.Repeat("a.", 500) + "a"} {
+		x.tryAt(claim, name)
+	}
 	var namespaces []string
 	for i := range 1024 {
 		namespaces = append(namespaces, fmt.Sprint(i, strings.Repeat("*a", 120)))
 	}
 	if !x.tryAt(denyRule(`{from: [{source: {namespaces: VALUE}}], to: [{operation: {ports: ["9187"]}}]}`), namespaces) {
 		t.Error("a long list of namespaces is invalid")
+	}
+}
+
+func TestEnvoyAcceptsTLSServers(t *testing.T) {
+	x := newTrial(t)
+	x.base = x.base.apply(decode(t, `{apiVersion: v1, kind: Service, metadata: {name: http3, namespace: isthmus-system},
+  spec: {selector: {istio: ingressgateway}, ports: [{name: https, port: 443}, {name: quic, port: 443, protocol: UDP}]}}`))
+	gateway := x.base.proxies[mesh.ProxyID{Kind: mesh.Ingress, Namespace: mesh.SystemNamespace, Instance: "ingress"}]
+	if _, ok := gateway.Get(xds.ListenerType, translate.HTTP3Name("", 443)); !ok {
+		t.Fatal("the gateway does not serve HTTP/3")
+	}
+	for fields, values := range map[string][]string{ // the first value is valid
+		"credentialNames": {"cert", ""},
+		"credentialName: cert, verifyCertificateHash": {strings.Repeat("aF:", 31) + "00", strings.Repeat("a", 64) + ":"},
+		"credentialName: cert, verifyCertificateSpki": {
+			strings.Repeat("A", 43) + "=", strings.Repeat("A", 43) + "=\n", strings.Repeat("B", 43) + "=",
+		},
+	} {
+		server := place{"Gateway", `{selector: {istio: ingressgateway}, servers: [{hosts: [new.example.org],
+  port: {number: 443, name: new, protocol: HTTPS}, tls: {mode: MUTUAL, ` + fields + `: [VALUE]}}]}`}
+		for i, value := range values {
+			if valid := x.tryAt(server, value); valid != (i == 0) {
+				t.Errorf("%s %q: valid is %t", fields, value, valid)
+			}
+		}
 	}
 }
 
@@ -259,10 +290,13 @@ func TestEnvoyAcceptsOddValuesInEveryField(t *testing.T) {
 		if e.Policy != nil && e.Keep {
 			continue // the same policy at another place
 		}
-		mutate("spec", e.Spec, func(about string, spec any) {
-			if (*allInputs || random.IntN(40) == 0) && x.try(about, e, spec.(object)) {
-				valid++
-			}
+		t.Run(e.About, func(t *testing.T) {
+			x.t = t
+			mutate("spec", e.Spec, func(about string, spec any) {
+				if (*allInputs || random.IntN(40) == 0) && x.try(about, e, spec.(object)) {
+					valid++
+				}
+			})
 		})
 	}
 	if valid < 50 {

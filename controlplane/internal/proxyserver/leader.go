@@ -104,7 +104,7 @@ func (l *Leader) Activate() {
 // Run runs the Leader's parts until ctx ends. The Server runs separately.
 func (l *Leader) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	for _, run := range []func(context.Context) error{l.Tracker.Run, l.Ledger.Run, l.Follower.Run, l.SPIRE.Run, l.watchBasis} {
+	for _, run := range []func(context.Context) error{l.Tracker.Run, l.Ledger.Run, l.Follower.Run, l.SPIRE.Run, l.watchBasis, l.reportRejected} {
 		group.Go(func() error { return run(ctx) })
 	}
 	l.Health.Attach(l.Tracker.Sink(""))

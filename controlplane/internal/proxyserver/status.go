@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/internal/quarantine"
 	"isthmus.dev/isthmus/controlplane/xdsserver"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/peers"
@@ -41,7 +42,7 @@ func proxyView(status *xdsserver.ProxyStatus, taken func(typeURL string) bool) *
 		Instance: status.ID.Namespace + "/" + status.ID.Instance, Kind: string(status.ID.Kind), Version: status.Version, Connected: status.Connected,
 		Clusters: view(xds.ClusterType), Listeners: view(xds.ListenerType), Routes: view(xds.RouteType),
 		Endpoints: view(xds.EndpointType), Secrets: view(xds.SecretType),
-		OnDemand: status.OnDemand, LoadedHosts: uint32(len(status.Hosts)),
+		OnDemand: status.OnDemand, LoadedHosts: uint32(len(status.Hosts)), Nack: quarantine.Summary(status.Rejected),
 	}
 	for _, t := range status.Types {
 		if t.Nack != "" && p.Nack == "" {

@@ -1,15 +1,15 @@
-// Package quarantine asks a proxy whether it accepts a resource.
 package quarantine
 
 import (
-	"errors"
 	"fmt"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	routerv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/router/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	quicv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/quic/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -32,7 +32,7 @@ func Probe(name string, r xds.Resource) (xds.Resource, error) {
 		return xds.New(name, m)
 	case *listenerv3.Listener:
 		if m.UdpListenerConfig != nil {
-			return xds.Resource{}, errors.New("a UDP listener cannot be validated without a socket")
+			return quicProbe(name, m)
 		}
 		return internalListener(name, m)
 	case *routev3.RouteConfiguration:
@@ -56,6 +56,28 @@ func internalListener(name string, of *listenerv3.Listener) (xds.Resource, error
 		FilterChainMatcher: of.FilterChainMatcher,
 		DefaultFilterChain: of.DefaultFilterChain,
 	})
+}
+
+// quicProbe has only the TLS settings of an HTTP/3 listener, because QUIC needs a socket.
+func quicProbe(name string, l *listenerv3.Listener) (xds.Resource, error) {
+	for _, chain := range append(l.FilterChains, l.DefaultFilterChain) {
+		if chain.GetTransportSocket() == nil {
+			continue
+		}
+		var quic quicv3.QuicDownstreamTransport
+		if err := chain.TransportSocket.GetTypedConfig().UnmarshalTo(&quic); err != nil {
+			return xds.Resource{}, fmt.Errorf("decode %s: %w", l.Name, err)
+		}
+		tls, err := anypb.New(quic.DownstreamTlsContext)
+		if err != nil {
+			return xds.Resource{}, fmt.Errorf("encode %s: %w", l.Name, err)
+		}
+		chain.Filters = nil
+		chain.TransportSocket = &corev3.TransportSocket{
+			Name: "envoy.transport_sockets.tls", ConfigType: &corev3.TransportSocket_TypedConfig{TypedConfig: tls},
+		}
+	}
+	return internalListener(name, l)
 }
 
 // chainWith returns a filter chain with inline routes.
