@@ -33,6 +33,8 @@ type state struct {
 	endpointRows pmap.Map[mesh.ServiceName, []owners.Row]
 	// transitions are those of the services that running pods have just left.
 	transitions pmap.Map[mesh.ServiceName, transition]
+	// clocked is set if an Owner lets time pass, which ends transitions.
+	clocked bool
 	// headless are the services without an address.
 	headless set[mesh.ServiceName]
 	synced   map[mesh.Source]bool

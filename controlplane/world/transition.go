@@ -45,7 +45,7 @@ func (f *folding) transit(
 	service *mesh.Service, old *mesh.Backends, next []*mesh.Workload,
 ) ([]*mesh.Workload, []mesh.WorkloadName) {
 	s := &f.state
-	if old == nil || service.Outside != nil || f.most == 0 { // time passes only for an Owner that serves proxies
+	if old == nil || service.Outside != nil || !s.clocked || f.most == 0 { // a start or a dry run needs the final state
 		s.setTransition(service.Name, transition{})
 		return next, nil
 	}

@@ -89,7 +89,7 @@ func TestListedPodsGetMTLSInAnyOrder(t *testing.T) {
 
 func TestMovingServiceAlwaysHasAPreparedPod(t *testing.T) {
 	blue, green := colored("blue", "10.0.0.1"), colored("green", "10.0.0.2")
-	s, _ := fold(state{}, most, mesh.SetWorkload{Workload: blue}, mesh.SetWorkload{Workload: green},
+	s, _ := fold(state{clocked: true}, most, mesh.SetWorkload{Workload: blue}, mesh.SetWorkload{Workload: green},
 		listedService(ratings, "blue"), listAt(blue, 80))
 	step := func(why string, seconds int, want string, updates ...mesh.Update) {
 		t.Helper()

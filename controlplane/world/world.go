@@ -205,6 +205,7 @@ func (o *Owner) publish(updates []mesh.Update) {
 	if !o.state.Ready {
 		at = 0 // nobody is served, so nobody waits
 	}
+	o.state.clocked = true
 	o.store(fold(o.state, at, updates...))
 }
 
