@@ -49,6 +49,9 @@ func (a *analysis) access(said *rule.Access) {
 	if len(said.Issuers) > 0 {
 		a.jwtPorts(said, s)
 	}
+	if len(said.Issuers) > 0 || len(said.Limits) > 0 {
+		a.needsHTTP(said, s)
+	}
 	if said.Effect != "" {
 		a.onlyHTTP(said, s)
 		a.untold(said, s)

@@ -221,7 +221,9 @@ func TestPoliciesAndPortProtocols(t *testing.T) {
 		{"a CUSTOM policy on a TCP port", with(tcp) + custom, one("warning ISM0243 a"), ""},
 		{"a CUSTOM policy without detection", noDetection + with(undeclared) + custom, one("warning ISM0243 a"), ""},
 		{"a CUSTOM policy limited to the HTTP port", with(http+", "+tcp) + policy("action: CUSTOM, provider: {name: opa}, rules: [{to: [{operation: {ports: ['8080']}}]}]"), nil, ""},
-		{"JWTs on an undeclared port", with(undeclared) + jwt(""), nil, ""},
+		{"JWTs on an undeclared port", with(undeclared) + jwt(""), one("info ISM0226 a"), "not HTTP are denied"},
+		{"a rate limit on an undeclared port", with(undeclared) + "---\n{apiVersion: isthmus.dev/v1alpha1, kind: RateLimit, metadata: {name: a, namespace: shop}, " +
+			"spec: {limits: [{requests: 1, unit: HOUR}]}}\n", one("info ISM0226 a"), "not HTTP are denied"},
 		{"claims in headers close it", with(undeclared) + jwt(", outputClaimToHeaders: [{header: x-a, claim: sub}]"), one("info ISM0226 a"), "forge"},
 		{"JWTs with only TCP ports", with(tcp) + jwt(""), one("warning ISM0244 a spec.selector"), ""},
 		{"JWTs without detection", noDetection + with(undeclared) + jwt(""), one("warning ISM0244 a spec.selector"), ""},
@@ -270,8 +272,9 @@ func TestClusterChecks(t *testing.T) {
 			routeTo("v", "hosts: ['*.shop.svc.cluster.local']", "host: reviews"), nil, ""},
 		{"a wildcard that matches nothing", object("DestinationRule", "shop", "d", "{host: '*.shpo.svc.cluster.local'}"), one("warning ISM0203 d spec.host"), "no service matches"},
 		{"a wildcard's destination", routeTo("v", "hosts: ['*.shop.svc.cluster.local']", "host: revews"), one("warning ISM0204 v spec.http[0].route[0]"), ""},
-		{"the sidecar's resolver port", service("shop", "s", "app: reviews", "{name: b, port: 90, targetPort: 15054}, {name: a, port: 80}"), one("warning ISM0215 s spec.ports"), "port 15054"},
-		{"ports that only Istio's sidecar uses", service("shop", "s", "app: reviews", "{name: a, port: 15000}, {name: b, port: 15090}"), nil, ""},
+		{"the sidecar's resolver port", service("shop", "s", "app: reviews", "{name: tcp-b, port: 90, targetPort: 15054}, {name: tcp-a, port: 80}"), one("warning ISM0215 s spec.ports"), "port 15054"},
+		{"ports that only Istio's sidecar uses", service("shop", "s", "app: reviews", "{name: tcp-a, port: 15000}, {name: tcp-b, port: 15090}"), nil, ""},
+		{"an undeclared port", service("shop", "s", "app: reviews", "{port: 80}"), one("info ISM0247 s spec.ports"), "x-forwarded-client-cert"},
 		{"Services that lead to no sidecar", service("kube-system", "s", "app: a", "{port: 15001}") + service("shop", "s", "", "{port: 15001}"), nil, ""},
 	})
 }

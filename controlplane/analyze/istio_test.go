@@ -48,7 +48,7 @@ var istioMessages = []struct{ code, problem, note string }{
 	{"IST0112", "Destination needs a port", "No finding if the destination has the port that the client called."},
 	{"IST0113", "DestinationRule conflicts with the server's mTLS mode", "Istio has retired this message."},
 	{"IST0116", "Services use one port for TCP and UDP", "UDP bypasses the sidecars, so the two do not conflict."},
-	{"IST0118", "Port declares no protocol", "The protocol is detected. Such a port gets a finding only if a policy closes it to other protocols."},
+	{"IST0118", "Port declares no protocol", "The protocol is detected. Such a port gets a finding if a sidecar serves it, or if a policy closes it to other protocols."},
 	{"IST0123", "Namespace has several injection labels", "The labels have a [fixed precedence](ports.md#sidecar-injection-labels)."},
 	{"IST0125", "Invalid annotation value", "Only for the annotations that Isthmus reads on Services and policies."},
 	{"IST0126", "Unknown registry in ´meshNetworks´", "There is no ´meshNetworks´: each cluster is one network."},

@@ -181,15 +181,17 @@ func (a *analysis) onlyHTTP(policy *rule.Access, s *selection) {
 	}
 }
 
+const declareProtocol = "declare the protocol in the Service: name the port http-… or tcp-…, or set appProtocol"
+
 // closedToTCP reports ports without a declared protocol on which a policy denies protocols other than HTTP.
 func (a *analysis) closedToTCP(policy *rule.Access, ports, effect string) {
 	if ports != "" {
-		a.add(mesh.LevelInfo, mesh.CodeUndeclaredPort, policy.Origin, "declare the protocol in the Service: name the port http-… or tcp-…, or set appProtocol",
+		a.add(mesh.LevelInfo, mesh.CodeUndeclaredPort, policy.Origin, declareProtocol,
 			"port %s declares no protocol: %s", ports, effect)
 	}
 }
 
-// jwtPorts finds a RequestAuthentication that has no effect on a workload, or that closes a port to protocols other than HTTP.
+// jwtPorts finds a RequestAuthentication that has no effect on a workload.
 func (a *analysis) jwtPorts(policy *rule.Access, s *selection) {
 	ports := a.portSummary(s)
 	if n := len(ports.tcpOnly); n > 0 {
@@ -203,7 +205,31 @@ func (a *analysis) jwtPorts(policy *rule.Access, s *selection) {
 		a.add(level, mesh.CodeJWTOnTCP, at(policy.Origin, "spec.selector"), "if the port serves HTTP, name it http-… or set appProtocol; otherwise protect it with an AuthorizationPolicy on client identities",
 			"the RequestAuthentication has no effect on %s: all ports are TCP, and JWTs are verified only in HTTP requests", who)
 	}
-	if slices.ContainsFunc(policy.Issuers, func(i rule.Issuer) bool { return i.SetsHeaders }) {
-		a.closedToTCP(policy, ports.detected.list(func(uint32) bool { return true }), "connections that are not HTTP are denied, because they could forge the headers that carry JWT claims")
+}
+
+// needsHTTP finds the undeclared ports that JWT rules or rate limits close to other protocols.
+func (a *analysis) needsHTTP(policy *rule.Access, s *selection) {
+	ports := a.portSummary(s).detected.list(func(uint32) bool { return true })
+	a.closedToTCP(policy, ports, "connections that are not HTTP are denied, because they could skip the policy or forge headers")
+}
+
+// forgeableHeaders finds the undeclared ports of a Service whose sidecars pass bytes on without sanitizing headers.
+func (a *analysis) forgeableHeaders(s *mesh.Service) {
+	var ports []string
+	for _, p := range s.Ports {
+		if a.effective(p).Detect {
+			ports = append(ports, fmt.Sprint(p.Number))
+		}
 	}
+	verifiesJWT := func(policy *rule.Access) bool { return len(policy.Issuers) > 0 }
+	unguarded := func(w *mesh.Workload) bool {
+		return !w.Bare && !w.Ingress && !slices.ContainsFunc(a.authentication(w).Said, verifiesJWT)
+	}
+	backends := a.snapshot.Backends.At(s.Name)
+	if len(ports) == 0 || backends == nil || !slices.ContainsFunc(backends.Instances, unguarded) {
+		return
+	}
+	a.add(mesh.LevelInfo, mesh.CodeForgeableHeaders, rule.Origin{Path: "spec.ports"}, declareProtocol,
+		"port %s declares no protocol: a client that may open a TCP connection there can forge x-forwarded-client-cert",
+		strings.Join(ports, ", "))
 }

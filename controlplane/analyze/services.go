@@ -30,6 +30,7 @@ func (a *analysis) service(s *mesh.Service) {
 			"port %d is reserved for the sidecar, so no traffic reaches an application on it", p.TargetPort)
 	}
 	a.leadsToGateway(s)
+	a.forgeableHeaders(s)
 	a.plaintextEndpoints(s)
 }
 
