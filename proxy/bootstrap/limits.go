@@ -107,6 +107,8 @@ func runtime(kind mesh.ProxyKind, limits Limits) *bootstrapv3.LayeredRuntime {
 	// Envoy reports the close of an internal listener's connection as a reset, and tcp_proxy then drops the bytes that it has not
 	// sent yet: the end of every response to a request with "Connection: close".
 	keys["envoy.reloadable_features.enable_send_rst_on_user_space_socket"] = false
+	// With its newer parser, the HTTP inspector takes any word for a method, and closes a connection after 64 KiB without a line end.
+	keys["envoy.reloadable_features.http_inspector_use_balsa_parser"] = false
 	// An overloaded proxy defers requests instead of HTTP/2 PINGs, so its peers do not take it for dead. A lower limit splits
 	// the requests of a busy connection into more reads and writes (docs/performance.md#cost-of-a-request).
 	keys["http.max_requests_per_io_cycle"] = 8

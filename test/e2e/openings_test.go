@@ -56,7 +56,7 @@ type opening struct {
 func generateOpenings(random *rand.Rand) (all []opening) {
 	for _, start := range []string{
 		"", "G", "GET ", "GET key\r\n", "POST /x HTTP/1.", "PRI * HTTP/2.0", "OPTIONS * RTSP/1.0\r\n", "\r\n", "\x16", "ruok",
-		"<13>paid\n", "jobs.done 1 1700000000\n",
+		"<13>paid\n", strings.Repeat("8 <13>paid", 10_000), "jobs.done 1 1700000000\n",
 	} {
 		for _, size := range []int{0, 0, 1 << random.IntN(21)} {
 			o := opening{Data: []byte(start), HalfClose: len(all)%2 == 0}
