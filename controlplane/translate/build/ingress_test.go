@@ -130,8 +130,8 @@ func TestIngressCost(t *testing.T) {
 		state, gateway := world.Folded{}.Apply(append(base(), manyHosts(n)...)...), mesh.ProxyID{Kind: mesh.Ingress, Namespace: mesh.SystemNamespace, Instance: "ingress"}
 		plan := From(state.Snapshot(), options)
 		before, own := plan.For(gateway, Own{})
-		if got := before.Len(xds.ClusterType); got != 3 { // the service, the other cluster's gateways, nobody
-			t.Errorf("%d clusters, want 3", got)
+		if got := before.Len(xds.ClusterType); got != 4 { // the service, the other cluster's gateways, the mirror queue, nobody
+			t.Errorf("%d clusters, want 4", got)
 		}
 		for _, change := range []struct {
 			why    string

@@ -70,8 +70,8 @@ func wantAllRules(t *testing.T, s sandbox) {
 	conn, err := nftables.New(nftables.WithNetNSFd(int(s.namespace)))
 	must(t, err)
 	tables, err := conn.ListTables()
-	if err != nil || len(tables) != 4 {
-		t.Errorf("got %d tables, %v; want those for IPv4, IPv6, revocation and source preservation", len(tables), err)
+	if err != nil || len(tables) != 5 {
+		t.Errorf("got %d tables, %v; want those for IPv4, IPv6, revocation, source preservation and external hosts", len(tables), err)
 	}
 	rules, err := conn.GetRules(&nftables.Table{Name: "isthmus", Family: nftables.TableFamilyIPv4}, &nftables.Chain{Name: "output"})
 	must(t, err)
