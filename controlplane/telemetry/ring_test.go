@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"runtime"
+	"runtime/metrics"
 	"strings"
 	"testing"
 	"time"
@@ -168,6 +169,11 @@ func TestThousand(t *testing.T) {
 // live are the bytes that are in use.
 func live() int {
 	runtime.GC()
+	// Package unique frees its entries in cleanups, which run late on a busy machine.
+	cleanups := []metrics.Sample{{Name: "/gc/cleanups/queued:cleanups"}, {Name: "/gc/cleanups/executed:cleanups"}}
+	for metrics.Read(cleanups); cleanups[1].Value.Uint64() < cleanups[0].Value.Uint64(); metrics.Read(cleanups) {
+		runtime.Gosched()
+	}
 	runtime.GC() // what was weakly held
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
