@@ -72,6 +72,7 @@ func mirrorManager() *hcmv3.HttpConnectionManager {
 	return &hcmv3.HttpConnectionManager{
 		StatPrefix: "mirror.queue", // the dot keeps copies out of the requests that a shutdown waits for
 		RouteSpecifier: &hcmv3.HttpConnectionManager_RouteConfig{RouteConfig: &routev3.RouteConfiguration{
+			Name:                   mirrorQueue,
 			RequestHeadersToRemove: []string{mirrorHeader},
 			VirtualHosts: []*routev3.VirtualHost{
 				{Name: mirrorQueue, Domains: []string{"*"}, Routes: []*routev3.Route{forward}},

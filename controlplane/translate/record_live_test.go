@@ -28,10 +28,10 @@ func TestRuntimeKeysStopAndResumeRecording(t *testing.T) {
 		{"west-0", traffic.RecordKey(traffic.Destination, traffic.Requests), 4},
 	} {
 		l.wake(step.proxy, step.key, 0)
-		l.calls(at, step.requests)
+		l.load(at, "GET", step.requests)
 		l.wake(step.proxy, step.key, 100)
 	}
-	l.calls(at, 8)
+	l.load(at, "GET", 8)
 	until(t, "what is recorded of 15 requests", map[string]traffic.Counts{"source": {Requests: 14, Attempts: 13}, "destination": {Requests: 11}}, func() map[string]traffic.Counts {
 		return l.counts.sums(func(s *traffic.Series) string {
 			if s.Protocol != mesh.HTTP {

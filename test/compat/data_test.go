@@ -28,7 +28,7 @@ var live = regexp.MustCompile(strings.Join([]string{
 	`Seconds(Ago)?$`,
 	`^cluster_status\.(version|observing)$`,
 	`^cluster_list.*\.(state|roundTripMs|documentSeq|wireVersion|catalogue|pulse)$`,
-	`^service_list.*\.(healthy|localities)$`,
+	`^service_list.*\.(healthy|localities|state|routing)$`,
 	`^get_.*\.status$`,
 	`^trust_status\.(clusters|recovery\.heldBy)$`,
 }, "|"))
