@@ -28,7 +28,7 @@ var live = regexp.MustCompile(strings.Join([]string{
 	`Seconds(Ago)?$`,
 	`^cluster_status\.(version|observing)$`,
 	`^cluster_list.*\.(state|roundTripMs|documentSeq|wireVersion|catalogue|pulse)$`,
-	`^service_list.*\.(healthy|localities|state|routing)$`,
+	`^service_list.*\.(healthy|localities|state|routing|owner)$`, // the owner is the first cluster with a healthy endpoint
 	`^get_.*\.status$`,
 	`^trust_status\.(clusters|recovery\.heldBy)$`,
 }, "|"))
