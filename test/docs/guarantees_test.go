@@ -89,7 +89,7 @@ func TestUntestedGuaranteesAreFound(t *testing.T) {
 	read, one, two := guarantee{"Read", "p.TestA"}, guarantee{"One", "p.TestA"}, guarantee{"Two", "p.TestA"}
 	for want, list := range map[string][]guarantee{
 		`listed for "Two."`:        {read, one},
-		`listed for "Read."`:   {one, two},
+		`listed for "Read."`:       {one, two},
 		`"p.TestB" does not exist`: {read, one, {"Two", "p.TestB"}},
 		`"" does not exist`:        {read, one, {"Two", ""}},
 		`no longer has "Three"`:    {read, one, two, {"Three", "p.TestA"}},

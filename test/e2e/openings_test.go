@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,7 +54,8 @@ type opening struct {
 	HalfClose bool
 }
 
-func generateOpenings(random *rand.Rand) (all []opening) {
+// generateOpenings returns openings of at most limit bytes.
+func generateOpenings(random *rand.Rand, limit int) (all []opening) {
 	for _, start := range []string{
 		"", "G", "GET ", "GET key\r\n", "POST /x HTTP/1.", "PRI * HTTP/2.0", "OPTIONS * RTSP/1.0\r\n", "\r\n", "\x16", "ruok",
 		"<13>paid\n", strings.Repeat("8 <13>paid", 10_000), "jobs.done 1 1700000000\n",
@@ -63,6 +65,7 @@ func generateOpenings(random *rand.Rand) (all []opening) {
 			for i := range size { // starts with NUL, so that it never completes a request line
 				o.Data = append(o.Data, byte(random.IntN(i+1)))
 			}
+			o.Data = o.Data[:min(len(o.Data), limit)]
 			o.Split = random.IntN(len(o.Data) + 1)
 			for i := range o.Pauses {
 				o.Pauses[i] = []float64{0, 0, 0, 0, 0.01, 0.25}[random.IntN(6)]
@@ -77,7 +80,12 @@ func generateOpenings(random *rand.Rand) (all []opening) {
 func keepsEveryByte(t *testing.T, from clientPod, log, host string, port int) {
 	seed := rand.Uint64()
 	t.Log("seed:", seed)
-	openings, file := generateOpenings(rand.New(rand.NewPCG(seed, 0))), filepath.Join(t.TempDir(), "openings")
+	// Over mTLS they must fit a socket's send buffer. If that is full, Envoy loses the close_notify, on a tcp port too.
+	limit := 32 << 10
+	if net.ParseIP(host) != nil {
+		limit = 1 << 20
+	}
+	openings, file := generateOpenings(rand.New(rand.NewPCG(seed, 0)), limit), filepath.Join(t.TempDir(), "openings")
 	encoded, _ := json.Marshal(openings)
 	if err := os.WriteFile(file, encoded, 0o600); err != nil {
 		t.Fatal(err)
