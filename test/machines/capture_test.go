@@ -10,7 +10,7 @@ const (
 	addWeb = "isthmus workload add --name web-1 --service-account web --user www-data --service web --port http:80 --probe http:/page"
 	addDB  = "isthmus workload add --name db-1 --service-account db --user postgres --service db --port tcp:5432 --loopback"
 	// networkState prints everything that a sidecar changes on a machine.
-	networkState = `nft list ruleset; ls /proc/sys/net/ipv4/conf; ip -4 route show table all; cat /etc/resolv.conf
+	networkState = `nft --terse list ruleset; ls /proc/sys/net/ipv4/conf; ip -4 route show table all; cat /etc/resolv.conf
 		resolvectl dns || true; resolvectl domain || true
 		find /etc/isthmus /etc/systemd/system /var/lib/isthmus-sidecar /run/isthmus-sidecar -mindepth 2 2>/dev/null | sort || true
 		systemctl list-units --all --plain --no-legend 'isthmus-sidecar@*' 'isthmus-capture@*'`
