@@ -72,6 +72,8 @@ var guarantees = []guarantee{
 	{"Its valid egress hosts apply", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"Its valid fields apply", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"Other kinds | Ignored", "config.TestInvalidStoredObjectOfEveryKind"},
+	{"that Envoy rejects fails closed", "controlplane/internal/quarantine.TestRejectedPoliciesFailClosed"},
+	{"A rejected route does not block policies", "test/e2e.TestObjectThatEnvoyRejectsFailsAlone"},
 
 	// Other sections.
 	{"reject other paths", "config.TestCertificateFiles"},

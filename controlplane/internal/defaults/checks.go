@@ -20,7 +20,8 @@ func Checks(s *world.Snapshot, settings platform.Settings) (checks []health.Chec
 	if !s.Upgraded {
 		return nil
 	}
-	if settings.DefaultAdminAccess {
+	// An explicit false is no sign of a choice: helm upgrade --reuse-values copies it from the earlier chart's defaults.
+	if settings.AdminAccess.Review != nil && !settings.AdminAccess.Required {
 		checks = append(checks, health.Check{
 			ID: "admin-permission", Status: health.Warn,
 			Message: "every user who may forward ports in " + mesh.SystemNamespace + " can change membership, trust and " +

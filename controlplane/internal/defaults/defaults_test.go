@@ -39,11 +39,12 @@ func TestFirstStartDecidesForGood(t *testing.T) {
 			}
 			for _, unset := range []bool{true, false} {
 				settings, s := platform.Settings{DefaultAdminAccess: unset}, &state{}
+				settings.AdminAccess.Review = func(context.Context, string) (string, error) { return "", nil }
 				if err := Load(t.Context(), dir, &settings, s); err != nil {
 					t.Fatal(err)
 				}
 				got := [3]bool{s.Snapshot().Upgraded, settings.AdminAccess.Required, len(Checks(s.Snapshot(), settings)) > 0}
-				if want := [3]bool{upgraded, unset && !upgraded, unset && upgraded}; got != want {
+				if want := [3]bool{upgraded, unset && !upgraded, upgraded}; got != want {
 					t.Errorf("member %t, flag unset %t: upgraded, required and warned are %v, want %v", member, unset, got, want)
 				}
 			}
