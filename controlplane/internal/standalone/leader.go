@@ -26,7 +26,7 @@ type leader struct {
 
 // Open implements platform.Replica. The first leader moves the state of its data directory into etcd.
 func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
-	l := &leader{term: r.term, cluster: &cluster{Config: r.Config, state: r.state, objects: r.term.Store(), restored: r.restored}}
+	l := &leader{term: r.term, cluster: &cluster{Config: r.Config, state: r.state, objects: r.term.Store(), restored: r.restored, external: r.external}}
 	if err := l.objects.CheckFormat(ctx); err != nil {
 		return nil, err
 	}
