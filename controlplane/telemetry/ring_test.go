@@ -5,7 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"runtime"
-	"runtime/metrics"
+	gometrics "runtime/metrics"
 	"strings"
 	"testing"
 	"time"
@@ -170,8 +170,8 @@ func TestThousand(t *testing.T) {
 func live() int {
 	runtime.GC()
 	// Package unique frees its entries in cleanups, which run late on a busy machine.
-	cleanups := []metrics.Sample{{Name: "/gc/cleanups/queued:cleanups"}, {Name: "/gc/cleanups/executed:cleanups"}}
-	for metrics.Read(cleanups); cleanups[1].Value.Uint64() < cleanups[0].Value.Uint64(); metrics.Read(cleanups) {
+	cleanups := []gometrics.Sample{{Name: "/gc/cleanups/queued:cleanups"}, {Name: "/gc/cleanups/executed:cleanups"}}
+	for gometrics.Read(cleanups); cleanups[1].Value.Uint64() < cleanups[0].Value.Uint64(); gometrics.Read(cleanups) {
 		runtime.Gosched()
 	}
 	runtime.GC() // what was weakly held
