@@ -153,7 +153,7 @@ func TestServiceSelectsEntriesInEveryOrder(t *testing.T) {
 }
 
 func TestEntryEndpoints(t *testing.T) {
-	named := serviceYAML("billing", "{clusterIP: 10.96.0.7, selector: {app: billing}, ports: [{name: web, port: 80, targetPort: http}]}")
+	named := serviceYAML("billing", "{clusterIP: 10.96.0.7, selector: {app: billing}, ports: [{name: http-web, port: 80, targetPort: http}]}")
 	terminating := "{addresses: [10.0.0.1], targetRef: {kind: Pod, name: billing-0}, conditions: {ready: false, terminating: true}}"
 	for _, c := range []struct {
 		why       string
