@@ -27,6 +27,8 @@ type lab struct {
 	dir, bin string
 	// before are the namespaces there were; own those that its processes were in beside.
 	before, own map[string]bool
+	// pinned keep the kernel from giving the numbers in own to another test's namespaces.
+	pinned []*os.File
 }
 
 // newLab notes what runs before; at the end of the test nothing more may run.
@@ -58,6 +60,9 @@ func newLab(t *testing.T) *lab {
 			t.Errorf("demo down: exit %d\n%s", r.code, r.stderr)
 		}
 		l.nothingLeft()
+		for _, f := range l.pinned {
+			_ = f.Close()
+		}
 	})
 	return l
 }
@@ -167,8 +172,11 @@ func (l *lab) document(args ...string) control.Document {
 		for _, co := range c.Components {
 			links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/ns/*", co.PID))
 			for _, link := range links {
-				if ns, err := os.Readlink(link); err == nil && !l.before[ns] {
+				if ns, err := os.Readlink(link); err == nil && !l.before[ns] && !l.own[ns] {
 					l.own[ns] = true
+					if f, err := os.Open(link); err == nil {
+						l.pinned = append(l.pinned, f)
+					}
 				}
 			}
 		}
