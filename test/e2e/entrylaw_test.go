@@ -183,7 +183,8 @@ func TestServiceEntryBreaksNothing(t *testing.T) {
 	}
 	d.apply(t, "east", entries+ruledEntries)
 	d.apply(t, "east", istioObject("ServiceEntry", "last", "hosts: [last.example], ports: [{name: http, number: 80}]"))
-	l.awaitCached(t, `last.example\x12.240\.`, true) // its name table
+	// Name tables follow listeners and routes. A host's on-demand description, which also has its address, does not wait.
+	l.awaitCached(t, `(?s)\.NameTable.{1,12}last\.example`, true)
 	d.fault(t, "kill", "east/controlplane")
 	same("at the first use, without a control plane", names)
 	l.checkRulesAndNames(t)
