@@ -13,9 +13,6 @@ const (
 	AnnotationRequireSidecar = "isthmus.dev/require-sidecar"
 )
 
-// AdmitsEdge reports whether edge proxies may use the export at a port. strict is set if the port requires an identity.
-func (e *Export) AdmitsEdge(strict bool) bool { return !e.RequireSidecar && (e.AcceptEdge || !strict) }
-
 // SetUpgraded reports whether the cluster keeps the security defaults of release 0.3.0, because it was installed with them.
 type SetUpgraded struct{ Upgraded bool }
 

@@ -18,9 +18,3 @@ func (id Identity) coversEdge() bool { return id.Domain != "" && id.MatchesEdge(
 
 // TrustsEdge returns the [Principals.TrustEdge] that the guard was resolved with.
 func (g Guard) TrustsEdge() bool { return g.trustEdge }
-
-// DeniesEdge reports whether the mTLS mode of a port denies the edge proxies that no export accepts.
-func (g Guard) DeniesEdge(port uint32) bool {
-	mode, _ := g.Mode(port)
-	return mode == Strict && !g.trustEdge
-}

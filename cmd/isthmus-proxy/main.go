@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"syscall"
 
+	wire "github.com/miekg/dns"
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
@@ -335,7 +336,9 @@ func (o *options) nameServer(address string) (*dns.Server, error) {
 	usual := netip.MustParseAddrPort(address)
 	address = netip.AddrPortFrom(usual.Addr(), usual.Port()+o.agent.PortOffset).String()
 	config := dns.Config{Address: address, Namespace: o.agent.Namespace, Kubernetes: o.kubernetes != "", Log: levels.Of(o.agent.Log, "agent_dns")}
-	config.Search = dns.SearchList(resolvConf)
+	if resolver, err := wire.ClientConfigFromFile(resolvConf); err == nil {
+		config.Search = resolver.Search
+	}
 	if config.Kubernetes {
 		config.ClusterDomain = dns.ClusterDomain(resolvConf)
 	}

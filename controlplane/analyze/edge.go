@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -53,7 +54,7 @@ func allSources(r rule.Calls, holds func(rule.Callers) bool) bool {
 func (z *Analyzer) admitsEdge(service *mesh.Service, w *mesh.Workload) bool {
 	guard := z.snapshot.Principals().Resolve(z.authentication(w))
 	if !slices.ContainsFunc(service.Ports, func(p mesh.Port) bool {
-		return service.Export.AdmitsEdge(!w.Ingress && guard.DeniesEdge(service.TargetPortAt(w, p)))
+		return edgeproxy.Admitted(service.Export, !w.Ingress && edgeproxy.Denied(guard, service.TargetPortAt(w, p)))
 	}) {
 		return false
 	}

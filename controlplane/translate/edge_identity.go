@@ -6,6 +6,7 @@ import (
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -62,7 +63,7 @@ func (v *view) exportedTo(c callers) *matcherv3.StringMatcher {
 func (in *inbound) exportChains(p *appPort, permissive callers) *choice {
 	strict := in.callersAt(!in.guard.TrustsEdge(), p.tcp(), nil)
 	to := in.opaqueChains(p, p.name(mesh.TCP), strict)
-	if in.guard.DeniesEdge(p.number) || reflect.DeepEqual(strict, permissive) {
+	if edgeproxy.Denied(in.guard, p.number) || reflect.DeepEqual(strict, permissive) {
 		return to
 	}
 	return in.opaqueChains(p, p.name(mesh.TCP)+permissiveSuffix, permissive)

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -261,7 +262,7 @@ func refused() *accesslogv3.AccessLogFilter {
 // acts on the next request of a connection that lives on.
 func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
 	asks := in.accessOfRoute(in.guard, p.http(), false)
-	allowed := in.callersAt(in.guard.DeniesEdge(p.number), p.http(), in.trust.Refused)
+	allowed := in.callersAt(edgeproxy.Denied(in.guard, p.number), p.http(), in.trust.Refused)
 	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: in.rbac(allowed)}})
 	return in.appRoutes(p, InboundName(p.number), asks)
 }

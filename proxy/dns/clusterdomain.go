@@ -6,15 +6,6 @@ import (
 	wire "github.com/miekg/dns"
 )
 
-// SearchList returns the search list of a resolv.conf, which is empty if the file cannot be read.
-func SearchList(file string) []string {
-	config, err := wire.ClientConfigFromFile(file)
-	if err != nil {
-		return nil
-	}
-	return config.Search
-}
-
 // ClusterDomain returns the DNS domain of a Kubernetes cluster from a pod's resolv.conf, in which the kubelet lists svc.DOMAIN
 // after NAMESPACE.svc.DOMAIN. It is empty if the pod does not use the cluster's search list.
 func ClusterDomain(file string) string {

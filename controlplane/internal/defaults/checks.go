@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/health"
@@ -60,11 +61,11 @@ func relyOnEdgeTrust(s *world.Snapshot) []string {
 			levels := rule.LevelsOf(w.Name.Namespace, s.Mesh, s.Access.At)
 			guard := principals.Resolve(rule.GuardFor(w.LabelSets(), levels, s.Mesh))
 			for _, port := range service.Ports {
-				strict := guard.DeniesEdge(service.TargetPortAt(w, port))
+				strict := edgeproxy.Denied(guard, service.TargetPortAt(w, port))
 				if w.Ingress {
 					strict = requiresMeshTLS(s, w)
 				}
-				if !service.Export.AdmitsEdge(strict) {
+				if !edgeproxy.Admitted(service.Export, strict) {
 					names["ServiceExport "+name.String()] = true
 				}
 			}

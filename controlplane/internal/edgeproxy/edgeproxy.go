@@ -1,0 +1,18 @@
+// Package edgeproxy decides which ports and exports are open to edge proxies, which authenticate no client.
+package edgeproxy
+
+import (
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// Denied reports whether the mTLS mode of a port denies the edge proxies that no export accepts.
+func Denied(guard rule.Guard, port uint32) bool {
+	mode, _ := guard.Mode(port)
+	return mode == rule.Strict && !guard.TrustsEdge()
+}
+
+// Admitted reports whether edge proxies may use an export at a port. strict is set if the port requires an identity.
+func Admitted(export *mesh.Export, strict bool) bool {
+	return !export.RequireSidecar && (export.AcceptEdge || !strict)
+}
