@@ -190,8 +190,12 @@ lint-new: ## lint the Go and TypeScript files added since release 24c33dad
 	@hack/lint-new.sh
 
 .PHONY: compat
-compat: binaries ## check that every released interface still exists
+compat: compat-names binaries ## check that every released interface still exists, and that new Go names are listed
 	@hack/compat.sh
+
+.PHONY: compat-names
+compat-names:
+	@hack/compat/added.sh
 
 .PHONY: clean
 clean: ## remove what was built and fetched

@@ -3,6 +3,7 @@
 //
 //	compat record TREE         print the list, one interface per line
 //	compat check TREE LIST     fail if TREE lacks an interface of a recorded list
+//	compat added RELEASE TREE  fail unless the exported Go names that TREE adds to the tree RELEASE are those of added.txt
 package main
 
 import (
@@ -21,9 +22,12 @@ func main() {
 }
 
 func run(args []string) error {
+	if len(args) == 3 && args[0] == "added" {
+		return checkAdded(os.DirFS(args[1]), os.DirFS(args[2]))
+	}
 	record := len(args) == 2 && args[0] == "record"
 	if !record && (len(args) != 3 || args[0] != "check") {
-		return errors.New("usage: compat record TREE | compat check TREE LIST")
+		return errors.New("usage: compat record TREE | compat check TREE LIST | compat added RELEASE TREE")
 	}
 	commands, err := commandLines(args[1], !record)
 	if err != nil {
