@@ -23,7 +23,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|Flood|Books)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas)
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e '/test/scenarios$$')
 
 .PHONY: help
 help: ## list the targets
@@ -203,3 +203,4 @@ clean: ## remove what was built and fetched
 
 include hack/kube/kube.mk
 include hack/release/release.mk
+include test/scenarios/scenarios.mk

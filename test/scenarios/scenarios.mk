@@ -1,0 +1,10 @@
+# Generated scenarios. CONTRIBUTING.md describes them.
+SCENARIOS = go test ./test/scenarios -vet=off -count=1 -v -timeout 0
+
+.PHONY: scenarios
+scenarios: $(if $(BIN),envoy,build) ## run generated scenarios on the demo: [SEED=n] [RUNS=n] [FILE=scenario.yaml] [BIN=dir]
+	$(SCENARIOS) -run '^TestGenerated$$' -seed '$(SEED)' -runs '$(or $(RUNS),1)' -file '$(abspath $(FILE))' -bin '$(abspath $(BIN))'
+
+.PHONY: scenarios-short
+scenarios-short: build ## run the fixed seeds and the committed scenarios
+	$(SCENARIOS) -run '^TestFixed$$'
