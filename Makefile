@@ -186,7 +186,7 @@ lint: ## check formatting, staticcheck, and the size and import rules
 	go test ./internal/archtest
 
 .PHONY: lint-new
-lint-new: ## lint the Go and TypeScript files added since release 24c33dad
+lint-new: ## lint the Go and TypeScript files added since release 0.2.0; newer ones with golangci-lint too
 	@hack/lint-new.sh
 
 .PHONY: compat

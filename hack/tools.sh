@@ -1,9 +1,9 @@
 #!/bin/sh
-# Builds the tools of hack/tools into .tools, and fetches buf: all of them, or those named as arguments.
+# Builds the tools of hack/tools into .tools, and fetches buf and golangci-lint: all of them, or those named as arguments.
 # Go's build cache makes a second run cheap; a tool is replaced by rename, so two runs at once are harmless.
 set -eu
 root=$(cd "$(dirname "$0")/.." && pwd)
-[ $# -gt 0 ] || set -- apicheck buf protoc-gen-go protoc-gen-go-grpc staticcheck
+[ $# -gt 0 ] || set -- apicheck buf golangci-lint protoc-gen-go protoc-gen-go-grpc staticcheck
 mkdir -p "$root/.tools"
 
 fetch_buf() {
@@ -16,10 +16,23 @@ fetch_buf() {
 	mv -f "$work/bin/buf" "$root/.tools/buf"
 }
 
+# It must have been built with the minor version of Go that go.mod names, or a later one.
+fetch_golangci_lint() {
+	version=2.12.2
+	home=golangci-lint-$version
+	if [ ! -x "$root/.tools/$home/bin/golangci-lint" ]; then
+		echo "tools: fetching golangci-lint $version (14 MB from conda-forge; without micromamba it is compiled)" >&2
+		micromamba create --quiet --yes --prefix "$root/.tools/$home" --override-channels --channel conda-forge "golangci-lint=$version" >&2 ||
+			GOBIN=$root/.tools/$home/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
+	fi
+	[ "$(readlink "$root/.tools/golangci-lint")" = "$home/bin/golangci-lint" ] || ln -sf "$home/bin/golangci-lint" "$root/.tools/golangci-lint"
+}
+
 for tool in "$@"; do
 	case $tool in
 	apicheck) package=./apicheck ;;
 	buf) fetch_buf; continue ;;
+	golangci-lint) fetch_golangci_lint; continue ;;
 	protoc-gen-go) package=google.golang.org/protobuf/cmd/protoc-gen-go ;;
 	protoc-gen-go-grpc) package=google.golang.org/grpc/cmd/protoc-gen-go-grpc ;;
 	staticcheck) package=honnef.co/go/tools/cmd/staticcheck ;;

@@ -3,6 +3,7 @@ package translate_test
 import (
 	"bufio"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -79,7 +80,7 @@ func transfer(c *http.Client, addr string, up, down int64) error {
 	}
 	n, err := io.Copy(io.Discard, response.Body)
 	if response.StatusCode != http.StatusOK || n != down {
-		err = fmt.Errorf("%s with %d of %d bytes (%v)", response.Status, n, down, err)
+		err = errors.Join(fmt.Errorf("%s with %d of %d bytes", response.Status, n, down), err)
 	}
 	return cmp.Or(err, response.Body.Close())
 }
@@ -124,7 +125,7 @@ func TestClosesAreNotDelayed(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, _ = io.WriteString(broken, "x") // the application now breaks off
-		if _, err := io.ReadAll(response.Body); err != io.ErrUnexpectedEOF {
+		if _, err := io.ReadAll(response.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("%s: a broken response ended with %v, want a close", entry, err)
 		}
 		if n := l.proxies[entry].stat(t, "downstream_cx_delayed_close_timeout"); n > 0 {

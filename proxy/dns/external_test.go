@@ -24,7 +24,7 @@ func zoneServer(t *testing.T, otherwise int, zone ...string) netip.AddrPort {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	go wire.ActivateAndServe(nil, conn, wire.HandlerFunc(func(w wire.ResponseWriter, query *wire.Msg) {
+	handler := wire.HandlerFunc(func(w wire.ResponseWriter, query *wire.Msg) {
 		reply, q := new(wire.Msg).SetRcode(query, otherwise), query.Question[0]
 		for _, line := range zone {
 			record, err := wire.NewRR(line)
@@ -41,7 +41,8 @@ func zoneServer(t *testing.T, otherwise int, zone ...string) netip.AddrPort {
 			}
 		}
 		_ = w.WriteMsg(reply) // the client reports a loss
-	}))
+	})
+	go func() { _ = wire.ActivateAndServe(nil, conn, handler) }() // fails when conn is closed
 	return netip.MustParseAddrPort(conn.LocalAddr().String())
 }
 

@@ -42,7 +42,8 @@ func TestKernelTranslationCanBeSavedAndRestored(t *testing.T) {
 	if err := nat.Set(netip.MustParseAddr("240.240.0.9"), netip.MustParseAddr(remoteAddress), false); err != nil {
 		t.Fatal(err)
 	}
-	const script = `PATH=$PATH:/usr/sbin; saved=$(nft list table ip $0); nft delete table ip $0; echo "$saved" | nft -f -; nft list table ip $0`
+	const script = `PATH=$PATH:/usr/sbin; saved=$(nft list table ip $0)
+		nft delete table ip $0; echo "$saved" | nft -f -; nft list table ip $0`
 	out, err := exec.Command("sh", "-ec", script, externalTable).CombinedOutput()
 	for _, want := range []string{"240.240.0.9 : " + remoteAddress, "daddr 240.240.0.0/12"} {
 		if err != nil || !strings.Contains(string(out), want) {

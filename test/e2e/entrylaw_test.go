@@ -208,7 +208,8 @@ func TestServiceEntryBreaksNothing(t *testing.T) {
 }
 
 // ruledEntries work only if their rules apply.
-var ruledEntries = istioObject("ServiceEntry", "tls", "hosts: [tls.example, '*.tls.example'], ports: [{name: http, number: 80, targetPort: 8443}]") +
+var ruledEntries = istioObject("ServiceEntry", "tls",
+	"hosts: [tls.example, '*.tls.example'], ports: [{name: http, number: 80, targetPort: 8443}]") +
 	istioObject("DestinationRule", "tls", "host: tls.example, trafficPolicy: {tls: {mode: SIMPLE, insecureSkipVerify: true}}") +
 	istioObject("DestinationRule", "wild", "host: '*.tls.example', trafficPolicy: {tls: {mode: SIMPLE, insecureSkipVerify: true}}") +
 	istioObject("ServiceEntry", "routed", "hosts: [routed.example, '*.routed.example'], ports: [{name: http, number: 8001}]") +

@@ -70,7 +70,8 @@ var baseMesh = object("Service", "web", "selector: {app: web}, ports: [{name: ht
 	object("WorkloadEntry", "other, annotations: {isthmus.dev/proxy: sidecar}", "address: 10.0.0.2, labels: {app: web}") +
 	object("WorkloadEntry", "ingress, namespace: isthmus-system, annotations: {isthmus.dev/proxy: ingress}",
 		"address: 10.0.0.3, labels: {istio: ingressgateway}") +
-	object("Gateway", "public", `selector: {istio: ingressgateway}, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ["*"]}]`) +
+	object("Gateway", "public",
+		`selector: {istio: ingressgateway}, servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ["*"]}]`) +
 	httpsGateway("secure", "mode: SIMPLE") + gatewayRoute("shop", "innocent")
 
 func check(t *testing.T, err error) {
