@@ -18,7 +18,8 @@ LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isth
 # What runs concurrently with shared state; these are tested under the race detector as well.
 RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/commit/... ./controlplane/translate/build/... ./controlplane/xdsserver/... ./controlplane/proxies/... ./controlplane/telemetry/... ./xds/... ./federation/streams/... ./federation/peers/... \
 	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... ./dashboard/... ./test/meshtest/... \
-	./controlplane/internal/... ./federation/internal/... ./proxy/internal/... ./federation/resolve/... ./controlplane/succession/...
+	./controlplane/internal/... ./federation/internal/... ./proxy/internal/... ./federation/resolve/... ./controlplane/succession/... \
+	./discovery/kube/... ./proxy/dns/... ./cmd/...
 # The part of RACE that continuous integration runs.
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
 # The end-to-end tests that take minutes each. make test-all runs them.
@@ -62,8 +63,13 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 .PHONY: test
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
+# The release gate, quickest stages first. Each is a target that builds what it needs; hack/testall records its result for the commit.
+STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-replicas scenarios e2e-long soak-trust \
+	test-release test-machines test-kube
+
 .PHONY: test-all
-test-all: test e2e-long test-replicas lint-new compat race fuzz test-spire soak-trust test-release test-machines test-kube ## every test; takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
+test-all: capabilities ## every test, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
+	@go run ./hack/testall $(STAGES)
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities
@@ -87,14 +93,14 @@ prometheus:
 
 # The slowest packages wait for Envoy and for timers three quarters of the time, so more packages run at once than there are CPUs.
 .PHONY: unit
-unit: binaries ratelimit prometheus ## unit tests only
+unit: build ratelimit prometheus ## unit tests only
 	go test -vet=off -p $$(($$(nproc) + 2)) -timeout 20m $(UNIT)
 
 .PHONY: check
 check: unit vet lint verify-gen ## what to run before a commit: unit tests, vet, lint, format, generated code
 
 .PHONY: race
-race: prometheus ## the concurrent packages under the race detector (needs a C compiler)
+race: build ratelimit prometheus ## the concurrent packages under the race detector (needs a C compiler)
 	@CGO_ENABLED=1 go env CC | { read -r cc rest; command -v "$$cc" >/dev/null; } || { echo 'race: error: no C compiler, Go needs one for its race detector' >&2; \
 		echo 'race: hint: install gcc' >&2; exit 1; }
 	CGO_ENABLED=1 go test -race -vet=off -timeout 30m $(RACE)

@@ -1,0 +1,153 @@
+// Testall runs make targets as the stages of the release gate, and prints a table of their results.
+//
+//	testall STAGE...
+//
+// It continues after a stage that fails. Each result is recorded for the commit, with the stage's output, in
+// .cache/test-all/COMMIT. A second run skips the stages that have passed, and runs those that failed last.
+// A tree with uncommitted changes neither reads nor writes that record.
+//
+// It exits with 0 only if every stage has passed on one unchanged tree.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"text/tabwriter"
+	"time"
+)
+
+// outputWait limits the wait for the output of processes that a stage has left behind, and for an interrupted stage's cleanup.
+const outputWait = time.Minute
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	err := run(ctx, ".", os.Args[1:], os.Stdout)
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "test-all: error:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, root string, names []string, out io.Writer) error {
+	if len(names) == 0 {
+		return errors.New("name at least one stage")
+	}
+	start, err := inspect(root)
+	if err != nil {
+		return err
+	}
+	g := gate{root: root, tree: start, out: out}
+	if err := os.MkdirAll(filepath.Join(root, start.directory()), 0o755); err != nil {
+		return err
+	}
+	var stages, fresh, again []*stage
+	for _, name := range names {
+		s := g.load(name)
+		stages = append(stages, s)
+		switch s.Result {
+		case notRun:
+			fresh = append(fresh, s)
+		case failed:
+			again = append(again, s)
+		}
+	}
+	for _, s := range slices.Concat(fresh, again) {
+		if ctx.Err() != nil || err != nil {
+			break
+		}
+		err = g.runStage(ctx, s)
+	}
+	return errors.Join(err, g.report(stages))
+}
+
+// gate is one run of the stages.
+type gate struct {
+	root string
+	tree tree // at the start
+	// changed is set once the files have differed from tree. No later result is recorded.
+	changed bool
+	out     io.Writer
+}
+
+// runStage runs a stage and records its result. The stage's failure is not an error.
+func (g *gate) runStage(ctx context.Context, s *stage) error {
+	// Each attempt has its own log, so that a pass does not overwrite the failure before it.
+	s.Log = filepath.Join(g.tree.directory(), fmt.Sprintf("%s.%d.log", s.name, s.Attempts+1))
+	log, err := os.Create(filepath.Join(g.root, s.Log))
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(g.out, "test-all: make %s\n", s.name)
+	cmd := exec.CommandContext(ctx, "make", "--no-print-directory", s.name)
+	// An inherited -i or -n would make every stage pass.
+	cmd.Dir, cmd.Env = g.root, append(os.Environ(), "MAKEFLAGS=", "MFLAGS=", "GNUMAKEFLAGS=")
+	cmd.Stdout = io.MultiWriter(log, g.out)
+	cmd.Stderr, cmd.WaitDelay = cmd.Stdout, outputWait
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	began := time.Now()
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		return errors.Join(fmt.Errorf("run make %s: %w", s.name, err), log.Close())
+	}
+	if err := log.Close(); err != nil {
+		return err
+	}
+	s.ran, s.Seconds = true, int(time.Since(began).Seconds())
+	switch {
+	case ctx.Err() != nil:
+		s.Result = interrupted
+		return nil
+	case cmd.ProcessState.Success():
+		s.Result = passed
+	default:
+		s.Result = failed
+	}
+	s.Attempts++
+	now, err := inspect(g.root)
+	if err != nil {
+		return err
+	}
+	g.changed = g.changed || now != g.tree
+	if g.changed || g.tree.dirty {
+		return nil
+	}
+	return g.save(s)
+}
+
+// report prints the table, and returns an error unless the tree has passed.
+func (g *gate) report(stages []*stage) error {
+	fmt.Fprintf(g.out, "\ntest-all: %s\n", g.tree)
+	table := tabwriter.NewWriter(g.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "STAGE\tRESULT\tTIME\tATTEMPTS\tRUN\tLOG")
+	open := 0
+	for _, s := range stages {
+		if s.Result != passed {
+			open++
+		}
+		if s.Result == notRun {
+			fmt.Fprintf(table, "%s\t%s\t-\t0\t-\t-\n", s.name, s.Result)
+			continue
+		}
+		when := "earlier"
+		if s.ran {
+			when = "now"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\n", s.name, s.Result, time.Duration(s.Seconds)*time.Second, s.Attempts, when, s.Log)
+	}
+	err := table.Flush()
+	if g.changed {
+		err = errors.Join(err, errors.New("files changed during the run, so the results since then are not recorded; see git status"))
+	}
+	if open > 0 {
+		err = errors.Join(err, fmt.Errorf("%d of %d stages have not passed", open, len(stages)))
+	}
+	return err
+}

@@ -1,0 +1,154 @@
+package main
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+const makefile = `
+first last:
+	@true
+broken:
+	@echo what went wrong >&2; test -e .cache/repaired
+slow:
+	@test -e .cache/repaired || { echo waiting; exec sleep 600; }
+undo:
+	@touch -d 2001-01-01 Makefile
+litter:
+	@touch litter.go
+`
+
+// checkout is a Git repository whose stages are those of makefile.
+type checkout struct {
+	*testing.T
+	root string
+}
+
+func newCheckout(t *testing.T) checkout {
+	c := checkout{t, t.TempDir()}
+	c.write("Makefile", makefile)
+	c.write(".gitignore", "/.cache/\n")
+	c.git("init", "--quiet", "--initial-branch=main")
+	c.commit()
+	return c
+}
+
+func (c checkout) write(name, text string) {
+	if err := os.WriteFile(filepath.Join(c.root, name), []byte(text), 0o644); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c checkout) git(args ...string) {
+	if _, err := git(c.root, args...); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c checkout) commit() {
+	c.git("add", ".")
+	c.git("-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false", "commit", "--quiet", "-m", "change")
+}
+
+// terminal interrupts the run when a stage prints "waiting".
+type terminal struct {
+	text      []byte
+	interrupt func()
+}
+
+func (w *terminal) Write(p []byte) (int, error) {
+	w.text = append(w.text, p...)
+	if strings.Contains(string(w.text), "waiting") {
+		w.interrupt()
+	}
+	return len(p), nil
+}
+
+var (
+	started = regexp.MustCompile(`(?m)^test-all: make (\w+)$`)
+	row     = regexp.MustCompile(`(?m)^([a-z]+)  +(not run|\w+)  +\S+  +(\d+)  +\S+  +(\S+)$`)
+)
+
+// expect runs stages, and checks which were started, the table's stages, results and attempts, and the error.
+// It returns the logs that the table names.
+func (c checkout) expect(stages, ran, table, failure string) (logs []string) {
+	c.Helper()
+	ctx, cancel := context.WithCancel(c.Context())
+	defer cancel()
+	out := &terminal{interrupt: cancel}
+	err := run(ctx, c.root, strings.Fields(stages), out)
+	if (err != nil) != (failure != "") || err != nil && !strings.Contains(err.Error(), failure) {
+		c.Errorf("got the error %v, want %q", err, failure)
+	}
+	var names, rows []string
+	for _, m := range started.FindAllStringSubmatch(string(out.text), -1) {
+		names = append(names, m[1])
+	}
+	for _, m := range row.FindAllStringSubmatch(string(out.text), -1) {
+		rows, logs = append(rows, strings.Join(m[1:4], " ")), append(logs, m[4])
+	}
+	if diff := cmp.Diff([]string{ran, table}, []string{strings.Join(names, " "), strings.Join(rows, ", ")}); diff != "" {
+		c.Fatalf("started stages and table (-want +got):\n%s\n%s", diff, out.text)
+	}
+	return logs
+}
+
+func TestRunContinuesAfterFailureAndRepeatsOnlyThat(t *testing.T) {
+	c := newCheckout(t)
+	t.Setenv("MAKEFLAGS", "i")
+	logs := c.expect("first broken last", "first broken last", "first passed 1, broken FAILED 1, last passed 1", "1 of 3")
+	c.write(".cache/repaired", "")
+	c.expect("first broken last", "broken", "first passed 1, broken passed 2, last passed 1", "")
+	c.expect("first broken last", "", "first passed 1, broken passed 2, last passed 1", "")
+	if text, err := os.ReadFile(filepath.Join(c.root, logs[1])); !strings.Contains(string(text), "Error 1") {
+		t.Errorf("the log of the failed attempt is %q, %v; want make's error", text, err)
+	}
+	c.write("new.go", "")
+	c.commit()
+	c.expect("first unknown", "first unknown", "first passed 1, unknown FAILED 1", "1 of 2")
+}
+
+func TestInterruptedRunResumesWhereItStopped(t *testing.T) {
+	c := newCheckout(t)
+	const stages = "first broken slow last"
+	c.expect(stages, "first broken slow", "first passed 1, broken FAILED 1, slow interrupted 0, last not run 0", "3 of 4")
+	c.write(".cache/repaired", "")
+	c.expect(stages, "slow last broken", "first passed 1, broken passed 2, slow passed 1, last passed 1", "")
+}
+
+func TestDirtyTreeNeitherReadsNorWritesTheRecord(t *testing.T) {
+	for _, file := range []string{"Makefile", "untracked.go"} {
+		c := newCheckout(t)
+		c.expect("first", "first", "first passed 1", "")
+		c.write(file, makefile+"# changed\n")
+		for range 2 {
+			c.expect("first last", "first last", "first passed 1, last passed 1", "")
+		}
+		c.git("checkout", "--quiet", ".")
+		c.git("clean", "--quiet", "--force")
+		c.expect("first last", "last", "first passed 1, last passed 1", "")
+	}
+}
+
+func TestChangeDuringRunIsNotRecorded(t *testing.T) {
+	for _, stage := range []string{"undo", "litter"} {
+		c := newCheckout(t)
+		stages := "first " + stage + " last"
+		c.expect(stages, stages, "first passed 1, "+stage+" passed 1, last passed 1", "files changed")
+		c.git("clean", "--quiet", "--force")
+		c.expect("first last", "last", "first passed 1, last passed 1", "")
+	}
+}
+
+func TestDamagedRecordRunsAgain(t *testing.T) {
+	c := newCheckout(t)
+	logs := c.expect("first", "first", "first passed 1", "")
+	c.write(filepath.Join(filepath.Dir(logs[0]), "first.json"), `{"Result":"passed","Sec`)
+	c.expect("first", "first", "first passed 1", "")
+}
