@@ -100,8 +100,8 @@ func ReadCache(dir string) (state xds.State, ok bool, err error) {
 	return state, true, nil
 }
 
-// writeCache replaces the cache in dir: after a crash it is the old one or the new one, whole.
-func writeCache(dir string, state xds.State) (err error) {
+// WriteCache replaces the cache in dir: after a crash it is the old one or the new one, whole.
+func WriteCache(dir string, state xds.State) (err error) {
 	data, err := encodeCache(state)
 	if err != nil {
 		return err

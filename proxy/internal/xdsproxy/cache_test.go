@@ -48,7 +48,7 @@ func TestCache(t *testing.T) {
 	if _, ok, err := ReadCache(dir); ok || err != nil {
 		t.Errorf("no cache: ok %v, %v", ok, err)
 	}
-	if err := writeCache(dir, state); err != nil {
+	if err := WriteCache(dir, state); err != nil {
 		t.Fatal(err)
 	}
 	if got, ok, err := ReadCache(dir); !ok || err != nil || !same(got, state) {

@@ -153,7 +153,7 @@ func (p *publisher) persistSoon(passed time.Duration, state xds.State, judged bo
 // persist writes states to disk until ctx ends, and then the one that waits.
 func (p *publisher) persist(ctx context.Context) error {
 	write := func(state xds.State) {
-		if err := writeCache(p.cfg.StateDir, state); err != nil {
+		if err := WriteCache(p.cfg.StateDir, state); err != nil {
 			p.cfg.Log.Warn("cannot cache the configuration; if the proxy restarts while the control plane is unreachable, it loads an older configuration", "err", err)
 		}
 	}

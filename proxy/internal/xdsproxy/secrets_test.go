@@ -78,7 +78,7 @@ func TestGatewaySecrets(t *testing.T) {
 
 func TestLoadSetsCachedAnchorsOnlyIfPreferred(t *testing.T) {
 	issuer, dir := proxytest.NewCA(t), t.TempDir()
-	if err := writeCache(dir, proxytest.WithAnchors(t, xds.State{}, anchorSecret, issuer.AnchorPEM)); err != nil {
+	if err := WriteCache(dir, proxytest.WithAnchors(t, xds.State{}, anchorSecret, issuer.AnchorPEM)); err != nil {
 		t.Fatal(err)
 	}
 	for _, preferred := range [][]byte{issuer.AnchorPEM, nil} {
