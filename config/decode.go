@@ -49,6 +49,8 @@ type maker struct {
 	// producer is set for a rule that came along with an export; patterns is what its regular expressions come to.
 	producer *producer
 	patterns int
+	// pinned is [rule.Target.Pinned] of a VirtualService's destinations.
+	pinned bool
 }
 
 // kinds are those of Kinds, by name. The map is made once and never changed.

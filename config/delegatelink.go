@@ -2,11 +2,13 @@ package config
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
 	istio "istio.io/api/networking/v1alpha3"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -46,6 +48,8 @@ type source struct {
 	item *item
 	root *yaml.Node
 	spec *istio.VirtualService
+	// pinned is set if the object, or the one that delegates to it, turns failover within splits off.
+	pinned bool
 }
 
 // sourceOf reads a routing's source. It qualifies the Gateway names in matches, which are relative to their namespace.
@@ -54,6 +58,12 @@ func sourceOf(t *rule.Traffic) source {
 	root, ok := fromJSON(t.Source)
 	if s.root = root; !ok || !s.maker().message(s.spec) {
 		s.spec = &istio.VirtualService{} // unreachable: the source has been compiled before
+	}
+	var head metav1.PartialObjectMetadata
+	if json.Unmarshal(t.Source, &head) == nil {
+		m := s.maker()
+		m.meta = head.ObjectMeta
+		s.pinned = m.pinsSplits()
 	}
 	for _, route := range s.spec.Http {
 		for _, match := range route.GetMatch() {
@@ -69,7 +79,9 @@ func sourceOf(t *rule.Traffic) source {
 }
 
 // maker returns a maker with a report of its own, because the object's findings have been reported already.
-func (s source) maker() *maker { return &maker{item: s.item, root: s.root, r: &report{}} }
+func (s source) maker() *maker {
+	return &maker{item: s.item, root: s.root, r: &report{}, pinned: s.pinned}
+}
 
 // linking is one root VirtualService being merged with its delegates.
 type linking struct {
@@ -169,6 +181,7 @@ func (l *linking) delegate(i int, name mesh.ObjectName) *source {
 // merge compiles a delegate's routes within the route that delegates to it.
 func (l *linking) merge(s *section, where attached) {
 	name := s.delegate.item.ID()
+	s.delegate.pinned = s.delegate.pinned || l.root.pinned
 	for j, own := range s.delegate.spec.Http {
 		route := within(l.root.spec.Http[s.index], own, l.traffic.Object.Namespace)
 		if route == nil {

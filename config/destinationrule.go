@@ -65,7 +65,8 @@ func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
 	if everyone { // an empty selector selects the workloads of the rule's namespace
 		p.Audience = rule.Audience{m.item.Namespace}
 	}
-	p.Settings = m.policy(spec.TrafficPolicy, nil, []any{"spec", "trafficPolicy"})
+	p.Settings, p.Spill = m.policy(spec.TrafficPolicy, nil, []any{"spec", "trafficPolicy"}), m.spill()
+	m.checkSpillOnLoad(p)
 	if len(spec.Subsets) > maxSubsets {
 		m.invalid([]any{"spec", "subsets"}, "more than %d subsets: every client's proxy holds an Envoy cluster for each subset and port", maxSubsets)("remove unused subsets, or split the service")
 		return nil

@@ -78,6 +78,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	}
 	m.tenancy(spec, out)
 	out.Protocols, out.FailureDetection = m.protocolSettings(spec), m.failureDetection()
+	out.Localities.Spill = m.spill()
 	out.LoadAllHosts = m.loadsAllHosts()
 	out.TrustEdge = m.trustsEdge()
 	if spec.OutboundTrafficPolicy != nil {

@@ -58,6 +58,7 @@ var virtualServiceFields = fieldTable([]field{
 
 // lowerVirtualService makes the routing of one VirtualService.
 func lowerVirtualService(m *maker, spec *istio.VirtualService) *rule.Object {
+	m.pinned = m.pinsSplits()
 	t := &rule.Traffic{Origin: m.origin(), Since: m.item.Created, Source: m.whole, Audience: m.seenBy(spec.ExportTo, "spec", "exportTo")}
 	if n := len(spec.Hosts); n > maxRouteHosts {
 		m.invalid([]any{"spec", "hosts"}, "%d hosts exceed the limit of %d: proxies hold a copy of the routes for each host", n, maxRouteHosts)("use a wildcard, or split the VirtualService")
@@ -301,7 +302,7 @@ func action(timeout time.Duration, retries *routev3.RetryPolicy) rule.Fragment {
 
 func (m *maker) target(d *istio.Destination, weight int32, at []any) rule.Target {
 	steps := func(s ...any) []any { return append(slices.Clone(at), s...) }
-	out := rule.Target{Origin: m.origin(at...)}
+	out := rule.Target{Origin: m.origin(at...), Pinned: m.pinned}
 	if d == nil {
 		m.invalid(at, "the destination is missing")
 		return out

@@ -95,6 +95,8 @@ type Slot struct {
 	Workload string
 	// Healthy and Total count pods; Healthy is the slot's weight.
 	Healthy, Total uint32
+	// Failed counts the pods of which [Workload.Failed] is set. Exporters of earlier releases report none.
+	Failed uint32 `json:",omitempty"`
 	// Down are the ports of the service, by number and sorted, on which no pod behind the slot answers though it is
 	// healthy: clients of that port leave the slot out.
 	Down []uint32

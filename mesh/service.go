@@ -173,6 +173,8 @@ type Workload struct {
 	// Down are the port numbers of the workload that do not answer though the instance is ready, sorted: the endpoint
 	// of a port depends on that port only. Not stored either.
 	Down []uint32
+	// Failed is set if the instance has been ready, is not now, and is not being deleted. Not stored either.
+	Failed bool `json:",omitempty"`
 }
 
 // Serves tells whether the application answers on that port, as far as is known; never on port 0, see TargetPort.

@@ -45,6 +45,8 @@ type (
 		Name  WorkloadName
 		Ready bool
 		Down  []uint32
+		// Failed is [Workload.Failed].
+		Failed bool
 	}
 	// SetRemote replaces the catalogue of one member; nil withdraws it.
 	SetRemote struct {

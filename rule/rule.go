@@ -19,6 +19,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -247,6 +248,8 @@ type Target struct {
 	Share Fragment
 	// Refused says why the target may not be used. It has no Host then, and its share of the traffic fails.
 	Refused string
+	// Pinned is set if its share does not fail over to the route's other targets.
+	Pinned bool `json:",omitempty"`
 }
 
 // Policy is what one object says of the connections to a host.
@@ -260,6 +263,8 @@ type Policy struct {
 	Selector map[string]string
 	// FailureDetection applies to every port and subset; empty means the mesh's profile.
 	FailureDetection resilience.Profile
+	// Spill applies to every port and subset.
+	Spill spill.Settings `json:",omitzero"`
 	// Settings of all endpoints; subsets override them part by part.
 	Settings
 	Subsets []Subset

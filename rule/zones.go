@@ -1,11 +1,15 @@
 package rule
 
+import "isthmus.dev/isthmus/internal/spill"
+
 // LocalityDefaults order the endpoints of hosts whose DestinationRule has no localityLbSetting.
 type LocalityDefaults struct {
 	// Setting is the localityLbSetting of MeshSettings; nil if there is none.
 	Setting *Locality
 	// SpreadZones is the platform's default: true on Kubernetes, where clients prefer their own zone only on request.
 	SpreadZones bool
+	// Spill applies to every host, unless its DestinationRule overrides it.
+	Spill spill.Settings `json:",omitzero"`
 }
 
 // LocalityDefaults returns the mesh's defaults. m may be nil.

@@ -348,6 +348,8 @@ func render(index uint32, members []*pod, ports []mesh.Port) mesh.SlotPods {
 		}
 		if healthy {
 			s.Slot.Healthy++
+		} else if p.Failed {
+			s.Slot.Failed++
 		}
 		s.Slot.Edge = s.Slot.Edge || p.Bare
 		if p.Zone != s.Slot.Zone {

@@ -38,18 +38,18 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 }
 
 // differing says what a producer says of connections that does not count here: not all clusters that serve the host say it,
-// and a rule of this cluster keeps their endpoints together (see translate.Host.Parts).
+// and their endpoints share a priority (see translate.Host.Parts).
 func differing(h *translate.Host) []mesh.Finding {
 	var out []mesh.Finding
 	rules, seen := h.For(""), map[*rule.Part]bool{}
 	for _, subset := range rules.Subsets() {
 		for _, port := range h.Ports {
-			if h.Parts(rules, port, subset) != nil {
-				continue
-			}
-			agreed := h.Settings(rules, port, subset)
 			for _, p := range h.Producers {
 				said := rules.Settings(port.Number, subset, p.Cluster)
+				if said.Pool == nil && said.Ejection == nil {
+					continue
+				}
+				agreed := h.SettingsAt(rules, port, subset, p.Cluster)
 				for _, part := range []struct{ said, used *rule.Part }{{said.Pool, agreed.Pool}, {said.Ejection, agreed.Ejection}} {
 					if part.said == nil || seen[part.said] || part.said.Same(part.used) {
 						continue

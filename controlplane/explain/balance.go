@@ -332,5 +332,6 @@ func (q *question) locality(t target, all []picked, loads []priorityLoad, a *end
 	}
 	here := mesh.Locality{Region: q.region(q.Snapshot.Identity.Self), Zone: q.caller.Zone}
 	origin, effect := q.zoneOrder(t)
+	reasons = append(reasons, q.movedBy(t, all)...)
 	q.step(Locality, origin, q.passedOver(t, told), decision, fmt.Sprintf("the client is in %s%s; %s", place(here, ""), effect, strings.Join(reasons, "; ")))
 }

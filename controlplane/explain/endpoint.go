@@ -105,8 +105,8 @@ func (q *question) share(all []picked) {
 		_, subset, host, _ := p.target.parts()
 		s := at(group{p.server.cluster, p.server.locality.Zone, subset, cmp.Or(host, q.out.Host)})
 		s.Predicted += p.load
-		if p.cluster == nil {
-			continue
+		if p.cluster == nil || p.load == 0 && told[p.target.cluster][string(p.server.cluster)+"/"+p.server.name] {
+			continue // a nearer priority has a copy of that slot
 		}
 		s.Endpoints = append(s.Endpoints, Endpoint{
 			Name: p.server.name, Healthy: p.placed.healthy, Weight: p.placed.weight(), Priority: p.placed.group.GetPriority(), Load: p.load, Peer: translate.PeerOf(p.placed.endpoint),

@@ -136,7 +136,7 @@ func zone(s *world.Snapshot, cluster mesh.ClusterName, zone string) ([]mesh.Upda
 	if cluster == s.Identity.Self {
 		for name, w := range s.Workloads.All() {
 			if w.Zone == zone {
-				out = append(out, mesh.SetHealth{Name: name})
+				out = append(out, mesh.SetHealth{Name: name, Failed: w.Ready || w.Failed})
 			}
 		}
 	} else if old := s.Remote.At(cluster); old != nil {

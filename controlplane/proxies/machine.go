@@ -43,6 +43,7 @@ type entry struct {
 	stream uint64 // its open stream, 0 if none
 	ready  bool
 	ports  []Port // by number; none: the agent does not tell them apart
+	served bool   // it has been ready
 	said   bool   // an agent or a deadline has decided; before, ready is an assumption
 	// deadline is when it is down unless it comes back; zero if it is connected or down.
 	deadline time.Time
@@ -232,12 +233,20 @@ func (m *machine) changed(names ...mesh.WorkloadName) []mesh.Update {
 	var out []mesh.Update
 	for _, name := range slices.SortedFunc(maps.Keys(all), mesh.WorkloadName.Compare) {
 		e, now := m.entries[name], m.verdict(name)
-		if e.told == nil || e.told.Ready != now.Ready || !slices.Equal(e.told.Down, now.Down) {
+		e.served = e.served || now.Ready || m.wasReady(name)
+		now.Failed = e.served && !now.Ready
+		if e.told == nil || e.told.Ready != now.Ready || e.told.Failed != now.Failed || !slices.Equal(e.told.Down, now.Down) {
 			e.told = &now
 			out = append(out, now)
 		}
 	}
 	return out
+}
+
+// wasReady reports whether the published state knows that a workload has been ready, as after a restart or a leader change.
+func (m *machine) wasReady(name mesh.WorkloadName) bool {
+	w := m.state.Workloads.At(name)
+	return w != nil && (w.Ready || w.Failed)
 }
 
 // verdict is what follows from what is known of a workload. One without a port that answers is not ready.

@@ -24,19 +24,26 @@ const metadataFilter = "isthmus"
 const passthroughTimeout = 10 * time.Second
 
 // Clusters are the Envoy clusters of one port and subset of a host: one, or the whole and its parts (see Host.Parts).
+// subset may be any of [Host.Destinations]. One with fallbacks has the settings and the statistics of its subset.
 func Clusters(h *Host, p mesh.Port, subset string, rules rule.Effective) []xds.Resource {
 	p = p.ForRequests()
-	name, stat := ClusterName(p.Number, subset, h.Name), mesh.StatName(p.Number, subset, h.Name)
-	if h.SkipsMTLS(h.Settings(rules, p, subset)) {
-		return []xds.Resource{h.plainCluster(p, subset, name, stat, rules)}
+	name, parts := ClusterName(p.Number, subset, h.Name), h.parts(rules, p, subset)
+	destination, subset := subset, subsetOf(subset)
+	stat, said := mesh.StatName(p.Number, subset, h.Name), h.Settings(rules, p, subset)
+	if h.SkipsMTLS(said) {
+		return []xds.Resource{h.plainCluster(p, destination, name, stat, rules)}
 	}
-	parts := h.Parts(rules, p, subset)
 	if parts == nil {
-		return []xds.Resource{h.cluster(p, subset, name, stat, h.servers(), h.Settings(rules, p, subset), rules)}
+		return []xds.Resource{h.cluster(p, subset, name, stat, h.servers(), said, rules)}
 	}
-	out := []xds.Resource{aggregate(h, p, subset, name, stat, parts)}
-	for _, c := range parts {
-		out = append(out, h.cluster(p, subset, PartName(name, c), mesh.PartStatName(stat, c), []mesh.ClusterName{c}, rules.Settings(p.Number, subset, c), rules))
+	out, r := []xds.Resource{aggregate(h, p, subset, name, stat, namesOf(parts))}, h.ranking(rules, p, subset)
+	for i, one := range parts {
+		said = rules.Settings(p.Number, subset, one.name)
+		if len(one.exporters) > 1 {
+			said = agreed(one.exporters, rules, p, subset)
+		}
+		servers := one.servers(r, parts[i+1:])
+		out = append(out, h.cluster(p, subset, PartName(name, one.name), mesh.PartStatName(stat, one.name), servers, said, rules))
 	}
 	return out
 }
@@ -46,6 +53,9 @@ func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.Cluster
 	pool, ejection := h.pool(said.Pool, rules), defaultEjection
 	if said.Ejection != nil {
 		ejection = said.Ejection
+	}
+	if h.ranking(rules, p, subset).spill.OnLoad {
+		said.Balance = balanceByLoad(said.Balance)
 	}
 	return link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
 		l.text(cluster.name, name)
@@ -101,64 +111,6 @@ func aggregate(h *Host, p mesh.Port, subset, name, stat string, parts []mesh.Clu
 	})
 	r.Composite = true
 	return r
-}
-
-// Parts are the clusters that serve a host, the nearest first, where its Envoy cluster is in parts, one for each of them.
-// That is where some endpoints here have no sidecar, and where they do not all say the same of connections: Envoy has one pool and one outlier detection for all endpoints
-// of a cluster, and what a producer says is for its own. One Envoy cluster is enough, and nil, everywhere else, and where a
-// rule wants all endpoints in one rank, which parts cannot be.
-func (h *Host) Parts(rules rule.Effective, p mesh.Port, subset string) []mesh.ClusterName {
-	if len(h.Exporters) < 2 {
-		return nil
-	}
-	p = p.ForRequests()
-	lb := rules.Settings(p.Number, subset, h.Self.Cluster).Order(p.Protocol.IsHTTP())
-	if lb.Mixes() {
-		return nil
-	}
-	first, differ := rules.Settings(p.Number, subset, h.Exporters[0].Cluster), p.Protocol.IsHTTP() && h.Bare()
-	for i := range h.Exporters {
-		s := rules.Settings(p.Number, subset, h.Exporters[i].Cluster)
-		differ = differ || !s.Pool.Same(first.Pool) || !s.Ejection.Same(first.Ejection)
-	}
-	if !differ {
-		return nil
-	}
-	exporters := make([]*Exporter, len(h.Exporters))
-	for i := range h.Exporters {
-		exporters[i] = &h.Exporters[i]
-	}
-	slices.SortStableFunc(exporters, func(a, b *Exporter) int { return h.rankOf(a, "", "", lb).compare(h.rankOf(b, "", "", lb)) })
-	var out []mesh.ClusterName
-	for _, e := range exporters {
-		out = append(out, e.Cluster)
-	}
-	for _, c := range h.servers() {
-		if !slices.Contains(out, c) {
-			out = append(out, c) // has left a moment ago
-		}
-	}
-	return out
-}
-
-// Settings are those that all clusters that serve the host agree on: Envoy has one for all endpoints of a cluster, and what
-// a producer says is for its own.
-func (h *Host) Settings(rules rule.Effective, p mesh.Port, subset string) rule.Settings {
-	var out rule.Settings
-	for i := range h.Exporters {
-		s := rules.Settings(p.Number, subset, h.Exporters[i].Cluster)
-		if i == 0 {
-			out = s
-			continue
-		}
-		if !s.Pool.Same(out.Pool) {
-			out.Pool = nil
-		}
-		if !s.Ejection.Same(out.Ejection) {
-			out.Ejection = nil
-		}
-	}
-	return out
 }
 
 // Numbers of the fields that are filled in when a cluster is linked.

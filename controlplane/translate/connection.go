@@ -112,8 +112,10 @@ func routeOpaque(l *listenerv3.Listener, h *Host, p mesh.Port, rules rule.Effect
 		to = splitByWeight(own, chainTo)
 	}
 	if !p.Detect && !h.Dynamic() { // connections to a subset outlast the route that chose it
-		for _, subset := range rules.Subsets()[1:] {
-			splitByWeight(resolve([]rule.Target{{Host: h.Name, Subset: subset}}), chainTo)
+		for _, destination := range h.Destinations(rules)[1:] {
+			one := resolve([]rule.Target{{Host: h.Name, Subset: subsetOf(destination)}})
+			one[0].Cluster = ClusterName(p.Number, destination, one[0].Host.Name)
+			splitByWeight(one, chainTo)
 		}
 	}
 	if r := TCPRule(h, p, rules); r != nil {

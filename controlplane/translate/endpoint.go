@@ -6,6 +6,7 @@ import (
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"isthmus.dev/isthmus/mesh"
@@ -26,89 +27,57 @@ type candidate struct {
 	rank     rank
 	locality mesh.Locality
 	cluster  mesh.ClusterName
-	name     string // of the instance, or the slot
-	share    uint32 // of its place, where places have shares
-	endpoint *endpointv3.LbEndpoint
-}
-
-// rank orders endpoints by preference; equal ranks share a priority. The order is by distance, then by region, then
-// by name: within the cluster the client's zone if it is preferred, then the rest; then other clusters, the client's region (or the
-// one a rule names for fail-over) first, one priority each. Clusters that the control plane has lost follow all others,
-// in the same order. By default they are not withdrawn, because only their control plane may be down.
-type rank struct {
-	lost     bool
-	distance int
-	cluster  mesh.ClusterName
-}
-
-// Distances of rank.
-const (
-	sameZone = iota
-	sameCluster
-	sameRegion
-	failoverRegion
-	elsewhere
-)
-
-func (r rank) compare(o rank) int {
-	if r.lost != o.lost {
-		if r.lost {
-			return 1
-		}
-		return -1
-	}
-	return cmp.Or(cmp.Compare(r.distance, o.distance), cmp.Compare(r.cluster, o.cluster))
-}
-
-// rankOf an endpoint of e in zone, for a client in zone from.
-func (h *Host) rankOf(e *Exporter, zone, from string, lb *rule.Locality) rank {
-	r := h.distanceOf(e, zone, from, lb)
-	r.lost = e.Lost
-	return r
-}
-
-func (h *Host) distanceOf(e *Exporter, zone, from string, lb *rule.Locality) rank {
-	switch self := h.Self; {
-	case lb != nil && lb.Disabled:
-		return rank{}
-	case lb != nil && len(lb.Priority) > 0:
-		return rank{distance: lb.Behind(self.Cluster, mesh.Locality{Region: self.Region, Zone: from}, e.Cluster, mesh.Locality{Region: e.Region, Zone: zone})}
-	case e.Cluster == self.Cluster && zone == from && zone != "" && lb.PrefersZone():
-		return rank{distance: sameZone}
-	case e.Cluster == self.Cluster:
-		return rank{distance: sameCluster}
-	case e.Region == self.Region:
-		return rank{distance: sameRegion, cluster: e.Cluster}
-	case lb != nil && lb.Failover[self.Region] == e.Region && e.Region != "":
-		return rank{distance: failoverRegion, cluster: e.Cluster}
-	}
-	return rank{distance: elsewhere, cluster: e.Cluster}
+	part     mesh.ClusterName // that holds it; empty if the Envoy cluster has no parts
+	name     string           // of the instance, or the slot
+	fallback bool             // see rank
+	// ready and failed count its pods. Without a ready one it only counts for spill-over, and has no weight and no endpoint.
+	ready, failed uint32
+	weight        uint32
+	share         uint32  // of its place, where places have shares
+	position      float64 // in its priority, see interleave
+	endpoint      *endpointv3.LbEndpoint
 }
 
 // Endpoints are the load assignments of one port and subset of a host, for clients in each of zones. Endpoints that are
 // known not to answer are left out; priorities have no gaps. Zones differ in the order of endpoints only, which are made once;
 // those that have no endpoint nearer than others share one assignment. Of a host in parts there is one for each part.
+// subset may be any of [Host.Destinations].
 func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones []string) [][]xds.Resource {
+	out := make([][]xds.Resource, len(zones))
 	if h.Plain() && h.Outside.Resolution != mesh.Static {
-		return make([][]xds.Resource, len(zones)) // they are in the Envoy cluster
+		return out // they are in the Envoy cluster
 	}
 	p = p.ForRequests()
-	name := ClusterName(p.Number, subset, h.Name)
-	said := rules.Settings(p.Number, subset, h.Self.Cluster)
-	all, lb := candidates(h, p, subset, rules), said.Order(p.Protocol.IsHTTP())
-	if said.Hashed(p.Protocol.IsHTTP()) && h.ClusterSet {
+	name, r := ClusterName(p.Number, subset, h.Name), h.ranking(rules, p, subsetOf(subset))
+	all, parts := candidates(h, p, subset, rules), h.parts(rules, p, subset)
+	if r.hashed && h.ClusterSet {
 		h.sameRing(all)
 	}
-	parts := h.Parts(rules, p, subset)
-	if parts == nil {
-		return h.assignments(name, all, lb, zones, h.failsOver())
-	}
-	out := make([][]xds.Resource, len(zones))
-	for _, c := range parts {
-		of := slices.DeleteFunc(slices.Clone(all), func(e candidate) bool { return e.cluster != c })
-		for i, r := range h.assignments(PartName(name, c), of, lb, zones, c == h.Self.Cluster) {
-			out[i] = append(out[i], r...)
+	partOf := map[mesh.ClusterName]mesh.ClusterName{}
+	for _, one := range parts {
+		for _, e := range one.exporters {
+			partOf[e.Cluster] = one.name
 		}
+	}
+	for i := range all {
+		all[i].part = partOf[all[i].cluster]
+	}
+	layouts := make([]layout, 0, len(zones))
+	for i, zone := range zones {
+		l := layout{ranked: r.ranked(all, zone)}
+		l.keepsZone = zone != "" && r.lb.PrefersZone() && h.failsOver()
+		if same := slices.IndexFunc(layouts, l.same); same >= 0 {
+			out[i] = out[same]
+		} else if parts == nil {
+			out[i] = []xds.Resource{l.assignment(name)}
+		} else {
+			for _, one := range parts {
+				of := layout{keepsZone: l.keepsZone && one.name == h.Self.Cluster}
+				of.ranked = slices.DeleteFunc(slices.Clone(l.ranked), func(c candidate) bool { return c.part != one.name })
+				out[i] = append(out[i], of.assignment(PartName(name, one.name)))
+			}
+		}
+		layouts = append(layouts, l)
 	}
 	return out
 }
@@ -118,32 +87,30 @@ func (h *Host) failsOver() bool {
 	return len(h.Exporters) > 1 && slices.ContainsFunc(h.Exporters, func(e Exporter) bool { return e.Local != nil })
 }
 
-// assignments is one assignment of these endpoints for each zone.
-//
-// With reserve, a preferred zone keeps priority 0 while it has no endpoint. Envoy remembers the priorities that a request
-// has tried by number. If the rest of the cluster moved up to 0 when the zone's last endpoint is removed, a request that
-// had just failed there would skip the rest of the cluster.
-func (h *Host) assignments(name string, all []candidate, lb *rule.Locality, zones []string, reserve bool) [][]xds.Resource {
-	type layout struct {
-		ranked    []candidate
-		emptyZone bool
+// layout is the ranked endpoints for the clients of one zone.
+type layout struct {
+	ranked []candidate
+	// keepsZone makes a preferred zone keep priority 0 while it has no endpoint. Envoy remembers the priorities that a request
+	// has tried by number. If the rest of the cluster moved up to 0 when the zone's last endpoint is removed, a request that
+	// had just failed there would skip the rest of the cluster.
+	keepsZone bool
+}
+
+func (l layout) emptyZone() bool {
+	return l.keepsZone && len(l.ranked) > 0 && l.ranked[0].rank.distance != sameZone
+}
+
+// same reports whether two layouts of the same candidates give the same assignments.
+func (l layout) same(o layout) bool {
+	return l.emptyZone() == o.emptyZone() && sameOrder(l.ranked, o.ranked)
+}
+
+func (l layout) assignment(name string) xds.Resource {
+	cla := assignment(name, l.ranked)
+	if l.emptyZone() {
+		prependEmptyPriority(cla)
 	}
-	out, layouts := make([][]xds.Resource, 0, len(zones)), make([]layout, 0, len(zones))
-	for _, zone := range zones {
-		l := layout{ranked: h.ranked(all, lb, zone)}
-		l.emptyZone = reserve && zone != "" && lb.PrefersZone() && len(l.ranked) > 0 && l.ranked[0].rank.distance != sameZone
-		if i := slices.IndexFunc(layouts, func(o layout) bool { return o.emptyZone == l.emptyZone && sameOrder(o.ranked, l.ranked) }); i >= 0 {
-			out = append(out, out[i])
-		} else {
-			cla := assignment(name, l.ranked)
-			if l.emptyZone {
-				prependEmptyPriority(cla)
-			}
-			out = append(out, []xds.Resource{resource(name, cla)})
-		}
-		layouts = append(layouts, l)
-	}
-	return out
+	return resource(name, cla)
 }
 
 // prependEmptyPriority moves all endpoints down by one priority.
@@ -154,37 +121,13 @@ func prependEmptyPriority(cla *endpointv3.ClusterLoadAssignment) {
 	cla.Endpoints = slices.Insert(cla.Endpoints, 0, &endpointv3.LocalityLbEndpoints{})
 }
 
-// ranked are endpoints as clients in a zone prefer them.
-func (h *Host) ranked(all []candidate, lb *rule.Locality, zone string) []candidate {
-	out := slices.Clone(all)
-	for i := range out {
-		out[i].rank = h.rankOf(out[i].from, out[i].locality.Zone, zone, lb)
-	}
-	if to := lb.Shares(mesh.Locality{Region: h.Self.Region, Zone: zone}); to != nil {
-		// A mesh-wide distribution also covers hosts that have no endpoint in its localities. They keep the default order.
-		if shared := distributed(out, to); len(shared) > 0 || !lb.Inherited {
-			out = shared
-		}
-	}
-	order(out)
-	return out
-}
-
-// order sorts candidates as an assignment has them.
-func order(all []candidate) {
-	slices.SortStableFunc(all, func(a, b candidate) int {
-		return cmp.Or(a.rank.compare(b.rank), cmp.Compare(a.cluster, b.cluster),
-			cmp.Compare(a.locality.Region, b.locality.Region), cmp.Compare(a.locality.Zone, b.locality.Zone))
-	})
-}
-
 // sameOrder tells whether two orders of the same candidates give the same assignment: a rank counts by where it ends.
 func sameOrder(a, b []candidate) bool {
 	if len(a) != len(b) {
 		return false
 	}
 	for i := range a {
-		if a[i].endpoint != b[i].endpoint || a[i].share != b[i].share || i > 0 && (a[i].rank == a[i-1].rank) != (b[i].rank == b[i-1].rank) {
+		if a[i].endpoint != b[i].endpoint || a[i].share != b[i].share || a[i].weight != b[i].weight || i > 0 && (a[i].rank == a[i-1].rank) != (b[i].rank == b[i-1].rank) {
 			return false
 		}
 	}
@@ -193,7 +136,7 @@ func sameOrder(a, b []candidate) bool {
 
 // candidates are the endpoints of one port and subset, not ranked yet.
 func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []candidate {
-	part, _ := rules.Subset(subset)
+	part := selectorOf(rules, subset)
 	var all []candidate
 	for i := range h.Exporters {
 		e := &h.Exporters[i]
@@ -209,7 +152,7 @@ func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []can
 	return all
 }
 
-func localEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []candidate {
+func localEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate {
 	if h.Plain() {
 		return plainEndpoints(h, e, p, part)
 	}
@@ -226,7 +169,15 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []cand
 			continue
 		}
 		port, at := w.TargetPort(own), mesh.Locality{Region: e.Region, Zone: w.Zone}
-		if !w.Serves(port) || !w.Address.IsValid() || !inSubset(part, e.Cluster, at, w.Labels) {
+		selected, fallback := part.selects(e.Cluster, at, w.Labels)
+		if !selected || port == 0 || !w.Address.IsValid() {
+			continue
+		}
+		c := candidate{from: e, locality: at, cluster: e.Cluster, name: w.Name.Name, fallback: fallback}
+		if !w.Serves(port) {
+			if c.failed = 1; w.Ready || w.Failed {
+				out = append(out, c)
+			}
 			continue
 		}
 		if of := traffic.Of(e.Cluster, w); facts == nil || of != last || bare != w.Bare {
@@ -235,13 +186,9 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []cand
 				facts = append(facts, inTheClear...)
 			}
 		}
-		out = append(out, candidate{
-			from:     e,
-			locality: at,
-			cluster:  e.Cluster,
-			name:     w.Name.Name,
-			endpoint: lbEndpoint(socketAddress(w.Address.String(), port), "", facts, max(w.Weight, 1)),
-		})
+		c.ready, c.weight = 1, max(w.Weight, 1)
+		c.endpoint = lbEndpoint(socketAddress(w.Address.String(), port), "", facts, c.weight)
+		out = append(out, c)
 	}
 	return out
 }
@@ -255,24 +202,26 @@ func internalAddress(listener, endpoint string) *corev3.Address {
 
 // slotEndpoints addresses each slot of a remote service by an internal listener: an endpoint, a server name and an
 // HTTP/2 connection of its own.
-func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []candidate {
+func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate {
 	slots := slices.Clone(e.Remote.Slots)
 	slices.SortFunc(slots, func(a, b mesh.Slot) int { return cmp.Compare(a.Index, b.Index) })
 	out := make([]candidate, 0, len(slots))
 	for _, slot := range slots {
 		at := mesh.Locality{Region: e.Region, Zone: slot.Zone}
-		if slot.Healthy == 0 || slices.Contains(slot.Down, p.Number) || !inSubset(part, e.Cluster, at, slot.Labels) {
+		selected, fallback := part.selects(e.Cluster, at, slot.Labels)
+		if !selected {
 			continue
 		}
-		address := internalAddress(EgressName(e.Cluster), SlotEndpoint(h.Service, p.Number, slot))
-		weight := min(slot.Healthy, maxWeight)
-		out = append(out, candidate{
-			from:     e,
-			locality: at,
-			cluster:  e.Cluster,
-			name:     slotKey(slot.Index),
-			endpoint: lbEndpoint(address, mesh.SlotSNI(slot.Index, p.Number, "", h.Name), peerFacts(slotPeer(e.Cluster, h.Service.Namespace, slot)), weight),
-		})
+		c := candidate{from: e, locality: at, cluster: e.Cluster, name: slotKey(slot.Index), fallback: fallback, failed: slot.Failed}
+		if slices.Contains(slot.Down, p.Number) {
+			c.failed += slot.Healthy
+		} else if slot.Healthy > 0 {
+			address := internalAddress(EgressName(e.Cluster), SlotEndpoint(h.Service, p.Number, slot))
+			facts := peerFacts(slotPeer(e.Cluster, h.Service.Namespace, slot))
+			c.ready, c.weight = slot.Healthy, min(slot.Healthy, maxWeight)
+			c.endpoint = lbEndpoint(address, mesh.SlotSNI(slot.Index, p.Number, "", h.Name), facts, c.weight)
+		}
+		out = append(out, c)
 	}
 	return out
 }
@@ -332,6 +281,9 @@ func inSubset(part *rule.Subset, c mesh.ClusterName, at mesh.Locality, labels ma
 // 10,000 endpoints.
 const noSpill = 100 * 10_000
 
+// lastPriority holds all further ranks. Envoy rejects priorities above 128, and an empty zone may take one.
+const lastPriority = 127
+
 // assignment groups candidates in order into priorities and localities. Localities have weights only where a rule shares requests among them.
 func assignment(name string, all []candidate) *endpointv3.ClusterLoadAssignment {
 	cla := &endpointv3.ClusterLoadAssignment{
@@ -340,7 +292,7 @@ func assignment(name string, all []candidate) *endpointv3.ClusterLoadAssignment 
 	var group *endpointv3.LocalityLbEndpoints
 	priority := uint32(0)
 	for i, c := range all {
-		newPriority := i > 0 && c.rank != all[i-1].rank
+		newPriority := i > 0 && c.rank != all[i-1].rank && priority < lastPriority
 		if newPriority {
 			priority++
 		}
@@ -354,6 +306,10 @@ func assignment(name string, all []candidate) *endpointv3.ClusterLoadAssignment 
 				group.LoadBalancingWeight = u32(c.share)
 			}
 			cla.Endpoints = append(cla.Endpoints, group)
+		}
+		if c.weight != c.endpoint.GetLoadBalancingWeight().GetValue() { // other zones share the endpoint
+			c.endpoint = proto.CloneOf(c.endpoint)
+			c.endpoint.LoadBalancingWeight = u32(c.weight)
 		}
 		group.LbEndpoints = append(group.LbEndpoints, c.endpoint)
 	}

@@ -67,6 +67,8 @@ type Host struct {
 	ClientNode string
 	// Exporters are the clusters that serve it, in document order, at least one; of a local name this cluster alone.
 	Exporters []Exporter
+	// Splits are the sorted sets of subsets among which some route shares traffic; see [Host.Destinations].
+	Splits [][]string
 	// Lingering served it until a moment ago: the Envoy cluster keeps them, the endpoints do not.
 	Lingering mesh.Lingering
 	// Outside is set for a host that is none of the cluster's own.

@@ -56,6 +56,7 @@ func ResolveAll(h *Host, p mesh.Port, targets []rule.Target, rules rule.Effectiv
 			out = append(out, Resolve(h, p, t, rules, find))
 		}
 	}
+	failOver(h, out, rules, find)
 	return out
 }
 

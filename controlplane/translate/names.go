@@ -25,14 +25,14 @@ func ClusterName(port uint32, subset string, h mesh.Host) string {
 	return "outbound|" + strconv.FormatUint(uint64(port), 10) + "|" + subset + "|" + string(h)
 }
 
-// ClusterParts undoes ClusterName; ok is false for a name of any other Envoy cluster.
+// ClusterParts undoes ClusterName, and omits the fallbacks of a subset; ok is false for a name of any other Envoy cluster.
 func ClusterParts(name string) (port uint32, subset string, host mesh.Host, ok bool) {
 	f := strings.Split(name, "|")
 	if len(f) != 4 || f[0] != "outbound" {
 		return 0, "", "", false
 	}
 	n, err := strconv.ParseUint(f[1], 10, 16)
-	return uint32(n), f[2], mesh.Host(f[3]), err == nil
+	return uint32(n), subsetOf(f[2]), mesh.Host(f[3]), err == nil
 }
 
 // PartName is the Envoy cluster of what one cluster has of a host, where the Envoy cluster of that name is in parts.

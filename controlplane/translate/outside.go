@@ -60,7 +60,8 @@ func (h *Host) SkipsMTLS(said rule.Settings) bool {
 }
 
 // plainCluster is the Envoy cluster of a host that is called without mTLS. Endpoints that are names are in it.
-func (h *Host) plainCluster(p mesh.Port, subset, name, stat string, rules rule.Effective) xds.Resource {
+func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules rule.Effective) xds.Resource {
+	subset := subsetOf(destination)
 	said, pool, ejection := h.Settings(rules, p, subset), plainPool, &plainEjection
 	resolution := mesh.Static
 	if h.Plain() {
@@ -71,7 +72,7 @@ func (h *Host) plainCluster(p mesh.Port, subset, name, stat string, rules rule.E
 	if said.Ejection != nil {
 		ejection = said.Ejection
 	}
-	all, versions := candidates(h, p, subset, rules), applicationVersions(p, pool, atGateway(rules))
+	all, versions := candidates(h, p, destination, rules), applicationVersions(p, pool, atGateway(rules))
 	// A pattern has no subsets; and without what a rule has callers show, nobody is reached.
 	closed := h.Dynamic() && len(all) == 0 || said.TLS != nil && said.TLS.Credential != "" && h.shown(said.TLS) == nil
 	return link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
@@ -96,7 +97,7 @@ func (h *Host) plainCluster(p mesh.Port, subset, name, stat string, rules rule.E
 		case h.Dynamic():
 			l.fragment(dynamicCluster())
 		case resolution != mesh.Static:
-			all = h.ranked(all, said.Order(p.Protocol.IsHTTP()), "")
+			all = h.ranking(rules, p, subset).ranked(all, "")
 			l.fragment(byName(resolution, len(all)))
 			l.fragment(rule.Encode(&clusterv3.Cluster{LoadAssignment: assignment(name, all)}))
 		}
@@ -147,7 +148,7 @@ func sidecarsResolver() *corev3.TypedExtensionConfig {
 	})}
 }
 
-func plainEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []candidate {
+func plainEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate {
 	var out []candidate
 	for i := range h.Outside.Endpoints {
 		to := &h.Outside.Endpoints[i]
@@ -156,8 +157,10 @@ func plainEndpoints(h *Host, e *Exporter, p mesh.Port, part *rule.Subset) []cand
 			continue
 		}
 		at := mesh.Locality{Region: e.Region, Zone: to.Zone}
-		if inSubset(part, e.Cluster, at, to.Labels) {
-			out = append(out, candidate{from: e, locality: at, cluster: e.Cluster, endpoint: lbEndpoint(socketAddress(to.Address, port), "", nil, to.Weight)})
+		if selected, fallback := part.selects(e.Cluster, at, to.Labels); selected {
+			c := candidate{from: e, locality: at, cluster: e.Cluster, fallback: fallback, ready: 1, weight: to.Weight}
+			c.endpoint = lbEndpoint(socketAddress(to.Address, port), "", nil, to.Weight)
+			out = append(out, c)
 		}
 	}
 	return out

@@ -15,6 +15,9 @@ import (
 func (h *Host) sameRing(all []candidate) {
 	for i := range all {
 		c := &all[i]
+		if c.ready == 0 {
+			continue
+		}
 		key := string(c.cluster) + "/" + c.name
 		if c.from.Backends != nil {
 			for _, slot := range c.from.Backends.Slots {

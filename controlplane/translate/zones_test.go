@@ -46,7 +46,9 @@ func priorities(t *testing.T, s *scene) string {
 				t.Error("the Envoy cluster ignores the weights of localities")
 			}
 		}
-		ranks[group.Priority] = strings.TrimSpace(ranks[group.Priority] + " " + name)
+		names := append(strings.Fields(ranks[group.Priority]), name)
+		slices.Sort(names) // the clusters of one priority are interleaved
+		ranks[group.Priority] = strings.Join(names, " ")
 	}
 	return strings.Join(ranks, " > ")
 }

@@ -137,9 +137,9 @@ func (f *folding) apply(u mesh.Update) {
 	case mesh.SetEndpoints:
 		f.setEndpoints(u)
 	case mesh.SetHealth:
-		if old, ok := f.instances.Get(u.Name); ok && (old.Ready != u.Ready || !slices.Equal(old.Down, u.Down)) {
+		if old, ok := f.instances.Get(u.Name); ok && (old.Ready != u.Ready || old.Failed != u.Failed || !slices.Equal(old.Down, u.Down)) {
 			w := *old
-			w.Ready, w.Down = u.Ready, slices.Clone(u.Down)
+			w.Ready, w.Down, w.Failed = u.Ready, slices.Clone(u.Down), u.Failed
 			f.replace(old, &w)
 		}
 	case mesh.SetRemote:
@@ -244,7 +244,7 @@ func (f *folding) setWorkload(w *mesh.Workload) {
 	}
 	if known && old.Address == w.Address && old.Bare == w.Bare && old.Machine == w.Machine {
 		next := *w
-		if next.Ready, next.Down = old.Ready, old.Down; reflect.DeepEqual(*old, next) {
+		if next.Ready, next.Down, next.Failed = old.Ready, old.Down, old.Failed; reflect.DeepEqual(*old, next) {
 			return
 		}
 		w = &next

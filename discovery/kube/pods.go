@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,7 +24,7 @@ func workloadOf(p *corev1.Pod, zone string) *mesh.Workload {
 	w := &mesh.Workload{
 		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !hasSidecar(p), PreserveSource: preservesSource(p),
 		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: ready(p),
-		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork,
+		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Failed: failed(p),
 	}
 	if isEdge(p) {
 		w.Bare, w.Edge = false, true
@@ -125,6 +126,20 @@ func ready(p *corev1.Pod) bool {
 	for _, c := range p.Status.Conditions {
 		if c.Type == corev1.PodReady {
 			return c.Status == corev1.ConditionTrue
+		}
+	}
+	return false
+}
+
+// failed reports whether a pod has lost its readiness, and is not being deleted. The kubelet first sets the condition when it
+// starts the pod, so a later change to not ready means that the pod was ready. Both times have whole seconds.
+func failed(p *corev1.Pod) bool {
+	if p.DeletionTimestamp != nil || p.Status.StartTime == nil {
+		return false
+	}
+	for _, c := range p.Status.Conditions {
+		if c.Type == corev1.PodReady {
+			return c.Status != corev1.ConditionTrue && c.LastTransitionTime.Sub(p.Status.StartTime.Time) > time.Second
 		}
 	}
 	return false

@@ -434,7 +434,7 @@ func (s *Source) setPod(object any) []mesh.Update {
 	}
 	s.shared.workload(w)
 	s.pods[name] = pod{node: s.shared.word(p.Spec.NodeName), told: w}
-	return append([]mesh.Update{mesh.SetWorkload{Workload: w}, mesh.SetHealth{Name: name, Ready: w.Ready}}, s.entryUpdates(name)...)
+	return append([]mesh.Update{mesh.SetWorkload{Workload: w}, mesh.SetHealth{Name: name, Ready: w.Ready, Failed: w.Failed}}, s.entryUpdates(name)...)
 }
 
 func (s *Source) dropPod(name cache.ObjectName) []mesh.Update {

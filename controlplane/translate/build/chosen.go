@@ -134,7 +134,7 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	}
 	for _, port := range h.Ports {
 		if rules.Selected() != "" || of.node != "" {
-			for _, subset := range rules.Subsets() {
+			for _, subset := range h.Destinations(rules) {
 				made.resources[xds.ClusterType] = append(made.resources[xds.ClusterType], translate.Clusters(&h, port, subset, rules)...)
 				made.resources[xds.EndpointType] = append(made.resources[xds.EndpointType], translate.Endpoints(&h, port, subset, rules, []string{w.Zone})[0]...)
 			}

@@ -138,7 +138,7 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 		return out
 	}
 	for _, p := range h.Ports {
-		for _, subset := range rules.Subsets() {
+		for _, subset := range h.Destinations(rules) {
 			clusters := translate.Clusters(h, p, subset, rules)
 			out[xds.ClusterType] = append(out[xds.ClusterType], clusters...)
 			st.work.Clusters += uint64(len(clusters))
@@ -187,7 +187,7 @@ func (st *step) assignments(h *translate.Host, rules rule.Effective, zones []str
 		return out
 	}
 	for _, p := range h.Ports {
-		for _, subset := range rules.Subsets() {
+		for _, subset := range h.Destinations(rules) {
 			for i, of := range translate.Endpoints(h, p, subset, rules, zones) {
 				out[zones[i]] = append(out[zones[i]], of...)
 				st.work.Endpoints += uint64(len(of))
@@ -251,7 +251,7 @@ func assignmentNames(h *translate.Host, all ...rule.Effective) []string {
 	for _, rules := range all {
 		h := h.In(rules.Caller.View)
 		for _, p := range h.Ports {
-			for _, subset := range rules.Subsets() {
+			for _, subset := range h.Destinations(rules) {
 				name := translate.ClusterName(p.Number, subset, h.Name)
 				parts := h.Parts(rules, p, subset)
 				if parts == nil {

@@ -52,7 +52,7 @@ func (p Plan) unshared(w *mesh.Workload, host mesh.Host) map[string][]resource {
 	}
 	out := map[string][]resource{}
 	for _, port := range h.Ports {
-		for _, subset := range rules.Subsets() {
+		for _, subset := range h.Destinations(rules) {
 			out[xds.ClusterType] = append(out[xds.ClusterType], translate.Clusters(h, port, subset, rules)...)
 			out[xds.EndpointType] = append(out[xds.EndpointType], translate.Endpoints(h, port, subset, rules, []string{w.Zone})[0]...)
 		}

@@ -127,6 +127,7 @@ func (st *step) mark() {
 			st.endpoints[name.ClusterSetHost()] = true
 		}
 	}
+	st.markSplits(changed)
 	st.behind = behind.Map()
 }
 
@@ -379,6 +380,7 @@ func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate
 			exported = own.Local
 		}
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, exported)
+		h.Splits = splitsOf(s, h)
 		if h.Headless {
 			h.Pods = translate.HeadlessPods(h, s.VIP)
 		} else if address := s.ClusterSetIPs.At(name); address != nil {
@@ -396,6 +398,7 @@ func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *t
 		return nil
 	}
 	h := translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
+	h.Splits = splitsOf(s, h)
 	if service.Outside == nil {
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, service)
 		return h
@@ -418,12 +421,15 @@ func sameShape(a, b *translate.Host) bool {
 	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
 		return false
 	}
-	if a.NodeLocal != b.NodeLocal {
+	if a.NodeLocal != b.NodeLocal || !slices.EqualFunc(a.Splits, b.Splits, slices.Equal) {
 		return false
 	}
 	for i := range a.Exporters {
 		x, y := &a.Exporters[i], &b.Exporters[i]
 		if x.Cluster != y.Cluster || x.Region != y.Region || x.Reachable != y.Reachable || x.Lost != y.Lost || !slices.Equal(x.Ports, y.Ports) || (x.Local == nil) != (y.Local == nil) {
+			return false
+		}
+		if x.Drained != y.Drained || x.LatencyBand != y.LatencyBand { // they order the parts of an aggregate
 			return false
 		}
 		if x.Local != nil && (x.Local.Address != y.Local.Address || !slices.Equal(x.Local.Ports, y.Local.Ports)) || a.Bare() != b.Bare() || !reflect.DeepEqual(accounts(x), accounts(y)) {

@@ -48,6 +48,7 @@ type health struct {
 	Machine bool
 	Ready   bool
 	Down    []uint32
+	Failed  bool `json:",omitempty"`
 }
 
 type secretKey struct {
@@ -114,7 +115,7 @@ func healthOf(w *mesh.Workload) *health {
 	if w == nil || w.Bare {
 		return nil
 	}
-	return &health{Address: w.Address, Machine: w.Machine, Ready: w.Ready, Down: w.Down}
+	return &health{Address: w.Address, Machine: w.Machine, Ready: w.Ready, Down: w.Down, Failed: w.Failed}
 }
 
 // encoder collects changes and the first error.

@@ -70,7 +70,7 @@ func (s *State) appendHealth(updates []mesh.Update, w *mesh.Workload) []mesh.Upd
 		return updates
 	}
 	if h := s.health[w.Name]; h != nil && h.Address == w.Address && h.Machine == w.Machine {
-		return append(updates, mesh.SetHealth{Name: w.Name, Ready: h.Ready, Down: h.Down})
+		return append(updates, mesh.SetHealth{Name: w.Name, Ready: h.Ready, Down: h.Down, Failed: h.Failed})
 	}
 	return updates
 }

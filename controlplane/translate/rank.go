@@ -1,0 +1,179 @@
+package translate
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"isthmus.dev/isthmus/internal/spill"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// rank orders endpoints by preference, field by field. Equal ranks share a priority, whatever their cluster.
+type rank struct {
+	// Lost and drained clusters are a last resort, and not withdrawn: their endpoints may still serve.
+	lost, drained bool
+	// fallback is set for the endpoints of a split's other destinations.
+	fallback bool
+	distance int
+	// band orders clusters whose distance says nothing about their round trip.
+	band int
+}
+
+// Distances of rank.
+const (
+	sameZone = iota
+	sameCluster
+	sameRegion
+	failoverRegion
+	elsewhere
+)
+
+// unmeasured is the band of a cluster whose round trip is not known.
+const unmeasured = math.MaxUint8 + 1
+
+func (r rank) compare(o rank) int {
+	return cmp.Or(falseFirst(r.lost, o.lost), falseFirst(r.drained, o.drained), falseFirst(r.fallback, o.fallback),
+		cmp.Compare(r.distance, o.distance), cmp.Compare(r.band, o.band))
+}
+
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+func (r rank) lastResort() bool { return r.lost || r.drained }
+
+// ranking is what decides the order and the weights of the endpoints of one port and subset.
+type ranking struct {
+	self Self
+	lb   *rule.Locality // nil is the default order
+	// hashed is set if a key selects the endpoint.
+	hashed bool
+	// spill has only the settings that apply to this port.
+	spill spill.Settings
+}
+
+// ranking returns the ranking of a port that requests use, and a subset.
+func (h *Host) ranking(rules rule.Effective, p mesh.Port, subset string) ranking {
+	said, http := rules.Settings(p.Number, subset, h.Self.Cluster), p.Protocol.IsHTTP()
+	r := ranking{self: h.Self, lb: said.Order(http), hashed: said.Hashed(http)}
+	for _, policy := range rules.Own() { // an exporter cannot decide where other clusters send their traffic
+		r.spill = r.spill.Over(policy.Spill)
+	}
+	r.spill = r.spill.Over(h.Localities.Spill)
+	if !r.spill.HasThreshold && !r.hashed { // a key stays on its healthy pod unless the user prefers spilling
+		r.spill.Threshold = spill.DefaultThreshold
+	}
+	// Open connections are no measure of load.
+	r.spill.OnLoad = r.spill.OnLoad && http && !r.hashed && len(h.Exporters) > 1
+	if r.spill.OnLoad && r.lb.PrefersZone() { // all zones fill up before requests leave the cluster
+		spread := *cmp.Or(r.lb, &rule.Locality{})
+		spread.SpreadZones = true
+		r.lb = &spread
+	}
+	return r
+}
+
+// rankOf ranks an endpoint of e in zone, for a client in zone from.
+func (r ranking) rankOf(e *Exporter, zone, from string) rank {
+	out := rank{lost: e.Lost, drained: e.Drained}
+	switch self, lb := r.self, r.lb; {
+	case lb != nil && lb.Disabled:
+	case lb != nil && len(lb.Priority) > 0:
+		client, server := mesh.Locality{Region: self.Region, Zone: from}, mesh.Locality{Region: e.Region, Zone: zone}
+		out.distance = lb.Behind(self.Cluster, client, e.Cluster, server)
+	case e.Cluster == self.Cluster && zone == from && zone != "" && lb.PrefersZone():
+		out.distance = sameZone
+	case e.Cluster == self.Cluster:
+		out.distance = sameCluster
+	case e.Region != "" && e.Region == self.Region:
+		out.distance = sameRegion
+	case e.Region != "" && lb != nil && lb.Failover[self.Region] == e.Region:
+		out.distance = failoverRegion
+	case e.Region == self.Region: // neither has a region
+		out.distance, out.band = sameRegion, cmp.Or(int(e.LatencyBand), unmeasured)
+	default:
+		out.distance, out.band = elsewhere, cmp.Or(int(e.LatencyBand), unmeasured)
+	}
+	return out
+}
+
+// ranked returns the ready endpoints in the order, and with the weights, that clients in a zone use.
+// Every decision on where a destination's traffic goes is made here.
+func (r ranking) ranked(all []candidate, zone string) []candidate {
+	out := slices.Clone(all)
+	for i := range out {
+		c := &out[i]
+		c.rank = r.rankOf(c.from, c.locality.Zone, zone)
+		c.rank.fallback = c.fallback
+	}
+	if to := r.lb.Shares(mesh.Locality{Region: r.self.Region, Zone: zone}); to != nil {
+		// A mesh-wide distribution also covers hosts that have no endpoint in its localities. They keep the default order.
+		if shared := distributed(onlyReady(slices.Clone(out)), to); len(shared) > 0 || !r.lb.Inherited {
+			order(shared)
+			return shared
+		}
+	}
+	order(out)
+	out, spilled := r.spillOver(out)
+	out = onlyReady(out)
+	if spilled {
+		order(out)
+	}
+	if !r.hashed {
+		for _, priority := range priorities(out) {
+			interleave(priority)
+		}
+	}
+	return out
+}
+
+func onlyReady(all []candidate) []candidate {
+	return slices.DeleteFunc(all, func(c candidate) bool { return c.ready == 0 })
+}
+
+// order sorts candidates by rank, and then by locality.
+func order(all []candidate) {
+	slices.SortStableFunc(all, func(a, b candidate) int {
+		return cmp.Or(a.rank.compare(b.rank), cmp.Compare(a.cluster, b.cluster),
+			cmp.Compare(a.locality.Region, b.locality.Region), cmp.Compare(a.locality.Zone, b.locality.Zone))
+	})
+}
+
+// priorities cuts ordered candidates where their rank changes. The results share the memory of all.
+func priorities(all []candidate) [][]candidate {
+	var out [][]candidate
+	for len(all) > 0 {
+		n := 1
+		for n < len(all) && all[n].rank == all[0].rank {
+			n++
+		}
+		out, all = append(out, all[:n]), all[n:]
+	}
+	return out
+}
+
+// interleave spreads each cluster's endpoints evenly over a priority. Round robin follows this order, so the attempts of
+// a request would otherwise all go to the many endpoints of one dead cluster.
+func interleave(priority []candidate) {
+	if priority[0].cluster == priority[len(priority)-1].cluster {
+		return
+	}
+	count, seen := map[mesh.ClusterName]float64{}, map[mesh.ClusterName]float64{}
+	for i := range priority {
+		count[priority[i].cluster]++
+	}
+	for i := range priority {
+		c := &priority[i]
+		c.position = (seen[c.cluster] + 0.5) / count[c.cluster]
+		seen[c.cluster]++
+	}
+	slices.SortStableFunc(priority, func(a, b candidate) int { return cmp.Compare(a.position, b.position) })
+}
