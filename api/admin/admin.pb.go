@@ -1125,8 +1125,10 @@ type StatusResponse struct {
 	// Where a Prometheus answers about what is older; empty: nowhere.
 	PrometheusUrl string     `protobuf:"bytes,13,opt,name=prometheus_url,json=prometheusUrl,proto3" json:"prometheus_url,omitempty"`
 	Observing     *Observing `protobuf:"bytes,100,opt,name=observing,proto3" json:"observing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The members that are drained, which may include this cluster.
+	DrainedClusters []string `protobuf:"bytes,101,rep,name=drained_clusters,json=drainedClusters,proto3" json:"drained_clusters,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -1253,6 +1255,13 @@ func (x *StatusResponse) GetPrometheusUrl() string {
 func (x *StatusResponse) GetObserving() *Observing {
 	if x != nil {
 		return x.Observing
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetDrainedClusters() []string {
+	if x != nil {
+		return x.DrainedClusters
 	}
 	return nil
 }
@@ -2281,6 +2290,7 @@ type Cluster struct {
 	Catalogue       *Catalogue     `protobuf:"bytes,70,opt,name=catalogue,proto3" json:"catalogue,omitempty"`                         // missing: none has come from it
 	Namespaces      []string       `protobuf:"bytes,71,rep,name=namespaces,proto3" json:"namespaces,omitempty"`                       // that it may export; * is all
 	WireVersion     uint32         `protobuf:"varint,72,opt,name=wire_version,json=wireVersion,proto3" json:"wire_version,omitempty"` // of the wire formats that its control plane speaks; 0: it has not said
+	Drained         bool           `protobuf:"varint,73,opt,name=drained,proto3" json:"drained,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -2418,6 +2428,13 @@ func (x *Cluster) GetWireVersion() uint32 {
 		return x.WireVersion
 	}
 	return 0
+}
+
+func (x *Cluster) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
 }
 
 // Catalogue is what a cluster exports, as the one that is asked has it.
@@ -2777,6 +2794,7 @@ type ServiceCluster struct {
 	Unreachable string `protobuf:"bytes,7,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	// How proxies treat the endpoints of an unreachable cluster: "served", "demoted" or "withdrawn". Empty with unreachable.
 	Routing       string `protobuf:"bytes,8,opt,name=routing,proto3" json:"routing,omitempty"`
+	Drained       bool   `protobuf:"varint,9,opt,name=drained,proto3" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2865,6 +2883,13 @@ func (x *ServiceCluster) GetRouting() string {
 		return x.Routing
 	}
 	return ""
+}
+
+func (x *ServiceCluster) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
 }
 
 type ExportServiceRequest struct {
@@ -5822,7 +5847,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"H\n" +
 	"\x0fAnalyzeResponse\x125\n" +
 	"\bfindings\x18\x01 \x03(\v2\x19.isthmus.admin.v1.FindingR\bfindings\"\x0f\n" +
-	"\rStatusRequest\"\xf1\x03\n" +
+	"\rStatusRequest\"\x9c\x04\n" +
 	"\x0eStatusResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -5840,7 +5865,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x16leave_burns_until_unix\x18\v \x01(\x03R\x13leaveBurnsUntilUnix\x12%\n" +
 	"\x0emetrics_socket\x18\f \x01(\tR\rmetricsSocket\x12%\n" +
 	"\x0eprometheus_url\x18\r \x01(\tR\rprometheusUrl\x129\n" +
-	"\tobserving\x18d \x01(\v2\x1b.isthmus.admin.v1.ObservingR\tobserving\"n\n" +
+	"\tobserving\x18d \x01(\v2\x1b.isthmus.admin.v1.ObservingR\tobserving\x12)\n" +
+	"\x10drained_clusters\x18e \x03(\tR\x0fdrainedClusters\"n\n" +
 	"\tObserving\x12\x1a\n" +
 	"\bclusters\x18\x01 \x01(\rR\bclusters\x12\x1b\n" +
 	"\tperiod_ms\x18\x02 \x01(\rR\bperiodMs\x12(\n" +
@@ -5919,7 +5945,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\n" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"M\n" +
 	"\x14ListClustersResponse\x125\n" +
-	"\bclusters\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ClusterR\bclusters\"\xfe\x03\n" +
+	"\bclusters\x18\x01 \x03(\v2\x19.isthmus.admin.v1.ClusterR\bclusters\"\x98\x04\n" +
 	"\aCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x14\n" +
@@ -5939,7 +5965,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18G \x03(\tR\n" +
 	"namespaces\x12!\n" +
-	"\fwire_version\x18H \x01(\rR\vwireVersion\"\x85\x01\n" +
+	"\fwire_version\x18H \x01(\rR\vwireVersion\x12\x18\n" +
+	"\adrained\x18I \x01(\bR\adrained\"\x85\x01\n" +
 	"\tCatalogue\x12\x1a\n" +
 	"\bservices\x18\x01 \x01(\rR\bservices\x12*\n" +
 	"\x11heard_seconds_ago\x18\x02 \x01(\x01R\x0fheardSecondsAgo\x12\x1a\n" +
@@ -5965,7 +5992,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\vServicePort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x1a\n" +
-	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xd8\x02\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xf2\x02\n" +
 	"\x0eServiceCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\rR\ahealthy\x12\x14\n" +
@@ -5977,7 +6004,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\vage_seconds\x18\x06 \x01(\x01R\n" +
 	"ageSeconds\x12 \n" +
 	"\vunreachable\x18\a \x01(\tR\vunreachable\x12\x18\n" +
-	"\arouting\x18\b \x01(\tR\arouting\x1a=\n" +
+	"\arouting\x18\b \x01(\tR\arouting\x12\x18\n" +
+	"\adrained\x18\t \x01(\bR\adrained\x1a=\n" +
 	"\x0fLocalitiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"t\n" +

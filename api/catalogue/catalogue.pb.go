@@ -152,7 +152,7 @@ type Service struct {
 	Served bool `protobuf:"varint,9,opt,name=served,proto3" json:"served,omitempty"`
 	// The exporter's services multiply beyond its budget: of this one it announces one slot a port and subset.
 	Reduced bool `protobuf:"varint,10,opt,name=reduced,proto3" json:"reduced,omitempty"`
-	// The exporter's last east-west gateway is shutting down. Importers prefer any other exporter.
+	// The exporter's last east-west gateway is shutting down, or the cluster is drained. Importers prefer any other exporter.
 	Draining bool `protobuf:"varint,11,opt,name=draining,proto3" json:"draining,omitempty"`
 	// Absent unless the exporter is a Kubernetes cluster.
 	Traits *Traits `protobuf:"bytes,12,opt,name=traits,proto3" json:"traits,omitempty"`
@@ -634,7 +634,9 @@ type Slot struct {
 	// Ports of the service, by number and sorted, for which clients leave the slot out.
 	Down []uint32 `protobuf:"varint,7,rep,packed,name=down,proto3" json:"down,omitempty"`
 	// What its pods are called in what is counted, as "workload/app/version".
-	Workload      string `protobuf:"bytes,8,opt,name=workload,proto3" json:"workload,omitempty"`
+	Workload string `protobuf:"bytes,8,opt,name=workload,proto3" json:"workload,omitempty"`
+	// Pods that have been ready, are not now, and are not being deleted. Unlike total - healthy, it omits starting pods.
+	Failed        uint32 `protobuf:"varint,9,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -725,6 +727,13 @@ func (x *Slot) GetWorkload() string {
 	return ""
 }
 
+func (x *Slot) GetFailed() uint32 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
 // Manifest is what is signed: the hash of every service, never each service.
 type Manifest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -732,8 +741,10 @@ type Manifest struct {
 	Federation string                 `protobuf:"bytes,2,opt,name=federation,proto3" json:"federation,omitempty"`
 	Version    *Version               `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Sorted by (namespace, name).
-	Entries       []*Entry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
-	IssuedUnix    int64    `protobuf:"varint,5,opt,name=issued_unix,json=issuedUnix,proto3" json:"issued_unix,omitempty"`
+	Entries    []*Entry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
+	IssuedUnix int64    `protobuf:"varint,5,opt,name=issued_unix,json=issuedUnix,proto3" json:"issued_unix,omitempty"`
+	// The operator has drained the cluster. Every Service then sets draining, which is all that 0.3.0 reads.
+	Drained       bool `protobuf:"varint,6,opt,name=drained,proto3" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -801,6 +812,13 @@ func (x *Manifest) GetIssuedUnix() int64 {
 		return x.IssuedUnix
 	}
 	return 0
+}
+
+func (x *Manifest) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
 }
 
 type Entry struct {
@@ -2285,7 +2303,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x16\n" +
 	"\x06detect\x18\x04 \x01(\bR\x06detect\x12\x10\n" +
-	"\x03tls\x18\x05 \x01(\bR\x03tls\"\xab\x02\n" +
+	"\x03tls\x18\x05 \x01(\bR\x03tls\"\xc3\x02\n" +
 	"\x04Slot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x1e\n" +
 	"\n" +
@@ -2296,10 +2314,11 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\ahealthy\x18\x05 \x01(\rR\ahealthy\x12\x14\n" +
 	"\x05total\x18\x06 \x01(\rR\x05total\x12\x12\n" +
 	"\x04down\x18\a \x03(\rR\x04down\x12\x1a\n" +
-	"\bworkload\x18\b \x01(\tR\bworkload\x1a9\n" +
+	"\bworkload\x18\b \x01(\tR\bworkload\x12\x16\n" +
+	"\x06failed\x18\t \x01(\rR\x06failed\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x01\n" +
 	"\bManifest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -2308,7 +2327,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\aversion\x125\n" +
 	"\aentries\x18\x04 \x03(\v2\x1b.isthmus.catalogue.v1.EntryR\aentries\x12\x1f\n" +
 	"\vissued_unix\x18\x05 \x01(\x03R\n" +
-	"issuedUnix\"M\n" +
+	"issuedUnix\x12\x18\n" +
+	"\adrained\x18\x06 \x01(\bR\adrained\"M\n" +
 	"\x05Entry\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

@@ -42,6 +42,8 @@ var unprivileged = map[string]bool{
 
 	Secrets_ListSecrets_FullMethodName: true, Observers_ListCredentials_FullMethodName: true, Program_LogLevels_FullMethodName: true,
 
+	Drain_DrainStatus_FullMethodName: true,
+
 	Machines_ListMachines_FullMethodName: true, Machines_ListMachineTokens_FullMethodName: true,
 
 	"/grpc.health.v1.Health/Check": true, "/grpc.health.v1.Health/List": true, "/grpc.health.v1.Health/Watch": true,
