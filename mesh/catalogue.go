@@ -17,6 +17,12 @@ type Catalogue struct {
 	// Lost is set from a failure of the exporter's stream until the stream is up again. Unlike !Reachable it is false
 	// before the first attempt, so a restart of the receiver moves no traffic.
 	Lost bool
+	// GatewayUp is set while the exporter is Lost but its east-west gateway responds, so only its control plane is down.
+	GatewayUp bool `json:",omitempty"`
+	// Drained is set while the exporter's operator has drained it.
+	Drained bool `json:",omitempty"`
+	// LatencyBand is that of [Exporter], as the receiver has measured it.
+	LatencyBand uint8 `json:",omitempty"`
 }
 
 // CatalogueVersion orders catalogues of one cluster: Incarnation from the
@@ -54,7 +60,8 @@ type ExportedService struct {
 	// Reduced says that the exporter announces one slot a port and subset only, because its services multiply to more
 	// than one exporter may have (see federation/catalog.Products).
 	Reduced bool
-	// Draining is set while the exporter's last east-west gateway shuts down. Importers prefer any other exporter.
+	// Draining is set while the exporter's last east-west gateway shuts down, or the cluster is drained. Importers
+	// prefer any other exporter.
 	Draining bool
 	// VirtualServices and DestinationRules are the producer's routes (JSON of
 	// the whole objects), not yet parsed or restricted.

@@ -28,8 +28,8 @@ type Exporter struct {
 	Remote  *ExportedService
 	// Ports are the numbers of the import's ports that this exporter serves.
 	Ports []uint32
-	// Lost is [Catalogue.Lost], unless MeshSettings keeps such exporters at their priority: the exporter's endpoints are
-	// used only when no others respond.
+	// Lost is set if the exporter's endpoints are used only when no others respond. By default that is when neither its
+	// control plane nor its gateway responds; MeshSettings can select another policy.
 	Lost bool
 	// Withdrawn is set if MeshSettings removes the endpoints of the lost exporter. Its ports and rules still apply.
 	Withdrawn bool

@@ -72,6 +72,8 @@ type (
 		Name       CredentialName
 		Credential *Credential
 	}
+	// SetDrained sets whether this cluster is drained.
+	SetDrained struct{ Drained bool }
 	// Synced says that a source has delivered its first state.
 	Synced struct{ Source Source }
 )
@@ -87,4 +89,5 @@ func (SetVIPs) update()        {}
 func (SetSlots) update()       {}
 func (SetKeys) update()        {}
 func (SetCredential) update()  {}
+func (SetDrained) update()     {}
 func (Synced) update()         {}

@@ -1,15 +1,11 @@
 package rule
 
-import (
-	"cmp"
-
-	"isthmus.dev/isthmus/mesh"
-)
+import "isthmus.dev/isthmus/mesh"
 
 // UnreachablePolicy selects how proxies treat the endpoints of an exporting cluster whose control plane is unreachable.
 type UnreachablePolicy string
 
-// The policies. The empty one means UnreachableDemote.
+// The policies. The empty one is the default: it demotes an exporter only if its gateway does not respond either.
 const (
 	// UnreachableServe keeps the endpoints at their priority.
 	UnreachableServe UnreachablePolicy = "Serve"
@@ -23,13 +19,13 @@ const (
 // UnreachablePolicy returns the mesh's policy, or the default. m may be nil.
 func (m *Mesh) UnreachablePolicy() UnreachablePolicy {
 	if m == nil {
-		return UnreachableDemote
+		return ""
 	}
-	return cmp.Or(m.Unreachable, UnreachableDemote)
+	return m.Unreachable
 }
 
 // Apply reports whether the policy demotes a catalogue's endpoints, and whether it also withdraws them.
 func (p UnreachablePolicy) Apply(c *mesh.Catalogue) (demoted, withdrawn bool) {
-	demoted = c.Lost && p != UnreachableServe
+	demoted = c.Lost && p != UnreachableServe && (p != "" || !c.GatewayUp)
 	return demoted, demoted && p == UnreachableWithdraw && c.Stale
 }

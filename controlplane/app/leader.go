@@ -174,7 +174,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{
 				Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules, Reconnects: gateways.Reconnects, Draining: gateways.Draining,
-				Strict: s.StrictExports,
+				Strict: s.StrictExports, Drained: s.Drained,
 			}, s.Ready
 		},
 		WatchGateways: local.Proxies.Tracker.WatchGateways,

@@ -157,6 +157,8 @@ func (f *folding) apply(u mesh.Update) {
 		f.setEdgePorts(u)
 	case mesh.SetUpgraded:
 		f.state.Upgraded = u.Upgraded
+	case mesh.SetDrained:
+		f.setDrained(u)
 	case mesh.SetKeys:
 		f.setKeys(u)
 	case mesh.SetCredential:
@@ -304,7 +306,7 @@ func (f *folding) setRemote(u mesh.SetRemote) {
 	}
 	f.state.Remote = remote.Map()
 	before, after := exportsOf(old), exportsOf(u.Catalogue)
-	reranked := old != nil && u.Catalogue != nil && (old.Lost != u.Catalogue.Lost || old.Stale != u.Catalogue.Stale)
+	reranked := old != nil && u.Catalogue != nil && !sameRank(old, u.Catalogue)
 	for name, service := range after {
 		if was := before[name]; reranked || was != service && !reflect.DeepEqual(was, service) {
 			f.imported[name] = true

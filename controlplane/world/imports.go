@@ -78,16 +78,39 @@ func (s *state) exporters(name mesh.ServiceName) []clusterset.Part {
 		if m.Name == s.Identity.Self {
 			if service := s.Services.At(name); service != nil && service.Export != nil {
 				placed := s.Placements.At(name)
-				parts = append(parts, clusterset.Part{Cluster: m.Name, Region: m.Region, Local: service, Served: placed != nil && placed.Served})
+				parts = append(parts, clusterset.Part{
+					Cluster: m.Name, Region: m.Region, Local: service, Served: placed != nil && placed.Served, Drained: s.Drained,
+				})
 			}
 			continue
 		}
 		if c := s.Remote.At(m.Name); c != nil {
 			if service := c.Services[name]; service != nil && mesh.Admits(service.To, s.Identity.Self) {
 				demoted, withdrawn := s.Mesh.UnreachablePolicy().Apply(c)
-				parts = append(parts, clusterset.Part{Cluster: m.Name, Region: m.Region, Remote: service, Served: service.Served, Lost: demoted, Withdrawn: withdrawn})
+				parts = append(parts, clusterset.Part{
+					Cluster: m.Name, Region: m.Region, Remote: service, Served: service.Served,
+					Lost: demoted, Withdrawn: withdrawn, Drained: c.Drained, LatencyBand: c.LatencyBand,
+				})
 			}
 		}
 	}
 	return parts
+}
+
+// setDrained marks this cluster's exports for merging.
+func (f *folding) setDrained(u mesh.SetDrained) {
+	if f.state.Drained == u.Drained {
+		return
+	}
+	f.state.Drained = u.Drained
+	for name, service := range f.state.Services.All() {
+		if service.Export != nil {
+			f.imported[name] = true
+		}
+	}
+}
+
+// sameRank reports whether two versions of a catalogue give their exporter the same rank.
+func sameRank(a, b *mesh.Catalogue) bool {
+	return a.Lost == b.Lost && a.Stale == b.Stale && a.GatewayUp == b.GatewayUp && a.Drained == b.Drained && a.LatencyBand == b.LatencyBand
 }

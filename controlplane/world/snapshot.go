@@ -38,6 +38,8 @@ type Snapshot struct {
 	StrictExports pmap.Map[mesh.ServiceName, struct{}]
 	// Upgraded is that of [mesh.SetUpgraded].
 	Upgraded bool
+	// Drained is set while this cluster is drained.
+	Drained bool
 	// Lingering are the servers that have just gone, of each service that has any.
 	Lingering pmap.Map[mesh.ServiceName, mesh.Lingering]
 	// Rules are this cluster's, by each host they may govern: of a service's clusterset name those for its local one too.

@@ -70,6 +70,9 @@ const (
 	CredentialCreated Action = "credential_created" // object: the name of an admin credential
 	CredentialRevoked Action = "credential_revoked" // object: its name or serial number
 	BackedUp          Action = "backed_up"          // a backup of the cluster's state left this machine
+
+	Drained   Action = "drained" // object: the cluster
+	Undrained Action = "undrained"
 )
 
 // Entry is one thing that was done. Text may come from outside: what is too long is cut off, control characters become

@@ -49,6 +49,7 @@ type Holding struct {
 	Work Work
 
 	version  mesh.CatalogueVersion
+	drained  bool
 	entries  []*entry
 	verdicts []Verdict         // in the order of entries; nil: all whole. Of a verified one
 	digest   [sha256.Size]byte // of the manifest's payload
@@ -126,7 +127,9 @@ func (h *Holding) SameServices(o *Holding) bool {
 }
 
 // Announces tells whether the holding's services are those of an export.
-func (h *Holding) Announces(e Exports) bool { return h != nil && sameEntries(h.entries, e.entries) }
+func (h *Holding) Announces(e Exports) bool {
+	return h != nil && h.drained == e.drained && sameEntries(h.entries, e.entries)
+}
 
 func sameEntries(a, b []*entry) bool {
 	return slices.EqualFunc(a, b, func(x, y *entry) bool { return x == y || x.name == y.name && x.hash == y.hash })

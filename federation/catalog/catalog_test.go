@@ -51,7 +51,7 @@ func tlsSigner(ca *testca.CA) Signer {
 
 func (w *world) sign(t testing.TB, revision, sequence uint64, services ...*mesh.ExportedService) *Holding {
 	t.Helper()
-	h, err := sign(w.draft(revision, sequence), entriesOf(t, services...), w.signer)
+	h, err := sign(w.draft(revision, sequence), entriesOf(t, services...), false, w.signer)
 	if err != nil {
 		t.Fatalf("sign: %v", err)
 	}
@@ -135,7 +135,7 @@ func TestVerifyRefuses(t *testing.T) {
 		return proto.CloneOf(w.sign(t, 2, 5, service("shop", "inventory", 1), service("shop", "reviews", 2)).Wire())
 	}
 	by := func(s Signer, d Draft) *pb.Snapshot {
-		h, err := sign(d, entriesOf(t, service("shop", "reviews", 2)), s)
+		h, err := sign(d, entriesOf(t, service("shop", "reviews", 2)), false, s)
 		if err != nil {
 			t.Fatal(err)
 		}

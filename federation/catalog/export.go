@@ -26,6 +26,8 @@ type View struct {
 	Reconnects uint32
 	// Draining is [mesh.ExportedService].Draining.
 	Draining bool
+	// Drained is [mesh.Catalogue].Drained.
+	Drained bool
 }
 
 // Known is what an exporter has to remember of a service.
@@ -53,6 +55,8 @@ type Exports struct {
 	// what is announced.
 	full, size int
 	tight      bool
+	// drained is that of the view.
+	drained bool
 }
 
 // offer is a service as this cluster would announce it. An offer is the same pointer as long as it says the same.
@@ -83,6 +87,7 @@ func (e Exports) Step(old, new View) Exports {
 	if self == nil {
 		return Exports{}
 	}
+	e.drained = new.Drained
 	fresh := map[mesh.ServiceName]*offer{}
 	for name := range changes(old, new, e.offers) {
 		o, had := offerOf(self, name, new), e.offer(name)
@@ -97,7 +102,7 @@ func (e Exports) Step(old, new View) Exports {
 	if next, ok := e.replace(fresh, self.Name); ok {
 		return next
 	}
-	next := Exports{offers: merge(e.offers, fresh)}
+	next := Exports{offers: merge(e.offers, fresh), drained: new.Drained}
 	for _, o := range next.offers {
 		next.full += o.cost.Full
 	}
@@ -136,7 +141,7 @@ func (e *Exports) replace(fresh map[mesh.ServiceName]*offer, self mesh.ClusterNa
 	}
 	next := Exports{
 		offers: slices.Clone(e.offers), made: slices.Clone(e.made), entries: slices.Clone(e.entries),
-		findings: e.findings, full: full, size: e.size,
+		findings: e.findings, full: full, size: e.size, drained: e.drained,
 	}
 	for name, o := range fresh {
 		at, _ := e.at(name)
@@ -163,7 +168,7 @@ func selfOf(t *mesh.Trust) *mesh.Member {
 func changes(old, new View, offers []*offer) map[mesh.ServiceName]bool {
 	changed := map[mesh.ServiceName]bool{}
 	before, now := selfOf(old.Trust), selfOf(new.Trust)
-	gateways := old.Reconnects != new.Reconnects || old.Draining != new.Draining
+	gateways := old.Reconnects != new.Reconnects || old.Draining != new.Draining || old.Drained != new.Drained
 	if gateways || before == nil || before.Name != now.Name || !slices.Equal(before.Namespaces, now.Namespaces) {
 		for name := range new.Services.Keys() {
 			changed[name] = true

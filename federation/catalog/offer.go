@@ -29,7 +29,7 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 		}}
 	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))
-	e.Draining = v.Draining
+	e.Draining = v.Draining || v.Drained // importers of 0.3.0 know only Draining
 	if v.Strict.At(name) != nil {
 		e.Clients = mesh.SidecarClients
 	}

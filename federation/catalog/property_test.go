@@ -26,7 +26,7 @@ func TestOrderRepetitionAndLossDoNotMatter(t *testing.T) {
 					services = append(services, service("shop", fmt.Sprintf("s%d", n), rapid.Uint32Range(0, 2).Draw(t, "healthy")))
 				}
 			}
-			h, err := sign(w.draft(1+uint64(i)/3, uint64(i)+1), entriesOf(t, services...), w.signer)
+			h, err := sign(w.draft(1+uint64(i)/3, uint64(i)+1), entriesOf(t, services...), false, w.signer)
 			if err != nil {
 				t.Fatal(err)
 			}

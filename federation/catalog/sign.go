@@ -31,15 +31,17 @@ type Draft struct {
 }
 
 // Sign makes the signed catalogue of an export.
-func Sign(d Draft, e Exports, by Signer) (*Holding, error) { return sign(d, e.entries, by) }
+func Sign(d Draft, e Exports, by Signer) (*Holding, error) { return sign(d, e.entries, e.drained, by) }
 
 // Resign gives the same services a new version, or a new signer.
-func Resign(h *Holding, d Draft, by Signer) (*Holding, error) { return sign(d, h.entries, by) }
+func Resign(h *Holding, d Draft, by Signer) (*Holding, error) {
+	return sign(d, h.entries, h.drained, by)
+}
 
-func sign(d Draft, entries []*entry, by Signer) (*Holding, error) {
+func sign(d Draft, entries []*entry, drained bool, by Signer) (*Holding, error) {
 	m := &pb.Manifest{
 		Cluster: string(d.Cluster), Federation: string(d.Federation), Version: VersionToWire(d.Version), IssuedUnix: d.IssuedUnix,
-		Entries: make([]*pb.Entry, len(entries)),
+		Entries: make([]*pb.Entry, len(entries)), Drained: drained,
 	}
 	services := make([][]byte, len(entries))
 	for i, e := range entries {
@@ -60,6 +62,7 @@ func sign(d Draft, entries []*entry, by Signer) (*Holding, error) {
 	h := &Holding{
 		Manifest:   &pb.SignedManifest{Payload: payload, Signature: signature, Chain: by.Chain},
 		IssuedUnix: d.IssuedUnix, Work: Work{Signed: 1}, version: d.Version, entries: entries, digest: sha256.Sum256(payload),
+		drained: drained,
 	}
 	if size := proto.Size(h.Wire()); size > MaxBytes-maxFields {
 		return nil, fmt.Errorf("sign catalogue: it has %d bytes (limit %d)", size, MaxBytes-maxFields)

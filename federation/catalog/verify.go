@@ -101,7 +101,7 @@ func verify(signed *pb.SignedManifest, from Exporter, have *Holding, fetch fetch
 	}
 	h := &Holding{
 		Manifest: signed, IssuedUnix: m.IssuedUnix, version: version, digest: sha256.Sum256(signed.Payload), key: key,
-		entries: make([]*entry, len(m.Entries)),
+		entries: make([]*entry, len(m.Entries)), drained: m.Drained,
 	}
 	var held []*entry
 	if have != nil {
@@ -190,7 +190,7 @@ func (h *Holding) use(of mesh.ClusterName, have *Holding) {
 	}
 	h.verdicts = Judge(costs, Products)
 	services := make(map[mesh.ServiceName]*mesh.ExportedService, len(h.entries))
-	h.Catalogue = &mesh.Catalogue{Cluster: of, Version: h.version, Services: services}
+	h.Catalogue = &mesh.Catalogue{Cluster: of, Version: h.version, Services: services, Drained: h.drained}
 	patterns := 0
 	for i, e := range h.entries {
 		if e.service == nil {

@@ -20,8 +20,9 @@ type Part struct {
 	Remote  *mesh.ExportedService
 	// Served says that the service has ever had endpoints in that cluster.
 	Served bool
-	// Lost and Withdrawn are those of [mesh.Exporter].
-	Lost, Withdrawn bool
+	// Lost, Withdrawn, Drained and LatencyBand are those of [mesh.Exporter].
+	Lost, Withdrawn, Drained bool
+	LatencyBand              uint8
 }
 
 func (p *Part) ports() []mesh.Port {
@@ -56,7 +57,8 @@ func Merge(name mesh.ServiceName, parts []Part) *mesh.Import {
 	for i := range parts {
 		p := &parts[i]
 		e := mesh.Exporter{Cluster: p.Cluster, Region: p.Region, Local: p.Local, Remote: p.Remote, Lost: p.Lost, Withdrawn: p.Withdrawn}
-		if p.Remote != nil && p.Remote.Draining {
+		e.Drained, e.LatencyBand = p.Drained, p.LatencyBand
+		if p.Remote != nil && p.Remote.Draining && !p.Drained {
 			e.Lost = true // it is about to be
 		}
 		for _, port := range p.ports() {

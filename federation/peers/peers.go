@@ -6,7 +6,7 @@
 // configuration language.
 //
 // The package implements the catalogue streams, gossip and the exchange of documents. It delegates the rest to the
-// packages below federation/internal: authority, checks, telemetry and trustlink.
+// packages below federation/internal: authority, checks, reach, telemetry and trustlink.
 package peers
 
 import (
@@ -32,6 +32,7 @@ import (
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/checks"
+	"isthmus.dev/isthmus/federation/internal/reach"
 	"isthmus.dev/isthmus/federation/internal/telemetry"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/membership"
@@ -111,6 +112,7 @@ type Core struct {
 	believer   *catchup.Believer
 	publisher  *streams.Publisher
 	subscriber *streams.Subscriber
+	reach      *reach.Monitor
 	gossip     *gossip.List
 	exporter   *exporter
 	refused    checks.Refusals
@@ -211,6 +213,11 @@ func (c *Core) newStreams(folder string) (err error) {
 	c.reporter = telemetry.NewReporter(telemetry.ReporterConfig{
 		Membership: m, Subscribers: c.publisher, Progress: c.config.Progress, Progressed: c.config.Progressed, Signer: c.signer, Log: c.log,
 	})
+	latency, err := store.OpenKept(filepath.Join(folder, "latency"), c.config.Keeper)
+	if err != nil {
+		return err
+	}
+	c.reach = reach.New(reach.Config{Dir: latency, Trust: c.gateways.Trust, Streams: c.Streams, Send: c.config.Send, Log: c.log})
 	c.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
 		Document: c.document, Documents: c.takeDocuments, Report: c.reporter.ReportTo, Marks: m.Roster().Marks, Log: c.log,
@@ -229,7 +236,7 @@ func (c *Core) newStreams(folder string) (err error) {
 		},
 		Send: func(ctx context.Context, updates ...mesh.Update) error {
 			defer c.moved.Ring()
-			return c.config.Send(ctx, updates...)
+			return c.reach.Send(ctx, updates...)
 		},
 	})
 	return err
@@ -256,6 +263,7 @@ func (c *Core) Run(ctx context.Context) error {
 	c.serve(ctx, group, listener)
 	group.Go(func() error { return c.catchUp.Run(ctx, c.subscriber) })
 	group.Go(func() error { return c.subscriber.Run(ctx) })
+	group.Go(func() error { return c.reach.Run(ctx) })
 	group.Go(func() error { return c.gossip.Run(ctx) })
 	group.Go(func() error { return c.telemetry.Run(ctx) })
 	group.Go(func() error { return c.followLiveness(ctx) })

@@ -60,7 +60,7 @@ func TestEvents(t *testing.T) {
 			return c.GetUnreachable() == unreachable && c.GetRouting() == routing
 		}
 	}
-	until(t, "east lists west's endpoints as dead and demoted", listed("dead", "demoted"))
+	until(t, "east lists west's endpoints as dead and served, because its gateway responds", listed("dead", "served"))
 	west.Start()
 	await(east, "Normal Back Cluster west east")
 	until(t, "east lists west as reachable", listed("", ""))

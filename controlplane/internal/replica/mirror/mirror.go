@@ -28,6 +28,7 @@ type Change struct {
 const (
 	kindTrust      = "trust"
 	kindUpgraded   = "upgraded"
+	kindDrained    = "drained"
 	kindVIP        = "vip"
 	kindSlots      = "slots"
 	kindEdgePorts  = "edge-ports"
@@ -85,6 +86,9 @@ func Diff(old, next *world.Snapshot, kubeletHealth bool) ([]Change, error) {
 	}
 	if !old.Ready || old.Upgraded != next.Upgraded { // a complete state always has this entry
 		put(&e, kindUpgraded, "", &next.Upgraded)
+	}
+	if old.Drained != next.Drained {
+		put(&e, kindDrained, "", &next.Drained)
 	}
 	diff(&e, kindVIP, old.AllocatedVIPs, next.AllocatedVIPs)
 	diff(&e, kindSlots, old.Placements, next.Placements)

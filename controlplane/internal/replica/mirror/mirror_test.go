@@ -137,7 +137,9 @@ func anyLeaderUpdate(t *rapid.T) mesh.Update {
 	name, workload := anyName.Draw(t, "name"), anyWorkload.Draw(t, "workload")
 	service, n := mesh.ServiceName{Namespace: "shop", Name: name}, rapid.Uint32Range(0, 1).Draw(t, "number")
 	credential := mesh.Credential{Name: mesh.CredentialName{Namespace: "shop", Name: name}, Key: []byte{byte(n)}, NotAfter: time.Unix(1<<31, 0).UTC()}
-	switch rapid.IntRange(0, 9).Draw(t, "kind") {
+	switch rapid.IntRange(0, 10).Draw(t, "kind") {
+	case 10:
+		return mesh.SetDrained{Drained: n > 0}
 	case 0:
 		return rapid.SampledFrom([]mesh.SetTrust{trustOf("west"), trustOf("west", "north"), {}}).Draw(t, "trust")
 	case 1:
@@ -159,6 +161,8 @@ func anyLeaderUpdate(t *rapid.T) mesh.Update {
 	cluster := rapid.SampledFrom([]mesh.ClusterName{"west", "north"}).Draw(t, "cluster")
 	u := catalogue(cluster, 1, exported(cluster, name, n, rapid.Bool().Draw(t, "rules")), exported(cluster, anyName.Draw(t, "other"), 1, false))
 	u.Catalogue.Lost = rapid.Bool().Draw(t, "lost")
+	u.Catalogue.GatewayUp, u.Catalogue.Drained = rapid.Bool().Draw(t, "gateway"), rapid.Bool().Draw(t, "drained")
+	u.Catalogue.LatencyBand = rapid.Uint8Range(0, 2).Draw(t, "band")
 	u.Catalogue = maybe(t, *u.Catalogue)
 	return u
 }
@@ -216,7 +220,7 @@ func TestFollowerConvergesOnTheLeadersState(t *testing.T) {
 
 func inputs(s *world.Snapshot) []any {
 	return []any{
-		s.Trust, s.Identity, maps.Collect(s.VIPs.All()), maps.Collect(s.Placements.All()), maps.Collect(s.EdgePorts.All()), maps.Collect(s.Keys.All()),
+		s.Trust, s.Identity, s.Drained, maps.Collect(s.VIPs.All()), maps.Collect(s.Placements.All()), maps.Collect(s.EdgePorts.All()), maps.Collect(s.Keys.All()),
 		maps.Collect(s.Credentials.All()), maps.Collect(s.Workloads.All()), maps.Collect(s.Remote.All()),
 		maps.Collect(s.SecretsOf(mesh.WorkloadName{Namespace: "shop", Name: "ingress"}).All()),
 	}

@@ -168,6 +168,8 @@ func (b *batch) add(c Change) error {
 		})
 	case kindUpgraded:
 		return decode(c, func(_ string, upgraded *bool) { b.emit(mesh.SetUpgraded{Upgraded: upgraded == nil || *upgraded}) })
+	case kindDrained:
+		return decode(c, func(_ string, drained *bool) { b.emit(mesh.SetDrained{Drained: orZero(drained)}) })
 	case kindVIP:
 		return decode(c, func(host mesh.Host, vip *netip.Addr) {
 			b.emit(mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{host: orZero(vip)}})

@@ -1,0 +1,10 @@
+//go:build !linux
+
+package reach
+
+import (
+	"net"
+	"time"
+)
+
+func kernelRoundTrip(net.Conn) time.Duration { return 0 }
