@@ -29,6 +29,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	}
 	for _, k := range s.Slots {
 		slot := &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
+		slot.Failed = k.Failed
 		if k.Edge {
 			m.EdgeSlots = append(m.EdgeSlots, slot)
 		} else {
@@ -68,7 +69,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 		s.Slots = append(s.Slots, mesh.Slot{
 			Index: k.GetIndex(), Generation: k.GetGeneration(), Zone: k.GetZone(),
 			Labels: k.GetLabels(), Healthy: k.GetHealthy(), Total: k.GetTotal(), Down: k.GetDown(), Workload: k.GetWorkload(),
-			Edge: i >= len(m.Slots),
+			Edge: i >= len(m.Slots), Failed: k.GetFailed(),
 		})
 	}
 	if len(m.EdgeSlots) > 0 {
@@ -174,6 +175,8 @@ func validateSlots(s *mesh.ExportedService) error {
 			return errors.New("slots are not sorted or occur twice")
 		case k.Healthy > k.Total || k.Total > maxPods:
 			return fmt.Errorf("slot %d reports %d healthy of %d pods", k.Index, k.Healthy, k.Total)
+		case k.Failed > k.Total-k.Healthy:
+			return fmt.Errorf("slot %d reports %d failed and %d healthy of %d pods", k.Index, k.Failed, k.Healthy, k.Total)
 		case !plain(k.Zone, maxZone):
 			return fmt.Errorf("slot %d: zone is longer than %d bytes or is not plain text", k.Index, maxZone)
 		case !plain(k.Workload, traffic.MaxPartyName):
