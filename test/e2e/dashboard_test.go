@@ -14,6 +14,14 @@ import (
 // cluster dies meanwhile.
 func TestDashboard(t *testing.T) {
 	t.Parallel()
+	browse(t, nil, "tour", "story", "days")
+}
+
+// TestDashboardInBrowser is the short form of TestDashboard: it logs in, finds the services' traffic, and opens every page.
+func TestDashboardInBrowser(t *testing.T) { browse(t, []string{"--short"}, "tour") }
+
+// browse runs scripts of dashboard/web/tour against a demo that has had some requests.
+func browse(t *testing.T, args []string, names ...string) {
 	d := up(t)
 	for _, from := range []string{"east", "west", "north"} {
 		d.call(t, from, "reviews.shop.svc.clusterset.local", "--count", "100")
@@ -34,8 +42,8 @@ func TestDashboard(t *testing.T) {
 	if out, err := exec.Command(root+"/hack/web.sh", "--install").CombinedOutput(); err != nil {
 		t.Fatalf("install what the tour needs: %v\n%s", err, out)
 	}
-	for _, name := range []string{"tour", "story", "days"} {
-		tour := exec.CommandContext(t.Context(), root+"/hack/node.sh", "node", "tour/"+name+".ts")
+	for _, name := range names {
+		tour := exec.CommandContext(t.Context(), root+"/hack/node.sh", append([]string{"node", "tour/" + name + ".ts"}, args...)...)
 		tour.Dir = root + "/dashboard/web"
 		tour.Env = append(os.Environ(), "ISTHMUS="+bin("isthmus"), "ISTHMUS_DEMO_DIR="+d.dir, "ISTHMUS_RECORDING="+filepath.Join(t.ArtifactDir(), name+".zip"))
 		stdout, err := tour.StdoutPipe()

@@ -82,14 +82,7 @@ func (d *demo) trust(t *testing.T, state string, args ...string) (c course) {
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	d := up(t)
-	var rules strings.Builder
-	for _, service := range []string{"reviews", "inventory"} {
-		fmt.Fprintf(&rules, handshakesYAML, service)
-	}
-	fmt.Fprintf(&rules, patienceYAML, "ledger")
-	for _, c := range d.doc.Clusters {
-		d.apply(t, c.Name, rules.String())
-	}
+	d.forbidReuse(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -127,6 +120,51 @@ func TestRotation(t *testing.T) {
 	t.Logf("figure: forced: %s", d.trust(t, "done", "rotate", "--force", "--deadline", "2m", "--soak", "1s"))
 	t.Logf("figure: calls meanwhile, a handshake each: %s", stop())
 	talk.says(t, "cut after") // it was made under a root that may be in other hands
+	d.noTLSErrorsSince(t, before)
+}
+
+// TestRotationUnderLoad is the short form of TestRotation: one planned rotation, with handshakes before, during and after it.
+func TestRotationUnderLoad(t *testing.T) {
+	d := up(t)
+	d.forbidReuse(t)
+	old, before := d.trustStatus(t).Roots[0].RootID, d.handshakes(t)
+	stop := sync.OnceValue(d.handshake(t, handshakeRate))
+	defer stop()
+	moreHandshakes := func() {
+		want := d.handshakes(t)["handshake"] + 20*handshakeRate
+		eventually(t, deadline, func() string {
+			if got := d.handshakes(t)["handshake"]; got < want {
+				return fmt.Sprintf("Envoys count %d handshakes, want %d", got, want)
+			}
+			return ""
+		})
+	}
+	moreHandshakes()
+	t.Log(d.trust(t, "done", "rotate", "--soak", "1s"))
+	moreHandshakes()
+	t.Log(stop())
+	if now := d.trustStatus(t); len(now.Roots) != 1 || now.Roots[0].RootID == old {
+		t.Errorf("the roots are %v, want one that is not %s", now.Roots, old)
+	}
+	d.noTLSErrorsSince(t, before)
+}
+
+// forbidReuse gives every request of the load its own connection, and no retry.
+func (d *demo) forbidReuse(t *testing.T) {
+	t.Helper()
+	var rules strings.Builder
+	for _, service := range []string{"reviews", "inventory"} {
+		fmt.Fprintf(&rules, handshakesYAML, service)
+	}
+	fmt.Fprintf(&rules, patienceYAML, "ledger")
+	for _, c := range d.doc.Clusters {
+		d.apply(t, c.Name, rules.String())
+	}
+}
+
+// noTLSErrorsSince compares the sidecars' TLS counters with an earlier result of handshakes.
+func (d *demo) noTLSErrorsSince(t *testing.T, before map[string]int) {
+	t.Helper()
 	after := d.handshakes(t)
 	t.Logf("figure: handshakes that Envoys count, at both ends: %d", after["handshake"]-before["handshake"])
 	for name, count := range after {

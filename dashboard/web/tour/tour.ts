@@ -1,5 +1,6 @@
 // A tour of the dashboard in a real browser, against a demo that runs: ISTHMUS is the program, the demo is that of ISTHMUS_DEMO_DIR.
 // It prints what it has seen, a line each, and fails at the first thing that is wrong. With ISTHMUS_PICTURES it leaves pictures there.
+// With --short it only logs in and opens every page.
 import { spawn } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import assert from 'node:assert/strict'
@@ -32,16 +33,20 @@ try {
   assert.ok(!page.url().includes('token'), 'the token stays in the address')
 
   await door(url, context, origin)
-  await numbers(page, origin)
-  await paint(page, origin)
-  await keyboard(page, origin)
-  await calls(page, origin)
-  wrong.splice(0) // the browser tells of each answer that is an error, and one was wanted
-  await exports(page, origin)
-  isthmus('--cluster', 'east', 'apply', '-f', '../../test/e2e/testdata/etcd/canary.yaml') // there is a rule to look at
-  await looks(page, origin)
-  for (const kind of ['virtualservice', 'destinationrule']) isthmus('--cluster', 'east', 'delete', kind, 'reviews', '-n', 'shop')
-  await broken(page, origin)
+  if (process.argv.includes('--short')) {
+    await opens(page, origin)
+  } else {
+    await numbers(page, origin)
+    await paint(page, origin)
+    await keyboard(page, origin)
+    await calls(page, origin)
+    wrong.splice(0) // the browser tells of each answer that is an error, and one was wanted
+    await exports(page, origin)
+    isthmus('--cluster', 'east', 'apply', '-f', '../../test/e2e/testdata/etcd/canary.yaml') // there is a rule to look at
+    await looks(page, origin)
+    for (const kind of ['virtualservice', 'destinationrule']) isthmus('--cluster', 'east', 'delete', kind, 'reviews', '-n', 'shop')
+    await broken(page, origin)
+  }
   assert.deepEqual(wrong, [], 'the browser complains')
 } finally {
   await browser.close()
@@ -60,6 +65,20 @@ async function door(url: string, context: BrowserContext, origin: string) {
   await ready(second)
   await second.close()
   seen('an address that was used lets nobody in, and a second tab is let in')
+}
+
+/** New requests appear on the page, and every page shows its content. */
+async function opens(page: Page, origin: string) {
+  isthmus('--cluster', 'east', 'apply', '-f', '../../test/e2e/testdata/etcd/canary.yaml') // the page of a route needs one
+  await page.goto(origin + '/services')
+  await ready(page)
+  isthmus('demo', 'call', '--from', 'east', '--to', 'ratings.shop.svc.clusterset.local', '--count', '20')
+  await page.locator('tbody tr', { hasText: 'ratings' }).locator('td', { hasText: '%' }).first().waitFor()
+  for (const path of pages) {
+    await page.goto(`${origin}/${path}`)
+    await ready(page)
+  }
+  seen(`${pages.length} pages have opened`)
 }
 
 /** What is on the page is as often as somebody calls, soon after he has begun, and what the command says. */
