@@ -181,7 +181,7 @@ func (m *maker) uncounted(o *telemetry.MetricsOverrides, at ...any) (out rule.Co
 	if o.GetDisabled() != nil {
 		out.Off = &o.Disabled.Value
 	}
-	labels := (&traffic.Series{Protocol: mesh.GRPC}).Labels() // it has all
+	labels := (&traffic.Series{Protocol: mesh.GRPC, Backend: "any"}).Labels() // it has all
 	for _, name := range slices.Sorted(maps.Keys(o.GetTagOverrides())) {
 		tag := below("tagOverrides", name)
 		if o.TagOverrides[name].GetOperation() != telemetry.MetricsOverrides_TagOverride_REMOVE {

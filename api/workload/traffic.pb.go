@@ -138,7 +138,9 @@ type TrafficSeries struct {
 	// Route of requests at the caller: the name of the rule that took them. Agents of earlier releases do not say it.
 	Route string `protobuf:"bytes,8,opt,name=route,proto3" json:"route,omitempty"`
 	// The proxy is an east-west gateway, between both; peer is not set.
-	Passing       bool `protobuf:"varint,9,opt,name=passing,proto3" json:"passing,omitempty"`
+	Passing bool `protobuf:"varint,9,opt,name=passing,proto3" json:"passing,omitempty"`
+	// The host that a route chose, if it is not service. Agents of earlier releases do not set it.
+	Backend       string `protobuf:"bytes,10,opt,name=backend,proto3" json:"backend,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +236,13 @@ func (x *TrafficSeries) GetPassing() bool {
 		return x.Passing
 	}
 	return false
+}
+
+func (x *TrafficSeries) GetBackend() string {
+	if x != nil {
+		return x.Backend
+	}
+	return ""
 }
 
 type TrafficParty struct {
@@ -487,7 +496,7 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\x06forget\x18\x04 \x01(\bR\x06forget\x12:\n" +
 	"\x06series\x18\x05 \x03(\v2\".isthmus.workload.v1.TrafficSeriesR\x06series\x12:\n" +
 	"\x06counts\x18\x06 \x03(\v2\".isthmus.workload.v1.TrafficCountsR\x06counts\x12\x12\n" +
-	"\x04lost\x18\a \x01(\x04R\x04lost\"\x8c\x02\n" +
+	"\x04lost\x18\a \x01(\x04R\x04lost\"\xa6\x02\n" +
 	"\rTrafficSeries\x12 \n" +
 	"\vdestination\x18\x01 \x01(\bR\vdestination\x125\n" +
 	"\x04peer\x18\x02 \x01(\v2!.isthmus.workload.v1.TrafficPartyR\x04peer\x12\x18\n" +
@@ -497,7 +506,9 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\x04grpc\x18\x06 \x01(\tR\x04grpc\x12\x14\n" +
 	"\x05flags\x18\a \x01(\tR\x05flags\x12\x14\n" +
 	"\x05route\x18\b \x01(\tR\x05route\x12\x18\n" +
-	"\apassing\x18\t \x01(\bR\apassing\"\xac\x01\n" +
+	"\apassing\x18\t \x01(\bR\apassing\x12\x18\n" +
+	"\abackend\x18\n" +
+	" \x01(\tR\abackend\"\xac\x01\n" +
 	"\fTrafficParty\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +

@@ -24,13 +24,14 @@ type ident struct {
 type called struct {
 	reporter           traffic.Reporter
 	code               uint16
-	service            mesh.Host
+	service, backend   mesh.Host
 	protocol           mesh.Protocol
 	grpc, flags, route string
 }
 
 func identify(from mesh.ClusterName, s *traffic.Series) ident {
-	return ident{unique.Make(from), unique.Make(s.Source), unique.Make(s.Destination), unique.Make(called{s.Reporter, s.Code, s.Service, s.Protocol, s.GRPC, s.Flags, s.Route})}
+	call := called{s.Reporter, s.Code, s.Service, s.Backend, s.Protocol, s.GRPC, s.Flags, s.Route}
+	return ident{unique.Make(from), unique.Make(s.Source), unique.Make(s.Destination), unique.Make(call)}
 }
 
 // losses is the row of what was not kept of a cluster's counts.
@@ -45,7 +46,7 @@ func (i *ident) series() traffic.Series {
 	c := i.call.Value()
 	return traffic.Series{
 		Reporter: c.reporter, Source: i.source.Value(), Destination: i.destination.Value(), Service: c.service, Protocol: c.protocol, Code: c.code,
-		GRPC: c.grpc, Flags: c.flags, Route: c.route,
+		GRPC: c.grpc, Flags: c.flags, Route: c.route, Backend: c.backend,
 	}
 }
 
@@ -54,7 +55,7 @@ func texts(s *traffic.Series) []*string {
 	return []*string{
 		(*string)(&s.Source.Cluster), &s.Source.Namespace, &s.Source.Workload, &s.Source.App, &s.Source.Version, &s.Source.Principal,
 		(*string)(&s.Destination.Cluster), &s.Destination.Namespace, &s.Destination.Workload, &s.Destination.App, &s.Destination.Version, &s.Destination.Principal,
-		(*string)(&s.Service), (*string)(&s.Protocol), &s.GRPC, &s.Flags, &s.Route,
+		(*string)(&s.Service), (*string)(&s.Protocol), &s.GRPC, &s.Flags, &s.Route, (*string)(&s.Backend),
 	}
 }
 
@@ -95,6 +96,6 @@ func printable(s *traffic.Series) bool {
 // unnamed is what a series is counted under where there is no room for one more of its kind: the sums stay right.
 func unnamed(s traffic.Series) traffic.Series {
 	s.Source, s.Destination, s.Service = traffic.Party{Cluster: s.Source.Cluster}, traffic.Party{Cluster: s.Destination.Cluster}, ""
-	s.Route = ""
+	s.Route, s.Backend = "", ""
 	return s
 }

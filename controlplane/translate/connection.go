@@ -91,7 +91,11 @@ func Encrypted(p mesh.Port) bool {
 func routeOpaque(l *listenerv3.Listener, h *Host, p mesh.Port, rules rule.Effective, find Lookup) {
 	name, set := RouteName(h.Name, p.Number), &chainSet{}
 	filtersTo := func(to []Resolved) []*listenerv3.Filter {
-		return connections(mesh.StatName(p.Number, "", h.Name), to, hostCalls[mesh.TCP].connections)
+		count := hostCalls[mesh.TCP].connections
+		if slices.ContainsFunc(to, func(r Resolved) bool { return r.Host != nil && r.Host.Name != h.Name }) {
+			count = routedConnections
+		}
+		return connections(mesh.StatName(p.Number, "", h.Name), to, count)
 	}
 	var own, plain []Resolved
 	if !h.Dynamic() { // a connection without SNI names no host

@@ -166,6 +166,8 @@ const (
 	ofChain = "%FILTER_CHAIN_NAME%"
 	// ofRule: from outside, people ask for something else than where a rule has them led.
 	ofRule = "%CLUSTER_METADATA(" + metadataFilter + ":host)%"
+	// ofRoute is both: what was asked for, and where a route led. See traffic.TagService.
+	ofRoute = ofChain + ">" + ofRule
 	// ofHandshake: sidecars name the host in it.
 	ofHandshake = "%REQUESTED_SERVER_NAME%"
 )
@@ -188,8 +190,11 @@ func callsFor(p mesh.Protocol, h mesh.Host, grpc bool) calls {
 // Calls of sidecars to hosts, and what gateways call: made once for all.
 var (
 	hostCalls = map[mesh.Protocol]calls{
-		mesh.HTTP: callsFor(mesh.HTTP, ofChain, false), mesh.GRPC: callsFor(mesh.GRPC, ofChain, true), mesh.TCP: callsFor(mesh.TCP, ofChain, false),
+		mesh.HTTP: callsFor(mesh.HTTP, ofRoute, false), mesh.GRPC: callsFor(mesh.GRPC, ofRoute, true), mesh.TCP: callsFor(mesh.TCP, ofChain, false),
 	}
+	// routedConnections are for chains that lead to another host. The others omit the backend, so that no upgrade replaces them.
+	routedConnections = atCaller(askedFor(mesh.TCP, ofRoute)).connections()
+
 	gatewayCalls = map[mesh.Protocol]calls{mesh.HTTP: callsFor(mesh.HTTP, ofRule, true), mesh.TCP: callsFor(mesh.TCP, ofRule, false)}
 )
 

@@ -21,7 +21,7 @@ import (
 const untilFirstBytes time.Duration = 0
 
 // detectedCalls count requests as HTTP, with the status of those that are gRPC.
-var detectedCalls = callsFor(mesh.HTTP, ofChain, true)
+var detectedCalls = callsFor(mesh.HTTP, ofRoute, true)
 
 // ports returns a service's ports as this cluster's clients treat them.
 func (s Self) ports(all []mesh.Port) []mesh.Port {

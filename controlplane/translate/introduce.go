@@ -47,9 +47,9 @@ func introductionFor(p mesh.Protocol, h mesh.Host, more ...*corev3.HeaderValueOp
 }
 
 var (
-	hostIntroductions    = map[mesh.Protocol]introduction{mesh.HTTP: introductionFor(mesh.HTTP, ofChain), mesh.GRPC: introductionFor(mesh.GRPC, ofChain)}
+	hostIntroductions    = map[mesh.Protocol]introduction{mesh.HTTP: introductionFor(mesh.HTTP, ofRoute), mesh.GRPC: introductionFor(mesh.GRPC, ofRoute)}
 	gatewayIntroduction  = introductionFor(mesh.HTTP, ofRule)
-	detectedIntroduction = introductionFor(mesh.HTTP, ofChain, &corev3.HeaderValueOption{Header: &corev3.HeaderValue{Key: versionHeader, Value: versionFromClient}})
+	detectedIntroduction = introductionFor(mesh.HTTP, ofRoute, &corev3.HeaderValueOption{Header: &corev3.HeaderValue{Key: versionHeader, Value: versionFromClient}})
 )
 
 func introductionAt(p mesh.Port) introduction {

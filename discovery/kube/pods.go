@@ -1,8 +1,10 @@
 package kube
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -87,14 +89,21 @@ func preservesSource(p *corev1.Pod) bool {
 	})
 }
 
-// ownerOf is the name of what people have made the pod with: of a Deployment, not of its ReplicaSet.
+// scheduledJob matches the name that a CronJob gives its Jobs, which ends in the scheduled time.
+var scheduledJob = regexp.MustCompile(`^(.+)-[0-9]{8,10}$`)
+
+// ownerOf is the name of what people have made the pod with: of a Deployment or an Argo Rollout, not of its ReplicaSet, and of a
+// CronJob, not of its Job.
 func ownerOf(p *corev1.Pod) string {
 	owner := metav1.GetControllerOf(p)
 	if owner == nil {
 		return ""
 	}
-	if hash := p.Labels["pod-template-hash"]; owner.Kind == "ReplicaSet" && hash != "" {
+	if hash := cmp.Or(p.Labels["pod-template-hash"], p.Labels["rollouts-pod-template-hash"]); owner.Kind == "ReplicaSet" && hash != "" {
 		return strings.TrimSuffix(owner.Name, "-"+hash)
+	}
+	if owner.Kind == "Job" {
+		return scheduledJob.ReplaceAllString(owner.Name, "$1")
 	}
 	return owner.Name
 }

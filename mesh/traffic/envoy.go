@@ -40,7 +40,8 @@ func RecordKey(side Reporter, m Measure) string { return side.String() + "." + s
 
 // Tags of these statistics. They are few: each is formatted for every request and kept in memory for every combination.
 const (
-	// TagService is an [Asked.String], its host with a port behind or as the server name that sidecars ask for.
+	// TagService is an [Asked.String], its host with a port behind or as the server name that sidecars ask for. The port may be
+	// followed by ">" and the host that a route chose. Agents of earlier releases ignore whatever follows the port.
 	TagService = "service"
 	// TagPeer is, at the source, the [Party.String] of the endpoint; at the destination, what came in PeerHeader.
 	TagPeer = "peer"
@@ -97,6 +98,15 @@ func parseAsked(text string) (Asked, error) {
 	return a, nil
 }
 
+// backendOf returns the [Series.Backend] in the text that asked was parsed from.
+func backendOf(text string, asked Asked) mesh.Host {
+	_, after, _ := strings.Cut(text, ">")
+	if host := mesh.Host(after); host != "-" && host != asked.Service && isService(host) {
+		return host
+	}
+	return ""
+}
+
 // Read is what Envoy counts under the name and the tags of a statistic, self being whose Envoy it is. What a peer says wrongly of itself
 // is unknown; an error means that the statistic is none of ours.
 func Read(self Party, name string, tags map[string]string) (Series, Measure, error) {
@@ -112,7 +122,7 @@ func Read(self Party, name string, tags map[string]string) (Series, Measure, err
 		if err != nil {
 			return Series{}, "", fmt.Errorf("read the statistic %s: %w", name, err)
 		}
-		s.Protocol, s.Service = asked.Protocol, asked.Service
+		s.Protocol, s.Service, s.Backend = asked.Protocol, asked.Service, backendOf(tags[TagService], asked)
 		peer, _ = ParseParty(tags[TagPeer])
 		peer.Principal = principal(tags[TagPrincipal])
 		s.Source, s.Destination, s.Route = self, peer, RuleOf(tags[TagRoute])
@@ -125,7 +135,7 @@ func Read(self Party, name string, tags map[string]string) (Series, Measure, err
 		s.Protocol, s.Service = asked.Protocol, asked.Service
 		if says := strings.SplitN(tags[TagPeer], "/", 4); len(says) == 4 {
 			if said, err := parseAsked(says[3]); err == nil && said.Protocol.IsHTTP() == s.Protocol.IsHTTP() {
-				s.Protocol, s.Service = said.Protocol, said.Service
+				s.Protocol, s.Service, s.Backend = said.Protocol, said.Service, backendOf(says[3], said)
 			}
 			peer, _ = parseName(strings.Join(says[:3], "/"))
 		}
@@ -160,7 +170,7 @@ func cutLast(name string) (before, after string, found bool) {
 	return name, "", false
 }
 
-// principal is an identity as Istio has it in labels, without its scheme. Of several URIs in a certificate none counts.
+// principal is an identity as Istio has it in policies, without its scheme. Of several URIs in a certificate none counts.
 func principal(uri string) string {
 	id, found := strings.CutPrefix(uri, "spiffe://")
 	if !found || strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r == ',' || r == '"' || r > '~' }) || len(id) > 2048 {

@@ -42,8 +42,9 @@ func namesOf(side string) partyNames {
 }
 
 // Labels are those of Istio's standard metrics, sorted by name. What is not known is "unknown", as there. Requests that a rule took
-// have its name besides, as "route".
-func (s *Series) Labels() []Label { return s.AppendLabels(make([]Label, 0, 28)) }
+// have its name besides, as "route". The destination service is the one that was routed to; if the client called another host, that
+// is "requested_service".
+func (s *Series) Labels() []Label { return s.AppendLabels(make([]Label, 0, 29)) }
 
 // AppendLabels appends the labels to out.
 func (s *Series) AppendLabels(out []Label) []Label {
@@ -55,9 +56,9 @@ func (s *Series) AppendLabels(out []Label) []Label {
 		add(n.revision, cmp.Or(p.Version, "latest"))
 		add(n.service, cmp.Or(p.App, unknown))
 		add(n.cluster, cmp.Or(string(p.Cluster), unknown))
-		add(n.principal, cmp.Or(p.Principal, unknown))
+		add(n.principal, principalLabel(p.Principal))
 		if n == &destinationNames {
-			add("destination_service", cmp.Or(string(s.Service), unknown))
+			add("destination_service", string(cmp.Or(s.Backend, s.Service, unknown)))
 			add("destination_service_name", name)
 			add("destination_service_namespace", namespace)
 		}
@@ -71,6 +72,9 @@ func (s *Series) AppendLabels(out []Label) []Label {
 	}
 	add("reporter", s.Reporter.String())
 	add("request_protocol", string(s.Protocol))
+	if s.Backend != "" {
+		add("requested_service", string(cmp.Or(s.Service, unknown)))
+	}
 	if s.Protocol.IsHTTP() {
 		add("response_code", strconv.Itoa(int(s.Code)))
 	}
@@ -82,12 +86,21 @@ func (s *Series) AppendLabels(out []Label) []Label {
 	return out
 }
 
-// service gives the labels of the service that was asked for.
+// principalLabel returns a principal as a SPIFFE ID, which is how Istio's metrics have it.
+func principalLabel(principal string) string {
+	if principal == "" {
+		return unknown
+	}
+	return "spiffe://" + principal
+}
+
+// service gives the labels of the destination service.
 func (s *Series) service() (name, namespace string) {
-	if service, _, ok := mesh.ParseHost(s.Service); ok {
+	host := cmp.Or(s.Backend, s.Service, unknown)
+	if service, _, ok := mesh.ParseHost(host); ok {
 		return service.Name, service.Namespace
 	}
-	return cmp.Or(string(s.Service), unknown), unknown
+	return string(host), unknown
 }
 
 // plain are labels that can be told without making all of them: those by which most questions choose.

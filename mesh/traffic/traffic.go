@@ -47,7 +47,9 @@ type Series struct {
 	Reporter            Reporter
 	Source, Destination Party
 	// Service is the host that the caller asked for.
-	Service  mesh.Host
+	Service mesh.Host
+	// Backend is the host that a route sent the call to; empty if that is Service, or unknown.
+	Backend  mesh.Host
 	Protocol mesh.Protocol
 	// Code is the answer's of HTTP; 0: there was none, or it is no HTTP.
 	Code uint16

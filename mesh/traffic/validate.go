@@ -33,6 +33,8 @@ func (s *Series) Validate() error {
 	switch {
 	case !isService(s.Service):
 		return fmt.Errorf("%.80q is not a valid host", s.Service)
+	case !isService(s.Backend) || s.Backend != "" && s.Backend == s.Service:
+		return fmt.Errorf("%.80q is not a valid backend", s.Backend)
 	case s.GRPC != status(s.GRPC):
 		return fmt.Errorf("%.80q is not a gRPC status", s.GRPC)
 	case s.Flags != flags(s.Flags):

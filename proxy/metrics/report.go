@@ -50,7 +50,7 @@ func seriesOf(s *traffic.Series) *workload.TrafficSeries {
 	}
 	return &workload.TrafficSeries{
 		Destination: s.Reporter == traffic.Destination, Service: string(s.Service), Protocol: string(s.Protocol), Code: uint32(s.Code), Grpc: s.GRPC, Flags: s.Flags, Route: s.Route,
-		Passing: s.Reporter == traffic.Passing,
+		Passing: s.Reporter == traffic.Passing, Backend: string(s.Backend),
 		Peer: &workload.TrafficParty{
 			Cluster: string(peer.Cluster), Namespace: peer.Namespace, Workload: peer.Workload, App: peer.App, Version: peer.Version, Principal: peer.Principal,
 		},

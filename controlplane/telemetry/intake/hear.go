@@ -75,6 +75,7 @@ func seriesOf(s *workload.TrafficSeries) (traffic.Series, error) {
 		Cluster: mesh.ClusterName(p.GetCluster()), Namespace: p.GetNamespace(), Workload: p.GetWorkload(), App: p.GetApp(), Version: p.GetVersion(), Principal: p.GetPrincipal(),
 	}
 	out := traffic.Series{Service: mesh.Host(s.GetService()), Protocol: mesh.Protocol(s.GetProtocol()), Code: uint16(s.GetCode()), GRPC: s.GetGrpc(), Flags: s.GetFlags(), Route: s.GetRoute()}
+	out.Backend = mesh.Host(s.GetBackend())
 	switch {
 	case s.GetPassing():
 		out.Reporter = traffic.Passing
