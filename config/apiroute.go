@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -41,7 +42,7 @@ var routeFields = slices.Concat(beneath([]string{"spec.parentRefs"}, []field{
 var backendFields = []field{
 	{path: "group", producer: allow, test: routeTest},
 	{path: "kind", producer: allow, standard: "Service", note: "Service, or ServiceImport of group `multicluster.x-k8s.io`.", test: routeTest},
-	{path: "name", producer: allow, note: "Importing clusters accept only the exported service.", test: routeTest},
+	{path: "name", producer: allow, note: siblingsNote, test: routeTest},
 	{path: "namespace", producer: allow, standard: "the route's", note: "At a Gateway, another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
 	{path: "port", producer: allow, test: routeTest},
 }
@@ -49,7 +50,7 @@ var backendFields = []field{
 var tlsRouteFields = fieldTable(func() []field {
 	all := slices.Clone(routeFields)
 	for i := range all {
-		all[i].producer = quarantine
+		all[i].producer, all[i].note = quarantine, strings.TrimPrefix(all[i].note, siblingsNote)
 	}
 	return all
 }())

@@ -116,7 +116,9 @@ func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *i
 	r.begin(doc.file)
 	apiVersion, kindName := text(doc.root, "apiVersion"), qualifiedKind(doc)
 	name, namespace := text(child(doc.root, "metadata"), "name"), text(child(doc.root, "metadata"), "namespace")
-	if namespace == "" {
+	if isMeshNamespace(doc.root) {
+		namespace = name
+	} else if namespace == "" {
 		namespace = defaultNamespace
 	}
 	it := &item{Object: Object{

@@ -83,7 +83,7 @@ func (k Kind) Resource() string {
 
 // KindNamed finds the kind that a person means: any case, singular, plural or short.
 func KindNamed(typed string) (Kind, bool) {
-	all, typed := Kinds(), strings.ToLower(typed)
+	all, typed := append(Kinds(), namespaceKind().Kind), strings.ToLower(typed)
 	at := slices.IndexFunc(all, func(k Kind) bool {
 		return typed == strings.ToLower(k.Name) || typed == k.Resource() || typed == k.Resource()+"."+k.Group || typed == k.Short
 	})

@@ -81,6 +81,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	out.Localities.Spill = m.spill()
 	out.LoadAllHosts = m.loadsAllHosts()
 	out.TrustEdge = m.trustsEdge()
+	out.Global = valueOr(m.global(), false)
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not

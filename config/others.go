@@ -83,7 +83,7 @@ func splitAPIVersion(apiVersion string) (group, version string) {
 // an error. It returns any other node unchanged.
 func identityIfSkipped(n *yaml.Node) *yaml.Node {
 	group, _ := splitAPIVersion(text(n, "apiVersion"))
-	if _, isList := itemsOf(n); isList || child(n, "<<") != nil || group == gatewayAPIGroup || !othersKind(group, text(n, "kind")) {
+	if _, isList := itemsOf(n); isList || isMeshNamespace(n) || child(n, "<<") != nil || group == gatewayAPIGroup || !othersKind(group, text(n, "kind")) {
 		return n
 	}
 	// Repeated keys are kept: a second apiVersion or kind means that a mesh object may follow without a separator.
@@ -123,6 +123,8 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	k, ok := kinds()[o.Kind]
 	otherRoute := group == gatewayAPIGroup && slices.Contains(laterKinds[group], o.Kind)
 	switch {
+	case isMeshNamespace(doc.root) && (doc.stored || !doc.kubernetes):
+		return namespaceKind(), true
 	case ok && k.Group == group && slices.Contains(k.Versions, version):
 		return k, true
 	case ok && k.Group == group:

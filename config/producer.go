@@ -38,8 +38,9 @@ const (
 )
 
 // Producer compiles the rules that cluster c sends along with an export and restricts them to what a producer may
-// decide: the routes of the host that is exported, to that host and its subsets, with bounded retries, time-outs, pools
-// and outlier detection. A rule that goes further is quarantined alone: it is left out with a finding.
+// decide: the routes of the host that is exported, to services of its namespace and their subsets, with bounded retries,
+// time-outs, pools and outlier detection. A rule that goes further is quarantined alone: it is left out with a finding.
+// Whether another service may be a destination here is decided when the route is linked.
 //
 // Subsets may select clusters. They take effect only where the cluster's routes do, see [rule.Host.For].
 func Producer(c mesh.ClusterName, svc *mesh.ExportedService) *rule.Producer {
@@ -104,6 +105,9 @@ func (p *producer) compile(raw []byte, index int) *rule.Object {
 	if o == nil || o.Name.Namespace != p.service.Namespace {
 		return nil
 	}
+	for _, t := range o.InMesh() {
+		p.dropMirrors(t)
+	}
 	return o
 }
 
@@ -141,12 +145,6 @@ func (p *producer) restrict(m *maker, spec proto.Message) bool {
 		return p.destinationRule(m, spec)
 	}
 	return false
-}
-
-// mine tells whether a host, as an object of the service's namespace names it, is the one that is exported.
-func (p *producer) mine(written string) bool {
-	host := qualified(written, p.service.Namespace)
-	return host == p.service.LocalHost() || host == p.service.ClusterSetHost()
 }
 
 // covers reports whether a rule's host, which may be a wildcard, applies to one of the exported service's names.
@@ -209,17 +207,10 @@ func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 // destination tells whether a producer may send requests there. Home says that the rule was written for the clusterset
 // name alone: its local name then means the pods of the cluster that wrote it, which is for that cluster's callers.
 func (p *producer) destination(m *maker, d *istio.Destination, home bool, path string) bool {
-	switch {
-	case d == nil:
+	if d == nil {
 		return true // found when it is lowered
-	case !p.mine(d.Host):
-		p.quarantine(m.item.ID(), path, "an exporting cluster may route only to the exported service, not to %s", d.Host)
-		return false
-	case home && qualified(d.Host, p.service.Namespace) != p.service.ClusterSetHost():
-		p.quarantine(m.item.ID(), path, "the route keeps requests in the exporting cluster, so it does not apply in other clusters")
-		return false
 	}
-	return true
+	return p.mayRouteTo(m.item.ID(), path, qualified(d.Host, p.service.Namespace), home)
 }
 
 func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) bool {

@@ -33,7 +33,9 @@ func TestProducer(t *testing.T) {
 	}{
 		{"own host", [][]byte{good}, nil, 1, 0, "", "routes of the exported host are the producer's"},
 		{"other host", [][]byte{vsJSON(`{"hosts":["payroll"],"http":[{"route":[{"destination":{"host":"reviews"}}]}]}`), good}, nil, 1, 0, "exported with service shop/reviews, but its host is another", "another host is not; the good rule stays"},
-		{"other destination", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"route":[{"destination":{"host":"payroll"}}]}]}`)}, nil, 0, 0, "not to payroll", "requests must not be led to a service of the consumer's"},
+		{"other namespace", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"route":[{"destination":{"host":"payroll.bank.svc.cluster.local"}}]}]}`)}, nil, 0, 0, "only to services in namespace shop", "requests must not leave the namespace"},
+		{"external host", [][]byte{vsJSON(`{"hosts":["reviews"],"tcp":[{"route":[{"destination":{"host":"example.com"}}]}]}`)}, nil, 0, 0, "only to services in namespace shop", "nor the mesh"},
+		{"other service", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"route":[{"destination":{"host":"payroll"}}]}]}`)}, nil, 1, 0, "", "linking decides about services of the namespace"},
 		{"unsupported field", [][]byte{vsJSON(`{"hosts":["reviews"],"http":[{"fault":{"abort":{"httpStatus":500}},"route":[{"destination":{"host":"reviews"}}]}]}`)}, nil, 0, 0, "not supported", "what is refused at home is refused here"},
 		{"not JSON", [][]byte{[]byte("\x00")}, nil, 0, 0, "not YAML", "a damaged rule costs only itself"},
 		{"rule for another", nil, [][]byte{drJSON(`{"host":"payroll"}`), drJSON(`{"host":"reviews"}`)}, 0, 1, "exported with service shop/reviews, but its host is another", "policies of other hosts are not the producer's"},

@@ -8,6 +8,9 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
+// siblingsNote documents the destinations of an exported route.
+const siblingsNote = "Importing clusters accept only [exported services of the same namespace](../tasks/canary.md)."
+
 // attachedRoutes compiles the HTTPRoutes and GRPCRoutes among an export's routes into out, and returns the others. The routes
 // of a service are merged, so all or none apply: without one of them, its requests would get 404.
 func (p *producer) attachedRoutes(all [][]byte, out *rule.Producer) (others [][]byte) {
@@ -23,7 +26,7 @@ func (p *producer) attachedRoutes(all [][]byte, out *rule.Producer) (others [][]
 		complete = complete && o != nil
 		for _, t := range o.InMesh() {
 			if host := t.Hosts[0]; host == local || host == set {
-				byHost[host], complete = append(byHost[host], t), p.staysWithService(t) && complete
+				byHost[host], complete = append(byHost[host], t), p.staysInNamespace(t) && complete
 			}
 		}
 	}
@@ -41,15 +44,44 @@ func (p *producer) attachedRoutes(all [][]byte, out *rule.Producer) (others [][]
 	return others
 }
 
-// staysWithService reports whether a route sends requests only to the exported service, in whichever cluster.
-func (p *producer) staysWithService(t *rule.Traffic) bool {
+// staysInNamespace reports whether an exporter may route to every backend of an attached route.
+func (p *producer) staysInNamespace(t *rule.Traffic) bool {
 	for i := range t.HTTP {
 		for _, to := range t.HTTP[i].Targets {
-			if to.Host != p.service.ClusterSetHost() && to.Host != t.Hosts[0] {
-				p.quarantine(t.Object, to.Path, "an exporting cluster may route only to the exported service, and not to one cluster's part of it")
+			if !p.mayRouteTo(t.Object, to.Path, to.Host, t.Hosts[0] != p.service.LocalHost()) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// mayRouteTo reports whether an exporter's route may name a host. home is as in [producer.destination].
+func (p *producer) mayRouteTo(route mesh.ObjectName, path string, host mesh.Host, home bool) bool {
+	switch to, set, ok := mesh.ParseHost(host); {
+	case !ok || to.Namespace != p.service.Namespace:
+		p.quarantine(route, path, "an exporting cluster may route only to services in namespace %s, not to %.253q", p.service.Namespace, host)
+		return false
+	case home && !set:
+		p.quarantine(route, path, "the route keeps requests in the exporting cluster, so it does not apply in other clusters")
+		return false
+	}
+	return true
+}
+
+// dropMirrors removes the mirrors of an exporter's routes. Clients see no difference, so the rest of the route still applies.
+func (p *producer) dropMirrors(t *rule.Traffic) {
+	for i := range t.HTTP {
+		for _, m := range t.HTTP[i].Mirrors {
+			const message = "an exporting cluster cannot mirror other clusters' requests, so this cluster ignores the field"
+			found := mesh.Finding{
+				Code: mesh.CodeProducer, Level: mesh.LevelInfo, Object: t.Object.String(), Path: m.Path, File: p.file(),
+				Message: message, Fix: "to use the field, set it in a resource in this cluster",
+			}
+			if !slices.Contains(p.r.findings, found) { // a rule is repeated for each match and parent
+				p.r.findings = append(p.r.findings, found)
+			}
+		}
+		t.HTTP[i].Mirrors = nil
+	}
 }

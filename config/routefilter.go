@@ -19,8 +19,8 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// filterFields are those of an HTTPRoute's filters, or of a GRPCRoute's. An exported route may have none, as a VirtualService
-// may not change requests in other clusters.
+// filterFields are those of an HTTPRoute's filters, or of a GRPCRoute's. An exported route may have none but a mirror, which
+// importers ignore: it may not change requests in other clusters.
 func filterFields(http bool) []field {
 	headers := beneath([]string{"requestHeaderModifier", "responseHeaderModifier"}, []field{
 		{path: "set.name", test: routeTest}, {path: "set.value", note: "Literal text.", test: routeTest},
@@ -51,7 +51,14 @@ func filterFields(http bool) []field {
 	}
 	all := slices.Concat(beneath([]string{"spec.rules.filters"}, ofRule), beneath([]string{"spec.rules.backendRefs.filters"}, ofBackend))
 	for i := range all {
-		all[i].producer = quarantine
+		switch f := &all[i]; {
+		case f.path == "spec.rules.filters.type":
+			f.producer = allow
+		case strings.HasPrefix(f.path, "spec.rules.filters.requestMirror."):
+			f.producer, f.note = leave, strings.TrimPrefix(f.note, siblingsNote)
+		default:
+			f.producer = quarantine
+		}
 	}
 	return all
 }

@@ -56,7 +56,10 @@ func (m *maker) service(spec *corev1.ServiceSpec) any {
 		return nil
 	}
 	tcp, udp := m.ports(spec.Ports)
-	return &mesh.Service{Name: name, Selector: spec.Selector, Ports: tcp, UDP: udp, ExportTo: m.annotatedExportTo(), Headless: isHeadless(spec), ZonePreference: m.zonePreference(spec)}
+	return &mesh.Service{
+		Name: name, Selector: spec.Selector, Ports: tcp, UDP: udp, ExportTo: m.annotatedExportTo(), Headless: isHeadless(spec),
+		ZonePreference: m.zonePreference(spec), Global: m.global(),
+	}
 }
 
 // ports are those of a service that the mesh leads to, by number. Others are left out, with a warning if one is left; but for those for UDP in the

@@ -2,11 +2,13 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -20,7 +22,8 @@ const (
 // Weigh rewrites the weights of a VirtualService (JSON): each subset of weights gets its part of 100, and the other destinations of
 // the same route share the rest as they did before, or evenly if they had nothing. A subset that is not there yet is added to
 // the route for all requests and, where no route has it, to those with matches. A route with none of the subsets stays as it
-// is, and so does one with a match and one destination: it is for testers, say.
+// is, and so does one with a match and one destination: it is for testers, say. A destination without a subset goes by the
+// name of its Service.
 func Weigh(object []byte, weights map[string]uint32) ([]byte, error) {
 	if err := sound(weights); err != nil {
 		return nil, err
@@ -94,7 +97,12 @@ func beside(destinations []any, weights map[string]uint32, subset string) map[st
 	like, _ := destinations[i].(map[string]any)
 	to, _ := like["destination"].(map[string]any)
 	to = maps.Clone(to)
-	to["subset"] = subset
+	if name, _ := to["subset"].(string); name != "" {
+		to["subset"] = subset
+	} else {
+		host, _ := to["host"].(string)
+		to["host"] = subset + strings.TrimPrefix(host, subsetOf(like))
+	}
 	return map[string]any{"destination": to}
 }
 
@@ -126,7 +134,9 @@ func subsetOf(destination any) string {
 	d, _ := destination.(map[string]any)
 	to, _ := d["destination"].(map[string]any)
 	subset, _ := to["subset"].(string)
-	return subset
+	host, _ := to["host"].(string)
+	service, _, _ := strings.Cut(host, ".")
+	return cmp.Or(subset, service)
 }
 
 func weightOf(destination any) float64 {

@@ -114,6 +114,7 @@ const (
 	CodeDetached         = "ISM0320"
 	CodeListener         = "ISM0321"
 	CodeTwoAPIs          = "ISM0322"
+	CodeBackendLocal     = "ISM0330"
 	CodeProxyRejected    = "ISM0291"
 	CodeResourceRejected = "ISM0292"
 )
@@ -257,6 +258,14 @@ func analyzerCodes() []Code {
 		{CodeEntryUnregistered, "No machine has registered the WorkloadEntry", "", "The WorkloadEntry declares a sidecar, by `serviceAccount` or by the label `security.istio.io/tlsMode: istio`. It receives no traffic until an enrolled machine registers a workload with its name and address, and that workload's sidecar reports it ready.", "Enroll the machine and add the workload. If the workload has no sidecar, remove `serviceAccount` or set the label `security.istio.io/tlsMode: disabled`."},
 		{CodeDetached, "Route is not attached", "", "An HTTPRoute, GRPCRoute or TLSRoute has no effect at one of its parents. The parent lacks the port or listener, its `allowedRoutes` exclude the route, or their hostnames do not overlap.", "Correct `parentRefs` or `hostnames`, or change the Gateway's listener."},
 		{CodeListener, "Gateway API listener is not served", "", "A listener conflicts with another, uses an unsupported protocol or route kind, or names a Secret that is missing, invalid or not granted. The Gateway's other listeners continue. A Gateway of another controller's class is ignored altogether.", "Correct the listener, or create the Secret or the ReferenceGrant."},
+		{
+			CodeBackendLocal, "Route's backend does not span clusters", "",
+			"An exported service routes to another Service of its namespace, as in a canary release, and that Service is not exported. " +
+				"Its share of the requests does not fail over, and other clusters send that share to the exported service's own endpoints. " +
+				"An importing cluster does the same if it has its own endpoints for the backend.",
+			"Create a ServiceExport for each backend. In an importing cluster with endpoints, create the route there too, " +
+				"or annotate the ServiceExport with `isthmus.dev/accept-routes-from: CLUSTER`.",
+		},
 		{CodeTwoAPIs, "VirtualService and Gateway API route for one host", "", "A VirtualService and an HTTPRoute or GRPCRoute route the same service. For the clients that both apply to, the VirtualService has no effect on that host, on any port.", "Keep the host's routes in one of the two APIs."},
 		{CodeEdgeEvadesDeny, "DENY rule can be evaded through an edge proxy", "", "A DENY rule names clients by identity, and an export of a selected workload accepts edge proxies. An edge proxy hides its client's identity, so a denied pod in another Kubernetes cluster can connect through it.", "Annotate the ServiceExport with `isthmus.dev/require-sidecar: \"true\"`, or list the permitted clients in an ALLOW policy."},
 		{CodeStrictConflict, "TLS mode conflicts with STRICT mTLS", "IST0113", "A DestinationRule sets the TLS mode DISABLE, SIMPLE or MUTUAL for endpoints that require mTLS. Clients then connect without their mesh certificate, and the server's sidecar closes the connection.", "Remove `tls` or set `mode: ISTIO_MUTUAL`. Or make the server's port PERMISSIVE in a PeerAuthentication."},

@@ -65,6 +65,8 @@ type Service struct {
 	Headless bool `json:",omitempty"`
 	// ZonePreference is the path of the field or annotation by which the object asks clients to prefer their own zone; empty if it does not.
 	ZonePreference string `json:",omitempty"`
+	// Global is the value of [AnnotationGlobal]; nil leaves the choice to the namespace and the mesh.
+	Global *bool `json:",omitempty"`
 	// Traits are set for a Kubernetes Service.
 	Traits *Traits `json:",omitempty"`
 	// KubeProxy is never set.

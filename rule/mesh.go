@@ -40,6 +40,8 @@ type Mesh struct {
 	FailureDetection resilience.Profile
 	// LoadAllHosts turns load on demand off: every sidecar gets every host that it may see.
 	LoadAllHosts bool
+	// Global is [mesh.AnnotationGlobal] for the services whose Service and Namespace do not set it.
+	Global bool `json:",omitempty"`
 	// TrustEdge overrides the installation's default for [Principals.TrustEdge]; nil keeps it.
 	TrustEdge *bool `json:",omitempty"`
 	// Sinks of access logs, by name; beside them there is [StandardSink], unless it is among them.

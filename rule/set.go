@@ -60,6 +60,9 @@ type Host struct {
 	SecondRoot string
 	// Entered is set for the host of a ServiceEntry; Service.Namespace is then the entry's. See [Host.Private].
 	Entered bool
+	// Global is set for a cluster.local name that reaches other clusters too. Rules for the clusterset name then apply to it,
+	// after its own.
+	Global bool
 	// Producers are the rules that came along with the exports of other clusters, in document order of the clusters.
 	Producers []*Producer
 	// Owner is the first of all exporters: its routes are the service's.
@@ -131,14 +134,18 @@ func (h *Host) ForCaller(c Caller) Effective {
 	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference, affinity: h.Affinity}, c.Namespace
 	names := h.names()
 	e.own, e.shadowed = h.policies(c, names)
+	exported := names // the order in which an exporter's rules apply
+	if h.Global {
+		exported = NamesOf(h.Service.ClusterSetHost())
+	}
 	for _, p := range h.Producers {
-		if policies := governing(p.Policies, names, func(p *Policy) []mesh.Host { return []mesh.Host{p.Host} }); len(policies) > 0 {
+		if policies := governing(p.Policies, exported, func(p *Policy) []mesh.Host { return []mesh.Host{p.Host} }); len(policies) > 0 {
 			e.produced = append(e.produced, produced{p.Cluster, policies})
 		}
 	}
 	if w, ok := h.traffic(namespace, names); ok {
-		e.Traffic, e.Under = w.Rule, h.Name
-		if local := names[len(names)-1]; within(local, w.Under) {
+		e.Traffic, e.Under = w.Rule, exported[0]
+		if local := exported[len(exported)-1]; within(local, w.Under) {
 			e.Under = local
 		}
 	}
@@ -157,7 +164,7 @@ func (h *Host) ForCaller(c Caller) Effective {
 		}
 		if p.Merged != nil {
 			e.Traffic, e.Under, e.Producer = p.Merged, h.Service.LocalHost(), p.Cluster
-		} else if all := governing(p.Traffic, names, func(t *Traffic) []mesh.Host { return t.Hosts }); len(all) > 0 {
+		} else if all := governing(p.Traffic, exported, func(t *Traffic) []mesh.Host { return t.Hosts }); len(all) > 0 {
 			// To the cluster that wrote it, either name is the service.
 			e.Traffic, e.Under, e.Producer = all[0], h.Service.LocalHost(), p.Cluster
 		}
@@ -167,6 +174,9 @@ func (h *Host) ForCaller(c Caller) Effective {
 
 // names are those that rules for the host may be written for, the strongest first.
 func (h *Host) names() []mesh.Host {
+	if h.Global {
+		return []mesh.Host{h.Name, h.Service.ClusterSetHost()}
+	}
 	if local := h.Service.LocalHost(); local != h.Name {
 		return []mesh.Host{h.Name, local}
 	}

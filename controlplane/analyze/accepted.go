@@ -23,7 +23,7 @@ func Accepted(s *world.Snapshot, by mesh.ClusterName) []rule.Acceptance {
 	var out []rule.Acceptance
 	for name, service := range c.Services {
 		if p, ok := service.Producer.(*rule.Producer); ok {
-			out = append(out, accepted(build.Host(s, name.ClusterSetHost()), name, p)...)
+			out = append(out, accepted(s, name, p)...)
 		}
 	}
 	slices.SortFunc(out, func(a, b rule.Acceptance) int {
@@ -55,9 +55,9 @@ func (f *fates) has(object string) bool {
 	return slices.ContainsFunc(f.rules, func(a rule.Acceptance) bool { return a.Object == object })
 }
 
-// accepted is Accepted for one service; h is nil where this cluster does not import it.
-func accepted(h *translate.Host, service mesh.ServiceName, p *rule.Producer) []rule.Acceptance {
-	f := &fates{service: service}
+// accepted is Accepted for one service.
+func accepted(s *world.Snapshot, service mesh.ServiceName, p *rule.Producer) []rule.Acceptance {
+	f, h := &fates{service: service}, build.Host(s, service.ClusterSetHost())
 	for _, t := range p.Traffic {
 		f.note(t.Object.String(), false, "")
 	}
@@ -74,6 +74,11 @@ func accepted(h *translate.Host, service mesh.ServiceName, p *rule.Producer) []r
 		return f.rules
 	}
 	f.against(h, p)
+	for _, found := range replacedBackends(s, h) {
+		if found.File == exportedBy(p.Cluster) {
+			f.note(found.Object, false, found.Message)
+		}
+	}
 	return f.rules
 }
 

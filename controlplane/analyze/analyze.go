@@ -11,7 +11,7 @@
 //
 // The checks, by kind: routes.go, destinations.go, unreachable.go and gatewayroutes.go for VirtualServices; policies.go and mtls.go
 // for DestinationRules; overlaps.go and wildcards.go for both; access.go, ports.go, principals.go and door.go for security policies; ingress.go for
-// Gateways; gatewayapi.go for the Gateway API; services.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
+// Gateways; gatewayapi.go for the Gateway API; services.go and backends.go for Services and exports; machines.go for WorkloadEntries; entries.go and contested.go for ServiceEntries; scopes.go for Sidecars;
 // producers.go for the rules that other clusters export; counter.go for RateLimits; observers.go; telemetry.go.
 package analyze
 

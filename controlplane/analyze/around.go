@@ -88,6 +88,12 @@ func (c *change) rules(o *rule.Object) {
 	for _, t := range o.InMesh() {
 		for _, host := range t.Hosts {
 			c.host(host)
+			if service, _, ok := mesh.ParseHost(host); ok { // its export reports the backends that are not exported
+				export := mesh.ObjectName{Kind: config.KindServiceExport, Namespace: service.Namespace, Name: service.Name}
+				if c.snapshot.Objects.At(export) != nil && len(o.Targets()) > 0 {
+					c.found[export] = true
+				}
+			}
 		}
 	}
 	if o.Gateway != nil || o.Grant != nil {

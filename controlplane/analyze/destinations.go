@@ -52,7 +52,7 @@ func (d *destinations) first(t *rule.Target, what string) bool {
 // linked checks the destinations as the linker resolves them from each port of a host, for clients in a namespace.
 func (d *destinations) linked(t *rule.Traffic, h *translate.Host, under mesh.Host, namespace string) {
 	rules, find := d.rulesFor(h, namespace), d.lookup(namespace)
-	rules.Traffic, rules.Under, rules.Caller.Anybody = t, under, true
+	rules.Traffic, rules.Under, rules.Producer, rules.Caller.Anybody = t, under, "", true
 	for _, p := range h.Ports {
 		if p.CarriesHTTP() {
 			var last *rule.HTTP
@@ -230,7 +230,7 @@ func (d *destinations) unexported(t *rule.Target, to *translate.Host, namespace 
 // away finds a subset whose endpoints are all in other clusters, for a destination that never leaves this one.
 func (a *analysis) away(r translate.Resolved) {
 	service, set, ok := mesh.ParseHost(r.Host.Name)
-	if !ok || set || r.Target.Subset == "" {
+	if !ok || set || r.Host.Global || r.Target.Subset == "" {
 		return
 	}
 	everywhere := a.host(service.ClusterSetHost())

@@ -30,6 +30,7 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 			}
 		}
 		out = append(out, differing(h)...)
+		out = append(out, replacedBackends(s, h)...)
 	}
 	for name := range s.Rejected.Keys() {
 		out = append(out, rejected(s, name, true)...)

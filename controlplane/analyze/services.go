@@ -32,6 +32,7 @@ func (a *analysis) service(s *mesh.Service) {
 	a.leadsToGateway(s)
 	a.forgeableHeaders(s)
 	a.plaintextEndpoints(s)
+	a.globalWithoutEffect(s)
 }
 
 // plaintextEndpoints reports the first pod of another namespace that gets plaintext although it has a sidecar.
@@ -75,6 +76,7 @@ func (a *analysis) export(name mesh.ServiceName) {
 	}
 	if service := a.snapshot.Services.At(name); service != nil {
 		a.exportedEntries(service)
+		a.unexportedBackends(name)
 	}
 	t := a.snapshot.Trust
 	if t == nil {

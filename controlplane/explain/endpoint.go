@@ -192,7 +192,7 @@ func (q *question) passedOver(t target, told map[string]bool) []Rejected {
 // whatever subset.
 func (q *question) left(host mesh.Host, port uint32) []leftOut {
 	name, clusterSet := q.service(host)
-	if !clusterSet {
+	if !clusterSet && q.Snapshot.Global.At(name) == nil {
 		if service := q.Snapshot.Services.At(name); service != nil {
 			return q.localLeft(service, port)
 		}
@@ -203,6 +203,9 @@ func (q *question) left(host mesh.Host, port uint32) []leftOut {
 		return nil
 	}
 	out := q.notExporters(name, imported)
+	if service := q.Snapshot.Services.At(name); service != nil && !clusterSet && imported.Exporter(q.Snapshot.Identity.Self) == nil {
+		out = append(out, q.localLeft(service, port)...)
+	}
 	for i := range imported.Exporters {
 		e := &imported.Exporters[i]
 		if e.Local != nil {

@@ -117,7 +117,7 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 	if address, err := netip.ParseAddr(asked); err == nil {
 		for r := range q.state.All(xds.NameTableType) {
 			if host, at, err := named(r); err == nil && at == address {
-				return address, host, nil
+				return address, q.aliased(host), nil
 			}
 		}
 		for name := range q.Snapshot.ClusterSetIPs.Keys() {
@@ -135,7 +135,7 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 	for _, name := range append(candidates(asked, q.caller.Name.Namespace), patterns(asked)...) {
 		if r, ok := q.state.Get(xds.NameTableType, name); ok {
 			host, address, err := named(r)
-			return address, host, err
+			return address, q.aliased(host), err
 		}
 	}
 	for _, name := range candidates(asked, q.caller.Name.Namespace) {
@@ -158,6 +158,14 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 	}
 	return netip.Addr{}, "", hint.Wrap(hint.Code(fmt.Errorf("host %s does not resolve for %s", q.call.Host, q.caller.Name), CodeNoHost),
 		similar(candidates(asked, q.caller.Name.Namespace)[0], known, "'isthmus service list' shows the hosts; a service in another cluster must be exported to this one"))
+}
+
+// aliased returns the clusterset name for a global name without a Service, which has that name's address; else the host itself.
+func (q *question) aliased(host mesh.Host) mesh.Host {
+	if name := serviceOf(host); q.Snapshot.Global.At(name) != nil && q.Snapshot.Services.At(name) == nil {
+		return name.ClusterSetHost()
+	}
+	return host
 }
 
 // headless is the service of a host without an address, and the first of its workloads; nil if it has none, or is another.

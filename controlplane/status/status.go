@@ -23,7 +23,7 @@ const (
 
 // TypeOf is the type of the condition that objects of a kind have; empty: they have none, for their status is Kubernetes' own or the Gateway API's.
 func TypeOf(kind string) string {
-	if k, _ := config.KindNamed(kind); kind == config.KindService || k.IsGatewayAPI() {
+	if k, _ := config.KindNamed(kind); kind == config.KindService || kind == config.KindNamespace || k.IsGatewayAPI() {
 		return ""
 	}
 	return Accepted

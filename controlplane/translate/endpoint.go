@@ -50,7 +50,7 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 	p = p.ForRequests()
 	name, r := ClusterName(p.Number, subset, h.Name), h.ranking(rules, p, subsetOf(subset))
 	all, parts := candidates(h, p, subset, rules), h.parts(rules, p, subset)
-	if r.hashed && h.ClusterSet {
+	if r.hashed && h.spansClusters() {
 		h.sameRing(all)
 	}
 	partOf := map[mesh.ClusterName]mesh.ClusterName{}
@@ -145,7 +145,7 @@ func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []can
 		}
 		if e.Local != nil {
 			all = append(all, localEndpoints(h, e, p, part)...)
-		} else if e.Reachable && !e.Withdrawn {
+		} else if e.Reachable && !e.Withdrawn && !h.staysLocal(rules, p, subset) {
 			all = append(all, slotEndpoints(h, e, p, part)...)
 		}
 	}
@@ -219,7 +219,7 @@ func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate
 			address := internalAddress(EgressName(e.Cluster), SlotEndpoint(h.Service, p.Number, slot))
 			facts := peerFacts(slotPeer(e.Cluster, h.Service.Namespace, slot))
 			c.ready, c.weight = slot.Healthy, min(slot.Healthy, maxWeight)
-			c.endpoint = lbEndpoint(address, mesh.SlotSNI(slot.Index, p.Number, "", h.Name), facts, c.weight)
+			c.endpoint = lbEndpoint(address, mesh.SlotSNI(slot.Index, p.Number, "", h.Service.ClusterSetHost()), facts, c.weight)
 		}
 		out = append(out, c)
 	}

@@ -59,13 +59,16 @@ type Host struct {
 	Ports      []mesh.Port
 	// ClusterSetIP is the cluster IP of the import's derived Service, which DNS prefers to the VIP; invalid if there is none.
 	ClusterSetIP netip.Addr
+	// Alias is set for a global name without a Service in this cluster. It is the clusterset name's address, which DNS returns.
+	Alias netip.Addr
 	// Headless is set for a headless import, whose endpoints are Pods.
 	Headless bool
 	Pods     []Pod
 	// NodeLocal restricts this cluster's endpoints to those on ClientNode, which is empty for a client on no node.
 	NodeLocal  bool
 	ClientNode string
-	// Exporters are the clusters that serve it, in document order, at least one; of a local name this cluster alone.
+	// Exporters are the clusters that serve it, in document order, at least one. A local name has only this cluster,
+	// unless it is global; see [GlobalHost].
 	Exporters []Exporter
 	// Splits are the sorted sets of subsets among which some route shares traffic; see [Host.Destinations].
 	Splits [][]string
@@ -136,7 +139,8 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 			h.NodeLocal = isNodeLocal(from.Local)
 			served := backends != nil && (backends.Served || len(backends.Instances) > 0)
 			follows := i.Owner != self.Cluster && from.Local.Export.AcceptsRoutes(i.Owner)
-			h.OwnPods, h.Yields = served && !follows, !served && i.Owner != self.Cluster
+			// A Service without a selector waits for no pods: it is only a name for its routes.
+			h.OwnPods, h.Yields = served && !follows, !served && i.Owner != self.Cluster && len(from.Local.Selector) > 0
 		} else if m, ok := t.Member(from.Cluster); ok {
 			e.Reachable = len(m.Gateways) > 0
 		}
@@ -196,6 +200,9 @@ func (h *Host) Bare() bool {
 
 // Named tells whether the mesh's names have the host: not where Kubernetes has given it its address, and answers for it.
 func (h *Host) Named() bool {
+	if !h.ClusterSet && h.Exporters[0].Local == nil {
+		return h.Alias.IsValid()
+	}
 	return h.VIP.IsValid() && (h.ClusterSet || !h.Exporters[0].Local.Address.IsValid())
 }
 
@@ -249,6 +256,7 @@ func (h *Host) Targets() map[mesh.Host]bool {
 			w.Rule.AddTargets(out)
 		}
 	}
+	h.addBackends(out)
 	delete(out, h.Name)
 	return out
 }

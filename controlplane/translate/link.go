@@ -1,6 +1,7 @@
 package translate
 
 import (
+	"cmp"
 	"fmt"
 
 	"isthmus.dev/isthmus/mesh"
@@ -22,6 +23,8 @@ type Resolved struct {
 	// Missing is what there is not, and Problem says so in words; empty if there is such a cluster.
 	Missing Missing
 	Problem string
+	// Replaced says why the called service takes the place of a backend that another cluster's route names; empty if it does not.
+	Replaced string
 	// detected is set if the target's port declares no protocol.
 	detected bool
 }
@@ -60,30 +63,36 @@ func ResolveAll(h *Host, p mesh.Port, targets []rule.Target, rules rule.Effectiv
 	return out
 }
 
-// Resolve finds the cluster of a target as seen from port p of h. The local name means h itself where h is the clusterset
-// name and the rule was written for the local one: nowhere else, so that a rule written for the clusterset name can keep
-// requests in this cluster.
+// Resolve finds the cluster of a target as seen from port p of h. A local name means the clusterset name only where h spans
+// clusters and the rule was written for its local name, so that a rule written for the clusterset name can keep requests in
+// this cluster. backend.go has the details for services other than h.
 func Resolve(h *Host, p mesh.Port, t *rule.Target, rules rule.Effective, find Lookup) Resolved {
-	port := t.Port
-	if port == 0 {
-		port = p.Number
-	}
-	r := Resolved{Target: t, Weight: t.Weight}
 	if t.Refused != "" {
-		r.Cluster = refusedCluster
+		r := Resolved{Target: t, Weight: t.Weight, Cluster: refusedCluster}
 		r.lacks(MissingPermission, "%s", t.Refused)
 		return r
 	}
-	var of rule.Effective
-	if t.Host == h.Name || h.ClusterSet && t.Host == rules.Under && t.Host == h.Service.LocalHost() {
-		r.Host, of = h, rules
-	} else {
-		r.Host, of = find(t.Host)
-		if r.Host.Dynamic() && h.Entered && rule.Covers(t.Host, h.Name) { // the name that the wildcard would resolve is h
-			r.Host, of = h, rules
-		}
+	if h.isItself(t, rules) {
+		return resolveAt(h, p, t, h, rules)
 	}
-	to := r.Host
+	backend, sibling := h.sibling(t.Host)
+	if sibling && rules.Producer != "" {
+		return resolveForExporter(h, p, t, backend, rules, find)
+	}
+	to, of := find(t.Host)
+	if to.Dynamic() && h.Entered && rule.Covers(t.Host, h.Name) { // the name that the wildcard would resolve is h
+		to, of = h, rules
+	}
+	written := resolveAt(h, p, t, to, of)
+	if sibling && t.Host == backend.LocalHost() && h.inherits(rules) {
+		return acrossClusters(h, p, written, backend, find)
+	}
+	return written
+}
+
+// resolveAt resolves a target at a host, which may be nil, with the rules in force there.
+func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective) Resolved {
+	r, port := Resolved{Target: t, Weight: t.Weight, Host: to}, cmp.Or(t.Port, p.Number)
 	if to == nil {
 		r.Cluster = ClusterName(port, t.Subset, t.Host)
 		r.lacks(MissingService, "no service %s", t.Host)

@@ -16,7 +16,7 @@ func Names(h *Host) xds.Resource { return NamesUnder(h, h.For("")) }
 
 // NamesUnder is [Names] for the clients with some rules.
 func NamesUnder(h *Host, rules rule.Effective) xds.Resource {
-	table := &workload.NameTable{Addresses: map[string]string{string(h.Name): cmp.Or(h.ClusterSetIP, h.VIP).String()}}
+	table := &workload.NameTable{Addresses: map[string]string{string(h.Name): cmp.Or(h.Alias, h.ClusterSetIP, h.VIP).String()}}
 	if h.Headless {
 		all := &workload.AddressRecord{Name: string(h.Name)}
 		table.Records = append(table.Records, all)

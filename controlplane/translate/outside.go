@@ -56,7 +56,8 @@ func (h *Host) Plain() bool { return h.Outside != nil && len(h.Outside.Endpoints
 // SkipsMTLS reports whether clients with these settings send the application's own protocol. A DestinationRule can ask for that
 // for a mesh service, but not for its clusterset name: east-west gateways accept only mTLS.
 func (h *Host) SkipsMTLS(said rule.Settings) bool {
-	return h.Plain() || !h.ClusterSet && said.TLS != nil && said.TLS.Mode != rule.SidecarTLS
+	onlyRemote := h.Global && h.Exporters[0].Local == nil
+	return h.Plain() || !h.ClusterSet && !onlyRemote && said.TLS != nil && said.TLS.Mode != rule.SidecarTLS
 }
 
 // plainCluster is the Envoy cluster of a host that is called without mTLS. Endpoints that are names are in it.

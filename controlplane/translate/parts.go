@@ -34,7 +34,7 @@ func namesOf(parts []part) []mesh.ClusterName {
 }
 
 func (h *Host) parts(rules rule.Effective, p mesh.Port, destination string) []part {
-	if len(h.Exporters) < 2 {
+	if len(h.Exporters) < 2 || h.staysLocal(rules, p, destination) {
 		return nil
 	}
 	subset := subsetOf(destination)

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
@@ -108,6 +109,7 @@ type folding struct {
 	imported           map[mesh.ServiceName]bool
 	trust              bool
 	rekeyed            bool // keys are others than those that stand in access
+	namespaced         bool // the setting of a Namespace has changed
 	most               int  // of names of the clusterset to be merged; 0: all
 }
 
@@ -212,6 +214,7 @@ func (f *folding) setObject(u mesh.SetObject) {
 	f.setObservers(u.Name, was, is)
 	f.setOriginating(u.Name, is)
 	f.setGatewayAPI(u.Name, was, is)
+	f.namespaced = f.namespaced || u.Name.Kind == config.KindNamespace
 	if was != nil && was.Mesh != nil || is != nil && is.Mesh != nil { // package config lets one object say it
 		var settings *rule.Mesh
 		if is != nil {

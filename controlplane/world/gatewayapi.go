@@ -21,7 +21,7 @@ func (s *Snapshot) PortsOf(host mesh.Host) (ports []mesh.Port, why string) {
 	name, set := mesh.ServiceOf(host)
 	imported, service := s.Imports.At(name), s.Services.At(name)
 	switch {
-	case set && imported != nil:
+	case set && imported != nil, service == nil && s.Global.At(name) != nil:
 		return imported.Ports, ""
 	case set:
 		return nil, fmt.Sprintf("ServiceImport %s does not exist: no cluster exports it to this one", name)

@@ -37,6 +37,7 @@ func (f *folding) finish() (state, bool) {
 	f.joinGatewayAccounts()
 	f.joinLingering(f.touched, f.joinImports())
 	f.joinImportRules()
+	f.joinGlobal()
 	if zones := f.zones.Map(); !zones.Same(s.zones) {
 		s.zones = zones
 		if names := slices.Sorted(zones.Keys()); !slices.Equal(names, s.Zones) {

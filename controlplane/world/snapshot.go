@@ -27,6 +27,8 @@ type Snapshot struct {
 	Dialled *mesh.Dialled
 	// Imports are the services of the clusterset, merged over their exporters.
 	Imports pmap.Map[mesh.ServiceName, mesh.Import]
+	// Global are those of Imports whose cluster.local name reaches other clusters too.
+	Global pmap.Map[mesh.ServiceName, struct{}]
 	// Endpoints are those that the EndpointSlices of each Service list.
 	Endpoints pmap.Map[mesh.ServiceName, []mesh.Listed]
 	// ClusterSetIPs are the cluster IPs of derived Services, and EdgePorts the edge proxy's ports, both by import.

@@ -16,7 +16,8 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// The cluster-scoped resources that decide which Gateways are ours and which routes they admit.
+// The cluster-scoped resources that decide which Gateways are ours and which routes they admit. Namespaces also
+// carry [mesh.AnnotationGlobal].
 var (
 	gatewayClassResource = schema.GroupResource{Group: "gateway.networking.k8s.io", Resource: "gatewayclasses"}
 	namespaceResource    = schema.GroupResource{Resource: "namespaces"}
@@ -26,14 +27,14 @@ func isGatewayContext(r schema.GroupResource) bool {
 	return r == gatewayClassResource || r == namespaceResource
 }
 
-// gatewayContext returns those resources if the cluster serves the Gateway API's Gateways.
+// gatewayContext returns those resources; GatewayClasses only if the cluster serves the Gateway API's Gateways.
 func gatewayContext(served []schema.GroupVersionResource) []schema.GroupVersionResource {
 	i := slices.IndexFunc(served, func(r schema.GroupVersionResource) bool {
 		kind, _ := usedKind(r.GroupResource())
 		return kind.Name == config.KindAPIGateway
 	})
 	if i < 0 {
-		return nil
+		return []schema.GroupVersionResource{namespaceResource.WithVersion("v1")}
 	}
 	return []schema.GroupVersionResource{gatewayClassResource.WithVersion(served[i].Version), namespaceResource.WithVersion("v1")}
 }
@@ -60,8 +61,8 @@ func (c *Client) watchedResources(ctx context.Context) ([]schema.GroupVersionRes
 	return served, nil
 }
 
-// contextUpdate returns the update for a GatewayClass or a namespace. u is nil if it was deleted.
-func contextUpdate(r schema.GroupVersionResource, name string, u *unstructured.Unstructured) mesh.Update {
+// contextUpdates returns the updates for a GatewayClass or a namespace. u is nil if it was deleted.
+func contextUpdates(r schema.GroupVersionResource, name string, u *unstructured.Unstructured) []mesh.Update {
 	class, namespace := mesh.SetGatewayClass{Name: name}, mesh.SetNamespace{Name: name}
 	if u != nil {
 		class.Controller, _, _ = unstructured.NestedString(u.Object, "spec", "controllerName")
@@ -69,9 +70,24 @@ func contextUpdate(r schema.GroupVersionResource, name string, u *unstructured.U
 		maps.Copy(namespace.Labels, u.GetLabels())
 	}
 	if r.GroupResource() == gatewayClassResource {
-		return class
+		return []mesh.Update{class}
 	}
-	return namespace
+	return []mesh.Update{namespaceSetting(name, u), namespace}
+}
+
+// namespaceSetting compiles the one annotation of a Namespace that configures the mesh. u may be nil.
+func namespaceSetting(name string, u *unstructured.Unstructured) mesh.SetObject {
+	out := mesh.SetObject{Name: mesh.ObjectName{Kind: config.KindNamespace, Namespace: name, Name: name}}
+	if u == nil {
+		return out
+	}
+	if value, set := u.GetAnnotations()[mesh.AnnotationGlobal]; set {
+		only := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": config.KindNamespace}}
+		only.SetName(name)
+		only.SetAnnotations(map[string]string{mesh.AnnotationGlobal: value})
+		out.Value, out.Findings = compile(&config.Compiler{}, only)
+	}
+	return out
 }
 
 func (s *Source) contextFeed(r schema.GroupVersionResource) *feed {
@@ -79,9 +95,9 @@ func (s *Source) contextFeed(r schema.GroupVersionResource) *feed {
 		from: s.client.objects(r), kind: &unstructured.Unstructured{}, name: r.GroupResource().String(),
 		set: func(object any) []mesh.Update {
 			u := object.(*unstructured.Unstructured)
-			return []mesh.Update{contextUpdate(r, u.GetName(), u)}
+			return contextUpdates(r, u.GetName(), u)
 		},
-		drop: func(name cache.ObjectName) []mesh.Update { return []mesh.Update{contextUpdate(r, name.Name, nil)} },
+		drop: func(name cache.ObjectName) []mesh.Update { return contextUpdates(r, name.Name, nil) },
 	}
 }
 
@@ -89,7 +105,7 @@ func (s *Source) contextFeed(r schema.GroupVersionResource) *feed {
 func (c *Client) readGatewayContext(ctx context.Context, served []schema.GroupVersionResource) (out []mesh.Update, err error) {
 	for _, r := range gatewayContext(served) {
 		err := eachOf(ctx, c.dynamic.Resource(r), func(u *unstructured.Unstructured) error {
-			out = append(out, contextUpdate(r, u.GetName(), u))
+			out = append(out, contextUpdates(r, u.GetName(), u)...)
 			return nil
 		})
 		if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {

@@ -100,6 +100,7 @@ var portTables = []struct {
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode", "[Service](service.md)", "`Auto` makes clients prefer their zone."},
 		{"service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "The deprecated name of `topology-mode`."},
+		{"isthmus.dev/global", "[Service](service.md), Namespace, [MeshSettings](meshsettings.md)", "`true` makes `cluster.local` names [reach other clusters](namespaces.md#global-names)."},
 		{"isthmus.dev/protocol-detection", "[MeshSettings](meshsettings.md)", "`disabled` switches [protocol detection](protocols.md#protocol-detection) off in this cluster."},
 		{"isthmus.dev/gateway-max-headers", "[MeshSettings](meshsettings.md)", "The most headers that an [ingress gateway](http.md#ingress-gateways) accepts in a request."},
 		{"isthmus.dev/gateway-max-headers-kb", "[MeshSettings](meshsettings.md)", "The largest total size of those headers, in KiB."},
@@ -110,7 +111,7 @@ var portTables = []struct {
 	}},
 	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
 		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none."},
-		{"service.istio.io/workload-name", "Pod, WorkloadEntry", "The workload name in metrics. On Kubernetes, the default is the name of the pod's controller."},
+		{"service.istio.io/workload-name", "Pod, WorkloadEntry", "The workload name in metrics. On Kubernetes, the default is the name of the pod's Deployment, Rollout, CronJob or other controller."},
 		{"service.istio.io/canonical-name app.kubernetes.io/name app", "Pod, WorkloadEntry", "The application name in metrics. The first that is set applies."},
 		{"service.istio.io/canonical-revision app.kubernetes.io/version version", "Pod, WorkloadEntry", "The version in metrics. The first that is set applies."},
 		{"istio", "ingress and egress gateways", "The gateway's role, such as `ingressgateway` or `egressgateway`."},

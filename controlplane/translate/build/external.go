@@ -22,7 +22,7 @@ func outsideMesh(h *translate.Host) bool {
 	if h.Outside != nil {
 		return h.Plain() || slices.ContainsFunc(h.Rivals, (*translate.Host).Plain)
 	}
-	if h.ClusterSet {
+	if h.ClusterSet || h.Global && h.Exporters[0].Local == nil {
 		return false
 	}
 	// A Service without a selector and without sidecars stands for an external server, such as a managed database.

@@ -198,7 +198,7 @@ func (s *Selection) wanted() map[mesh.Host]bool {
 		}
 	}
 	for name := range whole {
-		if b := s.hosts.At(name); b != nil && b.host.Rules != nil && b.host.In(s.from.view).Sees(s.from.view) {
+		if b := s.hosts.At(name); b != nil && b.host.In(s.from.view).Sees(s.from.view) {
 			for target := range b.host.Targets() {
 				all[target] = false
 			}

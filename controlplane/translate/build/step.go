@@ -76,7 +76,11 @@ func (st *step) rest() {
 func (st *step) mark() {
 	st.endpoints, st.whole = map[mesh.Host]bool{}, map[mesh.Host]bool{}
 	behind := st.behind.Edit()
-	changed := func(host mesh.Host) { behind.Put(host, present) }
+	changed := func(host mesh.Host) {
+		for _, name := range st.withGlobalName(host) {
+			behind.Put(name, present)
+		}
+	}
 	if failureDetection(st.old) != failureDetection(st.new) ||
 		!sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
@@ -96,14 +100,18 @@ func (st *step) mark() {
 		changed(name.LocalHost())
 	}
 	for name := range pmap.Diff(st.old.Imports, st.new.Imports) {
-		host := name.ClusterSetHost()
-		if b := st.hosts.At(host); b != nil {
-			if h := st.make(host); h != nil && sameShape(b.host, h) {
-				st.endpoints[host] = true
-				continue
+		for _, host := range st.withGlobalName(name.ClusterSetHost()) {
+			if b := st.hosts.At(host); b != nil {
+				if h := st.make(host); h != nil && sameShape(b.host, h) {
+					st.endpoints[host] = true
+					continue
+				}
 			}
+			behind.Put(host, present)
 		}
-		changed(host)
+	}
+	for name := range pmap.Diff(st.old.Global, st.new.Global) {
+		changed(name.LocalHost())
 	}
 	for host := range pmap.Diff(st.old.VIPs, st.new.VIPs) {
 		if name, ok := mesh.ServiceOfPodHost(host); ok {
@@ -129,6 +137,16 @@ func (st *step) mark() {
 	}
 	st.markSplits(changed)
 	st.behind = behind.Map()
+}
+
+// withGlobalName returns a host, and the local name too if that is made from it.
+func (st *step) withGlobalName(host mesh.Host) []mesh.Host {
+	if st.new.Global.Len() > 0 {
+		if name, set := mesh.ServiceOf(host); set && st.new.Global.At(name) != nil {
+			return []mesh.Host{host, name.LocalHost()}
+		}
+	}
+	return []mesh.Host{host}
 }
 
 // sameMembers tells whether hosts see the federation alike: a rotation of its root, some six documents, is in none of them.
@@ -370,6 +388,9 @@ func failureDetection(s *world.Snapshot) resilience.Profile {
 
 func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate.Host {
 	name, set := mesh.ServiceOf(host)
+	if !set && s.Global.At(name) != nil {
+		return translate.GlobalHost(localHost(s, self, name), makeHost(s, self, name.ClusterSetHost()), s.VIP(host))
+	}
 	if !set {
 		return localHost(s, self, name)
 	}
@@ -421,7 +442,7 @@ func sameShape(a, b *translate.Host) bool {
 	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
 		return false
 	}
-	if a.NodeLocal != b.NodeLocal || !slices.EqualFunc(a.Splits, b.Splits, slices.Equal) {
+	if a.NodeLocal != b.NodeLocal || a.Global != b.Global || a.Alias != b.Alias || !slices.EqualFunc(a.Splits, b.Splits, slices.Equal) {
 		return false
 	}
 	for i := range a.Exporters {
@@ -435,8 +456,18 @@ func sameShape(a, b *translate.Host) bool {
 		if x.Local != nil && (x.Local.Address != y.Local.Address || !slices.Equal(x.Local.Ports, y.Local.Ports)) || a.Bare() != b.Bare() || !reflect.DeepEqual(accounts(x), accounts(y)) {
 			return false
 		}
+		if !slices.Equal(acceptedRoutes(x), acceptedRoutes(y)) {
+			return false
+		}
 	}
 	return true
+}
+
+func acceptedRoutes(e *translate.Exporter) []mesh.ClusterName {
+	if e.Local == nil || e.Local.Export == nil {
+		return nil
+	}
+	return e.Local.Export.RoutesFrom
 }
 
 func accounts(e *translate.Exporter) []string {

@@ -21,7 +21,8 @@ func newSetWeight(g *cli.Globals) *cobra.Command {
 		Short: "Shift traffic between the subsets or backends of a route",
 		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. If you name a subset
 that is not yet a destination of the catch-all route, the command adds it to that route. Use this to
-start a canary. A route with match conditions and a single destination is not changed.
+start a canary. A route with match conditions and a single destination is not changed. Name a
+destination without a subset by its Service.
 
 For an HTTPRoute, GRPCRoute or TLSRoute, name its backends instead of subsets: SERVICE,
 SERVICE.NAMESPACE or serviceimport/NAME. The route must list them already. A name without KIND/ means

@@ -1,0 +1,48 @@
+package config
+
+import (
+	"reflect"
+
+	"go.yaml.in/yaml/v3"
+	corev1 "k8s.io/api/core/v1"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// KindNamespace is the kind of a Namespace. One that sets [mesh.AnnotationGlobal] is mesh configuration, and is filed in itself.
+// All others are skipped, so [Kinds] does not list the kind.
+const KindNamespace = "Namespace"
+
+func namespaceKind() kind {
+	return kind{
+		Kind:    Kind{Name: KindNamespace, Short: "ns", Versions: []string{"v1"}},
+		schema:  goSchema{reflect.TypeFor[corev1.Namespace]()},
+		support: fieldTable([]field{{path: "spec.*"}}),
+		lower:   lowerNamespace,
+	}
+}
+
+// isMeshNamespace reports whether a document is a Namespace that configures the mesh.
+func isMeshNamespace(root *yaml.Node) bool {
+	return text(root, "kind") == KindNamespace && text(root, "apiVersion") == "v1" &&
+		child(child(child(root, "metadata"), "annotations"), mesh.AnnotationGlobal) != nil
+}
+
+func lowerNamespace(m *maker) any {
+	if global := m.global(); global != nil {
+		return &mesh.Namespace{Global: *global}
+	}
+	return nil
+}
+
+// global reads [mesh.AnnotationGlobal]; nil if it is not set. A bad value is only a warning, so that the object stays in force.
+func (m *maker) global() *bool {
+	switch value, set := m.meta.Annotations[mesh.AnnotationGlobal]; {
+	case value == "true" || value == "false":
+		return new(value == "true")
+	case set:
+		m.warning(mesh.CodeInvalid, step{"metadata", "annotations"}, "%s: %q is not a boolean and is ignored", mesh.AnnotationGlobal, value)(
+			`set it to "true" or "false"`)
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package translate
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// GlobalHost returns a local name that also reaches the other clusters of its clusterset name, set. It keeps its own addresses,
+// ports and Envoy clusters, so that the setting changes no listener. This cluster is its first exporter, even without an export.
+//
+// local is nil if this cluster has no such Service. DNS then returns the address of set. vip is the one that a deleted Service
+// retains for a while, if any.
+func GlobalHost(local, set *Host, vip netip.Addr) *Host {
+	if local == nil {
+		h := *set
+		h.Name, h.ClusterSet, h.Global = set.Service.LocalHost(), false, true
+		h.VIP, h.ClusterSetIP, h.Alias = vip, netip.Addr{}, cmp.Or(set.ClusterSetIP, set.VIP)
+		return &h
+	}
+	h, own := *local, local.Exporters[0]
+	h.Global, h.Owner, h.Lingering = true, set.Owner, set.Lingering
+	h.Rules, h.Producers, h.Splits = set.Rules, set.Producers, set.Splits
+	if exported := set.exporter(h.Self.Cluster); exported != nil {
+		own, h.OwnPods = *exported, set.OwnPods
+		own.Ports = local.Exporters[0].Ports // including those on which it disagrees with the owner
+	} else {
+		h.OwnPods = local.hasPods()
+	}
+	differs := func(number uint32) bool {
+		here, ok := local.Port(number)
+		there, _ := set.Port(number)
+		return !ok || here.Protocol != there.Protocol
+	}
+	h.Exporters = []Exporter{own}
+	for _, e := range set.Exporters {
+		if e.Remote != nil {
+			e.Ports = slices.DeleteFunc(slices.Clone(e.Ports), differs)
+			h.Exporters = append(h.Exporters, e)
+		}
+	}
+	return &h
+}
+
+// staysLocal reports whether a DestinationRule keeps a global name from other clusters, whose gateways accept only mTLS.
+func (h *Host) staysLocal(rules rule.Effective, p mesh.Port, destination string) bool {
+	return h.Global && h.SkipsMTLS(rules.Settings(p.Number, subsetOf(destination), h.Self.Cluster))
+}

@@ -1,0 +1,60 @@
+package world
+
+import (
+	"maps"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// isGlobal decides whether the cluster.local name of a service reaches other clusters. Only this cluster's objects can ask for
+// that, and the most specific one wins.
+func (s *Snapshot) isGlobal(name mesh.ServiceName) bool {
+	imported, service := s.Imports.At(name), s.Services.At(name)
+	switch {
+	case imported == nil:
+		return false
+	case service == nil:
+		// The name must be free, and have one address. As for a ServiceImport, Kubernetes must have the namespace.
+		namespaces := s.GatewayAPI.Namespaces
+		if s.Bypassed(name) != nil || imported.Resolution.Headless || namespaces.Len() > 0 && namespaces.At(name.Namespace) == nil {
+			return false
+		}
+	case service.Headless || service.Traits != nil && service.Traits.NodeLocal:
+		return false
+	case service.Global != nil:
+		return *service.Global
+	}
+	if o := s.Objects.At(mesh.ObjectName{Kind: config.KindNamespace, Namespace: name.Namespace, Name: name.Namespace}); o != nil {
+		if namespace, ok := (*o).(*mesh.Namespace); ok {
+			return namespace.Global
+		}
+	}
+	return s.globalByDefault() && !name.IsKubernetesOwn() && name.Namespace != mesh.SystemNamespace
+}
+
+func (s *Snapshot) globalByDefault() bool { return s.Mesh != nil && s.Mesh.Global }
+
+// joinGlobal updates Global for the services that have changed, and for all imports if a default has.
+func (f *folding) joinGlobal() {
+	s, due := &f.state, maps.Clone(f.redefined)
+	for name := range pmap.Diff(f.old.Imports, s.Imports) {
+		due[name] = true
+	}
+	namespacesChanged := !f.old.GatewayAPI.Namespaces.Same(s.GatewayAPI.Namespaces)
+	if f.namespaced || f.old.globalByDefault() != s.globalByDefault() || namespacesChanged {
+		for name := range s.Imports.Keys() {
+			due[name] = true
+		}
+	}
+	global := s.Global.Edit()
+	for name := range due {
+		if is, was := s.isGlobal(name), s.Global.At(name) != nil; is && !was {
+			global.Put(name, present)
+		} else if was && !is {
+			global.Drop(name)
+		}
+	}
+	s.Global = global.Map()
+}
