@@ -34,6 +34,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	if s.config.Proxies != nil && s.config.Traffic != nil && snapshot.Trust != nil {
 		now := time.Now()
 		out = append(out, checkTraffic(s.config.Proxies(), now, s.config.Traffic.Window(now, 0).Heard[snapshot.Trust.Self]))
+		out = append(out, checkCalls(s.config.Traffic.Window(now, callsWindow))...)
 	}
 	response := &admin.CheckResponse{Checks: adminrpc.Checks(out)}
 	if s.config.Checks != nil {

@@ -1,0 +1,67 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+const (
+	// callsWindow is short, so that the warning ends soon after the failures.
+	callsWindow = 15 * time.Second
+	// A host is reported from this many unanswered calls, if they are at least a tenth of its calls.
+	minUnanswered = 5
+)
+
+// checkCalls names the hosts whose calls get no response from an application, as this cluster's proxies count them.
+// Readiness does not show that: an application can hang, and a route can lead only to endpoints that are down.
+// There is no check if there are no such hosts.
+func checkCalls(w telemetry.Window) []health.Check {
+	type side struct {
+		host     mesh.Host
+		reporter traffic.Reporter
+	}
+	all, failed := map[side]uint64{}, map[side]uint64{}
+	for row := range w.Rows() {
+		if row.From != w.Self || row.Service == "" || row.Reporter == traffic.Passing {
+			continue
+		}
+		key := side{row.Service, row.Reporter}
+		all[key] += row.Ended()
+		if unanswered(&row.Series) {
+			failed[key] += row.Ended()
+		}
+	}
+	var hosts []string
+	for key, n := range failed {
+		if n >= minUnanswered && 10*n >= all[key] {
+			hosts = append(hosts, string(key.host))
+		}
+	}
+	if len(hosts) == 0 {
+		return nil
+	}
+	slices.Sort(hosts)
+	return []health.Check{{
+		ID: "calls", Status: health.Warn,
+		Message: fmt.Sprintf("in the last %v, calls got no response from %s", callsWindow, several.Of(slices.Compact(hosts), mostUnanswered)),
+		Hint:    "'isthmus edges' shows the clients, and 'isthmus explain route' their endpoints; check that those applications respond",
+	}}
+}
+
+// unanswered reports whether a proxy ended the calls of a series with an error, or their client gave up.
+// An application's own error response has no flags, and FI marks an injected fault.
+func unanswered(s *traffic.Series) bool {
+	if s.Protocol == mesh.TCP {
+		// A client's proxy keeps the flag of a failed first attempt. A server's makes only one attempt.
+		return s.Failed() || s.Reporter == traffic.Destination && s.Unreached()
+	}
+	return s.Failed() && s.Flags != "" && !slices.Contains(strings.Split(s.Flags, ","), "FI")
+}
