@@ -24,7 +24,7 @@ func TestCheckWarnsOfUnansweredCalls(t *testing.T) {
 		{"no endpoint is healthy", "east", noEndpoint, 5, 0, 0, true},
 		{"one share of a split fails", "east", noEndpoint, 10, 90, 0, true},
 		{"clients give up on a hung application", "east", traffic.Series{Protocol: mesh.HTTP, Flags: "DC"}, 5, 0, 0, true},
-		{"a TCP server refuses its sidecar", "east", traffic.Series{Reporter: traffic.Destination, Protocol: mesh.TCP, Flags: "UF"}, 5, 0, 0, true},
+		{"a TCP server is dead", "east", traffic.Series{Reporter: traffic.Destination, Protocol: mesh.TCP, Flags: "UF"}, 5, 0, 0, true},
 		{"a TCP client's second attempt succeeds", "east", traffic.Series{Protocol: mesh.TCP, Flags: "UF"}, 5, 0, 0, false},
 		{"the application responds with errors", "east", traffic.Series{Protocol: mesh.HTTP, Code: 503}, 50, 0, 0, false},
 		{"a route injects faults", "east", traffic.Series{Protocol: mesh.HTTP, Code: 503, Flags: "FI"}, 50, 0, 0, false},

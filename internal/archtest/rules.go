@@ -176,7 +176,7 @@ var Rules = []Rule{
 		Name:      "programs are not libraries",
 		Reason:    "what two programs share belongs in a package of its own",
 		Subjects:  []string{"..."},
-		Except:    []string{"cmd/...", "hack/...", "test/meshtest/...", "test/internal/..."},
+		Except:    []string{"cmd/...", "hack/...", "test/meshtest/...", "test/internal/...", "test/scenarios/..."},
 		Reach:     Direct,
 		Forbidden: own("cmd/...", "test/..."),
 	},

@@ -37,6 +37,10 @@ func Main() {
 		err = traffic.Serve(context.Background(), "", name)
 	case config != "":
 		err = runClient(config)
+	case os.Getenv(responderEnv) != "":
+		err = runResponder(os.Getenv(responderEnv))
+	case os.Getenv(callerEnv) != "":
+		err = runCaller()
 	default:
 		return
 	}

@@ -1,0 +1,193 @@
+// Package oracle is a model of the mesh, written from the manual. It predicts what becomes of a flow's calls, and
+// judges a run by its laws. It imports nothing from the product, so that it cannot share the product's mistakes.
+//
+// Where the manual leaves a result open, the model predicts nothing, and only the laws of safety apply.
+package oracle
+
+import (
+	"fmt"
+	"slices"
+
+	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+)
+
+// Verdict is what must become of a flow's calls once an event has settled.
+type Verdict string
+
+// The verdicts.
+const (
+	Open    Verdict = "open"
+	Served  Verdict = "served"
+	Refused Verdict = "refused"
+)
+
+// Expectation is the model's prediction for one flow in one state.
+type Expectation struct {
+	Verdict Verdict
+	// Status is the response to a refused GET or POST, if the manual names one.
+	Status int
+	// Servers may serve the calls. At least one pod of each list in Shares serves some.
+	Servers []string
+	Shares  [][]string
+	// Path and Tag are what the server sees.
+	Path, Tag string
+	// Sticky is not empty if each user stays with one pod. A user keeps that pod for as long as Sticky is the same.
+	Sticky string
+	// Degraded is set if a fault affects the caller, or a pod that the caller would use.
+	Degraded bool
+
+	// Route and Destination are the rules that apply.
+	Route       scenario.Route
+	Destination scenario.Destination
+}
+
+// caller is who makes a flow's calls. A plaintext caller has only a cluster.
+type caller struct{ cluster, namespace, account string }
+
+func callerOf(s scenario.State, f scenario.Flow) (c caller, proxy scenario.Target) {
+	switch f.From {
+	case scenario.Ingress:
+		return caller{scenario.East, "isthmus-system", scenario.Ingress}, scenario.Of(scenario.East, scenario.Ingress)
+	case scenario.Plaintext:
+		return caller{cluster: s.Pod(f.To).Cluster}, ""
+	}
+	p := s.Pod(f.From)
+	return caller{p.Cluster, p.Namespace, p.Name}, p.Part(scenario.Sidecar)
+}
+
+// model answers questions about one flow in one state.
+type model struct {
+	scenario.State
+	flow   scenario.Flow
+	caller caller
+}
+
+// Expect predicts what becomes of a flow's calls.
+func Expect(s scenario.State, f scenario.Flow) Expectation {
+	c, proxy := callerOf(s, f)
+	m := model{s, f, c}
+	var e Expectation
+	switch {
+	case s.Evicted[c.cluster] || !s.Up(proxy):
+		return Expectation{Verdict: Open, Degraded: true}
+	case f.From == scenario.Plaintext:
+		p := s.Pod(f.To)
+		e = Expectation{Verdict: Served, Servers: []string{p.Name}, Path: f.Path(), Degraded: !m.running(p)}
+		if e.Degraded {
+			e.Verdict = Open
+		}
+	default:
+		e = m.routed()
+	}
+	if e.Verdict != Served {
+		return e
+	}
+	admitted := scenario.Filter(e.Servers, func(name string) bool {
+		return m.admits(s.Pod(name), e.Path) && !m.rateLimited(s.Pod(name))
+	})
+	switch {
+	case len(admitted) == 0:
+		e.Verdict = Refused
+	case len(admitted) < len(e.Servers), f.Fail: // a denial is final, wherever the request went
+		e.Verdict = Open
+	}
+	return e
+}
+
+// routed follows a call from the caller's proxy to the pods.
+func (m model) routed() Expectation {
+	service := m.Service(m.flow.To)
+	if m.hides(service.Namespace) {
+		return Expectation{Verdict: Refused}
+	}
+	rule, found, certain := m.route(service)
+	switch {
+	case !certain:
+		return Expectation{Verdict: Open}
+	case m.flow.From == scenario.Ingress && (!found || rule.Route.NoGrant && rule.Route.Reply == 0):
+		return Expectation{Verdict: Refused}
+	}
+	e := Expectation{Verdict: Served, Path: m.flow.Path(), Route: rule.Route}
+	if !found || !matches(rule.Route.Match, m.flow, e.Path) {
+		e.Route = scenario.Route{Backends: []scenario.Backend{{Service: service.Name, Weight: 100}}}
+	}
+	if e.Route.Reply != 0 || rule.Route.NoGrant {
+		return Expectation{Verdict: Refused, Status: e.Route.Reply}
+	}
+	if e.Route.Rewrite {
+		e.Path = scenario.RewrittenPath
+	}
+	if e.Route.Tag {
+		e.Tag = scenario.Tag
+	}
+	for _, b := range e.Route.Backends {
+		if b.Weight > 0 {
+			m.balance(&e, rule, b)
+		}
+	}
+	return e
+}
+
+func matches(match scenario.Match, f scenario.Flow, path string) bool {
+	switch match {
+	case scenario.ByPath:
+		return path == scenario.MarkedPath
+	case scenario.ByHeader:
+		return f.Marked
+	case scenario.ByMethod:
+		return f.Post()
+	}
+	return true
+}
+
+// Check compares one call with the expectation, and describes the difference.
+func (e Expectation) Check(f scenario.Flow, o traffic.Outcome) (Law, string) {
+	request := f.Kind == traffic.CallGet || f.Kind == traffic.CallPost
+	switch {
+	case e.Verdict == Refused && o.Err == "":
+		return AsRuled, fmt.Sprintf("%s served a call that the rules refuse", o.Server)
+	case e.Verdict == Refused && request && e.Status != 0 && o.Status != e.Status:
+		return AsRuled, fmt.Sprintf("got %q, want status %d", o.Err, e.Status)
+	case e.Verdict != Served:
+		return "", ""
+	case o.Err != "":
+		return Available, fmt.Sprintf("%s, although %v can serve it", o.Err, e.Servers)
+	case !slices.Contains(e.Servers, o.Server):
+		return AsRuled, fmt.Sprintf("%s served the call, want one of %v", o.Server, e.Servers)
+	case o.Path != e.Path || o.Tag != e.Tag:
+		return AsRuled, fmt.Sprintf("the server saw path %q and tag %q, want %q and %q", o.Path, o.Tag, e.Path, e.Tag)
+	}
+	return "", ""
+}
+
+// CheckSpread judges how a series of served calls was balanced.
+func (e Expectation) CheckSpread(calls []Call) (Law, string) {
+	homes := map[string]string{}
+	for _, c := range calls {
+		if home, seen := homes[c.User]; e.Sticky != "" && seen && home != c.Server {
+			return Sticky, fmt.Sprintf("%s was served by %s and by %s", c.User, home, c.Server)
+		}
+		homes[c.User] = c.Server
+	}
+	for _, share := range e.Shares {
+		if e.Verdict == Served && !slices.ContainsFunc(calls, func(c Call) bool { return slices.Contains(share, c.Server) }) {
+			return AsRuled, fmt.Sprintf("%v served none of %d calls", share, len(calls))
+		}
+	}
+	return "", ""
+}
+
+// Outage reports whether only faults that the mesh can see stand between a flow and its servers.
+func Outage(s scenario.State, f scenario.Flow) bool {
+	for t, fault := range s.Faults {
+		// A hung TCP server looks like an idle one.
+		if _, _, part := t.Split(); fault == scenario.Hang && part == scenario.App && !f.Kind.HTTP() {
+			return false
+		}
+	}
+	mended := s
+	mended.Faults, mended.Stale = nil, nil
+	e := Expect(s, f)
+	return e.Verdict == Open && e.Degraded && Expect(mended, f).Verdict == Served
+}

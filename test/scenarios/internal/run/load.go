@@ -1,0 +1,201 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
+	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+)
+
+const (
+	// interval is the time between a flow's calls, whatever their responses do.
+	interval = 300 * time.Millisecond
+	// patience exceeds the 8 to 9 s after which the mesh gives up on a silent peer.
+	patience = 15 * time.Second
+	users    = 6
+	// stalledBytes is more than all buffers between a server and a client hold.
+	stalledBytes   = 24 << 20
+	stalledClients = 4
+)
+
+// caller is a traffic.Caller, here or in a pod.
+type caller interface {
+	Do(context.Context, traffic.Call) traffic.Outcome
+	Resume()
+}
+
+// source makes the calls of a flow.
+type source struct {
+	flow          scenario.Flow
+	caller        caller
+	address, host string
+	stalled       sync.WaitGroup
+}
+
+// load sends every flow on a fixed schedule, and records all calls.
+type load struct {
+	scheduled context.Context // ends the schedules
+	end       func()
+	running   sync.WaitGroup
+	sources   map[string]*source // by flow; owned by the test's goroutine
+	callers   map[string]caller  // by pod; likewise
+
+	mu       sync.Mutex // guards the rest
+	lastID   int
+	sent     map[string]int // by flow
+	calls    []oracle.Call
+	receipts map[int][]oracle.Receipt
+}
+
+func newLoad(ctx context.Context) *load {
+	l := &load{sources: map[string]*source{}, callers: map[string]caller{}, sent: map[string]int{}, receipts: map[int][]oracle.Receipt{}}
+	l.scheduled, l.end = context.WithCancel(ctx)
+	return l
+}
+
+// connect starts a flow.
+func (r *runner) connect(f scenario.Flow) (err error) {
+	port := strconv.Itoa(f.Port)
+	s := &source{flow: f}
+	from := r.state.Pod(f.From)
+	switch f.From {
+	case scenario.Ingress:
+		ingress, visitor := r.status().Clusters[0].Ingress, new(traffic.Caller)
+		r.t.Cleanup(visitor.Close)
+		s.caller, s.host, s.address = visitor, scenario.IngressHost(f.To, f.Port), ingress.HTTP
+		if f.Kind == traffic.CallTLS {
+			s.address = ingress.HTTPS
+		}
+	case scenario.Plaintext:
+		from.Cluster, s.host = r.state.Pod(f.To).Cluster, r.pods[f.To].Address
+	default:
+		s.host = r.state.Service(f.To).Host(f.By)
+	}
+	if s.caller == nil {
+		s.address = net.JoinHostPort(s.host, port)
+		if f.Kind != traffic.CallTLS {
+			s.host = s.address
+		}
+		key := from.Cluster + "/" + from.Name
+		if r.load.callers[key] == nil {
+			if r.load.callers[key], err = r.bed.StartCaller(r.t.Context(), from.Cluster, from.Name); err != nil {
+				return err
+			}
+		}
+		s.caller = r.load.callers[key]
+	}
+	r.load.sources[f.Name] = s
+	r.load.running.Go(func() { r.load.schedule(s) })
+	return nil
+}
+
+func (l *load) schedule(s *source) {
+	tick := time.NewTicker(interval * time.Duration(1+s.flow.Bytes>>19)) // large calls are rarer
+	defer tick.Stop()
+	for {
+		select {
+		case <-l.scheduled.Done():
+			return
+		case <-tick.C:
+			l.running.Go(func() { l.call(s, false) })
+		}
+	}
+}
+
+// stop ends the schedules and waits for the calls in flight.
+func (l *load) stop() {
+	l.end()
+	for name := range l.sources {
+		l.resume(name)
+	}
+	l.running.Wait()
+}
+
+func (l *load) stall(flow string) {
+	s := l.sources[flow]
+	for range stalledClients {
+		s.stalled.Go(func() { l.call(s, true) })
+	}
+	time.Sleep(2 * time.Second) // for the buffers to fill; if they have not, the event only tests less
+}
+
+func (l *load) resume(flow string) {
+	l.sources[flow].caller.Resume()
+	l.sources[flow].stalled.Wait()
+}
+
+// call makes and records one call.
+func (l *load) call(s *source, stall bool) oracle.Call {
+	f := s.flow
+	l.mu.Lock()
+	l.lastID++
+	l.sent[f.Name]++
+	id, user := l.lastID, fmt.Sprint("user-", l.sent[f.Name]%users)
+	l.mu.Unlock()
+	call := traffic.Call{
+		Order: traffic.Order{
+			ID: id, Kind: f.Kind, Up: f.Bytes, Down: f.Bytes, Work: time.Duration(f.WorkMs) * time.Millisecond, Fail: f.Fail, Abrupt: f.Abrupt,
+		},
+		Address: s.address, Host: s.host, Path: f.Path() + "?" + scenario.UserParameter + "=" + user,
+		Header: map[string]string{scenario.UserHeader: user},
+		Slow:   f.Slow, Pause: time.Duration(f.PauseMs) * time.Millisecond, Reuse: f.Reuse, Patience: patience,
+	}
+	if f.Kind == traffic.CallGet {
+		call.Up = 0
+	}
+	if f.Marked {
+		call.Header[scenario.MarkedHeader] = "yes"
+	}
+	if f.Token != scenario.NoToken {
+		call.Header["authorization"] = "Bearer " + f.Token.JWT()
+	}
+	if stall {
+		call.Stall, call.Down, call.Patience = true, stalledBytes, time.Hour
+	}
+	c := oracle.Call{Flow: f, User: user, Stalled: stall, Start: time.Now()}
+	c.Outcome = s.caller.Do(context.Background(), call)
+	if f.Kind == traffic.CallSend && c.Err == "" {
+		c.Answer, c.Err = l.arrival(id)
+	}
+	c.End = time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calls = append(l.calls, c)
+	return c
+}
+
+// arrival waits until a server has received the whole of a call that has no response.
+func (l *load) arrival(id int) (a traffic.Answer, failure string) {
+	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		l.mu.Lock()
+		complete := scenario.Filter(l.receipts[id], func(r oracle.Receipt) bool { return r.Stage == traffic.Complete })
+		l.mu.Unlock()
+		if len(complete) > 0 {
+			return complete[0].Answer, ""
+		}
+	}
+	return a, "the client wrote and closed, but the bytes did not arrive"
+}
+
+func (l *load) receive(r traffic.Receipt) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.receipts[r.ID] = append(l.receipts[r.ID], oracle.Receipt{Receipt: r, At: time.Now()})
+}
+
+func (l *load) history(steps []oracle.Step) oracle.History {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := oracle.History{Steps: steps, Calls: slices.Clone(l.calls), Receipts: l.receipts}
+	l.receipts = map[int][]oracle.Receipt{} // late ones are dropped
+	slices.SortFunc(h.Calls, func(a, b oracle.Call) int { return cmp.Compare(a.ID, b.ID) })
+	return h
+}

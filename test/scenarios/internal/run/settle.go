@@ -1,0 +1,107 @@
+package run
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
+	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+)
+
+// settle verifies every flow against its expectation, and returns the flows for which that did not succeed.
+func (r *runner) settle() (unsettled []string) {
+	// A flow that has broken a law would cost a deadline at every event.
+	flows := scenario.Filter(r.state.Flows, func(f scenario.Flow) bool {
+		return !slices.ContainsFunc(r.violations, func(v oracle.Violation) bool { return v.Flow.Name == f.Name }) &&
+			!r.known(r.violation(oracle.Available, f, ""))
+	})
+	var settled sync.Map
+	var all sync.WaitGroup
+	for _, f := range flows {
+		all.Go(func() { settled.Store(f.Name, r.settleFlow(f)) })
+	}
+	all.Wait()
+	for _, f := range r.state.Flows {
+		if ok, _ := settled.Load(f.Name); ok != true {
+			unsettled = append(unsettled, f.Name)
+		}
+	}
+	if i := slices.IndexFunc(r.state.Flows, r.newOutage); i >= 0 {
+		r.awaitReport(r.state.Flows[i])
+	}
+	return unsettled
+}
+
+// newOutage reports whether the last event has left a flow without a way to its servers.
+func (r *runner) newOutage(f scenario.Flow) bool {
+	n := len(r.steps)
+	return n > 1 && oracle.Outage(r.state, f) && !oracle.Outage(r.steps[n-2].After, f) && !r.known(r.violation(oracle.Reported, f, ""))
+}
+
+// settleFlow sends series of calls until a whole series meets the expectation. Later series are longer and further
+// apart, so that a flow of which a part fails does not pass by luck.
+func (r *runner) settleFlow(f scenario.Flow) bool {
+	e := oracle.Expect(r.state, f)
+	if e.Verdict == oracle.Open {
+		return true
+	}
+	end := time.Now().Add(r.Deadline)
+	for n, pause := 1, 200*time.Millisecond; ; n, pause = n+1, min(2*pause, r.Deadline/6) {
+		last := time.Now().After(end)
+		law, detail := r.series(f, e, min(n+1, 6))
+		if law == "" {
+			return true
+		}
+		if last || r.known(r.violation(law, f, "")) {
+			r.violate(law, f, detail)
+			return false
+		}
+		time.Sleep(pause)
+	}
+}
+
+// series sends rounds of one call for each user, and returns the first difference from the expectation.
+func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (oracle.Law, string) {
+	if e.Verdict == oracle.Refused && f.Kind == traffic.CallSend {
+		return "", "" // it would take the client's whole patience; the history shows what got through
+	}
+	calls := make([]oracle.Call, rounds*users)
+	for round := range slices.Chunk(calls, users) {
+		var all sync.WaitGroup
+		for i := range round {
+			all.Go(func() { round[i] = r.load.call(r.load.sources[f.Name], false) })
+		}
+		all.Wait()
+		for _, c := range round {
+			if law, detail := e.Check(f, c.Outcome); law != "" {
+				return law, detail
+			}
+		}
+	}
+	return e.CheckSpread(calls)
+}
+
+// awaitReport waits until check reports something new in some cluster, or the flow turns out to work.
+func (r *runner) awaitReport(f scenario.Flow) {
+	problem := await(r.Deadline, func() string {
+		for _, c := range r.state.Members() {
+			if !r.state.Up(scenario.Of(c, scenario.ControlPlane)) {
+				return "" // check fails if it cannot reach the control plane
+			}
+			if news := scenario.Filter(r.check(c), func(c check) bool { return !slices.Contains(r.warnings, c.ID) }); len(news) > 0 {
+				r.t.Logf("check reports %v", news)
+				return ""
+			}
+		}
+		c := r.load.call(r.load.sources[f.Name], false)
+		if c.Err == "" {
+			return ""
+		}
+		return "check passes in every cluster, but calls fail: " + c.Err
+	})
+	if problem != "" {
+		r.violate(oracle.Reported, f, problem)
+	}
+}

@@ -1,0 +1,217 @@
+package scenario
+
+import (
+	"maps"
+	"slices"
+
+	"isthmus.dev/isthmus/test/internal/traffic"
+)
+
+// State is the mesh between two events. After returns a new one, so a State never changes.
+type State struct {
+	*Scenario
+	// Pods are those that exist now. Rules have one entry for each cluster that has the object.
+	Pods  []Pod
+	Rules []Rule
+	// Faults maps each broken target to the action that broke it.
+	Faults           map[Target]Action
+	Evicted, Drained map[string]bool
+	// Stale holds the targets whose failure or recovery may not have reached every proxy, because of a ControlFault.
+	Stale map[Target]bool
+	// Rotating is set while a rotation may be waiting for the faults to end.
+	Rotating bool
+}
+
+// Start returns the state before the first event.
+func (s *Scenario) Start() State {
+	state := State{
+		Scenario: s, Pods: s.Pods,
+		Faults: map[Target]Action{}, Evicted: map[string]bool{}, Drained: map[string]bool{}, Stale: map[Target]bool{},
+	}
+	for _, r := range s.Rules {
+		state = state.After(Event{Do: Apply, Rule: &r})
+	}
+	return state
+}
+
+// Pod returns the pod with the name, or the zero value.
+func (s State) Pod(name string) Pod { return find(s.Pods, func(p Pod) bool { return p.Name == name }) }
+
+// Members returns the clusters that have not been evicted.
+func (s State) Members() []string {
+	return Filter(s.ClusterNames(), func(c string) bool { return !s.Evicted[c] })
+}
+
+// ClustersOf returns where a rule is applied or deleted.
+func (s State) ClustersOf(r Rule) []string {
+	return Filter(s.Members(), func(c string) bool {
+		if (r.Kind == ServiceExport || r.Kind == GlobalService) && !slices.Contains(s.Service(r.Service).Clusters, c) {
+			return false
+		}
+		return r.Cluster == "" || r.Cluster == c
+	})
+}
+
+// Stored returns the version of a rule that a cluster has.
+func (s State) Stored(cluster string, r Rule) (Rule, bool) {
+	stored := find(s.Rules, func(o Rule) bool { return o.Cluster == cluster && o.Key() == r.Key() })
+	return stored, stored.Kind != ""
+}
+
+// Up reports whether none of the targets has a fault.
+func (s State) Up(targets ...Target) bool {
+	return !slices.ContainsFunc(targets, func(t Target) bool { return s.Faults[t] != "" })
+}
+
+func (s State) anyFault(match func(part string, a Action) bool) bool {
+	for t, a := range s.Faults {
+		if _, _, part := t.Split(); match(part, a) {
+			return true
+		}
+	}
+	return false
+}
+
+// ControlFault reports whether a control plane, a gateway or a link is down, so that news may not travel.
+func (s State) ControlFault() bool {
+	return s.anyFault(func(part string, _ Action) bool { return part == "" || part == ControlPlane || part == Gateway })
+}
+
+// Stalled reports whether clients have stopped reading.
+func (s State) Stalled() bool { return s.anyFault(func(_ string, a Action) bool { return a == Stall }) }
+
+// Allows reports whether an event is possible now, with an effect that the manual defines.
+func (s State) Allows(e Event) bool {
+	owner, pod, part := e.Target.Split()
+	member := slices.Contains(s.Members(), owner)
+	exists := member && (pod == "" || s.Pod(pod).Cluster == owner)
+	// A proxy becomes ready only when it has reached its control plane.
+	canStart := part == "" || part == App || part == ControlPlane || s.Up(Of(owner, ControlPlane))
+	switch e.Do {
+	case Apply, Delete:
+		return e.Rule != nil && s.allowsRule(e.Do, *e.Rule)
+	case Add:
+		return e.Pod != nil && !s.ControlFault() && s.Pod(e.Pod.Name).Name == "" && !s.Evicted[e.Pod.Cluster] &&
+			slices.Contains(s.Service(e.Pod.Service).Clusters, e.Pod.Cluster)
+	case Remove:
+		return e.Pod != nil && !s.ControlFault() && !s.Stalled() && s.Pod(e.Pod.Name) == *e.Pod && !s.Evicted[e.Pod.Cluster] &&
+			s.Up(e.Pod.Part(App), e.Pod.Part(Sidecar))
+	case Kill, Hang, Cut:
+		return exists && s.Up(e.Target) && (part == "") == (e.Do == Cut)
+	case Restart:
+		return exists && part != "" && s.Up(e.Target) && canStart && (!s.Stalled() || part == ControlPlane)
+	case Stall:
+		f := s.Flow(owner)
+		return part == Readers && f.Kind == traffic.CallGet && !f.Fail && !s.Stalled()
+	case Restore:
+		return !s.Up(e.Target) && canStart
+	case Rotate:
+		// Another member must hold the recovery file.
+		return !s.Rotating && len(s.Members()) > 1 && !s.ControlFault()
+	case Rejoin, Evict:
+		return member && part == "" && owner != East && !s.Rotating &&
+			!s.anyFault(func(part string, _ Action) bool { return part != App })
+	case Drain, Undrain:
+		return member && part == "" && s.Clusters > 1 && !s.ControlFault() && !s.Stalled() && s.Drained[owner] == (e.Do == Undrain)
+	}
+	return false
+}
+
+func (s State) allowsRule(do Action, r Rule) bool {
+	// A hung proxy keeps its old rules for any length of time.
+	if s.anyFault(func(part string, a Action) bool { return a == Hang && part != App && part != ControlPlane }) {
+		return false
+	}
+	// So do importers that cannot reach the exporter, unless a rule of their own replaces the exported one.
+	if r.Exported() && s.ControlFault() && (do == Delete || r.Cluster != "" || r.Kind == ServiceExport) {
+		return false
+	}
+	clusters := s.ClustersOf(r)
+	for _, c := range clusters {
+		if _, stored := s.Stored(c, r); !s.Up(Of(c, ControlPlane)) || do == Delete && !stored {
+			return false
+		}
+	}
+	return len(clusters) > 0 && (r.Service == "" || s.Service(r.Service).Name != "")
+}
+
+// After returns the state that an event leads to.
+func (s State) After(e Event) State {
+	s.Faults, s.Stale = maps.Clone(s.Faults), maps.Clone(s.Stale)
+	s.Evicted, s.Drained = maps.Clone(s.Evicted), maps.Clone(s.Drained)
+	owner, _, part := e.Target.Split()
+	switch e.Do {
+	case Apply, Delete:
+		for _, c := range s.ClustersOf(*e.Rule) {
+			r := *e.Rule
+			r.Cluster = c
+			s.Rules = Filter(s.Rules, func(o Rule) bool { return o.Cluster != c || o.Key() != r.Key() })
+			if e.Do == Apply {
+				s.Rules = append(s.Rules, r)
+			}
+		}
+	case Add:
+		s.Pods = append(slices.Clone(s.Pods), *e.Pod)
+	case Remove:
+		s.Pods = Filter(s.Pods, func(p Pod) bool { return p != *e.Pod })
+	case Kill, Hang, Cut, Stall:
+		s.Faults[e.Target] = e.Do
+	case Restart:
+		s.Stale[e.Target] = true
+	case Restore:
+		// Restoring a link also restores the cluster's proxies and control plane.
+		maps.DeleteFunc(s.Faults, func(t Target, _ Action) bool {
+			cluster, _, p := t.Split()
+			return t == e.Target || part == "" && cluster == owner && p != App
+		})
+	case Rotate:
+		s.Rotating = true
+	case Evict:
+		s.Evicted[owner] = true
+		maps.DeleteFunc(s.Faults, func(t Target, _ Action) bool { cluster, _, _ := t.Split(); return cluster == owner })
+	case Drain, Undrain:
+		s.Drained[owner] = e.Do == Drain
+	}
+	for t := range s.Faults {
+		s.Stale[t] = true
+	}
+	if !s.ControlFault() {
+		clear(s.Stale)
+	}
+	s.Rotating = s.Rotating && len(s.Faults) > 0
+	return s
+}
+
+// During returns the state while an event is under way. For a harmless event, that is the state after it.
+func (s State) During(e Event) State {
+	owner, _, _ := e.Target.Split()
+	switch {
+	case e.Do == Restart:
+		return s.After(Event{Do: Kill, Target: e.Target})
+	case e.Do == Rejoin:
+		return s.After(Event{Do: Cut, Target: Target(owner)})
+	case e.Do == Add && e.Pod.NoProbe: // it is ready before its application listens
+		return s.After(e).After(Event{Do: Kill, Target: e.Pod.Part(App)})
+	case e.Rule != nil && e.Rule.Kind == ServiceExport: // it closes the connections to the exporter's pods
+		for _, p := range s.Pods {
+			if p.Service == e.Rule.Service && slices.Contains(s.ClustersOf(*e.Rule), p.Cluster) {
+				s = s.After(Event{Do: Kill, Target: p.Part(Sidecar)})
+			}
+		}
+		return s
+	}
+	return s.After(e)
+}
+
+// Repairs returns the events that end all faults.
+func (s State) Repairs() []Event {
+	var events []Event
+	for len(s.Faults) > 0 {
+		for _, t := range slices.Sorted(maps.Keys(s.Faults)) {
+			if e := (Event{Do: Restore, Target: t}); s.Allows(e) {
+				events, s = append(events, e), s.After(e)
+			}
+		}
+	}
+	return events
+}

@@ -1,0 +1,11 @@
+# Law: check reports a fault that makes traffic fail. The pod stays ready, so only the failed calls show the fault.
+clusters: 1
+services:
+- {name: web, namespace: shop, clusters: [east]}
+pods:
+- {name: web-1, cluster: east, namespace: shop, service: web, version: v1, noProbe: true}
+- {name: client-1, cluster: east, namespace: shop}
+flows:
+- {name: flow-1, from: client-1, to: web, port: 7000, kind: tcp, bytes: 100}
+events:
+- {do: kill, target: east/web-1/app}
