@@ -2,7 +2,7 @@
 // and Envoy can restart during that time.
 //
 // This package only wires the parts together. They are below proxy/internal: identity, envoy, xdsproxy, health, telemetry,
-// drain, external, ondemand, revocation, suspect and sourcelimit.
+// drain, external, ondemand, revocation, suspect, deadport and sourcelimit.
 package agent
 
 import (
@@ -26,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
+	"isthmus.dev/isthmus/proxy/internal/deadport"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
 	"isthmus.dev/isthmus/proxy/internal/external"
 	"isthmus.dev/isthmus/proxy/internal/gatewaysecrets"
@@ -53,6 +54,7 @@ type Agent struct {
 	envoy       *envoy.Supervisor
 	telemetry   *telemetry.Pipeline
 	suspects    *suspect.Detector
+	deadPorts   *deadport.Guard
 	secrets     *gatewaysecrets.Store // nil unless the proxy reads Kubernetes Secrets
 	external    *external.Hosts       // nil unless the proxy resolves external names
 	loader      *ondemand.Loader
@@ -127,10 +129,12 @@ func (a *Agent) wire() error {
 	}
 	a.telemetry = telemetry.New(telemetry.Config{Instance: cfg.Instance, Party: a.identity.Party, Runtime: a.envoy.Runtime, Log: cfg.Log})
 	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
+	a.deadPorts = deadport.New(cfg.Log)
 	a.wireExternal(state)
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
+		Inbound: a.deadPorts,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
@@ -183,7 +187,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 	parts := []func(context.Context) error{
 		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources, a.findSuspects, a.followSecrets,
-		a.loader.Run, a.runExternal, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
+		a.loader.Run, a.runExternal, a.deadPorts.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
 	}
 	for _, server := range []struct {
 		enabled bool

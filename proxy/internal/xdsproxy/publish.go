@@ -76,6 +76,9 @@ func (p *publisher) publish(state xds.State) {
 	if state = p.ports.apply(p.files.apply(state)); p.cfg.Overlay != nil {
 		state = p.cfg.Overlay.Apply(state)
 	}
+	if p.cfg.Inbound != nil {
+		state = p.cfg.Inbound.Apply(state)
+	}
 	if p.cfg.Demand != nil {
 		state = p.cfg.Demand.Apply(state)
 	}

@@ -63,6 +63,7 @@ type Config struct {
 	Identity Identity
 	Envoy    Envoy
 	Overlay  Overlay // may be nil
+	Inbound  Overlay // closes the ports of a dead application; may be nil
 	Secrets  Overlay // adds the keys that a gateway reads itself; may be nil
 	Demand   Demand  // nil: the proxy requests every host
 	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.
@@ -186,7 +187,7 @@ func (h *Proxy) run(ctx context.Context) error {
 	defer h.link.close()
 	var passed <-chan time.Time // nil: nothing waits for time to pass
 	var poll <-chan time.Time   // nil: no certificate file is in use
-	var overlaid, rekeyed, demanded <-chan struct{}
+	var overlaid, closed, rekeyed, demanded <-chan struct{}
 	if h.cfg.Demand != nil {
 		demanded = h.cfg.Demand.Watch(ctx)
 	}
@@ -195,6 +196,9 @@ func (h *Proxy) run(ctx context.Context) error {
 	}
 	if h.cfg.Overlay != nil {
 		overlaid = h.cfg.Overlay.Watch(ctx)
+	}
+	if h.cfg.Inbound != nil {
+		closed = h.cfg.Inbound.Watch(ctx)
 	}
 	for {
 		if poll == nil && len(h.files.secrets) > 0 {
@@ -214,6 +218,8 @@ func (h *Proxy) run(ctx context.Context) error {
 			h.publishKnown()
 			h.link.renew()
 		case <-overlaid:
+			h.publishKnown()
+		case <-closed:
 			h.publishKnown()
 		case <-h.unpad:
 			h.publishKnown()
