@@ -42,14 +42,15 @@ var destinationRuleFields = fieldTable([]field{
 
 // policyFields are what a rule says of connections, for a host, a subset or a port.
 var policyFields = slices.Concat(poolFields, []field{
-	{path: "outlierDetection.consecutive5xxErrors", standard: "5", producer: allow, note: "Counts only responses, not connection failures.", test: "config TestPolicyValues"},
-	{path: "outlierDetection.consecutiveGatewayErrors", standard: "0 (off)", producer: allow, note: "Counts only responses, not connection failures.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.consecutive5xxErrors", standard: "5", producer: allow, note: "Timeouts and connection failures count too, unless `splitExternalLocalOriginErrors` is set.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.consecutiveGatewayErrors", standard: "0 (off)", producer: allow, note: "Timeouts and connection failures count too, unless `splitExternalLocalOriginErrors` is set.", test: "config TestPolicyValues"},
 	{path: "outlierDetection.outlierDetectionHttpErrorCodes", standard: "500 to 599", producer: allow, note: "The status codes that count as errors.", test: "config TestPolicyValues"},
-	{path: "outlierDetection.consecutiveLocalOriginFailures", standard: "5", ours: "4 for HTTP, 1 for TCP", producer: allow, test: "config TestPolicyValues"},
-	{path: "outlierDetection.splitExternalLocalOriginErrors", standard: "false", ours: "true", producer: allow, note: "Has no effect: connection failures are always counted separately from responses.", test: "config TestIstioAcceptsAndIgnores"},
+	{path: "outlierDetection.consecutiveLocalOriginFailures", standard: "5", ours: "4 for HTTP, 1 for TCP", producer: allow, note: "Applies where connection failures are counted separately.", test: "config TestPolicyValues"},
+	{path: "outlierDetection.splitExternalLocalOriginErrors", standard: "false", producer: allow,
+		note: "Counts connection failures separately from responses; timeouts then do not eject a hung application. Always on for TCP ports, and if no response counts as an error.", test: "config TestOutlierDetectionKeepsFailover"},
 	{path: "outlierDetection.interval", standard: "10s", ours: "1s without `outlierDetection`", producer: allow, note: "Importing clusters clamp it to 100 ms–1 min.", test: "config TestPolicyValues"},
 	{path: "outlierDetection.baseEjectionTime", standard: "30s", ours: "1s without `outlierDetection`", producer: allow, note: "Importing clusters clamp it to 100 ms–5 min.", test: "config TestPolicyValues"},
-	{path: "outlierDetection.maxEjectionPercent", standard: "10", ours: "100 without `outlierDetection`", producer: allow, test: "config TestPolicyValues"},
+	{path: "outlierDetection.maxEjectionPercent", standard: "10", ours: "100 on TCP ports, and without `outlierDetection`", producer: allow, test: "config TestPolicyValues"},
 	{path: "outlierDetection.consecutiveErrors", producer: leave, note: "Deprecated, and ignored with a warning. Istio ignores it too.", test: "config TestIstioAcceptsAndIgnores"},
 	{path: "outlierDetection.minHealthPercent", standard: "0", ours: "1 without `outlierDetection`", producer: allow, test: "config TestPolicyValues"},
 }, balanceFields, clientTLSFields)
@@ -216,11 +217,18 @@ func (m *maker) ejection(o *istio.OutlierDetection, at []any) *rule.Part {
 	for _, http := range []bool{true, false} {
 		d := resilience.Ejection(http)
 		d.Interval, d.BaseEjectionTime, d.MaxEjectionTime = durationpb.New(interval), durationpb.New(base), durationpb.New(max(base, envoysLongestEjection))
-		d.MaxEjectionPercent = most
 		answers(d, o)
-		encoded := rule.Encode(&clusterv3.Cluster{
-			OutlierDetection: d, CommonLbConfig: resilience.Panic(float64(panicBelow.Value)),
-		})
+		lb := resilience.Panic(float64(panicBelow.Value))
+		if http || o.MaxEjectionPercent > 0 {
+			d.MaxEjectionPercent = most
+		} else if panicBelow.Value == 0 {
+			// Only ejection makes TCP connections fail over, and no client's bad requests can cause it: the default cap has no use.
+			lb = resilience.LastResort()
+		}
+		// When Envoy counts them separately, each new request resets the count of timeouts, and a hung application stays in use.
+		countsErrors := d.Consecutive_5Xx != nil || d.ConsecutiveGatewayFailure != nil
+		d.SplitExternalLocalOriginErrors = o.SplitExternalLocalOriginErrors || !http || !countsErrors
+		encoded := rule.Encode(&clusterv3.Cluster{OutlierDetection: d, CommonLbConfig: lb})
 		if http {
 			part.HTTP = encoded
 		} else {

@@ -295,3 +295,24 @@ func TestFaults(t *testing.T) {
 		}
 	}
 }
+
+func TestOutlierDetectionKeepsFailover(t *testing.T) {
+	for _, c := range []struct {
+		reason, written string
+		http, split     bool
+		percent         uint32
+		panicBelow      float64
+	}{
+		{"timeouts count as errors, as in Istio", `{}`, true, false, 10, 0},
+		{"unless the rule separates them", `{"splitExternalLocalOriginErrors":true}`, true, true, 10, 0},
+		{"connection failures still eject if responses do not", `{"consecutive5xxErrors":0}`, true, true, 10, 0},
+		{"TCP fails over only by ejection, so it has no default cap", `{}`, false, true, 100, 1},
+		{"a written cap applies to TCP", `{"maxEjectionPercent":50}`, false, true, 50, 0},
+	} {
+		got := clusterOf(t, `{"outlierDetection":`+c.written+`}`, c.http)
+		d, below := got.OutlierDetection, got.CommonLbConfig.HealthyPanicThreshold.GetValue()
+		if d.SplitExternalLocalOriginErrors != c.split || d.MaxEjectionPercent.Value != c.percent || below != c.panicBelow {
+			t.Errorf("%s: %s gives %v, and panic below %v%%", c.reason, c.written, d, below)
+		}
+	}
+}

@@ -87,7 +87,8 @@ func TestProducerClamps(t *testing.T) {
 	if err := errors.Join(proto.Unmarshal(routes.HTTP[0].Other, action), proto.Unmarshal(slices.Concat(policy.Pool.HTTP, policy.Ejection.HTTP), cluster)); err != nil {
 		t.Fatal(err)
 	}
-	if len(routes.Hosts) != 1 || action.Timeout.AsDuration() != maxProducerTimeout || action.RetryPolicy.NumRetries.Value != maxProducerAttempts ||
+	const failover = 6 // retries that are added to those of a rule with a long backoff
+	if len(routes.Hosts) != 1 || action.Timeout.AsDuration() != maxProducerTimeout || action.RetryPolicy.NumRetries.Value != maxProducerAttempts+failover ||
 		action.RetryPolicy.PerTryTimeout.AsDuration() != maxProducerPerTry || action.RetryPolicy.RetryBackOff.BaseInterval.AsDuration() != maxProducerPause ||
 		action.RetryPolicy.RetryPriority == nil {
 		t.Errorf("the routes are not bounded: %v %v", routes.Hosts, action)

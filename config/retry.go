@@ -15,15 +15,16 @@ const maxAttempts = 100
 
 // retryFields are those of a VirtualService that say when a request is tried again.
 var retryFields = []field{
-	{path: "spec.http.retries.attempts", standard: "2", ours: "12, but only if the request never reached the server; error responses are retried only if `retries` is set", producer: allow, note: "Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
+	{path: "spec.http.retries.attempts", standard: "2", ours: "error responses are retried only if `retries` is set", producer: allow,
+		note: "How often a request that reached an application may be repeated. Failover has 12 more retries for attempts that reached none. `0` turns off both. Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.perTryTimeout", standard: "timeout", producer: allow, note: "Importing clusters clamp it to 25 ms–1 min.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.retryOn", standard: "connect-failure,refused-stream,unavailable,cancelled",
-		ours: "also `reset-before-request`, and `reset` for GET, HEAD, OPTIONS and TRACE", producer: allow,
+		ours: "any list also covers requests that reached no application, and `reset` for GET, HEAD, OPTIONS and TRACE", producer: allow,
 		note: "A built-in retry budget limits retries of error responses to 20% of the requests of the last 10 s, with a minimum of 20 retries. Retries of failed connections do not count against it.", test: "translate TestRetriesOfAnswers"},
-	{path: "spec.http.retries.retryRemoteLocalities", standard: "false", ours: "true: a request moves to the next zone or cluster after two failed attempts (three with `attempts: 3`, four with 12 or more)", producer: leave,
+	{path: "spec.http.retries.retryRemoteLocalities", standard: "false", ours: "true: a request moves to the next zone or cluster after two failed attempts (one with `attempts: 1`, three with `attempts: 3`, four with 12 or more)", producer: leave,
 		note: "`false` keeps retries in the locality of the first attempt.", test: "rule/resilience TestWhereRetriesGo"},
 	{path: "spec.http.retries.retryIgnorePreviousHosts", standard: "true", producer: allow, note: "`false` allows a retry on the endpoint that failed.", test: "rule/resilience TestWhereRetriesGo"},
-	{path: "spec.http.retries.backoff", standard: "25ms", ours: "5ms", producer: allow, note: "Base of the exponential backoff with jitter; the maximum is ten times the base. Importing clusters clamp it to 5 ms–10 s.", test: "rule/resilience TestWhereRetriesGo"},
+	{path: "spec.http.retries.backoff", standard: "25ms", ours: "5ms", producer: allow, note: "Base of the exponential backoff with jitter; the maximum is ten times the base. It also delays failover, which gets fewer retries above 50 ms. Importing clusters clamp it to 5 ms–10 s.", test: "rule/resilience TestWhereRetriesGo"},
 }
 
 // retries are nil where the rule says nothing of them.

@@ -171,8 +171,8 @@ type HTTP struct {
 	ReplyPort uint32
 	// MayLoop makes a gateway redirect a request even to its own URL, as the Gateway API requires.
 	MayLoop bool
-	// Answers says which answers are retried, as the fields of a Struct; the budget for such retries lacks the cluster. It
-	// is nil where the rule asks for none.
+	// Answers says which answers are retried and how often, as the fields of a Struct; the budget for such retries lacks the
+	// cluster. It is nil where the rule asks for no retries.
 	Answers Fragment
 	// Targets share the requests, at least one unless there is a Reply.
 	Targets []Target

@@ -52,14 +52,13 @@ func askedWhere(server *rule.Authorizer, prefix string) *extauthzv3.ExtAuthz {
 		Value:  &matcherv3.ValueMatcher{MatchPattern: &matcherv3.ValueMatcher_StringMatch{StringMatch: &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Exact{Exact: "denied"}}}},
 	}}
 	if server.GRPC {
-		out.Services = &extauthzv3.ExtAuthz_GrpcService{GrpcService: &corev3.GrpcService{
-			TargetSpecifier: &corev3.GrpcService_EnvoyGrpc_{EnvoyGrpc: &corev3.GrpcService_EnvoyGrpc{ClusterName: cluster}},
-		}}
+		out.Services = &extauthzv3.ExtAuthz_GrpcService{GrpcService: repeatableCalls.grpc(cluster)}
 		return out
 	}
-	out.Services = &extauthzv3.ExtAuthz_HttpService{HttpService: &extauthzv3.HttpService{ServerUri: &corev3.HttpUri{
-		HttpUpstreamType: &corev3.HttpUri_Cluster{Cluster: cluster},
-	}}}
+	out.Services = &extauthzv3.ExtAuthz_HttpService{HttpService: &extauthzv3.HttpService{
+		ServerUri:   &corev3.HttpUri{HttpUpstreamType: &corev3.HttpUri_Cluster{Cluster: cluster}},
+		RetryPolicy: repeatableCalls.policy, AuthorizationRequest: &extauthzv3.AuthorizationRequest{HeadersToAdd: repeatableCalls.headers},
+	}}
 	return out
 }
 

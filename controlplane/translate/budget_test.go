@@ -214,7 +214,7 @@ func TestManyInFlight(t *testing.T) {
 	}
 }
 
-// TestBudgetWhereAsked: the budget's filter is disabled, and only routes that retry responses enable it.
+// TestBudgetWhereAsked: the budget's filter is disabled, and only routes that set retries enable it.
 func TestBudgetWhereAsked(t *testing.T) {
 	const rules = `
 apiVersion: networking.istio.io/v1
@@ -235,7 +235,7 @@ spec:
 	}{
 		{"the port's route asks for retries of answers", "5xx", 8080, true},
 		{"another port's does", "5xx", 9999, false},
-		{"the route asks for retries of connections", "reset,connect-failure", 8080, false},
+		{"the route asks for retries of connections", "reset,connect-failure", 8080, true},
 	} {
 		s := exporting(t, false, fmt.Sprintf(rules, c.port, c.retryOn), nil)
 		vip := s.VIPs[reviews.ClusterSetHost()]
@@ -248,8 +248,8 @@ spec:
 		if err := m.HttpFilters[len(m.HttpFilters)-1].GetTypedConfig().UnmarshalTo(&r); err != nil {
 			t.Fatal(err)
 		}
-		if f := r.UpstreamHttpFilters[0]; !f.Disabled || !f.GetTypedConfig().MessageIs(&luav3.Lua{}) {
-			t.Errorf("%s: the first upstream filter is %v, want the budget, disabled", c.why, f)
+		if f := r.UpstreamHttpFilters[1]; !f.Disabled || !f.GetTypedConfig().MessageIs(&luav3.Lua{}) {
+			t.Errorf("%s: the second upstream filter is %v, want the budget, disabled", c.why, f)
 		}
 		routes := resourceOf[*routev3.RouteConfiguration](t, s, "shop", xds.RouteType, RouteName(reviews.ClusterSetHost(), 8080))
 		if got := strings.Contains(routes.String(), "LuaPerRoute"); got != c.want {

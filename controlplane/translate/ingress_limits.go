@@ -10,6 +10,7 @@ import (
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/rule"
@@ -136,7 +137,9 @@ func withRaisedLimits(r *rule.HTTP, s rule.GatewaySettings) *rule.HTTP {
 	if idle > 0 && wait >= idle {
 		// The route's own timers must fire first: only they lead to a retry. Attempts that time out do not count as traffic.
 		if action.GetTimeout().AsDuration() == 0 {
-			wait *= time.Duration(action.GetRetryPolicy().GetNumRetries().GetValue() + 1)
+			limits := &structpb.Struct{}
+			mustDecode(r.Answers, limits)
+			wait *= time.Duration(limits.GetFields()["attempts"].GetNumberValue() + 1)
 		}
 		longer := rule.Encode(&routev3.RouteAction{IdleTimeout: duration(wait + time.Second)})
 		if out.Other = slices.Concat(r.Other, longer); r.Idempotent != nil {
@@ -144,7 +147,7 @@ func withRaisedLimits(r *rule.HTTP, s rule.GatewaySettings) *rule.HTTP {
 		}
 	}
 	// Envoy retries or mirrors a request only if its body fits into the buffer.
-	if !s.BufferBytes.Set && (r.Answers != nil || perTry > 0 || len(r.Mirrors) > 0) {
+	if !s.BufferBytes.Set && (r.Answers != nil || len(r.Mirrors) > 0) {
 		out.Route = slices.Concat(r.Route, replayBuffer)
 	}
 	return &out

@@ -90,8 +90,7 @@ func counter(g rule.Guard, services []*mesh.Service) bool {
 
 // askedToCount completes the filter that asks a server: where it is.
 func askedToCount(c *rule.Counter) *corev3.TypedExtensionConfig {
-	where := rule.Encode(&sharedv3.RateLimit{RateLimitService: &ratelimitconfigv3.RateLimitServiceConfig{GrpcService: &corev3.GrpcService{
-		TargetSpecifier: &corev3.GrpcService_EnvoyGrpc_{EnvoyGrpc: &corev3.GrpcService_EnvoyGrpc{ClusterName: ClusterName(c.Server.Port, "", c.Server.Host)}},
-	}}})
+	server := countedCalls.grpc(ClusterName(c.Server.Port, "", c.Server.Host))
+	where := rule.Encode(&sharedv3.RateLimit{RateLimitService: &ratelimitconfigv3.RateLimitServiceConfig{GrpcService: server}})
 	return &corev3.TypedExtensionConfig{Name: c.Object.String(), TypedConfig: encoded(&sharedv3.RateLimit{}, slices.Concat(c.Asks, where))}
 }

@@ -65,9 +65,11 @@ func addMirrorQueue(out Resources) {
 }
 
 func mirrorManager() *hcmv3.HttpConnectionManager {
+	_, unsent := resilience.Policies(nil) // a copy fails over, but never reaches an application twice
 	forward := &routev3.Route{Match: rule.AnyPath(), Action: &routev3.Route_Route{Route: &routev3.RouteAction{
 		ClusterSpecifier: &routev3.RouteAction_ClusterHeader{ClusterHeader: mirrorHeader},
 		Timeout:          duration(0),
+		RetryPolicy:      unsent,
 	}}}
 	return &hcmv3.HttpConnectionManager{
 		StatPrefix: "mirror.queue", // the dot keeps copies out of the requests that a shutdown waits for

@@ -26,6 +26,7 @@ type retryLab struct {
 	*lab
 	east     *scene
 	pods     []*standIn
+	west     *standIn
 	web, eds string
 	westPort int
 }
@@ -34,6 +35,8 @@ type retryLab struct {
 type standIn struct {
 	server *http.Server
 	dead   atomic.Pointer[func()]
+	// instead, while it is set, handles all requests.
+	instead atomic.Pointer[http.HandlerFunc]
 }
 
 func (s *standIn) killApplication() { s.dead.Store(new(func() {})) }
@@ -41,7 +44,11 @@ func (s *standIn) killApplication() { s.dead.Store(new(func() {})) }
 func newStandIn(t *testing.T, name, address string) *standIn {
 	s := &standIn{server: &http.Server{Protocols: &http.Protocols{}}}
 	s.server.Protocols.SetUnencryptedHTTP2(true)
-	s.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	s.server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if instead := s.instead.Load(); instead != nil {
+			(*instead)(w, r)
+			return
+		}
 		if dead := s.dead.Load(); dead != nil {
 			(*dead)()
 			w.Header().Set(resilience.UnreachedHeader, "1")
@@ -62,7 +69,7 @@ func newStandIn(t *testing.T, name, address string) *standIn {
 // newRetryLab has one pod in east for each letter of zones.
 func newRetryLab(t *testing.T, zones, rules string) *retryLab {
 	l := &retryLab{lab: newLab(t), westPort: freePort(t)}
-	newStandIn(t, "west", fmt.Sprintf("127.0.0.1:%d", l.westPort))
+	l.west = newStandIn(t, "west", fmt.Sprintf("127.0.0.1:%d", l.westPort))
 	var addresses []string
 	for i := range zones {
 		addresses = append(addresses, podIP(10+i))

@@ -76,8 +76,10 @@ var (
 	})
 	// replies is what those have besides that answer by themselves: Envoy's own bound of a body is 4 kB.
 	replies = rule.Encode(&routev3.RouteConfiguration{MaxDirectResponseBodySizeBytes: u32(rule.MaxBody)})
-	// answersRetried is what routes have in common that retry answers.
-	answersRetried = rule.Encode(&routev3.Route{ResponseHeadersToRemove: []string{resilience.RefusedHeader}})
+	// answersRetried is what routes have in common that set retries.
+	answersRetried = rule.Encode(&routev3.Route{
+		ResponseHeadersToRemove: []string{resilience.RefusedHeader}, TypedPerFilterConfig: map[string]*anypb.Any{sentFilter: filterEnabled},
+	})
 	// noPrefix undoes a path that a rule has in place of a prefix: the last of a field counts.
 	noPrefix = rule.Fragment(protowire.AppendString(protowire.AppendTag(nil, number(&routev3.RouteAction{}, "prefix_rewrite"), protowire.BytesType), ""))
 	anyPath  = rule.Encode(rule.AnyPath())

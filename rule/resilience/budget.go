@@ -53,9 +53,13 @@ var budgetScript string
 // BudgetName is the name of the filter of [Budget], under which routes give it their part.
 const BudgetName = "isthmus.retries"
 
-// Budget is the filter that sees every try of a request and keeps retries of answers within their share. It does so for
-// routes that give it a [BudgetContext] and the name of their Envoy cluster as "cluster" in it. All listeners of a proxy
-// share one state, so that a cluster has one budget whatever routes lead to it.
+// Budget is the filter that sees every try of a request. It repeats a request that reached an application no more often than
+// the rule allows, and keeps retries of answers within their share. It does so for routes that give it a [BudgetContext] and
+// the name of their Envoy cluster as "cluster" in it. All listeners of a proxy share one state, so that a cluster has one
+// budget whatever routes lead to it.
+//
+// An earlier upstream filter must set the request header x-isthmus-sent to %UPSTREAM_HEADER_BYTES_SENT%. Without it, tries
+// that end in a reset or a timeout are not counted.
 func Budget() *luav3.Lua {
 	settings := fmt.Sprintf("local SECONDS, PERCENT, LEAST = %d, %d, %d\nlocal UNREACHED, CUT, REFUSED = %q, %q, %q\n",
 		BudgetInterval/time.Second, BudgetPercent, BudgetLeast, UnreachedHeader, CutHeader, RefusedHeader)
@@ -66,7 +70,7 @@ func Budget() *luav3.Lua {
 }
 
 // BudgetContext is what the filter has to know of a route whose rule says r, but for its cluster: how many retries there
-// are, and of which answers. It is nil if the rule asks for no retries of answers.
+// are, and of which answers. It is nil if the rule asks for no retries.
 func BudgetContext(r *Retries) *structpb.Struct {
 	if r == nil || r.Attempts == 0 {
 		return nil
@@ -81,8 +85,8 @@ func BudgetContext(r *Retries) *structpb.Struct {
 	for _, code := range other.RetriableStatusCodes {
 		out.Fields[fmt.Sprint(code)] = structpb.NewBoolValue(true)
 	}
-	if len(out.Fields) == 0 {
-		return nil
+	if r.PerTry > 0 {
+		out.Fields["timeout"] = structpb.NewNumberValue(float64(r.PerTry.Milliseconds()))
 	}
 	out.Fields["attempts"] = structpb.NewNumberValue(float64(r.Attempts))
 	return out

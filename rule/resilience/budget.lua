@@ -1,8 +1,7 @@
--- Counts, for each Envoy cluster, what its endpoints answered and the retries that followed an answer, second by second.
--- Where the retries have had their share, an answer is marked as one that Envoy's router never retries.
+-- Limits the retries of requests that reached an application: each request to its rule's attempts, and the retries of answers
+-- to their share of what an Envoy cluster's endpoints answered. A try that reached no application is never limited.
 --
--- This runs at every try, where only what an endpoint answers passes: a try whose connection failed is not seen, and is
--- retried whatever was counted. There is one state a worker thread, so that nothing here is shared.
+-- This runs at every try. There is one state a worker thread, so that nothing here is shared.
 local clusters = {}
 
 -- The answers of one cluster in the last SECONDS seconds, the present one included, and the retries in those and one
@@ -28,30 +27,63 @@ local function window(cluster)
   return w, w.at % (SECONDS + 1)
 end
 
--- How many retries a request was granted is noted at the request, through all its tries.
-local NOTES, GRANTED = "isthmus.retries", "granted"
+-- Notes of a request, which last through all its tries. A request that succeeds at once writes none.
+--   granted:  how often it was repeated after it had reached an application
+--   sent:     the value of SENT when the last try began
+--   began:    the time of that, in milliseconds
+--   answered: the last try got a response
+local NOTES, SENT = "isthmus.retries", "x-isthmus-sent"
 
+-- A try that ended in a reset or a timeout has no response that could forbid the retry, so the next try is stopped instead.
+-- SENT counts the header bytes of all earlier tries. It stays the same after one that could not connect.
+function envoy_on_request(handle)
+  local headers = handle:headers()
+  local sent = headers:get(SENT)
+  if sent == nil then return end
+  headers:remove(SENT)
+  if sent == "0" then return end
+  local context, notes, now = handle:filterContext(), handle:streamInfo():dynamicMetadata(), handle:timestamp()
+  local note = notes:get(NOTES) or {}
+  if sent ~= note.sent and not note.answered then
+    local granted, timeout = note.granted or 0, context:get("timeout")
+    if granted >= context:get("attempts") then
+      if timeout and now - (note.began or 0) >= timeout then
+        handle:respond({[":status"] = "504"}, "upstream request timeout")
+      end
+      handle:respond({[":status"] = "503"}, "upstream reset before headers, and no retry is left")
+    end
+    notes:set(NOTES, "granted", granted + 1)
+  end
+  notes:set(NOTES, "sent", sent)
+  notes:set(NOTES, "began", now)
+  notes:set(NOTES, "answered", false)
+end
+
+-- A response that may not be retried is marked as one that Envoy's router never retries.
 function envoy_on_response(handle)
   local context, headers = handle:filterContext(), handle:headers()
   local cluster = context:get("cluster")
   if cluster == nil then return end
-  local w, second = window(cluster)
-  local status, grpc = headers:get(":status"), headers:get("grpc-status")
-  local limited = headers:get(REFUSED) ~= nil
-  local retried = context:get(status) or context:get(status:sub(1, 1) .. "xx") or grpc ~= nil and context:get("grpc " .. grpc)
-  if limited then retried = context:get("limited") end
-  if retried and (headers:get(UNREACHED) ~= nil or headers:get(CUT) ~= nil) then return end
-  w.answers, w.answered[second] = w.answers + 1, w.answered[second] + 1
-  if not retried then return end
+  local unreached, cut, limited = headers:get(UNREACHED), headers:get(CUT), headers:get(REFUSED)
+  local w, second
+  if not unreached and not cut then
+    w, second = window(cluster)
+    w.answers, w.answered[second] = w.answers + 1, w.answered[second] + 1
+    local status, grpc = headers:get(":status"), headers:get("grpc-status")
+    local retried = context:get(status) or context:get(status:sub(1, 1) .. "xx") or grpc and context:get("grpc " .. grpc)
+    if limited then retried = context:get("limited") end
+    if not retried then return end
+  end
   local notes = handle:streamInfo():dynamicMetadata()
-  local note = notes:get(NOTES)
-  local granted = note and note[GRANTED] or 0
-  if granted >= context:get("attempts") then return end
-  if w.retries >= LEAST and 100 * (w.retries + 1) > PERCENT * w.answers then
+  notes:set(NOTES, "answered", true)
+  if unreached then return end
+  local granted = notes:get(NOTES).granted or 0
+  if granted >= context:get("attempts") or w and w.retries >= LEAST and 100 * (w.retries + 1) > PERCENT * w.answers then
     headers:replace(REFUSED, "1")
     return
   end
-  notes:set(NOTES, GRANTED, granted + 1)
+  notes:set(NOTES, "granted", granted + 1)
+  if not w then return end
   w.retries, w.retried[second] = w.retries + 1, w.retried[second] + 1
   if limited then
     headers:remove(REFUSED)

@@ -58,20 +58,22 @@ func TestPolicies(t *testing.T) {
 			[]any{unsent + ",reset", uint32(12), time.Duration(0), []uint32(nil), both}, []any{unsent, uint32(12), time.Duration(0), []uint32(nil), one}},
 		{"0 attempts are none", &Retries{On: "5xx"}, nil, nil},
 		{"a rule without conditions has the API's too", &Retries{Attempts: 2, PerTry: time.Second},
-			[]any{unsent + ",reset,unavailable,cancelled", uint32(2), time.Second, []uint32(nil), both}, []any{unsent + ",unavailable,cancelled", uint32(2), time.Second, []uint32(nil), one}},
-		{"a rule's conditions are for every method, and are all", &Retries{Attempts: 3, On: "gateway-error, 409"},
-			[]any{"gateway-error,retriable-status-codes", uint32(3), time.Duration(0), []uint32{409}, one}, []any{"gateway-error,retriable-status-codes", uint32(3), time.Duration(0), []uint32{409}, one}},
-		{"what a server limited is retried by the budget's mark, which alone can also refuse it", &Retries{Attempts: 1, On: "5xx,envoy-ratelimited"},
-			[]any{"5xx,retriable-headers", uint32(1), time.Duration(0), []uint32(nil), one}, []any{"5xx,retriable-headers", uint32(1), time.Duration(0), []uint32(nil), one}},
+			[]any{unsent + ",reset,unavailable,cancelled", uint32(14), time.Second, []uint32(nil), both},
+			[]any{unsent + ",unavailable,cancelled", uint32(14), time.Second, []uint32(nil), one}},
+		{"a rule's conditions and attempts are added to the default ones", &Retries{Attempts: 3, On: "gateway-error, 409, connect-failure"},
+			[]any{unsent + ",reset,gateway-error,retriable-status-codes", uint32(15), time.Duration(0), []uint32{409}, both},
+			[]any{unsent + ",gateway-error,retriable-status-codes", uint32(15), time.Duration(0), []uint32{409}, one}},
+		{"what a server limited is retried by the budget's mark, which alone can also refuse it", &Retries{Attempts: 1, On: "envoy-ratelimited"},
+			[]any{unsent + ",reset", uint32(13), time.Duration(0), []uint32(nil), both}, []any{unsent, uint32(13), time.Duration(0), []uint32(nil), one}},
 		{"status codes without a code are 503", &Retries{Attempts: 1, On: "retriable-status-codes"},
-			[]any{"retriable-status-codes", uint32(1), time.Duration(0), []uint32{503}, one}, []any{"retriable-status-codes", uint32(1), time.Duration(0), []uint32{503}, one}},
+			[]any{unsent + ",reset,retriable-status-codes", uint32(13), time.Duration(0), []uint32{503}, both},
+			[]any{unsent + ",retriable-status-codes", uint32(13), time.Duration(0), []uint32{503}, one}},
+		{"a long backoff leaves failover enough retries for three priorities", &Retries{Attempts: 2, On: "reset", Pause: time.Second},
+			[]any{unsent + ",reset", uint32(8), time.Duration(0), []uint32(nil), both}, []any{unsent + ",reset", uint32(8), time.Duration(0), []uint32(nil), one}},
 	} {
 		idempotent, other := Policies(c.rule)
 		if diff := cmp.Diff(c.idempotent, describe(idempotent)) + cmp.Diff(c.other, describe(other)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.reason, diff)
-		}
-		if same := idempotent == other; same != (c.rule != nil && (c.rule.On != "" || c.rule.Attempts == 0)) {
-			t.Errorf("%s: one policy for all methods: %v", c.reason, same)
 		}
 	}
 }
@@ -112,7 +114,8 @@ func TestBudgetContext(t *testing.T) {
 		{"a status class", &Retries{Attempts: 2, On: "reset, 5xx"}, []string{"5xx", "attempts"}},
 		{"status codes", &Retries{Attempts: 2, On: "gateway-error,retriable-4xx,reset,418"}, []string{"409", "418", "502", "503", "504", "attempts"}},
 		{"status codes without a code", &Retries{Attempts: 2, On: "retriable-status-codes"}, []string{"503", "attempts"}},
-		{"connections alone", &Retries{Attempts: 2, On: "connect-failure,refused-stream,reset"}, nil},
+		{"connections alone", &Retries{Attempts: 2, On: "connect-failure,refused-stream,reset"}, []string{"attempts"}},
+		{"a timeout of each try", &Retries{Attempts: 2, On: "reset", PerTry: time.Second}, []string{"attempts", "timeout"}},
 		{"what a server limited", &Retries{Attempts: 2, On: "envoy-ratelimited"}, []string{"attempts", "limited"}},
 	} {
 		got := BudgetContext(c.rule)
@@ -134,7 +137,7 @@ func TestConditionsAreAnswersOrNot(t *testing.T) {
 
 // TestTriesInPriority: a request stays longer in a priority only where it still reaches as many priorities.
 func TestTriesInPriority(t *testing.T) {
-	for attempts, want := range map[uint32]int32{1: 2, 2: 2, 3: 3, 4: 2, 5: 2, 11: 2, defaultAttempts: 4, 100: 4} {
+	for attempts, want := range map[uint32]int32{1: 1, 2: 2, 3: 3, 4: 2, 5: 2, 11: 2, defaultAttempts: 4, 100: 4} {
 		if got := (&Retries{Attempts: attempts}).triesInPriority(); got != want {
 			t.Errorf("%d retries: %d attempts in each priority, want %d", attempts, got, want)
 		}

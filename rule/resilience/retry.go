@@ -1,6 +1,7 @@
 package resilience
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,7 +29,7 @@ const (
 	safeRetryOn   = unsentRetryOn + ",reset"
 	// askedRetryOn is added where a rule asks for retries without saying when: the rest of the API's default (Istio,
 	// HTTPRetry.retryOn).
-	askedRetryOn = ",unavailable,cancelled"
+	askedRetryOn = "unavailable,cancelled"
 	// IdempotentMethods are those repeated though they may have reached the application, as a regular expression.
 	IdempotentMethods = "GET|HEAD|OPTIONS|TRACE"
 	// TriesInPriority is the fewest attempts that a request makes before it leaves a priority; see [Retries.triesInPriority].
@@ -61,9 +62,9 @@ var conditions = []string{
 func Conditions() []string { return slices.Clone(conditions) }
 
 // Retries is what a rule says of them. On is a comma-separated list of conditions and status codes; empty means those of
-// the API's default, and those under which a safe request is repeated anyway.
+// the API's default. The conditions of the default policy always apply too.
 type Retries struct {
-	Attempts uint32 // 0: none
+	Attempts uint32 // how often a request that reached an application may be repeated; 0: no retries at all
 	PerTry   time.Duration
 	On       string
 	// Pause is the base of pauses that are random and grow, to ten times as much; 0: one that suits a retry elsewhere.
@@ -76,35 +77,42 @@ type Retries struct {
 
 // conditions are those of r, one by one.
 func (r *Retries) conditions() []string {
-	on := r.On
-	if on == "" {
-		on = safeRetryOn + askedRetryOn
-	}
-	all := strings.Split(on, ",")
+	all := strings.Split(cmp.Or(r.On, askedRetryOn), ",")
 	for i := range all {
 		all[i] = strings.TrimSpace(all[i])
 	}
 	return all
 }
 
-// Policies gives the policy for methods that may be repeated and the one for all others, of a route whose rule says r; nil
-// says nothing. They are the same pointer where a rule names its conditions; both are nil where there are no retries.
+// Policies returns a route's retry policy for safe methods and the one for all others. r is nil if the route sets no
+// retries. Both results are nil if it turns them off.
+//
+// A rule's conditions and attempts are added to the default ones, so that a rule never weakens failover. Envoy has a single
+// counter for both. A route must therefore also pass [BudgetContext] to the filter [Budget], which enforces r.Attempts for
+// requests that reached an application.
 func Policies(r *Retries) (idempotent, other *routev3.RetryPolicy) {
 	switch {
 	case r == nil:
 		unasked := &Retries{Attempts: defaultAttempts}
-		idempotent, other = unasked.policy(safeRetryOn), unasked.policy(unsentRetryOn)
+		idempotent, other = unasked.policy(safeRetryOn, defaultAttempts), unasked.policy(unsentRetryOn, defaultAttempts)
 		idempotent.RetryBackOff.MaxInterval, other.RetryBackOff.MaxInterval = duration(longDefaultPause), duration(longDefaultPause)
 	case r.Attempts == 0:
 		return nil, nil
-	case r.On != "":
-		p := r.policy(r.On)
-		return p, p
 	default:
-		idempotent, other = r.policy(safeRetryOn+askedRetryOn), r.policy(unsentRetryOn+askedRetryOn)
+		on, retries := cmp.Or(r.On, askedRetryOn), r.Attempts+r.failoverAttempts()
+		idempotent, other = r.policy(safeRetryOn+","+on, retries), r.policy(unsentRetryOn+","+on, retries)
 	}
 	idempotent.RetriableHeaders = append(idempotent.RetriableHeaders, present(CutHeader))
 	return idempotent, other
+}
+
+// failoverAttempts is the number of retries that a request gets in addition to those of its rule. Envoy pauses before each
+// of them too. With a long backoff they only suffice to pass three priorities, or a dead service would take minutes to fail.
+func (r *Retries) failoverAttempts() uint32 {
+	if r.Pause > longRetryPause {
+		return 3 * uint32(r.triesInPriority())
+	}
+	return defaultAttempts
 }
 
 func present(header string) *routev3.HeaderMatcher {
@@ -114,21 +122,22 @@ func present(header string) *routev3.HeaderMatcher {
 var previousHosts = pack(&previoushostsv3.PreviousHostsPredicate{})
 
 // triesInPriority returns how many attempts a request makes before it moves to the next priority. Envoy cannot move on only
-// when all endpoints have been tried, so this is as many as the retries allow without reaching fewer priorities.
+// when all endpoints have been tried, so this is as many as the retries allow without reaching fewer priorities. Even a
+// single retry must be able to leave an application that hangs or resets.
 func (r *Retries) triesInPriority() int32 {
 	switch {
 	case r.Attempts >= defaultAttempts:
 		return defaultTries
-	case r.Attempts == 3:
-		return 3
+	case r.Attempts == 1, r.Attempts == 3:
+		return int32(r.Attempts)
 	}
 	return TriesInPriority
 }
 
 // policy makes a policy of comma-separated conditions; a number among them is a status code.
-func (r *Retries) policy(on string) *routev3.RetryPolicy {
+func (r *Retries) policy(on string, retries uint32) *routev3.RetryPolicy {
 	p := &routev3.RetryPolicy{
-		NumRetries:       u32(r.Attempts),
+		NumRetries:       u32(retries),
 		RetryBackOff:     &routev3.RetryPolicy_RetryBackOff{BaseInterval: duration(retryPause), MaxInterval: duration(longRetryPause)},
 		RetriableHeaders: []*routev3.HeaderMatcher{present(UnreachedHeader)},
 	}
@@ -160,9 +169,7 @@ func (r *Retries) policy(on string) *routev3.RetryPolicy {
 			p.RetriableStatusCodes = append(p.RetriableStatusCodes, uint32(code))
 		} else if c == "retriable-status-codes" {
 			codes = true
-		} else if c == ratelimited {
-			words = append(words, "retriable-headers") // see [Budget]
-		} else if c != "" {
+		} else if c != "" && c != ratelimited && !slices.Contains(words, c) { // [Budget] stands in for ratelimited
 			words = append(words, c)
 		}
 	}
