@@ -19,17 +19,23 @@ type filterCalls struct {
 
 // An authorization check may be repeated. A rate limit server would count a repeated request twice.
 var repeatableCalls, countedCalls = func() (filterCalls, filterCalls) {
-	safe, other := resilience.Policies(nil)
+	safe, other := resilience.Policies(&resilience.Retries{Attempts: resilience.TriesInPriority, On: "connect-failure"})
 	return filterCallsLike(safe), filterCallsLike(other)
 }()
 
-// filterCallPause leaves time to fail over within the 50 ms for which a request waits for a rate limit server.
-const filterCallPause = time.Millisecond
+const (
+	// filterCallPause leaves time to fail over within the 50 ms for which a request waits for a rate limit server.
+	filterCallPause = time.Millisecond
+	// noPauseLimit must be out of reach, because Envoy also uses the longest pause as the timeout of each attempt.
+	noPauseLimit = 24 * time.Hour
+	// filterCallRetries pass three priorities. The pauses keep doubling, so more would delay the fallback when all servers are down.
+	filterCallRetries = 3 * resilience.TriesInPriority
+)
 
 func filterCallsLike(p *routev3.RetryPolicy) filterCalls {
 	policy := &corev3.RetryPolicy{
-		RetryOn: p.RetryOn, NumRetries: p.NumRetries, HostSelectionRetryMaxAttempts: p.HostSelectionRetryMaxAttempts,
-		RetryBackOff: &corev3.BackoffStrategy{BaseInterval: duration(filterCallPause), MaxInterval: duration(2 * filterCallPause)},
+		RetryOn: p.RetryOn, NumRetries: u32(filterCallRetries), HostSelectionRetryMaxAttempts: p.HostSelectionRetryMaxAttempts,
+		RetryBackOff: &corev3.BackoffStrategy{BaseInterval: duration(filterCallPause), MaxInterval: duration(noPauseLimit)},
 		RetryPriority: &corev3.RetryPolicy_RetryPriority{
 			Name:       p.RetryPriority.Name,
 			ConfigType: &corev3.RetryPolicy_RetryPriority_TypedConfig{TypedConfig: p.RetryPriority.GetTypedConfig()},

@@ -125,7 +125,9 @@ func Ejection(http bool) *clusterv3.OutlierDetection {
 // whatever locality (a priority's localities have no weights of their own: with them and overprovisioning, the last
 // endpoint of a zone would get the whole zone's share). Below is the panic threshold, in percent.
 func Panic(below float64) *clusterv3.Cluster_CommonLbConfig {
-	return &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{Value: below}}
+	// By default Envoy holds a change of health back for up to 1 s after the previous one. An endpoint that has just returned
+	// from an ejection and fails again would then get all attempts of a TCP connection.
+	return &clusterv3.Cluster_CommonLbConfig{HealthyPanicThreshold: &typev3.Percent{Value: below}, UpdateMergeWindow: duration(0)}
 }
 
 // LastResort is the threshold where no rule sets one.
