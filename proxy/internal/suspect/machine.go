@@ -97,6 +97,8 @@ type watch struct {
 	since    time.Time // when it became a suspect
 	trusted  time.Time // see trustFor
 	rtt      time.Duration
+	// refusing is set from a refused connection until a probe is answered or has to wait.
+	refusing bool
 }
 
 type move struct {
@@ -183,6 +185,25 @@ func (m *machine) question(now time.Time, at ends, w *wait) (probes []probe) {
 	return probes
 }
 
+// refused probes a gateway that did not accept a connection. Outlier detection would have to eject its slots one by one, and
+// a request can run out of retries before it has passed them all.
+func (m *machine) refused(now time.Time, gateway netip.AddrPort) []probe {
+	targets := m.peers.behind(ends{remote: gateway})
+	if len(targets) == 0 || !targets[0].peer.isGateway() {
+		return nil
+	}
+	known := m.watched[targets[0].peer]
+	if known == nil {
+		known = &watch{}
+		m.watched[targets[0].peer] = known
+	}
+	if known.verdict != cleared || known.probing || now.Sub(known.probed) < probeSpacing {
+		return nil
+	}
+	known.refusing = true
+	return []probe{known.start(now, targets[0])}
+}
+
 func (w *watch) start(now time.Time, t target) probe {
 	w.probed, w.probing, w.answered = now, true, false
 	return probe{peer: t.peer, addresses: t.addresses, serverName: t.serverName, timeout: probeTimeout + 3*w.rtt}
@@ -236,7 +257,11 @@ func (m *machine) reconnect(now time.Time, t target) {
 // revisit probes the suspects again, and forgets what is out of date.
 func (m *machine) revisit(now time.Time) (probes []probe) {
 	for p, known := range m.watched {
-		if known.verdict == suspected && now.Sub(known.since) >= abandonAfter {
+		if known.probing && now.Sub(known.probed) >= probeSpacing+3*known.rtt && known.verdict != cleared {
+			known.refusing = false
+		}
+		// A peer that refuses fails requests at once anyway, and is back in use sooner if it stays.
+		if known.verdict == suspected && !known.refusing && now.Sub(known.since) >= abandonAfter {
 			known.verdict, m.unchanged = abandoned, false
 		}
 		switch {
@@ -269,6 +294,10 @@ func (m *machine) probed(r result) {
 	known.probing, known.answered = false, r.answered
 	if known.verdict != cleared && r.answered {
 		known.verdict, m.unchanged = cleared, false
+	}
+	known.refusing = known.refusing && !r.answered
+	if known.refusing && known.verdict == cleared {
+		known.verdict, known.since, m.unchanged = suspected, known.probed, false
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 )
 
 // LogName is the access log in which Envoy reports each connection to a gateway, and the slot that it is for.
+// It also has the connections that failed.
 const LogName = "slots"
 
 // reconnectMark separates a slot's endpoint ID from the number of its reconnects.
@@ -41,9 +42,17 @@ func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
 	}
 	for _, entry := range message.GetTcpLogs().GetLogEntry() {
 		c := entry.GetCommonProperties()
+		if isFailure(c) {
+			continue
+		}
 		id, _, _ := strings.Cut(c.GetDownstreamLocalAddress().GetEnvoyInternalAddress().GetEndpointId(), reconnectMark)
 		t.recent[ends{addressOf(c.GetUpstreamLocalAddress()), addressOf(c.GetUpstreamRemoteAddress())}] = id
 	}
+}
+
+// isFailure reports whether an entry of [LogName] is for a connection that a gateway did not accept.
+func isFailure(c *dataaccesslogv3.AccessLogCommon) bool {
+	return c.GetAccessLogType() == dataaccesslogv3.AccessLogType_TcpConnectionEnd
 }
 
 // retain forgets the connections that have closed. It keeps the recent ones, which may be newer than the list.
@@ -97,9 +106,7 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 			proxy.AccessLogOptions = &tcpproxyv3.TcpProxy_TcpAccessLogOptions{FlushAccessLogOnConnected: true}
 			proxy.AccessLog = append(proxy.AccessLog, &accesslogconfigv3.AccessLog{
 				Name: "isthmus.slots", ConfigType: &accesslogconfigv3.AccessLog_TypedConfig{TypedConfig: config},
-				Filter: &accesslogconfigv3.AccessLogFilter{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_LogTypeFilter{
-					LogTypeFilter: &accesslogconfigv3.LogTypeFilter{Types: []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_TcpUpstreamConnected}},
-				}},
+				Filter: connectedOrFailed(),
 			})
 			if err := f.GetTypedConfig().MarshalFrom(proxy); err != nil {
 				return r, err
@@ -107,4 +114,15 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 		}
 	}
 	return xds.New(r.Name, l)
+}
+
+func connectedOrFailed() *accesslogconfigv3.AccessLogFilter {
+	connected := &accesslogconfigv3.LogTypeFilter{Types: []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_TcpUpstreamConnected}}
+	failed := &accesslogconfigv3.ResponseFlagFilter{Flags: []string{"UF"}}
+	return &accesslogconfigv3.AccessLogFilter{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_OrFilter{
+		OrFilter: &accesslogconfigv3.OrFilter{Filters: []*accesslogconfigv3.AccessLogFilter{
+			{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_LogTypeFilter{LogTypeFilter: connected}},
+			{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_ResponseFlagFilter{ResponseFlagFilter: failed}},
+		}},
+	}}
 }

@@ -45,12 +45,13 @@ type Detector struct {
 	marks   atomic.Pointer[marks]
 	changed bell.Bell
 	slots   slotTable
-	overlay overlay // owned by the caller of Apply
+	refused chan netip.AddrPort // gateways that did not accept a connection
+	overlay overlay             // owned by the caller of Apply
 }
 
 // New returns a Detector that suspects no peer.
 func New(cfg Config) *Detector {
-	d := &Detector{cfg: cfg}
+	d := &Detector{cfg: cfg, refused: make(chan netip.AddrPort, maxProbedGateways)}
 	d.marks.Store(&marks{})
 	return d
 }
@@ -68,7 +69,17 @@ func (d *Detector) Watch(ctx context.Context) <-chan struct{} { return d.changed
 func (d *Detector) Suspects() int { return len(d.marks.Load().suspects) }
 
 // Connected takes a message of the access log [LogName].
-func (d *Detector) Connected(message *accesslogv3.StreamAccessLogsMessage) { d.slots.add(message) }
+func (d *Detector) Connected(message *accesslogv3.StreamAccessLogsMessage) {
+	d.slots.add(message)
+	for _, entry := range message.GetTcpLogs().GetLogEntry() {
+		if c := entry.GetCommonProperties(); isFailure(c) {
+			select {
+			case d.refused <- addressOf(c.GetUpstreamRemoteAddress()):
+			default: // the next failure reports it again
+			}
+		}
+	}
+}
 
 // Run detects until ctx ends.
 func (d *Detector) Run(ctx context.Context) error {
@@ -81,12 +92,27 @@ func (d *Detector) Run(ctx context.Context) error {
 	timer := time.NewTimer(idleScanInterval)
 	defer timer.Stop()
 	packets, scanned := uint64(0), time.Time{} // at the last scan
+	start := func(all []probe) {
+		for _, p := range all {
+			probes.Go(func() {
+				select {
+				case results <- result{p.peer, p.run(ctx, d.cfg.Marked)}:
+				case <-ctx.Done():
+				}
+			})
+		}
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case r := <-results:
 			m.probed(r)
+		case gateway := <-d.refused:
+			if state := d.config.Load(); state != nil {
+				peers.use(*state)
+			}
+			start(m.refused(time.Now(), gateway))
 		case <-timer.C:
 			if sent := packetsSent(); m.busy() || sent != packets || time.Since(scanned) >= silentScanInterval {
 				packets, scanned = sent, time.Now()
@@ -104,14 +130,7 @@ func (d *Detector) Run(ctx context.Context) error {
 				})
 			}
 			d.slots.retain(sockets)
-			for _, p := range m.scan(time.Now(), sockets) {
-				probes.Go(func() {
-					select {
-					case results <- result{p.peer, p.run(ctx, d.cfg.Marked)}:
-					case <-ctx.Done():
-					}
-				})
-			}
+			start(m.scan(time.Now(), sockets))
 			interval := idleScanInterval
 			if m.busy() {
 				interval = scanInterval
