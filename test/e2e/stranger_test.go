@@ -97,6 +97,8 @@ func play(role string, args []string) error {
 		return playFields(role, args)
 	case "outside":
 		return playOutside(args[0])
+	case "failover-server", "failover-dialer":
+		return playFailover(role, args)
 	case "evicted":
 		return playEvicted(args)
 	}
