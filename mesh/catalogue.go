@@ -109,7 +109,20 @@ type Slot struct {
 	Down []uint32
 	// Edge is set if the exporter's edge proxy serves some of the pods.
 	Edge bool `json:",omitempty"`
+	// Parts are the healthy pods of a slot that has several pods, for consistent hashing. There are none if the exporter's
+	// release is 0.3.0 or older, or if the service exceeds [MaxSlotParts].
+	Parts []SlotPart `json:",omitempty"`
 }
+
+// SlotPart is one pod of a shared slot. The gateway serves it like a slot with this Index and Down.
+type SlotPart struct {
+	Index uint32
+	Down  []uint32 `json:",omitempty"`
+}
+
+// MaxSlotParts limits the product of a service's ports and the pods in its shared slots. Each costs the exporter's gateways an
+// Envoy cluster.
+const MaxSlotParts = 4096
 
 // SlotPods ties a slot of a local service to the workloads behind it.
 type SlotPods struct {

@@ -107,6 +107,7 @@ const (
 	CodeImportReduced    = "ISM0313"
 	CodeImportOverBudget = "ISM0314"
 	CodeImportPatterns   = "ISM0315"
+	CodeSharedSlots      = "ISM0340"
 	CodeNoSink           = "ISM0316"
 	CodeStaysOff         = "ISM0317"
 	CodeNoLabel          = "ISM0318"
@@ -213,6 +214,14 @@ func telemetryCodes() []Code {
 		{CodeStaysOff, "Access logs stay off", "", "A mesh-wide or namespace-wide Telemetry sets `disabled: true`, and this Telemetry does not override it. As in Istio, access logs stay off.", "Set `disabled: false` next to `providers`."},
 		{CodeNoLabel, "Unknown metric label", "", "A Telemetry removes a label that no metric has. The override has no effect.", "Correct the label name, or remove the override."},
 		{CodeElsewhere, "Traffic distribution differs from the prediction", "", "Over the last minute, a workload's requests were not distributed as Isthmus predicts from the configuration and endpoint health. The difference is more than two percentage points, and too large to be random. The usual cause is that the workload's sidecar ejected endpoints through outlier detection.", "Run `isthmus explain service` for the reasons, and `isthmus proxy config endpoint` for the sidecar's view of its endpoints."},
+		{
+			CodeSharedSlots, "Consistent hashing cannot choose a pod", "",
+			"An exporting cluster puts several pods of a service behind one slot, and does not list them. " +
+				"Requests with the same hash key can then reach different pods. This affects a service with more than 32 pods " +
+				"if the exporter runs 0.3.0 or older, or if pods × ports exceeds 4,096. " +
+				"Over all services of one exporter, those pods × ports × subsets are limited to 100,000.",
+			"Upgrade the exporting cluster, or give the Service fewer ports or pods.",
+		},
 	}
 }
 

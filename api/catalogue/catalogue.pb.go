@@ -636,7 +636,9 @@ type Slot struct {
 	// What its pods are called in what is counted, as "workload/app/version".
 	Workload string `protobuf:"bytes,8,opt,name=workload,proto3" json:"workload,omitempty"`
 	// Pods that have been ready, are not now, and are not being deleted. Unlike total - healthy, it omits starting pods.
-	Failed        uint32 `protobuf:"varint,9,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed uint32 `protobuf:"varint,9,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The healthy pods of a slot that has several pods. Earlier releases neither send nor read them.
+	Parts         []*SlotPart `protobuf:"bytes,10,rep,name=parts,proto3" json:"parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -734,6 +736,66 @@ func (x *Slot) GetFailed() uint32 {
 	return 0
 }
 
+func (x *Slot) GetParts() []*SlotPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+// SlotPart is one pod of a shared slot. It has an SNI name of its own, as if it were a slot with this index.
+type SlotPart struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	Down          []uint32               `protobuf:"varint,2,rep,packed,name=down,proto3" json:"down,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SlotPart) Reset() {
+	*x = SlotPart{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SlotPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SlotPart) ProtoMessage() {}
+
+func (x *SlotPart) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SlotPart.ProtoReflect.Descriptor instead.
+func (*SlotPart) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SlotPart) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SlotPart) GetDown() []uint32 {
+	if x != nil {
+		return x.Down
+	}
+	return nil
+}
+
 // Manifest is what is signed: the hash of every service, never each service.
 type Manifest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -751,7 +813,7 @@ type Manifest struct {
 
 func (x *Manifest) Reset() {
 	*x = Manifest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -763,7 +825,7 @@ func (x *Manifest) String() string {
 func (*Manifest) ProtoMessage() {}
 
 func (x *Manifest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[7]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -776,7 +838,7 @@ func (x *Manifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Manifest.ProtoReflect.Descriptor instead.
 func (*Manifest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{7}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Manifest) GetCluster() string {
@@ -832,7 +894,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +906,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[8]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +919,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{8}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Entry) GetNamespace() string {
@@ -895,7 +957,7 @@ type SignedManifest struct {
 
 func (x *SignedManifest) Reset() {
 	*x = SignedManifest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -907,7 +969,7 @@ func (x *SignedManifest) String() string {
 func (*SignedManifest) ProtoMessage() {}
 
 func (x *SignedManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[9]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +982,7 @@ func (x *SignedManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignedManifest.ProtoReflect.Descriptor instead.
 func (*SignedManifest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{9}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SignedManifest) GetPayload() []byte {
@@ -955,7 +1017,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1029,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[10]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1042,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{10}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Snapshot) GetManifest() *SignedManifest {
@@ -1009,7 +1071,7 @@ type Delta struct {
 
 func (x *Delta) Reset() {
 	*x = Delta{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1083,7 @@ func (x *Delta) String() string {
 func (*Delta) ProtoMessage() {}
 
 func (x *Delta) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[11]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1096,7 @@ func (x *Delta) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delta.ProtoReflect.Descriptor instead.
 func (*Delta) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{11}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Delta) GetFrom() *Version {
@@ -1077,7 +1139,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1089,7 +1151,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[12]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1102,7 +1164,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{12}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Hello) GetHave() *Version {
@@ -1155,7 +1217,7 @@ type DocumentVersion struct {
 
 func (x *DocumentVersion) Reset() {
 	*x = DocumentVersion{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1167,7 +1229,7 @@ func (x *DocumentVersion) String() string {
 func (*DocumentVersion) ProtoMessage() {}
 
 func (x *DocumentVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[13]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1180,7 +1242,7 @@ func (x *DocumentVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentVersion.ProtoReflect.Descriptor instead.
 func (*DocumentVersion) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{13}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DocumentVersion) GetTerm() uint64 {
@@ -1229,7 +1291,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1303,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1316,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{14}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SubscribeRequest) GetKind() isSubscribeRequest_Kind {
@@ -1393,7 +1455,7 @@ type Acceptances struct {
 
 func (x *Acceptances) Reset() {
 	*x = Acceptances{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1467,7 @@ func (x *Acceptances) String() string {
 func (*Acceptances) ProtoMessage() {}
 
 func (x *Acceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1480,7 @@ func (x *Acceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acceptances.ProtoReflect.Descriptor instead.
 func (*Acceptances) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{15}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Acceptances) GetQuestion() uint64 {
@@ -1455,7 +1517,7 @@ type Acceptance struct {
 
 func (x *Acceptance) Reset() {
 	*x = Acceptance{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1529,7 @@ func (x *Acceptance) String() string {
 func (*Acceptance) ProtoMessage() {}
 
 func (x *Acceptance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1542,7 @@ func (x *Acceptance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acceptance.ProtoReflect.Descriptor instead.
 func (*Acceptance) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{16}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Acceptance) GetNamespace() string {
@@ -1532,7 +1594,7 @@ type SignedReport struct {
 
 func (x *SignedReport) Reset() {
 	*x = SignedReport{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1606,7 @@ func (x *SignedReport) String() string {
 func (*SignedReport) ProtoMessage() {}
 
 func (x *SignedReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1619,7 @@ func (x *SignedReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignedReport.ProtoReflect.Descriptor instead.
 func (*SignedReport) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{17}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SignedReport) GetPayload() []byte {
@@ -1617,7 +1679,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1691,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1704,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{18}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Report) GetCluster() string {
@@ -1777,7 +1839,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +1851,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1802,7 +1864,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{19}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Laggard) GetProxy() string {
@@ -1842,7 +1904,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +1916,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +1929,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{20}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Mismatch) GetReason() string {
@@ -1895,7 +1957,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1907,7 +1969,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1920,7 +1982,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{21}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SubscribeResponse) GetKind() isSubscribeResponse_Kind {
@@ -2052,7 +2114,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2126,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2139,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{22}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Question) GetNumber() uint64 {
@@ -2097,7 +2159,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2171,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2184,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{23}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Recovery) GetFile() []byte {
@@ -2145,7 +2207,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2219,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2232,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{24}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Heartbeat) GetCurrent() *Version {
@@ -2203,7 +2265,7 @@ type Documents struct {
 
 func (x *Documents) Reset() {
 	*x = Documents{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2277,7 @@ func (x *Documents) String() string {
 func (*Documents) ProtoMessage() {}
 
 func (x *Documents) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2290,7 @@ func (x *Documents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Documents.ProtoReflect.Descriptor instead.
 func (*Documents) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{25}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Documents) GetChain() []*document.Signed {
@@ -2303,7 +2365,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x16\n" +
 	"\x06detect\x18\x04 \x01(\bR\x06detect\x12\x10\n" +
-	"\x03tls\x18\x05 \x01(\bR\x03tls\"\xc3\x02\n" +
+	"\x03tls\x18\x05 \x01(\bR\x03tls\"\xf9\x02\n" +
 	"\x04Slot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x1e\n" +
 	"\n" +
@@ -2315,10 +2377,15 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x05total\x18\x06 \x01(\rR\x05total\x12\x12\n" +
 	"\x04down\x18\a \x03(\rR\x04down\x12\x1a\n" +
 	"\bworkload\x18\b \x01(\tR\bworkload\x12\x16\n" +
-	"\x06failed\x18\t \x01(\rR\x06failed\x1a9\n" +
+	"\x06failed\x18\t \x01(\rR\x06failed\x124\n" +
+	"\x05parts\x18\n" +
+	" \x03(\v2\x1e.isthmus.catalogue.v1.SlotPartR\x05parts\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
+	"\bSlotPart\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
+	"\x04down\x18\x02 \x03(\rR\x04down\"\xef\x01\n" +
 	"\bManifest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -2440,7 +2507,7 @@ func file_api_catalogue_catalogue_proto_rawDescGZIP() []byte {
 }
 
 var file_api_catalogue_catalogue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_api_catalogue_catalogue_proto_goTypes = []any{
 	(Service_Clients)(0),       // 0: isthmus.catalogue.v1.Service.Clients
 	(*Version)(nil),            // 1: isthmus.catalogue.v1.Version
@@ -2450,31 +2517,32 @@ var file_api_catalogue_catalogue_proto_goTypes = []any{
 	(*Pod)(nil),                // 5: isthmus.catalogue.v1.Pod
 	(*Port)(nil),               // 6: isthmus.catalogue.v1.Port
 	(*Slot)(nil),               // 7: isthmus.catalogue.v1.Slot
-	(*Manifest)(nil),           // 8: isthmus.catalogue.v1.Manifest
-	(*Entry)(nil),              // 9: isthmus.catalogue.v1.Entry
-	(*SignedManifest)(nil),     // 10: isthmus.catalogue.v1.SignedManifest
-	(*Snapshot)(nil),           // 11: isthmus.catalogue.v1.Snapshot
-	(*Delta)(nil),              // 12: isthmus.catalogue.v1.Delta
-	(*Hello)(nil),              // 13: isthmus.catalogue.v1.Hello
-	(*DocumentVersion)(nil),    // 14: isthmus.catalogue.v1.DocumentVersion
-	(*SubscribeRequest)(nil),   // 15: isthmus.catalogue.v1.SubscribeRequest
-	(*Acceptances)(nil),        // 16: isthmus.catalogue.v1.Acceptances
-	(*Acceptance)(nil),         // 17: isthmus.catalogue.v1.Acceptance
-	(*SignedReport)(nil),       // 18: isthmus.catalogue.v1.SignedReport
-	(*Report)(nil),             // 19: isthmus.catalogue.v1.Report
-	(*Laggard)(nil),            // 20: isthmus.catalogue.v1.Laggard
-	(*Mismatch)(nil),           // 21: isthmus.catalogue.v1.Mismatch
-	(*SubscribeResponse)(nil),  // 22: isthmus.catalogue.v1.SubscribeResponse
-	(*Question)(nil),           // 23: isthmus.catalogue.v1.Question
-	(*Recovery)(nil),           // 24: isthmus.catalogue.v1.Recovery
-	(*Heartbeat)(nil),          // 25: isthmus.catalogue.v1.Heartbeat
-	(*Documents)(nil),          // 26: isthmus.catalogue.v1.Documents
-	nil,                        // 27: isthmus.catalogue.v1.Traits.LabelsEntry
-	nil,                        // 28: isthmus.catalogue.v1.Traits.AnnotationsEntry
-	nil,                        // 29: isthmus.catalogue.v1.Slot.LabelsEntry
-	(*audit.AuditMark)(nil),    // 30: isthmus.audit.v1.AuditMark
-	(*audit.AuditEntries)(nil), // 31: isthmus.audit.v1.AuditEntries
-	(*document.Signed)(nil),    // 32: isthmus.document.v1.Signed
+	(*SlotPart)(nil),           // 8: isthmus.catalogue.v1.SlotPart
+	(*Manifest)(nil),           // 9: isthmus.catalogue.v1.Manifest
+	(*Entry)(nil),              // 10: isthmus.catalogue.v1.Entry
+	(*SignedManifest)(nil),     // 11: isthmus.catalogue.v1.SignedManifest
+	(*Snapshot)(nil),           // 12: isthmus.catalogue.v1.Snapshot
+	(*Delta)(nil),              // 13: isthmus.catalogue.v1.Delta
+	(*Hello)(nil),              // 14: isthmus.catalogue.v1.Hello
+	(*DocumentVersion)(nil),    // 15: isthmus.catalogue.v1.DocumentVersion
+	(*SubscribeRequest)(nil),   // 16: isthmus.catalogue.v1.SubscribeRequest
+	(*Acceptances)(nil),        // 17: isthmus.catalogue.v1.Acceptances
+	(*Acceptance)(nil),         // 18: isthmus.catalogue.v1.Acceptance
+	(*SignedReport)(nil),       // 19: isthmus.catalogue.v1.SignedReport
+	(*Report)(nil),             // 20: isthmus.catalogue.v1.Report
+	(*Laggard)(nil),            // 21: isthmus.catalogue.v1.Laggard
+	(*Mismatch)(nil),           // 22: isthmus.catalogue.v1.Mismatch
+	(*SubscribeResponse)(nil),  // 23: isthmus.catalogue.v1.SubscribeResponse
+	(*Question)(nil),           // 24: isthmus.catalogue.v1.Question
+	(*Recovery)(nil),           // 25: isthmus.catalogue.v1.Recovery
+	(*Heartbeat)(nil),          // 26: isthmus.catalogue.v1.Heartbeat
+	(*Documents)(nil),          // 27: isthmus.catalogue.v1.Documents
+	nil,                        // 28: isthmus.catalogue.v1.Traits.LabelsEntry
+	nil,                        // 29: isthmus.catalogue.v1.Traits.AnnotationsEntry
+	nil,                        // 30: isthmus.catalogue.v1.Slot.LabelsEntry
+	(*audit.AuditMark)(nil),    // 31: isthmus.audit.v1.AuditMark
+	(*audit.AuditEntries)(nil), // 32: isthmus.audit.v1.AuditEntries
+	(*document.Signed)(nil),    // 33: isthmus.document.v1.Signed
 }
 var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	6,  // 0: isthmus.catalogue.v1.Service.ports:type_name -> isthmus.catalogue.v1.Port
@@ -2484,42 +2552,43 @@ var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	7,  // 4: isthmus.catalogue.v1.Service.edge_slots:type_name -> isthmus.catalogue.v1.Slot
 	0,  // 5: isthmus.catalogue.v1.Service.clients:type_name -> isthmus.catalogue.v1.Service.Clients
 	4,  // 6: isthmus.catalogue.v1.Traits.ports:type_name -> isthmus.catalogue.v1.DeclaredPort
-	27, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
-	28, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
-	29, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
-	1,  // 10: isthmus.catalogue.v1.Manifest.version:type_name -> isthmus.catalogue.v1.Version
-	9,  // 11: isthmus.catalogue.v1.Manifest.entries:type_name -> isthmus.catalogue.v1.Entry
-	10, // 12: isthmus.catalogue.v1.Snapshot.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
-	1,  // 13: isthmus.catalogue.v1.Delta.from:type_name -> isthmus.catalogue.v1.Version
-	10, // 14: isthmus.catalogue.v1.Delta.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
-	1,  // 15: isthmus.catalogue.v1.Hello.have:type_name -> isthmus.catalogue.v1.Version
-	14, // 16: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	30, // 17: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
-	13, // 18: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
-	1,  // 19: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
-	21, // 20: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
-	10, // 21: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
-	18, // 22: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
-	30, // 23: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
-	16, // 24: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
-	17, // 25: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
-	14, // 26: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	20, // 27: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
-	11, // 28: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
-	12, // 29: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
-	25, // 30: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
-	26, // 31: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
-	24, // 32: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
-	31, // 33: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
-	23, // 34: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
-	1,  // 35: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
-	14, // 36: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	32, // 37: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
-	38, // [38:38] is the sub-list for method output_type
-	38, // [38:38] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	28, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
+	29, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
+	30, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
+	8,  // 10: isthmus.catalogue.v1.Slot.parts:type_name -> isthmus.catalogue.v1.SlotPart
+	1,  // 11: isthmus.catalogue.v1.Manifest.version:type_name -> isthmus.catalogue.v1.Version
+	10, // 12: isthmus.catalogue.v1.Manifest.entries:type_name -> isthmus.catalogue.v1.Entry
+	11, // 13: isthmus.catalogue.v1.Snapshot.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
+	1,  // 14: isthmus.catalogue.v1.Delta.from:type_name -> isthmus.catalogue.v1.Version
+	11, // 15: isthmus.catalogue.v1.Delta.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
+	1,  // 16: isthmus.catalogue.v1.Hello.have:type_name -> isthmus.catalogue.v1.Version
+	15, // 17: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	31, // 18: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
+	14, // 19: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
+	1,  // 20: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
+	22, // 21: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
+	11, // 22: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
+	19, // 23: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
+	31, // 24: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
+	17, // 25: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
+	18, // 26: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
+	15, // 27: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	21, // 28: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
+	12, // 29: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
+	13, // 30: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
+	26, // 31: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
+	27, // 32: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
+	25, // 33: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
+	32, // 34: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
+	24, // 35: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
+	1,  // 36: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
+	15, // 37: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	33, // 38: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_api_catalogue_catalogue_proto_init() }
@@ -2527,7 +2596,7 @@ func file_api_catalogue_catalogue_proto_init() {
 	if File_api_catalogue_catalogue_proto != nil {
 		return
 	}
-	file_api_catalogue_catalogue_proto_msgTypes[14].OneofWrappers = []any{
+	file_api_catalogue_catalogue_proto_msgTypes[15].OneofWrappers = []any{
 		(*SubscribeRequest_Hello)(nil),
 		(*SubscribeRequest_Ack)(nil),
 		(*SubscribeRequest_Mismatch)(nil),
@@ -2536,7 +2605,7 @@ func file_api_catalogue_catalogue_proto_init() {
 		(*SubscribeRequest_Audit)(nil),
 		(*SubscribeRequest_Acceptances)(nil),
 	}
-	file_api_catalogue_catalogue_proto_msgTypes[21].OneofWrappers = []any{
+	file_api_catalogue_catalogue_proto_msgTypes[22].OneofWrappers = []any{
 		(*SubscribeResponse_Snapshot)(nil),
 		(*SubscribeResponse_Delta)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
@@ -2551,7 +2620,7 @@ func file_api_catalogue_catalogue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_catalogue_catalogue_proto_rawDesc), len(file_api_catalogue_catalogue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -52,6 +53,16 @@ func Live(placed []mesh.SlotPods, instances []*mesh.Workload, keys []string, por
 		slot := render(s.Slot.Index, members, ports)
 		slot.Slot.Generation = s.Slot.Generation
 		live = append(live, slot)
+	}
+	indexes := podslot.Indexes(live, len(ports))
+	for i := range live {
+		for _, name := range live[i].Pods {
+			if index, shares := indexes[name]; shares {
+				if alone := render(index, []*pod{{Workload: by[name]}}, ports).Slot; alone.Healthy > 0 {
+					live[i].Slot.Parts = append(live[i].Slot.Parts, mesh.SlotPart{Index: index, Down: alone.Down})
+				}
+			}
+		}
 	}
 	return live
 }

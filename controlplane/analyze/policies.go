@@ -33,6 +33,7 @@ func (a *analysis) policy(p *rule.Policy) {
 		a.selects(&p.Subsets[i], hosts)
 	}
 	a.forWhom(p, at)
+	a.sharedSlots(p, hosts)
 	a.encrypted(p, hosts[0])
 	if !hosts[0].Plain() {
 		a.strictServers(p, hosts[0])

@@ -49,6 +49,9 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 	}
 	p = p.ForRequests()
 	name, r := ClusterName(p.Number, subset, h.Name), h.ranking(rules, p, subsetOf(subset))
+	if r.hashed && h.spansClusters() {
+		h = h.withSlotPerPod()
+	}
 	all, parts := candidates(h, p, subset, rules), h.parts(rules, p, subset)
 	if r.hashed && h.spansClusters() {
 		h.sameRing(all)

@@ -163,7 +163,7 @@ func reduce(s *mesh.ExportedService, of mesh.ClusterName, subsets []mesh.Subset)
 		}
 		if remains {
 			slices.Sort(down)
-			slot.Down = slices.Compact(down)
+			slot.Down, slot.Parts = slices.Compact(down), nil
 			reduced.Slots = append(reduced.Slots, slot)
 		}
 	}

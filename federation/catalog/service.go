@@ -29,7 +29,7 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	}
 	for _, k := range s.Slots {
 		slot := &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
-		slot.Failed = k.Failed
+		slot.Failed, slot.Parts = k.Failed, encodeParts(k.Parts)
 		if k.Edge {
 			m.EdgeSlots = append(m.EdgeSlots, slot)
 		} else {
@@ -43,6 +43,9 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	if err != nil {
 		return nil, fmt.Errorf("encode service %s: %w", s.Name, err)
+	}
+	if len(b) > MaxServiceBytes && countParts(s) > 0 {
+		return encode(withoutParts(s))
 	}
 	if len(b) > MaxServiceBytes {
 		return nil, fmt.Errorf("encode service %s: it has %d bytes (limit %d)", s.Name, len(b), MaxServiceBytes)
@@ -69,7 +72,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 		s.Slots = append(s.Slots, mesh.Slot{
 			Index: k.GetIndex(), Generation: k.GetGeneration(), Zone: k.GetZone(),
 			Labels: k.GetLabels(), Healthy: k.GetHealthy(), Total: k.GetTotal(), Down: k.GetDown(), Workload: k.GetWorkload(),
-			Edge: i >= len(m.Slots), Failed: k.GetFailed(),
+			Edge: i >= len(m.Slots), Failed: k.GetFailed(), Parts: decodeParts(k.GetParts()),
 		})
 	}
 	if len(m.EdgeSlots) > 0 {
@@ -92,7 +95,7 @@ func validate(s *mesh.ExportedService) error {
 	if err := mesh.CheckSNI(s.Name.ClusterSetHost()); err != nil {
 		return err
 	}
-	for _, check := range []func(*mesh.ExportedService) error{validatePorts, validateIdentities, validateConsumers, validateSlots, validateTraits, validatePods} {
+	for _, check := range []func(*mesh.ExportedService) error{validatePorts, validateIdentities, validateConsumers, validateSlots, validateTraits, validatePods, validateParts} {
 		if err := check(s); err != nil {
 			return err
 		}

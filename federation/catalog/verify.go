@@ -191,7 +191,7 @@ func (h *Holding) use(of mesh.ClusterName, have *Holding) {
 	h.verdicts = Judge(costs, Products)
 	services := make(map[mesh.ServiceName]*mesh.ExportedService, len(h.entries))
 	h.Catalogue = &mesh.Catalogue{Cluster: of, Version: h.version, Services: services, Drained: h.drained}
-	patterns := 0
+	patterns, parts := 0, 0
 	for i, e := range h.entries {
 		if e.service == nil {
 			h.Findings = append(h.Findings, e.finding)
@@ -219,6 +219,12 @@ func (h *Holding) use(of mesh.ClusterName, have *Holding) {
 				plain.Producer, service = nil, &plain
 				h.Findings = append(h.Findings, overPatterns(e, of))
 			}
+		}
+		// Parts have a budget of their own: earlier releases do not count them, and must come to the same verdicts.
+		if n := countParts(service) * len(service.Ports) * (1 + len(e.subsets)); parts+n <= Products {
+			parts += n
+		} else {
+			service = withoutParts(service)
 		}
 		services[e.name] = service
 	}

@@ -63,7 +63,7 @@ var callKinds = []callKind{
 }
 
 // losses returns how many calls may fail before all go to west. It reports false if the calls stay with the failed application.
-func (k callKind) losses(failure string, ruled bool) (most int, failsOver bool) {
+func (k callKind) losses(failure string, ruled bool) (most int, moves bool) {
 	switch {
 	case slices.Contains(k.unseen, failure):
 		return 0, false
@@ -87,7 +87,7 @@ func TestFailoverOfEveryCall(t *testing.T) {
 			mend := b.fail(t, failure)
 			t.Run("control planes "+controlPlanes+", "+failure, func(t *testing.T) {
 				eachService(func(k callKind, service string, ruled bool) {
-					if most, failsOver := k.losses(failure, ruled); failsOver {
+					if most, moves := k.losses(failure, ruled); moves {
 						b.movesToWest(t, k, service, most)
 					}
 				})

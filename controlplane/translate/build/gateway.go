@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -143,6 +144,9 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 			pods = append(pods, by[pod])
 		}
 		add(pods, func(port uint32) string { return mesh.SlotSNI(slot.Slot.Index, port, "", host) })
+	}
+	for pod, index := range podslot.Indexes(backends.Slots, len(service.Ports)) {
+		add([]*mesh.Workload{by[pod]}, func(port uint32) string { return mesh.SlotSNI(index, port, "", host) })
 	}
 	for _, record := range backends.Pods {
 		at := slices.IndexFunc(backends.Instances, func(w *mesh.Workload) bool { return w.Address == record.Address })
