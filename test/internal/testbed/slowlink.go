@@ -31,6 +31,10 @@ const slowBridge = "slow0"
 // slowLink delays and drops the packets between a cluster and all others. It relays frames between two tap devices,
 // so it works on kernels without netem. Before the fault ends, it checks the round trip from the cluster named peer.
 func (b *Bed) slowLink(cluster, peer string) Fault {
+	return b.delayedLink(cluster, peer, slowRoundTrip, slowLoss)
+}
+
+func (b *Bed) delayedLink(cluster, peer string, delay time.Duration, loss float64) Fault {
 	return func(tb testing.TB) func() {
 		tb.Helper()
 		from, to := b.Node(tb, peer), b.Node(tb, cluster)
@@ -48,7 +52,7 @@ func (b *Bed) slowLink(cluster, peer string) Fault {
 			far, err = openTap("slow-far", netns.LinkBridge)
 			return err
 		})
-		var r relay
+		r := relay{roundTrip: delay, loss: loss}
 		r.start(near, far)
 		r.start(far, near)
 		link.Do(tb, func() error { return attach(netns.Port(cluster), slowBridge) })
@@ -60,7 +64,7 @@ func (b *Bed) slowLink(cluster, peer string) Fault {
 				return err
 			})
 			measured := roundTrip(tb, from, to)
-			if measured < slowRoundTrip {
+			if measured < delay {
 				tb.Errorf("the link to %s is not slow: a round trip took %v", cluster, measured)
 			}
 			tb.Logf("link to %s: round trip %v, %d of %d frames dropped", cluster, measured.Round(time.Millisecond), r.dropped.Load(), r.frames.Load())
@@ -103,6 +107,8 @@ func attach(name, bridge string) error {
 
 // relay copies frames between tap devices.
 type relay struct {
+	roundTrip       time.Duration
+	loss            float64
 	workers         sync.WaitGroup
 	frames, dropped atomic.Int64
 }
@@ -122,11 +128,11 @@ func (r *relay) start(from, to *os.File) {
 				return
 			}
 			r.frames.Add(1)
-			if rand.Float64() < slowLoss {
+			if rand.Float64() < r.loss {
 				r.dropped.Add(1)
 				continue
 			}
-			queue <- frame{time.Now().Add(slowRoundTrip / 2), slices.Clone(buf[:n])}
+			queue <- frame{time.Now().Add(r.roundTrip / 2), slices.Clone(buf[:n])}
 		}
 	})
 	r.workers.Go(func() {

@@ -35,6 +35,8 @@ func Main() {
 	switch name, config := os.Getenv(serverEnv), os.Getenv(clientEnv); {
 	case name != "":
 		err = traffic.Serve(context.Background(), "", name)
+	case os.Getenv(limitedEnv) != "":
+		err = traffic.ServeLimited(os.Getenv(limitedEnv))
 	case config != "":
 		err = runClient(config)
 	case os.Getenv(responderEnv) != "":
