@@ -101,12 +101,13 @@ func (q *question) share(all []picked) {
 		return &q.out.Shares[i]
 	}
 	told, done := map[string]map[string]bool{}, map[string]bool{}
-	for _, p := range all {
-		_, subset, host, _ := p.target.parts()
-		s := at(group{p.server.cluster, p.server.locality.Zone, subset, cmp.Or(host, q.out.Host)})
+	subsets := q.ownSubsets(all)
+	for i, p := range all {
+		_, _, host, _ := p.target.parts()
+		s := at(group{p.server.cluster, p.server.locality.Zone, subsets[i], cmp.Or(host, q.out.Host)})
 		s.Predicted += p.load
-		if p.cluster == nil || p.load == 0 && told[p.target.cluster][string(p.server.cluster)+"/"+p.server.name] {
-			continue // a nearer priority has a copy of that slot
+		if p.cluster == nil {
+			continue
 		}
 		s.Endpoints = append(s.Endpoints, Endpoint{
 			Name: p.server.name, Healthy: p.placed.healthy, Weight: p.placed.weight(), Priority: p.placed.group.GetPriority(), Load: p.load, Peer: translate.PeerOf(p.placed.endpoint),
@@ -129,6 +130,9 @@ func (q *question) share(all []picked) {
 				s.Endpoints = append(s.Endpoints, e.Endpoint)
 			}
 		}
+	}
+	for i := range q.out.Shares {
+		q.out.Shares[i].Endpoints = mergeCopies(q.out.Shares[i].Endpoints)
 	}
 	slices.SortStableFunc(q.out.Shares, func(a, b Share) int {
 		return cmp.Or(cmp.Compare(b.Predicted, a.Predicted), cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(a.Zone, b.Zone), cmp.Compare(a.Subset, b.Subset))

@@ -71,7 +71,9 @@ func BenchmarkSplit(b *testing.B) {
 	f.report(b, busy)
 }
 
-func percentOf(some, all traffic.Requests) float64 { return 100 * float64(len(some)) / float64(len(all)) }
+func percentOf(some, all traffic.Requests) float64 {
+	return 100 * float64(len(some)) / float64(len(all))
+}
 
 // awaitEndpoints waits until east knows that a service has ready pods in so many clusters.
 func awaitEndpoints(b *testing.B, d *demo, service string, clusters int) {
