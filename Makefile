@@ -20,8 +20,9 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 	./federation/gossip/... ./federation/observe/... ./federation/tunnel/... ./proxy/agent/... ./proxy/metrics/... ./proxy/spiffe/... ./proxy/signals/... ./controlplane/tap/... ./controlplane/otlp/... ./dashboard/... ./test/meshtest/... \
 	./controlplane/internal/... ./federation/internal/... ./proxy/internal/... ./federation/resolve/... ./controlplane/succession/... \
 	./discovery/kube/... ./proxy/dns/... ./cmd/...
-# The part of RACE that continuous integration runs.
-RACE_SHORT := ./federation/tunnel/... ./federation/gossip/...
+# The part of RACE that continuous integration runs. These link neither etcd nor Kubernetes clients, which take minutes to compile again.
+RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
+	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|Flood|Books)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e '/test/scenarios$$')
@@ -108,6 +109,11 @@ race: build ratelimit prometheus ## the concurrent packages under the race detec
 .PHONY: race-short
 race-short:
 	CGO_ENABLED=1 go test -race -vet=off $(RACE_SHORT)
+
+# Only fills the build cache, so that CI can compile on idle CPU time.
+.PHONY: race-short-build
+race-short-build:
+	CGO_ENABLED=1 go list -race -export -test -deps $(RACE_SHORT) >/dev/null
 
 .PHONY: fuzz
 fuzz: ## fuzz every parser of untrusted input with 20,000 inputs each (FUZZ_INPUTS)
