@@ -62,7 +62,7 @@ type kindsLab struct {
 }
 
 func newKindsLab(t *testing.T) *kindsLab {
-	l := &kindsLab{responses: map[string]any{"/api/v1/services": page("")}, objects: map[string]bool{}}
+	l := &kindsLab{responses: map[string]any{"/api/v1/services": page(""), "/api/v1/namespaces": page("")}, objects: map[string]bool{}}
 	client := inMemory(func(r *http.Request) (int, any, error) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
