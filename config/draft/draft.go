@@ -126,7 +126,8 @@ type Preview struct {
 	Shifts     []Shift
 }
 
-// Shift is the part of the calls that a zone gets, 0..1. An empty cluster is nobody.
+// Shift is the part of the calls that a zone gets, 0..1. An empty cluster is nobody. For a destination without a subset
+// that is another Service than the called one, Subset is the name of that Service.
 type Shift struct {
 	Cluster, Zone, Subset string
 	Now, Then             float64
@@ -147,11 +148,15 @@ func shifts(now, then *admin.ExplainResponse) []Shift {
 	out := []Shift{}
 	for i, answer := range []*admin.ExplainResponse{now, then} {
 		for _, s := range answer.GetShares() {
+			subset := s.GetSubset()
+			if service := firstLabel(s.GetHost()); subset == "" && service != firstLabel(answer.GetHost()) {
+				subset = service
+			}
 			at := slices.IndexFunc(out, func(d Shift) bool {
-				return d.Cluster == s.GetCluster() && d.Zone == s.GetZone() && d.Subset == s.GetSubset()
+				return d.Cluster == s.GetCluster() && d.Zone == s.GetZone() && d.Subset == subset
 			})
 			if at < 0 {
-				at, out = len(out), append(out, Shift{Cluster: s.GetCluster(), Zone: s.GetZone(), Subset: s.GetSubset()})
+				at, out = len(out), append(out, Shift{Cluster: s.GetCluster(), Zone: s.GetZone(), Subset: subset})
 			}
 			if i == 0 {
 				out[at].Now += s.GetPredicted()
@@ -161,6 +166,11 @@ func shifts(now, then *admin.ExplainResponse) []Shift {
 		}
 	}
 	return out
+}
+
+func firstLabel(host string) string {
+	label, _, _ := strings.Cut(host, ".")
+	return label
 }
 
 // AnyCaller is a workload of the namespace, or of another if it has none.

@@ -22,7 +22,7 @@ type Destination struct {
 	Matches int    // conditions of the route; 0: it takes all calls
 	Host    string
 	Subset  string
-	// Backend is the name by which [Weigh] knows a backend of a Gateway API route.
+	// Backend is the name by which [Weigh] knows a backend of a Gateway API route, or a Service in a VirtualService's split.
 	Backend string
 	Weight  *uint32 // nil: none is said, of one of several
 }
@@ -61,6 +61,10 @@ func RouteOf(o *admin.Object) (Route, error) {
 			}
 			for _, d := range r.Route {
 				one.Host, one.Subset, one.Weight = d.Destination.Host, d.Destination.Subset, d.Weight
+				one.Backend = ""
+				if one.Subset == "" && len(r.Route) > 1 {
+					one.Backend = firstLabel(one.Host)
+				}
 				if d.Weight == nil && len(r.Route) == 1 {
 					one.Weight = new(uint32(100))
 				}
