@@ -127,7 +127,7 @@ func (m *moment) measure(a *explain.Answer, out *admin.ExplainResponse) {
 	}
 	parts := make([]stat.Part, len(a.Shares))
 	for i, share := range a.Shares {
-		parts[i].Cluster = share.Cluster
+		parts[i].Cluster, parts[i].Host = share.Cluster, share.Host
 		for _, e := range share.Endpoints {
 			if e.Excluded != "" {
 				continue

@@ -1,6 +1,7 @@
 package stat
 
 import (
+	"cmp"
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -11,8 +12,16 @@ import (
 // Part is a part of somebody's calls, as configuration has it.
 type Part struct {
 	Cluster mesh.ClusterName // empty: nobody answers them
+	// Host is the one that routes send them to. It separates Services whose pods have one workload name, as in an Argo Rollout.
+	Host mesh.Host
 	// Workloads answer them; nil: not known.
 	Workloads []traffic.Party
+}
+
+// backend is one cluster's part of a host.
+type backend struct {
+	cluster mesh.ClusterName
+	host    mesh.Host
 }
 
 // Measured gives how large each part of the calls really was that a workload has made to a host and
@@ -21,6 +30,7 @@ type Part struct {
 func Measured(w telemetry.Window, source traffic.Party, host mesh.Host, routes []string, parts []Part) []*float64 {
 	var all uint64
 	clusters, workloads := map[mesh.ClusterName]uint64{}, map[end]uint64{}
+	backends, routed := map[backend]uint64{}, false // agents of earlier releases report no backend
 	for r := range w.Rows() {
 		if r.Reporter != traffic.Source || endOf(&r.Source) != endOf(&source) || r.Service != host {
 			continue
@@ -32,6 +42,8 @@ func Measured(w telemetry.Window, source traffic.Party, host mesh.Host, routes [
 		all += n
 		clusters[r.Destination.Cluster] += n
 		workloads[endOf(&r.Destination)] += n
+		backends[backend{r.Destination.Cluster, cmp.Or(r.Backend, r.Service)}] += n
+		routed = routed || r.Backend != ""
 	}
 	out := make([]*float64, len(parts))
 	for i, p := range parts {
@@ -46,6 +58,12 @@ func Measured(w telemetry.Window, source traffic.Party, host mesh.Host, routes [
 				for j, o := range parts {
 					alone = alone && (i == j || o.Cluster != p.Cluster || o.Workloads != nil && !slices.Contains(o.Workloads, of))
 				}
+			}
+		}
+		if !alone && routed {
+			n, alone = backends[backend{p.Cluster, p.Host}], true
+			for j, o := range parts {
+				alone = alone && (i == j || o.Cluster != p.Cluster || o.Host != p.Host)
 			}
 		}
 		if alone && all > 0 {
