@@ -70,7 +70,7 @@ STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz te
 
 .PHONY: test-all
 test-all: capabilities ## every test, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
-	@go run ./hack/testall $(STAGES)
+	@RUNS=$(or $(RUNS),20) go run ./hack/testall $(STAGES)
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities

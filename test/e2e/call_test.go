@@ -16,7 +16,6 @@ func TestShop(t *testing.T) {
 	t.Run("exported services answer everywhere", func(t *testing.T) { exportedAnswer(t, d) })
 	t.Run("payroll stays at home", func(t *testing.T) { payrollStays(t, d) })
 	t.Run("canary by the owner's subsets", func(t *testing.T) { canary(t, d) })
-	t.Run("ratings stay near", func(t *testing.T) { ratingsStayNear(t, d) })
 	t.Run("a lost cluster gets no requests", func(t *testing.T) { lostClusterGetsNoRequests(t, d) })
 	t.Run("a rolling restart fails nothing", func(t *testing.T) { rollingRestartFailsNothing(t, d) })
 }
@@ -26,6 +25,7 @@ func TestShopUnderFaults(t *testing.T) {
 	d := up(t)
 	t.Run("losses are foreseen", func(t *testing.T) { lossesForeseen(t, d) })
 	t.Run("faults cost nothing", func(t *testing.T) { faultsCostNothing(t, d) })
+	t.Run("ratings stay near", func(t *testing.T) { ratingsStayNear(t, d) })
 }
 
 func exportedAnswer(t *testing.T, d *demo) {
@@ -150,13 +150,11 @@ func instanceIn(t *testing.T, d *demo, from, service string) string {
 	return instance
 }
 
-// faultsCostNothing breaks the cluster that answers in every way, under load.
+// faultsCostNothing breaks the cluster that answers in every way, under load. TestFailoverUnderLoad breaks its gateway.
 func faultsCostNothing(t *testing.T, d *demo) {
 	const load = "200"
 	for _, f := range []struct{ verb, target string }{
 		{"kill", "north"},
-		{"kill", "north/gateway"},
-		{"freeze", "north/gateway"},
 		{"freeze", "north/reviews-v1-1/sidecar"},
 		{"kill", "north/apps"},
 		{"cut", "north"},
