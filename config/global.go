@@ -35,14 +35,18 @@ func lowerNamespace(m *maker) any {
 	return nil
 }
 
-// global reads [mesh.AnnotationGlobal]; nil if it is not set. A bad value is only a warning, so that the object stays in force.
+// global reads [mesh.AnnotationGlobal]; nil if it is not set, or invalid.
 func (m *maker) global() *bool {
-	switch value, set := m.meta.Annotations[mesh.AnnotationGlobal]; {
-	case value == "true" || value == "false":
-		return new(value == "true")
-	case set:
-		m.warning(mesh.CodeInvalid, step{"metadata", "annotations"}, "%s: %q is not a boolean and is ignored", mesh.AnnotationGlobal, value)(
-			`set it to "true" or "false"`)
+	if on, set := m.switchAnnotation(mesh.AnnotationGlobal); set {
+		return &on
 	}
 	return nil
+}
+
+// misplacedGlobal reports the annotation on a ServiceExport. Routes are exempt, because Flagger copies a Service's annotations there.
+func (m *maker) misplacedGlobal() {
+	if _, set := m.meta.Annotations[mesh.AnnotationGlobal]; set {
+		m.warning(mesh.CodeAnnotation, step{"metadata", "annotations", mesh.AnnotationGlobal},
+			"%s has no effect on a %s", mesh.AnnotationGlobal, m.item.Kind)("move it to the Service or its Namespace, in each client's cluster")
+	}
 }

@@ -145,6 +145,7 @@ func lowerExport(m *maker) any {
 	export := &mesh.Export{RoutesFrom: m.acceptedRoutes(), RequireSidecar: m.requiresSidecar()}
 	export.AcceptEdge = m.meta.Annotations[mesh.AnnotationRequireSidecar] == "false"
 	export.Labels, export.Annotations = m.exportedMetadata()
+	m.misplacedGlobal()
 	for _, c := range strings.Split(m.meta.Annotations[AnnotationExportTo], ",") {
 		if c = strings.TrimSpace(c); c == "" {
 			continue
