@@ -25,7 +25,7 @@ func (s *meshServer) Forecast(ctx context.Context, r *admin.ForecastRequest) (*a
 		return nil, err
 	}
 	if len(r.GetChanges()) == 0 {
-		return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "no change was given to simulate"), explain.CodeGrammar), "specify a change: "+explain.Grammar)
+		return nil, hint.Wrap(hint.Code(status.Error(codes.InvalidArgument, "no change was given to simulate"), explain.CodeGrammar), "specify a change: cluster:NAME=drained, "+explain.Grammar)
 	}
 	before, after, err := s.changed(ctx, r.GetChanges(), r.GetNamespace())
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/event"
+	"isthmus.dev/isthmus/controlplane/internal/clusterdrain"
 	"isthmus.dev/isthmus/controlplane/past"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -92,6 +93,8 @@ type Config struct {
 	Secrets    Secrets
 	// Gateways changes this cluster's gateway addresses. It may be nil.
 	Gateways adminrpc.GatewaysServer
+	// Drain moves traffic away from this cluster. It may be nil.
+	Drain *clusterdrain.Controller
 	// Machines enrolls machines. It may be nil.
 	Machines adminrpc.MachinesServer
 	// Listening, if set, is called once Run accepts connections.
@@ -188,6 +191,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Gateways != nil {
 		adminrpc.RegisterGatewaysServer(server, s.config.Gateways)
+	}
+	if s.config.Drain != nil {
+		adminrpc.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
 	}
 	if s.config.Machines != nil {
 		adminrpc.RegisterMachinesServer(server, s.config.Machines)

@@ -20,7 +20,7 @@ func (c *Config) members(ctx context.Context, m *moment) (*admin.ListClustersRes
 	return c.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
 }
 
-// describeExporters adds each service's owner, and marks the exporters that are unreachable.
+// describeExporters adds each service's owner, and marks the exporters that are drained or unreachable.
 func describeExporters(all []*admin.Service, snapshot *world.Snapshot, members *admin.ListClustersResponse) {
 	states := map[string]gossip.State{}
 	for _, member := range members.GetClusters() {
@@ -36,6 +36,7 @@ func describeExporters(all []*admin.Service, snapshot *world.Snapshot, members *
 		for _, c := range service.GetClusters() {
 			cluster := mesh.ClusterName(c.GetName())
 			catalogue, exporter := snapshot.Remote.At(cluster), imported.Exporter(cluster)
+			c.Drained = exporter != nil && exporter.Drained
 			if catalogue == nil || exporter == nil {
 				continue
 			}

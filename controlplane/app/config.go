@@ -48,6 +48,8 @@ type Config struct {
 	// AgentReturn is how long instances known from before a start count as they were, until their agents come back; 0
 	// means 15 s. Longer sends calls to what died meanwhile for longer, shorter takes down what is only slow to return.
 	AgentReturn time.Duration
+	// Drain keeps the cluster drained while this control plane leads.
+	Drain bool
 	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
 	AllowTap bool
 	// Prometheus is asked about calls that were too long ago to be remembered here.

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/adminapi"
 	"isthmus.dev/isthmus/controlplane/internal/adminport"
 	"isthmus.dev/isthmus/controlplane/internal/checks"
+	"isthmus.dev/isthmus/controlplane/internal/clusterdrain"
 	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
@@ -56,7 +57,7 @@ func (r *process) lead(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	core, err := newPeers(c, cluster, stored, local)
+	core, drain, err := r.newFederation(ctx, cluster, stored, local)
 	if err != nil {
 		return err
 	}
@@ -98,7 +99,7 @@ func (r *process) lead(ctx context.Context) error {
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
-		Remote: remote, Backup: settings.Backup, Record: core.Record,
+		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain,
 	})
 	proxies.Activate()
 	return platform.Run(ctx, platform.Elected{}, append(
@@ -164,12 +165,27 @@ func (r *process) inspect() func(context.Context, mesh.ProxyID, *workload.Questi
 	return r.server.Inspector.Ask
 }
 
+// newFederation builds the part that connects to other clusters, and loads the drain flag before that publishes anything.
+func (r *process) newFederation(ctx context.Context, cluster platform.Cluster, stored *peers.State,
+	local *observability.Cluster) (*peers.Core, *clusterdrain.Controller, error) {
+	previewer := clusterdrain.Previewer{Folded: r.owner.Folded, Plan: local.Proxies.XDS.Plan}
+	core, err := newPeers(r.Config, cluster, stored, local, previewer)
+	if err != nil {
+		return nil, nil, err
+	}
+	drain, err := clusterdrain.Open(ctx, clusterdrain.Config{
+		Dir: r.Dir, Keeper: cluster.Settings().Keeper, Declared: r.Drain, Send: r.state.Send, Previewer: previewer, Federation: core,
+		Window: local.Telemetry.Metrics.Window,
+	})
+	return core, drain, err
+}
+
 // newPeers builds the part that connects to other clusters.
-func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *observability.Cluster) (*peers.Core, error) {
+func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *observability.Cluster, drain clusterdrain.Previewer) (*peers.Core, error) {
 	state, telemetry, settings := local.State, local.Telemetry, cluster.Settings()
 	return peers.New(peers.Config{
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
-		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer,
+		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer, PreviewDrain: drain.For,
 		View: func() (catalog.View, bool) {
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{
@@ -211,7 +227,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(),
-			defaults.Checks(s, cluster.Settings()), cluster.Checks(ctx),
+			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), cluster.Checks(ctx),
 			enrollment.Checks(ctx)))
 	}
 }

@@ -41,6 +41,8 @@ const (
 	Unblocked Reason = "Unblocked"
 	Lost      Reason = "Lost"
 	Back      Reason = "Back"
+	Drained   Reason = "Drained"
+	Undrained Reason = "Undrained"
 
 	NoEndpoints  Reason = "NoEndpoints"
 	HasEndpoints Reason = "HasEndpoints"

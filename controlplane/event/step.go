@@ -34,6 +34,7 @@ func Step(a, b *Facts) []Event {
 	}
 	s.membership()
 	s.members()
+	s.drains()
 	s.document()
 	s.objects()
 	s.backends()

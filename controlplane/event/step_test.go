@@ -160,6 +160,9 @@ var happenings = []happening{
 		f.Document, f.Members = nil, nil
 	}, "Normal Left Cluster east (): this cluster left federation mesh.example.com", "Normal Joined Cluster east (east): this cluster joined federation mesh.example.com"},
 
+	{"this cluster is drained", updates(mesh.SetDrained{Drained: true}),
+		"Warning Drained Cluster east (east): drained; its exported services get traffic only if no other cluster can serve it",
+		"Normal Undrained Cluster east (east): no longer drained"},
 	{"a cluster is lost", member(Down),
 		"Warning Lost Cluster west (east): control plane is unreachable; its last known services stay in use", "Normal Back Cluster west (east): control plane is reachable again"},
 	{"a cluster is stopped", member(Stopped),

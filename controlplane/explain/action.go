@@ -211,13 +211,19 @@ func preflight(r *routev3.Route, asked request) (string, error) {
 func copies(a *routev3.RouteAction) string {
 	var out []string
 	for _, m := range a.GetRequestMirrorPolicies() {
-		to := m.GetCluster()
-		for _, header := range m.GetRequestHeadersMutations() { // the last one tells the mirror queue the destination
-			to = header.GetAppend().GetHeader().GetValue()
-		}
+		to := mirrorTarget(m)
 		out = append(out, fmt.Sprintf("%s of requests are mirrored to %s", percent(fractionOf(m.GetRuntimeFraction().GetDefaultValue())), target{cluster: to}))
 	}
 	return strings.Join(out, ", ")
+}
+
+// mirrorTarget returns the Envoy cluster that gets a mirror's copies.
+func mirrorTarget(m *routev3.RouteAction_RequestMirrorPolicy) string {
+	to := m.GetCluster()
+	for _, header := range m.GetRequestHeadersMutations() { // the last one tells the mirror queue the destination
+		to = header.GetAppend().GetHeader().GetValue()
+	}
+	return to
 }
 
 // faultFilter is the filter that fails requests on purpose.

@@ -11,7 +11,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Grammar is what --if takes.
+// Grammar is what --if takes, in addition to cluster:NAME=drained.
 const Grammar = "cluster:NAME=gone, gateway:CLUSTER=gone, workload:NS/NAME=gone, zone:CLUSTER/ZONE=gone, link:A-B=cut, evict:NAME, weight:NS/ROUTE:SUBSET=W, file:PATH"
 
 // maxChanges of one question.
@@ -37,6 +37,8 @@ const (
 	Evict        Kind = "evict"    // A: the federation no longer has it
 	Weight       Kind = "weight"   // A is the namespace, B the VirtualService, Subset gets W of 100
 	File         Kind = "file"     // A is the path: objects as if applied
+
+	ClusterDrained Kind = "drain" // A: its operator has drained it
 )
 
 // Change is one thing that would be otherwise.
@@ -51,7 +53,7 @@ type Change struct {
 
 func wrong(text, why string) error {
 	err := hint.Code(fmt.Errorf("--if %s: %s", text, why), CodeGrammar)
-	return hint.Wrap(err, "--if accepts "+Grammar)
+	return hint.Wrap(err, "--if accepts cluster:NAME=drained, "+Grammar)
 }
 
 // ParseChange reads the grammar of --if. Whether there are such things is not looked at.
@@ -65,6 +67,9 @@ func ParseChange(text string) (Change, error) {
 	end, known := ends[c.Kind]
 	if !known {
 		return Change{}, wrong(text, fmt.Sprintf("unknown change %q", kind))
+	}
+	if c.Kind == ClusterGone && strings.HasSuffix(rest, "=drained") {
+		c.Kind, end = ClusterDrained, "=drained"
 	}
 	name, ok := strings.CutSuffix(rest, end)
 	if !ok {

@@ -21,6 +21,8 @@ func TestParseChange(t *testing.T) {
 		bad  string // in the error
 	}{
 		{"cluster:west=gone", explain.Change{Kind: explain.ClusterGone, A: "west"}, ""},
+		{"cluster:west=drained", explain.Change{Kind: explain.ClusterDrained, A: "west"}, ""},
+		{"gateway:west=drained", explain.Change{}, `end in "=gone"`},
 		{"gateway:west=gone", explain.Change{Kind: explain.GatewayGone, A: "west"}, ""},
 		{"workload:shop/ratings-1=gone", explain.Change{Kind: explain.WorkloadGone, A: "shop", B: "ratings-1"}, ""},
 		{"zone:east/eu-a=gone", explain.Change{Kind: explain.ZoneGone, A: "east", B: "eu-a"}, ""},
@@ -80,6 +82,8 @@ func TestWhatIf(t *testing.T) {
 	}{
 		{"nothing", nil, "", reviews, map[string]int{"north eu-c v1": 90, "north eu-c v2": 10}},
 		{"the near cluster is gone", []string{"cluster:north=gone"}, "", reviews, map[string]int{"west us-a v1": 90, "west us-a v2": 10}},
+		{"it is drained", []string{"cluster:north=drained"}, "", reviews, map[string]int{"west us-a v1": 90, "west us-a v2": 10}},
+		{"it is drained, and the last", []string{"cluster:north=drained", "evict:west"}, "", reviews, map[string]int{"north eu-c v1": 90, "north eu-c v2": 10}},
 		{"its gateway is gone", []string{"gateway:north=gone"}, "", reviews, map[string]int{"west us-a v1": 90, "west us-a v2": 10}},
 		{"the link to it is cut", []string{"link:north-east=cut"}, "", reviews, map[string]int{"west us-a v1": 90, "west us-a v2": 10}},
 		{"a link of others is cut", []string{"link:north-west=cut"}, "", reviews, map[string]int{"north eu-c v1": 90, "north eu-c v2": 10}},

@@ -82,6 +82,8 @@ func (c Change) updates(s *world.Snapshot) ([]mesh.Update, error) {
 	switch c.Kind {
 	case ClusterGone:
 		return []mesh.Update{mesh.SetRemote{Cluster: name}}, nil
+	case ClusterDrained:
+		return drain(trust, s.Remote.At(name), name), nil
 	case GatewayGone:
 		return []mesh.Update{mesh.SetTrust{Trust: without(trust, name)}}, nil
 	case Evict:

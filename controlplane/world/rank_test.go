@@ -12,7 +12,8 @@ import (
 func TestImportsFollowTheStateOfExporters(t *testing.T) {
 	reviews, ratings := mesh.ServiceName{Namespace: "shop", Name: "reviews"}, mesh.ServiceName{Namespace: "shop", Name: "ratings"}
 	all, settings := []string{"*"}, mesh.ObjectName{Kind: "MeshSettings"}
-	trust := &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "west", Namespaces: all}, {Name: "north", Namespaces: all}}}
+	trust := &mesh.Trust{Self: "east"}
+	trust.Members = []mesh.Member{{Name: "east"}, {Name: "west", Namespaces: all}, {Name: "north", Namespaces: all}}
 	remote := func(cluster mesh.ClusterName, name mesh.ServiceName, c mesh.Catalogue, draining bool) mesh.Update {
 		c.Cluster, c.Services = cluster, map[mesh.ServiceName]*mesh.ExportedService{name: {Name: name, Draining: draining}}
 		return mesh.SetRemote{Cluster: cluster, Catalogue: &c}

@@ -8,6 +8,8 @@ import (
 func TestFederationAndLeaderElectionValues(t *testing.T) {
 	for _, c := range []struct{ set, want, unwanted, wantError string }{
 		{set: "federation.region=eu", want: "kind: FlowSchema", unwanted: "--region"},
+		{set: "federation.drain=true", want: "- --drain\n", unwanted: "--federation"},
+		{set: "federation.drain=false", unwanted: "- --drain\n"},
 		{set: "leaderElection.flowSchema=false", unwanted: "FlowSchema\n"},
 		{set: "federation.name=mesh.example.com,federation.cluster=east", want: "\"--cluster=east\"\n        - \"--federation=mesh.example.com\"", unwanted: "--join-token-secret"},
 		{set: "federation.joinTokenSecret=join,federation.region=us", want: "\"--join-token-secret=join\"\n        - \"--region=us\"", unwanted: "--federation"},

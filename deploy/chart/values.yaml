@@ -56,6 +56,8 @@ federation:
   region: ""
   # The name of a Secret in isthmus-system whose key `token` holds a join token. You can create or replace the Secret after the installation.
   joinTokenSecret: ""
+  # Keep this cluster [drained](../tasks/drain.md). Changing it restarts the control plane. False does not end a drain that the CLI started.
+  drain: false
 
 # The leader election of the control plane.
 leaderElection:

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc"
 
 	docpb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/catchup"
 	"isthmus.dev/isthmus/federation/document"
@@ -76,6 +77,8 @@ type Config struct {
 	Admit func(mesh.ClusterName, *mesh.ExportedService) *rule.Producer
 	// Accepted is what has become here of the rules that a member exports.
 	Accepted func(of mesh.ClusterName) []rule.Acceptance
+	// PreviewDrain predicts where this cluster's traffic goes while a member is drained. Nil: members get no preview.
+	PreviewDrain func(of mesh.ClusterName) (*syncrpc.PreviewDrainResponse, error)
 	// Progress is how far this cluster's proxies have followed the roots; Progressed gives a value at the start and after
 	// each change of it, until ctx ends.
 	Progress   func() Progress
@@ -118,6 +121,7 @@ type Core struct {
 	refused    checks.Refusals
 	moved      bell.Bell                        // rung when Members or LeftOut may be others
 	signs      atomic.Pointer[x509.Certificate] // that of the last signer
+	drainMark  atomic.Pointer[drainMark]        // nil before the first catalogue
 
 	records   *authority.Records
 	authority *authority.Controller
@@ -175,7 +179,7 @@ func New(config Config) (*Core, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.exporter = &exporter{view: config.View, watchGateways: config.WatchGateways, publish: c.publisher.Publish, moved: c.moved.Ring, log: c.log}
+	c.exporter = &exporter{view: config.View, watchGateways: config.WatchGateways, publish: c.publish, moved: c.moved.Ring, log: c.log}
 	c.telemetry = telemetry.New(telemetry.Config{
 		Calls: config.Calls, Trust: m.Trust, View: config.View, Published: c.publisher.Published, Held: c.subscriber.Held, Log: c.log,
 	})

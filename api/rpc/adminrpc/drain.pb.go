@@ -148,7 +148,7 @@ type DrainStatusResponse struct {
 	Unreachable []string `protobuf:"bytes,5,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
 	// False while the rates of flows still include traffic from before the last change.
 	Measured bool `protobuf:"varint,6,opt,name=measured,proto3" json:"measured,omitempty"`
-	// Members that did not report their routes. Their flows assume this cluster's.
+	// Members that did not report their routes. Their flows assume that no route pins them.
 	Assumed []string `protobuf:"bytes,7,rep,name=assumed,proto3" json:"assumed,omitempty"`
 	// Open TCP sessions by host. They never move.
 	Sessions      map[string]uint64 `protobuf:"bytes,8,rep,name=sessions,proto3" json:"sessions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`

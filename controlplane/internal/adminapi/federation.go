@@ -9,6 +9,7 @@ import (
 	"time"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/internal/clusterdrain"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/gossip"
@@ -79,7 +80,7 @@ func (o *Federation) Status(context.Context, *adminpb.StatusRequest) (*adminpb.S
 	}
 	status.Cluster, status.Federation, status.Role = string(trust.Self), string(trust.Federation), "member"
 	status.DocumentTerm, status.DocumentSeq = trust.Term, trust.Seq
-	status.Observing = observing(o.Peers.Telling())
+	status.Observing, status.DrainedClusters = observing(o.Peers.Telling()), clusterdrain.Members(snapshot)
 	if until := o.membership.BurntIfLeft(); !until.IsZero() {
 		status.LeaveBurnsUntilUnix = until.Unix()
 	}
@@ -289,11 +290,13 @@ func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest)
 // clusters are the members without what changes all the time.
 func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]gossip.Peer) *adminpb.ListClustersResponse {
 	out, blocked, reports := &adminpb.ListClustersResponse{}, o.membership.Roster().Blocked(), o.Peers.Reports()
+	drained := clusterdrain.Members(o.State.Snapshot())
 	for _, member := range o.membership.Roster().Current().Members { // who is blocked is not in trust
 		m := &member.Member
 		c := &adminpb.Cluster{
 			Name: string(m.Name), Role: role(m), Region: m.Region, Gateways: addresses(m), Self: m.Name == trust.Self,
 			State: string(gossip.Ready), DocumentSeq: trust.Seq, Namespaces: m.Namespaces, WireVersion: reports[m.Name].WireVersion,
+			Drained: slices.Contains(drained, string(m.Name)),
 		}
 		if p, ok := heard[m.Name]; ok && !c.Self {
 			c.State, c.DocumentSeq = string(p.State), p.Said.Seq

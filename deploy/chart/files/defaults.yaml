@@ -99,6 +99,7 @@ egress.topologySpreadConstraints: {"default":[],"type":"array"}
 egress.volumeMounts: {"default":[],"type":"array"}
 egress.volumes: {"default":[],"type":"array"}
 federation.cluster: {"default":"","type":"string"}
+federation.drain: {"default":false,"type":"boolean"}
 federation.joinTokenSecret: {"default":"","type":"string"}
 federation.name: {"default":"","type":"string"}
 federation.region: {"default":"","type":"string"}

@@ -94,6 +94,9 @@ spec:
         - {{ printf "--injection=%s" . | quote }}
         {{- end }}
         {{- with include "isthmus.federationArgs" . | trim }}{{ nindent 8 . }}{{ end }}
+        {{- if .Values.federation.drain }}
+        - --drain
+        {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if .Values.controlPlane.requireAdminPermission }}
         - --require-admin-permission

@@ -225,7 +225,7 @@ func (m *Monitor) probe(ctx context.Context, p *member, peer *mesh.Member, place
 // cluster's region, which needs no band.
 func place(self, peer *mesh.Member) string {
 	switch {
-	case self == nil || peer == nil || peer.Region == self.Region:
+	case self == nil || peer == nil || peer.Region != "" && peer.Region == self.Region:
 		return ""
 	case peer.Region == "":
 		return "cluster/" + string(peer.Name)

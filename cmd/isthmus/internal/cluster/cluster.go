@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ func Commands(g *cli.Globals) []*cobra.Command {
 func newCluster(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Create, join, leave and inspect a federation of clusters", Example: "  isthmus --context east cluster list"}
 	c.AddCommand(newClusterInit(g), newToken(g), newClusterJoin(g), newClusterLeave(g), newClusterEvict(g), newClusterBlock(g), newClusterUnblock(g), newClusterGrant(g), newClusterUngrant(g), newClusterList(g), newClusterStatus(g))
-	c.AddCommand(newClusterBackup(g), newClusterRestore(g), newClusterSetGateway(g))
+	c.AddCommand(newClusterBackup(g), newClusterRestore(g), newClusterSetGateway(g), newClusterDrain(g), newClusterUndrain(g))
 	return c
 }
 
@@ -230,6 +231,7 @@ type clusterDoc struct {
 	DocumentSeq     uint64   `json:"documentSeq"`
 	Region          string   `json:"region"`
 	Self            bool     `json:"self"`
+	Drained         bool     `json:"drained"`
 	// Namespaces are those that it may export; * is all.
 	Namespaces []string `json:"namespaces"`
 	// WireVersion is that of the wire formats that its control plane speaks; null: it has not said.
@@ -269,7 +271,7 @@ seconds:
 				var names []string
 				for _, m := range response.GetClusters() {
 					doc.Items = append(doc.Items, clusterDoc{Name: m.GetName(), Role: m.GetRole(), State: m.GetState(), LastSeenSeconds: m.GetLastSeenSeconds(),
-						RoundTripMs: m.GetRoundTripMs(), Gateways: output.OrEmpty(m.GetGateways()), DocumentSeq: m.GetDocumentSeq(), Region: m.GetRegion(), Self: m.GetSelf(),
+						RoundTripMs: m.GetRoundTripMs(), Gateways: output.OrEmpty(m.GetGateways()), DocumentSeq: m.GetDocumentSeq(), Region: m.GetRegion(), Self: m.GetSelf(), Drained: m.GetDrained(),
 						Namespaces: output.OrEmpty(m.GetNamespaces()), WireVersion: output.Optional(m.GetWireVersion()), Catalogue: docOfCatalogue(m.GetCatalogue()), Pulse: docOfPulse(m)})
 					names = append(names, "cluster/"+m.GetName())
 				}
@@ -299,7 +301,13 @@ func printClusters(p *output.Printer, clusters []clusterDoc) {
 		if m.Self || m.RoundTripMs == 0 {
 			trip = ""
 		}
-		row := []output.Cell{{Text: m.Name}, {Text: m.Role}, {Text: m.State, Color: stateColors[m.State]}, {Text: m.Region}, {Text: seen}, {Text: trip}, {Text: strings.Join(m.Gateways, ",")}}
+		state := output.Cell{Text: m.State, Color: stateColors[m.State]}
+		if m.Drained {
+			if state.Text += ",drained"; m.State == "ready" {
+				state.Color = output.Yellow
+			}
+		}
+		row := []output.Cell{{Text: m.Name}, {Text: m.Role}, state, {Text: m.Region}, {Text: seen}, {Text: trip}, {Text: strings.Join(m.Gateways, ",")}}
 		if p.Format == output.Wide {
 			row = append(append(row, output.Cell{Text: strings.Join(m.Namespaces, ",")}, output.Cell{Text: strconv.FormatUint(m.DocumentSeq, 10)}, m.Catalogue.cell()), m.Pulse.cells(time.Now())...)
 		}
@@ -324,6 +332,9 @@ type statusDoc struct {
 	Metrics      string   `json:"metrics"` // the socket that answers Prometheus' API
 	// Observing is what other clusters are asked for of their calls: while somebody looks, and for the history.
 	Observing observingDoc `json:"observing"`
+	// Drained is about this cluster; DrainedClusters lists every drained member.
+	Drained         bool     `json:"drained"`
+	DrainedClusters []string `json:"drainedClusters"`
 }
 
 type observingDoc struct {
@@ -357,7 +368,8 @@ func newClusterStatus(g *cli.Globals) *cobra.Command {
 				}
 				doc := statusDoc{s.GetCluster(), s.GetFederation(), s.GetRole(), s.GetRegion(), s.GetReady(), s.GetDocumentTerm(), s.GetDocumentSeq(), s.GetVersion(), output.OrEmpty(s.GetGateways()),
 					s.GetCluster(), stateOf(s), s.GetMetricsSocket(),
-					observingDoc{s.GetObserving().GetClusters(), s.GetObserving().GetPeriodMs(), s.GetObserving().GetBytesPerSecond()}}
+					observingDoc{s.GetObserving().GetClusters(), s.GetObserving().GetPeriodMs(), s.GetObserving().GetBytesPerSecond()},
+					slices.Contains(s.GetDrainedClusters(), s.GetCluster()), output.OrEmpty(s.GetDrainedClusters())}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
 					grid := output.NewGrid("CLUSTER", "FEDERATION", "ROLE", "REGION", "READY", "DOCUMENT", "VERSION", "GATEWAYS")
 					ready := output.Cell{Text: strconv.FormatBool(doc.Ready), Color: output.Green}
@@ -367,6 +379,9 @@ func newClusterStatus(g *cli.Globals) *cobra.Command {
 					grid.Cells(output.Cell{Text: doc.Cluster}, output.Cell{Text: doc.Federation}, output.Cell{Text: doc.Role}, output.Cell{Text: doc.Region}, ready,
 						output.Cell{Text: fmt.Sprintf("%d.%d", doc.DocumentTerm, doc.DocumentSeq)}, output.Cell{Text: doc.Version}, output.Cell{Text: strings.Join(doc.Gateways, ",")})
 					grid.Print(p, "")
+					if len(doc.DrainedClusters) > 0 {
+						p.Printf("\ndrained clusters: %s\n", output.Clean(strings.Join(doc.DrainedClusters, ", ")))
+					}
 					if o := doc.Observing; o.Clusters > 0 {
 						p.Printf("\n%d other clusters report metrics every %g s: %.0f bytes/s\n", o.Clusters, float64(o.PeriodMs)/1000, o.BytesPerSecond)
 					}

@@ -101,6 +101,7 @@ The output then includes the Gateway server, its certificate and its policies.
 --if simulates a change without applying it, and is repeatable:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
   link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
+  cluster:NAME=drained
 The "file:" change simulates applying the resources in PATH. The "weight:" change sends W percent of
 the traffic of the VirtualService ROUTE to SUBSET, and the other subsets share the rest.
 

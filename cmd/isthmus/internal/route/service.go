@@ -54,14 +54,20 @@ type serviceClusterDoc struct {
 	State string `json:"state"`
 	// Routing is served, demoted or withdrawn.
 	Routing string `json:"routing"`
+	Drained bool   `json:"drained"`
 }
 
 const stateReady = "ready"
 
 // summary is the cluster's entry in the table. An unreachable cluster's healthy endpoints are unknown.
 func (c serviceClusterDoc) summary() string {
-	if c.State == stateReady {
+	switch {
+	case c.State == stateReady && c.Drained:
+		return fmt.Sprintf("%s %d/%d (drained)", c.Name, c.Healthy, c.Total)
+	case c.State == stateReady:
 		return fmt.Sprintf("%s %d/%d", c.Name, c.Healthy, c.Total)
+	case c.Drained && c.Routing == "served":
+		c.Routing = "drained"
 	}
 	return fmt.Sprintf("%s ?/%d (%s, last seen %s ago, %s)", c.Name, c.Total, c.State, output.Ago(c.AgeSeconds), c.Routing)
 }
@@ -111,7 +117,7 @@ func docOfService(s *admin.Service) serviceDoc {
 		}
 		doc.Clusters = append(doc.Clusters, serviceClusterDoc{
 			Name: c.GetName(), Healthy: c.GetHealthy(), Total: c.GetTotal(), Slots: c.GetSlots(), Localities: localities, AgeSeconds: c.GetAgeSeconds(),
-			State: cmp.Or(c.GetUnreachable(), stateReady), Routing: cmp.Or(c.GetRouting(), "served"),
+			State: cmp.Or(c.GetUnreachable(), stateReady), Routing: cmp.Or(c.GetRouting(), "served"), Drained: c.GetDrained(),
 		})
 	}
 	return doc
@@ -134,7 +140,7 @@ func printServices(p *output.Printer, services []serviceDoc) {
 			switch {
 			case c.State == "dead" || c.Healthy == 0 && c.Total > 0:
 				color = output.Red
-			case (c.State != stateReady || c.Healthy < c.Total) && color == output.Plain:
+			case (c.State != stateReady || c.Healthy < c.Total || c.Drained) && color == output.Plain:
 				color = output.Yellow
 			}
 			for locality, healthy := range c.Localities {

@@ -63,7 +63,8 @@ the command against those clusters too.
 
 --if is repeatable and accepts:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
-  link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W`,
+  link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
+  cluster:NAME=drained`,
 		Example: "  isthmus --context east whatif --if cluster:north=gone",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

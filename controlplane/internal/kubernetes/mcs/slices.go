@@ -40,6 +40,7 @@ type slicer struct {
 	cluster mesh.ClusterName
 	slices  []slice
 	last    map[string]int // the index of the newest slice with some ports
+	away    bool           // see drainsAway
 }
 
 // add appends an endpoint. target returns where it serves a port of the import, or 0.
@@ -87,9 +88,10 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 	if i == nil {
 		return nil
 	}
+	away := drainsAway(snapshot, i)
 	for k := range i.Exporters {
 		e := &i.Exporters[k]
-		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
+		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}, away: away}
 		switch {
 		case e.Local != nil:
 			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local))
@@ -105,6 +107,20 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 		out = append(out, s.slices...)
 	}
 	return out
+}
+
+// drainsAway reports whether this cluster is drained and an edge proxy can carry an import's connections to a better exporter.
+// The local endpoints and the edge proxies then swap their roles as ready and standby.
+func drainsAway(snapshot *world.Snapshot, i *mesh.Import) bool {
+	if !snapshot.Drained || i.Resolution.Headless || len(snapshot.Edges) == 0 || snapshot.EdgePorts.At(i.Service) == nil {
+		return false
+	}
+	return slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool { return preferred(&e) && e.Remote.AcceptsEdge() })
+}
+
+// preferred reports whether another cluster has healthy pods and ranks before a drained one.
+func preferred(e *mesh.Exporter) bool {
+	return e.Remote != nil && !e.Drained && !e.Lost && slices.ContainsFunc(e.Remote.Slots, func(k mesh.Slot) bool { return k.Healthy > 0 })
 }
 
 // exportedEndpoints returns a Service's endpoints without those whose address has another owner. Otherwise a user who
@@ -124,6 +140,9 @@ func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed) {
 	distribution := s.of.Resolution.Distribution
 	for _, e := range endpoints {
 		out := endpoint(e.Address.String(), e.Ready, e.Terminating)
+		if s.away && e.Ready {
+			out = endpoint(e.Address.String(), false, true)
+		}
 		out.NodeName, out.Zone = optional(e.Node), optional(e.Zone)
 		if s.of.Resolution.Headless { // otherwise its only effect is a second PTR record
 			out.Hostname = optional(e.Hostname)
@@ -164,6 +183,7 @@ func (s *slicer) addPods(service *mesh.ExportedService) {
 // they are standby: kube-proxy uses terminating endpoints only while none is ready.
 func (s *slicer) addEdges(e *mesh.Exporter, edges []*mesh.Workload, ports mesh.EdgePorts) {
 	standby := slices.ContainsFunc(s.of.Exporters, func(e mesh.Exporter) bool { return e.Local != nil })
+	standby = standby && (!s.away || !preferred(e))
 	for _, edge := range edges {
 		s.add(endpoint(edge.Address.String(), !standby, standby), func(p mesh.DeclaredPort) uint32 {
 			serves := func(k mesh.Slot) bool { return k.Healthy > 0 && !slices.Contains(k.Down, p.Number) }

@@ -1,0 +1,150 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/several"
+)
+
+// drainDoc is what cluster drain and undrain print in JSON.
+type drainDoc struct {
+	Cluster string `json:"cluster"`
+	Drained bool   `json:"drained"`
+	// Complete is false if the command timed out.
+	Complete bool              `json:"complete"`
+	Flows    []drainFlowDoc    `json:"flows"`
+	Sessions []drainSessionDoc `json:"sessions"`
+	// Pending members are connected but have not acknowledged the change. Unreachable ones follow when they connect.
+	Pending     []string `json:"pending"`
+	Unreachable []string `json:"unreachable"`
+	Ms          float64  `json:"ms"`
+}
+
+// drainFlowDoc is the traffic from one cluster to one host.
+type drainFlowDoc struct {
+	Host      string   `json:"host"`
+	From      string   `json:"from"`
+	RPSBefore float64  `json:"rpsBefore"`
+	RPS       float64  `json:"rps"`
+	To        []string `json:"to"`
+	// Stays is a key of stayReasons, or null if all of the traffic moves.
+	Stays *string `json:"stays"`
+}
+
+type drainSessionDoc struct {
+	Host string `json:"host"`
+	Open uint64 `json:"open"`
+}
+
+// stayReasons explain why traffic does not leave a drained cluster.
+var stayReasons = map[string]string{
+	"no-other-exporter": "no other cluster has healthy endpoints",
+	"pinned":            "a route selects endpoints that only this cluster has",
+	"not-global":        "the cluster.local name is not global",
+	"headless":          "clients address the pods of a headless service",
+	"no-sidecar":        "clients without a sidecar keep their connections",
+}
+
+// docOfDrain describes the last status. before is nil for undrain, which lists no traffic.
+func docOfDrain(before, last *adminrpc.DrainStatusResponse, complete bool, took time.Duration) drainDoc {
+	doc := drainDoc{
+		Cluster: last.GetCluster(), Drained: last.GetDrained(), Complete: complete, Flows: []drainFlowDoc{}, Sessions: []drainSessionDoc{},
+		Pending: output.OrEmpty(last.GetPending()), Unreachable: output.OrEmpty(last.GetUnreachable()), Ms: float64(took.Microseconds()) / 1000,
+	}
+	if before == nil {
+		return doc
+	}
+	key := func(f *adminrpc.DrainFlow) string {
+		return fmt.Sprint(f.GetHost(), " ", f.GetFrom(), " ", f.GetStays() == "no-sidecar")
+	}
+	all := map[string]drainFlowDoc{}
+	for _, s := range []*adminrpc.DrainStatusResponse{before, last} {
+		for _, f := range s.GetFlows() {
+			flow := drainFlowDoc{Host: f.GetHost(), From: f.GetFrom(), To: output.OrEmpty(f.GetTo()), Stays: output.Optional(f.GetStays())}
+			if s == before {
+				flow.RPSBefore = f.GetPerSecond()
+			} else {
+				flow.RPSBefore, flow.RPS = all[key(f)].RPSBefore, f.GetPerSecond()
+			}
+			all[key(f)] = flow
+		}
+	}
+	for _, k := range slices.Sorted(maps.Keys(all)) {
+		doc.Flows = append(doc.Flows, all[k])
+	}
+	for _, host := range slices.Sorted(maps.Keys(last.GetSessions())) {
+		doc.Sessions = append(doc.Sessions, drainSessionDoc{host, last.GetSessions()[host]})
+	}
+	return doc
+}
+
+func (d drainDoc) print(p *output.Printer) {
+	if len(d.Unreachable) > 0 {
+		p.Progressf("warning: these clusters are not connected, and follow when they are: %s", several.Of(d.Unreachable, mostNamed))
+	}
+	if !d.Drained {
+		p.Printf("cluster %s is not drained\n", cmp.Or(d.Cluster, "(in no federation)"))
+		return
+	}
+	rps, sessions := 0.0, uint64(0)
+	for _, f := range d.Flows {
+		rps += f.RPS
+	}
+	for _, s := range d.Sessions {
+		sessions += s.Open
+	}
+	p.Printf("cluster %s is drained; it still gets %.1f requests/s and has %d open TCP sessions\n", d.Cluster, rps, sessions)
+}
+
+// printDrainPreview prints one row for all clusters whose traffic for a host has the same outcome.
+func printDrainPreview(p *output.Printer, s *adminrpc.DrainStatusResponse) {
+	type row struct{ host, to, stays string }
+	from, rps := map[row][]string{}, map[row]float64{}
+	for _, f := range s.GetFlows() {
+		r := row{f.GetHost(), several.Of(f.GetTo(), mostNamed), cmp.Or(stayReasons[f.GetStays()], f.GetStays())}
+		from[r], rps[r] = append(from[r], cmp.Or(f.GetFrom(), "unknown")), rps[r]+f.GetPerSecond()
+	}
+	grid := output.NewGrid("HOST", "FROM", "REQUESTS/S", "MOVES TO", "STAYS BECAUSE")
+	for _, r := range slices.SortedFunc(maps.Keys(from), func(a, b row) int {
+		return cmp.Or(cmp.Compare(a.host, b.host), cmp.Compare(a.to, b.to), cmp.Compare(a.stays, b.stays))
+	}) {
+		slices.Sort(from[r])
+		grid.Row(r.host, several.Of(from[r], mostNamed), fmt.Sprintf("%.1f", rps[r]), r.to, r.stays)
+	}
+	grid.Print(p, "no client uses a service of this cluster")
+	for _, host := range slices.Sorted(maps.Keys(s.GetSessions())) {
+		p.Printf("%s has %d open TCP sessions, which stay until they close\n", output.Clean(host), s.GetSessions()[host])
+	}
+	if assumed := s.GetAssumed(); len(assumed) > 0 {
+		p.Printf("these clusters did not report their routes, which can pin more traffic: %s\n", several.Of(assumed, mostNamed))
+	}
+}
+
+// drainWaitsFor returns what keeps a drain or undrain from being complete, or "".
+func drainWaitsFor(s *adminrpc.DrainStatusResponse) string {
+	var parts, moving []string
+	if pending := s.GetPending(); len(pending) > 0 {
+		parts = append(parts, "an acknowledgement from "+several.Of(pending, mostNamed))
+	}
+	if !s.GetDrained() {
+		return strings.Join(parts, "")
+	}
+	for _, f := range s.GetFlows() {
+		if f.GetStays() == "" && f.GetPerSecond() > 0 {
+			moving = append(moving, fmt.Sprintf("%s from %s (%.1f/s)", f.GetHost(), f.GetFrom(), f.GetPerSecond()))
+		}
+	}
+	if len(moving) > 0 {
+		parts = append(parts, "requests to leave: "+output.Clean(several.Of(moving, 3)))
+	} else if !s.GetMeasured() {
+		parts = append(parts, "the proxies' next metrics reports")
+	}
+	return strings.Join(parts, ", and ")
+}

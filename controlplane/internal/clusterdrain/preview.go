@@ -1,0 +1,127 @@
+package clusterdrain
+
+import (
+	"maps"
+	"slices"
+
+	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/controlplane/explain"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// Why traffic stays in a drained cluster.
+const (
+	noOtherExporter = "no-other-exporter"
+	pinned          = "pinned"
+	notGlobal       = "not-global"
+	headless        = "headless"
+	noSidecar       = "no-sidecar"
+)
+
+// outcome is what a drain does to the traffic of one cluster's clients for one host.
+type outcome struct {
+	to    []string // the clusters that get traffic instead
+	stays string   // why some of it stays; empty if none does
+}
+
+// outcomes predicts a drain of any member for this cluster's clients, as `--if cluster:NAME=drained` does.
+func (p Previewer) outcomes(cluster mesh.ClusterName) (map[mesh.Host]outcome, error) {
+	state, err := explain.Apply(p.Folded(), []explain.Change{{Kind: explain.ClusterDrained, A: string(cluster)}}, nil, "")
+	if err != nil {
+		return nil, err
+	}
+	s := state.Snapshot()
+	receivers, err := explain.Receivers(explain.Mesh{Snapshot: s, Plan: p.Plan().Step(s)}, cluster)
+	if err != nil {
+		return nil, err
+	}
+	out := map[mesh.Host]outcome{}
+	for host, all := range receivers {
+		var o outcome
+		for _, to := range all {
+			if to == cluster {
+				o.stays = whyStays(s, host, cluster, len(all) > 1)
+			} else {
+				o.to = append(o.to, string(to))
+			}
+		}
+		out[host] = o
+	}
+	for name, i := range s.Imports.All() {
+		if i.Resolution.Headless && i.Exporter(cluster) != nil {
+			out[name.ClusterSetHost()] = outcome{stays: headless} // clients choose the pod
+		}
+	}
+	return out, nil
+}
+
+// whyStays names the reason for which a drained cluster gets traffic for a host. partly is set if others get some too.
+func whyStays(s *world.Snapshot, host mesh.Host, cluster mesh.ClusterName, partly bool) string {
+	name, clusterSet, _ := mesh.ParseHost(host)
+	imported := s.Imports.At(name)
+	other := func(e mesh.Exporter) bool { return e.Cluster != cluster && serves(s, e) }
+	switch {
+	case imported == nil || !slices.ContainsFunc(imported.Exporters, other):
+		return noOtherExporter
+	case !clusterSet && !partly && cluster == s.Identity.Self: // a local name that reaches another cluster is global
+		return notGlobal
+	}
+	return pinned
+}
+
+// serves reports whether an exporter has a healthy endpoint and ranks before a drained one.
+func serves(s *world.Snapshot, e mesh.Exporter) bool {
+	switch {
+	case e.Drained || e.Lost:
+		return false
+	case e.Remote != nil:
+		return slices.ContainsFunc(e.Remote.Slots, func(k mesh.Slot) bool { return k.Healthy > 0 })
+	}
+	backends := s.Backends.At(e.Local.Name)
+	return backends != nil && slices.ContainsFunc(backends.Instances, func(w *mesh.Workload) bool { return w.Answers(e.Local) })
+}
+
+// For responds to another member that wants to know what its drain does to this cluster's traffic.
+func (p Previewer) For(member mesh.ClusterName) (*syncrpc.PreviewDrainResponse, error) {
+	outcomes, err := p.outcomes(member)
+	if err != nil {
+		return nil, err
+	}
+	services, out := map[mesh.ServiceName]*syncrpc.DrainedService{}, &syncrpc.PreviewDrainResponse{}
+	for _, host := range slices.Sorted(maps.Keys(outcomes)) { // the member knows a service by its clusterset name only
+		name, _, _ := mesh.ParseHost(host)
+		service, o := services[name], outcomes[host]
+		if service == nil {
+			service = &syncrpc.DrainedService{Namespace: name.Namespace, Name: name.Name}
+			services[name], out.Services = service, append(out.Services, service)
+		}
+		service.To = slices.Compact(slices.Sorted(slices.Values(append(service.To, o.to...))))
+		if o.stays != "" {
+			service.Stays = o.stays
+		}
+	}
+	return out, nil
+}
+
+// outcomesOf reads a member's preview. It keeps only what concerns this cluster's exports and names known members and reasons.
+func outcomesOf(s *world.Snapshot, preview *syncrpc.PreviewDrainResponse) map[mesh.Host]outcome {
+	out := map[mesh.Host]outcome{}
+	for _, service := range preview.GetServices() {
+		name := mesh.ServiceName{Namespace: service.GetNamespace(), Name: service.GetName()}
+		if local := s.Services.At(name); local == nil || local.Export == nil {
+			continue
+		}
+		o := outcome{stays: service.GetStays()}
+		if !slices.Contains([]string{"", noOtherExporter, headless}, o.stays) {
+			o.stays = pinned
+		}
+		for _, to := range service.GetTo()[:min(len(service.GetTo()), len(s.Trust.Members))] {
+			if _, member := s.Trust.Member(mesh.ClusterName(to)); member {
+				o.to = append(o.to, to)
+			}
+		}
+		out[name.ClusterSetHost()] = o
+	}
+	return out
+}

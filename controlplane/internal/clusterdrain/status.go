@@ -1,0 +1,143 @@
+package clusterdrain
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+const (
+	// quiet is the time without requests after which traffic has left. It covers two reports of each proxy.
+	quiet = 4 * time.Second
+	// maxFlows limits a response. The busiest come first.
+	maxFlows = 5000
+)
+
+// Status reports where this cluster's traffic goes while it is drained, and how much arrives now. open has the connections that
+// the east-west gateways hold, and may be nil.
+func (c *Controller) Status(ctx context.Context, open map[stat.Service]uint64) (*adminrpc.DrainStatusResponse, error) {
+	c.mu.Lock()
+	drained, changed := c.drained, c.changed
+	c.mu.Unlock()
+	s, out := c.config.Previewer.Folded().Snapshot(), &adminrpc.DrainStatusResponse{Drained: drained}
+	if s.Trust == nil {
+		return out, nil
+	}
+	self := s.Trust.Self
+	own, err := c.config.Previewer.outcomes(self)
+	if err != nil {
+		return nil, err
+	}
+	outcomes := map[mesh.ClusterName]map[mesh.Host]outcome{self: own}
+	previews, acknowledged := c.config.Federation.PreviewDrain(ctx), c.config.Federation.DrainAcknowledged(drained)
+	for _, m := range s.Trust.Members {
+		switch done, connected := acknowledged[m.Name]; {
+		case m.Name == self:
+			continue
+		case !connected:
+			out.Unreachable = append(out.Unreachable, string(m.Name))
+		case !done:
+			out.Pending = append(out.Pending, string(m.Name))
+		}
+		if preview := previews[m.Name]; preview != nil {
+			outcomes[m.Name] = outcomesOf(s, preview)
+		} else {
+			out.Assumed = append(out.Assumed, string(m.Name))
+		}
+	}
+	now := time.Now()
+	out.Cluster, out.Measured = string(self), now.Sub(changed) >= quiet
+	out.Flows = flows(s, outcomes, c.config.Window(now, quiet))
+	out.Sessions = sessions(s, c.config.Window(now, time.Hour), open)
+	return out, nil
+}
+
+// flowKey identifies a flow.
+type flowKey struct {
+	host      mesh.Host
+	from      mesh.ClusterName
+	noSidecar bool
+}
+
+// flows combines the traffic that arrives with its predicted outcomes. Exported services are listed without traffic too.
+func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome, w telemetry.Window) []*adminrpc.DrainFlow {
+	rates := map[flowKey]float64{}
+	for r := range w.Rows() {
+		if n := r.Requests + r.Opened; n > 0 && r.From == w.Self && r.Reporter == traffic.Destination && r.Service != "" {
+			rates[flowKey{r.Service, r.Source.Cluster, lacksSidecar(r.Source)}] += float64(n) / max(1, w.Span.Seconds())
+		}
+	}
+	for from, of := range outcomes {
+		for host := range of {
+			if _, clusterSet, _ := mesh.ParseHost(host); clusterSet {
+				rates[flowKey{host: host, from: from}] += 0
+			}
+		}
+	}
+	keys := slices.SortedFunc(maps.Keys(rates), func(a, b flowKey) int {
+		return cmp.Or(cmp.Compare(rates[b], rates[a]), cmp.Compare(a.host, b.host), cmp.Compare(a.from, b.from))
+	})
+	var out []*adminrpc.DrainFlow
+	for _, k := range keys[:min(len(keys), maxFlows)] {
+		o := k.outcome(s, outcomes)
+		out = append(out, &adminrpc.DrainFlow{Host: string(k.host), From: string(k.from), PerSecond: rates[k], To: o.to, Stays: o.stays})
+	}
+	return out
+}
+
+// lacksSidecar reports whether a client's requests arrive on a connection that no proxy can redirect between two of them.
+func lacksSidecar(client traffic.Party) bool {
+	return client.Principal == "" || strings.HasSuffix(client.Principal, "/ns/"+mesh.SystemNamespace+"/sa/"+mesh.EdgeAccount)
+}
+
+// outcome returns the prediction of the flow's cluster. Without one, the traffic is expected to move if it has a place to go.
+func (k flowKey) outcome(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome) outcome {
+	if _, member := s.Trust.Member(k.from); k.noSidecar || !member {
+		return outcome{stays: noSidecar}
+	}
+	name, _, _ := mesh.ParseHost(k.host)
+	for _, host := range []mesh.Host{k.host, name.ClusterSetHost()} { // a global name can stand for the clusterset name
+		if o, found := outcomes[k.from][host]; found {
+			return o
+		}
+	}
+	if whyStays(s, name.ClusterSetHost(), s.Trust.Self, false) == noOtherExporter {
+		return outcome{stays: noOtherExporter}
+	}
+	return outcome{}
+}
+
+// sessions counts the open TCP sessions by host. Metrics know only those opened within w. Gateways know all that come from
+// other clusters, but cannot tell them from HTTP connections, so their count applies to services without an HTTP port.
+func sessions(s *world.Snapshot, w telemetry.Window, open map[stat.Service]uint64) map[string]uint64 {
+	balance := map[mesh.Host]int64{}
+	for r := range w.Rows() {
+		if r.From == w.Self && r.Reporter == traffic.Destination && r.Service != "" {
+			balance[r.Service] += int64(r.Opened) - int64(r.Closed)
+		}
+	}
+	for name, n := range open {
+		service := s.Services.At(mesh.ServiceName(name))
+		if service != nil && !slices.ContainsFunc(service.Ports, mesh.Port.CarriesHTTP) {
+			host := service.Name.ClusterSetHost()
+			balance[host] = max(balance[host], int64(n))
+		}
+	}
+	out := map[string]uint64{}
+	for host, n := range balance {
+		if n > 0 {
+			out[string(host)] = uint64(n)
+		}
+	}
+	return out
+}

@@ -1,0 +1,29 @@
+package mcs
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// kube-proxy uses an endpoint that is not ready but serving only if none is ready.
+func TestDrainSendsClientsWithoutSidecarToTheEdge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, drainedWest := newLeaderLab(t), fromWest().(mesh.SetRemote)
+		drainedWest.Catalogue.Drained = true
+		l.lead(append(localService(false, 1), fromWest())...)
+		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
+		l.send(mesh.SetDrained{Drained: true})
+		l.expectEndpoints("east 10.0.1.1:8080 false", "west 10.0.0.9:20000 true")
+		for _, s := range l.slices.of(web) {
+			if !*s.Endpoints[0].Conditions.Serving {
+				t.Errorf("the endpoint of %s is not even a last resort", s.Name)
+			}
+		}
+		l.send(drainedWest)
+		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
+		l.send(fromWest(), mesh.SetDrained{})
+		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
+	})
+}

@@ -1,0 +1,117 @@
+package peers
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/tunnel"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	previewTimeout = 3 * time.Second
+	// maxPreviewBytes has room for the 10,000 services of a catalogue.
+	maxPreviewBytes = 1 << 20
+	askAtOnce       = 32
+)
+
+// drainMark is the first catalogue version since this cluster was last drained or undrained.
+type drainMark struct {
+	drained bool
+	version mesh.CatalogueVersion
+}
+
+// publish publishes the exporter's latest result, and notes a change of the drain flag.
+func (c *Core) publish(e catalog.Exports) error {
+	if err := c.publisher.Publish(e); err != nil {
+		return err
+	}
+	drained := c.exporter.last.Load().view.Drained
+	if mark := c.drainMark.Load(); mark == nil || mark.drained != drained {
+		c.drainMark.Store(&drainMark{drained, c.publisher.Current()})
+	}
+	return nil
+}
+
+// DrainAcknowledged reports for each connected member whether it has a catalogue in which the drain flag has this value.
+func (c *Core) DrainAcknowledged(drained bool) map[mesh.ClusterName]bool {
+	mark, out := c.drainMark.Load(), map[mesh.ClusterName]bool{}
+	for member, acked := range c.publisher.Subscribers() {
+		out[member] = mark != nil && mark.drained == drained && acked.Compare(mark.version) >= 0
+	}
+	return out
+}
+
+// PreviewDrain asks the other members where their traffic goes while this cluster is drained. The result omits those that
+// do not respond in time, and those of release 0.3.0.
+func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*syncrpc.PreviewDrainResponse {
+	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
+	defer cancel()
+	var mu sync.Mutex // guards out
+	out := map[mesh.ClusterName]*syncrpc.PreviewDrainResponse{}
+	var group errgroup.Group
+	group.SetLimit(askAtOnce)
+	for _, peer := range c.subscriber.Status() {
+		conn := c.Connection(peer.Cluster)
+		if conn == nil {
+			continue
+		}
+		group.Go(func() error {
+			limit := grpc.MaxCallRecvMsgSize(maxPreviewBytes)
+			preview, err := syncrpc.NewDrainClient(conn).PreviewDrain(ctx, &syncrpc.PreviewDrainRequest{}, limit)
+			if err != nil {
+				c.log.Debug("a member sent no drain preview", "peer", peer.Cluster, "err", err)
+				return nil
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			out[peer.Cluster] = preview
+			return nil
+		})
+	}
+	_ = group.Wait() // no goroutine returns an error
+	return out
+}
+
+// drainServer implements syncrpc.DrainServer.
+type drainServer struct {
+	syncrpc.UnimplementedDrainServer
+	core *Core
+	// busy is full while a preview is computed, and for as long again. A preview reads all routes of this cluster, and
+	// members must not be able to use more than half a CPU for that.
+	busy chan struct{}
+}
+
+func newDrainServer(c *Core) *drainServer {
+	return &drainServer{core: c, busy: make(chan struct{}, 1)}
+}
+
+// PreviewDrain responds to a member about its own services.
+func (s *drainServer) PreviewDrain(ctx context.Context, r *syncrpc.PreviewDrainRequest) (*syncrpc.PreviewDrainResponse, error) {
+	preview := s.core.config.PreviewDrain
+	if preview == nil {
+		return s.UnimplementedDrainServer.PreviewDrain(ctx, r)
+	}
+	peer, _ := tunnel.PeerCluster(ctx)
+	if trust := s.core.membership.Trust(); trust == nil || peer == trust.Self {
+		return nil, status.Error(codes.PermissionDenied, "only another member can request a drain preview")
+	} else if _, member := trust.Member(peer); !member {
+		return nil, status.Errorf(codes.PermissionDenied, "cluster %q is not a member of %s", peer, trust.Federation)
+	}
+	select {
+	case s.busy <- struct{}{}:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	began := time.Now()
+	defer func() { time.AfterFunc(time.Since(began), func() { <-s.busy }) }()
+	return preview(peer)
+}
