@@ -220,9 +220,12 @@ func TestDestinationRuleOverridesMeshSpillSettings(t *testing.T) {
 		t.Fatal(findings)
 	}
 	for annotations, want := range map[string]string{
-		"": "east=50 west=50 > west", `isthmus.dev/spill-on-load: "false"`: "east=50 west=50 > west", `isthmus.dev/failover-threshold: "10"`: "east > west",
+		"":                                     "east=50 west=50 > west",
+		`isthmus.dev/spill-on-load: "false"`:   "east=50 west=50 > west",
+		`isthmus.dev/failover-threshold: "10"`: "east > west",
 	} {
-		h := hostOf(t, destinationRule(annotations, ""), site{name: "east", region: "eu", pods: "rf"}, site{name: "west", region: "us", pods: "r"})
+		h := hostOf(t, destinationRule(annotations, ""),
+			site{name: "east", region: "eu", pods: "rf"}, site{name: "west", region: "us", pods: "r"})
 		h.Localities = objects[0].Value.(*rule.Object).Mesh.LocalityDefaults()
 		if got := sharesOf(t, h, ""); got != want {
 			t.Errorf("with {%s}: got %q, want %q", annotations, got, want)

@@ -18,7 +18,8 @@ import (
 const locationSubsets = `subsets: [
   {name: east, labels: {topology.istio.io/cluster: east}}, {name: west, labels: {topology.istio.io/cluster: west}},
   {name: north, labels: {topology.istio.io/cluster: north}}, {name: us, labels: {topology.kubernetes.io/region: us}},
-  {name: east-v1, labels: {topology.istio.io/cluster: east, version: v1}}, {name: west-v1, labels: {topology.istio.io/cluster: west, version: v1}},
+  {name: east-v1, labels: {topology.istio.io/cluster: east, version: v1}},
+  {name: west-v1, labels: {topology.istio.io/cluster: west, version: v1}},
   {name: east-v2, labels: {topology.istio.io/cluster: east, version: v2}}, {name: v2, labels: {version: v2}}]`
 
 // splitOf returns a VirtualService that splits requests and connections as in "east=90 west=10".
@@ -102,7 +103,8 @@ func TestChangeOfSplitAmongAllSiblingsKeepsEnvoyClusters(t *testing.T) {
 }
 
 func TestRouteOfAnotherHostGetsItsFallbacks(t *testing.T) {
-	const route = `{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: front}, spec: {hosts: [payroll], http: [{route: [
+	const route = `{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: front},
+  spec: {hosts: [payroll], http: [{route: [
   {destination: {host: reviews.shop.svc.clusterset.local, subset: east}, weight: 90},
   {destination: {host: reviews.shop.svc.clusterset.local, subset: west}, weight: 10}]}]}}`
 	east, _, _ := splitScene(t, newLab(t), route)
@@ -116,7 +118,8 @@ func TestRouteOfAnotherHostGetsItsFallbacks(t *testing.T) {
 		routes, _ := state.Get(xds.RouteType, translate.RouteName(payroll.LocalHost(), 8080))
 		_, hasCluster := state.Get(xds.ClusterType, name)
 		_, hasEndpoints := state.Get(xds.EndpointType, name)
-		if routed, want := strings.Contains(string(routes.Body.Value), name), value != nil; routed != want || hasCluster != want || hasEndpoints != want {
+		routed, want := strings.Contains(string(routes.Body.Value), name), value != nil
+		if routed != want || hasCluster != want || hasEndpoints != want {
 			t.Errorf("route %t, cluster %t, endpoints %t; want all %t", routed, hasCluster, hasEndpoints, want)
 		}
 	}

@@ -50,7 +50,8 @@ func splitsOf(s *world.Snapshot, h *translate.Host) [][]string {
 }
 
 func hasSubsets(h *translate.Host) bool {
-	return h.Rules != nil && slices.ContainsFunc(h.Rules.Policies, func(w rule.Written[rule.Policy]) bool { return len(w.Rule.Subsets) > 0 }) ||
+	defines := func(w rule.Written[rule.Policy]) bool { return len(w.Rule.Subsets) > 0 }
+	return h.Rules != nil && slices.ContainsFunc(h.Rules.Policies, defines) ||
 		slices.ContainsFunc(h.Producers, func(p *rule.Producer) bool { return len(p.Policies) > 0 })
 }
 
