@@ -53,10 +53,10 @@ type failingServer struct {
 	open []io.Closer // listeners and connections
 }
 
-// playFailover runs "failover-server CLUSTER DIR" or "failover-dialer DIR". Each takes orders on a Unix socket in DIR.
+// playFailover runs "failover-server CLUSTER DIR" or "failover-dialer CLUSTER DIR". Each takes orders on a Unix socket in DIR.
 func playFailover(role string, args []string) error {
 	if role == "failover-dialer" {
-		return serveLines(filepath.Join(args[0], "dialer"), splice)
+		return serveLines(filepath.Join(args[1], "dialer-"+args[0]), splice)
 	}
 	s := &failingServer{cluster: args[0], dir: args[1]}
 	if err := s.become(appHealthy); err != nil {

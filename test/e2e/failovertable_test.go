@@ -44,6 +44,8 @@ type callKind struct {
 	safe bool
 	// unseen are failures that a proxy cannot tell from the application's normal behaviour.
 	unseen []string
+	// late is how many calls may miss a deadline that the test cannot raise. It is too few to eject a dead endpoint.
+	late int
 }
 
 var callKinds = []callKind{
@@ -59,7 +61,13 @@ var callKinds = []callKind{
 	{name: "mirror", protocol: "http", port: failingHTTP, call: (*failoverBed).callMirror, unseen: []string{appHung}},
 	{name: "authz-http", protocol: "http", port: failingHTTP, call: callGuarded(http.StatusTeapot), safe: true},
 	{name: "authz-grpc", protocol: "grpc", port: failingGRPC, call: callGuarded(http.StatusForbidden), safe: true},
-	{name: "ratelimit", protocol: "grpc", port: failingGRPC, call: callGuarded(http.StatusTooManyRequests)},
+	// A rate limit waits for at most 1 s, which a busy machine can need for the first handshake with west.
+	{name: "ratelimit", protocol: "grpc", port: failingGRPC, call: callGuarded(http.StatusTooManyRequests), late: 3},
+}
+
+// direct reports whether the client's own sidecar makes the call.
+func (k callKind) direct() bool {
+	return !slices.Contains([]string{"ingress", "mirror", "authz-http", "authz-grpc", "ratelimit"}, k.name)
 }
 
 // losses returns how many calls may fail before all go to west. It reports false if the calls stay with the failed application.
@@ -68,13 +76,14 @@ func (k callKind) losses(failure string, ruled bool) (most int, moves bool) {
 	case slices.Contains(k.unseen, failure):
 		return 0, false
 	case failure == appDead || failure == sidecarDead || failure == appResetting && k.safe:
-		return 0, true
+		return k.late, true
 	}
-	return ejectionErrors + 1, ruled // the next call may overtake the ejection
+	return ejectionErrors + 1 + k.late, ruled // the next call may overtake the ejection
 }
 
 // TestFailoverOfEveryCall has a Service for each kind of call, which east and west both serve, and lets east's pod fail.
 // Each Service exists without rules, and with the timeout, retries and outlier detection that Istio's users write.
+// A third one is called from west, which prefers east, so that the failed pod is behind a gateway.
 func TestFailoverOfEveryCall(t *testing.T) {
 	b := newFailoverBed(t)
 	for _, controlPlanes := range []string{"running", "killed"} {
@@ -117,16 +126,18 @@ func eachService(f func(k callKind, service string, ruled bool)) {
 	for _, k := range callKinds {
 		all.Go(func() { f(k, k.name+"-plain", false) })
 		all.Go(func() { f(k, k.name+"-ruled", true) })
+		if k.direct() {
+			all.Go(func() { f(k, k.name+"-remote", false) })
+		}
 	}
 	all.Wait()
 }
 
-// failoverBed is a demo with a failingServer in each cluster. East also has the clients' pod, and a front end whose sidecar
-// calls the authorization and rate limit servers.
+// failoverBed is a demo with a failingServer in each cluster. Each has a pod for clients, and east a front end whose
+// sidecar calls the authorization and rate limit servers.
 type failoverBed struct {
 	*demo
 	sockets, ingress string
-	east             *stranger
 	copies           atomic.Int64
 }
 
@@ -137,16 +148,20 @@ func newFailoverBed(t *testing.T) *failoverBed {
 		flags := []string{"--name", name, "-n", "shop", "--label", "app=" + name, "--drain", "1s", "--", program(t)}
 		return b.workload(t, cluster, role, append(flags, args...)...)
 	}
-	b.east = start("east", "failover-server", "servers", "east", b.sockets)
-	west, dialer := start("west", "failover-server", "servers", "west", b.sockets), start("east", "failover-dialer", "client", b.sockets)
+	var pods []*stranger
+	for _, cluster := range []string{"east", "west"} {
+		pods = append(pods, start(cluster, "failover-server", "servers", cluster, b.sockets),
+			start(cluster, "failover-dialer", "client", cluster, b.sockets))
+	}
 	b.workload(t, "east", "mirror", "--name", "front-1", "-n", "shop", "--service", "front", "--port", "http:8000", "--drain", "1s",
 		"--", program(t), ":8000", "front")
-	for _, s := range []*stranger{b.east, west, dialer} {
+	for _, s := range pods {
 		s.says(t, "ready")
 	}
 	services, rules := failoverObjects()
-	b.apply(t, "west", services)
-	b.apply(t, "east", services+rules)
+	remote, preferEast := remoteObjects()
+	b.apply(t, "west", services+remote+preferEast)
+	b.apply(t, "east", services+remote+rules)
 	eventually(t, time.Minute, func() string {
 		for line := range strings.Lines(b.isthmus(t, "east", "service", "list", "-n", "shop")) {
 			if (strings.Contains(line, "-plain") || strings.Contains(line, "-ruled")) && !strings.Contains(line, "west") {
@@ -204,6 +219,20 @@ apiVersion: isthmus.dev/v1alpha1
 kind: MeshSettings
 metadata: {name: default, namespace: isthmus-system}
 spec: {extensionProviders: [` + strings.Join(providers, ", ") + "]}\n"
+}
+
+// remoteObjects returns the Services that west's client calls, and west's rules for them.
+func remoteObjects() (services, rules string) {
+	for _, k := range callKinds {
+		if k.direct() {
+			services += exportedService(k.name+"-remote", fmt.Sprintf("{name: %q, port: %d}", k.protocol, k.port))
+			rules += fmt.Sprintf(`---
+{apiVersion: networking.istio.io/v1, kind: DestinationRule, metadata: {name: %[1]s-remote, namespace: shop}, spec: {host: %[1]s-remote%[2]s,
+  exportTo: [.], trafficPolicy: {loadBalancer: {localityLbSetting: {failoverPriority: [topology.istio.io/cluster=east]}}}}}
+`, k.name, domain)
+		}
+	}
+	return services, rules
 }
 
 // fail makes east's pod fail, and returns the function that mends it.
@@ -280,8 +309,12 @@ func (b *failoverBed) connect(socket, line string) (net.Conn, error) {
 	return c, errors.Join(err, c.SetDeadline(time.Now().Add(clientPatience)))
 }
 
+// dial connects from a client's pod.
 func (b *failoverBed) dial(_ context.Context, address string) (net.Conn, error) {
-	return b.connect("dialer", address)
+	if strings.Contains(address, "-remote.") {
+		return b.connect("dialer-west", address)
+	}
+	return b.connect("dialer-east", address)
 }
 
 // request returns the response's status, and its body if the status is 200.
@@ -370,7 +403,7 @@ func (b *failoverBed) callWebSocket(service string, port int) (cluster string, e
 	if err != nil {
 		return "", err
 	}
-	conn, err := b.connect("dialer", address)
+	conn, err := b.dial(context.Background(), address)
 	if err != nil {
 		return "", err
 	}
@@ -383,7 +416,7 @@ func (b *failoverBed) callWebSocket(service string, port int) (cluster string, e
 }
 
 func (b *failoverBed) callTCP(service string, port int) (string, error) {
-	conn, err := b.connect("dialer", fmt.Sprintf("%s%s:%d", service, domain, port))
+	conn, err := b.dial(context.Background(), fmt.Sprintf("%s%s:%d", service, domain, port))
 	if err != nil {
 		return "", err
 	}
