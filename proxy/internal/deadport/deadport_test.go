@@ -7,20 +7,16 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
-	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
 	matcherv3 "github.com/cncf/xds/go/xds/type/matcher/v3"
-	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
-	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
-	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -51,85 +47,91 @@ func TestListenerIsFoundWhereConnectionsArrive(t *testing.T) {
 	}
 }
 
-// sidecarState has an Envoy cluster and a filter chain for each port. Port 80 is HTTP.
-func sidecarState(t *testing.T, application ports) xds.State {
-	resource := func(name string, m proto.Message) xds.Resource {
-		r, err := xds.New(name, m)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return r
+// sidecarState returns what a real control plane sends to a server with these ports, by the names of its Service's ports.
+func sidecarState(t *testing.T, application map[string]netip.AddrPort) xds.State {
+	var declared, ingress []string
+	for name, at := range application {
+		declared = append(declared, fmt.Sprintf("{name: %s, port: %d}", name, at.Port()))
+		protocol := map[bool]string{true: "HTTP", false: "TCP"}[name == "http"]
+		ingress = append(ingress, fmt.Sprintf("{port: {number: %d, protocol: %s}, defaultEndpoint: %q}", at.Port(), protocol, at))
 	}
-	var clusters []xds.Resource
-	byPort := map[string]*matcherv3.Matcher_OnMatch{}
-	for port, at := range application {
-		address := &corev3.Address{Address: &corev3.Address_SocketAddress{SocketAddress: &corev3.SocketAddress{
-			Address: at.Addr().String(), PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: uint32(at.Port())},
-		}}}
-		endpoint := &endpointv3.LbEndpoint{HostIdentifier: &endpointv3.LbEndpoint_Endpoint{Endpoint: &endpointv3.Endpoint{Address: address}}}
-		c := &clusterv3.Cluster{Name: inboundPrefix + port + "||", LoadAssignment: &endpointv3.ClusterLoadAssignment{
-			Endpoints: []*endpointv3.LocalityLbEndpoints{{LbEndpoints: []*endpointv3.LbEndpoint{endpoint}}},
-		}}
-		if port == "80" {
-			c.TypedExtensionProtocolOptions = map[string]*anypb.Any{"http": {}}
-		}
-		clusters = append(clusters, resource(c.Name, c))
-		byPort[port] = &matcherv3.Matcher_OnMatch{OnMatch: &matcherv3.Matcher_OnMatch_Action{Action: &xdscorev3.TypedExtensionConfig{Name: port}}}
+	east := meshtest.Start(t, meshtest.Clusters("east")).Cluster("east")
+	east.Apply("{apiVersion: v1, kind: Service, metadata: {name: db, namespace: shop}, spec: {selector: {app: db}, ports: [" +
+		strings.Join(declared, ", ") + "]}}")
+	east.Apply("{apiVersion: networking.istio.io/v1, kind: Sidecar, metadata: {name: db, namespace: shop}, " +
+		"spec: {workloadSelector: {labels: {app: db}}, ingress: [" + strings.Join(ingress, ", ") + "]}}")
+	east.Register(meshtest.Instance{Namespace: "shop", Name: "db-1", Labels: map[string]string{"app": "db"}})
+	proxy, err := east.Connect(t.Context(), meshtest.ProxyConfig{Namespace: "shop", Instance: "db-1"})
+	if err != nil {
+		t.Fatal(err)
 	}
-	l := &listenerv3.Listener{FilterChainMatcher: &matcherv3.Matcher{MatcherType: &matcherv3.Matcher_MatcherTree_{
-		MatcherTree: &matcherv3.Matcher_MatcherTree{
-			TreeType: &matcherv3.Matcher_MatcherTree_ExactMatchMap{ExactMatchMap: &matcherv3.Matcher_MatcherTree_MatchMap{Map: byPort}},
-		},
-	}}}
-	return xds.State{}.Apply(xds.ClusterType, clusters, nil).Apply(xds.ListenerType, []xds.Resource{resource(mesh.InboundListener, l)}, nil)
+	return proxy.Wait("an inbound listener with every port", func(state xds.State) bool {
+		_, ok := state.Get(xds.ListenerType, mesh.InboundListener)
+		return ok && byPort(t, state)[fmt.Sprint(application["tcp"].Port())] != nil
+	})
 }
 
-func closedIn(t *testing.T, state xds.State) (closed []string) {
+func byPort(t *testing.T, state xds.State) map[string]*matcherv3.Matcher_OnMatch {
 	r, _ := state.Get(xds.ListenerType, mesh.InboundListener)
 	l := &listenerv3.Listener{}
 	if err := r.Body.UnmarshalTo(l); err != nil {
 		t.Fatal(err)
 	}
-	for port, choice := range l.FilterChainMatcher.GetMatcherTree().GetExactMatchMap().Map {
-		if choice.GetAction().Name == noChain {
-			closed = append(closed, port)
-		}
-	}
-	return closed
+	return l.FilterChainMatcher.GetMatcherTree().GetExactMatchMap().GetMap()
 }
 
 func TestPortIsClosedWhileItsListenerIsGone(t *testing.T) {
-	application := map[string]netip.AddrPort{"80": testport.Reserve(t), "5432": testport.Reserve(t), "6379": testport.Reserve(t)}
+	application := map[string]netip.AddrPort{}
+	for _, name := range []string{"http", "tcp", "undeclared", "tcp-unused"} {
+		application[name] = testport.Reserve(t)
+	}
 	state, g := sidecarState(t, application), New(slog.New(slog.DiscardHandler))
+	closed := func() (names []string) {
+		choices := byPort(t, g.Apply(state))
+		for name, at := range application {
+			if choices[fmt.Sprint(at.Port())].GetAction().GetName() == noChain {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		return names
+	}
 	var kernel listeners
 	defer kernel.close()
 	g.Apply(state)
 	step := func(when string, want ...string) {
 		t.Helper()
 		g.check(&kernel)
-		if got := closedIn(t, g.Apply(state)); !slices.Equal(got, want) {
+		if got := closed(); !slices.Equal(got, want) {
 			t.Errorf("%s: closed ports %v, want %v", when, got, want)
 		}
 	}
+	start := func() (stops []func()) {
+		for _, name := range []string{"http", "tcp", "undeclared"} {
+			stops = append(stops, listen(t, application[name].String()))
+		}
+		return stops
+	}
 	step("the application has not started")
-	stopHTTP, stopTCP := listen(t, application["80"].String()), listen(t, application["5432"].String())
-	step("it listens on two ports")
-	stopHTTP()
-	stopTCP()
-	step("it has died", "5432")
-	step("it stays dead", "5432")
+	stops := start()
+	step("it listens")
+	for _, stop := range stops {
+		stop()
+	}
+	step("it has died", "tcp", "undeclared")
+	step("it stays dead", "tcp", "undeclared")
 
-	listen(t, application["5432"].String())
+	start()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	done := make(chan error)
 	go func() { done <- g.Run(ctx) }()
 	for range g.Watch(ctx) {
-		if len(closedIn(t, g.Apply(state))) == 0 {
+		if len(closed()) == 0 {
 			cancel()
 		}
 	}
 	cancel()
-	if err := <-done; len(closedIn(t, g.Apply(state))) > 0 {
-		t.Errorf("the port stays closed after the application has restarted: %v", err)
+	if err := <-done; len(closed()) > 0 {
+		t.Errorf("%v stay closed after the application has restarted: %v", closed(), err)
 	}
 }
