@@ -110,10 +110,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	})
 	f.Func("injection", "mesh-wide settings of injected sidecars as `JSON`, which the Helm chart derives from its values", inside.Sidecar.ReadSettings)
 	f.StringVar(&inside.Sidecar.PullPolicy, "proxy-pull-policy", "", "imagePullPolicy of injected sidecars: Always, IfNotPresent or Never (default: the Kubernetes default)")
-	f.StringSliceVar(&config.Etcd.Endpoints, "etcd-endpoints", nil, "https://HOST:PORT of an external etcd (default: an embedded etcd in --dir)")
-	f.StringVar(&config.Etcd.Cert, "etcd-cert", "", "client certificate for --etcd-endpoints, PEM")
-	f.StringVar(&config.Etcd.Key, "etcd-key", "", "private key for --etcd-cert, PEM; 'isthmus check' warns if other users can access it")
-	f.StringVar(&config.Etcd.CA, "etcd-ca", "", "CA certificate of the etcd servers, PEM")
+	addEtcdFlags(cmd, &config)
 	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
 	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
 	f.BoolVar(&config.Drain, "drain", false, "keep this cluster drained, as 'isthmus cluster drain' does; set it on every replica")
@@ -124,4 +121,12 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: with more than 50 other clusters, collect them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
+}
+
+func addEtcdFlags(cmd *cobra.Command, config *app.Config) {
+	f := cmd.Flags()
+	f.StringSliceVar(&config.Etcd.Endpoints, "etcd-endpoints", nil, "https://HOST:PORT of an external etcd (default: an embedded etcd in --dir)")
+	f.StringVar(&config.Etcd.Cert, "etcd-cert", "", "client certificate for --etcd-endpoints, PEM")
+	f.StringVar(&config.Etcd.Key, "etcd-key", "", "private key for --etcd-cert, PEM; 'isthmus check' warns if other users can access it")
+	f.StringVar(&config.Etcd.CA, "etcd-ca", "", "CA certificate of the etcd servers, PEM")
 }
