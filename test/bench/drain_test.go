@@ -57,8 +57,10 @@ func measureDrain(b *testing.B, f figures, s testbed.Scenario) {
 	f.add("failed POST", float64(len(all.Method(http.MethodPost).Failed())))
 	f.add("cut", float64(len(report.Cut())))
 
-	// A request that was due just before the undrain may have been sent after it.
-	arrived := all.Since(trial.Injected).Before(trial.Restored.Add(-50 * time.Millisecond)).Where(trial.ServedByVictim)
+	// A request that was due before the undrain may have waited until after it, so only finished ones count.
+	arrived := all.Since(trial.Injected).Where(func(r traffic.Request) bool {
+		return trial.ServedByVictim(r) && finished(r).Before(trial.Restored)
+	})
 	var last time.Duration
 	for _, r := range arrived {
 		last = max(last, r.Due.Sub(trial.Injected))
