@@ -116,20 +116,27 @@ func TestImporterFollowsCanaryOfServices(t *testing.T) {
 		{"a VirtualService", route, payServices, nil, split, false},
 		{"an HTTPRoute", payAttached("HTTPRoute", ""), payServices, nil, split, false},
 		{"a GRPCRoute", payAttached("GRPCRoute", ""), payServices, nil, split, false},
-		{"retries and a timeout", payRoutes("{timeout: 5s, retries: {attempts: 3, retryOn: 5xx}, " + paySplit + "}"), payServices, nil, split, false},
+		{"retries", payRoutes("{timeout: 5s, retries: {attempts: 3, retryOn: 5xx}, " + paySplit + "}"), payServices, nil, split, false},
 		{"a mirror is dropped, not the route", payRoutes("{mirror: {host: pay-canary}, " + paySplit + "}"), payServices, nil, split, false},
 		{"so is an HTTPRoute's", payAttached("HTTPRoute", mirror), payServices, nil, split, false},
 		{
-			"a header match", payRoutes("{match: [{headers: {x-try: {exact: new}}}], route: [{destination: {host: pay-canary}}]}, {" + paySplit + "}"),
+			"a header match",
+			payRoutes("{match: [{headers: {x-try: {exact: new}}}], route: [{destination: {host: pay-canary}}]}, {" + paySplit + "}"),
 			payServices, nil, map[string]int{"west pay-canary": 100}, false,
 		},
 		{
 			"weight 0 needs no export", payRoutes("{route: [{destination: {host: pay-primary}, weight: 100}, {destination: {host: pay-canary}}]}"),
 			payServices[:2], nil, map[string]int{"west pay-primary": 100}, false,
 		},
-		{"the service stands in for an unexported backend", route, payServices[:2], nil, map[string]int{"west pay-primary": 80, "west pay": 20}, true},
+		{
+			"the service stands in for an unexported backend", route, payServices[:2], nil,
+			map[string]int{"west pay-primary": 80, "west pay": 20}, true,
+		},
 		{"and for one that a Sidecar hides", route, payServices, scope, apex, false},
-		{"another namespace is out of reach", payRoutes("{route: [{destination: {host: pay.bank.svc.cluster.local}}]}"), payServices, nil, apex, false},
+		{
+			"another namespace is out of reach", payRoutes("{route: [{destination: {host: pay.bank.svc.cluster.local}}]}"),
+			payServices, nil, apex, false,
+		},
 		{"so is a Service that only east exports", payRoutes("{route: [{destination: {host: ratings}}]}"), payServices, nil, apex, true},
 		{"so is an unexported one", payRoutes("{route: [{destination: {host: payroll}}]}"), payServices, nil, apex, true},
 		{
@@ -163,7 +170,8 @@ func TestOwnCanaryOfServicesFailsOver(t *testing.T) {
 	idle := eastHas("pay exported", "pay-primary exported", "pay-canary exported")
 	primary := eastHas("pay pod exported", "pay-primary pod exported", "pay-canary exported")
 	private := eastHas("pay pod exported", "pay-primary pod exported", "pay-canary pod")
-	remote, mixed := map[string]int{"west pay-primary": 80, "west pay-canary": 20}, map[string]int{"east pay-primary": 80, "west pay-canary": 20}
+	remote := map[string]int{"west pay-primary": 80, "west pay-canary": 20}
+	mixed := map[string]int{"east pay-primary": 80, "west pay-canary": 20}
 	stuck := map[string]int{"east pay-primary": 80, "pay-canary": 20}
 	for _, c := range []struct {
 		reason, route, host string

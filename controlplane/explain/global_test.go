@@ -19,9 +19,11 @@ import (
 func globalOn(t *testing.T, kind, value string) []mesh.Update {
 	t.Helper()
 	form := map[string]string{
-		"Service":      "{apiVersion: v1, kind: Service, metadata: {name: pay, %s}, spec: {selector: {app: pay}, ports: [{name: http, port: 8080}]}}",
-		"Namespace":    "{apiVersion: v1, kind: Namespace, metadata: {name: shop, %s}}",
-		"MeshSettings": "{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system, %s}, spec: {}}",
+		"Service": "{apiVersion: v1, kind: Service, metadata: {name: pay, %s}, " +
+			"spec: {selector: {app: pay}, ports: [{name: http, port: 8080}]}}",
+		"Namespace": "{apiVersion: v1, kind: Namespace, metadata: {name: shop, %s}}",
+		"MeshSettings": "{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, " +
+			"metadata: {name: default, namespace: isthmus-system, %s}, spec: {}}",
 	}[kind]
 	text := "---\n" + fmt.Sprintf(form, fmt.Sprintf("annotations: {%s: %q}", mesh.AnnotationGlobal, value))
 	objects, findings := config.Decode([]config.File{{Data: []byte(text)}}, "shop")
@@ -79,7 +81,10 @@ func TestGlobalName(t *testing.T) {
 		{"nor does a destination", [][]mesh.Update{all, routeTo("pay", "pay-canary")}, map[string]int{"west pay-canary": 100}},
 		{"follows the owner's route", [][]mesh.Update{westExports(split, payServices...), eastHas("pay")}, canary},
 		{"but not away from local pods", [][]mesh.Update{westExports(split, payServices...), eastHas("pay pod")}, local},
-		{"follows a route for the clusterset name", [][]mesh.Update{all, eastHas("pay"), routeTo(payEverywhere, "pay-canary")}, map[string]int{"west pay-canary": 100}},
+		{
+			"follows a route for the clusterset name", [][]mesh.Update{all, eastHas("pay"), routeTo(payEverywhere, "pay-canary")},
+			map[string]int{"west pay-canary": 100},
+		},
 		{"which keeps unexported pods", [][]mesh.Update{all, eastHas("pay pod"), routeTo(payEverywhere, payEverywhere)}, local},
 		{"but prefers its own", [][]mesh.Update{all, eastHas("pay"), routeTo(payEverywhere, "pay-canary"), applied(t, split)}, canary},
 		{"sends no plaintext to another cluster", [][]mesh.Update{all, eastHas("pay"), plaintext}, map[string]int{"pay": 100}},
