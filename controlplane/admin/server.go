@@ -32,6 +32,7 @@ import (
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -193,7 +194,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 		adminrpc.RegisterGatewaysServer(server, s.config.Gateways)
 	}
 	if s.config.Drain != nil {
-		adminrpc.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
+		drainadmin.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
 	}
 	if s.config.Machines != nil {
 		adminrpc.RegisterMachinesServer(server, s.config.Machines)

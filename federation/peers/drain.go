@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/tunnel"
+	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -52,11 +52,11 @@ func (c *Core) DrainAcknowledged(drained bool) map[mesh.ClusterName]bool {
 
 // PreviewDrain asks the other members where their traffic goes while this cluster is drained. The result omits those that
 // do not respond in time, and those of release 0.3.0.
-func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*syncrpc.PreviewDrainResponse {
+func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*drainsync.PreviewDrainResponse {
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards out
-	out := map[mesh.ClusterName]*syncrpc.PreviewDrainResponse{}
+	out := map[mesh.ClusterName]*drainsync.PreviewDrainResponse{}
 	var group errgroup.Group
 	group.SetLimit(askAtOnce)
 	for _, peer := range c.subscriber.Status() {
@@ -66,7 +66,7 @@ func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*syncrpc.P
 		}
 		group.Go(func() error {
 			limit := grpc.MaxCallRecvMsgSize(maxPreviewBytes)
-			preview, err := syncrpc.NewDrainClient(conn).PreviewDrain(ctx, &syncrpc.PreviewDrainRequest{}, limit)
+			preview, err := drainsync.NewDrainClient(conn).PreviewDrain(ctx, &drainsync.PreviewDrainRequest{}, limit)
 			if err != nil {
 				c.log.Debug("a member sent no drain preview", "peer", peer.Cluster, "err", err)
 				return nil
@@ -81,9 +81,9 @@ func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*syncrpc.P
 	return out
 }
 
-// drainServer implements syncrpc.DrainServer.
+// drainServer implements drainsync.DrainServer.
 type drainServer struct {
-	syncrpc.UnimplementedDrainServer
+	drainsync.UnimplementedDrainServer
 	core *Core
 	// busy is full while a preview is computed, and for as long again. A preview reads all routes of this cluster, and
 	// members must not be able to use more than half a CPU for that.
@@ -95,7 +95,7 @@ func newDrainServer(c *Core) *drainServer {
 }
 
 // PreviewDrain responds to a member about its own services.
-func (s *drainServer) PreviewDrain(ctx context.Context, r *syncrpc.PreviewDrainRequest) (*syncrpc.PreviewDrainResponse, error) {
+func (s *drainServer) PreviewDrain(ctx context.Context, r *drainsync.PreviewDrainRequest) (*drainsync.PreviewDrainResponse, error) {
 	preview := s.core.config.PreviewDrain
 	if preview == nil {
 		return s.UnimplementedDrainServer.PreviewDrain(ctx, r)

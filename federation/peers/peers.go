@@ -26,7 +26,6 @@ import (
 	"google.golang.org/grpc"
 
 	docpb "isthmus.dev/isthmus/api/document"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/catchup"
 	"isthmus.dev/isthmus/federation/document"
@@ -41,6 +40,7 @@ import (
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -78,7 +78,7 @@ type Config struct {
 	// Accepted is what has become here of the rules that a member exports.
 	Accepted func(of mesh.ClusterName) []rule.Acceptance
 	// PreviewDrain predicts where this cluster's traffic goes while a member is drained. Nil: members get no preview.
-	PreviewDrain func(of mesh.ClusterName) (*syncrpc.PreviewDrainResponse, error)
+	PreviewDrain func(of mesh.ClusterName) (*drainsync.PreviewDrainResponse, error)
 	// Progress is how far this cluster's proxies have followed the roots; Progressed gives a value at the start and after
 	// each change of it, until ctx ends.
 	Progress   func() Progress

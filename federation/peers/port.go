@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/transport"
 )
 
@@ -27,7 +28,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	protect := grpc.ChainUnaryInterceptor(c.tunnel.ProtectReplies(changesMembership))
 	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect})...)
 	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
-	syncrpc.RegisterDrainServer(members, newDrainServer(c))
+	drainsync.RegisterDrainServer(members, newDrainServer(c))
 	register := join.NewMemberService(join.MemberServiceConfig{
 		Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar, Log: c.log,
 	})

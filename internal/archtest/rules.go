@@ -32,7 +32,7 @@ var Rooms = [][]string{
 // effects is what a pure package may not import. Messages of go-control-plane share a package with their stubs, so
 // that module is not in the list; gRPC itself is.
 var effects = []string{
-	"net/http/...", "os/exec", "google.golang.org/grpc/...", Module + "/api/rpc/...", "k8s.io/client-go/...",
+	"net/http/...", "os/exec", "google.golang.org/grpc/...", Module + "/api/rpc/...", Module + "/internal/rpc/...", "k8s.io/client-go/...",
 	"istio.io/client-go/...", "sigs.k8s.io/controller-runtime/...", "sigs.k8s.io/mcs-api/pkg/client/...",
 	"github.com/hashicorp/memberlist/...", "go.etcd.io/...",
 }

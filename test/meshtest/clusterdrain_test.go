@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
@@ -34,12 +34,12 @@ func TestDrainNeedsNoAuthorityAndIsStored(t *testing.T) {
 	}
 	set := func(drained bool) {
 		t.Helper()
-		drain := adminrpc.NewDrainClient(west.Admin())
-		if _, err := drain.SetDrained(ctx, &adminrpc.SetDrainedRequest{Drained: drained}); err != nil {
+		drain := drainadmin.NewDrainClient(west.Admin())
+		if _, err := drain.SetDrained(ctx, &drainadmin.SetDrainedRequest{Drained: drained}); err != nil {
 			t.Fatal(err)
 		}
 		until(t, "north has acknowledged the change and reported its routes", func() bool {
-			s, err := drain.DrainStatus(ctx, &adminrpc.DrainStatusRequest{})
+			s, err := drain.DrainStatus(ctx, &drainadmin.DrainStatusRequest{})
 			return err == nil && s.GetDrained() == drained && len(s.GetPending()) == 0 &&
 				slices.Equal(s.GetUnreachable(), []string{"east"}) && slices.Equal(s.GetAssumed(), []string{"east"})
 		})

@@ -5,6 +5,8 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
+
+	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 )
 
 // Metadata keys of an Identity. Control planes of earlier releases ignore them.
@@ -42,7 +44,7 @@ var unprivileged = map[string]bool{
 
 	Secrets_ListSecrets_FullMethodName: true, Observers_ListCredentials_FullMethodName: true, Program_LogLevels_FullMethodName: true,
 
-	Drain_DrainStatus_FullMethodName: true,
+	drainadmin.Drain_DrainStatus_FullMethodName: true,
 
 	Machines_ListMachines_FullMethodName: true, Machines_ListMachineTokens_FullMethodName: true,
 

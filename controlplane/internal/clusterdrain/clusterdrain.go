@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/translate/build"
@@ -21,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
@@ -32,7 +32,7 @@ const directory, file = "federation/drain", "drained"
 // Federation is the part of peers.Core that a drain uses.
 type Federation interface {
 	DrainAcknowledged(drained bool) map[mesh.ClusterName]bool
-	PreviewDrain(context.Context) map[mesh.ClusterName]*syncrpc.PreviewDrainResponse
+	PreviewDrain(context.Context) map[mesh.ClusterName]*drainsync.PreviewDrainResponse
 	Record(context.Context, audit.Entry) error
 }
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/stat"
@@ -23,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -36,7 +36,7 @@ var (
 type east struct {
 	state    world.Folded
 	metrics  *telemetry.Store
-	previews map[mesh.ClusterName]*syncrpc.PreviewDrainResponse
+	previews map[mesh.ClusterName]*drainsync.PreviewDrainResponse
 	log      []audit.Action
 }
 
@@ -111,7 +111,7 @@ func (e *east) DrainAcknowledged(bool) map[mesh.ClusterName]bool {
 	return map[mesh.ClusterName]bool{"north": false}
 }
 
-func (e *east) PreviewDrain(context.Context) map[mesh.ClusterName]*syncrpc.PreviewDrainResponse {
+func (e *east) PreviewDrain(context.Context) map[mesh.ClusterName]*drainsync.PreviewDrainResponse {
 	return e.previews
 }
 
@@ -204,7 +204,7 @@ func TestPreviewFollowsEveryRoute(t *testing.T) {
 
 func TestStatusSortsArrivingTraffic(t *testing.T) {
 	e := newEast(t, "")
-	e.previews = map[mesh.ClusterName]*syncrpc.PreviewDrainResponse{"west": {Services: []*syncrpc.DrainedService{
+	e.previews = map[mesh.ClusterName]*drainsync.PreviewDrainResponse{"west": {Services: []*drainsync.DrainedService{
 		{Namespace: "shop", Name: "web", To: []string{"west", "no member"}, Stays: "a later release's reason"},
 		{Namespace: "shop", Name: "not-exported"},
 	}}}

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -83,17 +83,17 @@ func serves(s *world.Snapshot, e mesh.Exporter) bool {
 }
 
 // For responds to another member that wants to know what its drain does to this cluster's traffic.
-func (p Previewer) For(member mesh.ClusterName) (*syncrpc.PreviewDrainResponse, error) {
+func (p Previewer) For(member mesh.ClusterName) (*drainsync.PreviewDrainResponse, error) {
 	outcomes, err := p.outcomes(member)
 	if err != nil {
 		return nil, err
 	}
-	services, out := map[mesh.ServiceName]*syncrpc.DrainedService{}, &syncrpc.PreviewDrainResponse{}
+	services, out := map[mesh.ServiceName]*drainsync.DrainedService{}, &drainsync.PreviewDrainResponse{}
 	for _, host := range slices.Sorted(maps.Keys(outcomes)) { // the member knows a service by its clusterset name only
 		name, _, _ := mesh.ParseHost(host)
 		service, o := services[name], outcomes[host]
 		if service == nil {
-			service = &syncrpc.DrainedService{Namespace: name.Namespace, Name: name.Name}
+			service = &drainsync.DrainedService{Namespace: name.Namespace, Name: name.Name}
 			services[name], out.Services = service, append(out.Services, service)
 		}
 		service.To = slices.Compact(slices.Sorted(slices.Values(append(service.To, o.to...))))
@@ -105,7 +105,7 @@ func (p Previewer) For(member mesh.ClusterName) (*syncrpc.PreviewDrainResponse, 
 }
 
 // outcomesOf reads a member's preview. It keeps only what concerns this cluster's exports and names known members and reasons.
-func outcomesOf(s *world.Snapshot, preview *syncrpc.PreviewDrainResponse) map[mesh.Host]outcome {
+func outcomesOf(s *world.Snapshot, preview *drainsync.PreviewDrainResponse) map[mesh.Host]outcome {
 	out := map[mesh.Host]outcome{}
 	for _, service := range preview.GetServices() {
 		name := mesh.ServiceName{Namespace: service.GetNamespace(), Name: service.GetName()}

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -25,11 +25,11 @@ const (
 
 // Status reports where this cluster's traffic goes while it is drained, and how much arrives now. open has the connections that
 // the east-west gateways hold, and may be nil.
-func (c *Controller) Status(ctx context.Context, open map[stat.Service]uint64) (*adminrpc.DrainStatusResponse, error) {
+func (c *Controller) Status(ctx context.Context, open map[stat.Service]uint64) (*drainadmin.DrainStatusResponse, error) {
 	c.mu.Lock()
 	drained, changed := c.drained, c.changed
 	c.mu.Unlock()
-	s, out := c.config.Previewer.Folded().Snapshot(), &adminrpc.DrainStatusResponse{Drained: drained}
+	s, out := c.config.Previewer.Folded().Snapshot(), &drainadmin.DrainStatusResponse{Drained: drained}
 	if s.Trust == nil {
 		return out, nil
 	}
@@ -70,7 +70,7 @@ type flowKey struct {
 }
 
 // flows combines the traffic that arrives with its predicted outcomes. Exported services are listed without traffic too.
-func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome, w telemetry.Window) []*adminrpc.DrainFlow {
+func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome, w telemetry.Window) []*drainadmin.DrainFlow {
 	rates := map[flowKey]float64{}
 	for r := range w.Rows() {
 		if n := r.Requests + r.Opened; n > 0 && r.From == w.Self && r.Reporter == traffic.Destination && r.Service != "" {
@@ -87,10 +87,10 @@ func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcom
 	keys := slices.SortedFunc(maps.Keys(rates), func(a, b flowKey) int {
 		return cmp.Or(cmp.Compare(rates[b], rates[a]), cmp.Compare(a.host, b.host), cmp.Compare(a.from, b.from))
 	})
-	var out []*adminrpc.DrainFlow
+	var out []*drainadmin.DrainFlow
 	for _, k := range keys[:min(len(keys), maxFlows)] {
 		o := k.outcome(s, outcomes)
-		out = append(out, &adminrpc.DrainFlow{Host: string(k.host), From: string(k.from), PerSecond: rates[k], To: o.to, Stays: o.stays})
+		out = append(out, &drainadmin.DrainFlow{Host: string(k.host), From: string(k.from), PerSecond: rates[k], To: o.to, Stays: o.stays})
 	}
 	return out
 }

@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 )
 
 const (
@@ -71,9 +71,9 @@ func newClusterUndrain(g *cli.Globals) *cobra.Command {
 // drainer runs one drain or undrain command.
 type drainer struct {
 	g       *cli.Globals
-	drained bool                          // the state to reach
-	before  *adminrpc.DrainStatusResponse // the preview; nil for undrain
-	client  adminrpc.DrainClient          // nil while disconnected
+	drained bool                            // the state to reach
+	before  *drainadmin.DrainStatusResponse // the preview; nil for undrain
+	client  drainadmin.DrainClient          // nil while disconnected
 	close   func() error
 }
 
@@ -91,7 +91,7 @@ func (d *drainer) call(ctx context.Context, rpc func(context.Context) error) err
 		if err != nil {
 			return err
 		}
-		d.client, d.close = adminrpc.NewDrainClient(conn), conn.Close
+		d.client, d.close = drainadmin.NewDrainClient(conn), conn.Close
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.g.Timeout)
 	defer cancel()
@@ -102,9 +102,9 @@ func (d *drainer) call(ctx context.Context, rpc func(context.Context) error) err
 	return err
 }
 
-func (d *drainer) status(ctx context.Context) (s *adminrpc.DrainStatusResponse, err error) {
+func (d *drainer) status(ctx context.Context) (s *drainadmin.DrainStatusResponse, err error) {
 	err = d.call(ctx, func(ctx context.Context) (err error) {
-		s, err = d.client.DrainStatus(ctx, &adminrpc.DrainStatusRequest{})
+		s, err = d.client.DrainStatus(ctx, &drainadmin.DrainStatusRequest{})
 		return err
 	})
 	return s, err
@@ -131,7 +131,7 @@ func (d *drainer) confirm(ctx context.Context, yes bool) (err error) {
 func (d *drainer) run(ctx context.Context, patience time.Duration) error {
 	began := time.Now()
 	err := d.call(ctx, func(ctx context.Context) error {
-		_, err := d.client.SetDrained(ctx, &adminrpc.SetDrainedRequest{Drained: d.drained})
+		_, err := d.client.SetDrained(ctx, &drainadmin.SetDrainedRequest{Drained: d.drained})
 		return err
 	})
 	if err != nil {
@@ -155,7 +155,7 @@ func (d *drainer) run(ctx context.Context, patience time.Duration) error {
 }
 
 // await polls until nothing is left to wait for or patience has passed. It outlasts a restart of the control plane.
-func (d *drainer) await(parent context.Context, patience time.Duration) (last *adminrpc.DrainStatusResponse, waitsFor string, err error) {
+func (d *drainer) await(parent context.Context, patience time.Duration) (last *drainadmin.DrainStatusResponse, waitsFor string, err error) {
 	ctx, cancel := context.WithTimeout(parent, patience)
 	defer cancel()
 	waitsFor = "the control plane"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/internal/several"
 )
 
@@ -53,7 +53,7 @@ var stayReasons = map[string]string{
 }
 
 // docOfDrain describes the last status. before is nil for undrain, which lists no traffic.
-func docOfDrain(before, last *adminrpc.DrainStatusResponse, complete bool, took time.Duration) drainDoc {
+func docOfDrain(before, last *drainadmin.DrainStatusResponse, complete bool, took time.Duration) drainDoc {
 	doc := drainDoc{
 		Cluster: last.GetCluster(), Drained: last.GetDrained(), Complete: complete, Flows: []drainFlowDoc{}, Sessions: []drainSessionDoc{},
 		Pending: output.OrEmpty(last.GetPending()), Unreachable: output.OrEmpty(last.GetUnreachable()), Ms: float64(took.Microseconds()) / 1000,
@@ -61,11 +61,11 @@ func docOfDrain(before, last *adminrpc.DrainStatusResponse, complete bool, took 
 	if before == nil {
 		return doc
 	}
-	key := func(f *adminrpc.DrainFlow) string {
+	key := func(f *drainadmin.DrainFlow) string {
 		return fmt.Sprint(f.GetHost(), " ", f.GetFrom(), " ", f.GetStays() == "no-sidecar")
 	}
 	all := map[string]drainFlowDoc{}
-	for _, s := range []*adminrpc.DrainStatusResponse{before, last} {
+	for _, s := range []*drainadmin.DrainStatusResponse{before, last} {
 		for _, f := range s.GetFlows() {
 			flow := drainFlowDoc{Host: f.GetHost(), From: f.GetFrom(), To: output.OrEmpty(f.GetTo()), Stays: output.Optional(f.GetStays())}
 			if s == before {
@@ -104,7 +104,7 @@ func (d drainDoc) print(p *output.Printer) {
 }
 
 // printDrainPreview prints one row for all clusters whose traffic for a host has the same outcome.
-func printDrainPreview(p *output.Printer, s *adminrpc.DrainStatusResponse) {
+func printDrainPreview(p *output.Printer, s *drainadmin.DrainStatusResponse) {
 	type row struct{ host, to, stays string }
 	from, rps := map[row][]string{}, map[row]float64{}
 	for _, f := range s.GetFlows() {
@@ -128,7 +128,7 @@ func printDrainPreview(p *output.Printer, s *adminrpc.DrainStatusResponse) {
 }
 
 // drainWaitsFor returns what keeps a drain or undrain from being complete, or "".
-func drainWaitsFor(s *adminrpc.DrainStatusResponse) string {
+func drainWaitsFor(s *drainadmin.DrainStatusResponse) string {
 	var parts, moving []string
 	if pending := s.GetPending(); len(pending) > 0 {
 		parts = append(parts, "an acknowledgement from "+several.Of(pending, mostNamed))

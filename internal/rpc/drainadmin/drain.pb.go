@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: api/rpc/adminrpc/drain.proto
 
-package adminrpc
+package drainadmin
 
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -353,7 +353,7 @@ const file_api_rpc_adminrpc_drain_proto_rawDesc = "" +
 	"\x05Drain\x12W\n" +
 	"\n" +
 	"SetDrained\x12#.isthmus.admin.v1.SetDrainedRequest\x1a$.isthmus.admin.v1.SetDrainedResponse\x12Z\n" +
-	"\vDrainStatus\x12$.isthmus.admin.v1.DrainStatusRequest\x1a%.isthmus.admin.v1.DrainStatusResponseB/Z-isthmus.dev/isthmus/api/rpc/adminrpc;adminrpcb\x06proto3"
+	"\vDrainStatus\x12$.isthmus.admin.v1.DrainStatusRequest\x1a%.isthmus.admin.v1.DrainStatusResponseB8Z6isthmus.dev/isthmus/internal/rpc/drainadmin;drainadminb\x06proto3"
 
 var (
 	file_api_rpc_adminrpc_drain_proto_rawDescOnce sync.Once

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: api/rpc/syncrpc/drain.proto
 
-package syncrpc
+package drainsync
 
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
@@ -185,7 +185,7 @@ const file_api_rpc_syncrpc_drain_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x03(\tR\x02to\x12\x14\n" +
 	"\x05stays\x18\x04 \x01(\tR\x05stays2n\n" +
 	"\x05Drain\x12e\n" +
-	"\fPreviewDrain\x12).isthmus.catalogue.v1.PreviewDrainRequest\x1a*.isthmus.catalogue.v1.PreviewDrainResponseB-Z+isthmus.dev/isthmus/api/rpc/syncrpc;syncrpcb\x06proto3"
+	"\fPreviewDrain\x12).isthmus.catalogue.v1.PreviewDrainRequest\x1a*.isthmus.catalogue.v1.PreviewDrainResponseB6Z4isthmus.dev/isthmus/internal/rpc/drainsync;drainsyncb\x06proto3"
 
 var (
 	file_api_rpc_syncrpc_drain_proto_rawDescOnce sync.Once

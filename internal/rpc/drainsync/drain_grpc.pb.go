@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: api/rpc/syncrpc/drain.proto
 
-package syncrpc
+package drainsync
 
 import (
 	context "context"

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: api/rpc/adminrpc/drain.proto
 
-package adminrpc
+package drainadmin
 
 import (
 	context "context"
