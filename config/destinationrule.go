@@ -236,7 +236,7 @@ func (m *maker) ejection(o *istio.OutlierDetection, at []any) *rule.Part {
 		}
 	}
 	m.info(mesh.CodeSharedKnob, at, "Envoy has one outlier detection setting for error responses and connection failures, so these values also apply to "+
-		"unreachable endpoints: at most %d %% are ejected, checked every %v, for %v", most.Value, interval, base)(
+		"unreachable endpoints: on HTTP ports at most %d %% are ejected, checked every %v, for %v", most.Value, interval, base)(
 		"retries avoid unreachable endpoints in the meantime; to eject them sooner, tune interval, baseEjectionTime and maxEjectionPercent")
 	return part
 }
