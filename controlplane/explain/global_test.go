@@ -148,3 +148,19 @@ func TestGlobalSettingChangesNoListener(t *testing.T) {
 		t.Error("the setting changes no endpoints")
 	}
 }
+
+// Otherwise a member that exports example from a namespace com would serve example.com.
+func TestMeshSettingsCreateNoNameInUnusedNamespace(t *testing.T) {
+	com := mesh.ServiceName{Namespace: "com", Name: "example"}
+	exports := remote("west", slot(0, "a", "v1", 1)).(mesh.SetRemote)
+	service := exports.Catalogue.Services[name("reviews")]
+	service.Name, exports.Catalogue.Services = com, map[mesh.ServiceName]*mesh.ExportedService{com: service}
+	client := mesh.WorkloadName{Namespace: "com", Name: "client"}
+	state := east(t).Apply(globalOn(t, "MeshSettings", "true")...)
+	for i, u := range []mesh.Update{exports, mesh.SetWorkload{Workload: &mesh.Workload{Name: client}}, mesh.DeleteWorkload{Name: client}} {
+		state = state.Apply(u)
+		if global := state.Snapshot().Global.At(com) != nil; global != (i == 1) {
+			t.Errorf("after %T: global is %t", u, global)
+		}
+	}
+}

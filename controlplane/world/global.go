@@ -10,7 +10,7 @@ import (
 
 // isGlobal decides whether the cluster.local name of a service reaches other clusters. Only this cluster's objects can ask for
 // that, and the most specific one wins.
-func (s *Snapshot) isGlobal(name mesh.ServiceName) bool {
+func (s *state) isGlobal(name mesh.ServiceName) bool {
 	imported, service := s.Imports.At(name), s.Services.At(name)
 	switch {
 	case imported == nil:
@@ -31,7 +31,13 @@ func (s *Snapshot) isGlobal(name mesh.ServiceName) bool {
 			return namespace.Global
 		}
 	}
-	return s.globalByDefault() && !name.IsKubernetesOwn() && name.Namespace != mesh.SystemNamespace
+	// A short name hides an external one, so a peer must not create a namespace such as com for this cluster's clients.
+	exists := service != nil || s.GatewayAPI.Namespaces.Len() > 0 || s.hasWorkloads(name.Namespace)
+	return exists && s.globalByDefault() && !name.IsKubernetesOwn() && name.Namespace != mesh.SystemNamespace
+}
+
+func (s *state) hasWorkloads(namespace string) bool {
+	return s.workloads.at(pair{namespace: namespace}).Len() > 0
 }
 
 func (s *Snapshot) globalByDefault() bool { return s.Mesh != nil && s.Mesh.Global }
@@ -43,6 +49,11 @@ func (f *folding) joinGlobal() {
 		due[name] = true
 	}
 	namespacesChanged := !f.old.GatewayAPI.Namespaces.Same(s.GatewayAPI.Namespaces)
+	if s.globalByDefault() {
+		for w := range f.moved {
+			namespacesChanged = namespacesChanged || f.old.hasWorkloads(w.Namespace) != s.hasWorkloads(w.Namespace)
+		}
+	}
 	if f.namespaced || f.old.globalByDefault() != s.globalByDefault() || namespacesChanged {
 		for name := range s.Imports.Keys() {
 			due[name] = true

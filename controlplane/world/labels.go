@@ -74,7 +74,7 @@ func pairsOf(w *mesh.Workload) []pair {
 	if w == nil {
 		return nil
 	}
-	out := make([]pair, 0, len(w.Labels))
+	out := append(make([]pair, 0, len(w.Labels)+1), pair{namespace: w.Name.Namespace}) // for hasWorkloads
 	for k, v := range w.Labels {
 		if out = append(out, pair{w.Name.Namespace, k, v}); w.Ingress && w.Name.Namespace == mesh.SystemNamespace {
 			out = append(out, pair{mesh.IstioNamespace, k, v})
