@@ -98,7 +98,8 @@ func Expect(s scenario.State, f scenario.Flow) Expectation {
 // routed follows a call from the caller's proxy to the pods.
 func (m model) routed() Expectation {
 	service := m.Service(m.flow.To)
-	if m.hides(service.Namespace) {
+	_, entered := m.Stored(m.caller.cluster, scenario.Rule{Kind: scenario.ServiceEntry, Namespace: service.Namespace, Service: service.Name})
+	if m.hides(service.Namespace) || m.flow.By == scenario.Entry && !entered {
 		return Expectation{Verdict: Refused}
 	}
 	rule, found, certain := m.route(service)
@@ -143,7 +144,8 @@ func matches(match scenario.Match, f scenario.Flow, path string) bool {
 
 // Check compares one call with the expectation, and describes the difference.
 func (e Expectation) Check(f scenario.Flow, o traffic.Outcome) (Law, string) {
-	request := f.Kind == traffic.CallGet || f.Kind == traffic.CallPost
+	// A client that is still writing may miss an early response.
+	request := f.Kind == traffic.CallGet || f.Kind == traffic.CallPost && o.Status != 0
 	switch {
 	case e.Verdict == Refused && o.Err == "":
 		return AsRuled, fmt.Sprintf("%s served a call that the rules refuse", o.Server)
