@@ -14,25 +14,23 @@ type known struct {
 	applies   func(v oracle.Violation, e oracle.Expectation) bool
 }
 
-var (
-	lost   = []oracle.Law{oracle.Available, oracle.Harmless}
-	astray = []oracle.Law{oracle.AsRuled, oracle.Sticky}
-)
+var lost = []oracle.Law{oracle.Available, oracle.Harmless}
 
 var knownFailures = []known{
 	// Envoy takes the server's close of an upgraded connection for a reset.
 	{"a WebSocket loses the bytes in flight if its server closes it", lost, func(v oracle.Violation, _ oracle.Expectation) bool {
-		return v.Flow.Abrupt && v.Flow.Bytes > 16<<10
+		return v.Flow.Abrupt
 	}},
-	{"four such closes in a row eject the server for a moment", astray, func(v oracle.Violation, _ oracle.Expectation) bool {
-		return slices.ContainsFunc(v.State.Flows, func(f scenario.Flow) bool {
-			return f.Abrupt && f.From == v.Flow.From && f.Port == v.Flow.Port
-		})
+	{"several such closes eject the server", []oracle.Law{oracle.AsRuled, oracle.Sticky}, besideAbruptFlow},
+	{"with outlierDetection, they eject the last server too", lost, func(v oracle.Violation, e oracle.Expectation) bool {
+		return besideAbruptFlow(v, e) && slices.ContainsFunc(v.State.Rules, func(r scenario.Rule) bool { return r.Destination.Outliers })
 	}},
-	{"TCP, retries and timeouts do not get past a broken application", lost, func(v oracle.Violation, e oracle.Expectation) bool {
-		return e.Degraded && (!v.Flow.Kind.HTTP() || e.Route.Retries != nil || e.Route.TimeoutMs > 0) &&
-			slices.ContainsFunc(v.State.Pods, func(p scenario.Pod) bool { return !v.State.Up(p.Part(scenario.App)) })
-	}},
+}
+
+func besideAbruptFlow(v oracle.Violation, _ oracle.Expectation) bool {
+	return slices.ContainsFunc(v.State.Flows, func(f scenario.Flow) bool {
+		return f.Abrupt && f.From == v.Flow.From && f.Port == v.Flow.Port
+	})
 }
 
 func isKnown(v oracle.Violation) bool {

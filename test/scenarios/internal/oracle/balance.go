@@ -199,8 +199,8 @@ func (m model) avoids(broken []scenario.Pod, r scenario.Route, d scenario.Destin
 	switch {
 	case hung && (r.TimeoutMs == 0 || !d.Outliers || m.flow.Kind == traffic.CallWebSocket): // a sidecar waits for a slow application
 		return false
-	case r.Retries != nil:
-		return len(unknown) <= min(r.Retries.Attempts, 1)
+	case r.Retries != nil && r.Retries.Attempts == 0:
+		return len(unknown) == 0
 	}
 	return true
 }

@@ -183,7 +183,7 @@ func (h History) repetition(c Call, states []scenario.State) string {
 		for _, r := range s.Rules {
 			switch route := r.Route; {
 			case r.Service != c.Flow.To || route.Port != c.Flow.Port:
-			case route.Retries != nil && (strings.Contains(route.Retries.On, "5xx") || strings.Contains(route.Retries.On, "gateway-error")):
+			case repeats(route.Retries, c.Flow):
 				return ""
 			case route.Mirror != "":
 				allowed = 2
@@ -194,6 +194,15 @@ func (h History) repetition(c Call, states []scenario.State) string {
 		return ""
 	}
 	return fmt.Sprintf("call %d arrived at %v", c.ID, servers)
+}
+
+// repeats reports whether a retry policy covers a request that has reached an application.
+func repeats(r *scenario.Retries, f scenario.Flow) bool {
+	if r == nil || r.Attempts == 0 {
+		return false
+	}
+	unavailable := r.On == "" || strings.Contains(r.On, "unavailable") // a status of gRPC, and in the default list
+	return strings.Contains(r.On, "5xx") || strings.Contains(r.On, "gateway-error") || unavailable && f.Kind == traffic.CallGRPC
 }
 
 // protected reports whether the manual promises that a call succeeds: no fault touched its flow while it ran.
