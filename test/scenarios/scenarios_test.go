@@ -94,7 +94,7 @@ func play(t *testing.T, s *scenario.Scenario, replay string, reduce time.Duratio
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	cfg := run.Config{Bin: absolute(t, cmp.Or(*binFlag, "../../bin")), Older: true, Deadline: *deadline, Logs: dir}
+	cfg := run.Config{Bin: absolute(t, cmp.Or(*binFlag, "../../bin")), Older: *binFlag != "", Deadline: *deadline, Logs: dir}
 	if *binFlag == "" {
 		cfg.Known = isKnown
 	}

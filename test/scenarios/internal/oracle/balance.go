@@ -96,7 +96,7 @@ func spreads(d scenario.Destination) bool {
 
 // tiers orders pods by preference: the caller's cluster, its region, other regions, drained clusters.
 func (m model) tiers(pods []scenario.Pod, d scenario.Destination, everywhere bool) [][]scenario.Pod {
-	if spreads(d) || d.SpillOnLoad || !everywhere || m.Drained[m.caller.cluster] {
+	if spreads(d) || d.SpillOnLoad || !everywhere {
 		return [][]scenario.Pod{pods}
 	}
 	tiers := make([][]scenario.Pod, 4)
@@ -139,6 +139,8 @@ func (m model) spill(tiers [][]scenario.Pod, d scenario.Destination) (percent in
 	switch {
 	case ready == 0:
 		return 100, true
+	case len(tiers) > 1 && m.Drained[tiers[1][0].Cluster]: // the manual does not say whether calls spill into a drained cluster
+		return 0, ready == len(tier)
 	case d.Threshold == 0 && !sameRegion:
 		return 0, true
 	}
@@ -149,7 +151,7 @@ func (m model) spill(tiers [][]scenario.Pod, d scenario.Destination) (percent in
 // if much spills over.
 func (m model) shares(tiers [][]scenario.Pod, d scenario.Destination) (shares [][]string) {
 	spilled, known := m.spill(tiers, d)
-	if !known || m.Drained[m.caller.cluster] {
+	if !known {
 		return nil
 	}
 	if spilled >= minShare && len(tiers) > 1 && !slices.ContainsFunc(tiers[1], func(p scenario.Pod) bool { return !m.sound(p) }) {
