@@ -31,7 +31,7 @@ var (
 )
 
 // fixedSeeds run in continuous integration. Choose short ones that complement each other.
-var fixedSeeds = []int{}
+var fixedSeeds = []int{53, 106}
 
 func TestMain(m *testing.M) {
 	testbed.Main()
@@ -98,7 +98,7 @@ func play(t *testing.T, s *scenario.Scenario, replay string, reduce time.Duratio
 	if *binFlag == "" {
 		cfg.Known = isKnown
 	}
-	t.Logf("replay: make scenarios %s\n%s", replay, s.YAML())
+	t.Logf("scenario:\n%s", s.YAML())
 	var violations []oracle.Violation
 	t.Run("run", func(t *testing.T) { violations = run.Run(t, cfg, s) })
 	if len(violations) == 0 {

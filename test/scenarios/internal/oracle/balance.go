@@ -41,7 +41,7 @@ func (m model) balance(e *Expectation, rule scenario.Rule, b scenario.Backend) {
 	}
 	hashes := m.flow.Kind.HTTP() && (d.Balancer == scenario.HashHeader || d.Balancer == scenario.HashQuery && m.flow.Kind != traffic.CallGRPC)
 	if hashes && len(e.Route.Backends) == 1 && len(broken) == 0 && !d.Outliers {
-		e.Sticky = fmt.Sprint(d, e.Route.Backends, by, names(servers))
+		e.Sticky = fmt.Sprint(d, e.Route.Backends, by, names(servers), m.Drained)
 	}
 	if len(e.Route.Backends) > 1 && b.Weight >= minShare && !d.SpillOnLoad {
 		e.Shares = append(e.Shares, names(servers))

@@ -234,7 +234,7 @@ func (h History) move(before, c Call) string {
 	sticky := Expect(h.Steps[last].After, c.Flow).Sticky
 	changed := slices.ContainsFunc(h.states(first, last), func(s scenario.State) bool {
 		e := Expect(s, c.Flow)
-		return e.Verdict != Served || e.Sticky != sticky || len(s.Drained) > 0
+		return e.Verdict != Served || e.Sticky != sticky
 	})
 	if sticky == "" || changed {
 		return ""

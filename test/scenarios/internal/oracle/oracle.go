@@ -163,10 +163,10 @@ func (e Expectation) Check(f scenario.Flow, o traffic.Outcome) (Law, string) {
 	return "", ""
 }
 
-// CheckSpread judges how a series of served calls was balanced.
-func (e Expectation) CheckSpread(calls []Call) (Law, string) {
+// CheckSpread judges how a series of served calls was balanced. The earlier calls had the same Sticky.
+func (e Expectation) CheckSpread(earlier, calls []Call) (Law, string) {
 	homes := map[string]string{}
-	for _, c := range calls {
+	for _, c := range slices.Concat(earlier, calls) {
 		if home, seen := homes[c.User]; e.Sticky != "" && seen && home != c.Server {
 			return Sticky, fmt.Sprintf("%s was served by %s and by %s", c.User, home, c.Server)
 		}

@@ -38,6 +38,9 @@ type source struct {
 	caller        caller
 	address, host string
 	stalled       sync.WaitGroup
+	// verified is the last series that met an expectation, and sticky the Sticky of that. settleFlow owns them.
+	verified []oracle.Call
+	sticky   string
 }
 
 // load sends every flow on a fixed schedule, and records all calls.

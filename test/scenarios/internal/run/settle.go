@@ -44,6 +44,9 @@ func (r *runner) newOutage(f scenario.Flow) bool {
 // apart, so that a flow of which a part fails does not pass by luck.
 func (r *runner) settleFlow(f scenario.Flow) bool {
 	e := oracle.Expect(r.state, f)
+	if e.Verdict != oracle.Served || r.steps[len(r.steps)-1].Event.Rule != nil {
+		r.load.sources[f.Name].verified = nil // a rule may change the hash table
+	}
 	if e.Verdict == oracle.Open {
 		return true
 	}
@@ -67,8 +70,14 @@ func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (orac
 	if e.Verdict == oracle.Refused && f.Kind == traffic.CallSend {
 		return "", "" // it would take the client's whole patience; the history shows what got through
 	}
+	// A broken endpoint is ejected for up to 2 s at a time, and a series must not fit into that.
+	var pause time.Duration
+	if e.Degraded && e.Verdict == oracle.Served {
+		pause = 2500 * time.Millisecond / time.Duration(rounds-1)
+	}
 	calls := make([]oracle.Call, rounds*users)
-	for round := range slices.Chunk(calls, users) {
+	for i, round := range slices.Collect(slices.Chunk(calls, users)) {
+		time.Sleep(pause * time.Duration(min(i, 1)))
 		var all sync.WaitGroup
 		for i := range round {
 			all.Go(func() { round[i] = r.load.call(r.load.sources[f.Name], false) })
@@ -80,7 +89,15 @@ func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (orac
 			}
 		}
 	}
-	return e.CheckSpread(calls)
+	source := r.load.sources[f.Name]
+	if source.sticky != e.Sticky {
+		source.sticky, source.verified = e.Sticky, nil
+	}
+	law, detail := e.CheckSpread(source.verified, calls)
+	if law == "" {
+		source.verified = calls
+	}
+	return law, detail
 }
 
 // awaitReport waits until check reports something new in some cluster, or the flow turns out to work.
