@@ -127,6 +127,9 @@ func (r *runner) do(e scenario.Event) (err error) {
 			action = control.Freeze
 		}
 		err = r.bed.Control().Fault(ctx, action, string(e.Target))
+		if part == scenario.ControlPlane && e.Do == scenario.Kill {
+			time.Sleep(4 * time.Second) // other clusters react after about 3 s, and calls before that would not show it
+		}
 	}
 	return err
 }
