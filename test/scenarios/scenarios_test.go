@@ -31,7 +31,7 @@ var (
 )
 
 // fixedSeeds run in continuous integration. Choose short ones that complement each other.
-var fixedSeeds = []int{53, 106}
+var fixedSeeds = []int{67, 106}
 
 func TestMain(m *testing.M) {
 	testbed.Main()

@@ -91,10 +91,10 @@ func (r *runner) converge(rotating bool) bool {
 				return problem
 			}
 			for _, c := range r.check(cluster) {
-				if c.Status == "fail" {
-					return fmt.Sprintf("check %s fails: %s", c.ID, c.Message)
+				if c.Status == "fail" || c.ID == cluster+"/peers" || c.ID == cluster+"/proxies" {
+					return fmt.Sprintf("check %s reports %s: %s", c.ID, c.Status, c.Message)
 				}
-				if c.ID != cluster+"/calls" { // that one is about the recent past
+				if c.ID != cluster+"/calls" && c.ID != cluster+"/services" { // these lag behind, and would hide the next fault
 					warnings = append(warnings, c.ID)
 				}
 			}
