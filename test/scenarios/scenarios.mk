@@ -7,4 +7,4 @@ scenarios: $(if $(BIN),envoy,build) ## run generated scenarios on the demo: [SEE
 
 .PHONY: scenarios-short
 scenarios-short: build ## run the fixed seeds and the committed scenarios
-	$(SCENARIOS) -run '^TestFixed$$'
+	$(SCENARIOS) -run '^TestFixed$$' -parallel 4

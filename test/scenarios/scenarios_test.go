@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 
 func TestGenerated(t *testing.T) {
 	if *fileFlag != "" {
-		playFile(t, *fileFlag, *reduceFlag)
+		t.Run(name(*fileFlag), func(t *testing.T) { playFile(t, *fileFlag, *reduceFlag) })
 		return
 	}
 	first, err := strconv.Atoi(cmp.Or(*seedFlag, strconv.Itoa(rand.IntN(1_000_000_000))))
@@ -48,7 +48,7 @@ func TestGenerated(t *testing.T) {
 		t.Fatalf("the seed must be a number: %v", err)
 	}
 	for seed := first; seed < first+*runsFlag; seed++ {
-		playSeed(t, seed, *reduceFlag)
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { playSeed(t, seed, *reduceFlag) })
 	}
 }
 
@@ -58,25 +58,31 @@ func TestFixed(t *testing.T) {
 		t.Fatalf("no scenarios in testdata: %v", err)
 	}
 	for _, file := range files {
-		playFile(t, file, 0)
+		t.Run(name(file), func(t *testing.T) {
+			t.Parallel()
+			playFile(t, file, 0)
+		})
 	}
 	for _, seed := range fixedSeeds {
-		playSeed(t, seed, 0)
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+			t.Parallel()
+			playSeed(t, seed, 0)
+		})
 	}
 }
 
+func name(file string) string { return strings.TrimSuffix(filepath.Base(file), ".yaml") }
+
 func playSeed(t *testing.T, seed int, reduce time.Duration) {
-	t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { play(t, scenario.Generate(seed), fmt.Sprint("SEED=", seed), reduce) })
+	play(t, scenario.Generate(seed), fmt.Sprint("SEED=", seed), reduce)
 }
 
 func playFile(t *testing.T, file string, reduce time.Duration) {
-	t.Run(strings.TrimSuffix(filepath.Base(file), ".yaml"), func(t *testing.T) {
-		s, err := scenario.Load(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		play(t, s, "FILE="+absolute(t, file), reduce)
-	})
+	s, err := scenario.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	play(t, s, "FILE="+absolute(t, file), reduce)
 }
 
 func absolute(t *testing.T, path string) string {
@@ -89,12 +95,12 @@ func absolute(t *testing.T, path string) string {
 
 // play runs a scenario. If it breaks a law, play saves and prints the smallest scenario that it finds to break the same.
 func play(t *testing.T, s *scenario.Scenario, replay string, reduce time.Duration) {
-	t.Setenv("ISTHMUS_ENVOY", cmp.Or(os.Getenv("ISTHMUS_ENVOY"), absolute(t, "../../.tools/envoy")))
 	dir := absolute(t, filepath.Join("../../.cache/scenarios", filepath.Base(t.Name())))
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	cfg := run.Config{Bin: absolute(t, cmp.Or(*binFlag, "../../bin")), Older: *binFlag != "", Deadline: *deadline, Logs: dir}
+	cfg.Envoy = cmp.Or(os.Getenv("ISTHMUS_ENVOY"), absolute(t, "../../.tools/envoy"))
 	if *binFlag == "" {
 		cfg.Known = isKnown
 	}

@@ -26,8 +26,8 @@ const commandLimit = 3 * time.Minute
 
 // Config selects what to test.
 type Config struct {
-	// Bin is the directory of the programs under test.
-	Bin string
+	// Bin is the directory of the programs under test, and Envoy the path of their proxy.
+	Bin, Envoy string
 	// Older is set if they may lack commands. Events that need those are left out.
 	Older bool
 	// Logs is a new directory for the logs of a run with violations. Empty: they are not kept.
@@ -60,7 +60,8 @@ type runner struct {
 // Run plays a scenario, then ends its faults, and returns the violations that are not known.
 func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	r := &runner{Config: cfg, t: t, dir: filepath.Join(t.TempDir(), "demo"), state: s.Start(), pods: map[string]*pod{}}
-	if out, err := r.isthmus("", "", "demo", "up", "--detach", "--no-app", "--clusters", strconv.Itoa(s.Clusters)); err != nil {
+	up := []string{"demo", "up", "--detach", "--no-app", "--envoy", cfg.Envoy, "--clusters", strconv.Itoa(s.Clusters)}
+	if out, err := r.isthmus("", "", up...); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	t.Cleanup(func() {
