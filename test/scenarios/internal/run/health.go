@@ -158,7 +158,7 @@ func (r *runner) watchLink() func() int {
 	const sourceOffset, destinationOffset = 26, 30 // in an Ethernet frame with IPv4
 	isNode := func(frame []byte, offset int) bool { return nodes[netip.AddrFrom4([4]byte(frame[offset:]))] }
 	ctx, cancel := context.WithCancel(r.t.Context())
-	count, done := 0, make(chan error, 1)
+	count, between, done := 0, 0, make(chan error, 1)
 	go func() {
 		defer func() { _ = source.Close() }()
 		for {
@@ -167,7 +167,11 @@ func (r *runner) watchLink() func() int {
 				done <- err
 				return
 			}
-			if bytes.Contains(p.Data, []byte(traffic.Marker)) && isNode(p.Data, sourceOffset) && isNode(p.Data, destinationOffset) {
+			if len(p.Data) < destinationOffset+4 || !isNode(p.Data, sourceOffset) || !isNode(p.Data, destinationOffset) {
+				continue
+			}
+			between++
+			if bytes.Contains(p.Data, []byte(traffic.Marker)) {
 				count++
 			}
 		}
@@ -176,6 +180,9 @@ func (r *runner) watchLink() func() int {
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			r.t.Fatal(err)
+		}
+		if between == 0 && len(nodes) > 1 {
+			r.t.Error("the capture saw no packet between clusters")
 		}
 		return count
 	}
