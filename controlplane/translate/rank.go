@@ -8,6 +8,7 @@ import (
 	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // rank orders endpoints by preference, field by field. Equal ranks share a priority, whatever their cluster.
@@ -19,6 +20,8 @@ type rank struct {
 	distance int
 	// band orders clusters whose distance says nothing about their round trip.
 	band int
+	// spare is set for the copies of [withSpares].
+	spare bool
 }
 
 // Distances of rank.
@@ -35,7 +38,7 @@ const unmeasured = math.MaxUint8 + 1
 
 func (r rank) compare(o rank) int {
 	return cmp.Or(falseFirst(r.lost, o.lost), falseFirst(r.drained, o.drained), falseFirst(r.fallback, o.fallback),
-		cmp.Compare(r.distance, o.distance), cmp.Compare(r.band, o.band))
+		cmp.Compare(r.distance, o.distance), cmp.Compare(r.band, o.band), falseFirst(r.spare, o.spare))
 }
 
 func falseFirst(a, b bool) int {
@@ -127,12 +130,13 @@ func (r ranking) ranked(all []candidate, zone string) []candidate {
 	if spilled {
 		order(out)
 	}
-	if !r.hashed {
-		for _, priority := range priorities(out) {
-			interleave(priority)
-		}
+	if r.hashed {
+		return out
 	}
-	return out
+	for _, priority := range priorities(out) {
+		interleave(priority)
+	}
+	return withSpares(out)
 }
 
 func onlyReady(all []candidate) []candidate {
@@ -176,4 +180,34 @@ func interleave(priority []candidate) {
 		seen[c.cluster]++
 	}
 	slices.SortStableFunc(priority, func(a, b candidate) int { return cmp.Compare(a.position, b.position) })
+}
+
+// withSpares adds a priority with two slots of each cluster of the last one, if a single cluster has most of that one's endpoints.
+// A retry cannot avoid a cluster, only a priority. Without one to move to, it could spend all its attempts on the dead cluster.
+func withSpares(ranked []candidate) []candidate {
+	end := slices.IndexFunc(ranked, func(c candidate) bool { return c.rank.lastResort() })
+	if end < 0 {
+		end = len(ranked)
+	}
+	if end == 0 {
+		return ranked
+	}
+	all := priorities(ranked[:end])
+	last, count, most := all[len(all)-1], map[mesh.ClusterName]int{}, 0
+	var spares []candidate
+	for _, c := range last {
+		count[c.cluster]++
+		most = max(most, count[c.cluster])
+		if count[c.cluster] <= 2 && c.from.Local == nil {
+			c.rank.spare, c.weight = true, 1
+			spares = append(spares, c)
+		}
+	}
+	if len(count) < 2 || most <= resilience.LocalFailures || 2*most < len(last) {
+		return ranked
+	}
+	for i := range spares {
+		spares[i].copySlot(spill.CopyMark + spill.CopyMark) // a nearer priority may have borrowed the slot too
+	}
+	return slices.Insert(ranked, end, spares...)
 }

@@ -168,6 +168,8 @@ func TestRankingOfClusters(t *testing.T) {
 		want                        string
 	}{
 		{"one distance shares by ready pods", "", "", []site{east("r"), north("rs"), south, west("r")}, "east > north=25 south=75 > west"},
+		{"retries can leave a large cluster", "", "", []site{north("rrrrrrr"), south}, "north=70 south=30 > north=50 south=50"},
+		{"or go to the next region", "", "", []site{north("rrrrrrr"), south, west("r")}, "north=70 south=30 > west"},
 		{"regions go by round trip, not by name", "", "", []site{asia, west("r")}, "west > asia"},
 		{"an unmeasured region is last", "", "", []site{with(asia, func(s *site) { s.band = 0 }), west("r")}, "west > asia"},
 		{"regions of one band share", "", "", []site{with(asia, func(s *site) { s.band = 3 }), west("r")}, "asia=50 west=50"},

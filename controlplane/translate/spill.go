@@ -138,14 +138,19 @@ func lend(home []candidate, own capacity, loans []loan) (copies []candidate) {
 			if c.from.Local == nil {
 				copies = append(copies, *c)
 				c = &copies[len(copies)-1]
-				c.endpoint = proto.CloneOf(c.endpoint)
-				c.endpoint.GetEndpoint().GetAddress().GetEnvoyInternalAddress().EndpointId += spill.CopyMark
+				c.copySlot(spill.CopyMark)
 			}
 			c.rank, c.part = home[0].rank, home[0].part
 			weigh(c, factors[i])
 		}
 	}
 	return copies
+}
+
+// copySlot gives a slot an endpoint ID of its own, so that Envoy accepts it in a second priority.
+func (c *candidate) copySlot(mark string) {
+	c.endpoint = proto.CloneOf(c.endpoint)
+	c.endpoint.GetEndpoint().GetAddress().GetEnvoyInternalAddress().EndpointId += mark
 }
 
 // mayBorrow reports whether a priority of home can ever hold copies of the slots of other.
