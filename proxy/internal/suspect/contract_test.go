@@ -308,8 +308,8 @@ func steersAway(t *testing.T, s *sidecar) {
 // priorities counts those of an Envoy cluster, as Envoy does.
 func priorities(state xds.State, name string) (n int) {
 	cluster, _ := state.Get(xds.ClusterType, name)
-	for _, aggregate := range within[*aggregatev3.ClusterConfig](cluster) {
-		for _, part := range aggregate.Clusters {
+	if aggregates := within[*aggregatev3.ClusterConfig](cluster); len(aggregates) > 0 {
+		for _, part := range aggregates[0].Clusters {
 			n += priorities(state, part)
 		}
 		return n
