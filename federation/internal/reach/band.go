@@ -15,7 +15,7 @@ const (
 	fartherSamples, fartherAfter = 8, 5 * time.Minute
 )
 
-// band is the latency band of a place. Queues and busy processors only ever add to a round trip, so it follows the minimum
+// band is the latency band of a place. Queues and busy CPUs only ever add to a round trip, so it follows the minimum
 // over a window. The minimum must also pass the band's edge by a factor of 1.25, so that a place at an edge stays on one side.
 type band struct {
 	number uint8 // 0: not measured
