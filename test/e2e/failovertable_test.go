@@ -44,8 +44,6 @@ type callKind struct {
 	safe bool
 	// unseen are failures that a proxy cannot tell from the application's normal behaviour.
 	unseen []string
-	// late is how many calls may miss a deadline that the test cannot raise. It is too few to eject a dead endpoint.
-	late int
 }
 
 var callKinds = []callKind{
@@ -61,8 +59,7 @@ var callKinds = []callKind{
 	{name: "mirror", protocol: "http", port: failingHTTP, call: (*failoverBed).callMirror, unseen: []string{appHung}},
 	{name: "authz-http", protocol: "http", port: failingHTTP, call: callGuarded(http.StatusTeapot), safe: true},
 	{name: "authz-grpc", protocol: "grpc", port: failingGRPC, call: callGuarded(http.StatusForbidden), safe: true},
-	// A rate limit waits for at most 1 s, which a busy machine can need for the first handshake with west.
-	{name: "ratelimit", protocol: "grpc", port: failingGRPC, call: callGuarded(http.StatusTooManyRequests), late: 3},
+	{name: "ratelimit", protocol: "grpc", port: failingGRPC, call: callGuarded(http.StatusTooManyRequests)},
 }
 
 // direct reports whether the client's own sidecar makes the call.
@@ -76,9 +73,9 @@ func (k callKind) losses(failure string, ruled bool) (most int, moves bool) {
 	case slices.Contains(k.unseen, failure):
 		return 0, false
 	case failure == appDead || failure == sidecarDead || failure == appResetting && k.safe:
-		return k.late, true
+		return 0, true
 	}
-	return ejectionErrors + 1 + k.late, ruled // the next call may overtake the ejection
+	return ejectionErrors + 1, ruled // the next call may overtake the ejection
 }
 
 // TestFailoverOfEveryCall has a Service for each kind of call, which east and west both serve, and lets east's pod fail.
