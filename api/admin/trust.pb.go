@@ -85,9 +85,13 @@ type TrustStatusResponse struct {
 	Burnt      []*BurntCluster        `protobuf:"bytes,11,rep,name=burnt,proto3" json:"burnt,omitempty"`
 	Alarms     []*TrustAlarm          `protobuf:"bytes,12,rep,name=alarms,proto3" json:"alarms,omitempty"`
 	// The newest rotation that this control plane has led.
-	Course        *TrustCourse   `protobuf:"bytes,13,opt,name=course,proto3" json:"course,omitempty"`
-	Recovery      *TrustRecovery `protobuf:"bytes,14,opt,name=recovery,proto3" json:"recovery,omitempty"`
-	Links         []*Link        `protobuf:"bytes,15,rep,name=links,proto3" json:"links,omitempty"`
+	Course   *TrustCourse   `protobuf:"bytes,13,opt,name=course,proto3" json:"course,omitempty"`
+	Recovery *TrustRecovery `protobuf:"bytes,14,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	Links    []*Link        `protobuf:"bytes,15,rep,name=links,proto3" json:"links,omitempty"`
+	Schedule *TrustSchedule `protobuf:"bytes,16,opt,name=schedule,proto3" json:"schedule,omitempty"` // unset: there is no schedule, or it is not known here
+	// The issuer that certifies root CAs automatically, and its last error. Only the authority knows them.
+	Issuer        string `protobuf:"bytes,17,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	IssuerError   string `protobuf:"bytes,18,opt,name=issuer_error,json=issuerError,proto3" json:"issuer_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +231,96 @@ func (x *TrustStatusResponse) GetLinks() []*Link {
 	return nil
 }
 
+func (x *TrustStatusResponse) GetSchedule() *TrustSchedule {
+	if x != nil {
+		return x.Schedule
+	}
+	return nil
+}
+
+func (x *TrustStatusResponse) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *TrustStatusResponse) GetIssuerError() string {
+	if x != nil {
+		return x.IssuerError
+	}
+	return ""
+}
+
+// TrustSchedule describes the scheduled rotation of the root CA.
+type TrustSchedule struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	IntervalSeconds int64                  `protobuf:"varint,1,opt,name=interval_seconds,json=intervalSeconds,proto3" json:"interval_seconds,omitempty"`
+	DueUnix         int64                  `protobuf:"varint,2,opt,name=due_unix,json=dueUnix,proto3" json:"due_unix,omitempty"`
+	NextAttemptUnix int64                  `protobuf:"varint,3,opt,name=next_attempt_unix,json=nextAttemptUnix,proto3" json:"next_attempt_unix,omitempty"`
+	Overdue         bool                   `protobuf:"varint,4,opt,name=overdue,proto3" json:"overdue,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *TrustSchedule) Reset() {
+	*x = TrustSchedule{}
+	mi := &file_api_admin_trust_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustSchedule) ProtoMessage() {}
+
+func (x *TrustSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_api_admin_trust_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustSchedule.ProtoReflect.Descriptor instead.
+func (*TrustSchedule) Descriptor() ([]byte, []int) {
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *TrustSchedule) GetIntervalSeconds() int64 {
+	if x != nil {
+		return x.IntervalSeconds
+	}
+	return 0
+}
+
+func (x *TrustSchedule) GetDueUnix() int64 {
+	if x != nil {
+		return x.DueUnix
+	}
+	return 0
+}
+
+func (x *TrustSchedule) GetNextAttemptUnix() int64 {
+	if x != nil {
+		return x.NextAttemptUnix
+	}
+	return 0
+}
+
+func (x *TrustSchedule) GetOverdue() bool {
+	if x != nil {
+		return x.Overdue
+	}
+	return false
+}
+
 // Link is a trust domain of others, whose workloads may call some of what is exported.
 type Link struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
@@ -248,7 +342,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_api_admin_trust_proto_msgTypes[2]
+	mi := &file_api_admin_trust_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -260,7 +354,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[2]
+	mi := &file_api_admin_trust_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -273,7 +367,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{2}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Link) GetName() string {
@@ -375,7 +469,7 @@ type MakeLinkRequest struct {
 
 func (x *MakeLinkRequest) Reset() {
 	*x = MakeLinkRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[3]
+	mi := &file_api_admin_trust_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +481,7 @@ func (x *MakeLinkRequest) String() string {
 func (*MakeLinkRequest) ProtoMessage() {}
 
 func (x *MakeLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[3]
+	mi := &file_api_admin_trust_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +494,7 @@ func (x *MakeLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinkRequest.ProtoReflect.Descriptor instead.
 func (*MakeLinkRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{3}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MakeLinkRequest) GetName() string {
@@ -460,7 +554,7 @@ type ListLinksRequest struct {
 
 func (x *ListLinksRequest) Reset() {
 	*x = ListLinksRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[4]
+	mi := &file_api_admin_trust_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +566,7 @@ func (x *ListLinksRequest) String() string {
 func (*ListLinksRequest) ProtoMessage() {}
 
 func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[4]
+	mi := &file_api_admin_trust_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +579,7 @@ func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksRequest.ProtoReflect.Descriptor instead.
 func (*ListLinksRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{4}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{5}
 }
 
 type ListLinksResponse struct {
@@ -497,7 +591,7 @@ type ListLinksResponse struct {
 
 func (x *ListLinksResponse) Reset() {
 	*x = ListLinksResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[5]
+	mi := &file_api_admin_trust_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -509,7 +603,7 @@ func (x *ListLinksResponse) String() string {
 func (*ListLinksResponse) ProtoMessage() {}
 
 func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[5]
+	mi := &file_api_admin_trust_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -522,7 +616,7 @@ func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksResponse.ProtoReflect.Descriptor instead.
 func (*ListLinksResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{5}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListLinksResponse) GetLinks() []*Link {
@@ -541,7 +635,7 @@ type AcceptLinkRequest struct {
 
 func (x *AcceptLinkRequest) Reset() {
 	*x = AcceptLinkRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[6]
+	mi := &file_api_admin_trust_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +647,7 @@ func (x *AcceptLinkRequest) String() string {
 func (*AcceptLinkRequest) ProtoMessage() {}
 
 func (x *AcceptLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[6]
+	mi := &file_api_admin_trust_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +660,7 @@ func (x *AcceptLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptLinkRequest.ProtoReflect.Descriptor instead.
 func (*AcceptLinkRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{6}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *AcceptLinkRequest) GetName() string {
@@ -585,7 +679,7 @@ type RemoveLinkRequest struct {
 
 func (x *RemoveLinkRequest) Reset() {
 	*x = RemoveLinkRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[7]
+	mi := &file_api_admin_trust_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -597,7 +691,7 @@ func (x *RemoveLinkRequest) String() string {
 func (*RemoveLinkRequest) ProtoMessage() {}
 
 func (x *RemoveLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[7]
+	mi := &file_api_admin_trust_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -610,7 +704,7 @@ func (x *RemoveLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveLinkRequest.ProtoReflect.Descriptor instead.
 func (*RemoveLinkRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{7}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveLinkRequest) GetName() string {
@@ -633,7 +727,7 @@ type ServeBundleRequest struct {
 
 func (x *ServeBundleRequest) Reset() {
 	*x = ServeBundleRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[8]
+	mi := &file_api_admin_trust_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +739,7 @@ func (x *ServeBundleRequest) String() string {
 func (*ServeBundleRequest) ProtoMessage() {}
 
 func (x *ServeBundleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[8]
+	mi := &file_api_admin_trust_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +752,7 @@ func (x *ServeBundleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServeBundleRequest.ProtoReflect.Descriptor instead.
 func (*ServeBundleRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{8}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ServeBundleRequest) GetAddress() string {
@@ -700,7 +794,7 @@ type TrustRecovery struct {
 
 func (x *TrustRecovery) Reset() {
 	*x = TrustRecovery{}
-	mi := &file_api_admin_trust_proto_msgTypes[9]
+	mi := &file_api_admin_trust_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +806,7 @@ func (x *TrustRecovery) String() string {
 func (*TrustRecovery) ProtoMessage() {}
 
 func (x *TrustRecovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[9]
+	mi := &file_api_admin_trust_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +819,7 @@ func (x *TrustRecovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRecovery.ProtoReflect.Descriptor instead.
 func (*TrustRecovery) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{9}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TrustRecovery) GetRootIds() []string {
@@ -749,13 +843,18 @@ type TrustRoot struct {
 	NotBeforeUnix int64                  `protobuf:"varint,3,opt,name=not_before_unix,json=notBeforeUnix,proto3" json:"not_before_unix,omitempty"`
 	NotAfterUnix  int64                  `protobuf:"varint,4,opt,name=not_after_unix,json=notAfterUnix,proto3" json:"not_after_unix,omitempty"`
 	Bridged       bool                   `protobuf:"varint,5,opt,name=bridged,proto3" json:"bridged,omitempty"`
+	// Where the private key is, and why it cannot sign. Only the authority knows them.
+	KeyLocation string `protobuf:"bytes,6,opt,name=key_location,json=keyLocation,proto3" json:"key_location,omitempty"`
+	KeyError    string `protobuf:"bytes,7,opt,name=key_error,json=keyError,proto3" json:"key_error,omitempty"`
+	// The certificate that a corporate CA issued for this root, then the CAs above it. Empty: the root is only self-signed.
+	Chain         []*TrustCertificate `protobuf:"bytes,8,rep,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TrustRoot) Reset() {
 	*x = TrustRoot{}
-	mi := &file_api_admin_trust_proto_msgTypes[10]
+	mi := &file_api_admin_trust_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +866,7 @@ func (x *TrustRoot) String() string {
 func (*TrustRoot) ProtoMessage() {}
 
 func (x *TrustRoot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[10]
+	mi := &file_api_admin_trust_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +879,7 @@ func (x *TrustRoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRoot.ProtoReflect.Descriptor instead.
 func (*TrustRoot) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{10}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TrustRoot) GetRootId() string {
@@ -818,6 +917,87 @@ func (x *TrustRoot) GetBridged() bool {
 	return false
 }
 
+func (x *TrustRoot) GetKeyLocation() string {
+	if x != nil {
+		return x.KeyLocation
+	}
+	return ""
+}
+
+func (x *TrustRoot) GetKeyError() string {
+	if x != nil {
+		return x.KeyError
+	}
+	return ""
+}
+
+func (x *TrustRoot) GetChain() []*TrustCertificate {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+type TrustCertificate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Subject       string                 `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
+	Issuer        string                 `protobuf:"bytes,2,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	NotAfterUnix  int64                  `protobuf:"varint,3,opt,name=not_after_unix,json=notAfterUnix,proto3" json:"not_after_unix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustCertificate) Reset() {
+	*x = TrustCertificate{}
+	mi := &file_api_admin_trust_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustCertificate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustCertificate) ProtoMessage() {}
+
+func (x *TrustCertificate) ProtoReflect() protoreflect.Message {
+	mi := &file_api_admin_trust_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustCertificate.ProtoReflect.Descriptor instead.
+func (*TrustCertificate) Descriptor() ([]byte, []int) {
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *TrustCertificate) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *TrustCertificate) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *TrustCertificate) GetNotAfterUnix() int64 {
+	if x != nil {
+		return x.NotAfterUnix
+	}
+	return 0
+}
+
 type TrustRotation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -836,7 +1016,7 @@ type TrustRotation struct {
 
 func (x *TrustRotation) Reset() {
 	*x = TrustRotation{}
-	mi := &file_api_admin_trust_proto_msgTypes[11]
+	mi := &file_api_admin_trust_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +1028,7 @@ func (x *TrustRotation) String() string {
 func (*TrustRotation) ProtoMessage() {}
 
 func (x *TrustRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[11]
+	mi := &file_api_admin_trust_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1041,7 @@ func (x *TrustRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustRotation.ProtoReflect.Descriptor instead.
 func (*TrustRotation) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{11}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TrustRotation) GetId() string {
@@ -946,7 +1126,7 @@ type TrustGate struct {
 
 func (x *TrustGate) Reset() {
 	*x = TrustGate{}
-	mi := &file_api_admin_trust_proto_msgTypes[12]
+	mi := &file_api_admin_trust_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -958,7 +1138,7 @@ func (x *TrustGate) String() string {
 func (*TrustGate) ProtoMessage() {}
 
 func (x *TrustGate) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[12]
+	mi := &file_api_admin_trust_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -971,7 +1151,7 @@ func (x *TrustGate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustGate.ProtoReflect.Descriptor instead.
 func (*TrustGate) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{12}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TrustGate) GetName() string {
@@ -1015,7 +1195,7 @@ type TrustWaiting struct {
 
 func (x *TrustWaiting) Reset() {
 	*x = TrustWaiting{}
-	mi := &file_api_admin_trust_proto_msgTypes[13]
+	mi := &file_api_admin_trust_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1207,7 @@ func (x *TrustWaiting) String() string {
 func (*TrustWaiting) ProtoMessage() {}
 
 func (x *TrustWaiting) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[13]
+	mi := &file_api_admin_trust_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1220,7 @@ func (x *TrustWaiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustWaiting.ProtoReflect.Descriptor instead.
 func (*TrustWaiting) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{13}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TrustWaiting) GetCluster() string {
@@ -1079,24 +1259,25 @@ func (x *TrustWaiting) GetUntilUnix() int64 {
 }
 
 type TrustCluster struct {
-	state              protoimpl.MessageState `protogen:"open.v1"`
-	Name               string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	State              string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // ready, behind, absent, blocked
-	DocumentSeq        uint64                 `protobuf:"varint,3,opt,name=document_seq,json=documentSeq,proto3" json:"document_seq,omitempty"`
-	Epoch              uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	RootId             string                 `protobuf:"bytes,5,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"`
-	Proxies            *TrustProxies          `protobuf:"bytes,6,opt,name=proxies,proto3" json:"proxies,omitempty"`
-	LastLeafEndsUnix   int64                  `protobuf:"varint,7,opt,name=last_leaf_ends_unix,json=lastLeafEndsUnix,proto3" json:"last_leaf_ends_unix,omitempty"`
-	ReportedSecondsAgo float64                `protobuf:"fixed64,8,opt,name=reported_seconds_ago,json=reportedSecondsAgo,proto3" json:"reported_seconds_ago,omitempty"` // negative: never
-	WireVersion        uint32                 `protobuf:"varint,9,opt,name=wire_version,json=wireVersion,proto3" json:"wire_version,omitempty"`
-	Ca                 string                 `protobuf:"bytes,10,opt,name=ca,proto3" json:"ca,omitempty"` // who signs for its workloads: isthmus or spire
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	state                    protoimpl.MessageState `protogen:"open.v1"`
+	Name                     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	State                    string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // ready, behind, absent, blocked
+	DocumentSeq              uint64                 `protobuf:"varint,3,opt,name=document_seq,json=documentSeq,proto3" json:"document_seq,omitempty"`
+	Epoch                    uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	RootId                   string                 `protobuf:"bytes,5,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"`
+	Proxies                  *TrustProxies          `protobuf:"bytes,6,opt,name=proxies,proto3" json:"proxies,omitempty"`
+	LastLeafEndsUnix         int64                  `protobuf:"varint,7,opt,name=last_leaf_ends_unix,json=lastLeafEndsUnix,proto3" json:"last_leaf_ends_unix,omitempty"`
+	ReportedSecondsAgo       float64                `protobuf:"fixed64,8,opt,name=reported_seconds_ago,json=reportedSecondsAgo,proto3" json:"reported_seconds_ago,omitempty"` // negative: never
+	WireVersion              uint32                 `protobuf:"varint,9,opt,name=wire_version,json=wireVersion,proto3" json:"wire_version,omitempty"`
+	Ca                       string                 `protobuf:"bytes,10,opt,name=ca,proto3" json:"ca,omitempty"` // who signs for its workloads: isthmus or spire
+	IntermediateNotAfterUnix int64                  `protobuf:"varint,11,opt,name=intermediate_not_after_unix,json=intermediateNotAfterUnix,proto3" json:"intermediate_not_after_unix,omitempty"`
+	unknownFields            protoimpl.UnknownFields
+	sizeCache                protoimpl.SizeCache
 }
 
 func (x *TrustCluster) Reset() {
 	*x = TrustCluster{}
-	mi := &file_api_admin_trust_proto_msgTypes[14]
+	mi := &file_api_admin_trust_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1289,7 @@ func (x *TrustCluster) String() string {
 func (*TrustCluster) ProtoMessage() {}
 
 func (x *TrustCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[14]
+	mi := &file_api_admin_trust_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1302,7 @@ func (x *TrustCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustCluster.ProtoReflect.Descriptor instead.
 func (*TrustCluster) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{14}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TrustCluster) GetName() string {
@@ -1194,6 +1375,13 @@ func (x *TrustCluster) GetCa() string {
 	return ""
 }
 
+func (x *TrustCluster) GetIntermediateNotAfterUnix() int64 {
+	if x != nil {
+		return x.IntermediateNotAfterUnix
+	}
+	return 0
+}
+
 type TrustProxies struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Total         uint32                 `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
@@ -1208,7 +1396,7 @@ type TrustProxies struct {
 
 func (x *TrustProxies) Reset() {
 	*x = TrustProxies{}
-	mi := &file_api_admin_trust_proto_msgTypes[15]
+	mi := &file_api_admin_trust_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1408,7 @@ func (x *TrustProxies) String() string {
 func (*TrustProxies) ProtoMessage() {}
 
 func (x *TrustProxies) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[15]
+	mi := &file_api_admin_trust_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1421,7 @@ func (x *TrustProxies) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustProxies.ProtoReflect.Descriptor instead.
 func (*TrustProxies) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{15}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TrustProxies) GetTotal() uint32 {
@@ -1289,7 +1477,7 @@ type BurntCluster struct {
 
 func (x *BurntCluster) Reset() {
 	*x = BurntCluster{}
-	mi := &file_api_admin_trust_proto_msgTypes[16]
+	mi := &file_api_admin_trust_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1489,7 @@ func (x *BurntCluster) String() string {
 func (*BurntCluster) ProtoMessage() {}
 
 func (x *BurntCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[16]
+	mi := &file_api_admin_trust_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1502,7 @@ func (x *BurntCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BurntCluster.ProtoReflect.Descriptor instead.
 func (*BurntCluster) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{16}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *BurntCluster) GetName() string {
@@ -1349,7 +1537,7 @@ type TrustAlarm struct {
 
 func (x *TrustAlarm) Reset() {
 	*x = TrustAlarm{}
-	mi := &file_api_admin_trust_proto_msgTypes[17]
+	mi := &file_api_admin_trust_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1549,7 @@ func (x *TrustAlarm) String() string {
 func (*TrustAlarm) ProtoMessage() {}
 
 func (x *TrustAlarm) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[17]
+	mi := &file_api_admin_trust_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1562,7 @@ func (x *TrustAlarm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustAlarm.ProtoReflect.Descriptor instead.
 func (*TrustAlarm) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{17}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TrustAlarm) GetCode() string {
@@ -1414,7 +1602,7 @@ type TrustCourse struct {
 
 func (x *TrustCourse) Reset() {
 	*x = TrustCourse{}
-	mi := &file_api_admin_trust_proto_msgTypes[18]
+	mi := &file_api_admin_trust_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1426,7 +1614,7 @@ func (x *TrustCourse) String() string {
 func (*TrustCourse) ProtoMessage() {}
 
 func (x *TrustCourse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[18]
+	mi := &file_api_admin_trust_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1439,7 +1627,7 @@ func (x *TrustCourse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustCourse.ProtoReflect.Descriptor instead.
 func (*TrustCourse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{18}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TrustCourse) GetId() string {
@@ -1509,7 +1697,7 @@ type TrustPhase struct {
 
 func (x *TrustPhase) Reset() {
 	*x = TrustPhase{}
-	mi := &file_api_admin_trust_proto_msgTypes[19]
+	mi := &file_api_admin_trust_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1709,7 @@ func (x *TrustPhase) String() string {
 func (*TrustPhase) ProtoMessage() {}
 
 func (x *TrustPhase) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[19]
+	mi := &file_api_admin_trust_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1722,7 @@ func (x *TrustPhase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustPhase.ProtoReflect.Descriptor instead.
 func (*TrustPhase) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{19}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *TrustPhase) GetName() string {
@@ -1570,7 +1758,7 @@ type VerifyTrustRequest struct {
 
 func (x *VerifyTrustRequest) Reset() {
 	*x = VerifyTrustRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[20]
+	mi := &file_api_admin_trust_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1582,7 +1770,7 @@ func (x *VerifyTrustRequest) String() string {
 func (*VerifyTrustRequest) ProtoMessage() {}
 
 func (x *VerifyTrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[20]
+	mi := &file_api_admin_trust_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1595,7 +1783,7 @@ func (x *VerifyTrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyTrustRequest.ProtoReflect.Descriptor instead.
 func (*VerifyTrustRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{20}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *VerifyTrustRequest) GetClusters() []string {
@@ -1622,7 +1810,7 @@ type VerifyTrustResponse struct {
 
 func (x *VerifyTrustResponse) Reset() {
 	*x = VerifyTrustResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[21]
+	mi := &file_api_admin_trust_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1822,7 @@ func (x *VerifyTrustResponse) String() string {
 func (*VerifyTrustResponse) ProtoMessage() {}
 
 func (x *VerifyTrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[21]
+	mi := &file_api_admin_trust_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1835,7 @@ func (x *VerifyTrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyTrustResponse.ProtoReflect.Descriptor instead.
 func (*VerifyTrustResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{21}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *VerifyTrustResponse) GetChecks() []*Check {
@@ -1675,7 +1863,7 @@ type TrustPair struct {
 
 func (x *TrustPair) Reset() {
 	*x = TrustPair{}
-	mi := &file_api_admin_trust_proto_msgTypes[22]
+	mi := &file_api_admin_trust_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1875,7 @@ func (x *TrustPair) String() string {
 func (*TrustPair) ProtoMessage() {}
 
 func (x *TrustPair) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[22]
+	mi := &file_api_admin_trust_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1888,7 @@ func (x *TrustPair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustPair.ProtoReflect.Descriptor instead.
 func (*TrustPair) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{22}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TrustPair) GetFrom() string {
@@ -1725,19 +1913,21 @@ func (x *TrustPair) GetError() string {
 }
 
 type RotateRootRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Forced        bool                   `protobuf:"varint,1,opt,name=forced,proto3" json:"forced,omitempty"`
-	PauseAfter    string                 `protobuf:"bytes,2,opt,name=pause_after,json=pauseAfter,proto3" json:"pause_after,omitempty"`
-	Canaries      []string               `protobuf:"bytes,3,rep,name=canaries,proto3" json:"canaries,omitempty"`
-	SoakMs        float64                `protobuf:"fixed64,4,opt,name=soak_ms,json=soakMs,proto3" json:"soak_ms,omitempty"`
-	DeadlineUnix  int64                  `protobuf:"varint,5,opt,name=deadline_unix,json=deadlineUnix,proto3" json:"deadline_unix,omitempty"`
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Forced       bool                   `protobuf:"varint,1,opt,name=forced,proto3" json:"forced,omitempty"`
+	PauseAfter   string                 `protobuf:"bytes,2,opt,name=pause_after,json=pauseAfter,proto3" json:"pause_after,omitempty"`
+	Canaries     []string               `protobuf:"bytes,3,rep,name=canaries,proto3" json:"canaries,omitempty"`
+	SoakMs       float64                `protobuf:"fixed64,4,opt,name=soak_ms,json=soakMs,proto3" json:"soak_ms,omitempty"`
+	DeadlineUnix int64                  `protobuf:"varint,5,opt,name=deadline_unix,json=deadlineUnix,proto3" json:"deadline_unix,omitempty"`
+	// How the new root's key identifier is computed: sha1 or sha256. Empty: like that of the active root.
+	KeyId         string `protobuf:"bytes,6,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RotateRootRequest) Reset() {
 	*x = RotateRootRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[23]
+	mi := &file_api_admin_trust_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +1939,7 @@ func (x *RotateRootRequest) String() string {
 func (*RotateRootRequest) ProtoMessage() {}
 
 func (x *RotateRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[23]
+	mi := &file_api_admin_trust_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +1952,7 @@ func (x *RotateRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateRootRequest.ProtoReflect.Descriptor instead.
 func (*RotateRootRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{23}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RotateRootRequest) GetForced() bool {
@@ -1800,6 +1990,13 @@ func (x *RotateRootRequest) GetDeadlineUnix() int64 {
 	return 0
 }
 
+func (x *RotateRootRequest) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
 type RotateRootResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rotation      *TrustRotation         `protobuf:"bytes,1,opt,name=rotation,proto3" json:"rotation,omitempty"`
@@ -1809,7 +2006,7 @@ type RotateRootResponse struct {
 
 func (x *RotateRootResponse) Reset() {
 	*x = RotateRootResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[24]
+	mi := &file_api_admin_trust_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +2018,7 @@ func (x *RotateRootResponse) String() string {
 func (*RotateRootResponse) ProtoMessage() {}
 
 func (x *RotateRootResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[24]
+	mi := &file_api_admin_trust_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +2031,7 @@ func (x *RotateRootResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateRootResponse.ProtoReflect.Descriptor instead.
 func (*RotateRootResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{24}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RotateRootResponse) GetRotation() *TrustRotation {
@@ -1853,7 +2050,7 @@ type ResumeRotationRequest struct {
 
 func (x *ResumeRotationRequest) Reset() {
 	*x = ResumeRotationRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[25]
+	mi := &file_api_admin_trust_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +2062,7 @@ func (x *ResumeRotationRequest) String() string {
 func (*ResumeRotationRequest) ProtoMessage() {}
 
 func (x *ResumeRotationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[25]
+	mi := &file_api_admin_trust_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +2075,7 @@ func (x *ResumeRotationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRotationRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRotationRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{25}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResumeRotationRequest) GetDeadlineUnix() int64 {
@@ -1897,7 +2094,7 @@ type ResumeRotationResponse struct {
 
 func (x *ResumeRotationResponse) Reset() {
 	*x = ResumeRotationResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[26]
+	mi := &file_api_admin_trust_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1909,7 +2106,7 @@ func (x *ResumeRotationResponse) String() string {
 func (*ResumeRotationResponse) ProtoMessage() {}
 
 func (x *ResumeRotationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[26]
+	mi := &file_api_admin_trust_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1922,7 +2119,7 @@ func (x *ResumeRotationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRotationResponse.ProtoReflect.Descriptor instead.
 func (*ResumeRotationResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{26}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeRotationResponse) GetId() string {
@@ -1940,7 +2137,7 @@ type AbortRotationRequest struct {
 
 func (x *AbortRotationRequest) Reset() {
 	*x = AbortRotationRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[27]
+	mi := &file_api_admin_trust_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2149,7 @@ func (x *AbortRotationRequest) String() string {
 func (*AbortRotationRequest) ProtoMessage() {}
 
 func (x *AbortRotationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[27]
+	mi := &file_api_admin_trust_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2162,7 @@ func (x *AbortRotationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortRotationRequest.ProtoReflect.Descriptor instead.
 func (*AbortRotationRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{27}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{29}
 }
 
 type AbortRotationResponse struct {
@@ -1977,7 +2174,7 @@ type AbortRotationResponse struct {
 
 func (x *AbortRotationResponse) Reset() {
 	*x = AbortRotationResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[28]
+	mi := &file_api_admin_trust_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2186,7 @@ func (x *AbortRotationResponse) String() string {
 func (*AbortRotationResponse) ProtoMessage() {}
 
 func (x *AbortRotationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[28]
+	mi := &file_api_admin_trust_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2199,7 @@ func (x *AbortRotationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortRotationResponse.ProtoReflect.Descriptor instead.
 func (*AbortRotationResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{28}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AbortRotationResponse) GetId() string {
@@ -2024,7 +2221,7 @@ type BackupAuthorityRequest struct {
 
 func (x *BackupAuthorityRequest) Reset() {
 	*x = BackupAuthorityRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[29]
+	mi := &file_api_admin_trust_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2233,7 @@ func (x *BackupAuthorityRequest) String() string {
 func (*BackupAuthorityRequest) ProtoMessage() {}
 
 func (x *BackupAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[29]
+	mi := &file_api_admin_trust_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2246,7 @@ func (x *BackupAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*BackupAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{29}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *BackupAuthorityRequest) GetWritten() []byte {
@@ -2082,7 +2279,7 @@ type BackupAuthorityResponse struct {
 
 func (x *BackupAuthorityResponse) Reset() {
 	*x = BackupAuthorityResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[30]
+	mi := &file_api_admin_trust_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2094,7 +2291,7 @@ func (x *BackupAuthorityResponse) String() string {
 func (*BackupAuthorityResponse) ProtoMessage() {}
 
 func (x *BackupAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[30]
+	mi := &file_api_admin_trust_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2107,7 +2304,7 @@ func (x *BackupAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*BackupAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{30}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BackupAuthorityResponse) GetFile() []byte {
@@ -2168,7 +2365,7 @@ type RenewRecoveryRequest struct {
 
 func (x *RenewRecoveryRequest) Reset() {
 	*x = RenewRecoveryRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[31]
+	mi := &file_api_admin_trust_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2377,7 @@ func (x *RenewRecoveryRequest) String() string {
 func (*RenewRecoveryRequest) ProtoMessage() {}
 
 func (x *RenewRecoveryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[31]
+	mi := &file_api_admin_trust_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2390,7 @@ func (x *RenewRecoveryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRecoveryRequest.ProtoReflect.Descriptor instead.
 func (*RenewRecoveryRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{31}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RenewRecoveryRequest) GetPassphrase() string {
@@ -2217,7 +2414,7 @@ type RenewRecoveryResponse struct {
 
 func (x *RenewRecoveryResponse) Reset() {
 	*x = RenewRecoveryResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[32]
+	mi := &file_api_admin_trust_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2426,7 @@ func (x *RenewRecoveryResponse) String() string {
 func (*RenewRecoveryResponse) ProtoMessage() {}
 
 func (x *RenewRecoveryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[32]
+	mi := &file_api_admin_trust_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2439,7 @@ func (x *RenewRecoveryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRecoveryResponse.ProtoReflect.Descriptor instead.
 func (*RenewRecoveryResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{32}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RenewRecoveryResponse) GetFile() string {
@@ -2299,7 +2496,7 @@ type RestoreAuthorityRequest struct {
 
 func (x *RestoreAuthorityRequest) Reset() {
 	*x = RestoreAuthorityRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[33]
+	mi := &file_api_admin_trust_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2508,7 @@ func (x *RestoreAuthorityRequest) String() string {
 func (*RestoreAuthorityRequest) ProtoMessage() {}
 
 func (x *RestoreAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[33]
+	mi := &file_api_admin_trust_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2521,7 @@ func (x *RestoreAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RestoreAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{33}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RestoreAuthorityRequest) GetFile() []byte {
@@ -2371,7 +2568,7 @@ type RestoreAuthorityResponse struct {
 
 func (x *RestoreAuthorityResponse) Reset() {
 	*x = RestoreAuthorityResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[34]
+	mi := &file_api_admin_trust_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2383,7 +2580,7 @@ func (x *RestoreAuthorityResponse) String() string {
 func (*RestoreAuthorityResponse) ProtoMessage() {}
 
 func (x *RestoreAuthorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[34]
+	mi := &file_api_admin_trust_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2396,7 +2593,7 @@ func (x *RestoreAuthorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreAuthorityResponse.ProtoReflect.Descriptor instead.
 func (*RestoreAuthorityResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{34}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RestoreAuthorityResponse) GetCluster() string {
@@ -2468,7 +2665,7 @@ type DroppedDocument struct {
 
 func (x *DroppedDocument) Reset() {
 	*x = DroppedDocument{}
-	mi := &file_api_admin_trust_proto_msgTypes[35]
+	mi := &file_api_admin_trust_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2480,7 +2677,7 @@ func (x *DroppedDocument) String() string {
 func (*DroppedDocument) ProtoMessage() {}
 
 func (x *DroppedDocument) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[35]
+	mi := &file_api_admin_trust_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2493,7 +2690,7 @@ func (x *DroppedDocument) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DroppedDocument.ProtoReflect.Descriptor instead.
 func (*DroppedDocument) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{35}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DroppedDocument) GetTerm() uint64 {
@@ -2534,7 +2731,7 @@ type TrustBundleRequest struct {
 
 func (x *TrustBundleRequest) Reset() {
 	*x = TrustBundleRequest{}
-	mi := &file_api_admin_trust_proto_msgTypes[36]
+	mi := &file_api_admin_trust_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2743,7 @@ func (x *TrustBundleRequest) String() string {
 func (*TrustBundleRequest) ProtoMessage() {}
 
 func (x *TrustBundleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[36]
+	mi := &file_api_admin_trust_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2756,7 @@ func (x *TrustBundleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustBundleRequest.ProtoReflect.Descriptor instead.
 func (*TrustBundleRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{36}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TrustBundleRequest) GetTrustDomain() string {
@@ -2585,7 +2782,7 @@ type TrustBundleResponse struct {
 
 func (x *TrustBundleResponse) Reset() {
 	*x = TrustBundleResponse{}
-	mi := &file_api_admin_trust_proto_msgTypes[37]
+	mi := &file_api_admin_trust_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2794,7 @@ func (x *TrustBundleResponse) String() string {
 func (*TrustBundleResponse) ProtoMessage() {}
 
 func (x *TrustBundleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_trust_proto_msgTypes[37]
+	mi := &file_api_admin_trust_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2807,7 @@ func (x *TrustBundleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrustBundleResponse.ProtoReflect.Descriptor instead.
 func (*TrustBundleResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_trust_proto_rawDescGZIP(), []int{37}
+	return file_api_admin_trust_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TrustBundleResponse) GetBundle() []byte {
@@ -2627,7 +2824,7 @@ const file_api_admin_trust_proto_rawDesc = "" +
 	"\x15api/admin/trust.proto\x12\x10isthmus.admin.v1\x1a\x15api/admin/admin.proto\"2\n" +
 	"\x12TrustStatusRequest\x12\x1c\n" +
 	"\n" +
-	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"\x90\x05\n" +
+	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"\x88\x06\n" +
 	"\x13TrustStatusResponse\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
@@ -2646,7 +2843,15 @@ const file_api_admin_trust_proto_rawDesc = "" +
 	"\x06alarms\x18\f \x03(\v2\x1c.isthmus.admin.v1.TrustAlarmR\x06alarms\x125\n" +
 	"\x06course\x18\r \x01(\v2\x1d.isthmus.admin.v1.TrustCourseR\x06course\x12;\n" +
 	"\brecovery\x18\x0e \x01(\v2\x1f.isthmus.admin.v1.TrustRecoveryR\brecovery\x12,\n" +
-	"\x05links\x18\x0f \x03(\v2\x16.isthmus.admin.v1.LinkR\x05links\"\xdc\x02\n" +
+	"\x05links\x18\x0f \x03(\v2\x16.isthmus.admin.v1.LinkR\x05links\x12;\n" +
+	"\bschedule\x18\x10 \x01(\v2\x1f.isthmus.admin.v1.TrustScheduleR\bschedule\x12\x16\n" +
+	"\x06issuer\x18\x11 \x01(\tR\x06issuer\x12!\n" +
+	"\fissuer_error\x18\x12 \x01(\tR\vissuerError\"\x9b\x01\n" +
+	"\rTrustSchedule\x12)\n" +
+	"\x10interval_seconds\x18\x01 \x01(\x03R\x0fintervalSeconds\x12\x19\n" +
+	"\bdue_unix\x18\x02 \x01(\x03R\adueUnix\x12*\n" +
+	"\x11next_attempt_unix\x18\x03 \x01(\x03R\x0fnextAttemptUnix\x12\x18\n" +
+	"\aoverdue\x18\x04 \x01(\bR\aoverdue\"\xdc\x02\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\ftrust_domain\x18\x02 \x01(\tR\vtrustDomain\x12\x14\n" +
@@ -2689,13 +2894,20 @@ const file_api_admin_trust_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\"C\n" +
 	"\rTrustRecovery\x12\x19\n" +
 	"\broot_ids\x18\x01 \x03(\tR\arootIds\x12\x17\n" +
-	"\aheld_by\x18\x02 \x03(\tR\x06heldBy\"\xa2\x01\n" +
+	"\aheld_by\x18\x02 \x03(\tR\x06heldBy\"\x9c\x02\n" +
 	"\tTrustRoot\x12\x17\n" +
 	"\aroot_id\x18\x01 \x01(\tR\x06rootId\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12&\n" +
 	"\x0fnot_before_unix\x18\x03 \x01(\x03R\rnotBeforeUnix\x12$\n" +
 	"\x0enot_after_unix\x18\x04 \x01(\x03R\fnotAfterUnix\x12\x18\n" +
-	"\abridged\x18\x05 \x01(\bR\abridged\"\x96\x02\n" +
+	"\abridged\x18\x05 \x01(\bR\abridged\x12!\n" +
+	"\fkey_location\x18\x06 \x01(\tR\vkeyLocation\x12\x1b\n" +
+	"\tkey_error\x18\a \x01(\tR\bkeyError\x128\n" +
+	"\x05chain\x18\b \x03(\v2\".isthmus.admin.v1.TrustCertificateR\x05chain\"j\n" +
+	"\x10TrustCertificate\x12\x18\n" +
+	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
+	"\x06issuer\x18\x02 \x01(\tR\x06issuer\x12$\n" +
+	"\x0enot_after_unix\x18\x03 \x01(\x03R\fnotAfterUnix\"\x96\x02\n" +
 	"\rTrustRotation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06forced\x18\x02 \x01(\bR\x06forced\x12\x12\n" +
@@ -2721,7 +2933,7 @@ const file_api_admin_trust_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12\x1d\n" +
 	"\n" +
-	"until_unix\x18\x05 \x01(\x03R\tuntilUnix\"\xd8\x02\n" +
+	"until_unix\x18\x05 \x01(\x03R\tuntilUnix\"\x97\x03\n" +
 	"\fTrustCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12!\n" +
@@ -2733,7 +2945,8 @@ const file_api_admin_trust_proto_rawDesc = "" +
 	"\x14reported_seconds_ago\x18\b \x01(\x01R\x12reportedSecondsAgo\x12!\n" +
 	"\fwire_version\x18\t \x01(\rR\vwireVersion\x12\x0e\n" +
 	"\x02ca\x18\n" +
-	" \x01(\tR\x02ca\"\x9c\x01\n" +
+	" \x01(\tR\x02ca\x12=\n" +
+	"\x1bintermediate_not_after_unix\x18\v \x01(\x03R\x18intermediateNotAfterUnix\"\x9c\x01\n" +
 	"\fTrustProxies\x12\x14\n" +
 	"\x05total\x18\x01 \x01(\rR\x05total\x12\x14\n" +
 	"\x05acked\x18\x02 \x01(\rR\x05acked\x12\x1a\n" +
@@ -2775,14 +2988,15 @@ const file_api_admin_trust_proto_rawDesc = "" +
 	"\tTrustPair\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\xa6\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xbd\x01\n" +
 	"\x11RotateRootRequest\x12\x16\n" +
 	"\x06forced\x18\x01 \x01(\bR\x06forced\x12\x1f\n" +
 	"\vpause_after\x18\x02 \x01(\tR\n" +
 	"pauseAfter\x12\x1a\n" +
 	"\bcanaries\x18\x03 \x03(\tR\bcanaries\x12\x17\n" +
 	"\asoak_ms\x18\x04 \x01(\x01R\x06soakMs\x12#\n" +
-	"\rdeadline_unix\x18\x05 \x01(\x03R\fdeadlineUnix\"Q\n" +
+	"\rdeadline_unix\x18\x05 \x01(\x03R\fdeadlineUnix\x12\x15\n" +
+	"\x06key_id\x18\x06 \x01(\tR\x05keyId\"Q\n" +
 	"\x12RotateRootResponse\x12;\n" +
 	"\brotation\x18\x01 \x01(\v2\x1f.isthmus.admin.v1.TrustRotationR\brotation\"<\n" +
 	"\x15ResumeRotationRequest\x12#\n" +
@@ -2859,72 +3073,76 @@ func file_api_admin_trust_proto_rawDescGZIP() []byte {
 	return file_api_admin_trust_proto_rawDescData
 }
 
-var file_api_admin_trust_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_api_admin_trust_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_api_admin_trust_proto_goTypes = []any{
 	(*TrustStatusRequest)(nil),       // 0: isthmus.admin.v1.TrustStatusRequest
 	(*TrustStatusResponse)(nil),      // 1: isthmus.admin.v1.TrustStatusResponse
-	(*Link)(nil),                     // 2: isthmus.admin.v1.Link
-	(*MakeLinkRequest)(nil),          // 3: isthmus.admin.v1.MakeLinkRequest
-	(*ListLinksRequest)(nil),         // 4: isthmus.admin.v1.ListLinksRequest
-	(*ListLinksResponse)(nil),        // 5: isthmus.admin.v1.ListLinksResponse
-	(*AcceptLinkRequest)(nil),        // 6: isthmus.admin.v1.AcceptLinkRequest
-	(*RemoveLinkRequest)(nil),        // 7: isthmus.admin.v1.RemoveLinkRequest
-	(*ServeBundleRequest)(nil),       // 8: isthmus.admin.v1.ServeBundleRequest
-	(*TrustRecovery)(nil),            // 9: isthmus.admin.v1.TrustRecovery
-	(*TrustRoot)(nil),                // 10: isthmus.admin.v1.TrustRoot
-	(*TrustRotation)(nil),            // 11: isthmus.admin.v1.TrustRotation
-	(*TrustGate)(nil),                // 12: isthmus.admin.v1.TrustGate
-	(*TrustWaiting)(nil),             // 13: isthmus.admin.v1.TrustWaiting
-	(*TrustCluster)(nil),             // 14: isthmus.admin.v1.TrustCluster
-	(*TrustProxies)(nil),             // 15: isthmus.admin.v1.TrustProxies
-	(*BurntCluster)(nil),             // 16: isthmus.admin.v1.BurntCluster
-	(*TrustAlarm)(nil),               // 17: isthmus.admin.v1.TrustAlarm
-	(*TrustCourse)(nil),              // 18: isthmus.admin.v1.TrustCourse
-	(*TrustPhase)(nil),               // 19: isthmus.admin.v1.TrustPhase
-	(*VerifyTrustRequest)(nil),       // 20: isthmus.admin.v1.VerifyTrustRequest
-	(*VerifyTrustResponse)(nil),      // 21: isthmus.admin.v1.VerifyTrustResponse
-	(*TrustPair)(nil),                // 22: isthmus.admin.v1.TrustPair
-	(*RotateRootRequest)(nil),        // 23: isthmus.admin.v1.RotateRootRequest
-	(*RotateRootResponse)(nil),       // 24: isthmus.admin.v1.RotateRootResponse
-	(*ResumeRotationRequest)(nil),    // 25: isthmus.admin.v1.ResumeRotationRequest
-	(*ResumeRotationResponse)(nil),   // 26: isthmus.admin.v1.ResumeRotationResponse
-	(*AbortRotationRequest)(nil),     // 27: isthmus.admin.v1.AbortRotationRequest
-	(*AbortRotationResponse)(nil),    // 28: isthmus.admin.v1.AbortRotationResponse
-	(*BackupAuthorityRequest)(nil),   // 29: isthmus.admin.v1.BackupAuthorityRequest
-	(*BackupAuthorityResponse)(nil),  // 30: isthmus.admin.v1.BackupAuthorityResponse
-	(*RenewRecoveryRequest)(nil),     // 31: isthmus.admin.v1.RenewRecoveryRequest
-	(*RenewRecoveryResponse)(nil),    // 32: isthmus.admin.v1.RenewRecoveryResponse
-	(*RestoreAuthorityRequest)(nil),  // 33: isthmus.admin.v1.RestoreAuthorityRequest
-	(*RestoreAuthorityResponse)(nil), // 34: isthmus.admin.v1.RestoreAuthorityResponse
-	(*DroppedDocument)(nil),          // 35: isthmus.admin.v1.DroppedDocument
-	(*TrustBundleRequest)(nil),       // 36: isthmus.admin.v1.TrustBundleRequest
-	(*TrustBundleResponse)(nil),      // 37: isthmus.admin.v1.TrustBundleResponse
-	(*Check)(nil),                    // 38: isthmus.admin.v1.Check
+	(*TrustSchedule)(nil),            // 2: isthmus.admin.v1.TrustSchedule
+	(*Link)(nil),                     // 3: isthmus.admin.v1.Link
+	(*MakeLinkRequest)(nil),          // 4: isthmus.admin.v1.MakeLinkRequest
+	(*ListLinksRequest)(nil),         // 5: isthmus.admin.v1.ListLinksRequest
+	(*ListLinksResponse)(nil),        // 6: isthmus.admin.v1.ListLinksResponse
+	(*AcceptLinkRequest)(nil),        // 7: isthmus.admin.v1.AcceptLinkRequest
+	(*RemoveLinkRequest)(nil),        // 8: isthmus.admin.v1.RemoveLinkRequest
+	(*ServeBundleRequest)(nil),       // 9: isthmus.admin.v1.ServeBundleRequest
+	(*TrustRecovery)(nil),            // 10: isthmus.admin.v1.TrustRecovery
+	(*TrustRoot)(nil),                // 11: isthmus.admin.v1.TrustRoot
+	(*TrustCertificate)(nil),         // 12: isthmus.admin.v1.TrustCertificate
+	(*TrustRotation)(nil),            // 13: isthmus.admin.v1.TrustRotation
+	(*TrustGate)(nil),                // 14: isthmus.admin.v1.TrustGate
+	(*TrustWaiting)(nil),             // 15: isthmus.admin.v1.TrustWaiting
+	(*TrustCluster)(nil),             // 16: isthmus.admin.v1.TrustCluster
+	(*TrustProxies)(nil),             // 17: isthmus.admin.v1.TrustProxies
+	(*BurntCluster)(nil),             // 18: isthmus.admin.v1.BurntCluster
+	(*TrustAlarm)(nil),               // 19: isthmus.admin.v1.TrustAlarm
+	(*TrustCourse)(nil),              // 20: isthmus.admin.v1.TrustCourse
+	(*TrustPhase)(nil),               // 21: isthmus.admin.v1.TrustPhase
+	(*VerifyTrustRequest)(nil),       // 22: isthmus.admin.v1.VerifyTrustRequest
+	(*VerifyTrustResponse)(nil),      // 23: isthmus.admin.v1.VerifyTrustResponse
+	(*TrustPair)(nil),                // 24: isthmus.admin.v1.TrustPair
+	(*RotateRootRequest)(nil),        // 25: isthmus.admin.v1.RotateRootRequest
+	(*RotateRootResponse)(nil),       // 26: isthmus.admin.v1.RotateRootResponse
+	(*ResumeRotationRequest)(nil),    // 27: isthmus.admin.v1.ResumeRotationRequest
+	(*ResumeRotationResponse)(nil),   // 28: isthmus.admin.v1.ResumeRotationResponse
+	(*AbortRotationRequest)(nil),     // 29: isthmus.admin.v1.AbortRotationRequest
+	(*AbortRotationResponse)(nil),    // 30: isthmus.admin.v1.AbortRotationResponse
+	(*BackupAuthorityRequest)(nil),   // 31: isthmus.admin.v1.BackupAuthorityRequest
+	(*BackupAuthorityResponse)(nil),  // 32: isthmus.admin.v1.BackupAuthorityResponse
+	(*RenewRecoveryRequest)(nil),     // 33: isthmus.admin.v1.RenewRecoveryRequest
+	(*RenewRecoveryResponse)(nil),    // 34: isthmus.admin.v1.RenewRecoveryResponse
+	(*RestoreAuthorityRequest)(nil),  // 35: isthmus.admin.v1.RestoreAuthorityRequest
+	(*RestoreAuthorityResponse)(nil), // 36: isthmus.admin.v1.RestoreAuthorityResponse
+	(*DroppedDocument)(nil),          // 37: isthmus.admin.v1.DroppedDocument
+	(*TrustBundleRequest)(nil),       // 38: isthmus.admin.v1.TrustBundleRequest
+	(*TrustBundleResponse)(nil),      // 39: isthmus.admin.v1.TrustBundleResponse
+	(*Check)(nil),                    // 40: isthmus.admin.v1.Check
 }
 var file_api_admin_trust_proto_depIdxs = []int32{
-	10, // 0: isthmus.admin.v1.TrustStatusResponse.roots:type_name -> isthmus.admin.v1.TrustRoot
-	11, // 1: isthmus.admin.v1.TrustStatusResponse.rotation:type_name -> isthmus.admin.v1.TrustRotation
-	12, // 2: isthmus.admin.v1.TrustStatusResponse.gate:type_name -> isthmus.admin.v1.TrustGate
-	14, // 3: isthmus.admin.v1.TrustStatusResponse.clusters:type_name -> isthmus.admin.v1.TrustCluster
-	16, // 4: isthmus.admin.v1.TrustStatusResponse.burnt:type_name -> isthmus.admin.v1.BurntCluster
-	17, // 5: isthmus.admin.v1.TrustStatusResponse.alarms:type_name -> isthmus.admin.v1.TrustAlarm
-	18, // 6: isthmus.admin.v1.TrustStatusResponse.course:type_name -> isthmus.admin.v1.TrustCourse
-	9,  // 7: isthmus.admin.v1.TrustStatusResponse.recovery:type_name -> isthmus.admin.v1.TrustRecovery
-	2,  // 8: isthmus.admin.v1.TrustStatusResponse.links:type_name -> isthmus.admin.v1.Link
-	2,  // 9: isthmus.admin.v1.ListLinksResponse.links:type_name -> isthmus.admin.v1.Link
-	13, // 10: isthmus.admin.v1.TrustGate.waiting_for:type_name -> isthmus.admin.v1.TrustWaiting
-	15, // 11: isthmus.admin.v1.TrustCluster.proxies:type_name -> isthmus.admin.v1.TrustProxies
-	19, // 12: isthmus.admin.v1.TrustCourse.phases:type_name -> isthmus.admin.v1.TrustPhase
-	13, // 13: isthmus.admin.v1.TrustCourse.lost:type_name -> isthmus.admin.v1.TrustWaiting
-	38, // 14: isthmus.admin.v1.VerifyTrustResponse.checks:type_name -> isthmus.admin.v1.Check
-	22, // 15: isthmus.admin.v1.VerifyTrustResponse.pairs:type_name -> isthmus.admin.v1.TrustPair
-	11, // 16: isthmus.admin.v1.RotateRootResponse.rotation:type_name -> isthmus.admin.v1.TrustRotation
-	35, // 17: isthmus.admin.v1.RestoreAuthorityResponse.dropped:type_name -> isthmus.admin.v1.DroppedDocument
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	11, // 0: isthmus.admin.v1.TrustStatusResponse.roots:type_name -> isthmus.admin.v1.TrustRoot
+	13, // 1: isthmus.admin.v1.TrustStatusResponse.rotation:type_name -> isthmus.admin.v1.TrustRotation
+	14, // 2: isthmus.admin.v1.TrustStatusResponse.gate:type_name -> isthmus.admin.v1.TrustGate
+	16, // 3: isthmus.admin.v1.TrustStatusResponse.clusters:type_name -> isthmus.admin.v1.TrustCluster
+	18, // 4: isthmus.admin.v1.TrustStatusResponse.burnt:type_name -> isthmus.admin.v1.BurntCluster
+	19, // 5: isthmus.admin.v1.TrustStatusResponse.alarms:type_name -> isthmus.admin.v1.TrustAlarm
+	20, // 6: isthmus.admin.v1.TrustStatusResponse.course:type_name -> isthmus.admin.v1.TrustCourse
+	10, // 7: isthmus.admin.v1.TrustStatusResponse.recovery:type_name -> isthmus.admin.v1.TrustRecovery
+	3,  // 8: isthmus.admin.v1.TrustStatusResponse.links:type_name -> isthmus.admin.v1.Link
+	2,  // 9: isthmus.admin.v1.TrustStatusResponse.schedule:type_name -> isthmus.admin.v1.TrustSchedule
+	3,  // 10: isthmus.admin.v1.ListLinksResponse.links:type_name -> isthmus.admin.v1.Link
+	12, // 11: isthmus.admin.v1.TrustRoot.chain:type_name -> isthmus.admin.v1.TrustCertificate
+	15, // 12: isthmus.admin.v1.TrustGate.waiting_for:type_name -> isthmus.admin.v1.TrustWaiting
+	17, // 13: isthmus.admin.v1.TrustCluster.proxies:type_name -> isthmus.admin.v1.TrustProxies
+	21, // 14: isthmus.admin.v1.TrustCourse.phases:type_name -> isthmus.admin.v1.TrustPhase
+	15, // 15: isthmus.admin.v1.TrustCourse.lost:type_name -> isthmus.admin.v1.TrustWaiting
+	40, // 16: isthmus.admin.v1.VerifyTrustResponse.checks:type_name -> isthmus.admin.v1.Check
+	24, // 17: isthmus.admin.v1.VerifyTrustResponse.pairs:type_name -> isthmus.admin.v1.TrustPair
+	13, // 18: isthmus.admin.v1.RotateRootResponse.rotation:type_name -> isthmus.admin.v1.TrustRotation
+	37, // 19: isthmus.admin.v1.RestoreAuthorityResponse.dropped:type_name -> isthmus.admin.v1.DroppedDocument
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_api_admin_trust_proto_init() }
@@ -2939,7 +3157,7 @@ func file_api_admin_trust_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_admin_trust_proto_rawDesc), len(file_api_admin_trust_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -327,9 +327,11 @@ type Document struct {
 	// Trust domains of others, 16 at most.
 	Links []*Link `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
 	// Connections that were made before this epoch may rest on a root that was in other hands: sidecars let go of them. 0: none.
-	ClosedEpoch   uint64 `protobuf:"varint,15,opt,name=closed_epoch,json=closedEpoch,proto3" json:"closed_epoch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClosedEpoch uint64 `protobuf:"varint,15,opt,name=closed_epoch,json=closedEpoch,proto3" json:"closed_epoch,omitempty"`
+	// Every root is to be certified by a corporate CA: a planned rotation waits for the new root's certificate.
+	CertificationRequired bool `protobuf:"varint,30,opt,name=certification_required,json=certificationRequired,proto3" json:"certification_required,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *Document) Reset() {
@@ -465,6 +467,13 @@ func (x *Document) GetClosedEpoch() uint64 {
 		return x.ClosedEpoch
 	}
 	return 0
+}
+
+func (x *Document) GetCertificationRequired() bool {
+	if x != nil {
+		return x.CertificationRequired
+	}
+	return false
 }
 
 // Link is the trust domain of somebody else, whose workloads may call some of what is exported.
@@ -719,7 +728,12 @@ type Root struct {
 	State       Root_State `protobuf:"varint,2,opt,name=state,proto3,enum=isthmus.document.v1.Root_State" json:"state,omitempty"`
 	// This root's name and key, certified by the root that signed before it: X.509, DER. It is sent as the last certificate
 	// of a chain, so that who trusts the older root alone takes the chain as well.
-	Bridge        []byte `protobuf:"bytes,3,opt,name=bridge,proto3" json:"bridge,omitempty"`
+	Bridge []byte `protobuf:"bytes,3,opt,name=bridge,proto3" json:"bridge,omitempty"`
+	// This root's name and key, certified by a corporate CA, then the CAs above that: X.509, DER, 8 at most. Workloads
+	// present them for verifiers outside the mesh. No member verifies by them.
+	CrossChain [][]byte `protobuf:"bytes,4,rep,name=cross_chain,json=crossChain,proto3" json:"cross_chain,omitempty"`
+	// The automatic issuer that returned cross_chain; empty if a user imported it.
+	CrossSource   string `protobuf:"bytes,5,opt,name=cross_source,json=crossSource,proto3" json:"cross_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -773,6 +787,20 @@ func (x *Root) GetBridge() []byte {
 		return x.Bridge
 	}
 	return nil
+}
+
+func (x *Root) GetCrossChain() [][]byte {
+	if x != nil {
+		return x.CrossChain
+	}
+	return nil
+}
+
+func (x *Root) GetCrossSource() string {
+	if x != nil {
+		return x.CrossSource
+	}
+	return ""
 }
 
 type Member struct {
@@ -1025,7 +1053,7 @@ const file_api_document_document_proto_rawDesc = "" +
 	"signatures\"B\n" +
 	"\tSignature\x12\x17\n" +
 	"\aroot_id\x18\x01 \x01(\fR\x06rootId\x12\x1c\n" +
-	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xd3\x04\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"\x8a\x05\n" +
 	"\bDocument\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
@@ -1047,7 +1075,8 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\n" +
 	"audit_head\x18\r \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\tauditHead\x12/\n" +
 	"\x05links\x18\x0e \x03(\v2\x19.isthmus.document.v1.LinkR\x05links\x12!\n" +
-	"\fclosed_epoch\x18\x0f \x01(\x04R\vclosedEpoch\"\xf5\x02\n" +
+	"\fclosed_epoch\x18\x0f \x01(\x04R\vclosedEpoch\x125\n" +
+	"\x16certification_required\x18\x1e \x01(\bR\x15certificationRequired\"\xf5\x02\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\ftrust_domain\x18\x02 \x01(\tR\vtrustDomain\x12\x14\n" +
@@ -1091,11 +1120,14 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\n" +
 	"\x06RETIRE\x10\x05\x12\f\n" +
 	"\bROLLBACK\x10\x06\x12\b\n" +
-	"\x04KEYS\x10\a\"\xbf\x01\n" +
+	"\x04KEYS\x10\a\"\x83\x02\n" +
 	"\x04Root\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x125\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x1f.isthmus.document.v1.Root.StateR\x05state\x12\x16\n" +
-	"\x06bridge\x18\x03 \x01(\fR\x06bridge\"F\n" +
+	"\x06bridge\x18\x03 \x01(\fR\x06bridge\x12\x1f\n" +
+	"\vcross_chain\x18\x04 \x03(\fR\n" +
+	"crossChain\x12!\n" +
+	"\fcross_source\x18\x05 \x01(\tR\vcrossSource\"F\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\n" +
 	"\n" +

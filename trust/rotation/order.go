@@ -97,6 +97,9 @@ type Rotation struct {
 	Soak time.Duration
 	// ForwardOnly: it is not undone any more. Somebody may have gone further than the authority knows that was restored.
 	ForwardOnly bool
+	// KeyID selects how the new root's key identifier is computed: "sha1", "sha256", or "" for the method of the old
+	// root. It is read when the rotation begins, and is not stored.
+	KeyID string
 }
 
 // Order is what a document says of roots. It is immutable.

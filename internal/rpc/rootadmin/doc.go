@@ -1,0 +1,2 @@
+// Package rootadmin is the generated code of the admin API's RootCertification service.
+package rootadmin
