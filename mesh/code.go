@@ -101,6 +101,7 @@ const (
 	CodeExportTooMany    = "ISM0305"
 	CodeGrantNobody      = "ISM0306"
 	CodeGrantElsewhere   = "ISM0307"
+	CodeExportNoInbound  = "ISM0308"
 	CodeTwoTelemetries   = "ISM0310"
 	CodeImportNotGranted = "ISM0311"
 	CodeImportInvalid    = "ISM0312"
@@ -198,6 +199,7 @@ func Codes() []Code {
 		{CodeExportTooMany, "Not exported: the catalogue is full", "", "The cluster's catalogue has reached its limit on services or bytes. This service is not exported.", "Unexport unused services."},
 		{CodeGrantNobody, "ObserverGrant lists an unknown cluster", "", "An ObserverGrant lists a cluster that is not another member of the federation. The entry has no effect now, but it will apply to a cluster that joins under that name.", "Correct the name, or remove it."},
 		{CodeGrantElsewhere, "ObserverGrant is outside the root namespace", "", "The ObserverGrant is not in a root namespace: `isthmus-system` or `istio-system`, unless MeshSettings sets another. It has no effect.", "Move it to the root namespace."},
+		{CodeExportNoInbound, "Not exported: other clusters cannot reach this one", "", "The cluster has no east-west gateway address, or no member can connect to it. It can import services, but other clusters cannot call its own.", "Expose the gateway and run `isthmus cluster set-gateway HOST:PORT`, or unexport the service."},
 		{CodeImportNotGranted, "Not imported: namespace is not granted", "", "The exporting cluster is not allowed to export from the service's namespace, so this cluster does not import the service from it.", "Grant the namespace on the authority cluster, or unexport the service in the exporting cluster."},
 		{CodeImportInvalid, "Not imported: service cannot be decoded", "", "This cluster cannot decode the service in the exporting cluster's catalogue, so it does not import it.", "Run the same Isthmus version in both clusters."},
 		{CodeImportReduced, "Imported with fewer slots", "", "The exporting cluster exceeds its export budget: a limit on ports × slots × subsets, summed over its exported services. This cluster uses only one slot, and so one pod, per port and subset of this service.", "In the exporting cluster, unexport unused services, or reduce the ports or subsets of the largest ones."},

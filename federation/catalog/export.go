@@ -28,6 +28,8 @@ type View struct {
 	Draining bool
 	// Drained is [mesh.Catalogue].Drained.
 	Drained bool
+	// NoGateway withholds every service, because the other members have no address at which to call it.
+	NoGateway bool
 }
 
 // Known is what an exporter has to remember of a service.
@@ -168,7 +170,7 @@ func selfOf(t *mesh.Trust) *mesh.Member {
 func changes(old, new View, offers []*offer) map[mesh.ServiceName]bool {
 	changed := map[mesh.ServiceName]bool{}
 	before, now := selfOf(old.Trust), selfOf(new.Trust)
-	gateways := old.Reconnects != new.Reconnects || old.Draining != new.Draining || old.Drained != new.Drained
+	gateways := old.Reconnects != new.Reconnects || old.Draining != new.Draining || old.Drained != new.Drained || old.NoGateway != new.NoGateway
 	if gateways || before == nil || before.Name != now.Name || !slices.Equal(before.Namespaces, now.Namespaces) {
 		for name := range new.Services.Keys() {
 			changed[name] = true

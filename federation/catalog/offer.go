@@ -28,6 +28,13 @@ func offerOf(self *mesh.Member, name mesh.ServiceName, v View) *offer {
 			Fix:     fmt.Sprintf("run on the authority cluster: isthmus cluster grant %s %s", self.Name, name.Namespace),
 		}}
 	}
+	if v.NoGateway {
+		return &offer{name: name, refused: mesh.Finding{
+			Code: mesh.CodeExportNoInbound, Level: mesh.LevelError, Object: "Service " + name.String(),
+			Message: fmt.Sprintf("cluster %q has no east-west gateway address, so it can only import services", self.Name),
+			Fix:     "expose the gateway and run isthmus cluster set-gateway HOST:PORT, or unexport the service",
+		}}
+	}
 	e := announced(service, v.Backends.At(name), v.Known.At(name))
 	e.Draining = v.Draining || v.Drained // importers of 0.3.0 know only Draining
 	if v.Strict.At(name) != nil {

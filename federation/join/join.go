@@ -22,6 +22,7 @@ import (
 	pb "isthmus.dev/isthmus/api/join"
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
@@ -52,7 +53,7 @@ type Config struct {
 	Key func() (crypto.Signer, error)
 	// Delegates asks for an intermediate with room for one more authority below it.
 	Delegates bool
-	// Dial opens a plain connection to a gateway; nil: TCP.
+	// Dial opens a plain connection to a gateway; nil: TCP, or HTTPS_PROXY.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	Now  func() time.Time // nil: time.Now
 	// Once tries each gateway only once, for a caller that retries by itself.
@@ -103,9 +104,7 @@ func Join(ctx context.Context, c Config) (*Result, error) {
 		c.Now = time.Now
 	}
 	if c.Dial == nil {
-		c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
+		c.Dial = dialout.Dial
 	}
 	began := time.Now()
 	token, err := c.check(c.Now())

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -20,7 +21,7 @@ type Dialer struct {
 	Trust       func() *mesh.Trust
 	Verifier    func() *anchor.Verifier
 	Certificate func() (*tls.Certificate, error)
-	// Connect opens the connection to a gateway; nil dials TCP. Tests put their own network here.
+	// Connect opens the connection to a gateway; nil dials TCP, through HTTPS_PROXY if that is set.
 	Connect func(ctx context.Context, gateway netip.AddrPort) (net.Conn, error)
 	// ConnectTimeout of one gateway, default 1 s; the TLS handshake then has HandshakeTimeout, default 3 s.
 	ConnectTimeout, HandshakeTimeout time.Duration
@@ -61,18 +62,18 @@ func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure f
 	if !ok {
 		return nil, fmt.Errorf("dial cluster %q: it is not a member of %s", member, t.Federation)
 	}
-	if len(m.Gateways) == 0 {
-		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document lists no gateway with a known address for it", member),
-			"join that cluster with --gateway HOST:PORT")
-	}
-	config := configure(t.Federation)
 	gateways := m.Gateways
 	if d.only != nil {
 		gateways = d.only
 	}
+	if len(gateways) == 0 {
+		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document lists no gateway with a known address for it", member),
+			"run on that cluster: isthmus cluster set-gateway HOST:PORT")
+	}
+	config := configure(t.Federation)
 	var failed []error
 	for _, g := range gateways {
-		conn, err := d.gateway(ctx, g.Address, config)
+		conn, err := d.gateway(ctx, g, config)
 		if err == nil {
 			return conn, nil
 		}
@@ -84,23 +85,42 @@ func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure f
 	return nil, fmt.Errorf("dial cluster %q: %w", member, errors.Join(failed...))
 }
 
-// gateway connects through one gateway.
-func (d *Dialer) gateway(ctx context.Context, g netip.AddrPort, config *tls.Config) (net.Conn, error) {
-	connect := d.Connect
+// gateway connects through one gateway. If the HTTP proxy fails, in the handshake too, it tries without the proxy.
+func (d *Dialer) gateway(ctx context.Context, g mesh.Gateway, config *tls.Config) (net.Conn, error) {
+	timeout, connect := orDefault(d.ConnectTimeout, time.Second), d.Connect
+	var proxied error
 	if connect == nil {
 		connect = func(ctx context.Context, g netip.AddrPort) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", g.String())
 		}
+		raw, err := dialout.ThroughProxy(ctx, g.String(), g.Address.String())
+		if err == nil {
+			if raw, err = d.secure(ctx, raw, config); err == nil {
+				return raw, nil
+			}
+		}
+		if !errors.Is(err, dialout.ErrNoProxy) {
+			proxied = err
+		}
 	}
-	connecting, cancel := context.WithTimeout(ctx, orDefault(d.ConnectTimeout, time.Second))
-	raw, err := connect(connecting, g)
+	connecting, cancel := context.WithTimeout(ctx, timeout)
+	raw, err := connect(connecting, g.Address)
 	cancel()
 	if err != nil {
-		return nil, fmt.Errorf("connect: %w", err)
+		return nil, errors.Join(proxied, fmt.Errorf("connect: %w", err))
 	}
+	conn, err := d.secure(ctx, raw, config)
+	if err != nil {
+		return nil, errors.Join(proxied, err)
+	}
+	return conn, nil
+}
+
+// secure makes the TLS handshake, and closes raw if that fails.
+func (d *Dialer) secure(ctx context.Context, raw net.Conn, config *tls.Config) (net.Conn, error) {
 	shaking, cancel := context.WithTimeout(ctx, orDefault(d.HandshakeTimeout, 3*time.Second))
 	defer cancel()
-	conn := tls.Client(raw, config)
+	conn := tls.Client(dialout.Track(raw), config)
 	if err := conn.HandshakeContext(shaking); err != nil {
 		raw.Close()
 		return nil, fmt.Errorf("TLS: %w", err)

@@ -1,0 +1,62 @@
+package dialout
+
+import (
+	"net"
+	"sync/atomic"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// Conn is the connection below TLS.
+type Conn struct {
+	net.Conn
+	// Via is the member whose connection carries this one, which may be the peer itself. It is empty for a direct connection.
+	Via mesh.ClusterName
+
+	received   atomic.Int64
+	superseded atomic.Bool
+}
+
+// Track returns conn as a Conn.
+func Track(conn net.Conn) *Conn {
+	if c, ok := conn.(*Conn); ok {
+		return c
+	}
+	return &Conn{Conn: conn}
+}
+
+// Of returns the Conn that has this remote address. TLS and gRPC pass addresses on unchanged, which lets their users find
+// it. For any other address it returns a Conn that is direct and has received nothing.
+func Of(remote net.Addr) *Conn {
+	if a, ok := remote.(addr); ok {
+		return a.conn
+	}
+	return &Conn{}
+}
+
+type addr struct {
+	net.Addr
+	conn *Conn
+}
+
+// RemoteAddr implements net.Conn.
+func (c *Conn) RemoteAddr() net.Addr { return addr{c.Conn.RemoteAddr(), c} }
+
+// Read implements net.Conn.
+func (c *Conn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+// Received returns the number of bytes read so far.
+func (c *Conn) Received() int64 { return c.received.Load() }
+
+// Supersede closes the connection because a better one can be opened.
+func (c *Conn) Supersede() {
+	c.superseded.Store(true)
+	_ = c.Close()
+}
+
+// Superseded reports whether Supersede closed the connection.
+func (c *Conn) Superseded() bool { return c.superseded.Load() }
