@@ -1,0 +1,2 @@
+// Package transferadmin is the generated admin API that moves the role of the authority.
+package transferadmin
