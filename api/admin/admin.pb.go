@@ -1542,7 +1542,9 @@ type CreateTokenRequest struct {
 	// For a member that cannot renew its certificates any more.
 	Rejoin bool `protobuf:"varint,4,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
 	// The only region in which the cluster may join; empty: the cluster chooses.
-	Region        string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
+	Region string `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
+	// With rejoin: rotate the root CA when the member is back, so that no proxy accepts its previous key.
+	Rotate        bool `protobuf:"varint,6,opt,name=rotate,proto3" json:"rotate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1612,6 +1614,13 @@ func (x *CreateTokenRequest) GetRegion() string {
 	return ""
 }
 
+func (x *CreateTokenRequest) GetRotate() bool {
+	if x != nil {
+		return x.Rotate
+	}
+	return false
+}
+
 type CreateTokenResponse struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Token       string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
@@ -1619,6 +1628,7 @@ type CreateTokenResponse struct {
 	ExpiresUnix int64                  `protobuf:"varint,3,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
 	// The pinned region. Control planes of earlier releases pin none and leave it empty.
 	Region        string `protobuf:"bytes,4,opt,name=region,proto3" json:"region,omitempty"`
+	Rotate        bool   `protobuf:"varint,5,opt,name=rotate,proto3" json:"rotate,omitempty"` // false from earlier releases, which do not rotate
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1679,6 +1689,13 @@ func (x *CreateTokenResponse) GetRegion() string {
 		return x.Region
 	}
 	return ""
+}
+
+func (x *CreateTokenResponse) GetRotate() bool {
+	if x != nil {
+		return x.Rotate
+	}
+	return false
 }
 
 type ListTokensRequest struct {
@@ -2026,6 +2043,7 @@ type JoinResponse struct {
 	Phases        []*Phase               `protobuf:"bytes,3,rep,name=phases,proto3" json:"phases,omitempty"`
 	TotalMs       float64                `protobuf:"fixed64,4,opt,name=total_ms,json=totalMs,proto3" json:"total_ms,omitempty"`
 	Rejoined      bool                   `protobuf:"varint,5,opt,name=rejoined,proto3" json:"rejoined,omitempty"` // it was a member before and kept its place
+	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2093,6 +2111,13 @@ func (x *JoinResponse) GetRejoined() bool {
 		return x.Rejoined
 	}
 	return false
+}
+
+func (x *JoinResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type LeaveRequest struct {
@@ -5891,7 +5916,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\x06phases\x18\x03 \x03(\v2\x17.isthmus.admin.v1.PhaseR\x06phases\"+\n" +
 	"\x05Phase\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02ms\x18\x02 \x01(\x01R\x02ms\"\x9f\x01\n" +
+	"\x02ms\x18\x02 \x01(\x01R\x02ms\"\xb7\x01\n" +
 	"\x12CreateTokenRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -5900,12 +5925,14 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\vttl_seconds\x18\x03 \x01(\x03R\n" +
 	"ttlSeconds\x12\x16\n" +
 	"\x06rejoin\x18\x04 \x01(\bR\x06rejoin\x12\x16\n" +
-	"\x06region\x18\x05 \x01(\tR\x06region\"\x80\x01\n" +
+	"\x06region\x18\x05 \x01(\tR\x06region\x12\x16\n" +
+	"\x06rotate\x18\x06 \x01(\bR\x06rotate\"\x98\x01\n" +
 	"\x13CreateTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12!\n" +
 	"\fexpires_unix\x18\x03 \x01(\x03R\vexpiresUnix\x12\x16\n" +
-	"\x06region\x18\x04 \x01(\tR\x06region\"\x13\n" +
+	"\x06region\x18\x04 \x01(\tR\x06region\x12\x16\n" +
+	"\x06rotate\x18\x05 \x01(\bR\x06rotate\"\x13\n" +
 	"\x11ListTokensRequest\"I\n" +
 	"\x12ListTokensResponse\x123\n" +
 	"\x06tokens\x18\x01 \x03(\v2\x1b.isthmus.admin.v1.TokenInfoR\x06tokens\"\xa6\x01\n" +
@@ -5928,7 +5955,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\bgateways\x18\x03 \x03(\tR\bgateways\x12%\n" +
 	"\x0eexpect_cluster\x18\x04 \x01(\tR\rexpectCluster\x12!\n" +
 	"\fspire_socket\x18\x05 \x01(\tR\vspireSocket\x12\x17\n" +
-	"\ano_wait\x18\x06 \x01(\bR\x06noWait\"\xb0\x01\n" +
+	"\ano_wait\x18\x06 \x01(\bR\x06noWait\"\xcc\x01\n" +
 	"\fJoinResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -5936,7 +5963,8 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"federation\x12/\n" +
 	"\x06phases\x18\x03 \x03(\v2\x17.isthmus.admin.v1.PhaseR\x06phases\x12\x19\n" +
 	"\btotal_ms\x18\x04 \x01(\x01R\atotalMs\x12\x1a\n" +
-	"\brejoined\x18\x05 \x01(\bR\brejoined\"$\n" +
+	"\brejoined\x18\x05 \x01(\bR\brejoined\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"$\n" +
 	"\fLeaveRequest\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\"9\n" +
 	"\rLeaveResponse\x12(\n" +

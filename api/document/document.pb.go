@@ -328,6 +328,8 @@ type Document struct {
 	Links []*Link `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
 	// Connections that were made before this epoch may rest on a root that was in other hands: sidecars let go of them. 0: none.
 	ClosedEpoch uint64 `protobuf:"varint,15,opt,name=closed_epoch,json=closedEpoch,proto3" json:"closed_epoch,omitempty"`
+	// Members that rejoined without their state. Proxies accept the lost key until until_unix, or until none of the roots is trusted.
+	LostKeys []*BurntName `protobuf:"bytes,20,rep,name=lost_keys,json=lostKeys,proto3" json:"lost_keys,omitempty"`
 	// Every root is to be certified by a corporate CA: a planned rotation waits for the new root's certificate.
 	CertificationRequired bool `protobuf:"varint,30,opt,name=certification_required,json=certificationRequired,proto3" json:"certification_required,omitempty"`
 	unknownFields         protoimpl.UnknownFields
@@ -467,6 +469,13 @@ func (x *Document) GetClosedEpoch() uint64 {
 		return x.ClosedEpoch
 	}
 	return 0
+}
+
+func (x *Document) GetLostKeys() []*BurntName {
+	if x != nil {
+		return x.LostKeys
+	}
+	return nil
 }
 
 func (x *Document) GetCertificationRequired() bool {
@@ -1053,7 +1062,7 @@ const file_api_document_document_proto_rawDesc = "" +
 	"signatures\"B\n" +
 	"\tSignature\x12\x17\n" +
 	"\aroot_id\x18\x01 \x01(\fR\x06rootId\x12\x1c\n" +
-	"\tsignature\x18\x02 \x01(\fR\tsignature\"\x8a\x05\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xc7\x05\n" +
 	"\bDocument\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
@@ -1075,7 +1084,8 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\n" +
 	"audit_head\x18\r \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\tauditHead\x12/\n" +
 	"\x05links\x18\x0e \x03(\v2\x19.isthmus.document.v1.LinkR\x05links\x12!\n" +
-	"\fclosed_epoch\x18\x0f \x01(\x04R\vclosedEpoch\x125\n" +
+	"\fclosed_epoch\x18\x0f \x01(\x04R\vclosedEpoch\x12;\n" +
+	"\tlost_keys\x18\x14 \x03(\v2\x1e.isthmus.document.v1.BurntNameR\blostKeys\x125\n" +
 	"\x16certification_required\x18\x1e \x01(\bR\x15certificationRequired\"\xf5\x02\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
@@ -1194,16 +1204,17 @@ var file_api_document_document_proto_depIdxs = []int32{
 	7,  // 4: isthmus.document.v1.Document.rotation:type_name -> isthmus.document.v1.Rotation
 	12, // 5: isthmus.document.v1.Document.audit_head:type_name -> isthmus.audit.v1.AuditMark
 	6,  // 6: isthmus.document.v1.Document.links:type_name -> isthmus.document.v1.Link
-	0,  // 7: isthmus.document.v1.Link.profile:type_name -> isthmus.document.v1.Link.Profile
-	1,  // 8: isthmus.document.v1.Rotation.pause_after:type_name -> isthmus.document.v1.Rotation.Phase
-	1,  // 9: isthmus.document.v1.Rotation.phase:type_name -> isthmus.document.v1.Rotation.Phase
-	2,  // 10: isthmus.document.v1.Root.state:type_name -> isthmus.document.v1.Root.State
-	10, // 11: isthmus.document.v1.Member.gateways:type_name -> isthmus.document.v1.Gateway
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 7: isthmus.document.v1.Document.lost_keys:type_name -> isthmus.document.v1.BurntName
+	0,  // 8: isthmus.document.v1.Link.profile:type_name -> isthmus.document.v1.Link.Profile
+	1,  // 9: isthmus.document.v1.Rotation.pause_after:type_name -> isthmus.document.v1.Rotation.Phase
+	1,  // 10: isthmus.document.v1.Rotation.phase:type_name -> isthmus.document.v1.Rotation.Phase
+	2,  // 11: isthmus.document.v1.Root.state:type_name -> isthmus.document.v1.Root.State
+	10, // 12: isthmus.document.v1.Member.gateways:type_name -> isthmus.document.v1.Gateway
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_document_document_proto_init() }

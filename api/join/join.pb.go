@@ -39,7 +39,9 @@ type Token struct {
 	ExpiresUnix int64                  `protobuf:"varint,10,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
 	Namespaces  []string               `protobuf:"bytes,11,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	// For a member that cannot renew its certificates any more: it keeps its place and its data.
-	Rejoin        bool `protobuf:"varint,12,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	Rejoin bool `protobuf:"varint,12,opt,name=rejoin,proto3" json:"rejoin,omitempty"`
+	// The authority rotates the root CA after the rejoin. It follows its own record of the token, not this field.
+	Rotate        bool `protobuf:"varint,13,opt,name=rotate,proto3" json:"rotate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -158,6 +160,13 @@ func (x *Token) GetRejoin() bool {
 	return false
 }
 
+func (x *Token) GetRotate() bool {
+	if x != nil {
+		return x.Rotate
+	}
+	return false
+}
+
 // AdmitRequest is 4 KiB at most.
 type AdmitRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -167,9 +176,11 @@ type AdmitRequest struct {
 	Nonce []byte `protobuf:"bytes,3,opt,name=nonce,proto3" json:"nonce,omitempty"` // 32 bytes
 	// HMAC-SHA256 with HKDF(secret) over the TLS exporter "EXPORTER-isthmus-join",
 	// the CSR, the cluster name, region, gateways and nonce.
-	Mac           []byte   `protobuf:"bytes,4,opt,name=mac,proto3" json:"mac,omitempty"`
-	Region        string   `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
-	Gateways      []string `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
+	Mac      []byte   `protobuf:"bytes,4,opt,name=mac,proto3" json:"mac,omitempty"`
+	Region   string   `protobuf:"bytes,5,opt,name=region,proto3" json:"region,omitempty"`
+	Gateways []string `protobuf:"bytes,6,rep,name=gateways,proto3" json:"gateways,omitempty"`
+	// The cluster rejoins without its earlier state. Only TLS protects this field: earlier releases compute the MAC without it.
+	WithoutState  bool `protobuf:"varint,7,opt,name=without_state,json=withoutState,proto3" json:"without_state,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -244,6 +255,13 @@ func (x *AdmitRequest) GetGateways() []string {
 		return x.Gateways
 	}
 	return nil
+}
+
+func (x *AdmitRequest) GetWithoutState() bool {
+	if x != nil {
+		return x.WithoutState
+	}
+	return false
 }
 
 type AdmitResponse struct {
@@ -622,7 +640,7 @@ var File_api_join_join_proto protoreflect.FileDescriptor
 
 const file_api_join_join_proto_rawDesc = "" +
 	"\n" +
-	"\x13api/join/join.proto\x12\x0fisthmus.join.v1\x1a\x1bapi/document/document.proto\"\xc1\x02\n" +
+	"\x13api/join/join.proto\x12\x0fisthmus.join.v1\x1a\x1bapi/document/document.proto\"\xd9\x02\n" +
 	"\x05Token\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
@@ -640,14 +658,16 @@ const file_api_join_join_proto_rawDesc = "" +
 	"\n" +
 	"namespaces\x18\v \x03(\tR\n" +
 	"namespaces\x12\x16\n" +
-	"\x06rejoin\x18\f \x01(\bR\x06rejoin\"\x97\x01\n" +
+	"\x06rejoin\x18\f \x01(\bR\x06rejoin\x12\x16\n" +
+	"\x06rotate\x18\r \x01(\bR\x06rotate\"\xbc\x01\n" +
 	"\fAdmitRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\fR\atokenId\x12\x10\n" +
 	"\x03csr\x18\x02 \x01(\fR\x03csr\x12\x14\n" +
 	"\x05nonce\x18\x03 \x01(\fR\x05nonce\x12\x10\n" +
 	"\x03mac\x18\x04 \x01(\fR\x03mac\x12\x16\n" +
 	"\x06region\x18\x05 \x01(\tR\x06region\x12\x1a\n" +
-	"\bgateways\x18\x06 \x03(\tR\bgateways\"r\n" +
+	"\bgateways\x18\x06 \x03(\tR\bgateways\x12#\n" +
+	"\rwithout_state\x18\a \x01(\bR\fwithoutState\"r\n" +
 	"\rAdmitResponse\x12\x14\n" +
 	"\x05chain\x18\x01 \x03(\fR\x05chain\x129\n" +
 	"\tdocuments\x18\x02 \x03(\v2\x1b.isthmus.document.v1.SignedR\tdocuments\x12\x10\n" +
