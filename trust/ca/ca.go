@@ -25,11 +25,11 @@ import (
 )
 
 // Lives of certificates. An intermediate is renewed when IntermediateRenew old, long before it ends, so that an
-// absent authority hurts nobody for two months.
+// absent authority hurts nobody for almost three months.
 const (
 	RootLife          = 10 * 365 * 24 * time.Hour
 	IntermediateLife  = 90 * 24 * time.Hour
-	IntermediateRenew = 30 * 24 * time.Hour
+	IntermediateRenew = 24 * time.Hour
 	SystemLeafLife    = 30 * 24 * time.Hour
 	WorkloadLeafLife  = 12 * time.Hour
 	// Backdate is how far a certificate's start lies in the past: what a verifier's clock may lag.
