@@ -70,7 +70,7 @@ func (m *Membership) Found(r FoundRequest) (*Founded, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, root, err := makeAuthority(r, key, now)
+	s, root, err := m.makeAuthority(r, key, now)
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +96,7 @@ func (m *Membership) Found(r FoundRequest) (*Founded, error) {
 		return nil, err
 	}
 	watch.lap("recovery")
-	if err := m.secrets.WriteKey(rootKeyFile, root.Signer); err != nil {
+	if err := m.writeRootKey(rootKeyFile, root.Signer); err != nil {
 		return nil, err
 	}
 	if err := m.writeIntermediate(s.issuer); err != nil {
@@ -143,8 +143,8 @@ func checkFound(r FoundRequest) (*document.Member, error) {
 }
 
 // makeAuthority makes the root of a new federation, and the intermediate of its authority on key.
-func makeAuthority(r FoundRequest, key crypto.Signer, now time.Time) (*standing, *document.Key, error) {
-	issuer, root, err := newRoot(r.Federation, nil, now)
+func (m *Membership) makeAuthority(r FoundRequest, key crypto.Signer, now time.Time) (*standing, *document.Key, error) {
+	issuer, root, err := m.makeRoot(r.Federation, nil, now)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -156,15 +156,8 @@ func makeAuthority(r FoundRequest, key crypto.Signer, now time.Time) (*standing,
 	return s, root, nil
 }
 
-// newRoot makes a root, and its key unless there is one.
+// newRoot makes a root for key.
 func newRoot(f mesh.FederationName, key crypto.Signer, now time.Time) (*ca.Issuer, *document.Key, error) {
-	if key == nil {
-		made, err := ca.NewKey()
-		if err != nil {
-			return nil, nil, err
-		}
-		key = made
-	}
 	issuer, err := ca.NewRoot(f, key, now)
 	if err != nil {
 		return nil, nil, err

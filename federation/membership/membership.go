@@ -6,6 +6,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"crypto/tls"
@@ -27,6 +28,7 @@ import (
 	"isthmus.dev/isthmus/federation/roster"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -60,6 +62,8 @@ type Config struct {
 	// OnLoopback reports whether this cluster's gateway name resolves to a loopback address. As the authority it then
 	// admits members with loopback gateways. Nil means false.
 	OnLoopback func() bool
+	// RootKeys creates root CA keys and reaches those in external stores. Nil keeps every key in Dir.
+	RootKeys *rootkey.Keys
 }
 
 // Journal is the audit log (audit.Log). An entry is on disk when a method returns; after an error nothing is done.
@@ -78,6 +82,7 @@ type Membership struct {
 	tokens  *join.Tokens
 	// onLoopback is Config.OnLoopback.
 	onLoopback func() bool
+	rootKeys   *rootkey.Keys
 
 	// standing is nil while the cluster is alone; replaced as a whole.
 	standing atomic.Pointer[standing]
@@ -165,6 +170,7 @@ func Open(c Config) (*Membership, error) {
 	}
 	m := &Membership{now: c.Now, log: c.Log, secrets: secrets, roster: r, tokens: tokens, journal: c.Journal, leaves: map[string]*tls.Certificate{}}
 	m.onLoopback = c.OnLoopback
+	m.rootKeys = cmp.Or(c.RootKeys, rootkey.New(rootkey.Config{}))
 	tokens.Record = m.recordToken
 	if err := m.loadUnconfirmed(); err != nil {
 		return nil, err
@@ -178,6 +184,9 @@ func Open(c Config) (*Membership, error) {
 			err = hint.Wrapf(err, "restore %s from a backup of this cluster's data", secrets.Path(""))
 		}
 		if err != nil {
+			return nil, err
+		}
+		if err := m.bindRoots(s.roots); err != nil {
 			return nil, err
 		}
 		m.standing.Store(s)

@@ -244,7 +244,10 @@ func (a *Authority) prepared(forced bool) (crypto.Signer, error) {
 	if b := a.m.backup.Load(); listed || !b.has(hash) || forced && a.m.now().Sub(b.Time) > freshBackup {
 		return nil, nil
 	}
-	return key, nil
+	if !a.m.rootKeys.AtTarget(key) { // the backup is from before the key store was changed
+		return nil, nil
+	}
+	return a.m.rootKeys.Bind(key), nil
 }
 
 // Backup is a recovery file for a place away from the federation.
@@ -282,7 +285,7 @@ func (a *Authority) newBackup() (*Backup, error) {
 		out.Roots = append(out.Roots, rootID(r))
 	}
 	if d.Rotation == nil {
-		issuer, next, err := newRoot(d.Federation, nil, a.m.now())
+		issuer, next, err := a.m.makeRoot(d.Federation, nil, a.m.now())
 		if err != nil {
 			return nil, err
 		}
@@ -334,7 +337,7 @@ func (a *Authority) PutAway(hash [32]byte) error {
 		return fmt.Errorf("record the backup: %w", err)
 	}
 	if b.next != nil {
-		if err := a.m.secrets.WriteKey(nextRootFile, b.next); err != nil {
+		if err := a.m.writeRootKey(nextRootFile, b.next); err != nil {
 			return err
 		}
 	}

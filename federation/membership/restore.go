@@ -96,6 +96,9 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 		return nil, ErrMoved
 	}
 	roots, err := o.usable(at)
+	if err == nil {
+		roots, err = m.reachRoots(roots)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +112,7 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 		}
 	}()
 	for _, r := range roots {
-		if err := m.secrets.WriteKey(rootFile(rootID(r)), r.Signer); err != nil {
+		if err := m.writeRootKey(rootFile(rootID(r)), r.Signer); err != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -102,6 +103,9 @@ func (m *Membership) Confirm(at *document.Sealed) error {
 	id := at.Order().Signer()
 	if s.roots[id] == nil {
 		return m.Suspended()
+	}
+	if err := rootkey.Probe(s.roots[id].Signer); err != nil { // before the audit entry, because the caller retries
+		return err
 	}
 	if held := m.sealed.Load(); held != nil && at.Notes.Recovery != held.hash && at.Notes.Recovery != [32]byte{} {
 		// It was replaced after the backup. The next document must not bring back its passphrase.

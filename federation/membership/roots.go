@@ -81,11 +81,11 @@ func (m *Membership) destroyRoots() error {
 	}
 	authority := m.IsAuthority()
 	listed := func(id mesh.RootID) bool { _, ok := d.Root(id[:]); return ok && authority }
-	err := eachKey(m.secrets, rootPrefix, func(name string, id [32]byte, _ crypto.Signer) error {
+	err := eachKey(m.secrets, rootPrefix, func(name string, id [32]byte, key crypto.Signer) error {
 		if listed(id) {
 			return nil
 		}
-		m.log.Info("deleted a root CA key", "root", mesh.RootID(id).String())
+		m.logRemovedKey(id, key)
 		return m.secrets.Remove(name)
 	})
 	if slices.ContainsFunc(slices.Collect(maps.Keys(s.roots)), func(id mesh.RootID) bool { return !listed(id) }) {

@@ -37,7 +37,7 @@ func (a *Authority) Rotate(r rotation.Rotation) (begun *rotation.Rotation, err e
 	if err != nil {
 		return nil, err
 	}
-	issuer, added, err := newRoot(d.Federation, prepared, now)
+	issuer, added, err := a.m.makeRoot(d.Federation, prepared, now)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (a *Authority) Rotate(r rotation.Rotation) (begun *rotation.Rotation, err e
 			err = errors.Join(err, a.m.destroyRoots())
 		}
 	}()
-	if err := a.m.secrets.WriteKey(rootFile(added.Root.ID), added.Signer); err != nil {
+	if err := a.m.writeRootKey(rootFile(added.Root.ID), added.Signer); err != nil {
 		return nil, err
 	}
 	sealed := a.m.sealed.Load()

@@ -9,6 +9,7 @@ import (
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/resolve"
+	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -18,6 +19,8 @@ type StateConfig struct {
 	Keeper store.Keeper
 	Now    func() time.Time
 	Log    *slog.Logger
+	// RootKeys is that of [membership.Config].
+	RootKeys *rootkey.Keys
 }
 
 // State is what a cluster has stored about its federation. Open it before the Core if the functions in Config need the membership.
@@ -30,7 +33,9 @@ type State struct {
 func Open(c StateConfig) (*State, error) {
 	s, log := &State{}, cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	var err error
-	s.records, err = authority.Open(membership.Config{Dir: c.Dir, Keeper: c.Keeper, Now: c.Now, Log: log, OnLoopback: func() bool { return s.gateways.OnLoopback() }})
+	s.records, err = authority.Open(membership.Config{
+		Dir: c.Dir, Keeper: c.Keeper, Now: c.Now, Log: log, OnLoopback: func() bool { return s.gateways.OnLoopback() }, RootKeys: c.RootKeys,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -13,13 +13,13 @@ import (
 // MaxCertificates bounds one PEM file.
 const MaxCertificates = 16
 
-// WriteKey stores a private key as PKCS#8, PEM (RFC 5958).
+// WriteKey stores a private key as PKCS#8, PEM (RFC 5958). Of a root CA key in an external store it stores a reference.
 func (d *Dir) WriteKey(name string, key crypto.Signer) error {
-	der, err := x509.MarshalPKCS8PrivateKey(key)
+	text, err := encodeKey(key)
 	if err != nil {
 		return fmt.Errorf("write key %s: %w", d.Path(name), err)
 	}
-	return d.Write(name, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	return d.Write(name, text)
 }
 
 // ReadKey reads what WriteKey wrote.
@@ -32,7 +32,7 @@ func (d *Dir) ReadKey(name string) (crypto.Signer, error) {
 	if block == nil || len(bytes.TrimSpace(rest)) > 0 {
 		return nil, fmt.Errorf("read key %s: expected exactly one PEM block", d.Path(name))
 	}
-	key, err := parseKey(block)
+	key, err := decodeKey(block)
 	if err != nil {
 		return nil, fmt.Errorf("read key %s: %w", d.Path(name), err)
 	}

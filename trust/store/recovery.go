@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"crypto/ecdsa"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
@@ -279,12 +280,12 @@ func (r *Recovery) encode() ([]byte, error) {
 	}
 	plain := fmt.Appendf(nil, recoveryFacts, r.Federation, r.Term, r.Seq)
 	for _, root := range r.Roots {
-		der, err := x509.MarshalPKCS8PrivateKey(root.Signer)
+		key, err := encodeKey(root.Signer)
 		if err != nil {
 			return nil, fmt.Errorf("encode the key of root %q: %w", root.Certificate.Subject, err)
 		}
 		plain = append(plain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate.Raw})...)
-		plain = append(plain, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
+		plain = append(plain, key...)
 	}
 	_, err := decodeRecovery(plain) // nothing is kept for the worst day that could not be read then
 	return plain, err
@@ -318,11 +319,11 @@ func decodeRoots(plain []byte) (roots []*ca.Issuer, err error) {
 		if root.Certificate, err = x509.ParseCertificate(cert.Bytes); err != nil {
 			return nil, fmt.Errorf("root %d: %w", len(roots)+1, err)
 		}
-		signer, err := parseKey(key)
+		signer, err := decodeKey(key)
 		if err != nil {
 			return nil, fmt.Errorf("root %q: key %w", root.Certificate.Subject, err)
 		}
-		if !root.Certificate.IsCA || !signer.PublicKey.Equal(root.Certificate.PublicKey) {
+		if !root.Certificate.IsCA || !signer.Public().(*ecdsa.PublicKey).Equal(root.Certificate.PublicKey) {
 			return nil, fmt.Errorf("root %q is not a CA certificate, or does not match its key", root.Certificate.Subject)
 		}
 		root.Signer = signer
