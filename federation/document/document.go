@@ -117,6 +117,8 @@ type Document struct {
 	Closed uint64
 	Notes  Notes
 	Links  []Link // in the order in which they were made
+
+	lostKeys []Burnt // see LostKeys
 }
 
 // Order is what the document says of roots.
@@ -242,6 +244,7 @@ func (d *Document) encode() ([]byte, error) {
 		out.Burnt = append(out.Burnt, w)
 	}
 	d.Notes.encode(out)
+	out.LostKeys = d.encodeLostKeys()
 	for _, l := range d.Links {
 		out.Links = append(out.Links, l.encode())
 	}
@@ -296,6 +299,9 @@ func decode(payload []byte) (*Document, error) {
 	}
 	var err error
 	if d.Notes, err = decodeNotes(&in); err != nil {
+		return nil, fmt.Errorf("federation document %s: %w", d.Version, err)
+	}
+	if d.lostKeys, err = decodeLostKeys(in.LostKeys); err != nil {
 		return nil, fmt.Errorf("federation document %s: %w", d.Version, err)
 	}
 	if d.Links, err = decodeLinks(in.Links); err != nil {

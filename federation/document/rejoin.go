@@ -11,6 +11,15 @@ import (
 // Rejoin gives a member another key for its intermediate, because it cannot renew the certificate of the one it has. It keeps
 // its place, its incarnation and its grants, and what m does not name: region and gateways.
 func Rejoin(prev *Sealed, key Key, m Member, now time.Time) (*Sealed, error) {
+	d, err := rejoined(prev, m, now)
+	if err != nil {
+		return nil, err
+	}
+	return sign(d, []Key{key})
+}
+
+// rejoined is the unsigned document of Rejoin.
+func rejoined(prev *Sealed, m Member, now time.Time) (*Document, error) {
 	if err := Rejoins(prev.Document, m.Name, now); err != nil {
 		return nil, err
 	}
@@ -23,7 +32,7 @@ func Rejoin(prev *Sealed, key Key, m Member, now time.Time) (*Sealed, error) {
 	if len(m.Gateways) > 0 {
 		member.Gateways = m.Gateways
 	}
-	return sign(d, []Key{key})
+	return d, nil
 }
 
 // Rejoins says why no cluster of that name can come back after d.
@@ -31,7 +40,7 @@ func Rejoins(d *Document, name mesh.ClusterName, now time.Time) error {
 	if m, ok := d.Member(name); ok {
 		if m.Authority {
 			return hint.Wrap(hint.Code(fmt.Errorf("cluster %q cannot rejoin: it is the authority and renews its own certificates", name), "is_authority"),
-				"if that cluster lost its data, restore the authority on another member: isthmus --cluster MEMBER trust authority restore")
+				"if that cluster lost its data, restore the authority on another member, and create the token there: isthmus --cluster MEMBER trust authority restore")
 		}
 		return nil
 	}

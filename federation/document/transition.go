@@ -72,7 +72,7 @@ func Admits(d *Document, name mesh.ClusterName, now time.Time) error {
 	}
 	if _, ok := d.Member(name); ok {
 		return hint.Wrapf(fmt.Errorf("admit cluster %q: %w", name, ErrMember),
-			"choose another name, or remove the old cluster first: isthmus --cluster %s cluster leave", name)
+			"choose another name, or remove the old cluster first: isthmus --cluster %s cluster leave; if that cluster lost its state, add --rejoin", name)
 	}
 	if _, ok := d.Link(name); ok {
 		return hint.Wrapf(fmt.Errorf("admit cluster %q: a trust-domain link has that name", name), "choose another name, or remove the link first: isthmus federation link remove %s", name)

@@ -58,6 +58,8 @@ type Config struct {
 	Now  func() time.Time // nil: time.Now
 	// Once tries each gateway only once, for a caller that retries by itself.
 	Once bool
+	// WithoutState tells the authority that a cluster with a rejoin token no longer has its keys and catalogue versions.
+	WithoutState bool
 }
 
 // Phase is one step and how long it took.
@@ -207,6 +209,7 @@ func (j *joining) try(ctx context.Context, gateway string) (*Result, error) {
 	j.phase("handshake")
 
 	request := &pb.AdmitRequest{TokenId: j.token.Id, Csr: j.csr, Nonce: random(nonceLen), Region: j.Region, Gateways: j.Gateways}
+	request.WithoutState = j.WithoutState
 	key := deriveKey(j.token.Secret, j.token.Id)
 	request.Mac = requestMAC(key, exp, mesh.ClusterName(j.token.Cluster), request)
 	response, err := admit(ctx, conn, request)
@@ -326,6 +329,10 @@ func (j *joining) verify(r *pb.AdmitResponse) (*Result, error) {
 	td := mesh.TrustDomainOf(self, last.Federation)
 	if err := ca.CheckIntermediate(chain[0], chain[1], td, j.key, j.Now()); err != nil {
 		return nil, err
+	}
+	if j.WithoutState && j.Delegates != ca.Delegates(chain[0]) {
+		return nil, hint.Wrap(errors.New("the authority's release does not let a rejoining cluster start or stop using SPIRE"),
+			"rejoin with a new token and the --ca of the cluster's first join, or upgrade the authority's control plane")
 	}
 	if j.Delegates && !ca.Delegates(chain[0]) {
 		return nil, hint.Wrap(errors.New("the authority issued an intermediate CA that cannot sign a subordinate CA, which SPIRE requires"),

@@ -59,6 +59,8 @@ type Admission struct {
 	Namespaces []string
 	// Rejoin: it is a member, and gets another key.
 	Rejoin bool
+	// WithoutState and Rotate qualify a rejoin: the member has lost its state; its token requests a root CA rotation.
+	WithoutState, Rotate bool
 	// Key is the public key of the intermediate to be made.
 	Key crypto.PublicKey
 	// Delegates asks for an intermediate with room for one more authority below it.
@@ -168,7 +170,7 @@ func (s *Server) admit(ctx context.Context, admitter Admitter, p *proven, r *pb.
 	// The name and the grants are the token's, whatever the request says.
 	a := Admission{
 		Cluster: mesh.ClusterName(p.rec.Cluster), Region: cmp.Or(p.rec.Region, r.Region), Gateways: gateways, Namespaces: p.rec.Namespaces, Rejoin: p.rec.Rejoin, Key: key,
-		Delegates: ca.AsksToDelegate(r.Csr),
+		Delegates: ca.AsksToDelegate(r.Csr), WithoutState: r.WithoutState, Rotate: p.rec.Rotate,
 	}
 	hash, err := ca.KeyHash(key)
 	if err != nil {

@@ -43,6 +43,7 @@ type record struct {
 	UsedKey    []byte    `json:"usedKey,omitempty"` // SHA-256 of the public key it was used for
 	Revoked    bool      `json:"revoked,omitempty"`
 	Rejoin     bool      `json:"rejoin,omitempty"`
+	Rotate     bool      `json:"rotate,omitempty"`
 	Region     string    `json:"region,omitempty"`
 }
 
@@ -105,8 +106,11 @@ type Grant struct {
 	Cluster    mesh.ClusterName
 	Namespaces []string      // the cluster may export; "*" is all of them
 	Life       time.Duration // 0: DefaultLife
-	// Rejoin lets a member back in that cannot renew its certificates any more. Its namespaces are what they were.
+	// Rejoin lets a member back in that cannot renew its certificates any more, or has lost its state. Its namespaces are
+	// what they were.
 	Rejoin bool
+	// Rotate, with Rejoin, has the root CA rotated after the token is used.
+	Rotate bool
 	// Region pins the cluster's region, which decides locality failover in every member. Empty lets the cluster choose.
 	Region string
 	// By is who requests the token, for the audit log.
@@ -143,7 +147,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	out := &pb.Token{
 		Federation: string(d.Federation), Cluster: string(g.Cluster), Authority: string(authority.Name),
 		Term: d.Version.Term, Seq: d.Version.Seq, Id: random(idLen), Secret: random(keyLen),
-		ExpiresUnix: now.Add(g.Life).Unix(), Namespaces: g.Namespaces, Rejoin: g.Rejoin,
+		ExpiresUnix: now.Add(g.Life).Unix(), Namespaces: g.Namespaces, Rejoin: g.Rejoin, Rotate: g.Rejoin && g.Rotate,
 	}
 	for _, gw := range authority.Gateways {
 		out.Gateways = append(out.Gateways, gw.String())
@@ -160,6 +164,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,
 		Namespaces: out.Namespaces, Expires: time.Unix(out.ExpiresUnix, 0).UTC(), Rejoin: out.Rejoin, Region: g.Region,
+		Rotate: out.Rotate,
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -224,7 +224,7 @@ func (m *Membership) CheckJoin(r JoinRequest) error {
 }
 
 // Join redeems a token. A cluster that is in a federation is refused and nothing changes, unless the token is for it to join
-// again; an attempt that fails leaves it as it was.
+// again; an attempt that fails leaves it as it was. With a rejoin token, a cluster in no federation takes that member's place.
 func (m *Membership) Join(ctx context.Context, r JoinRequest) (*join.Result, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -233,8 +233,10 @@ func (m *Membership) Join(ctx context.Context, r JoinRequest) (*join.Result, err
 		return nil, err
 	}
 	var key crypto.Signer
+	rebuilt := again && m.roster.Current() == nil
 	result, err := join.Join(ctx, join.Config{
 		Token: r.Token, Self: r.Cluster, Region: r.Region, Gateways: r.Gateways, Dial: r.Dial, Now: m.now, Delegates: r.Delegates, Once: r.Once,
+		WithoutState: rebuilt,
 		Key: func() (_ crypto.Signer, err error) {
 			key, err = m.joiningKey()
 			return key, err
@@ -245,7 +247,13 @@ func (m *Membership) Join(ctx context.Context, r JoinRequest) (*join.Result, err
 	}
 	watch := stopwatch{last: time.Now()}
 	issuer := &ca.Issuer{Certificate: result.Chain[0], Signer: key}
-	if result.Rejoined = again; again {
+	result.Rejoined = again
+	if rebuilt {
+		if err := m.recordLostKey(result.Documents[len(result.Documents)-1]); err != nil {
+			return nil, err
+		}
+	}
+	if again && !rebuilt {
 		err = m.reenter(issuer, result.Documents)
 	} else {
 		err = m.enterWith(&standing{self: result.Cluster, issuer: issuer}, result.Documents)

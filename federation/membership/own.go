@@ -80,9 +80,7 @@ func (m *Membership) ownAnchors(s *standing, d *document.Sealed) ([]byte, error)
 			}
 		}
 	}
-	if former := m.former(); former != nil && now.Before(former.NotAfter.Add(formerLate)) {
-		of = append(of, former)
-	}
+	of = append(of, m.former()...)
 	slices.SortFunc(of, func(a, b *x509.Certificate) int { return bytes.Compare(a.RawSubject, b.RawSubject) })
 	kept, err := m.secrets.Read(ownFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -102,7 +100,7 @@ func (m *Membership) ownAnchors(s *standing, d *document.Sealed) ([]byte, error)
 func (m *Membership) forgetOwn() error {
 	m.ownMu.Lock()
 	defer m.ownMu.Unlock()
-	for _, name := range []string{ownFile, formerFile, joiningFile} {
+	for _, name := range []string{ownFile, formerFile, joiningFile, lostKeyFile, rotationDueFile} {
 		if err := m.secrets.Remove(name); err != nil {
 			return err
 		}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"time"
 
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
@@ -17,12 +19,13 @@ import (
 
 // A member that has no way back, because its certificate ended or was by a root that was tainted, joins again in its own
 // place: another intermediate, and the documents of today whatever it holds. Everything else stays as it is.
+// A member that has lost its state does the same from nothing; see lostkey.go.
 
 const (
 	// joiningFile is the intermediate that belongs to joiningKeyFile. With it on disk a member is joining again: it has done so
 	// once the document names that key.
 	joiningFile = "joining.pem"
-	// formerFile is the intermediate from before. Proxies still have certificates by it.
+	// formerFile holds the intermediates from before each rejoin, newest first. Proxies may have certificates by any of them.
 	formerFile = "former.pem"
 )
 
@@ -38,7 +41,7 @@ func (m *Membership) mayJoin(token string) (again bool, err error) {
 		}
 		return false, m.refuseMember()
 	}
-	if member && t.GetCluster() == string(s.self) && t.GetFederation() == string(d.Federation) {
+	if !member || t.GetCluster() == string(s.self) && t.GetFederation() == string(d.Federation) {
 		return true, nil
 	}
 	err = fmt.Errorf("the rejoin token is for member %q of federation %q, which is not this cluster", t.GetCluster(), t.GetFederation())
@@ -100,12 +103,14 @@ func named(d *document.Document, key [32]byte) bool {
 
 // replaceIntermediate may be done again after a crash, as long as joiningKeyFile is there: it goes last.
 func replaceIntermediate(secrets *store.Dir, issuer *ca.Issuer, hash [32]byte) error {
-	former, err := secrets.ReadCertificates(intermediateFile)
+	replaced, err := secrets.ReadCertificates(intermediateFile)
 	if err != nil {
 		return err
 	}
-	if old, err := ca.KeyHash(former[0].PublicKey); err != nil || old != hash {
-		if err := secrets.WriteCertificates(formerFile, former[:1]); err != nil {
+	if old, err := ca.KeyHash(replaced[0].PublicKey); err != nil || old != hash {
+		earlier, _ := readFormer(secrets, issuer.Certificate.NotBefore) // a damaged file must not prevent the rejoin
+		earlier = slices.DeleteFunc(earlier, replaced[0].Equal)
+		if err := secrets.WriteCertificates(formerFile, slices.Insert(earlier, 0, replaced[0])); err != nil {
 			return err
 		}
 	}
@@ -135,19 +140,25 @@ func (m *Membership) Former() *x509.Certificate {
 			}
 		}
 	}
-	return m.former()
+	if all := m.former(); len(all) > 0 {
+		return all[0]
+	}
+	return nil
 }
 
-// former is the intermediate from before this cluster joined again.
-func (m *Membership) former() *x509.Certificate {
-	certs, err := m.secrets.ReadCertificates(formerFile)
-	if err != nil {
-		if !errors.Is(err, fs.ErrNotExist) {
-			m.log.Error("cannot read the previous intermediate CA; proxies that reconnect with a certificate issued by that CA will be rejected", "err", err)
-		}
-		return nil
+// former returns the intermediates from before this cluster's rejoins, newest first.
+func (m *Membership) former() []*x509.Certificate {
+	certs, err := readFormer(m.secrets, m.now())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		m.log.Error("cannot read the previous intermediate CAs; proxies that reconnect with a certificate issued by them will be rejected", "err", err)
 	}
-	return certs[0]
+	return certs
+}
+
+// readFormer reads formerFile, without the intermediates whose certificates can no longer be renewed.
+func readFormer(secrets *store.Dir, now time.Time) ([]*x509.Certificate, error) {
+	certs, err := secrets.ReadCertificates(formerFile)
+	return slices.DeleteFunc(certs, func(c *x509.Certificate) bool { return !now.Before(c.NotAfter.Add(formerLate)) }), err
 }
 
 // rejoin gives a member the key that it has proven to have. Callers hold m.mu.
@@ -158,7 +169,19 @@ func (a *Authority) rejoin(adm join.Admission) error {
 	}
 	member := document.Member{IntermediateKey: hash, Member: mesh.Member{Name: adm.Cluster, Region: adm.Region, Gateways: adm.Gateways}}
 	entry := audit.Entry{Action: audit.Joined, Object: string(adm.Cluster), Actor: string(adm.Cluster), Detail: map[string]string{"again": "true"}}
+	member.Delegates = adm.Delegates
+	if adm.WithoutState {
+		entry.Detail["withoutState"] = "true"
+	}
+	if adm.Rotate { // before the document, which wakes who starts the rotation
+		if err := a.m.secrets.Write(rotationDueFile, []byte(adm.Cluster)); err != nil {
+			return err
+		}
+	}
 	return a.recorded(entry, func(prev *document.Sealed, key document.Key) (*document.Sealed, error) {
+		if adm.WithoutState {
+			return document.Rebuild(prev, key, member, burntUntil(a.m.now()), a.m.now())
+		}
 		return document.Rejoin(prev, key, member, a.m.now())
 	})
 }

@@ -104,7 +104,6 @@ func TestRejoinRefused(t *testing.T) {
 		{"other grants", create(join.Grant{Cluster: "west", Rejoin: true, Namespaces: []string{"shop"}}), "", "omit --namespaces"},
 		{"a token for a new cluster on a member", use(west, token(join.Grant{Cluster: "south"})), join.CodeMember, "--rejoin"},
 		{"the token of another member", use(north, again), join.CodeOther, "--cluster west"},
-		{"on a cluster in no federation", use(f.open(t.TempDir()), again), join.CodeOther, "--cluster west"},
 		{"evicted since the token was made", func() error {
 			if _, err := f.east.Authority().Leave(t.Context(), "north"); err != nil {
 				return err

@@ -48,7 +48,7 @@ func (i *Issuer) returning(a *authority, expired [][]byte, key crypto.PublicKey)
 	}
 	// The intermediate keeps its key when it is renewed, by whatever root, so this is about one of a former membership.
 	former := i.config.Former()
-	if !below(chain, a.ca.Certificate) && (former == nil || !below(chain, former)) {
+	if !i.config.OwnAnchors && !below(chain, a.ca.Certificate) && (former == nil || !below(chain, former)) {
 		return refuse(codes.PermissionDenied, fmt.Errorf("the certificate of %s was issued by a CA that this cluster no longer uses", verified.ID))
 	}
 	have, err := ca.KeyHash(leaf.PublicKey)

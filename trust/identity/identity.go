@@ -63,6 +63,9 @@ type Config struct {
 	Party func(context.Context, Record) traffic.Party
 	// Former is the intermediate from before this cluster joined again in its place; nil, or nil from it: none.
 	Former func() *x509.Certificate
+	// OwnAnchors is set if Verifier accepts only what this cluster's present and former intermediates have issued, however
+	// many those are. Former is then not used.
+	OwnAnchors bool
 	// Life of a certificate; 0: ca.WorkloadLeafLife. Shorter means more signatures and a sooner end of a stolen key.
 	Life time.Duration
 	Now  func() time.Time // nil: time.Now

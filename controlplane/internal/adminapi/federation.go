@@ -133,14 +133,17 @@ func (o *Federation) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequ
 	if len(namespaces) == 0 && !r.GetRejoin() {
 		namespaces = o.DefaultNamespaces
 	}
+	if err := o.checkRotate(r); err != nil {
+		return nil, err
+	}
 	token, expires, err := o.membership.CreateToken(join.Grant{
 		Cluster: mesh.ClusterName(r.GetCluster()), Namespaces: namespaces, Life: time.Duration(r.GetTtlSeconds()) * time.Second,
-		Rejoin: r.GetRejoin(), Region: r.GetRegion(), By: audit.UserFrom(ctx),
+		Rejoin: r.GetRejoin(), Rotate: r.GetRotate(), Region: r.GetRegion(), By: audit.UserFrom(ctx),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &adminpb.CreateTokenResponse{Token: token, Cluster: r.GetCluster(), ExpiresUnix: expires.Unix(), Region: r.GetRegion()}, nil
+	return &adminpb.CreateTokenResponse{Token: token, Cluster: r.GetCluster(), ExpiresUnix: expires.Unix(), Region: r.GetRegion(), Rotate: r.GetRotate()}, nil
 }
 
 // catalogues are what each cluster exports, as far as this one has it.
@@ -210,7 +213,7 @@ func (o *Federation) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb
 	out = append(out, &adminpb.Phase{Name: "serve", Ms: milliseconds(time.Since(synced))})
 	return &adminpb.JoinResponse{
 		Cluster: string(result.Cluster), Federation: string(result.Federation), Phases: out, TotalMs: milliseconds(time.Since(start)),
-		Rejoined: result.Rejoined,
+		Rejoined: result.Rejoined, Warnings: o.rejoinWarnings(r.GetToken()),
 	}, nil
 }
 

@@ -42,7 +42,7 @@ func (o *Federation) adoptFor(ctx context.Context, r *adminpb.JoinRequest) error
 	if err != nil {
 		return err
 	}
-	if t.GetRejoin() {
+	if _, member := o.membership.Self(); member && t.GetRejoin() {
 		return hint.Wrap(fmt.Errorf("cluster %q is rejoining and cannot change the CA that signs its workload certificates", t.GetCluster()), "omit --ca and --spire-socket")
 	}
 	return o.adopt(ctx, r.GetSpireSocket(), mesh.ClusterName(t.GetCluster()), mesh.FederationName(t.GetFederation()))

@@ -59,7 +59,7 @@ type cluster struct {
 }
 
 // Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
-func (r *replica) Open(context.Context) (platform.Cluster, error) {
+func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 	p, state := r.Platform, r.state
 	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
 	leaders, err := store.OpenKept(filepath.Join(p.dir, leadersDir), c.secrets)
@@ -90,7 +90,7 @@ func (r *replica) Open(context.Context) (platform.Cluster, error) {
 	c.machines = machines{api: p.client, state: state, log: levels.Of(p.log, "registry")}
 	c.source = r.source
 	c.declared = &declared{Declaration: c.Federation, secret: p.client.SystemSecret, leaders: leaders, log: levels.Of(p.log, "federation")}
-	return c, nil
+	return c, c.declared.recall(ctx, p.client.Dynamic())
 }
 
 // claimSecrets marks the state Secrets, of which leaders is a part, with this release's format. It fails if a newer release has marked them.

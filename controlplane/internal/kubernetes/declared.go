@@ -60,6 +60,7 @@ type declared struct {
 	log     *slog.Logger
 	control platform.Membership
 	pending atomic.Pointer[pending] // nil while the cluster is a member
+	former  []string                // the memberships whose state was lost; set by recall
 
 	// Owned by run.
 	last, stored  mesh.TrustDomain // the last membership, and the one in memberFile
@@ -120,17 +121,20 @@ func (d *declared) attempt(ctx context.Context) *pending {
 		if _, federation, _ := strings.Cut(string(d.last), "."); federation != "" && federation == d.Name {
 			return d.left()
 		}
+		if lost := d.lost(); lost != nil {
+			return lost
+		}
 		return d.request("", "waiting for valid federation values", func() error {
 			return d.control.Found(ctx, &adminpb.InitRequest{Cluster: d.Cluster, Federation: d.Name, Region: d.Region, NoWait: true})
 		})
 	}
 	text, token, err := d.token(ctx)
 	switch {
-	case d.last != "" && (errors.Is(err, kube.ErrNoSecret) || err == nil && d.last == memberOf(token)):
+	case d.last != "" && (errors.Is(err, kube.ErrNoSecret) || err == nil && d.last == memberOf(token) && !token.GetRejoin()):
 		return d.left()
 	case errors.Is(err, kube.ErrNoSecret):
 		return &pending{"waiting for the join token", hint.Wrapf(err,
-			"run isthmus cluster token create NAME on the authority cluster, then here: kubectl -n %s create secret generic %s --from-literal=%s=TOKEN",
+			"run isthmus cluster token create NAME on the authority cluster, with --rejoin if this cluster was a member, then here: kubectl -n %s create secret generic %s --from-literal=%s=TOKEN",
 			mesh.SystemNamespace, d.JoinTokenSecret, tokenKey)}
 	case err != nil:
 		return &pending{"waiting for a readable join token in " + d.secretName(), err}
@@ -169,7 +173,8 @@ func (d *declared) request(token, rejected string, send func() error) *pending {
 func (d *declared) left() *pending {
 	cluster, federation, _ := strings.Cut(string(d.last), ".")
 	return &pending{"the federation values are ignored", hint.Wrap(fmt.Errorf("cluster %s left federation %s", cluster, federation),
-		"remove the federation values, or set federation.joinTokenSecret to a Secret with a token for a new cluster name")}
+		"remove the federation values, or set federation.joinTokenSecret to a Secret with a token for a new cluster name; "+
+			"if the federation still lists this cluster, use a token created with --rejoin")}
 }
 
 func (d *declared) secretName() string {
@@ -227,7 +232,7 @@ func (d *declared) checks(ctx context.Context) []health.Check {
 			differences = append(differences, fmt.Sprintf("the token in %s is for cluster %s of federation %s", d.secretName(), token.GetCluster(), token.GetFederation()))
 		}
 	}
-	var err error
+	err := d.wouldFoundAgain(trust)
 	if len(differences) > 0 {
 		err = hint.Wrap(fmt.Errorf("this cluster stays %s of federation %s, although %s", trust.Self, trust.Federation, strings.Join(differences, " and ")),
 			"correct the federation values or the Secret; they never change an existing membership")

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"k8s.io/apimachinery/pkg/runtime"
+
 	adminpb "isthmus.dev/isthmus/api/admin"
 	joinpb "isthmus.dev/isthmus/api/join"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -32,6 +34,9 @@ type declaredLab struct {
 	token    string
 	code     string // of the error that requests return; empty: they succeed
 	requests int
+
+	rejoin bool             // of the next token
+	maps   []runtime.Object // the ConfigMaps that the next leader finds
 }
 
 func (l *declaredLab) set(change func()) {
@@ -55,6 +60,9 @@ func (l *declaredLab) enter(federation, cluster, region string) error {
 func (l *declaredLab) lead(values Declaration) {
 	l.stop()
 	l.leader = &declared{Declaration: values, leaders: l.leaders, log: slog.New(slog.DiscardHandler)}
+	if err := l.leader.recall(l.t.Context(), configMaps(l.maps)); err != nil {
+		l.t.Fatal(err)
+	}
 	l.leader.secret = func(context.Context, string, string) (token []byte, err error) {
 		if l.set(func() { token = []byte(l.token) }); len(token) == 0 {
 			err = kube.ErrNoSecret
@@ -85,6 +93,7 @@ func (l *declaredLab) lead(values Declaration) {
 func (l *declaredLab) putToken(cluster string, id byte) {
 	token, err := join.Encode(&joinpb.Token{
 		Federation: "mesh.example.com", Authority: "east", Cluster: cluster, Id: append(make([]byte, 15), id), Secret: make([]byte, 32), RootPins: [][]byte{make([]byte, 32)},
+		Rejoin: l.rejoin,
 	})
 	if err != nil {
 		l.t.Fatal(err)
@@ -170,16 +179,25 @@ func TestDeclaredMembership(t *testing.T) {
 			l.expect("west2", "ok: ")
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				leaders, err := store.Open(t.TempDir() + "/leader")
-				if err != nil {
-					t.Fatal(err)
-				}
-				l := &declaredLab{t: t, leaders: leaders, stop: func() {}}
-				defer func() { l.stop() }()
-				test(l)
-			})
-		})
+		t.Run(name, func(t *testing.T) { inDeclaredLab(t, test) })
 	}
+}
+
+func inDeclaredLab(t *testing.T, test func(*declaredLab)) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &declaredLab{t: t, stop: func() {}}
+		l.loseState()
+		defer func() { l.stop() }()
+		test(l)
+	})
+}
+
+// loseState deletes the membership and the leaders' files.
+func (l *declaredLab) loseState() {
+	l.stop()
+	leaders, err := store.Open(l.t.TempDir() + "/leader")
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.leaders, l.trust, l.stop = leaders, nil, func() {}
 }

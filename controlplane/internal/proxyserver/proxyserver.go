@@ -7,7 +7,6 @@ package proxyserver
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"log/slog"
 	"slices"
@@ -63,9 +62,8 @@ type Config struct {
 type Authority interface {
 	Trust() *mesh.Trust
 	Issuer() *ca.Issuer
-	// Proxies verifies this cluster's proxies. Former is identity.Config.Former.
+	// Proxies verifies this cluster's proxies.
 	Proxies() *anchor.Verifier
-	Former() *x509.Certificate
 	Certificate(path string) (*tls.Certificate, error)
 }
 
@@ -109,11 +107,10 @@ func New(c Config) (*Server, error) {
 	auth := authorizer{state: state, verifyGateway: c.VerifyGateway, revoked: func(uid string) bool { return s.leader().Revoked(uid) }}
 	basis := func() identity.Basis { return s.leader().Basis() }
 	issuer := identity.New(identity.Config{
-		Review: c.Serving.ReviewToken, Registered: auth.registered, Party: auth.partySoon, Basis: basis, Log: levels.Of(c.Log, "identity"),
+		Review: c.Serving.ReviewToken, Registered: auth.registered, Party: auth.partySoon, Basis: basis, OwnAnchors: true, Log: levels.Of(c.Log, "identity"),
 		CA:       func() *ca.Issuer { return s.authority().Issuer() },
 		Trust:    func() *mesh.Trust { return s.authority().Trust() },
 		Verifier: func() *anchor.Verifier { return s.authority().Proxies() },
-		Former:   func() *x509.Certificate { return s.authority().Former() },
 		Signer:   func() identity.Signer { return s.leader().Delegate() },
 		Keep:     func(ctx context.Context, e identity.Issued) error { return s.leader().Keep(ctx, e) },
 	})

@@ -27,6 +27,7 @@ type authorityData struct {
 	// Trust is nil outside a federation, and the following are then empty.
 	Trust *mesh.Trust
 	// Chain starts with the intermediate CA. Chain and Former are DER, Key is PKCS #8, and Anchors is PEM.
+	// Only followers of earlier releases read Former.
 	Chain                [][]byte
 	Key, Former, Anchors []byte
 	Basis                identity.Basis
@@ -63,7 +64,6 @@ type authority struct {
 	data     authorityData
 	issuer   *ca.Issuer
 	verifier *anchor.Verifier
-	former   *x509.Certificate
 
 	mu   sync.Mutex // guards leaf
 	leaf *tls.Certificate
@@ -84,11 +84,6 @@ func decodeAuthority(encoded []byte) (*authority, error) {
 		return nil, err
 	}
 	a.issuer = &ca.Issuer{Certificate: chain[0], Chain: chain, Signer: key}
-	if len(a.data.Former) > 0 {
-		if a.former, err = x509.ParseCertificate(a.data.Former); err != nil {
-			return nil, err
-		}
-	}
 	a.verifier, err = anchor.NewVerifier(a.data.Anchors, time.Now)
 	return a, err
 }
@@ -103,7 +98,6 @@ func (a *authority) goal() *goal {
 func (a *authority) Trust() *mesh.Trust        { return a.data.Trust }
 func (a *authority) Issuer() *ca.Issuer        { return a.issuer }
 func (a *authority) Proxies() *anchor.Verifier { return a.verifier }
-func (a *authority) Former() *x509.Certificate { return a.former }
 
 // Certificate returns this replica's own certificate, and replaces it at half of its life. The path never changes.
 func (a *authority) Certificate(path string) (*tls.Certificate, error) {

@@ -66,6 +66,7 @@ func (c *Checker) Checks() []health.Check {
 	if began := c.Membership.Roster().Began(); began != nil && c.Membership.IsAuthority() { // nobody else hears how far all are
 		out = append(out, checkRotation(c.Authority.Gate(now), now.Sub(began.Issued))...)
 	}
+	out = append(out, checkLostKeys(c.Membership)...)
 	if err := c.Membership.Unclaimed(); err != nil {
 		out = append(out, health.Check{ID: "recovery-file", Status: health.Warn, Message: err.Error(), Hint: hint.Of(err)})
 	}

@@ -66,6 +66,8 @@ type Identity struct {
 	renew        time.Time
 	Basis        proxyid.Basis // what it rests on
 	party        string        // what the proxy's workload is called where calls are counted; empty: the control plane did not say
+	// saw, if not nil, is given the certificate of each control plane that is dialled, before it is verified.
+	saw func(*x509.Certificate)
 }
 
 // identityJSON is identityFile.
@@ -110,6 +112,7 @@ type Source struct {
 	rotated chan struct{}            // told of every renewal
 	adopted bell.Bell                // rung when current changes
 	orders  chan order               // of capacity 1: the latest order to renew
+	otherCA chan *Identity           // of capacity 1: an identity whose CA is not the control plane's
 	// believed verifies the control plane: the newest anchors that it has sent, with the configuration or, before there was
 	// any, with the token. Nil: those that came with the certificate.
 	believed atomic.Pointer[anchor.Verifier]
@@ -120,7 +123,7 @@ type Source struct {
 
 // New returns a Source that has no identity yet.
 func New(cfg Config) *Source {
-	return &Source{cfg: cfg, wall: time.Now, rotated: make(chan struct{}, 1), orders: make(chan order, 1)}
+	return &Source{cfg: cfg, wall: time.Now, rotated: make(chan struct{}, 1), orders: make(chan order, 1), otherCA: make(chan *Identity, 1)}
 }
 
 // Run renews the identity until ctx ends.
@@ -129,6 +132,9 @@ func (s *Source) Run(ctx context.Context) error {
 	defer registering.Wait()
 	if s.unregistered {
 		registering.Go(func() { s.registerLate(ctx) })
+	}
+	if s.cfg.Register != nil || s.cfg.Projected != "" {
+		registering.Go(func() { s.followCA(ctx) })
 	}
 	return s.renew(ctx, s.renewOnce)
 }
@@ -176,7 +182,7 @@ func madeAt(anchorPEM []byte) time.Time {
 // present is the identity with which to reach the control plane.
 func (s *Source) present() *Identity {
 	id := *s.Current()
-	id.verifier = s.Verifier()
+	id.verifier, id.saw = s.Verifier(), s.sawControlPlane
 	return &id
 }
 
@@ -502,6 +508,13 @@ func dial(at transport.Address, current func() *Identity) (*grpc.ClientConn, err
 	connect := func(ctx context.Context, _ string) (net.Conn, error) {
 		config := end.Client()
 		config.ServerName, config.NextProtos = "controlplane", []string{"h2", trustepoch.Protocol(current().Basis.Epoch)}
+		verify := config.VerifyConnection
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			if id.saw != nil && len(state.PeerCertificates) > 0 {
+				id.saw(state.PeerCertificates[0])
+			}
+			return verify(state)
+		}
 		return at.DialTLS(ctx, config)
 	}
 	// The dialer does the TLS handshake, not gRPC: only the handshake shows whether a replica responds.

@@ -82,6 +82,9 @@ func newIssuing(t *testing.T, network string) *issuing {
 			return status.Errorf(codes.PermissionDenied, "%s is not registered", r)
 		},
 		Keep: func(context.Context, proxyid.Issued) error { return nil },
+		Review: func(context.Context, string) (proxyid.Record, error) {
+			return proxyid.Record{ProxyID: reviews, Account: "reviews"}, nil
+		},
 		Signer: func() proxyid.Signer {
 			if s.elsewhere {
 				return signer{intermediate, s.now}

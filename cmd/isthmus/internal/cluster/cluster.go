@@ -171,7 +171,7 @@ name must match --cluster.
 
 On a cluster that is already a member, the command fails and changes nothing, unless the token was
 created with --rejoin. A rejoining member keeps its name and data and gets a new intermediate CA
-certificate.
+certificate. With such a token, a cluster that is in no federation takes the member's place.
 
 The command waits until this cluster's east-west gateway has an address and the authority's gateway
 responds: on Kubernetes for 10 minutes, unless --timeout is set. Waiting does not use up the token.
@@ -198,6 +198,9 @@ unused until the SPIRE server is ready.`,
 				}
 				doc := joinDoc{Cluster: response.GetCluster(), Federation: response.GetFederation(), TotalMs: response.GetTotalMs(), Rejoined: response.GetRejoined()}
 				doc.Phases, _ = docOfPhases(response.GetPhases())
+				for _, warning := range response.GetWarnings() {
+					g.Printer.Progressf("isthmus: warning: %s", output.Clean(warning))
+				}
 				defer client.SayMissing(ctx, g, cp)
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: func(p *output.Printer) {
 					again := ""

@@ -36,7 +36,7 @@ type tokenDoc struct {
 func newTokenCreate(g *cli.Globals) *cobra.Command {
 	var namespaces []string
 	var ttl time.Duration
-	var rejoin bool
+	var rejoin, rotate bool
 	var region string
 	c := &cobra.Command{
 		Use:   "create NAME",
@@ -45,9 +45,11 @@ func newTokenCreate(g *cli.Globals) *cobra.Command {
 cluster's name and the namespaces that the cluster may export from. The token works once and expires
 after --ttl. Only the token is printed to stdout; treat it as a password.
 
---rejoin creates a token for an existing member. Use it if the member's certificate expired while
-the member was offline, or if the certificate is no longer accepted. The member keeps its name, data
-and namespaces. If the member's keys may be compromised, evict the member instead.`,
+--rejoin creates a token for an existing member that has lost its state, or whose certificate is no
+longer accepted. The member keeps its name and namespaces, and gets a new CA key. Proxies accept the
+previous key until the root CA is rotated. With --rotate, this cluster starts that rotation when the
+token is used. On a terminal, the command offers this for a member that is not ready. If the member's
+keys may be compromised, evict the member instead.`,
 		Example: `  isthmus --context east cluster token create west --namespaces shop
   isthmus --context east cluster token create west --rejoin | isthmus --context west cluster join --token -`,
 		Args: cobra.ExactArgs(1),
@@ -61,7 +63,16 @@ and namespaces. If the member's keys may be compromised, evict the member instea
 			if rejoin && len(namespaces) > 0 {
 				return exit.Usagef("--namespaces cannot be used with --rejoin: a member keeps its namespaces; change them with 'isthmus cluster grant'")
 			}
-			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Region: region}
+			if rotate && !rejoin {
+				return exit.Usagef("--rotate requires --rejoin")
+			}
+			if rejoin && !c.Flags().Changed("rotate") {
+				var err error
+				if rotate, err = offerRotation(c.Context(), g, args[0]); err != nil {
+					return err
+				}
+			}
+			request := &admin.CreateTokenRequest{Cluster: args[0], Namespaces: namespaces, TtlSeconds: int64(ttl / time.Second), Rejoin: rejoin, Rotate: rotate, Region: region}
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 				response, err := cp.Federation.CreateToken(ctx, request)
 				if err != nil {
@@ -70,6 +81,9 @@ and namespaces. If the member's keys may be compromised, evict the member instea
 				if response.GetRegion() != region {
 					err := hint.Code(errors.New("this control plane cannot pin a region in a token"), "not_supported")
 					return hint.Wrap(err, "upgrade it, or omit --region")
+				}
+				if rotate && !response.GetRotate() {
+					g.Printer.Progressf("isthmus: warning: this control plane's release ignores --rotate; after the rejoin, run: isthmus trust rotate")
 				}
 				doc := tokenDoc{response.GetToken(), response.GetCluster(), time.Unix(response.GetExpiresUnix(), 0).UTC(), output.OrEmpty(namespaces), region}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Token}, Text: func(p *output.Printer) {
@@ -85,7 +99,8 @@ and namespaces. If the member's keys may be compromised, evict the member instea
 	c.Flags().StringSliceVar(&namespaces, "namespaces", nil, "comma-separated namespaces the cluster may export from; * means all (default: none on Kubernetes, otherwise all)")
 	c.Flags().StringVar(&region, "region", "", "the only region in which the cluster may join (default: the cluster chooses)")
 	c.Flags().DurationVar(&ttl, "ttl", 15*time.Minute, "lifetime of the token")
-	c.Flags().BoolVar(&rejoin, "rejoin", false, "create the token for an existing member that can no longer renew its certificate")
+	c.Flags().BoolVar(&rejoin, "rejoin", false, "create the token for an existing member that has lost its state or can no longer renew its certificate")
+	c.Flags().BoolVar(&rotate, "rotate", false, "with --rejoin, rotate the root CA when the token is used, so that proxies reject the member's previous key")
 	return c
 }
 
