@@ -104,6 +104,7 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 		serving.ExposeMetrics(metric.OfCluster(r.clusterName, r.server.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 	}
 	parts := []platform.Part{platform.AnyReplica(r.owner.Run), platform.AnyReplica(r.platform.Watch), platform.AnyReplica(r.server.Run)}
+	parts = append(parts, platform.AnyReplica(c.renewVaultToken))
 	if serving.Replicas == nil {
 		return platform.Run(ctx, r.platform, append(parts, platform.LeaderOnly(r.lead))...)
 	}

@@ -96,7 +96,7 @@ func TestAgentReturn(t *testing.T) {
 
 func TestNewerDirectoryIsLeftUntouched(t *testing.T) {
 	config := Config{Dir: t.TempDir(), Run: filepath.Join(t.TempDir(), "r"), Log: slog.New(slog.DiscardHandler)}
-	if err := os.WriteFile(filepath.Join(config.Dir, dataformat.Name), []byte(strconv.Itoa(dataformat.Current+1)), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(config.Dir, dataformat.Name), []byte(strconv.Itoa(dataformat.Newest+1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

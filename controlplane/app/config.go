@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/telemetry/older"
 	"isthmus.dev/isthmus/discovery/etcd"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -59,6 +60,8 @@ type Config struct {
 	RecordFederation bool
 	// OTLP is where traces and logs are sent on to; without an endpoint nowhere.
 	OTLP otlp.Config
+	// RootKey configures Vault and the signer command. The zero value keeps root CA keys in the control plane.
+	RootKey rootkey.Options
 	// Now is the clock by which the stored federation state is judged; nil: time.Now. Tests set it to open old data.
 	Now func() time.Time
 	// Counts, if not nil, is given the counts of calls before anything runs: tests add to them, and look.
@@ -135,6 +138,9 @@ func (c Config) Validate() error {
 		if err := transport.CheckListen(c.AdminListen); err != nil {
 			return fmt.Errorf("--admin-listen: %w", err)
 		}
+	}
+	if err := c.RootKey.Validate(); err != nil {
+		return err
 	}
 	if err := c.validateReplica(); err != nil {
 		return err

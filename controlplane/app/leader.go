@@ -45,7 +45,9 @@ func (r *process) lead(ctx context.Context) error {
 		return err
 	}
 	settings := cluster.Settings()
-	stored, err := peers.Open(peers.StateConfig{Dir: c.Dir, Keeper: settings.Keeper, Now: c.Now, Log: levels.Of(c.Log, "federation")})
+	stored, err := peers.Open(peers.StateConfig{
+		Dir: c.Dir, Keeper: settings.Keeper, Now: c.Now, Log: levels.Of(c.Log, "federation"), RootKeys: c.rootKeys(ctx, settings),
+	})
 	if err != nil {
 		return err
 	}
@@ -228,6 +230,6 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), cluster.Checks(ctx),
-			enrollment.Checks(ctx)))
+			enrollment.Checks(ctx), local.Membership.CheckRootKeys()))
 	}
 }

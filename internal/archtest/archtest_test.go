@@ -94,6 +94,8 @@ func TestRulesBite(t *testing.T) {
 			m + "cmd/isthmus-proxy": {m + "trust/spire"}, m + "trust/spire": {"github.com/spiffe/spire-api-sdk/proto/spire/api/types"}}, false},
 		{"isthmus-proxy is small", "the etcd client is not the server", archtest.Graph{m + "cmd/isthmus-proxy": {"go.etcd.io/etcd/api/v3"}}, true},
 
+		{"only the control plane links the Vault client", "the CLI", archtest.Graph{m + "cmd/isthmus": {"github.com/hashicorp/vault/api"}}, false},
+
 		{"wiring is the last to know", "a package", archtest.Graph{m + "internal/cli": {m + "controlplane/app"}}, false},
 		{"wiring is the last to know", "a program", archtest.Graph{m + "cmd/isthmus-controlplane": {m + "controlplane/app"}}, true},
 

@@ -117,6 +117,13 @@ var Rules = []Rule{
 		},
 	},
 	{
+		Name:      "only the control plane links the Vault client",
+		Reason:    "no other program talks to Vault, and each would carry the client and its dependencies",
+		Subjects:  []string{"cmd/isthmus", "cmd/isthmus-proxy"},
+		Reach:     Everything,
+		Forbidden: func(_, path string) bool { return matchesAny(path, []string{"github.com/hashicorp/vault/..."}) },
+	},
+	{
 		Name:      "wiring is the last to know",
 		Reason:    "controlplane/app connects packages; one that imports it would depend on all of them",
 		Subjects:  []string{"..."},

@@ -82,7 +82,7 @@ func (k *Key) request(digest []byte) ([]byte, error) {
 	if k.store == nil {
 		return nil, notConfigured(k.kind)
 	}
-	if err := errors.Join(checkID(k.id), checkPublic(k.public)); err != nil {
+	if err := errors.Join(CheckID(k.id), checkPublic(k.public)); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), k.timeout)

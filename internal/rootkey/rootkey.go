@@ -114,7 +114,7 @@ func (k *Keys) Create() (crypto.Signer, error) {
 	defer cancel()
 	id, public, err := k.config.Stores[kind].Create(ctx)
 	if err == nil {
-		err = errors.Join(checkID(id), checkPublic(public))
+		err = errors.Join(CheckID(id), checkPublic(public))
 	}
 	if err != nil {
 		return nil, unavailable(fmt.Errorf("cannot create a root CA key in %s: %w", k.Target(), err))
@@ -161,7 +161,8 @@ func (k *Keys) key(location string, public crypto.PublicKey) *Key {
 // validID accepts ARNs, resource names and labels. An ID can be neither an option nor shell syntax.
 var validID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:/@=+-]{0,511}$`)
 
-func checkID(id string) error {
+// CheckID returns an error if id is not a valid ID of a key in a Store.
+func CheckID(id string) error {
 	if !validID.MatchString(id) || strings.Contains(id, "..") {
 		return fmt.Errorf("invalid key ID %.80q: expected a letter or digit, then up to 511 letters, digits or ._:/@=+-, without \"..\"", id)
 	}

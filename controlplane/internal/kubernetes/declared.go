@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -163,6 +164,8 @@ func (d *declared) request(token, rejected string, send func() error) *pending {
 			hint.Wrap(err, "if the cluster has no load balancer controller, set the Helm value gateway.type to NodePort, or set gateway.addresses")}
 	case code == join.CodeUnreachable:
 		return &pending{"waiting for the authority cluster", err}
+	case code == rootkey.CodeUnavailable:
+		return &pending{"waiting for the store of the root CA key", err}
 	case code == "unreachable" || code == "timeout" || code == "not_allowed":
 		return &pending{"waiting for the API server", err}
 	}

@@ -69,6 +69,8 @@ type Settings struct {
 	Leap        uint32
 	// Keeper stores keys and documents outside the data directory; nil if the directory is durable.
 	Keeper store.Keeper
+	// RaiseFormat marks the stored state with at least the given data format.
+	RaiseFormat func(ctx context.Context, format int) error
 	// Revision and Advanced are the fields of peers.Config with the same names.
 	Revision uint64
 	Advanced func(revision uint64) error

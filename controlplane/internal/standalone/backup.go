@@ -17,7 +17,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/backup"
-	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/observer"
 	"isthmus.dev/isthmus/trust/store"
@@ -38,7 +37,10 @@ func (c *cluster) backUp(ctx context.Context) (*backup.Archive, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.Format, a.ExternalEtcd = dataformat.Current, c.embedded == nil
+	if a.Format, err = c.format(); err != nil { // read last: it is raised before the data that needs it is written
+		return nil, err
+	}
+	a.ExternalEtcd = c.embedded == nil
 	return a, nil
 }
 

@@ -156,7 +156,7 @@ func (c *cluster) Settings() platform.Settings {
 	return c.afterRestore(platform.Settings{
 		Objects: c.objects, Allocations: c.objects, SendHealth: c.state.Send, DefaultNamespaces: []string{"*"},
 		MetricsAddress: c.socket(MetricsSocket), MachineAddress: c.machineAddress, MachineRole: c.machineRole, Backup: c.backUp,
-		Machines: unreserved{Registry: c.objects, space: c.space},
+		Machines: unreserved{Registry: c.objects, space: c.space}, RaiseFormat: c.raiseFormat,
 	})
 }
 

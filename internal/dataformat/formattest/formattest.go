@@ -15,10 +15,11 @@ type Store func(t *testing.T, marker string) (string, error)
 // Run checks that opening a store marks it with the current format, and that a newer or damaged marker is rejected and left unchanged.
 func Run(t *testing.T, open Store) {
 	t.Helper()
-	current, newer := string(dataformat.Marker()), strconv.Itoa(dataformat.Current+1)
+	current, newer := string(dataformat.Marker()), strconv.Itoa(dataformat.Newest+1)
 	for _, c := range []struct{ why, before, after, code string }{
 		{"a store without a marker", "", current, ""},
 		{"an earlier format", "2", current, ""},
+		{"a format that was raised on demand", "4", "4", ""},
 		{"a newer format", newer, newer, "format_too_new"},
 		{"a damaged marker", "three", "three", "format_unreadable"},
 	} {

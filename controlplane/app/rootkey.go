@@ -1,0 +1,34 @@
+package app
+
+import (
+	"context"
+
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/internal/signercmd"
+	"isthmus.dev/isthmus/controlplane/internal/vault"
+	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/rootkey"
+)
+
+// rootKeys builds the configured stores of root CA keys. It contacts none of them.
+func (c Config) rootKeys(ctx context.Context, settings platform.Settings) *rootkey.Keys {
+	stores := map[string]rootkey.Store{}
+	if len(c.RootKey.Vault.TransitKeys) > 0 {
+		stores[rootkey.Vault] = vault.Transit{Client: vault.New(c.RootKey.Vault)}
+	}
+	if c.RootKey.Command != "" {
+		stores[rootkey.Command] = signercmd.Program(c.RootKey.Command)
+	}
+	return rootkey.New(rootkey.Config{
+		Stores: stores, Target: c.RootKey.Target(),
+		BeforeReference: func() error { return settings.RaiseFormat(ctx, dataformat.KeyReferences) },
+	})
+}
+
+// renewVaultToken runs until ctx ends.
+func (c Config) renewVaultToken(ctx context.Context) error {
+	vault.New(c.RootKey.Vault).RenewToken(ctx, levels.Of(c.Log, "federation"))
+	<-ctx.Done()
+	return nil
+}
