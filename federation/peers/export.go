@@ -119,7 +119,7 @@ func (c *Core) AskRules(ctx context.Context) map[mesh.ClusterName]streams.Answer
 
 // Reckon says what exporting one more service would come to; see [catalog.Exports.Reckon].
 func (c *Core) Reckon(name mesh.ServiceName) []mesh.Finding {
-	view, ready := c.config.View()
+	view, ready := c.exportView()
 	last := c.exporter.last.Load()
 	if !ready || last == nil {
 		return nil

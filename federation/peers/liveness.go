@@ -23,7 +23,7 @@ func (c *Core) Streams() []streams.PeerStatus { return c.subscriber.Status() }
 func (c *Core) LeftOut() map[mesh.ClusterName][]mesh.Finding {
 	out := map[mesh.ClusterName][]mesh.Finding{}
 	if self, member := c.membership.Self(); member {
-		out[self] = c.exporter.exports().Findings()
+		out[self] = c.exportFindings(self)
 	}
 	for _, peer := range c.subscriber.Status() {
 		out[peer.Cluster] = peer.Findings

@@ -6,7 +6,7 @@
 // configuration language.
 //
 // The package implements the catalogue streams, gossip and the exchange of documents. It delegates the rest to the
-// packages below federation/internal: authority, checks, reach, telemetry and trustlink.
+// packages below federation/internal: authority, checks, reach, relay, telemetry and trustlink.
 package peers
 
 import (
@@ -19,6 +19,7 @@ import (
 	"math"
 	"net"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/checks"
 	"isthmus.dev/isthmus/federation/internal/reach"
+	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/telemetry"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/membership"
@@ -132,7 +134,8 @@ type Core struct {
 	links     *trustlink.Service
 	checker   *checks.Checker
 	verifier  *checks.Verifier
-	dialer    *tunnel.Dialer
+	dialer    *tunnel.Dialer // direct only
+	relay     *relay.Service // any route
 }
 
 // New reads this cluster's standing from disk and makes the parts; [Core.Run] comes next.
@@ -153,8 +156,9 @@ func New(config Config) (*Core, error) {
 	c := &Core{config: config, log: config.Log, records: records, membership: m, gateways: config.State.gateways}
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
 	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate}
-	c.client = &authority.Client{Membership: m, Dial: dialer.Dial}
-	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: dialer, Document: c.document, Take: c.takeDocuments, Log: c.log})
+	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Log: c.log})
+	c.client = &authority.Client{Membership: m, Dial: c.relay.Dial}
+	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Log: c.log})
 	if err := c.newStreams(filepath.Join(config.Dir, "federation")); err != nil {
 		return nil, err
 	}
@@ -179,7 +183,7 @@ func New(config Config) (*Core, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.exporter = &exporter{view: config.View, watchGateways: config.WatchGateways, publish: c.publish, moved: c.moved.Ring, log: c.log}
+	c.exporter = &exporter{view: c.exportView, watchGateways: config.WatchGateways, publish: c.publish, moved: c.moved.Ring, log: c.log}
 	c.telemetry = telemetry.New(telemetry.Config{
 		Calls: config.Calls, Trust: m.Trust, View: config.View, Published: c.publisher.Published, Held: c.subscriber.Held, Log: c.log,
 	})
@@ -188,11 +192,11 @@ func New(config Config) (*Core, error) {
 	})
 	c.checker = &checks.Checker{
 		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Streams: c.subscriber.Status, Metrics: c.telemetry.Telling,
-		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed,
+		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,
 	}
 	c.dialer = dialer
 	c.verifier = &checks.Verifier{
-		Membership: m, Audit: records.Audit, Dial: dialer.Dial, Streams: c.subscriber.Status, Missing: c.publisher.Missing, Holders: c.authority.Holders,
+		Membership: m, Audit: records.Audit, Dial: c.relay.Dial, Streams: c.subscriber.Status, Missing: c.publisher.Missing, Holders: c.authority.Holders,
 		Proxies: func() rotation.Proxies { return config.Progress().Proxies },
 	}
 	return c, nil
@@ -234,8 +238,17 @@ func (c *Core) newStreams(folder string) (err error) {
 				c.catchUp.Answered(member)
 			}
 		},
-		Dial: c.catchUp.DialStream,
+		Dial: func(ctx context.Context, member mesh.ClusterName) (net.Conn, error) {
+			conn, err := c.catchUp.DialStream(ctx, member)
+			if err == nil {
+				c.relay.Subscribing(member, conn)
+			}
+			return conn, err
+		},
 		Beside: func(ctx context.Context, member mesh.ClusterName, conn grpc.ClientConnInterface) {
+			var routes sync.WaitGroup
+			defer routes.Wait()
+			routes.Go(func() { c.relay.Follow(ctx, member, conn) })
 			c.telemetry.Follow(ctx, member, conn)
 		},
 		Send: func(ctx context.Context, updates ...mesh.Update) error {

@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
+	"isthmus.dev/isthmus/internal/rpc/relaysync"
 	"isthmus.dev/isthmus/internal/transport"
 )
 
@@ -26,9 +27,11 @@ import (
 func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Listener) {
 	m := c.membership
 	protect := grpc.ChainUnaryInterceptor(c.tunnel.ProtectReplies(changesMembership))
-	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect})...)
+	count := grpc.ChainStreamInterceptor(c.relay.CountInbound(syncrpc.Sync_Subscribe_FullMethodName))
+	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect, count})...)
 	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
 	drainsync.RegisterDrainServer(members, newDrainServer(c))
+	relaysync.RegisterRelayServer(members, c.relay)
 	register := join.NewMemberService(join.MemberServiceConfig{
 		Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar, Log: c.log,
 	})
@@ -39,7 +42,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	joinrpc.RegisterCatchUpServer(late, catchup.NewServer(catchup.ServerConfig{
 		Believer: c.believer, Since: m.Roster().Since, Renew: register.RenewFor, Log: c.log,
 	}))
-	group.Go(func() error { return c.tunnel.Serve(ctx, listener) })
+	group.Go(func() error { return c.tunnel.Serve(ctx, c.relay.Listener(listener)) })
 	group.Go(func() error { return transport.Serve(ctx, members, c.tunnel.Sync()) })
 	group.Go(func() error { return transport.Serve(ctx, joiners, c.tunnel.Join()) })
 	group.Go(func() error { return transport.Serve(ctx, late, c.tunnel.CatchUp()) })

@@ -106,7 +106,7 @@ func ServerOptions(log *slog.Logger) []grpc.ServerOption {
 		grpc.ReadBufferSize(transport.ReadBuffer),
 		grpc.MaxRecvMsgSize(4 << 20), // evidence: one manifest
 		grpc.MaxSendMsgSize(catalog.MaxBytes),
-		grpc.MaxConcurrentStreams(16),
+		grpc.MaxConcurrentStreams(80), // 64 of them for connections relayed from and to the member
 		grpc.ConnectionTimeout(helloWithin),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 5 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),

@@ -80,6 +80,10 @@ func (c *SubscriberConfig) Validate() error {
 type PeerStatus struct {
 	Cluster   mesh.ClusterName
 	Connected bool
+	// Via is the member whose connection carries the stream, which may be Cluster itself. It is empty for a direct stream.
+	Via mesh.ClusterName
+	// Unreachable is set if the stream is indirect and has services for this cluster, which need the member's gateway.
+	Unreachable bool
 	// LastSeen is when anything last came from it; zero if never since the start.
 	LastSeen time.Time
 	// Version held, with Services of them usable, and Findings for those left out.
@@ -95,6 +99,8 @@ type PeerStatus struct {
 	// Document is the newest one the peer says it has, Told when it last did.
 	Document DocumentVersion
 	Told     time.Time
+	// Differs is since when the peer has held Document while this cluster held another version; zero if they agree.
+	Differs time.Time
 	// LastError is why the last stream ended, or did not begin, and Failed when that was; empty while connected.
 	LastError string
 	Failed    time.Time

@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/foreign"
@@ -40,7 +41,7 @@ type subscription struct {
 	reports    chan struct{} // there may be another report for it
 
 	held      *catalog.Holding
-	heard     time.Time // last sign of life by this cluster's clock, restarts included; zero if none
+	heard     time.Time // last sign of life while reachable, by this cluster's clock, restarts included; zero if none
 	reachable bool
 	lost      bool      // see mesh.Catalogue.Lost
 	stale     bool      // as last published
@@ -65,6 +66,9 @@ func (p *subscription) change(f func(*PeerStatus)) {
 	f(&p.status)
 }
 
+// errSuperseded ends an indirect stream when there is a better route.
+var errSuperseded = errors.New("a better route exists")
+
 // run connects again and again until ctx ends.
 func (p *subscription) run(ctx context.Context) {
 	p.limit = rate.NewLimiter(cataloguesPerSecond, cataloguesAtOnce)
@@ -72,15 +76,21 @@ func (p *subscription) run(ctx context.Context) {
 	c := &p.subscriber.config
 	retry := backoff.Backoff{Min: c.BackoffMin, Max: c.BackoffMax}
 	for ctx.Err() == nil {
-		began := p.heard
+		began := p.snapshot().LastSeen
 		err := p.session(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if p.heard != began {
+		if errors.Is(err, errSuperseded) {
+			continue
+		}
+		if p.snapshot().LastSeen != began {
 			retry.Reset() // it did answer
 		}
-		p.change(func(s *PeerStatus) { s.Connected, s.LastError, s.Failed = false, trim(fmt.Sprint(err)), time.Now() })
+		p.change(func(s *PeerStatus) {
+			s.Connected, s.Via, s.Unreachable, s.Differs = false, "", false, time.Time{}
+			s.LastError, s.Failed = trim(fmt.Sprint(err)), time.Now()
+		})
 		if p.reachable {
 			c.Log.Info("lost the catalogue stream of a member", "peer", p.name, "err", err)
 			p.reachable = false
@@ -165,7 +175,11 @@ func (p *subscription) session(ctx context.Context) (err error) {
 		defer cancel()
 	}
 	s := &session{subscription: p, stream: stream, greeted: greeted, questions: rate.NewLimiter(answersPerSecond, answersAtOnce)}
-	return s.run(ctx, cancel)
+	s.conn = dialout.Of(conn.RemoteAddr())
+	if err = s.run(ctx, cancel); s.conn.Superseded() {
+		return errSuperseded
+	}
+	return err
 }
 
 // overConn makes the client of one connection: when it ends, a new one is dialled by the caller.
@@ -250,196 +264,4 @@ func (p *subscription) hand(ctx context.Context) {
 	if err := p.publish(ctx); err != nil && ctx.Err() == nil {
 		p.subscriber.config.Log.Error("cannot import a catalogue", "peer", p.name, "err", err)
 	}
-}
-
-// session is a stream that is open. It is owned by run.
-type session struct {
-	*subscription
-	stream  grpc.BidiStreamingClient[pb.SubscribeRequest, pb.SubscribeResponse]
-	greeted time.Time
-	// answered is set with the first message.
-	answered bool
-	// testified is set once evidence was given: once a stream is enough.
-	testified bool
-	reported  *pb.SignedReport // the last one sent
-	questions *rate.Limiter    // that are answered
-}
-
-// report tells the member how far this cluster is, if it is to know and does not.
-func (s *session) report() error {
-	r := s.subscriber.config.Report(s.name)
-	if r == nil || r == s.reported {
-		return nil
-	}
-	s.reported = r
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Report{Report: r}})
-}
-
-// run takes messages until the stream ends, falls silent or misbehaves.
-func (s *session) run(ctx context.Context, cancel context.CancelFunc) error {
-	messages, ended := make(chan *pb.SubscribeResponse), make(chan error, 1)
-	var receiving sync.WaitGroup
-	receiving.Go(func() {
-		for {
-			m, err := s.stream.Recv()
-			if err != nil {
-				ended <- err
-				return
-			}
-			select {
-			case messages <- m:
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
-	defer receiving.Wait()
-	defer cancel() // ends Recv
-	return s.take(ctx, messages, ended)
-}
-
-func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeResponse, ended <-chan error) error {
-	silence := time.NewTimer(Lost)
-	defer silence.Stop()
-	poke(s.reports) // the first one of this stream
-	for {
-		select {
-		case <-s.reports:
-			if err := s.report(); err != nil {
-				return fmt.Errorf("report to cluster %q: %w", s.name, err)
-			}
-		case m := <-messages:
-			if err := s.handle(ctx, m); err != nil {
-				return err
-			}
-			silence.Reset(Lost)
-		case <-s.recheck:
-			if had := s.held != nil; s.verifyAgain(ctx) == nil && had {
-				return fmt.Errorf("stream of cluster %q: its catalogue was withdrawn, requesting it again", s.name)
-			}
-		case err := <-ended:
-			return fmt.Errorf("stream of cluster %q: %w", s.name, err)
-		case <-silence.C:
-			return fmt.Errorf("stream of cluster %q: no message for %v", s.name, Lost)
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
-// handle takes one message over. An error ends the stream.
-func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
-	s.alive()
-	if err := pace(ctx, s.messages, m); err != nil {
-		return err
-	}
-	if taken, err := s.keep(m); taken {
-		return err
-	}
-	var err error
-	switch k := m.GetKind().(type) {
-	case *pb.SubscribeResponse_Documents:
-		if err := s.subscriber.config.Documents(s.name, k.Documents.GetChain()); err != nil {
-			return fmt.Errorf("documents of cluster %q: %w", s.name, err)
-		}
-	case *pb.SubscribeResponse_Snapshot:
-		err = s.catalogue(ctx, func(from catalog.Exporter) (*catalog.Holding, error) {
-			return catalog.Verify(k.Snapshot, from, s.held)
-		})
-	case *pb.SubscribeResponse_Delta:
-		err = s.catalogue(ctx, func(from catalog.Exporter) (*catalog.Holding, error) {
-			return catalog.Apply(k.Delta, from, s.held)
-		})
-	case *pb.SubscribeResponse_Heartbeat:
-		err = s.heartbeat(k.Heartbeat)
-	case *pb.SubscribeResponse_Question:
-		err = s.reply(k.Question)
-	}
-	if err == nil && s.up() && s.held != nil {
-		return s.publish(ctx)
-	}
-	return err
-}
-
-// up marks the member reachable; true if it was not.
-func (s *session) up() bool {
-	if s.reachable {
-		return false
-	}
-	s.reachable, s.lost = true, false
-	s.subscriber.config.Reachable(s.name, true)
-	s.change(func(st *PeerStatus) { st.Connected, st.LastError, st.Failed = true, "", time.Time{} })
-	s.subscriber.config.Log.Info("catalogue stream of a member is up", "peer", s.name)
-	return true
-}
-
-// alive notes a sign of life.
-func (s *session) alive() {
-	s.heard = time.Now()
-	if s.held != nil && s.heard.Sub(s.touched) > touchEvery {
-		s.touched = s.heard
-		if err := s.subscriber.disk.touch(string(s.name), s.heard); err != nil {
-			s.subscriber.config.Log.Warn("cannot update the timestamp of a stored catalogue", "peer", s.name, "err", err)
-		}
-	}
-	first := !s.answered
-	s.answered = true
-	s.change(func(st *PeerStatus) {
-		st.LastSeen = s.heard
-		if first {
-			st.RoundTrip = s.heard.Sub(s.greeted)
-		}
-	})
-}
-
-func (s *session) heartbeat(b *pb.Heartbeat) error {
-	s.change(func(st *PeerStatus) {
-		st.Document, st.Told, st.Ahead = documentFromWire(b.GetDocument()), s.heard, 0
-		if told := b.GetTimeUnixMs(); told != 0 {
-			st.Ahead = time.UnixMilli(told).Sub(s.heard)
-		}
-	})
-	current := catalog.VersionFromWire(b.GetCurrent())
-	held := s.held.Version()
-	if s.testified || s.held == nil || current.Revision == 0 || current.Incarnation != held.Incarnation || current.Compare(held) >= 0 {
-		return nil
-	}
-	s.testified = true
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Evidence{Evidence: s.held.Manifest}})
-}
-
-// catalogue takes over what read makes of a message.
-func (s *session) catalogue(ctx context.Context, read func(catalog.Exporter) (*catalog.Holding, error)) error {
-	if err := s.limit.Wait(ctx); err != nil {
-		return err
-	}
-	from, err := s.exporter()
-	if err != nil {
-		return err
-	}
-	h, err := read(from)
-	switch {
-	case errors.Is(err, catalog.ErrMismatch):
-		return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Mismatch{Mismatch: &pb.Mismatch{Reason: err.Error()}}})
-	case errors.Is(err, catalog.ErrOld):
-		return nil // heartbeats tell whether the exporter forgot
-	case errors.Is(err, catalog.ErrConflict):
-		s.subscriber.config.Log.Error("a member signed two different catalogues with the same version, keeping the first", "peer", s.name, "err", err)
-		return err
-	case err != nil:
-		s.subscriber.config.Log.Warn("rejected the catalogue of a member", "peer", s.name, "err", err)
-		return err
-	}
-	if h.Version() != s.held.Version() {
-		// First the disk: what was used once is used again after a restart.
-		if err := s.subscriber.disk.write(string(s.name), h, false); err != nil {
-			return err
-		}
-		s.hold(h)
-		s.up()
-		if err := s.publish(ctx); err != nil {
-			return err
-		}
-	}
-	return s.stream.Send(&pb.SubscribeRequest{Kind: &pb.SubscribeRequest_Ack{Ack: catalog.VersionToWire(h.Version())}})
 }

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
@@ -31,6 +32,7 @@ type Checker struct {
 	Exports    func() catalog.Exports
 	Streams    func() []streams.PeerStatus
 	Metrics    func() map[mesh.ClusterName]stream.Status
+	OneWay     func(now time.Time) relay.OneWay
 	Links      Links
 	Authority  Authority
 	// CatchUpFailures returns why members could not supply missed documents, and Unresolved why gateway names do not resolve.
@@ -56,7 +58,8 @@ func (c *Checker) Checks() []health.Check {
 	held, status := c.Document(), c.Streams()
 	c.Refusals.settled(held, status)
 	now := time.Now()
-	out := []health.Check{checkExports(c.Exports()), checkStreams(status), c.Refusals.check(held), c.checkCertificate(status, now), checkRoot(c.Membership.Roster().Current(), now)}
+	out := []health.Check{checkExports(c.Exports()), checkStreams(status), withLag(c.Refusals.check(held), held, status, now), c.checkCertificate(status, now), checkRoot(c.Membership.Roster().Current(), now)}
+	out = append(out, checkOneWay(c.OneWay(now))...)
 	if told := c.Metrics(); len(told) > 0 {
 		out = append(out, checkTelling(told), checkFresh(status, told, now), checkClock(status))
 	}
@@ -129,10 +132,13 @@ func checkExports(e catalog.Exports) health.Check {
 
 // checkStreams is about the catalogue streams: which are down, and what of the others' catalogues is not used.
 func checkStreams(peers []streams.PeerStatus) health.Check {
-	var down, leftOut []string
+	var down, unreachable, leftOut []string
 	for _, peer := range peers {
 		if !peer.Connected {
 			down = append(down, fmt.Sprintf("no stream from cluster %q: %s", peer.Cluster, peer.LastError))
+		}
+		if peer.Unreachable {
+			unreachable = append(unreachable, fmt.Sprintf("cluster %q exports services to this cluster, which cannot reach its gateway", peer.Cluster))
 		}
 		if n := len(peer.Findings); n > 0 {
 			first := Gravest(peer.Findings)
@@ -143,12 +149,14 @@ func checkStreams(peers []streams.PeerStatus) health.Check {
 	switch {
 	case len(down) > 0:
 		check.Status, check.Hint = health.Warn, "this cluster keeps using the last known services of that cluster; check that the other cluster's east-west gateway and control plane are running"
+	case len(unreachable) > 0:
+		check.Status, check.Hint = health.Warn, "check that its east-west gateway runs and that the firewall admits this cluster; if these two clusters are not meant to connect, limit the exports there: isthmus service export NAME --to CLUSTER"
 	case len(leftOut) > 0:
 		check.Status, check.Hint = health.Warn, "the other services that the cluster exports are still in use; the operator of that cluster must fix these findings"
 	default:
 		return check
 	}
-	check.Message = strings.Join(append(down, leftOut...), "; ")
+	check.Message = strings.Join(slices.Concat(down, unreachable, leftOut), "; ")
 	return check
 }
 

@@ -174,9 +174,9 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 // region, and measured once that has a band.
 func (p *member) due(now time.Time, s streams.PeerStatus, remote, measured bool) (timeout time.Duration, due bool) {
 	recent, idle := now.Sub(s.LastSeen) < late, now.Sub(p.probed)
-	if s.Connected && recent {
+	if s.Connected && recent && !s.Unreachable {
 		p.silentSince, p.answered, p.down = time.Time{}, false, false
-		return streams.Lost, !p.probing && remote && (idle >= sampleEvery || !measured && idle >= tick/2)
+		return streams.Lost, !p.probing && remote && s.Via == "" && (idle >= sampleEvery || !measured && idle >= tick/2)
 	}
 	every := probeEvery
 	if p.silentSince.IsZero() {

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"reflect"
@@ -22,6 +23,10 @@ import (
 // reportEvery is the shortest time between two reports. Shorter lets a phase end sooner, and costs the authority a
 // verification for each cluster and report.
 const reportEvery = 100 * time.Millisecond
+
+// returnWithin is how long a rotation waits for a member that has no stream of this cluster's catalogue, by any route. That
+// outlasts a restart. After it the two are not connected, and no request depends on the catalogue that the member holds.
+const returnWithin = 30 * time.Second
 
 // Progress is how far the proxies of this cluster are, and what that was reckoned for: by the time it is used, the cluster
 // may have another document, or issue under another root.
@@ -55,17 +60,21 @@ type Subscribers interface {
 	Reports() map[mesh.ClusterName]streams.Reported
 	Heard(ctx context.Context) <-chan struct{}
 	Missing() []mesh.ClusterName
+	Gone(mesh.ClusterName) time.Time
 }
 
 // Reporter maintains the report of how far this cluster has followed a root CA rotation. It is safe for concurrent use.
 type Reporter struct {
 	config   ReporterConfig
+	started  time.Time
 	own      atomic.Pointer[ownReport] // written by Run
 	reported bell.Bell                 // rung when own is another
 }
 
 // NewReporter returns a Reporter. It has a report only after [Reporter.Run] starts.
-func NewReporter(config ReporterConfig) *Reporter { return &Reporter{config: config} }
+func NewReporter(config ReporterConfig) *Reporter {
+	return &Reporter{config: config, started: time.Now()}
+}
 
 // Watch signals at the start and whenever this cluster's report changes, until ctx ends.
 func (r *Reporter) Watch(ctx context.Context) <-chan struct{} { return r.reported.Watch(ctx) }
@@ -74,15 +83,21 @@ func (r *Reporter) Watch(ctx context.Context) <-chan struct{} { return r.reporte
 func (r *Reporter) Run(ctx context.Context, send func()) error {
 	progressed, heard, renewed := r.config.Progressed(ctx), r.config.Subscribers.Heard(ctx), r.config.Membership.Renewed(ctx)
 	documents, guarded := r.config.Membership.Roster().Watch(ctx), r.config.Membership.Guarded(ctx)
+	var expired <-chan time.Time
 	for open := true; open; {
 		select {
+		case <-expired:
 		case _, open = <-progressed:
 		case _, open = <-heard:
 		case _, open = <-renewed:
 		case _, open = <-documents:
 		case _, open = <-guarded:
 		}
-		r.report(send)
+		missing, until := r.awaited(time.Now())
+		if expired = nil; !until.IsZero() {
+			expired = time.After(time.Until(until))
+		}
+		r.report(missing, send)
 		if !backoff.Sleep(ctx, reportEvery) {
 			return nil
 		}
@@ -90,8 +105,27 @@ func (r *Reporter) Run(ctx context.Context, send func()) error {
 	return nil
 }
 
+// awaited returns the members that lack this cluster's current catalogue and may still get it, and when the wait for one of
+// them ends next; zero if it does not.
+func (r *Reporter) awaited(now time.Time) (members []mesh.ClusterName, until time.Time) {
+	missing, connected := r.config.Subscribers.Missing(), r.config.Subscribers.Reports()
+	for _, m := range missing {
+		if _, ok := connected[m]; !ok {
+			end := cmp.Or(r.config.Subscribers.Gone(m), r.started).Add(returnWithin)
+			if !now.Before(end) {
+				continue
+			}
+			if until.IsZero() || end.Before(until) {
+				until = end
+			}
+		}
+		members = append(members, m)
+	}
+	return members, until
+}
+
 // report makes the report anew where it says something else.
-func (r *Reporter) report(send func()) {
+func (r *Reporter) report(missing []mesh.ClusterName, send func()) {
 	self, member := r.config.Membership.Self()
 	if !member {
 		r.own.Store(nil)
@@ -103,7 +137,7 @@ func (r *Reporter) report(send func()) {
 		r.config.Log.Error("cannot create the next intermediate CA key; the root CA rotation is waiting for it", "err", err)
 	}
 	next := &ownReport{report: &report.Report{Cluster: self, Document: p.Document, Recovery: r.config.Membership.RecoveryHeld(), Report: rotation.Report{
-		Signer: p.Root, Epoch: p.Epoch, Proxies: p.Proxies, CatalogueMissing: r.config.Subscribers.Missing(), WireVersion: document.WireVersion,
+		Signer: p.Root, Epoch: p.Epoch, Proxies: p.Proxies, CatalogueMissing: missing, WireVersion: document.WireVersion,
 		NextKey: nextKey,
 	}}}
 	before := r.own.Load()
