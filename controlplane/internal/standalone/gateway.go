@@ -28,6 +28,8 @@ func (c *cluster) checkGateway(ctx context.Context) []health.Check {
 	}
 	check := health.Check{ID: "gateway", Status: health.Warn}
 	switch {
+	case !c.gatewayReady() && len(self.Gateways) == 0 && !self.Authority:
+		check.Status, check.Message = health.OK, "this cluster has no east-west gateway, so it only imports services"
 	case !c.gatewayReady():
 		check.Message = "no east-west gateway is ready, so other clusters cannot reach this one"
 		check.Hint = "start one on this machine: systemctl enable --now isthmus-gateway, or isthmus-proxy gateway --run " + c.Run + " --dir DIR --name gateway"

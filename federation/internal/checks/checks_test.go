@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/observe"
@@ -152,6 +153,7 @@ func TestAlarmsOmitOrdinaryWarnings(t *testing.T) {
 		Metrics:         func() map[mesh.ClusterName]stream.Status { return nil },
 		CatchUpFailures: func() map[mesh.ClusterName]error { return nil },
 		Unresolved:      func() map[string]error { return nil },
+		OneWay:          func(time.Time) relay.OneWay { return relay.OneWay{} },
 	}
 	warnings := func(checks []health.Check) (ids []string) {
 		for _, check := range checks {

@@ -105,6 +105,7 @@ func (noSubscribers) Reports() map[mesh.ClusterName]streams.Reported {
 	return map[mesh.ClusterName]streams.Reported{}
 }
 func (noSubscribers) Heard(context.Context) <-chan struct{} { return nil }
+func (noSubscribers) Gone(mesh.ClusterName) time.Time       { return time.Time{} }
 func (noSubscribers) Missing() []mesh.ClusterName           { return nil }
 
 func TestReportSentOnlyWhenChanged(t *testing.T) {
