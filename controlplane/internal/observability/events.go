@@ -21,6 +21,7 @@ func (c *Cluster) RecordEvents(ctx context.Context, federation Federation, event
 	defer tick.Stop()
 	state, peers, proxies := c.State.Watch(ctx), federation.Watch(ctx), c.Proxies.XDS.WatchStandings(ctx)
 	last := c.moment(federation, nil, true)
+	var held <-chan time.Time // fires when a warning that waits for a renewing proxy is due
 	for {
 		others := false
 		select {
@@ -28,6 +29,7 @@ func (c *Cluster) RecordEvents(ctx context.Context, federation Federation, event
 			return nil
 		case <-state:
 		case <-proxies:
+		case <-held:
 		case <-peers:
 			others = true
 		case <-tick.C:
@@ -35,7 +37,11 @@ func (c *Cluster) RecordEvents(ctx context.Context, federation Federation, event
 		}
 		next := c.moment(federation, last, others)
 		next.Stops = event.Stops(last, next)
-		events.Add(time.Now(), event.Step(last, next)...)
+		happened, again := c.Proxies.Renewals.Apply(time.Now(), event.Step(last, next))
+		events.Add(time.Now(), happened...)
+		if !again.IsZero() {
+			held = time.After(time.Until(again))
+		}
 		last = next
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/internal/renewals"
 	"isthmus.dev/isthmus/controlplane/proxies"
 	"isthmus.dev/isthmus/controlplane/telemetry/intake"
 	"isthmus.dev/isthmus/controlplane/translate"
@@ -56,6 +57,7 @@ type Leader struct {
 	Follower   *proxies.Follower
 	Ledger     *proxies.Ledger
 	Signals    *intake.Signals
+	Renewals   renewals.Filter
 
 	lost atomic.Uint64 // see AddLost
 }
@@ -121,7 +123,10 @@ func (l *Leader) WatchBasis(ctx context.Context) <-chan struct{} { return l.Serv
 func (l *Leader) Authority() Authority { return l.Membership }
 
 // Keep implements Backend.
-func (l *Leader) Keep(ctx context.Context, e identity.Issued) error { return l.Ledger.Keep(ctx, e) }
+func (l *Leader) Keep(ctx context.Context, e identity.Issued) error {
+	l.Renewals.Issued(time.Now(), e)
+	return l.Ledger.Keep(ctx, e)
+}
 
 // Issue implements Backend.
 func (*Leader) Issue(ctx context.Context, r *workload.IssueRequest, local workloadrpc.IdentityServer) (*workload.IssueResponse, error) {

@@ -234,7 +234,7 @@ func record(ctx context.Context, l *proxyserver.Leader, issued []identity.Issued
 	group.SetLimit(ledgerBatch)
 	for _, e := range issued {
 		if !l.Ledger.Has(e) {
-			group.Go(func() error { return l.Ledger.Keep(ctx, e) })
+			group.Go(func() error { return l.Keep(ctx, e) })
 		}
 	}
 	if group.Wait() != nil {
