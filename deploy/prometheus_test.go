@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/app"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
 	real "isthmus.dev/isthmus/internal/promtest"
@@ -148,6 +149,7 @@ func running(t *testing.T, expressions []string) []*dto.MetricFamily {
 	t.Helper()
 	m := meshtest.Start(t, meshtest.Clusters("east", "west"))
 	east := m.Cluster("east")
+	east.Reconfigure(func(c *app.Config) { c.RootRotationInterval = 24 * time.Hour })
 	east.Run(meshtest.Instance{Namespace: "shop", Name: "reviews-1", Service: "reviews"})
 	backup, err := east.Trust().BackupAuthority(t.Context(), &adminpb.BackupAuthorityRequest{})
 	if err == nil {

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
+	"isthmus.dev/isthmus/controlplane/internal/rootschedule"
 	"isthmus.dev/isthmus/controlplane/internal/standalone"
 	"isthmus.dev/isthmus/controlplane/otlp"
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -51,6 +52,8 @@ type Config struct {
 	AgentReturn time.Duration
 	// Drain keeps the cluster drained while this control plane leads.
 	Drain bool
+	// RootRotationInterval is the age at which the authority cluster replaces the root CA; 0 means never.
+	RootRotationInterval time.Duration
 	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
 	AllowTap bool
 	// Prometheus is asked about calls that were too long ago to be remembered here.
@@ -140,6 +143,9 @@ func (c Config) Validate() error {
 		}
 	}
 	if err := c.RootKey.Validate(); err != nil {
+		return err
+	}
+	if err := rootschedule.Validate(c.RootRotationInterval); err != nil {
 		return err
 	}
 	if err := c.validateReplica(); err != nil {

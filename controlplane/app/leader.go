@@ -82,6 +82,8 @@ func (r *process) lead(ctx context.Context) error {
 	allocator := commit.New(commit.Config{
 		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
 	})
+	trust := adminapi.Trust{Core: core}.WithSchedule(c.RootRotationInterval, levels.Of(c.Log, "federation"))
+	local.Schedule = trust.Schedule
 	metrics := observability.NewServer(observability.ServerConfig{
 		Cluster: local, Federation: core, Listen: r.listenMetrics(cluster), Expose: settings.ExposeMetrics,
 		ObserveListen: c.ObserveListen, ObserveListener: r.forwarded(forward.Observers), Dir: c.Dir, Keeper: settings.Keeper, Log: c.Log,
@@ -96,7 +98,7 @@ func (r *process) lead(ctx context.Context) error {
 	port, remote := r.newAdminPort(settings, listening)
 	api := admin.New(admin.Config{
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: r.owner.Folded,
-		Federation: federation, Trust: adminapi.Trust{Core: core}, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
+		Federation: federation, Trust: trust, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: r.inspect(), Plan: proxies.XDS.Plan, Secrets: secrets,
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
@@ -112,7 +114,7 @@ func (r *process) lead(ctx context.Context) error {
 		}),
 		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(telemetry.Run),
 		platform.LeaderOnly(func(ctx context.Context) error { return r.serveAsLeader(ctx, proxies, settings, listening) }),
-		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run),
+		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run), platform.LeaderOnly(trust.Schedule.Run),
 		r.adminAPI(api, listening), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), r.localGateway(enrollment),
 		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
@@ -230,6 +232,6 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), cluster.Checks(ctx),
-			enrollment.Checks(ctx), local.Membership.CheckRootKeys()))
+			enrollment.Checks(ctx), local.Membership.CheckRootKeys(), local.Schedule.Checks(now)))
 	}
 }

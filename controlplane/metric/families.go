@@ -119,6 +119,9 @@ var families = []family{
 			at(f.Document.Rotation.Started, emit)
 		}
 	}},
+	{"isthmus_trust_rotation_due_timestamp_seconds", "Time at which the schedule replaces the active root CA. Absent without a schedule.", nil, gauge, func(f *Facts, emit emit) {
+		at(f.RotationDue, emit)
+	}},
 	{"isthmus_trust_proxies", "Proxies with a certificate, by progress in adopting the current root CAs. The label is drained (finished), behind (still updating, or waiting for earlier TLS handshakes to end), nacked (rejected the update) or away (disconnected).",
 		[]string{"state"}, gauge, followed},
 

@@ -38,6 +38,8 @@ type Facts struct {
 	Followed rotation.Proxies
 	// IntermediateEnds is when the certificate ends by which this cluster signs.
 	IntermediateEnds time.Time
+	// RotationDue is when the schedule replaces the active root CA; zero without a schedule.
+	RotationDue time.Time
 	// Series and Bytes are what the counts of calls take.
 	Series, Bytes int
 	// Lost is how much proxies had no room for until they could tell it.

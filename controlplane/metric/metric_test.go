@@ -60,7 +60,7 @@ func busy() *Facts {
 			Version: document.Version{Seq: 12}, Roots: []document.Root{{Certificate: &x509.Certificate{NotAfter: at(5000)}, ID: mesh.RootID{0xab}}},
 			Rotation: &rotation.Rotation{Phase: rotation.Soak, Started: at(50)},
 		}},
-		Followed: rotation.Proxies{Total: 10, Drained: 5, Nacked: 1, Away: 1}, IntermediateEnds: at(4000), Series: 30, Bytes: 4096,
+		Followed: rotation.Proxies{Total: 10, Drained: 5, Nacked: 1, Away: 1}, IntermediateEnds: at(4000), RotationDue: at(4500), Series: 30, Bytes: 4096,
 	}
 }
 

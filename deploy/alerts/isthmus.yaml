@@ -124,6 +124,16 @@ groups:
       description: "The rotation is paused or is waiting for a cluster or proxy. Run isthmus trust status on the authority cluster."
       runbook: docs/reference/alerts.md#isthmusrotationstuck
 
+  # Every cluster with a schedule reports the due time, so this also fires if the authority cluster is down or has no schedule.
+  - alert: IsthmusRotationOverdue
+    expr: time() - min(isthmus_trust_rotation_due_timestamp_seconds) > 3600
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The scheduled root CA rotation is overdue by {{ $value | humanizeDuration }}"
+      description: "The rotation could not start, is waiting, or was rolled back. Run isthmus check on the authority cluster."
+      runbook: docs/reference/alerts.md#isthmusrotationoverdue
+
 - name: isthmus-configuration
   rules:
   - alert: IsthmusConfigurationRefused

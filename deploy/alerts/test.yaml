@@ -111,6 +111,18 @@ tests:
     exp_samples: [{labels: '{alertname="IsthmusRotationStuck"}', value: 1}]
   - {eval_time: 95m, expr: 'ALERTS{alertname="IsthmusRotationStuck",alertstate="firing"}', exp_samples: []}
 
+- name: a rotation is due at minute 10, and the new root CA is active from minute 91 on
+  interval: 1m
+  input_series:
+  - {series: 'isthmus_trust_rotation_due_timestamp_seconds{cluster="east"}', values: 600x90 7776000x20}
+  - {series: 'isthmus_trust_rotation_due_timestamp_seconds{cluster="west"}', values: 600x90 7776000x20}
+  promql_expr_test:
+  - {eval_time: 75m, expr: 'ALERTS{alertname="IsthmusRotationOverdue",alertstate="firing"}', exp_samples: []}
+  - eval_time: 85m
+    expr: sum by (alertname) (ALERTS{alertname="IsthmusRotationOverdue",alertstate="firing"})
+    exp_samples: [{labels: '{alertname="IsthmusRotationOverdue"}', value: 1}]
+  - {eval_time: 95m, expr: 'ALERTS{alertname="IsthmusRotationOverdue"}', exp_samples: []}
+
 - name: an Envoy refuses a listener at minute 10, and is behind until minute 20
   interval: 1m
   input_series:

@@ -59,6 +59,12 @@ federation:
   # Keep this cluster [drained](../tasks/drain.md). Changing it restarts the control plane. False does not end a drain that the CLI started.
   drain: false
 
+# The federation's root CA. These values take effect while this cluster is the authority cluster, so set them in every cluster.
+rootCA:
+  # [Rotate the root CA](../operations/certificates.md#rotate-on-a-schedule) when it reaches this age: hours, days, weeks or years from `1h` to `5y`, such as `90d`. Empty means never.
+  # @schema {pattern: "^([1-9][0-9]{0,4}[hdwy])?$"}
+  rotationInterval: ""
+
 # The leader election of the control plane.
 leaderElection:
   # Create a FlowSchema that gives the Lease priority at the API server. Set it to false if you may not create FlowSchemas.

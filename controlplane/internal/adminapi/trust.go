@@ -154,6 +154,18 @@ const defaultSoak = 10 * time.Second
 
 // RotateRoot begins a rotation.
 func (r Trust) RotateRoot(ctx context.Context, q *adminpb.RotateRootRequest) (*adminpb.RotateRootResponse, error) {
+	begun, err := r.beginRotation(ctx, q)
+	if err == nil {
+		err = r.AwaitHolder(ctx, begun)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &adminpb.RotateRootResponse{Rotation: rotationView(rotation.Order{Rotation: begun}, false)}, nil
+}
+
+// beginRotation starts a rotation for the command or for the schedule.
+func (r Trust) beginRotation(ctx context.Context, q *adminpb.RotateRootRequest) (*rotation.Rotation, error) {
 	want := rotation.Rotation{
 		Forced: q.GetForced(), Deadline: moment(q.GetDeadlineUnix()), Soak: cmp.Or(time.Duration(q.GetSoakMs()*float64(time.Millisecond)), defaultSoak),
 	}
@@ -166,14 +178,7 @@ func (r Trust) RotateRoot(ctx context.Context, q *adminpb.RotateRootRequest) (*a
 			return nil, err
 		}
 	}
-	begun, err := r.RotateAs(audit.UserFrom(ctx), want)
-	if err == nil {
-		err = r.AwaitHolder(ctx, begun)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &adminpb.RotateRootResponse{Rotation: rotationView(rotation.Order{Rotation: begun}, false)}, nil
+	return r.RotateAs(audit.UserFrom(ctx), want)
 }
 
 // ResumeRotation ends a pause.

@@ -7,6 +7,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
+	"isthmus.dev/isthmus/controlplane/internal/rootschedule"
 	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/federation/gossip"
@@ -24,6 +25,7 @@ type Cluster struct {
 	Proxies    *proxyserver.Leader
 	Telemetry  *Telemetry
 	Findings   Findings
+	Schedule   *rootschedule.Schedule
 }
 
 // facts are what the control plane tells of itself.
@@ -52,7 +54,7 @@ func (c *Cluster) facts() *metric.Facts {
 // page is facts with how all clusters are.
 func (c *Cluster) page(federation Federation) *metric.Facts {
 	f, name := c.facts(), c.Telemetry.config.Name()
-	f.Members = members(federation)
+	f.Members, f.RotationDue = members(federation), c.Schedule.Due(f.Document)
 	if own := federation.Reports()[name].Report; own != nil {
 		f.Followed = own.Proxies
 	}

@@ -206,4 +206,5 @@ proxy.logLevel: {"default":"warning","type":"string"}
 proxy.mergeMetrics: {"default":true,"type":"boolean"}
 proxy.resources: {"default":{},"type":"object"}
 resourceQuota.enabled: {"default":true,"type":"boolean"}
+rootCA.rotationInterval: {"default":"","type":"string"}
 validation.mode: {"default":"reject","type":"string"}

@@ -97,6 +97,13 @@ spec:
         {{- if .Values.federation.drain }}
         - --drain
         {{- end }}
+        {{- with .Values.rootCA.rotationInterval }}
+        {{- $hours := mul (regexFind "^[0-9]+" .) (get (dict "h" 1 "d" 24 "w" 168 "y" 8760) (regexFind ".$" .)) }}
+        {{- if gt $hours 43800 }}
+        {{- fail (printf "rootCA.rotationInterval is %s, more than half of a root CA's lifetime: use 5y or less" .) }}
+        {{- end }}
+        - --root-rotation-interval={{ . }}
+        {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if .Values.controlPlane.requireAdminPermission }}
         - --require-admin-permission

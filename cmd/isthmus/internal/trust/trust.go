@@ -41,6 +41,7 @@ type trustDoc struct {
 	Roots      []rootDoc         `json:"roots"`
 	Rotation   *rotationDoc      `json:"rotation"`
 	Gate       *gateDoc          `json:"gate"`
+	Schedule   *scheduleDoc      `json:"schedule,omitempty"`
 	Clusters   []trustClusterDoc `json:"clusters"`
 	Recovery   recoveryDoc       `json:"recovery"`
 	Burnt      []burntDoc        `json:"burnt"`
@@ -136,6 +137,7 @@ func trustDocOf(r *admin.TrustStatusResponse) *trustDoc {
 	for _, root := range r.GetRoots() {
 		doc.Roots = append(doc.Roots, rootDoc{root.GetRootId(), root.GetState(), *stamp(root.GetNotBeforeUnix()), *stamp(root.GetNotAfterUnix()), root.GetBridged()})
 	}
+	doc.Schedule = scheduleDocOf(r.GetSchedule())
 	if t := r.GetRotation(); t != nil {
 		doc.Rotation = &rotationDoc{
 			ID: t.GetId(), Reason: "planned", From: t.GetFrom(), To: t.GetTo(), Started: *stamp(t.GetStartedUnix()), Paused: t.GetPaused(),
@@ -271,6 +273,7 @@ func printTrust(p *output.Printer, doc *trustDoc) error {
 			grid.Cells(output.Cell{Text: r.RootID}, output.Cell{Text: r.State, Color: color}, output.Cell{Text: r.NotAfter})
 		}
 		grid.Print(p, "no roots")
+		printSchedule(p, doc.Schedule)
 		if doc.Rotation != nil {
 			printRotation(p, doc)
 		}

@@ -1,0 +1,78 @@
+package adminapi
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/internal/rootschedule"
+	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/internal/health"
+)
+
+// ScheduledTrust is a Trust that also rotates the root CA on a schedule.
+type ScheduledTrust struct {
+	Trust
+	Schedule *rootschedule.Schedule
+}
+
+// WithSchedule adds a schedule, which the caller must run.
+func (r Trust) WithSchedule(interval time.Duration, log *slog.Logger) ScheduledTrust {
+	return ScheduledTrust{r, rootschedule.New(rootschedule.Config{Interval: interval, Federation: scheduled{r}, Log: log})}
+}
+
+// TrustStatus adds the schedule to Trust.TrustStatus.
+func (r ScheduledTrust) TrustStatus(ctx context.Context, q *adminpb.TrustStatusRequest) (*adminpb.TrustStatusResponse, error) {
+	out, err := r.Trust.TrustStatus(ctx, q)
+	status := r.Schedule.Status(time.Now())
+	if err != nil || status == nil {
+		return out, err
+	}
+	out.Schedule = &adminpb.TrustSchedule{
+		IntervalSeconds: int64(status.Interval.Seconds()), DueUnix: status.Due.Unix(), NextAttemptUnix: unix(status.NextAttempt),
+		Overdue: status.Overdue,
+	}
+	if c := status.Check; c.Status != health.OK {
+		out.Alarms = append(out.Alarms, &adminpb.TrustAlarm{Code: c.ID, Message: c.Message, Hint: c.Hint})
+	}
+	return out, nil
+}
+
+// scheduled implements rootschedule.Federation.
+type scheduled struct{ Trust }
+
+func (s scheduled) Document() *document.Sealed { return s.Membership().Roster().Current() }
+func (s scheduled) IsAuthority() bool          { return s.Membership().IsAuthority() }
+func (s scheduled) AuditLog() []audit.Entry    { return s.Audit().Since(0) }
+
+func (s scheduled) Connected() int {
+	self, _ := s.Membership().Self()
+	n := 0
+	for name := range s.Reports() {
+		if name != self {
+			n++
+		}
+	}
+	return n
+}
+
+func (s scheduled) Blocked() error {
+	authority := s.Membership().Authority()
+	if err := s.Membership().Suspended(); err != nil || authority == nil {
+		return err
+	}
+	return authority.CheckKept(false)
+}
+
+// Rotate does not roll back if no member takes the recovery file at once, as the command does to give its user an answer.
+// The first gate waits for a holder.
+func (s scheduled) Rotate(ctx context.Context) error {
+	_, err := s.beginRotation(ctx, &adminpb.RotateRootRequest{})
+	return err
+}
+
+func (s scheduled) Watch(ctx context.Context) (documents, backups <-chan struct{}) {
+	return s.Membership().Roster().Watch(ctx), s.Membership().Guarded(ctx)
+}
