@@ -25,7 +25,7 @@ RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/strea
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
 LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|Books)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e '/test/scenarios$$')
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e '/test/scenarios$$')
 
 .PHONY: help
 help: ## list the targets
@@ -65,7 +65,7 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 # The release gate, quickest stages first. Each is a target that builds what it needs; hack/testall records its result for the commit.
-STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-replicas scenarios e2e-long soak-trust \
+STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-replicas scenarios e2e-long soak-trust \
 	test-release test-machines test-kube
 
 .PHONY: test-all
@@ -139,6 +139,11 @@ e2e-long: build ratelimit collector ## the long end-to-end tests, with the upgra
 .PHONY: test-replicas
 test-replicas: build ## freeze, partition, restart and kill three control-plane replicas and their etcd, under load
 	go test ./test/replicas -count=1 -v -timeout 1h -run '^TestSurvives'
+
+.PHONY: test-networks
+test-networks: build ## federate through firewalls, a hub and an HTTP proxy
+	@hack/tinyproxy.sh
+	go test ./test/networks -count=1
 
 .PHONY: soak-trust
 soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 100,000 requests; takes 20 minutes
