@@ -33,6 +33,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
+	"isthmus.dev/isthmus/internal/rpc/transferadmin"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -96,6 +97,8 @@ type Config struct {
 	Gateways adminrpc.GatewaysServer
 	// Drain moves traffic away from this cluster. It may be nil.
 	Drain *clusterdrain.Controller
+	// Transfer moves the role of the authority. It may be nil.
+	Transfer transferadmin.TransferServer
 	// Machines enrolls machines. It may be nil.
 	Machines adminrpc.MachinesServer
 	// Listening, if set, is called once Run accepts connections.
@@ -195,6 +198,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Drain != nil {
 		drainadmin.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
+	}
+	if s.config.Transfer != nil {
+		transferadmin.RegisterTransferServer(server, s.config.Transfer)
 	}
 	if s.config.Machines != nil {
 		adminrpc.RegisterMachinesServer(server, s.config.Machines)

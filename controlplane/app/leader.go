@@ -103,7 +103,7 @@ func (r *process) lead(ctx context.Context) error {
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
-		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain,
+		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
 	})
 	proxies.Activate()
 	return platform.Run(ctx, platform.Elected{}, append(

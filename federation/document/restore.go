@@ -10,7 +10,7 @@ import (
 )
 
 // Restore makes another member the authority, which has the key of the root that signs. The term grows by one: from here
-// on this chain counts, and not the one that the old authority may go on with.
+// on this chain counts, and not the one that the old authority may go on with. Grants stay as they are.
 func Restore(prev *Sealed, key Key, authority mesh.ClusterName, now time.Time) (*Sealed, error) {
 	if _, ok := prev.Member(authority); !ok {
 		return nil, fmt.Errorf("make cluster %q the authority: %w", authority, ErrUnknown)
@@ -18,10 +18,7 @@ func Restore(prev *Sealed, key Key, authority mesh.ClusterName, now time.Time) (
 	d := next(prev, now)
 	d.Version.Term++
 	for i := range d.Members {
-		m := &d.Members[i]
-		if m.Authority = m.Name == authority; m.Authority {
-			m.Namespaces = []string{"*"}
-		}
+		d.Members[i].Authority = d.Members[i].Name == authority
 	}
 	return sign(d, []Key{key})
 }

@@ -107,7 +107,7 @@ func remove(prev *Sealed, key Key, burnt Burnt, now time.Time) (*Sealed, error) 
 	}
 	if m.Authority {
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("remove cluster %q: it is the authority", burnt.Name), CodeAuthority),
-			"a federation needs its authority cluster; remove the other members first")
+			"a federation needs its authority cluster; first move the role to another member: isthmus trust authority transfer NAME")
 	}
 	d := next(prev, now)
 	d.Members = slices.DeleteFunc(d.Members, func(m Member) bool { return m.Name == burnt.Name })

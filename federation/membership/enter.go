@@ -311,7 +311,7 @@ func (m *Membership) Leave(ctx context.Context, goodbye func(context.Context) (t
 	}
 	if m.IsAuthority() {
 		err := fmt.Errorf("cluster %q is the authority of the federation and cannot leave it", s.self)
-		return time.Time{}, hint.Wrap(err, "remove the other members first, then delete this cluster's data")
+		return time.Time{}, hint.Wrap(err, "move the role first: isthmus trust authority transfer NAME; if this is the last member, delete its data")
 	}
 	until, err = goodbye(ctx)
 	switch {

@@ -92,6 +92,7 @@ type Membership struct {
 	journal Journal   // nil: none
 	// unconfirmed is true while unconfirmedFile exists; see restored.go.
 	unconfirmed atomic.Bool
+	transfers   transfers
 
 	// sealed is the recovery file held, nil if there is none; backup what the newest backup has.
 	sealed  atomic.Pointer[sealedFile]
@@ -172,7 +173,7 @@ func Open(c Config) (*Membership, error) {
 	m.onLoopback = c.OnLoopback
 	m.rootKeys = cmp.Or(c.RootKeys, rootkey.New(rootkey.Config{}))
 	tokens.Record = m.recordToken
-	if err := m.loadUnconfirmed(); err != nil {
+	if err := errors.Join(m.loadUnconfirmed(), m.loadTransfer()); err != nil {
 		return nil, err
 	}
 	if d := r.Current(); d != nil {

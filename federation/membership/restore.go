@@ -111,6 +111,21 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 			err = errors.Join(err, m.destroyRoots())
 		}
 	}()
+	defer m.settle()
+	next, err := m.signTerm(at, roots, o.secret, forwardOnly, func() error { return m.recordRestore(user, s.self, at) })
+	if err != nil {
+		return nil, err
+	}
+	if err := m.appendTerm(at, next); err != nil {
+		return nil, err
+	}
+	return next, m.clearUnconfirmed()
+}
+
+// signTerm stores the root CA keys, calls record, and signs the document after at that makes this cluster the authority.
+// The first root is the signing one. Callers hold m.mu, and call settle once the document is stored or abandoned.
+func (m *Membership) signTerm(at *document.Sealed, roots []*ca.Issuer, secret *store.RecoverySecret, forwardOnly bool,
+	record func() error) (*document.Sealed, error) {
 	for _, r := range roots {
 		if err := m.writeRootKey(rootFile(rootID(r)), r.Signer); err != nil {
 			return nil, err
@@ -119,13 +134,12 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 	for _, r := range roots { // before whom the document wakes; and the log may need a signature
 		m.holdRoot(rootID(r), r)
 	}
-	if err := m.recordRestore(user, s.self, at); err != nil {
+	if err := record(); err != nil {
 		return nil, err
 	}
-	if err := m.seal(o.secret, at, roots...); err != nil {
+	if err := m.seal(secret, at, roots...); err != nil {
 		return nil, err
 	}
-	defer m.settle()
 	prev, err := m.keyed(at)
 	if err != nil {
 		return nil, err
@@ -136,18 +150,20 @@ func (m *Membership) RestoreAs(user audit.User, o *OpenedRecovery, at *document.
 	}
 	id := rootID(roots[0])
 	signer, _ := at.Root(id[:])
-	next, err := document.Restore(prev, document.Key{Root: *signer, Signer: roots[0].Signer}, s.self, m.now())
-	if err != nil {
-		return nil, err
-	}
+	return document.Restore(prev, document.Key{Root: *signer, Signer: roots[0].Signer}, m.standing.Load().self, m.now())
+}
+
+// appendTerm stores next, the first document of this cluster's term, after at. Callers hold m.mu.
+func (m *Membership) appendTerm(at, next *document.Sealed) error {
 	if err := m.roster.Append(next.Wire()); err != nil {
-		return nil, err
+		return err
 	}
 	if m.roster.Current().Hash != next.Hash {
-		return nil, ErrMoved
+		return ErrMoved
 	}
-	m.log.Info("this cluster is now the authority", "cluster", s.self, "before", at.Authority().Name, "version", next.Version.String(), "phase", next.Order().Phase().String())
-	return next, m.clearUnconfirmed()
+	m.log.Info("this cluster is now the authority", "cluster", next.Authority().Name, "before", at.Authority().Name,
+		"version", next.Version.String(), "phase", next.Order().Phase().String())
+	return nil
 }
 
 func holds(roots []*ca.Issuer, id mesh.RootID) bool {
@@ -176,12 +192,22 @@ func (m *Membership) recordRestore(user audit.User, self mesh.ClusterName, at *d
 func (m *Membership) standDown() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.standing.Load()
-	if s == nil || len(s.roots) == 0 || m.IsAuthority() {
+	// The document is read before the keys are destroyed, and a transfer ends only after that.
+	s, d := m.standing.Load(), m.roster.Current()
+	if s == nil || d == nil || m.undecided() {
 		return
 	}
-	m.log.Warn("another cluster is now the authority", "cluster", s.self, "authority", m.roster.Current().Authority().Name)
-	if err := errors.Join(m.destroyRoots(), m.dropBackup(), m.tokens.End()); err != nil {
-		m.log.Error("cannot delete the former authority's files from this cluster", "err", err)
+	if len(s.roots) > 0 && d.Authority().Name != s.self {
+		m.log.Warn("another cluster is now the authority", "cluster", s.self, "authority", d.Authority().Name)
+		if err := m.dropAuthority(); err != nil {
+			m.log.Error("cannot delete the former authority's files from this cluster", "err", err)
+		}
 	}
+	m.endOvertakenTransfer(d)
+}
+
+// dropAuthority deletes what only the authority stores. The root CA keys go last: after a crash they make standDown run
+// again. Callers hold m.mu.
+func (m *Membership) dropAuthority() error {
+	return errors.Join(m.dropBackup(), m.clearUnclaimed(), m.tokens.End(), m.destroyRoots())
 }

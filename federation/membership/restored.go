@@ -75,6 +75,9 @@ func (m *Membership) Unconfirmed() bool { return m.unconfirmed.Load() }
 
 // Suspended returns why this cluster is the authority but may not act as it, or nil.
 func (m *Membership) Suspended() error {
+	if err := m.transfers.suspended(); err != nil {
+		return err
+	}
 	d, s := m.roster.Current(), m.standing.Load()
 	if !m.unconfirmed.Load() || d == nil || s == nil || d.Authority().Name != s.self {
 		return nil

@@ -36,6 +36,7 @@ import (
 	"isthmus.dev/isthmus/federation/internal/reach"
 	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/telemetry"
+	"isthmus.dev/isthmus/federation/internal/transfer"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/resolve"
@@ -128,6 +129,7 @@ type Core struct {
 	records   *authority.Records
 	authority *authority.Controller
 	client    *authority.Client
+	transfer  *transfer.Service
 	catchUp   *authority.CatchUp
 	telemetry *telemetry.Service
 	reporter  *telemetry.Reporter
@@ -195,6 +197,7 @@ func New(config Config) (*Core, error) {
 		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,
 	}
 	c.dialer = dialer
+	c.transfer = c.newTransfer()
 	c.verifier = &checks.Verifier{
 		Membership: m, Audit: records.Audit, Dial: c.relay.Dial, Streams: c.subscriber.Status, Missing: c.publisher.Missing, Holders: c.authority.Holders,
 		Proxies: func() rotation.Proxies { return config.Progress().Proxies },
@@ -293,6 +296,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.reporter.Run(ctx, c.subscriber.Reported) })
 	group.Go(func() error { return c.authority.Run(ctx) })
 	group.Go(func() error { return c.authority.Confirm(ctx) })
+	group.Go(func() error { return c.transfer.Run(ctx) })
 	group.Go(func() error { return c.links.Run(ctx) })
 	group.Go(func() error { return c.membership.Run(ctx, c.client.Renew) })
 	return group.Wait()

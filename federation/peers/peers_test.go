@@ -63,11 +63,11 @@ func startIn(t *testing.T, dir, address string) *cluster {
 }
 
 // startOn is startIn with the given listener.
-func startOn(t *testing.T, dir string, l net.Listener) *cluster {
+func startOn(t *testing.T, dir string, l net.Listener, options ...func(*Config)) *cluster {
 	t.Helper()
 	var err error
 	c := &cluster{t: t, dir: dir, gateway: l.Addr().String(), remote: map[mesh.ClusterName]*mesh.Catalogue{}, synced: map[mesh.Source]bool{}}
-	c.core, err = New(Config{
+	config := Config{
 		Dir: dir, Listen: func(context.Context) (net.Listener, error) { return l, nil },
 		View: c.now, Watch: c.changed.Watch, Send: c.take,
 		Accepted: func(of mesh.ClusterName) []rule.Acceptance {
@@ -82,8 +82,11 @@ func startOn(t *testing.T, dir string, l net.Listener) *cluster {
 			Pulse: func() *observe.Pulse { return &observe.Pulse{} },
 			Told:  func(mesh.ClusterName, observe.Reading) {},
 		},
-	})
-	if err != nil {
+	}
+	for _, option := range options {
+		option(&config)
+	}
+	if c.core, err = New(config); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
+	"isthmus.dev/isthmus/internal/rpc/transfersync"
 	"isthmus.dev/isthmus/internal/transport"
 )
 
@@ -32,6 +33,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
 	drainsync.RegisterDrainServer(members, newDrainServer(c))
 	relaysync.RegisterRelayServer(members, c.relay)
+	transfersync.RegisterSuccessorServer(members, c.transfer.Successor())
 	register := join.NewMemberService(join.MemberServiceConfig{
 		Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar, Log: c.log,
 	})

@@ -54,7 +54,7 @@ func Open(c membership.Config) (*Records, error) {
 // its own.
 func (r *Records) Record(ctx context.Context, e audit.Entry) error {
 	log := r.OwnAudit
-	if r.Membership.IsAuthority() && !r.Membership.Unconfirmed() {
+	if r.Membership.IsAuthority() && r.Membership.Suspended() == nil {
 		log = r.Audit
 	}
 	if self, ok := r.Membership.Self(); ok && e.Actor == "" {

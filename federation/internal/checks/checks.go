@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/relay"
+	"isthmus.dev/isthmus/federation/internal/transfer"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
@@ -73,7 +74,9 @@ func (c *Checker) Checks() []health.Check {
 	if err := c.Membership.Unclaimed(); err != nil {
 		out = append(out, health.Check{ID: "recovery-file", Status: health.Warn, Message: err.Error(), Hint: hint.Of(err)})
 	}
-	if err := c.Membership.Suspended(); err != nil {
+	if err := c.Membership.Suspended(); hint.CodeOf(err) == transfer.CodePending {
+		out = append(out, health.Check{ID: "authority-transfer", Status: health.Fail, Message: err.Error(), Hint: hint.Of(err)})
+	} else if err != nil {
 		out = append(out, health.Check{ID: "restored-authority", Status: health.Fail, Message: err.Error(), Hint: hint.Of(err)})
 	}
 	if err := c.Links.EndpointFault(); err != nil {

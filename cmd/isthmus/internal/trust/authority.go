@@ -26,8 +26,8 @@ type recoveryDoc struct {
 }
 
 func newTrustAuthority(g *cli.Globals) *cobra.Command {
-	c := &cobra.Command{Use: "authority", Short: "Back up and restore the authority cluster", Example: "  isthmus --context east trust authority backup --out recovery.age"}
-	c.AddCommand(newAuthorityBackup(g), newAuthorityRecovery(g), newAuthorityRestore(g))
+	c := &cobra.Command{Use: "authority", Short: "Back up, restore or transfer the authority", Example: "  isthmus --context east trust authority backup --out recovery.age"}
+	c.AddCommand(newAuthorityBackup(g), newAuthorityRecovery(g), newAuthorityRestore(g), newAuthorityTransfer(g))
 	return c
 }
 
