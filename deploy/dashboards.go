@@ -106,7 +106,7 @@ var Dashboards = []Dashboard{
 				Queries: []Query{{`sum by (cluster, type) (rate(isthmus_xds_pushes_total{cluster=~"$cluster"}[$__rate_interval]))`, "{{type}} in {{cluster}}"}}},
 			{Title: "xDS rejections (NACKs)", Unit: "none", About: "Configuration updates that Envoy rejected in the last 5 minutes. Envoy keeps its previous configuration.",
 				Queries: []Query{{`sum by (cluster, type) (increase(isthmus_xds_nacks_total{cluster=~"$cluster"}[5m]))`, "{{type}} in {{cluster}}"}}},
-			{Title: "Time to certificate expiry", Unit: "s", About: "The cluster's intermediate CA (valid for 90 days, renewed after 30) and the proxy certificate that expires first (renewed every few hours).",
+			{Title: "Time to certificate expiry", Unit: "s", About: "The cluster's intermediate CA (valid for 90 days, renewed daily) and the proxy certificate that expires first (renewed every few hours).",
 				Queries: []Query{
 					{`isthmus_trust_intermediate_expiry_timestamp_seconds{cluster=~"$cluster"} - time()`, "intermediate CA in {{cluster}}"},
 					{`isthmus_trust_leaf_expiry_timestamp_seconds{cluster=~"$cluster"} - time()`, "proxy certificate in {{cluster}}"},

@@ -108,6 +108,9 @@ var families = []family{
 	{"isthmus_trust_intermediate_expiry_timestamp_seconds", "Expiry time of this cluster's intermediate CA.", nil, gauge, func(f *Facts, emit emit) {
 		at(f.IntermediateEnds, emit)
 	}},
+	{"isthmus_trust_intermediate_issued_timestamp_seconds", "Time of the last renewal of this cluster's intermediate CA.", nil, gauge, func(f *Facts, emit emit) {
+		at(f.IntermediateIssued, emit)
+	}},
 	{"isthmus_trust_leaf_expiry_timestamp_seconds", "Earliest expiry time of a connected proxy's certificate.", nil, gauge, leaves},
 	{"isthmus_trust_rotation_phase", "Always 1. The label gives the phase of the root CA rotation, or idle.", []string{"phase"}, gauge, func(f *Facts, emit emit) {
 		if f.Document != nil {

@@ -40,6 +40,8 @@ type Facts struct {
 	IntermediateEnds time.Time
 	// RotationDue is when the schedule replaces the active root CA; zero without a schedule.
 	RotationDue time.Time
+	// IntermediateIssued is when that certificate was last renewed.
+	IntermediateIssued time.Time
 	// Series and Bytes are what the counts of calls take.
 	Series, Bytes int
 	// Lost is how much proxies had no room for until they could tell it.

@@ -106,6 +106,16 @@ groups:
       description: "Automatic renewal has failed. Check that the cluster can reach the authority cluster."
       runbook: docs/reference/alerts.md#isthmusintermediateexpires
 
+  # An intermediate CA is renewed daily. Releases that renew it monthly do not have this metric.
+  - alert: IsthmusIntermediateNotRenewed
+    expr: time() - isthmus_trust_intermediate_issued_timestamp_seconds > 3 * 86400
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "The intermediate CA of cluster {{ $labels.cluster }} has not been renewed for {{ $value | humanizeDuration }}"
+      description: "The authority cluster is down or unreachable. Every certificate in the cluster expires 90 days after the last renewal."
+      runbook: docs/reference/alerts.md#isthmusintermediatenotrenewed
+
   # A proxy certificate is valid for 12 hours and is renewed after about 6.
   - alert: IsthmusLeafExpires
     expr: isthmus_trust_leaf_expiry_timestamp_seconds - time() < 2 * 3600

@@ -100,6 +100,17 @@ tests:
     expr: sum by (alertname) (ALERTS{alertname="IsthmusLeafExpires",alertstate="firing"})
     exp_samples: [{labels: '{alertname="IsthmusLeafExpires"}', value: 1}]
 
+- name: one cluster renews its intermediate CA after four days, the other daily
+  interval: 1m
+  input_series:
+  - {series: 'isthmus_trust_intermediate_issued_timestamp_seconds{cluster="west"}', values: -345600x30 1800x30}
+  - {series: 'isthmus_trust_intermediate_issued_timestamp_seconds{cluster="east"}', values: -86400x60}
+  promql_expr_test:
+  - eval_time: 20m
+    expr: sum by (alertname, cluster) (ALERTS{alertname="IsthmusIntermediateNotRenewed",alertstate="firing"})
+    exp_samples: [{labels: '{alertname="IsthmusIntermediateNotRenewed",cluster="west"}', value: 1}]
+  - {eval_time: 40m, expr: 'ALERTS{alertname="IsthmusIntermediateNotRenewed",alertstate="firing"}', exp_samples: []}
+
 - name: a rotation begins with the test, and ends after 90 minutes
   interval: 1m
   input_series:

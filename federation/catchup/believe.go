@@ -7,6 +7,8 @@
 // and signed, each by a root of the one before. Once it has them it knows the present roots, and has its intermediate renewed
 // by the authority, whom it can verify then. Nothing else can be had with such a certificate.
 //
+// A member whose intermediate expired while the authority was away returns in the same way.
+//
 //	believe.go  who is let in
 //	server.go   what is given
 //	client.go   how it is asked for
@@ -44,7 +46,8 @@ type Believer struct {
 
 // Verify tells which member a chain is of, leaf first. The leaf has to be that of a control plane, valid now, and by the
 // intermediate whose key the present document names. That one has to be by a root itself: a bridge, which a root now tainted
-// may have had from one before it, leads nowhere here.
+// may have had from one before it, leads nowhere here. The intermediate may have expired: an ordinary leaf ends with it,
+// so only the holder of its key can have one that is valid now.
 func (b *Believer) Verify(chain []*x509.Certificate) (mesh.ClusterName, error) {
 	trust, d := b.Trust(), b.Document()
 	if trust == nil || d == nil {
@@ -53,7 +56,9 @@ func (b *Believer) Verify(chain []*x509.Certificate) (mesh.ClusterName, error) {
 	if len(chain) < 2 {
 		return "", errors.New("the certificate chain has no intermediate CA")
 	}
-	chain = chain[:2]
+	intermediate := *chain[1]
+	intermediate.NotAfter = chain[0].NotAfter // signatures cover the encoded certificate, not this field
+	chain = []*x509.Certificate{chain[0], &intermediate}
 	v, err := b.verifier(trust, d, chain[1])
 	if err != nil {
 		return "", err

@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"crypto"
 	"crypto/x509"
 	"slices"
 	"testing"
@@ -21,6 +22,17 @@ func TestBelieve(t *testing.T) {
 	west := func(by root) []*x509.Certificate {
 		return leaf(t, by.intermediate(t, "west", f.key), mesh.PathFederation, time.Hour)
 	}
+	// expired is a chain under an intermediate that ended a day ago, with a leaf that ends after the given time.
+	expired := func(by root, c mesh.ClusterName, key crypto.Signer, life time.Duration) []*x509.Certificate {
+		early := *by.Certificate
+		early.NotBefore = time.Time{}
+		issued := time.Now().Add(-ca.IntermediateLife - 24*time.Hour)
+		cert, err := (&ca.Issuer{Certificate: &early, Signer: by.Signer}).NewIntermediate(mesh.TrustDomainOf(c, federation), key.Public(), issued)
+		must(t, err)
+		extended := *cert
+		extended.NotAfter = time.Now().Add(time.Hour)
+		return append(leaf(t, &ca.Issuer{Certificate: &extended, Signer: key}, mesh.PathFederation, life)[:1], cert)
+	}
 	tests := []struct {
 		why   string
 		chain []*x509.Certificate
@@ -35,6 +47,12 @@ func TestBelieve(t *testing.T) {
 		{"this cluster itself", leaf(t, retired.intermediate(t, "east", f.key), mesh.PathFederation, time.Hour), ""},
 		{"the one that signs catalogues", leaf(t, retired.intermediate(t, "west", f.key), mesh.PathCatalog, time.Hour), ""},
 		{"it has ended", leaf(t, retired.intermediate(t, "west", f.key), mesh.PathFederation, -time.Minute), ""},
+		{"an expired intermediate, whose key has signed just now", expired(present, "west", f.key, time.Hour), "west"},
+		{"an expired one by a root that has ended", expired(retired, "west", f.key, time.Hour), "west"},
+		{"an expired one with an expired leaf", expired(present, "west", f.key, -time.Minute), ""},
+		{"an expired one with a superseded key", expired(present, "west", other, time.Hour), ""},
+		{"an expired one of an evicted cluster", expired(present, "gone", f.key, time.Hour), ""},
+		{"an expired one by a tainted root", expired(tainted, "west", f.key, time.Hour), ""},
 		{"the leaf alone", west(retired)[:1], ""},
 		{"the intermediate itself", west(retired)[1:], ""},
 		{"nothing", nil, ""},

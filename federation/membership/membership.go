@@ -367,7 +367,7 @@ func (m *Membership) Certificate(path string) (*tls.Certificate, error) {
 	now := m.now()
 	c := m.leaves[path]
 	if c == nil || string(c.Certificate[1]) != string(issuer.Certificate.Raw) || !now.Before(c.Leaf.NotBefore.Add(c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)/2)) {
-		leaf, key, err := makeLeaf(issuer, path, now)
+		leaf, key, err := makeLeaf(provingIssuer(issuer, path, now), path, now)
 		if err != nil {
 			return nil, err
 		}

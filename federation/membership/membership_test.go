@@ -389,7 +389,7 @@ func TestRun(t *testing.T) {
 		}
 		time.Sleep(3 * time.Hour)
 		if m.Issuer().Certificate.Equal(old) {
-			t.Error("not renewed at 30 days")
+			t.Error("not renewed when due")
 		}
 		cancel()
 		must(t, <-done)

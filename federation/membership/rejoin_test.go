@@ -33,7 +33,7 @@ func TestRejoin(t *testing.T) {
 	first, _ := f.east.Roster().Current().Member("west")
 	old := west.Issuer().Certificate
 	f.clock.Store(int64(ca.IntermediateLife + time.Hour))
-	if _, err := west.Certificate(mesh.PathFederation); err == nil {
+	if _, err := west.Certificate(mesh.PathControlPlane); err == nil {
 		t.Fatal("an intermediate that has ended still signs")
 	}
 	// The authority renews its own by itself.

@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"crypto/x509"
 	"fmt"
+	"math/big"
 	"time"
 
 	"isthmus.dev/isthmus/internal/backoff"
@@ -13,8 +14,13 @@ import (
 )
 
 const (
-	// renewCheck is how often Run looks at the intermediate's age.
+	// renewCheck is how often Run looks at the intermediate's age at least, and the longest pause after a failure.
 	renewCheck = time.Hour
+	// renewJitter is by how much a renewal may be early. Each one sends a catalogue manifest to every member, so clusters
+	// must not renew together.
+	renewJitter = time.Hour
+	// renewTimeout limits one request to the authority.
+	renewTimeout = 30 * time.Second
 	// followAgain and followMost are the first and the longest pause before it asks again for an intermediate under
 	// another root: the whole federation may be waiting for it.
 	followAgain, followMost = 250 * time.Millisecond, 15 * time.Second
@@ -22,33 +28,36 @@ const (
 
 // Run renews this cluster's intermediate, until ctx ends: at once when the document says that another root signs for it, and
 // when it is ca.IntermediateRenew old. The authority does it itself; a member calls ask, which sends a request (PKCS#10)
-// to the authority's Membership.Renew and returns the chain (DER). A failure is logged; one of age is tried again an hour
-// later: sixty days are left then.
+// to the authority's Membership.Renew and returns the chain (DER). A failure is logged and retried: within seconds if the
+// cluster or a rotation waits for it, otherwise within an hour.
 func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr []byte) ([][]byte, error)) error {
 	changed, soon := m.roster.Watch(ctx), m.soon.Watch(ctx)
-	tick := time.NewTicker(renewCheck)
-	defer tick.Stop()
+	routine := backoff.Backoff{Min: time.Minute, Max: renewCheck}
 	retry, warned := backoff.Backoff{Min: followAgain, Max: followMost}, false
 	for {
 		m.standDown()
-		var again <-chan time.Time
+		m.noteIssuing()
 		err := m.renewIfDue(ctx, ask)
+		m.noteIssuing() // an outage may just have ended
+		pause := m.untilDue()
 		if err := m.endKeys(); err != nil {
 			m.log.Error("cannot delete a previous intermediate CA key", "err", err)
 		}
 		switch {
 		case err == nil:
 			retry.Reset()
+			routine.Reset()
 			warned = false
 		case ctx.Err() != nil:
 			return nil
-		case m.behind():
+		case m.behind() || m.Expired():
 			if !warned {
-				m.log.Warn("cannot renew the intermediate CA under the new signing root CA, retrying", "err", err)
+				m.log.Warn("cannot renew the intermediate CA, which has expired or is not under the signing root CA; retrying", "err", err)
 			}
-			again, warned = time.After(retry.Next()), true
+			pause, warned = retry.Next(), true
 		default:
-			m.log.Warn("cannot renew the intermediate CA, retrying in an hour", "err", err)
+			pause = routine.Next()
+			m.log.Warn("cannot renew the intermediate CA, retrying", "in", pause.Round(time.Second), "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -57,11 +66,37 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 			if !open {
 				return nil
 			}
-		case <-again:
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-soon:
 		}
 	}
+}
+
+// renewalDue is when an intermediate is renewed. The jitter comes from its random serial number, so a restart keeps it.
+func renewalDue(c *x509.Certificate) time.Time {
+	jitter := new(big.Int).Mod(c.SerialNumber, big.NewInt(int64(renewJitter)))
+	return c.NotBefore.Add(ca.Backdate + ca.IntermediateRenew - time.Duration(jitter.Int64()))
+}
+
+// untilDue is how long Run may pause if nothing fails. A new intermediate is due at once if the clocks differ by a day.
+func (m *Membership) untilDue() time.Duration {
+	if s := m.standing.Load(); s != nil {
+		if left := renewalDue(s.issuer.Certificate).Sub(m.now()); left > 0 {
+			return min(left, renewCheck)
+		}
+	}
+	return renewCheck
+}
+
+// provingIssuer is issuer for the leaf that other members see. Once the intermediate has expired, that leaf outlives it.
+// No verifier accepts such a chain, except that of package catchup, to which it proves that this cluster has the key now.
+func provingIssuer(issuer *ca.Issuer, path string, now time.Time) *ca.Issuer {
+	if path != mesh.PathFederation || !now.After(issuer.Certificate.NotAfter) {
+		return issuer
+	}
+	extended := *issuer.Certificate
+	extended.NotAfter = now.Add(time.Hour)
+	return &ca.Issuer{Certificate: &extended, Signer: issuer.Signer}
 }
 
 // RenewSoon ends a pause of Run between two attempts: the authority may answer now.
@@ -82,7 +117,7 @@ func (m *Membership) renewIfDue(ctx context.Context, ask func(context.Context, [
 	if s == nil || d == nil {
 		return nil
 	}
-	if _, member := d.Member(s.self); !member || !m.behind() && m.now().Sub(s.issuer.Certificate.NotBefore) < ca.IntermediateRenew+ca.Backdate {
+	if _, member := d.Member(s.self); !member || !m.behind() && !m.Expired() && m.now().Before(renewalDue(s.issuer.Certificate)) {
 		return nil
 	}
 	var chain []*x509.Certificate
@@ -142,6 +177,8 @@ func askAuthority(ctx context.Context, self mesh.ClusterName, key crypto.Signer,
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
+	defer cancel()
 	ders, err := ask(ctx, csr)
 	if err != nil {
 		return nil, fmt.Errorf("request a new intermediate CA for cluster %q from the authority: %w", self, err)

@@ -38,7 +38,11 @@ func (i *Issuer) returning(a *authority, expired [][]byte, key crypto.PublicKey)
 	if v == nil {
 		return refuse(codes.Unauthenticated, fmt.Errorf("this cluster has no trust anchors yet"))
 	}
-	verified, late, err := v.VerifyExpired(chain, anchor.Client, MaxLate)
+	most := MaxLate
+	if i.config.Outage != nil {
+		most += i.config.Outage()
+	}
+	verified, late, err := v.VerifyExpired(chain, anchor.Client, most)
 	if err != nil {
 		return refuse(codes.Unauthenticated, err)
 	}

@@ -66,6 +66,8 @@ type Config struct {
 	// OwnAnchors is set if Verifier accepts only what this cluster's present and former intermediates have issued, however
 	// many those are. Former is then not used.
 	OwnAnchors bool
+	// Outage is how long this cluster recently could not issue certificates. It extends MaxLate. Nil means 0.
+	Outage func() time.Duration
 	// Life of a certificate; 0: ca.WorkloadLeafLife. Shorter means more signatures and a sooner end of a stolen key.
 	Life time.Duration
 	Now  func() time.Time // nil: time.Now

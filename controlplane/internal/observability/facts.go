@@ -40,7 +40,7 @@ func (c *Cluster) facts() *metric.Facts {
 		f.Exported, f.NotExported = status.Sent, status.Lost
 	}
 	if issuer := c.Membership.Issuer(); issuer != nil {
-		f.IntermediateEnds = issuer.Certificate.NotAfter
+		f.IntermediateIssued, f.IntermediateEnds = issuer.Certificate.NotBefore, issuer.Certificate.NotAfter
 	}
 	for _, p := range c.Proxies.Proxies() {
 		if namespace, instance, _ := strings.Cut(p.GetInstance(), "/"); p.GetConnected() {

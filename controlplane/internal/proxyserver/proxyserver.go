@@ -64,6 +64,8 @@ type Authority interface {
 	Issuer() *ca.Issuer
 	// Proxies verifies this cluster's proxies.
 	Proxies() *anchor.Verifier
+	// Outage is identity.Config.Outage.
+	Outage() time.Duration
 	Certificate(path string) (*tls.Certificate, error)
 }
 
@@ -111,6 +113,7 @@ func New(c Config) (*Server, error) {
 		CA:       func() *ca.Issuer { return s.authority().Issuer() },
 		Trust:    func() *mesh.Trust { return s.authority().Trust() },
 		Verifier: func() *anchor.Verifier { return s.authority().Proxies() },
+		Outage:   func() time.Duration { return s.authority().Outage() },
 		Signer:   func() identity.Signer { return s.leader().Delegate() },
 		Keep:     func(ctx context.Context, e identity.Issued) error { return s.leader().Keep(ctx, e) },
 	})

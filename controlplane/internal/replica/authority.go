@@ -99,6 +99,9 @@ func (a *authority) Trust() *mesh.Trust        { return a.data.Trust }
 func (a *authority) Issuer() *ca.Issuer        { return a.issuer }
 func (a *authority) Proxies() *anchor.Verifier { return a.verifier }
 
+// Outage returns 0, because only the leader knows it. A follower relays the renewals that may depend on it.
+func (a *authority) Outage() time.Duration { return 0 }
+
 // Certificate returns this replica's own certificate, and replaces it at half of its life. The path never changes.
 func (a *authority) Certificate(path string) (*tls.Certificate, error) {
 	if a.issuer == nil {

@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/identity"
 )
 
@@ -87,7 +88,7 @@ func (b *backend) Call(method string, stream grpc.ServerStream) error {
 // Issue signs here, except that only the leader has the bootstrap tokens, the SPIRE server and the shares.
 func (b *backend) Issue(ctx context.Context, r *workload.IssueRequest, local workloadrpc.IdentityServer) (*workload.IssueResponse, error) {
 	mayExceedShare := r.GetServiceAccountToken() != "" && b.nearLimit.Load() && time.Since(*b.heard.Load()) <= contactTimeout
-	if mayExceedShare || len(r.GetTokenId())+len(r.GetTokenSecret()) > 0 || b.authority.Load().data.Delegated {
+	if mayExceedShare || len(r.GetTokenId())+len(r.GetTokenSecret()) > 0 || b.authority.Load().data.Delegated || longExpired(r) {
 		leader, err := b.relay(ctx)
 		if err != nil {
 			return nil, err
@@ -101,6 +102,12 @@ func (b *backend) Issue(ctx context.Context, r *workload.IssueRequest, local wor
 		return nil, status.Error(codes.Unavailable, "this control plane replica has lost contact with the leader")
 	}
 	return response, err
+}
+
+// longExpired reports whether a request renews a certificate that only an outage of the cluster can excuse.
+func longExpired(r *workload.IssueRequest) bool {
+	chain, err := anchor.ParseChain(r.GetExpired())
+	return err == nil && len(chain) > 0 && time.Since(chain[0].NotAfter) > identity.MaxLate
 }
 
 // Keep queues a certificate for the leader's ledger.

@@ -73,6 +73,9 @@ func (c *CatchUp) Answered(member mesh.ClusterName) {
 	defer c.mu.Unlock()
 	c.turns.Answered(member)
 	delete(c.helpless, member)
+	if d := c.config.Membership.Roster().Current(); d != nil && d.Authority().Name == member {
+		c.config.Membership.RenewSoon() // a renewal may be overdue
+	}
 }
 
 // due gives a member that is to be asked now. The others wait: they may be up by then.

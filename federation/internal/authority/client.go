@@ -58,10 +58,10 @@ func (c *Client) authority(protocol string) (*grpc.ClientConn, error) {
 }
 
 // Renew asks the authority for a new intermediate. By the old one it is no member to anything but catching up, if the root
-// above that has ended.
+// above that has ended, or if it has expired.
 func (c *Client) Renew(ctx context.Context, csr []byte) ([][]byte, error) {
 	protocol := mesh.ALPNSync
-	if c.Membership.Issuing().Root == (mesh.RootID{}) {
+	if c.Membership.Issuing().Root == (mesh.RootID{}) || c.Membership.Expired() {
 		protocol = mesh.ALPNCatchUp
 	}
 	conn, err := c.authority(protocol)

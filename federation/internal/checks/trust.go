@@ -75,8 +75,8 @@ func checkRoot(d *document.Sealed, now time.Time) health.Check {
 }
 
 // checkCertificate is about this cluster's own certificate: whether it has a way back.
-func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) health.Check {
-	check := health.Check{ID: "certificate", Status: health.OK, Message: "the other members accept this cluster's certificate"}
+func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) (check health.Check) {
+	check = health.Check{ID: "certificate", Status: health.OK, Message: "the other members accept this cluster's certificate"}
 	issuer, d := c.Membership.Issuer(), c.Membership.Roster().Current()
 	if issuer == nil || d == nil {
 		check.Message = "none"
@@ -84,17 +84,13 @@ func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) he
 	}
 	self, _ := c.Membership.Self()
 	authorityName := d.Authority().Name
+	defer func() { check = withRenewal(check, issuer.Certificate, self, authorityName, now) }()
 	if self == authorityName {
 		check.Message = "this cluster is the authority and renews its own certificate"
 		return check
 	}
 	again := fmt.Sprintf("rejoin this cluster to the federation, which keeps the cluster's name and data; on the authority cluster (%s): isthmus cluster token create %s --rejoin; then on %s: isthmus cluster join --token -",
 		authorityName, self, self)
-	if end := issuer.Certificate.NotAfter; now.After(end) {
-		check.Status, check.Hint = health.Fail, again
-		check.Message = fmt.Sprintf("the intermediate CA certificate of cluster %q expired at %s, before it could be renewed", self, end.UTC().Format(time.RFC3339))
-		return check
-	}
 	if me, ok := d.Member(self); ok && d.Certified(me) == [32]byte{} {
 		check.Status, check.Hint = health.Fail, again
 		check.Message = fmt.Sprintf("cluster %q was unreachable when a forced rotation replaced the intermediate CA keys, so the other members will reject it when the rotation completes", self)
@@ -116,6 +112,9 @@ func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) he
 			check.Status, check.Hint = health.Fail, again
 		}
 		check.Message = "this cluster is cut off and cannot fetch the federation documents that it missed: " + strings.Join(said, "; ")
+		if c.Membership.Expired() { // earlier releases reject an expired intermediate CA
+			check.Message = "its intermediate CA has expired, so " + check.Message
+		}
 	case c.Membership.Issuing().Root == (mesh.RootID{}):
 		check.Status, check.Hint = health.Warn, fmt.Sprintf("renewal is retried automatically; check that the control plane of cluster %q is running", authorityName)
 		check.Message = "the root CA of this cluster's certificate was retired, and the authority cluster has not renewed the certificate yet"
