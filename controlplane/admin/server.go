@@ -32,6 +32,7 @@ import (
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/internal/rpc/transferadmin"
 	"isthmus.dev/isthmus/mesh"
@@ -195,6 +196,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Gateways != nil {
 		adminrpc.RegisterGatewaysServer(server, s.config.Gateways)
+	}
+	if addresses, ok := s.config.Gateways.(addressadmin.AddressesServer); ok {
+		addressadmin.RegisterAddressesServer(server, addresses)
 	}
 	if s.config.Drain != nil {
 		drainadmin.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})

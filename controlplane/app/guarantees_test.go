@@ -17,6 +17,7 @@ import (
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 )
 
@@ -46,7 +47,7 @@ func TestPortForMachinesServesNoAdminAPI(t *testing.T) {
 	for _, service := range []grpc.ServiceDesc{
 		adminrpc.Config_ServiceDesc, adminrpc.Mesh_ServiceDesc, adminrpc.Federation_ServiceDesc, adminrpc.Trust_ServiceDesc,
 		adminrpc.Machines_ServiceDesc, adminrpc.Secrets_ServiceDesc, adminrpc.Observers_ServiceDesc,
-		adminrpc.AdminCredentials_ServiceDesc, adminrpc.LocalGateway_ServiceDesc, drainadmin.Drain_ServiceDesc,
+		adminrpc.AdminCredentials_ServiceDesc, adminrpc.LocalGateway_ServiceDesc, drainadmin.Drain_ServiceDesc, addressadmin.Addresses_ServiceDesc,
 	} {
 		for _, method := range service.Methods {
 			name := "/" + service.ServiceName + "/" + method.MethodName

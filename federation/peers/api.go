@@ -57,9 +57,10 @@ func (c *Core) Leave(ctx context.Context, local bool) (burntUntil time.Time, err
 	return c.client.Leave(ctx, local)
 }
 
-// Move sets this cluster's gateway addresses (host:port) in the federation document.
+// Move sets this cluster's gateway addresses (host:port) and announces them. If the authority cluster cannot list them in the
+// federation document now, Run repeats the request.
 func (c *Core) Move(ctx context.Context, gateways []string) error {
-	return c.client.Move(ctx, gateways)
+	return c.addresses.Set(ctx, gateways)
 }
 
 // Rotate starts a root CA rotation, which then advances by itself; see [membership.Authority.Rotate].
@@ -183,7 +184,7 @@ func (c *Core) Connection(member mesh.ClusterName) grpc.ClientConnInterface {
 }
 
 // Checks returns the federation's part of `isthmus check`.
-func (c *Core) Checks() []Check { return c.checker.Checks() }
+func (c *Core) Checks() []Check { return append(c.checker.Checks(), c.addresses.Checks()...) }
 
 // Alarms returns the checks of root CAs and documents that need an operator's attention.
 func (c *Core) Alarms() []Check { return c.checker.Alarms() }

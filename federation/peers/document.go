@@ -23,10 +23,12 @@ func (c *Core) document() streams.DocumentVersion {
 // new member can come in.
 func (c *Core) followDocument(ctx context.Context) error {
 	documents, addresses := c.membership.Roster().Watch(ctx), c.gateways.Watch(ctx)
+	moves := c.config.State.moves.Moved(ctx)
 	for {
 		select {
 		case <-documents:
 		case <-addresses:
+		case <-moves:
 		}
 		if ctx.Err() != nil {
 			return nil

@@ -31,6 +31,7 @@ import (
 	"isthmus.dev/isthmus/federation/catchup"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/federation/internal/addresses"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/checks"
 	"isthmus.dev/isthmus/federation/internal/reach"
@@ -115,6 +116,7 @@ type Core struct {
 	membership *membership.Membership
 	tunnel     *tunnel.Server
 	gateways   *resolve.Book
+	addresses  *addresses.Service
 	believer   *catchup.Believer
 	publisher  *streams.Publisher
 	subscriber *streams.Subscriber
@@ -165,7 +167,7 @@ func New(config Config) (*Core, error) {
 		return nil, err
 	}
 	c.gossip, err = gossip.New(gossip.Config{
-		Trust: m.Trust, Sign: c.signGossip, Verify: c.verifyGossip, Log: c.log,
+		Trust: config.State.moves.Trust, Sign: c.signGossip, Verify: c.verifyGossip, Log: c.log,
 		Dial: func(ctx context.Context, member mesh.ClusterName) (net.Conn, error) {
 			return c.catchUp.Dial(ctx, member, mesh.ALPNGossip)
 		},
@@ -173,6 +175,7 @@ func New(config Config) (*Core, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.addresses = c.newAddresses(dialer)
 	c.believer = &catchup.Believer{Trust: m.Trust, Document: m.Roster().Current, Roots: m.Roster().Vouching}
 	c.tunnel, err = tunnel.NewServer(tunnel.Config{
 		Trust: m.Trust, Verifier: m.Verifier, Certificate: certificate, JoinCertificate: m.JoinCertificate,
@@ -252,6 +255,7 @@ func (c *Core) newStreams(folder string) (err error) {
 			var routes sync.WaitGroup
 			defer routes.Wait()
 			routes.Go(func() { c.relay.Follow(ctx, member, conn) })
+			routes.Go(func() { c.addresses.Announce(ctx, member, conn) })
 			c.telemetry.Follow(ctx, member, conn)
 		},
 		Send: func(ctx context.Context, updates ...mesh.Update) error {
@@ -288,6 +292,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.telemetry.Run(ctx) })
 	group.Go(func() error { return c.followLiveness(ctx) })
 	group.Go(func() error { return c.gateways.Run(ctx) })
+	group.Go(func() error { return c.addresses.Run(ctx) })
 	group.Go(func() error { return c.followDocument(ctx) })
 	group.Go(func() error {
 		return c.exporter.run(ctx, c.config.Watch(ctx), c.membership.Renewed(ctx), c.publisher.Known())

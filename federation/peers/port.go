@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/rpc/addresssync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
 	"isthmus.dev/isthmus/internal/rpc/transfersync"
@@ -34,8 +35,9 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	drainsync.RegisterDrainServer(members, newDrainServer(c))
 	relaysync.RegisterRelayServer(members, c.relay)
 	transfersync.RegisterSuccessorServer(members, c.transfer.Successor())
+	addresssync.RegisterAddressesServer(members, c.addresses.Server())
 	register := join.NewMemberService(join.MemberServiceConfig{
-		Verifier: m.Verifier, Trust: m.Trust, Registrar: m.Registrar, Log: c.log,
+		Verifier: m.Verifier, Trust: m.Trust, Registrar: c.addresses.Guard(m.Registrar), Log: c.log,
 	})
 	joinrpc.RegisterMembershipServer(members, register)
 	joiners := grpc.NewServer(append(join.ServerOptions(), wire.ServerOptions(c.log)...)...)

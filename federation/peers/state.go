@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"isthmus.dev/isthmus/federation/internal/addresses"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/resolve"
@@ -27,6 +28,7 @@ type StateConfig struct {
 type State struct {
 	records  *authority.Records
 	gateways *resolve.Book
+	moves    *addresses.Table
 }
 
 // Open reads the membership, the audit logs and the last known addresses of other clusters' gateways.
@@ -44,7 +46,12 @@ func Open(c StateConfig) (*State, error) {
 		return nil, err
 	}
 	m := s.Membership()
-	s.gateways = resolve.Open(resolve.Config{Dir: found, Trust: m.Trust, Watch: m.Roster().Watch, Log: log})
+	moves, err := store.OpenKept(filepath.Join(c.Dir, "federation", "addresses"), c.Keeper)
+	if err != nil {
+		return nil, err
+	}
+	s.moves = addresses.OpenTable(moves, m.Trust, log)
+	s.gateways = resolve.Open(resolve.Config{Dir: found, Trust: s.moves.Trust, Watch: s.moves.Watch, Log: log})
 	return s, nil
 }
 

@@ -74,7 +74,7 @@ func (o *Federation) Status(context.Context, *adminpb.StatusRequest) (*adminpb.S
 		Ready: snapshot.Ready && snapshot.Trust != nil, Version: version.String(),
 		WorkloadSocket: o.WorkloadSocket, MetricsSocket: o.MetricsAddress, PrometheusUrl: o.PrometheusURL,
 	}
-	trust := o.membership.Trust()
+	trust := o.Peers.Addresses().Trust()
 	if trust == nil {
 		return status, nil
 	}
@@ -264,7 +264,7 @@ func observing(told map[mesh.ClusterName]stream.Status) *adminpb.Observing {
 // ListClusters lists the members in the order of their admission: the document says who belongs, streams and gossip
 // say who lives.
 func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest) (*adminpb.ListClustersResponse, error) {
-	trust := o.membership.Trust()
+	trust := o.Peers.Addresses().Trust()
 	if trust == nil {
 		return &adminpb.ListClustersResponse{}, nil
 	}
@@ -296,6 +296,9 @@ func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]goss
 	drained := clusterdrain.Members(o.State.Snapshot())
 	for _, member := range o.membership.Roster().Current().Members { // who is blocked is not in trust
 		m := &member.Member
+		if inUse, ok := trust.Member(m.Name); ok {
+			m = inUse
+		}
 		c := &adminpb.Cluster{
 			Name: string(m.Name), Role: role(m), Region: m.Region, Gateways: addresses(m), Self: m.Name == trust.Self,
 			State: string(gossip.Ready), DocumentSeq: trust.Seq, Namespaces: m.Namespaces, WireVersion: reports[m.Name].WireVersion,

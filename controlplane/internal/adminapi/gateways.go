@@ -8,20 +8,28 @@ import (
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/peers"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rpc/addressadmin"
+	"isthmus.dev/isthmus/mesh"
 )
 
-// Gateways implements adminrpc.GatewaysServer.
+// Gateways implements adminrpc.GatewaysServer and addressadmin.AddressesServer.
 type Gateways struct {
 	adminrpc.UnimplementedGatewaysServer
+	addressadmin.UnimplementedAddressesServer
 	// Find is platform.Cluster.Gateways.
 	Find  func(ctx context.Context, given []string) ([]string, error)
 	Peers *peers.Core
 }
 
-// SetGateways publishes this cluster's addresses in the federation document.
+// SetGateways sets this cluster's addresses.
 func (g Gateways) SetGateways(ctx context.Context, r *adminrpc.GatewayAddresses) (*adminrpc.GatewayAddresses, error) {
 	if _, err := document.ParseGateways(r.GetAddresses()); err != nil {
 		return nil, hint.Code(err, "usage")
+	}
+	if len(r.GetAddresses()) > 0 { // before Find, which stops following the Kubernetes Service
+		if err := g.Peers.Addresses().CheckOwn(ctx, r.GetAddresses()); err != nil {
+			return nil, err
+		}
 	}
 	addresses, err := g.Find(ctx, r.GetAddresses())
 	if err != nil {
@@ -31,4 +39,26 @@ func (g Gateways) SetGateways(ctx context.Context, r *adminrpc.GatewayAddresses)
 		return nil, hint.Wrap(hint.Code(errors.New("no gateway address was given"), "usage"), "for example: isthmus cluster set-gateway 192.0.2.10:15443")
 	}
 	return &adminrpc.GatewayAddresses{Addresses: addresses}, g.Peers.Move(ctx, addresses)
+}
+
+// GatewayPublication reports whether the authority cluster has accepted this cluster's addresses.
+func (g Gateways) GatewayPublication(context.Context, *addressadmin.GatewayPublicationRequest) (*addressadmin.GatewayPublicationResponse, error) {
+	out := &addressadmin.GatewayPublicationResponse{}
+	if err := g.Peers.Addresses().Pending(); err != nil {
+		out.Pending = err.Error()
+	}
+	return out, nil
+}
+
+// OverrideGateways sets or removes the addresses at which this cluster reaches another member.
+func (g Gateways) OverrideGateways(ctx context.Context, r *addressadmin.OverrideGatewaysRequest) (*addressadmin.OverrideGatewaysResponse, error) {
+	result, err := g.Peers.Addresses().Override(ctx, mesh.ClusterName(r.GetCluster()), r.GetAddresses())
+	if err != nil {
+		return nil, err
+	}
+	out := &addressadmin.OverrideGatewaysResponse{Addresses: result.InUse}
+	if result.Unreachable != nil {
+		out.Unreachable = result.Unreachable.Error()
+	}
+	return out, nil
 }

@@ -13,8 +13,9 @@ import (
 	"isthmus.dev/isthmus/trust/store"
 )
 
-// movedEvery is how often it is looked whether the gateways are reached elsewhere: where a load balancer is made anew, it has another address.
-const movedEvery = 10 * time.Second
+// The gateways' Service is read every movedEvery, because a recreated load balancer has another address. A NodePort Service
+// also needs the list of nodes, so the pause is 50 times as long as the last read took, up to movedAtLeastEvery.
+const movedEvery, movedAtLeastEvery = 2 * time.Second, 10 * time.Second
 
 // gatewaysFile is there when a person has said where the gateways are: then they are there.
 const gatewaysFile = "gateways"
@@ -51,15 +52,17 @@ func (g gateways) Gateways(ctx context.Context, said []string) ([]string, error)
 
 // follow has the federation know where the Service of the gateways is reached, until ctx ends.
 func (g gateways) follow(ctx context.Context, move func(context.Context, []string) error) error {
-	said := ""
-	for backoff.Sleep(ctx, movedEvery) {
+	said, pause := "", movedEvery
+	for backoff.Sleep(ctx, pause) {
 		if g.state.Snapshot().Trust == nil {
 			continue
 		}
 		if _, err := g.leaders.Read(gatewaysFile); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
+		began := time.Now()
 		found, pending, err := g.find(ctx)
+		pause = min(max(50*time.Since(began), movedEvery), movedAtLeastEvery)
 		if err == nil && (pending != "" || len(found) == 0) {
 			continue // it may be back in a moment, with the address that it had
 		} else if err == nil {

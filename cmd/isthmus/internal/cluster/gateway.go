@@ -2,26 +2,39 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 )
 
 func newClusterSetGateway(g *cli.Globals) *cobra.Command {
-	return &cobra.Command{
+	var member string
+	command := &cobra.Command{
 		Use:   "set-gateway [HOST:PORT...]",
 		Short: "Change the addresses at which other clusters reach this one",
-		Long: `Replaces this cluster's east-west gateway addresses in the federation document. The authority cluster
-must be reachable. Keep the old addresses working until 'isthmus cluster list' shows the new ones in
-every cluster. On plain machines, the gateway listens on the ports of these addresses.
+		Long: `Replaces this cluster's east-west gateway addresses and announces them to the other members, which
+keep the old addresses until a new one responds. If the authority cluster is down, the federation
+document is updated when it returns. On plain machines, the gateway listens on the ports of these
+addresses.
 
 On Kubernetes, the addresses then no longer follow the Service isthmus-gateway. Run the command
-without arguments to follow it again.`,
-		Example: "  isthmus cluster set-gateway 192.0.2.10:15443 192.0.2.11:15443",
+without arguments to follow it again.
+
+With --for, the command overrides another member's addresses in this cluster only. Without addresses,
+it removes the override. An override also ends when the federation document lists new addresses for
+the member, or when it stops working and the member announces new ones.`,
+		Example: `  isthmus cluster set-gateway 192.0.2.10:15443 192.0.2.11:15443
+  isthmus cluster set-gateway --for west 198.51.100.7:15443`,
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), g.Timeout)
 			defer cancel()
@@ -30,13 +43,55 @@ without arguments to follow it again.`,
 				return err
 			}
 			defer conn.Close()
-			set, err := adminrpc.NewGatewaysClient(conn).SetGateways(ctx, &adminrpc.GatewayAddresses{Addresses: args})
-			if err != nil {
-				return err
+			if c.Flags().Changed("for") { // an empty value must not move this cluster
+				return overrideGateways(ctx, g, conn, member, args)
 			}
-			return g.Printer.Print(output.View{Doc: map[string][]string{"gateways": set.GetAddresses()}, Names: set.GetAddresses(), Text: func(p *output.Printer) {
-				p.Printf("other clusters reach this one at %s\n", output.Clean(strings.Join(set.GetAddresses(), ", ")))
-			}})
+			return setGateways(ctx, g, conn, args)
 		},
 	}
+	command.Flags().StringVar(&member, "for", "", "override the addresses of the member `NAME` in this cluster only")
+	return command
+}
+
+func setGateways(ctx context.Context, g *cli.Globals, conn grpc.ClientConnInterface, addresses []string) error {
+	set, err := adminrpc.NewGatewaysClient(conn).SetGateways(ctx, &adminrpc.GatewayAddresses{Addresses: addresses})
+	if err != nil {
+		return err
+	}
+	// Release 0.3.0 lacks this RPC, and succeeds only with the authority cluster.
+	published, err := addressadmin.NewAddressesClient(conn).GatewayPublication(ctx, &addressadmin.GatewayPublicationRequest{})
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return err
+	}
+	doc := map[string]any{"gateways": set.GetAddresses(), "published": published.GetPending() == ""}
+	return g.Printer.Print(output.View{Doc: doc, Names: set.GetAddresses(), Text: func(p *output.Printer) {
+		p.Printf("other clusters reach this one at %s\n", output.Clean(strings.Join(set.GetAddresses(), ", ")))
+		if why := published.GetPending(); why != "" {
+			p.Progressf("each member uses the addresses once they respond; the federation document is updated later: %s", output.Clean(why))
+		}
+	}})
+}
+
+func overrideGateways(ctx context.Context, g *cli.Globals, conn grpc.ClientConnInterface, member string, addresses []string) error {
+	request := &addressadmin.OverrideGatewaysRequest{Cluster: member, Addresses: addresses}
+	set, err := addressadmin.NewAddressesClient(conn).OverrideGateways(ctx, request)
+	if status.Code(err) == codes.Unimplemented {
+		return hint.Wrap(errors.New("this cluster's control plane does not support --for"), "upgrade the control plane")
+	} else if err != nil {
+		return err
+	}
+	inUse := append([]string{}, set.GetAddresses()...)
+	doc := map[string]any{"cluster": member, "gateways": inUse, "override": len(addresses) > 0}
+	return g.Printer.Print(output.View{Doc: doc, Names: inUse, Text: func(p *output.Printer) {
+		at := output.Clean(strings.Join(inUse, ", "))
+		if len(addresses) == 0 {
+			p.Printf("%s has no override; its addresses are: %s\n", member, at)
+			return
+		}
+		p.Printf("this cluster reaches %s at %s\n", member, at)
+		if why := set.GetUnreachable(); why != "" {
+			p.Progressf("warning: %s does not respond there yet: %s", member, output.Clean(why))
+		}
+		p.Progressf("to remove the override, run: isthmus cluster set-gateway --for %s", member)
+	}})
 }

@@ -1,0 +1,26 @@
+package peers
+
+import (
+	"context"
+
+	"isthmus.dev/isthmus/federation/internal/addresses"
+	"isthmus.dev/isthmus/federation/tunnel"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// Addresses returns the service for the gateway addresses that the federation document does not list.
+func (c *Core) Addresses() *addresses.Service { return c.addresses }
+
+func (c *Core) newAddresses(dialer *tunnel.Dialer) *addresses.Service {
+	return addresses.New(addresses.Config{
+		Table: c.config.State.moves, Documents: c.membership.Roster().Watch, OnLoopback: c.gateways.OnLoopback, Resolve: c.gateways.Resolve,
+		Publish: c.client.Move, Streams: c.Streams, Gossip: c.Members, Redial: c.subscriber.Nudge, Log: c.log,
+		Handshake: func(ctx context.Context, member mesh.ClusterName, at mesh.Gateway) error {
+			conn, err := dialer.Through(at).Dial(ctx, member, mesh.ALPNSync)
+			if err == nil {
+				_ = conn.Close() // the handshake is the result
+			}
+			return err
+		},
+	})
+}
