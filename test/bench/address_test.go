@@ -15,8 +15,8 @@ import (
 // schedule. The old address drops all packets from then on. In the rows "late", the new one accepts connections only 15 s
 // after `cluster set-gateway`. It needs root or `unshare -Ur`.
 //
-//	recovered-s   from the new address accepting connections until the last failed request was due, or the first
-//	              successful one finished, whichever is later
+//	recovered-s   from the new address accepting connections until the last failed request was due, and the last
+//	              one that had to wait has finished
 //	failed        requests without a complete 200 response, from the loss of the old address
 //	after-pN-ms   latency of the requests that were due after the recovery
 func BenchmarkNewAddress(b *testing.B) {
@@ -90,6 +90,7 @@ func (l *loadBalancer) replace(b *testing.B, delay time.Duration) (accepting tim
 }
 
 func measureNewAddress(b *testing.B, run *testbed.Run, replace func() time.Time) {
+	const stalled = 1500 * time.Millisecond // a second more than the slow POSTs take
 	f, busy := figures{}, load()
 	succeeded := func(r traffic.Request) bool { return r.Err == "" }
 	steady := func(since time.Time) func(traffic.Requests) bool {
@@ -103,15 +104,14 @@ func measureNewAddress(b *testing.B, run *testbed.Run, replace func() time.Time)
 	run.Await(b, "requests to succeed again", steady(accepting))
 	all := run.Stop(b).Requests.Since(began)
 
-	recovered := time.Now()
-	for _, r := range all.Since(accepting).Where(succeeded) {
-		if end := finished(r); end.Before(recovered) {
-			recovered = end
+	recovered := accepting
+	for _, r := range all {
+		end := r.Due
+		if succeeded(r) {
+			end = finished(r)
 		}
-	}
-	for _, r := range all.Failed() {
-		if r.Due.After(recovered) {
-			recovered = r.Due
+		if (!succeeded(r) || end.Sub(r.Due) > stalled) && end.After(recovered) {
+			recovered = end
 		}
 	}
 	f.add("recovered s", recovered.Sub(accepting).Seconds())
