@@ -27,6 +27,7 @@ import (
 	pb "isthmus.dev/isthmus/api/audit"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rootkey"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -269,8 +270,13 @@ func (l *Log) writeBatch(batch []*request) error {
 		next, r.seq = next.with(made), made.Seq
 	}
 	if next.size > l.most {
-		var err error
-		if next, err = next.shorten(l.most, now, l.config.Sign); err != nil {
+		short, err := next.shorten(l.most, now, l.config.Sign)
+		switch {
+		case err == nil:
+			next = short
+		case hint.CodeOf(err) == rootkey.CodeUnavailable && next.size <= l.most+l.most/4:
+			// The checkpoint can wait for the key store, so that blocks and drains work meanwhile. Members accept twice the limit.
+		default:
 			return err
 		}
 	}
