@@ -89,6 +89,14 @@ func (m *Membership) RootKeyLocation(id mesh.RootID) string {
 	return ""
 }
 
+// RootKeyError returns why the external key of a root CA cannot sign, or nil. It may wait 2 s for the key store.
+func (m *Membership) RootKeyError(id mesh.RootID) error {
+	if s := m.standing.Load(); s != nil && s.roots[id] != nil {
+		return rootkey.Health(s.roots[id].Signer)
+	}
+	return nil
+}
+
 // CheckRootKeys reports whether the authority's external keys can sign, and whether the key is where the configuration
 // puts new ones. It may make a test signature with each, and takes no lock.
 func (m *Membership) CheckRootKeys() []health.Check {
@@ -103,7 +111,7 @@ func (m *Membership) CheckRootKeys() []health.Check {
 	failures := make([]error, len(roots))
 	var probes sync.WaitGroup
 	for i, r := range roots {
-		probes.Go(func() { failures[i] = rootkey.Probe(r.Signer) })
+		probes.Go(func() { failures[i] = rootkey.Health(r.Signer) })
 	}
 	probes.Wait()
 	check := health.Check{ID: "root-key", Status: health.Warn}

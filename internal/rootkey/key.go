@@ -22,6 +22,8 @@ const (
 	probeValid = 15 * time.Second
 	// minPause is the shortest time for which a failure is repeated without asking the store.
 	minPause = time.Second
+	// healthWait limits how long a status request waits for a store.
+	healthWait = 2 * time.Second
 )
 
 // Key is a crypto.Signer whose private key is in a Store.
@@ -32,10 +34,12 @@ type Key struct {
 	timeout            time.Duration
 	bound              time.Time
 
-	mu sync.Mutex // guards failure and until; never held during a request
+	mu sync.Mutex // guards what follows; never held during a request
 	// failure is the result of the last request, and until is when that result expires.
 	failure error
 	until   time.Time
+	// probed is closed when the probe that Health started has ended; nil if none is running.
+	probed chan struct{}
 }
 
 // Public implements crypto.Signer.
@@ -113,7 +117,7 @@ func notConfigured(kind string) error {
 	case Vault:
 		fix = "set --vault-address and --vault-transit-key (Helm: vault.address, vault.transitKeys) on this cluster's control plane"
 	case Command:
-		fix = "set --root-key-command (Helm: rootKey.command) on this cluster's control plane"
+		fix = "set --root-key-command (Helm: rootCA.signerCommand) on this cluster's control plane"
 	}
 	return hint.Wrap(hint.Code(fmt.Errorf("this control plane has no key store of kind %q", kind), CodeNotConfigured), fix)
 }
@@ -131,4 +135,33 @@ func Probe(key crypto.Signer) error {
 	digest := sha256.Sum256([]byte("isthmus root key probe\x00" + rand.Text()))
 	_, err := key.Sign(rand.Reader, digest[:], crypto.SHA256)
 	return err
+}
+
+// Health is Probe for status requests: they share one test signature, and wait at most 2 s for it.
+func Health(key crypto.Signer) error {
+	k, ok := key.(*Key)
+	if !ok {
+		return Probe(key)
+	}
+	k.mu.Lock()
+	if k.probed == nil {
+		k.probed = make(chan struct{})
+		go func() { // ends within the key's timeout
+			_ = Probe(k) // the result is in k.failure
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			close(k.probed)
+			k.probed = nil
+		}()
+	}
+	probed := k.probed
+	k.mu.Unlock()
+	select {
+	case <-probed:
+	case <-time.After(healthWait):
+		return unavailable(fmt.Errorf("root CA key %s is slow or unreachable: no response within %s", k.location, healthWait))
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.failure
 }
