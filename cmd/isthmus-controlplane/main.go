@@ -101,6 +101,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.TextVar(&inside.ClusterDomain, "cluster-domain", inside.ClusterDomain, "with --kubernetes, the DNS `domain` of the cluster's Services (default cluster.local)")
 	f.StringVar(&inside.EdgePorts, "edge-ports", "", "with --kubernetes, the ports FIRST-LAST at which the edge proxy listens for imports (default 20000-29999)")
 	f.IntVar(&inside.GatewayReplicas, "gateway-replicas", 0, "with --kubernetes, provision Gateways in this process, with this many pods each; needs the RBAC permissions of the provisioner command, so prefer that (default: provision nothing)")
+	f.StringVar(&inside.CertManagerIssuer, "cert-manager-issuer", "", "with --kubernetes, the cert-manager issuer that certifies the root CA, as `KIND[.GROUP]/NAME` (default: none)")
 	f.StringVar(&inside.Pod, "pod", "", "with --kubernetes, the name of this pod")
 	f.TextVar(&inside.Address, "pod-ip", netip.Addr{}, "with --kubernetes, the IP address at which gateways reach this pod")
 	f.StringVar(&inside.Sidecar.Image, "proxy-image", "", "with --kubernetes, the image of injected sidecars")

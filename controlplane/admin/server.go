@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
+	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 	"isthmus.dev/isthmus/internal/rpc/transferadmin"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -98,6 +99,8 @@ type Config struct {
 	Gateways adminrpc.GatewaysServer
 	// Drain moves traffic away from this cluster. It may be nil.
 	Drain *clusterdrain.Controller
+	// Roots has a corporate CA certify the root CAs. It may be nil.
+	Roots rootadmin.RootCertificationServer
 	// Transfer moves the role of the authority. It may be nil.
 	Transfer transferadmin.TransferServer
 	// Machines enrolls machines. It may be nil.
@@ -202,6 +205,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Drain != nil {
 		drainadmin.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
+	}
+	if s.config.Roots != nil {
+		rootadmin.RegisterRootCertificationServer(server, s.config.Roots)
 	}
 	if s.config.Transfer != nil {
 		transferadmin.RegisterTransferServer(server, s.config.Transfer)

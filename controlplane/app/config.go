@@ -97,6 +97,8 @@ type Kubernetes struct {
 	EdgePorts string
 	// GatewayReplicas is the initial size of the Deployment that each Gateway API Gateway gets; 0 provisions none.
 	GatewayReplicas int
+	// CertManagerIssuer, KIND[.GROUP]/NAME, certifies the root CAs; empty means none.
+	CertManagerIssuer string
 }
 
 // Declaration specifies a federation to found (Name, Cluster) or to join (JoinTokenSecret), and this cluster's Region.
@@ -141,6 +143,9 @@ func (c Config) Validate() error {
 		if err := transport.CheckListen(c.AdminListen); err != nil {
 			return fmt.Errorf("--admin-listen: %w", err)
 		}
+	}
+	if err := c.validateRootIssuer(); err != nil {
+		return err
 	}
 	if err := c.RootKey.Validate(); err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
+	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 )
 
 func founded(t *testing.T) *administered {
@@ -48,6 +49,7 @@ func TestPortForMachinesServesNoAdminAPI(t *testing.T) {
 		adminrpc.Config_ServiceDesc, adminrpc.Mesh_ServiceDesc, adminrpc.Federation_ServiceDesc, adminrpc.Trust_ServiceDesc,
 		adminrpc.Machines_ServiceDesc, adminrpc.Secrets_ServiceDesc, adminrpc.Observers_ServiceDesc,
 		adminrpc.AdminCredentials_ServiceDesc, adminrpc.LocalGateway_ServiceDesc, drainadmin.Drain_ServiceDesc, addressadmin.Addresses_ServiceDesc,
+		rootadmin.RootCertification_ServiceDesc,
 	} {
 		for _, method := range service.Methods {
 			name := "/" + service.ServiceName + "/" + method.MethodName

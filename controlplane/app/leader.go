@@ -104,6 +104,7 @@ func (r *process) lead(ctx context.Context) error {
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
 		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
+		Roots: adminapi.Roots{Peers: core},
 	})
 	proxies.Activate()
 	return platform.Run(ctx, platform.Elected{}, append(
@@ -190,6 +191,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 	return peers.New(peers.Config{
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
 		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer, PreviewDrain: drain.For,
+		RootIssuer: c.rootIssuer(settings),
 		View: func() (catalog.View, bool) {
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{

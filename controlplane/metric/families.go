@@ -105,6 +105,8 @@ var families = []family{
 		})},
 
 	{"isthmus_trust_root_expiry_timestamp_seconds", "Expiry time of each root CA of the federation.", []string{"root_id"}, gauge, roots},
+	{"isthmus_trust_corporate_expiry_timestamp_seconds", "Earliest expiry time in the active root CA's corporate chain.", nil, gauge, corporateExpiry},
+	{"isthmus_trust_corporate_renewal_timestamp_seconds", "Time from which the renewal of that chain is overdue.", nil, gauge, corporateRenewal},
 	{"isthmus_trust_intermediate_expiry_timestamp_seconds", "Expiry time of this cluster's intermediate CA.", nil, gauge, func(f *Facts, emit emit) {
 		at(f.IntermediateEnds, emit)
 	}},

@@ -15,6 +15,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 
+	docpb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/observe"
@@ -57,7 +58,10 @@ func busy() *Facts {
 			},
 		},
 		Document: &document.Sealed{Document: &document.Document{
-			Version: document.Version{Seq: 12}, Roots: []document.Root{{Certificate: &x509.Certificate{NotAfter: at(5000)}, ID: mesh.RootID{0xab}}},
+			Version: document.Version{Seq: 12}, CrossRequired: true, Roots: []document.Root{{
+				Certificate: &x509.Certificate{NotAfter: at(5000)}, ID: mesh.RootID{0xab}, State: docpb.Root_ACTIVE,
+				Cross: []*x509.Certificate{{NotBefore: at(0), NotAfter: at(4000)}}, CrossSource: "issuer",
+			}},
 			Rotation: &rotation.Rotation{Phase: rotation.Soak, Started: at(50)},
 		}},
 		Followed: rotation.Proxies{Total: 10, Drained: 5, Nacked: 1, Away: 1}, IntermediateEnds: at(4000), RotationDue: at(4500), Series: 30, Bytes: 4096,

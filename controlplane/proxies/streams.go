@@ -53,6 +53,8 @@ type StreamsConfig struct {
 	// Basis and Reissue are the fields of [Config].
 	Basis   func() identity.Basis
 	Reissue func(context.Context) <-chan struct{}
+	// Chain identifies what proxies present above their intermediate CA. They renew when it changes. It may be nil.
+	Chain func() string
 }
 
 // Streams serves workloadrpc.Health on one replica. It holds the agents' streams across changes of leader, and repeats their
@@ -165,12 +167,19 @@ func (a *agentStream) setOrder(o Order) {
 	}
 }
 
+func (s *Streams) chain() string {
+	if s.config.Chain == nil {
+		return ""
+	}
+	return s.config.Chain()
+}
+
 // sendOrders sends the basis of new certificates and the stream's order, at the start and after each change, until ctx ends.
 // The agent renews a certificate that has another basis.
 func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_ReportServer, a *agentStream) {
 	var sentBasis identity.Basis
 	var sentOrder Order
-	reissue := s.config.Reissue(ctx)
+	reissue, chain := s.config.Reissue(ctx), s.chain()
 	for first := true; ; first = false {
 		select {
 		case _, open := <-reissue:
@@ -178,6 +187,10 @@ func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_Repo
 				return
 			}
 		case <-a.ordered:
+		}
+		if now := s.chain(); now != chain {
+			chain = now
+			s.locked(func() { a.setOrder(Order{Unrecorded: a.last.GetSecrets().GetSerial()}) })
 		}
 		a.mu.Lock()
 		order := a.order

@@ -19,6 +19,8 @@ type Trust struct {
 	Clusters []TrustCluster `json:"clusters"`
 	Burnt    []Burnt        `json:"burnt"`
 	Alarms   []Alarm        `json:"alarms"`
+	// Issuer certifies the root CAs automatically; empty if there is none.
+	Issuer string `json:"issuer"`
 }
 
 // Rotation is one that is under way.
@@ -44,6 +46,16 @@ type Root struct {
 	State   string    `json:"state"` // active, published, tainted
 	Ends    time.Time `json:"ends"`
 	Bridged bool      `json:"bridged"`
+	// Key is where the private key is; empty except on the authority.
+	Key string `json:"key"`
+	// Chain is the certificate from a corporate CA, then the CAs above it.
+	Chain []certificate `json:"chain"`
+}
+
+type certificate struct {
+	Subject string    `json:"subject"`
+	Issuer  string    `json:"issuer"`
+	Ends    time.Time `json:"ends"`
 }
 
 // TrustCluster is how far one cluster is.
@@ -57,6 +69,8 @@ type TrustCluster struct {
 	// Proxies is null where the cluster has not told.
 	Proxies  *TrustProxies `json:"proxies"`
 	LeafEnds *time.Time    `json:"leafEnds"` // when the last certificate of a proxy ends
+	// CAEnds is when its intermediate CA expires; null if unknown.
+	CAEnds *time.Time `json:"caEnds"`
 	// ReportedSeconds is how long ago it has told; null: never.
 	ReportedSeconds *float64 `json:"reportedSeconds"`
 }
@@ -84,6 +98,7 @@ type Alarm struct {
 // TrustOf shows it; document is its version.
 func TrustOf(t *admin.TrustStatusResponse, document string) Trust {
 	out := Trust{Authority: t.GetAuthority(), Phase: t.GetPhase(), Document: document, Roots: []Root{}, Clusters: []TrustCluster{}, Burnt: []Burnt{}, Alarms: []Alarm{}}
+	out.Issuer = t.GetIssuer()
 	if r := t.GetRotation(); r != nil {
 		out.Rotation = &Rotation{Started: at(r.GetStartedUnix()), Forced: r.GetForced(), Paused: r.GetPaused(), WaitingFor: []Blocking{}}
 		for _, w := range t.GetGate().GetWaitingFor() {
@@ -95,12 +110,19 @@ func TrustOf(t *admin.TrustStatusResponse, document string) Trust {
 		}
 	}
 	for _, r := range t.GetRoots() {
-		out.Roots = append(out.Roots, Root{r.GetRootId(), r.GetState(), at(r.GetNotAfterUnix()), r.GetBridged()})
+		chain := []certificate{}
+		for _, c := range r.GetChain() {
+			chain = append(chain, certificate{c.GetSubject(), c.GetIssuer(), at(c.GetNotAfterUnix())})
+		}
+		out.Roots = append(out.Roots, Root{r.GetRootId(), r.GetState(), at(r.GetNotAfterUnix()), r.GetBridged(), r.GetKeyLocation(), chain})
 	}
 	for _, c := range t.GetClusters() {
 		one := TrustCluster{Name: c.GetName(), State: c.GetState(), Health: trustHealth(c.GetState()), Document: c.GetDocumentSeq(), Root: c.GetRootId(), CA: c.GetCa()}
 		if c.GetLastLeafEndsUnix() > 0 {
 			one.LeafEnds = new(at(c.GetLastLeafEndsUnix()))
+		}
+		if c.GetIntermediateNotAfterUnix() > 0 {
+			one.CAEnds = new(at(c.GetIntermediateNotAfterUnix()))
 		}
 		if c.GetReportedSecondsAgo() >= 0 {
 			p := c.GetProxies()

@@ -97,6 +97,16 @@ groups:
       description: "Rotate the root CA with isthmus trust rotate on the authority cluster."
       runbook: docs/reference/alerts.md#isthmusrootexpires
 
+  # The control plane computes the time, because an automatic issuer may grant only days.
+  - alert: IsthmusCorporateCertificateExpires
+    expr: time() - min(isthmus_trust_corporate_renewal_timestamp_seconds) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The root CA's certificate from the corporate CA is missing or needs renewal"
+      description: "Without it, clients that trust only the corporate root reject workloads. Run isthmus check on the authority cluster."
+      runbook: docs/reference/alerts.md#isthmuscorporatecertificateexpires
+
   # An intermediate CA is valid for 90 days and is renewed after 30.
   - alert: IsthmusIntermediateExpires
     expr: isthmus_trust_intermediate_expiry_timestamp_seconds - time() < 30 * 86400

@@ -79,6 +79,17 @@ tests:
     exp_samples: [{labels: '{alertname="IsthmusClocksApart",member="west"}', value: 1}]
   - {eval_time: 15m, expr: 'ALERTS{alertname="IsthmusClocksApart",alertstate="firing"}', exp_samples: []}
 
+- name: the corporate certificate is overdue at minute 10, and is renewed at minute 31
+  interval: 1m
+  input_series:
+  - {series: 'isthmus_trust_corporate_renewal_timestamp_seconds{cluster="east"}', values: 600x30 7776000x10}
+  promql_expr_test:
+  - {eval_time: 9m, expr: 'ALERTS', exp_samples: []}
+  - eval_time: 20m
+    expr: sum by (alertname) (ALERTS{alertstate="firing"})
+    exp_samples: [{labels: '{alertname="IsthmusCorporateCertificateExpires"}', value: 1}]
+  - {eval_time: 35m, expr: 'ALERTS', exp_samples: []}
+
 - name: two roots, a signing key and a proxy's certificate come to their ends; the key is renewed after ten minutes
   interval: 1m
   input_series: # 300 days; ten years; 20 days, then 90; 3 hours

@@ -64,6 +64,19 @@ rootCA:
   # [Rotate the root CA](../operations/certificates.md#rotate-on-a-schedule) when it reaches this age: hours, days, weeks or years from `1h` to `5y`, such as `90d`. Empty means never.
   # @schema {pattern: "^([1-9][0-9]{0,4}[hdwy])?$"}
   rotationInterval: ""
+  # Have cert-manager [certify the root CA](../tasks/corporate-ca.md#certify-automatically).
+  certManager:
+    # The issuer, as in a Certificate.
+    issuerRef:
+      # Its name. Empty turns this off.
+      # @schema {pattern: "^([a-z0-9]([a-z0-9.-]*[a-z0-9])?)?$"}
+      name: ""
+      # Its kind. An Issuer must be in `isthmus-system`.
+      # @schema {pattern: "^[A-Z][A-Za-z0-9]*$"}
+      kind: Issuer
+      # Its API group.
+      # @schema {pattern: "^[a-z0-9.-]+$"}
+      group: cert-manager.io
 
 # The leader election of the control plane.
 leaderElection:

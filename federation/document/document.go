@@ -21,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -77,6 +78,9 @@ type Root struct {
 	// Bridge is this root's name and key, certified by the root before it: as the last certificate of a chain it leads who
 	// does not know this root to the one it knows. Nil but in a rotation to this root.
 	Bridge *x509.Certificate
+	// Cross is this root's certificate from a corporate CA, if any. CrossSource names the automatic issuer that returned it.
+	Cross       crosscert.Chain
+	CrossSource string
 }
 
 // Member is one cluster.
@@ -117,6 +121,8 @@ type Document struct {
 	Closed uint64
 	Notes  Notes
 	Links  []Link // in the order in which they were made
+	// CrossRequired is set while every root is to have a certificate from a corporate CA.
+	CrossRequired bool
 
 	lostKeys []Burnt // see LostKeys
 }
@@ -215,9 +221,10 @@ func (d *Document) encode() ([]byte, error) {
 	out := &pb.Document{
 		Federation: string(d.Federation), Term: d.Version.Term, Seq: d.Version.Seq, PrevHash: d.PrevHash,
 		IssuedUnix: d.Issued.Unix(), MinVersion: d.MinVersion, Epoch: d.Epoch, Rotation: encodeRotation(d.Rotation), ClosedEpoch: d.Closed,
+		CertificationRequired: d.CrossRequired,
 	}
 	for _, r := range d.Roots {
-		w := &pb.Root{Certificate: r.Certificate.Raw, State: r.State}
+		w := &pb.Root{Certificate: r.Certificate.Raw, State: r.State, CrossChain: crosscert.DER(r.Cross), CrossSource: r.CrossSource}
 		if r.Bridge != nil {
 			w.Bridge = r.Bridge.Raw
 		}
@@ -268,6 +275,7 @@ func decode(payload []byte) (*Document, error) {
 	d := &Document{
 		Federation: mesh.FederationName(in.Federation), Version: Version{in.Term, in.Seq}, PrevHash: in.PrevHash,
 		Issued: time.Unix(in.IssuedUnix, 0).UTC(), MinVersion: in.MinVersion, Epoch: in.Epoch, Closed: in.ClosedEpoch,
+		CrossRequired: in.CertificationRequired,
 	}
 	if in.MinVersion > WireVersion {
 		err := fmt.Errorf("federation document %s requires wire version %d, but this release supports %d", d.Version, in.MinVersion, WireVersion)
@@ -329,6 +337,9 @@ func decodeRoot(r *pb.Root) (Root, error) {
 		return Root{}, fmt.Errorf("root: %w", err)
 	}
 	root, err := NewRoot(cert, r.GetState())
+	if err == nil {
+		root.decodeCross(r)
+	}
 	if err == nil && len(r.GetBridge()) > 0 {
 		if root.Bridge, err = x509.ParseCertificate(r.Bridge); err != nil {
 			err = fmt.Errorf("bridge to root %s: %w", root.ID, err)

@@ -88,6 +88,8 @@ func Change(prev, next *Document) string {
 		return change
 	}
 	switch was, is := prev.Order(), next.Order(); {
+	case crossChanged(prev, next):
+		return "the corporate certificate of a root CA changed"
 	case was.Phase() != is.Phase() && is.Rotation == nil:
 		return fmt.Sprintf("the root CA rotation ended with %s as the signing root", is.Signer())
 	case was.Phase() != is.Phase():

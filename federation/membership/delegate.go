@@ -52,7 +52,7 @@ func (m *Membership) Under(intermediate *x509.Certificate) (_ Issuing, above []*
 		return Issuing{}, nil
 	}
 	issuing := issuingOf(d.document.Document, intermediate)
-	return issuing, d.document.Above(issuing.Root)
+	return issuing, aboveWorkloads(d.document.Document, issuing.Root, intermediate)
 }
 
 // Delegation is what one has to know who signs below this cluster's intermediate.

@@ -260,10 +260,10 @@ func (m *Membership) Roster() *roster.Roster { return m.roster }
 // Tokens gives the authority's tokens. On other clusters there are none.
 func (m *Membership) Tokens() *join.Tokens { return m.tokens }
 
-// Issuer is this cluster's intermediate; nil while it is alone.
+// Issuer is this cluster's intermediate, with the chain that workloads present; nil while it is alone.
 func (m *Membership) Issuer() *ca.Issuer {
 	if d := m.look(); d != nil {
-		return d.issuer
+		return d.workloadIssuer()
 	}
 	return nil
 }
@@ -358,10 +358,11 @@ func (m *Membership) Verifier() *anchor.Verifier {
 // memory only. It is made when first asked for and again at half its life or under a new intermediate; what is above the
 // intermediate is always that of the present document.
 func (m *Membership) Certificate(path string) (*tls.Certificate, error) {
-	issuer := m.Issuer()
-	if issuer == nil {
+	d := m.look()
+	if d == nil {
 		return nil, Alone()
 	}
+	issuer := d.issuer
 	m.leafMu.Lock()
 	defer m.leafMu.Unlock()
 	now := m.now()

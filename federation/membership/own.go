@@ -43,7 +43,7 @@ type WorkloadCA struct {
 // WorkloadCA returns values that belong to one document; nil while this cluster is in no federation.
 func (m *Membership) WorkloadCA() *WorkloadCA {
 	if d := m.look(); d != nil {
-		return &WorkloadCA{Trust: d.trust, Issuer: d.issuer, Issuing: d.issuing, Anchors: d.own}
+		return &WorkloadCA{Trust: d.trust, Issuer: d.workloadIssuer(), Issuing: d.issuing, Anchors: d.own}
 	}
 	return nil
 }

@@ -46,6 +46,9 @@ func (a *Authority) Rotate(r rotation.Rotation) (begun *rotation.Rotation, err e
 		return nil, err
 	}
 	old := a.m.standing.Load().roots[key.Root.ID]
+	if err := setKeyID(issuer, added, old.Certificate, r.KeyID); err != nil {
+		return nil, err
+	}
 	if added.Root.Bridge, err = old.NewBridge(issuer.Certificate, now); err != nil {
 		return nil, err
 	}

@@ -87,6 +87,9 @@ func (c *Core) Abort() error { return c.AbortAs(audit.User{}) }
 // AbortAs is Abort, recorded in the audit log as requested by user.
 func (c *Core) AbortAs(user audit.User) error { return c.authority.Abort(user) }
 
+// Certifier manages the certificates that a corporate CA issues for the root CAs.
+func (c *Core) Certifier() *authority.Certifier { return c.certifier }
+
 // Gate returns what the current rotation phase waits for. Only the authority knows about other clusters.
 func (c *Core) Gate(now time.Time) rotation.Gate { return c.authority.Gate(now) }
 

@@ -44,6 +44,7 @@ import (
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -87,6 +88,8 @@ type Config struct {
 	// each change of it, until ctx ends.
 	Progress   func() Progress
 	Progressed func(ctx context.Context) <-chan struct{}
+	// RootIssuer certifies the root CAs while this cluster is the authority. Nil: users import the certificates.
+	RootIssuer crosscert.Issuer
 	// Calls are what clusters tell each other of calls.
 	Calls Calls
 	Log   *slog.Logger // nil: none
@@ -130,6 +133,7 @@ type Core struct {
 
 	records   *authority.Records
 	authority *authority.Controller
+	certifier *authority.Certifier
 	client    *authority.Client
 	transfer  *transfer.Service
 	catchUp   *authority.CatchUp
@@ -195,9 +199,11 @@ func New(config Config) (*Core, error) {
 	c.authority = authority.New(authority.Config{
 		Membership: m, Subscribers: c.publisher, Streams: c.subscriber, Reports: c.reporter.Reports, Reported: c.reporter.Watch, Document: c.document, Log: c.log,
 	})
+	c.certifier = &authority.Certifier{Membership: m, Issuer: config.RootIssuer, Log: c.log}
 	c.checker = &checks.Checker{
 		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Streams: c.subscriber.Status, Metrics: c.telemetry.Telling,
 		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,
+		Certifier: c.certifier,
 	}
 	c.dialer = dialer
 	c.transfer = c.newTransfer()
@@ -302,6 +308,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.authority.Run(ctx) })
 	group.Go(func() error { return c.authority.Confirm(ctx) })
 	group.Go(func() error { return c.transfer.Run(ctx) })
+	group.Go(func() error { return c.certifier.Run(ctx) })
 	group.Go(func() error { return c.links.Run(ctx) })
 	group.Go(func() error { return c.membership.Run(ctx, c.client.Renew) })
 	return group.Wait()

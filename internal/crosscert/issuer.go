@@ -29,3 +29,6 @@ type Request struct {
 	// Lifetime is the wanted validity. The issuer may shorten it.
 	Lifetime time.Duration
 }
+
+// WaitReason is the reason that a rotation reports while it waits for the new root's cross-certificate.
+const WaitReason = "certificate"

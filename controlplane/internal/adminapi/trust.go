@@ -43,6 +43,7 @@ func (r Trust) TrustStatus(context.Context, *adminpb.TrustStatusRequest) (*admin
 	for _, alarm := range r.Alarms() {
 		out.Alarms = append(out.Alarms, &adminpb.TrustAlarm{Code: alarm.ID, Message: alarm.Message, Hint: alarm.Hint})
 	}
+	defer r.describeCAs(d, out)
 	if d.Rotation == nil {
 		return out, nil
 	}
@@ -168,6 +169,7 @@ func (r Trust) RotateRoot(ctx context.Context, q *adminpb.RotateRootRequest) (*a
 func (r Trust) beginRotation(ctx context.Context, q *adminpb.RotateRootRequest) (*rotation.Rotation, error) {
 	want := rotation.Rotation{
 		Forced: q.GetForced(), Deadline: moment(q.GetDeadlineUnix()), Soak: cmp.Or(time.Duration(q.GetSoakMs()*float64(time.Millisecond)), defaultSoak),
+		KeyID: q.GetKeyId(),
 	}
 	for _, c := range q.GetCanaries() {
 		want.Canaries = append(want.Canaries, mesh.ClusterName(c))

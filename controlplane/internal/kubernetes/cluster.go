@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/gatewayapi"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -115,6 +116,7 @@ func (c *cluster) Settings() platform.Settings {
 		Announce: func(_ context.Context, announcement []byte) error {
 			return c.leaders.Write(announcementFile, announcement)
 		},
+		RootIssuer: certmanager.New(c.client.Dynamic(), c.CertManagerIssuer),
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
 		DefaultNamespaces:  nil,
 		DefaultAdminAccess: !c.RequireAdminPermission && !c.WaiveAdminPermission,

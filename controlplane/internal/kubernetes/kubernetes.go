@@ -35,6 +35,7 @@ type Config struct {
 	ClusterDomain          mesh.ClusterDomain
 	EdgePorts              string
 	GatewayReplicas        int
+	CertManagerIssuer      string
 }
 
 // healthPort is where the kubelet asks whether the replica is ready.

@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/allocate/commit"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/backup"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
@@ -88,6 +89,8 @@ type Settings struct {
 	ExposeMetrics func(prometheus.Gatherer)
 	// DefaultNamespaces are those that a new member may export when its join token names none.
 	DefaultNamespaces []string
+	// RootIssuer certifies root CAs through the platform; nil if none is configured.
+	RootIssuer crosscert.Issuer
 	// ClusterDNS is true if this process can resolve the names of Services.
 	ClusterDNS bool
 	// AdminAccess authorizes privileged admin requests that arrive over TCP.

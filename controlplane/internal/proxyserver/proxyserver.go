@@ -133,7 +133,7 @@ func New(c Config) (*Server, error) {
 		return nil, err
 	}
 	s.callers = callers{authorizer: auth, issuer: issuer}
-	s.Health = proxies.NewStreams(proxies.StreamsConfig{Identify: s.healthClient, Basis: basis, Reissue: s.reissue.Watch})
+	s.Health = proxies.NewStreams(proxies.StreamsConfig{Identify: s.healthClient, Basis: basis, Reissue: s.reissue.Watch, Chain: s.corporateChain})
 	s.Inspector = proxies.NewInspector(s.callers.id)
 	s.Intake = intake.New(intake.Config{Store: counts{s}, Caller: s.callers.counter, Party: auth.party, Log: levels.Of(c.Log, "telemetry")})
 

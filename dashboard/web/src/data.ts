@@ -97,12 +97,15 @@ export interface Trust {
   document: string
   rotation: { started: string; forced: boolean; paused: boolean; waitingFor: { cluster: string; proxy: string; message: string; until: string | null }[] } | null
   roots: Root[]
+  issuer: string
   clusters: TrustCluster[]
   burnt: { name: string; until: string }[]
   alarms: { message: string; hint: string }[]
 }
 
-export interface Root { id: string; state: string; ends: string; bridged: boolean }
+export interface Root { id: string; state: string; ends: string; bridged: boolean; key: string; chain: Certificate[] }
+
+export interface Certificate { subject: string; issuer: string; ends: string }
 
 export interface TrustCluster {
   name: string
@@ -113,6 +116,7 @@ export interface TrustCluster {
   ca: string
   proxies: { total: number; acked: number; reissued: number; away: number } | null
   leafEnds: string | null
+  caEnds: string | null
   reportedSeconds: number | null
 }
 

@@ -206,5 +206,8 @@ proxy.logLevel: {"default":"warning","type":"string"}
 proxy.mergeMetrics: {"default":true,"type":"boolean"}
 proxy.resources: {"default":{},"type":"object"}
 resourceQuota.enabled: {"default":true,"type":"boolean"}
+rootCA.certManager.issuerRef.group: {"default":"cert-manager.io","type":"string"}
+rootCA.certManager.issuerRef.kind: {"default":"Issuer","type":"string"}
+rootCA.certManager.issuerRef.name: {"default":"","type":"string"}
 rootCA.rotationInterval: {"default":"","type":"string"}
 validation.mode: {"default":"reject","type":"string"}

@@ -104,6 +104,9 @@ spec:
         {{- end }}
         - --root-rotation-interval={{ . }}
         {{- end }}
+        {{- if .Values.rootCA.certManager.issuerRef.name }}
+        - --cert-manager-issuer={{ .Values.rootCA.certManager.issuerRef.kind }}.{{ .Values.rootCA.certManager.issuerRef.group }}/{{ .Values.rootCA.certManager.issuerRef.name }}
+        {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if .Values.controlPlane.requireAdminPermission }}
         - --require-admin-permission

@@ -98,6 +98,12 @@ rules:
   resources: [endpointslices]
   resourceNames: [isthmus-controlplane-leader]
   verbs: [patch]
+{{- if .Values.rootCA.certManager.issuerRef.name }}
+# Request the root CA's certificate.
+- apiGroups: [cert-manager.io]
+  resources: [certificaterequests]
+  verbs: [get, create, delete]
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

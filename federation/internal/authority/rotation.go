@@ -205,7 +205,7 @@ func (c *Controller) judge(now time.Time) (rotation.Gate, []rotation.Member) {
 	if why := c.unkept(d, reports); why != "" {
 		gate = gate.Unkept(d.Authority().Name, why)
 	}
-	return gate, members
+	return awaitCross(d, gate, now), members
 }
 
 // nextKeys are the next keys that members have reported.

@@ -36,6 +36,7 @@ type Checker struct {
 	OneWay     func(now time.Time) relay.OneWay
 	Links      Links
 	Authority  Authority
+	Certifier  *authority.Certifier
 	// CatchUpFailures returns why members could not supply missed documents, and Unresolved why gateway names do not resolve.
 	CatchUpFailures func() map[mesh.ClusterName]error
 	Unresolved      func() map[string]error
@@ -61,6 +62,7 @@ func (c *Checker) Checks() []health.Check {
 	now := time.Now()
 	out := []health.Check{checkExports(c.Exports()), checkStreams(status), withLag(c.Refusals.check(held), held, status, now), c.checkCertificate(status, now), checkRoot(c.Membership.Roster().Current(), now)}
 	out = append(out, checkOneWay(c.OneWay(now))...)
+	out = append(out, c.checkCorporate(now)...)
 	if told := c.Metrics(); len(told) > 0 {
 		out = append(out, checkTelling(told), checkFresh(status, told, now), checkClock(status))
 	}
@@ -93,7 +95,7 @@ func (c *Checker) Checks() []health.Check {
 // Alarms are the checks that a person has to look into because of what became of the roots or the documents.
 func (c *Checker) Alarms() (out []health.Check) {
 	for _, check := range c.Checks() {
-		if check.Status == health.Fail || check.Status == health.Warn && slices.Contains([]string{idDropped, idRoot, idRotation, idEndpoint}, check.ID) {
+		if check.Status == health.Fail || check.Status == health.Warn && slices.Contains([]string{idDropped, idRoot, idCross, idIssuer, idRotation, idEndpoint}, check.ID) {
 			out = append(out, check)
 		}
 	}

@@ -27,6 +27,7 @@ type courseDoc struct {
 	TotalMs             float64   `json:"totalMs"`
 	HandshakesDrainedMs float64   `json:"handshakesDrainedMs"`
 	Lost                []lostDoc `json:"lost"`
+	Needs               string    `json:"needs,omitempty"` // what a paused rotation needs from the corporate CA
 }
 
 type tookDoc struct {
@@ -110,6 +111,7 @@ unreachable at that point must rejoin the federation.`,
 	c.Flags().StringSliceVar(&request.Canaries, "canary", nil, "cluster that switches to the new root first; repeatable")
 	c.Flags().DurationVar(&soak, "soak", 0, "how long to wait before retiring the old root (default 10s)")
 	c.Flags().DurationVar(&deadline, "deadline", 0, "after this time, continue without unreachable or lagging clusters and proxies")
+	c.Flags().StringVar(&request.KeyId, "key-id", "", "hash for the new root's key identifier, sha1 or sha256 (default: as for the active root)")
 	c.Flags().BoolVar(&request.Forced, "force", false, "treat the old root as compromised; requires --deadline")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation when clusters or proxies may be cut off")
 	w.flags(c)
@@ -193,7 +195,7 @@ func (w *rotating) agree(ctx context.Context, cp client.Client, yes bool) error 
 
 // watch follows a rotation to its end, or to a pause.
 func (w *rotating) watch(ctx context.Context, cp client.Client, id string, patience time.Duration) error {
-	started, phase := time.Now(), ""
+	started, phase, issuerError := time.Now(), "", ""
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	doc := courseDoc{ID: id, State: "running", Phases: []tookDoc{}, Lost: []lostDoc{}}
@@ -205,6 +207,11 @@ func (w *rotating) watch(ctx context.Context, cp client.Client, id string, patie
 				doc.State = "paused"
 			}
 			waiting = waitingDocs(r.GetGate().GetWaitingFor())
+			doc.Needs = certificateNeeded(waiting)
+			if failure := r.GetIssuerError(); failure != "" && failure != issuerError {
+				issuerError = failure
+				w.g.Printer.Progressf("%s", output.Clean(failure))
+			}
 			if r.GetPhase() != phase {
 				phase = r.GetPhase()
 				w.g.Printer.Progressf("%6.1f s  %s", time.Since(started).Seconds(), phase)
@@ -270,6 +277,10 @@ func printCourse(p *output.Printer, doc courseDoc) error {
 		case "aborted":
 			p.Printf("root %s is active again; the key of root %s is destroyed\n", doc.From, doc.To)
 		case "paused":
+			if doc.Needs != "" {
+				p.Printf("rotation %s is paused until the import\n%s\n", doc.ID, doc.Needs)
+				break
+			}
 			p.Printf("rotation %s is paused; continue with 'isthmus trust resume' or roll back with 'isthmus trust abort'\n", doc.ID)
 		default:
 			p.Printf("rotation %s is running; to watch it: isthmus trust status -w\n", doc.ID)

@@ -27,6 +27,7 @@ func Commands(g *cli.Globals, open client.Opener) []*cobra.Command {
 func newTrust(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{Use: "trust", Short: "Inspect and rotate the federation's root CA", Example: "  isthmus --context east trust status"}
 	c.AddCommand(newTrustStatus(g), newTrustRotate(g), newTrustResume(g), newTrustAbort(g), newTrustVerify(g), newTrustAudit(g), newTrustBundle(g), newTrustAuthority(g))
+	c.AddCommand(newTrustRoot(g))
 	return c
 }
 
@@ -39,6 +40,7 @@ type trustDoc struct {
 	Epoch      uint64            `json:"epoch"`
 	Phase      string            `json:"phase"`
 	Roots      []rootDoc         `json:"roots"`
+	Issuer     *issuerDoc        `json:"issuer"`
 	Rotation   *rotationDoc      `json:"rotation"`
 	Gate       *gateDoc          `json:"gate"`
 	Schedule   *scheduleDoc      `json:"schedule,omitempty"`
@@ -47,14 +49,6 @@ type trustDoc struct {
 	Burnt      []burntDoc        `json:"burnt"`
 	Links      []linkDoc         `json:"links"`
 	Alarms     []alarmDoc        `json:"alarms"`
-}
-
-type rootDoc struct {
-	RootID    string `json:"rootId"`
-	State     string `json:"state"`
-	NotBefore string `json:"notBefore"`
-	NotAfter  string `json:"notAfter"`
-	Bridged   bool   `json:"bridged"`
 }
 
 type rotationDoc struct {
@@ -86,16 +80,17 @@ type waitingDoc struct {
 }
 
 type trustClusterDoc struct {
-	Name               string          `json:"name"`
-	State              string          `json:"state"`
-	DocumentSeq        uint64          `json:"documentSeq"`
-	Epoch              uint64          `json:"epoch"`
-	RootID             string          `json:"rootId"`
-	Proxies            trustProxiesDoc `json:"proxies"`
-	LastLeafEnds       *string         `json:"lastLeafEnds"`
-	ReportedSecondsAgo *float64        `json:"reportedSecondsAgo"`
-	WireVersion        uint32          `json:"wireVersion"`
-	CA                 string          `json:"ca"` // who signs for its workloads: isthmus or spire
+	Name                 string          `json:"name"`
+	State                string          `json:"state"`
+	DocumentSeq          uint64          `json:"documentSeq"`
+	Epoch                uint64          `json:"epoch"`
+	RootID               string          `json:"rootId"`
+	Proxies              trustProxiesDoc `json:"proxies"`
+	LastLeafEnds         *string         `json:"lastLeafEnds"`
+	ReportedSecondsAgo   *float64        `json:"reportedSecondsAgo"`
+	WireVersion          uint32          `json:"wireVersion"`
+	CA                   string          `json:"ca"` // who signs for its workloads: isthmus or spire
+	IntermediateNotAfter *string         `json:"intermediateNotAfter"`
 }
 
 type trustProxiesDoc struct {
@@ -131,11 +126,8 @@ func stamp(unix int64) *string {
 func trustDocOf(r *admin.TrustStatusResponse) *trustDoc {
 	doc := &trustDoc{
 		Federation: r.GetFederation(), Authority: r.GetAuthority(), Term: r.GetTerm(), Seq: r.GetSeq(), Epoch: r.GetEpoch(), Phase: r.GetPhase(),
-		Roots: []rootDoc{}, Clusters: []trustClusterDoc{}, Burnt: []burntDoc{}, Links: output.Map(r.GetLinks(), linkDocOf), Alarms: []alarmDoc{},
+		Roots: output.Map(r.GetRoots(), rootDocOf), Issuer: issuerDocOf(r), Clusters: []trustClusterDoc{}, Burnt: []burntDoc{}, Links: output.Map(r.GetLinks(), linkDocOf), Alarms: []alarmDoc{},
 		Recovery: recoveryDoc{output.OrEmpty(r.GetRecovery().GetRootIds()), output.OrEmpty(r.GetRecovery().GetHeldBy())},
-	}
-	for _, root := range r.GetRoots() {
-		doc.Roots = append(doc.Roots, rootDoc{root.GetRootId(), root.GetState(), *stamp(root.GetNotBeforeUnix()), *stamp(root.GetNotAfterUnix()), root.GetBridged()})
 	}
 	doc.Schedule = scheduleDocOf(r.GetSchedule())
 	if t := r.GetRotation(); t != nil {
@@ -155,7 +147,7 @@ func trustDocOf(r *admin.TrustStatusResponse) *trustDoc {
 		one := trustClusterDoc{
 			Name: c.GetName(), State: c.GetState(), DocumentSeq: c.GetDocumentSeq(), Epoch: c.GetEpoch(), RootID: c.GetRootId(), WireVersion: c.GetWireVersion(), CA: cmp.Or(c.GetCa(), "isthmus"),
 			Proxies:      trustProxiesDoc{p.GetTotal(), p.GetAcked(), p.GetReissued(), p.GetDrained(), p.GetNacked(), p.GetAway()},
-			LastLeafEnds: stamp(c.GetLastLeafEndsUnix()),
+			LastLeafEnds: stamp(c.GetLastLeafEndsUnix()), IntermediateNotAfter: stamp(c.GetIntermediateNotAfterUnix()),
 		}
 		if ago := c.GetReportedSecondsAgo(); ago >= 0 {
 			one.ReportedSecondsAgo = &ago
@@ -193,7 +185,8 @@ only that member.
   ACKED          proxies that trust the current root CAs
   REISSUED       proxies whose certificate chains to the active root CA
   DRAINED        proxies that have been both ACKED and REISSUED for longer than a TLS handshake can take
-  DISCONNECTED   proxies that are not connected to their control plane`,
+  DISCONNECTED   proxies that are not connected to their control plane
+  CA EXPIRES     when the cluster's intermediate CA expires, unless it is renewed`,
 		Example: "  isthmus --context east trust status -w",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -264,21 +257,13 @@ func printTrust(p *output.Printer, doc *trustDoc) error {
 	names := output.Map(doc.Roots, func(r rootDoc) string { return "root/" + r.RootID })
 	return p.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 		p.Printf("federation %s, authority %s, document %d.%d, epoch %d\n\n", doc.Federation, doc.Authority, doc.Term, doc.Seq, doc.Epoch)
-		grid := output.NewGrid("ROOT", "STATE", "EXPIRES")
-		for _, r := range doc.Roots {
-			color := output.Plain
-			if r.State == "tainted" {
-				color = output.Red
-			}
-			grid.Cells(output.Cell{Text: r.RootID}, output.Cell{Text: r.State, Color: color}, output.Cell{Text: r.NotAfter})
-		}
-		grid.Print(p, "no roots")
+		printRoots(p, doc)
 		printSchedule(p, doc.Schedule)
 		if doc.Rotation != nil {
 			printRotation(p, doc)
 		}
 		p.Printf("\n")
-		grid = output.NewGrid("CLUSTER", "STATE", "CA", "DOCUMENT", "EPOCH", "ROOT", "PROXIES", "ACKED", "REISSUED", "DRAINED", "DISCONNECTED")
+		grid := output.NewGrid("CLUSTER", "STATE", "CA", "DOCUMENT", "EPOCH", "ROOT", "PROXIES", "ACKED", "REISSUED", "DRAINED", "DISCONNECTED", "CA EXPIRES")
 		for _, c := range doc.Clusters {
 			color, n := output.Green, func(n uint32) string { return fmt.Sprint(n) }
 			if c.State != "ready" {
@@ -286,7 +271,7 @@ func printTrust(p *output.Printer, doc *trustDoc) error {
 			}
 			grid.Cells(output.Cell{Text: c.Name}, output.Cell{Text: c.State, Color: color}, output.Cell{Text: c.CA}, output.Cell{Text: fmt.Sprint(c.DocumentSeq)}, output.Cell{Text: fmt.Sprint(c.Epoch)},
 				output.Cell{Text: c.RootID}, output.Cell{Text: n(c.Proxies.Total)}, output.Cell{Text: n(c.Proxies.Acked)}, output.Cell{Text: n(c.Proxies.Reissued)},
-				output.Cell{Text: n(c.Proxies.Drained)}, output.Cell{Text: n(c.Proxies.Away)})
+				output.Cell{Text: n(c.Proxies.Drained)}, output.Cell{Text: n(c.Proxies.Away)}, output.Cell{Text: orDash(c.IntermediateNotAfter)})
 		}
 		grid.Print(p, "no clusters")
 		if len(doc.Links) > 0 {
@@ -309,7 +294,10 @@ func printRotation(p *output.Printer, doc *trustDoc) {
 	r := doc.Rotation
 	line := fmt.Sprintf("\nrotation %s (%s) from %s to %s: phase %s", r.ID, r.Reason, r.From, r.To, doc.Phase)
 	if r.Paused {
-		line += p.Paint(output.Yellow, ", paused") + "; to continue: isthmus trust resume"
+		line += p.Paint(output.Yellow, ", paused")
+	}
+	if r.Paused && (doc.Gate == nil || certificateNeeded(doc.Gate.WaitingFor) == "") {
+		line += "; to continue: isthmus trust resume"
 	}
 	p.Printf("%s\n", line)
 	if doc.Gate != nil && !doc.Gate.Open && len(doc.Gate.WaitingFor) > 0 {

@@ -1,4 +1,4 @@
-import type { Root, Trust, TrustCluster } from '../data'
+import type { Certificate, Root, Trust, TrustCluster } from '../data'
 import { duration, moment, unknown, whole } from '../format'
 import { Chip, Command } from '../parts'
 import { Table, type Shown } from '../table'
@@ -17,12 +17,21 @@ export function TrustPage({ data }: { data: Trust }) {
     { key: 'away', title: t('away'), number: true, value: (c) => c.proxies && c.proxies.away, cell: (c) => <span class={c.proxies?.away ? 'bad' : ''}>{whole(c.proxies?.away, l)}</span> },
     { key: 'root', title: t('root'), minor: true, value: (c) => c.root, cell: (c) => <code>{c.root}</code> },
     { key: 'leaf', title: t('leaf'), minor: true, value: (c) => c.leafEnds, cell: (c) => moment(c.leafEnds, l) },
+    { key: 'ca', title: t('caEnds'), minor: true, value: (c) => c.caEnds, cell: (c) => moment(c.caEnds, l) },
     { key: 'reported', title: t('age'), number: true, minor: true, value: (c) => c.reportedSeconds, cell: (c) => duration(c.reportedSeconds, l) },
   ]
   const roots: Shown<Root>[] = [
     { key: 'id', title: t('root'), value: (r) => r.id, cell: (r) => <code>{r.id}</code> },
     { key: 'state', title: t('state'), value: (r) => known(r.state) },
     { key: 'ends', title: t('ends'), value: (r) => r.ends, cell: (r) => moment(r.ends, l) },
+    { key: 'issuer', title: t('certIssuer'), value: (r) => r.chain[0]?.issuer ?? t('selfSigned') },
+    { key: 'key', title: t('keyLocation'), value: (r) => r.key || unknown },
+  ]
+  const chain = data.roots.flatMap((r) => r.chain.map((c, i) => ({ ...c, root: r.id, id: `${r.id}/${i}` })))
+  const certificates: Shown<Certificate & { root: string; id: string }>[] = [
+    { key: 'root', title: t('root'), value: (c) => c.id, cell: (c) => <code>{c.root}</code> },
+    { key: 'subject', title: t('certSubject'), value: (c) => c.subject },
+    { key: 'ends', title: t('ends'), value: (c) => c.ends, cell: (c) => moment(c.ends, l) },
   ]
   return (
     <>
@@ -37,6 +46,8 @@ export function TrustPage({ data }: { data: Trust }) {
       <Table name="clusters" rows={data.clusters} columns={clusters} id={(c) => c.name} order="name" empty={null} />
       <h2>{t('roots')}</h2>
       <Table name="roots" rows={data.roots} columns={roots} id={(r) => r.id} empty={null} />
+      {data.issuer && <p class="quiet">{t('certifiedBy', { issuer: data.issuer })}</p>}
+      {chain.length > 0 && <><h2>{t('corporateChain')}</h2><Table name="chain" rows={chain} columns={certificates} id={(c) => c.id} empty={null} /></>}
       {data.burnt.length > 0 && <><h2>{t('burnt')}</h2><ul>{data.burnt.map((b) => <li key={b.name}>{b.name} <span class="quiet">{moment(b.until, l)}</span></li>)}</ul></>}
       <Command text="isthmus trust status" />
     </>

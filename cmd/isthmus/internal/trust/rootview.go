@@ -1,0 +1,93 @@
+package trust
+
+import (
+	"cmp"
+	"slices"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/crosscert"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+type rootDoc struct {
+	RootID    string `json:"rootId"`
+	State     string `json:"state"`
+	NotBefore string `json:"notBefore"`
+	NotAfter  string `json:"notAfter"`
+	Bridged   bool   `json:"bridged"`
+	// Key is where the private key is. KeyError is why its last signature failed. Only the authority knows them.
+	Key      *string `json:"key"`
+	KeyError *string `json:"keyError"`
+	// Chain is the certificate from a corporate CA, then the CAs above it.
+	Chain []certificateDoc `json:"chain"`
+}
+
+type certificateDoc struct {
+	Subject  string  `json:"subject"`
+	Issuer   string  `json:"issuer"`
+	NotAfter *string `json:"notAfter"`
+}
+
+type issuerDoc struct {
+	Name  string  `json:"name"`
+	Error *string `json:"error"`
+}
+
+func rootDocOf(r *admin.TrustRoot) rootDoc {
+	return rootDoc{
+		RootID: r.GetRootId(), State: r.GetState(), NotBefore: *stamp(r.GetNotBeforeUnix()), NotAfter: *stamp(r.GetNotAfterUnix()),
+		Bridged: r.GetBridged(), Key: output.Optional(r.GetKeyLocation()), KeyError: output.Optional(r.GetKeyError()),
+		Chain: output.Map(r.GetChain(), func(c *admin.TrustCertificate) certificateDoc {
+			return certificateDoc{c.GetSubject(), c.GetIssuer(), stamp(c.GetNotAfterUnix())}
+		}),
+	}
+}
+
+func issuerDocOf(r *admin.TrustStatusResponse) *issuerDoc {
+	if r.GetIssuer() == "" {
+		return nil
+	}
+	return &issuerDoc{r.GetIssuer(), output.Optional(r.GetIssuerError())}
+}
+
+func orDash(s *string) string {
+	if s == nil {
+		return "-"
+	}
+	return output.Clean(*s)
+}
+
+// printRoots prints the root CAs and their corporate chains. The issuer's error is among the alarms.
+func printRoots(p *output.Printer, doc *trustDoc) {
+	roots, chains := output.NewGrid("ROOT", "STATE", "EXPIRES", "KEY", "ISSUER"), output.NewGrid("ROOT", "CORPORATE CHAIN", "EXPIRES")
+	for _, r := range doc.Roots {
+		color, issuer := output.Plain, ""
+		if r.State == "tainted" {
+			color = output.Red
+		}
+		for _, c := range r.Chain {
+			issuer = cmp.Or(issuer, output.Clean(c.Issuer))
+			chains.Row(r.RootID, output.Clean(c.Subject), orDash(c.NotAfter))
+		}
+		roots.Cells(output.Cell{Text: r.RootID}, output.Cell{Text: r.State, Color: color}, output.Cell{Text: r.NotAfter},
+			output.Cell{Text: orDash(r.Key)}, output.Cell{Text: cmp.Or(issuer, "self-signed")})
+	}
+	roots.Print(p, "no roots")
+	if slices.ContainsFunc(doc.Roots, func(r rootDoc) bool { return len(r.Chain) > 0 }) {
+		p.Printf("\n")
+		chains.Print(p, "")
+	}
+	if doc.Issuer != nil {
+		p.Printf("\nroot CAs are certified automatically by %s\n", output.Clean(doc.Issuer.Name))
+	}
+}
+
+// certificateNeeded returns the instructions of a rotation that waits for the corporate CA, or "".
+func certificateNeeded(waiting []waitingDoc) string {
+	for _, w := range waiting {
+		if w.Reason == crosscert.WaitReason {
+			return output.Clean(w.Message)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,28 @@
+package app
+
+import (
+	"errors"
+
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/internal/vault"
+	"isthmus.dev/isthmus/internal/crosscert"
+)
+
+// rootIssuer returns the issuer that certifies root CAs automatically, or nil.
+func (c Config) rootIssuer(settings platform.Settings) crosscert.Issuer {
+	if c.RootKey.Vault.PKI != "" {
+		return vault.PKI{Client: vault.New(c.RootKey.Vault)}
+	}
+	return settings.RootIssuer
+}
+
+func (c Config) validateRootIssuer() error {
+	if c.Kubernetes == nil || c.Kubernetes.CertManagerIssuer == "" {
+		return nil
+	}
+	if c.RootKey.Vault.PKI != "" {
+		return errors.New("--cert-manager-issuer and --vault-pki cannot be used together")
+	}
+	return certmanager.Validate(c.Kubernetes.CertManagerIssuer)
+}

@@ -1,0 +1,44 @@
+package checks
+
+import (
+	"crypto/x509"
+	"strings"
+	"testing"
+	"time"
+
+	pb "isthmus.dev/isthmus/api/document"
+	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh"
+)
+
+func TestCorporateCheckWarnsBeforeExpiry(t *testing.T) {
+	now := time.Now()
+	valid := func(from, to int, permitted ...string) *x509.Certificate {
+		return &x509.Certificate{IsCA: true, NotBefore: now.AddDate(0, 0, from), NotAfter: now.AddDate(0, 0, to), PermittedURIDomains: permitted}
+	}
+	type chain = []*x509.Certificate
+	for _, c := range []struct {
+		chain  chain
+		source string
+		status health.Status
+		want   string
+	}{
+		{chain{valid(-300, 31)}, "", health.OK, "is certified by"},
+		{chain{valid(-300, 29)}, "", health.Warn, "expires at"},
+		{chain{valid(-1, 300), valid(-900, 29)}, "", health.Warn, "expires at"},
+		{chain{valid(-6, 3)}, "issuer", health.OK, "is certified by"},
+		{chain{valid(-8, 2)}, "issuer", health.Warn, "expires at"},
+		{chain{valid(-300, -1)}, "", health.Fail, "expired at"},
+		{chain{valid(-1, 300, "west.fed.test")}, "", health.Fail, "do not permit spiffe://east.fed.test"},
+		{nil, "", health.Fail, "has no certificate"},
+	} {
+		got := checkCross(&document.Document{
+			Federation: "fed.test", Members: []document.Member{{Member: mesh.Member{Name: "east", Authority: true}}},
+			Roots: []document.Root{{Certificate: &x509.Certificate{}, State: pb.Root_ACTIVE, Cross: c.chain, CrossSource: c.source}},
+		}, now)
+		if got.Status != c.status || !strings.Contains(got.Message, c.want) || (got.Hint == "") != (c.status == health.OK) {
+			t.Errorf("got %+v, want %s with %q", got, c.status, c.want)
+		}
+	}
+}
