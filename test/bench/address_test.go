@@ -15,9 +15,9 @@ import (
 // schedule. The old address drops all packets from then on. In the rows "late", the new one accepts connections only 15 s
 // after `cluster set-gateway`. It needs root or `unshare -Ur`.
 //
-//	recovered-s   from the new address accepting connections until the last failed request was due, and the last
-//	              one that had to wait has finished
+//	recovered-s   from the new address accepting connections until the last request was due that failed or stalled
 //	failed        requests without a complete 200 response, from the loss of the old address
+//	slowest-ms    the highest latency; requests on a connection to the old address wait until it times out
 //	after-pN-ms   latency of the requests that were due after the recovery
 func BenchmarkNewAddress(b *testing.B) {
 	d, _ := up(b, "--clusters", "3", "--no-app")
@@ -106,16 +106,13 @@ func measureNewAddress(b *testing.B, run *testbed.Run, replace func() time.Time)
 
 	recovered := accepting
 	for _, r := range all {
-		end := r.Due
-		if succeeded(r) {
-			end = finished(r)
-		}
-		if (!succeeded(r) || end.Sub(r.Due) > stalled) && end.After(recovered) {
-			recovered = end
+		if (!succeeded(r) || finished(r).Sub(r.Due) > stalled) && r.Due.After(recovered) {
+			recovered = r.Due
 		}
 	}
 	f.add("recovered s", recovered.Sub(accepting).Seconds())
 	f.add("failed", float64(len(all.Failed())))
+	f.ms("slowest ms", all.Percentile(100))
 	f.ms("after p90 ms", all.Since(recovered).Percentile(90))
 	f.ms("after p99 ms", all.Since(recovered).Percentile(99))
 	f.report(b, busy)

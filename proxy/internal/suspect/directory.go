@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"iter"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -40,11 +41,13 @@ type directory struct {
 	state   xds.State
 	version string
 	found   map[peer]*target // nil values: not configured
+	// gateways are the addresses of the clusters that have connections.
+	gateways map[string][]netip.AddrPort
 }
 
 func (d *directory) use(state xds.State) {
 	if version := state.Version(xds.EndpointType) + state.Version(xds.ClusterType); version != d.version {
-		d.state, d.version, d.found = state, version, nil
+		d.state, d.version, d.found, d.gateways = state, version, nil, map[string][]netip.AddrPort{}
 	}
 }
 
@@ -53,12 +56,28 @@ func (d *directory) behind(at ends) []target {
 	if !ok {
 		return nil
 	}
-	if id := d.slots.of(at); id != "" && first.peer.isGateway() {
+	if id := d.slots.of(at).slot; id != "" && first.peer.isGateway() {
 		if slot, ok := d.find(peer{cluster: first.peer.cluster, slot: id}); ok {
 			return []target{first, slot}
 		}
 	}
 	return []target{first}
+}
+
+func (d *directory) stranded(at ends) (target, bool) {
+	slot := d.slots.of(at)
+	if slot.slot == "" || d.gateways == nil {
+		return target{}, false
+	}
+	addresses, known := d.gateways[slot.cluster]
+	if !known {
+		addresses = gatewaysOf(d.state, slot.cluster)
+		d.gateways[slot.cluster] = addresses
+	}
+	if len(addresses) == 0 || slices.Contains(addresses, at.remote) {
+		return target{}, false
+	}
+	return d.find(slot)
 }
 
 // find also finds a gateway by its address alone.

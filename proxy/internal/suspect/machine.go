@@ -46,6 +46,8 @@ type peers interface {
 	behind(ends) []target
 	// find reports false for a peer that is no longer configured.
 	find(peer) (target, bool)
+	// stranded returns the slot of a connection to an address that its cluster's gateways no longer have.
+	stranded(ends) (target, bool)
 }
 
 // verdict is how far a peer has fallen. Later verdicts are greater.
@@ -70,9 +72,10 @@ type machine struct {
 	waits     map[ends]*wait
 	watched   map[peer]*watch
 	moves     map[peer]move
-	sent      uint64 // by all sockets at the last scan
-	inUse     bool   // they sent more than PINGs
-	unchanged bool   // since the last call of marks
+	stranded  map[ends]bool // their slots were reconnected
+	sent      uint64        // by all sockets at the last scan
+	inUse     bool          // they sent more than PINGs
+	unchanged bool          // since the last call of marks
 }
 
 // wait is a connection that has received nothing since it was first seen waiting.
@@ -146,7 +149,22 @@ func (m *machine) scan(now time.Time, sockets []socket) (probes []probe) {
 			m.judge(now, w, sockets)
 		}
 	}
+	m.followGateways(now, sockets)
 	return append(probes, m.revisit(now)...)
+}
+
+// followGateways reconnects the slots whose gateway has another address now. Envoy would keep their connections until those time out.
+func (m *machine) followGateways(now time.Time, sockets []socket) {
+	before := m.stranded
+	m.stranded = map[ends]bool{}
+	for _, s := range sockets {
+		if slot, ok := m.peers.stranded(s.ends); ok {
+			m.stranded[s.ends] = true
+			if !before[s.ends] {
+				m.reconnect(now, slot)
+			}
+		}
+	}
 }
 
 // question probes the peers of a waiting connection.

@@ -31,22 +31,24 @@ const reconnectMark = "~"
 type slotTable struct {
 	mu sync.Mutex // guards both maps
 	// open were open at the last scan; recent have been reported since.
-	open, recent map[ends]string
+	open, recent map[ends]peer
 }
 
 func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.recent == nil {
-		t.recent = map[ends]string{}
+		t.recent = map[ends]peer{}
 	}
 	for _, entry := range message.GetTcpLogs().GetLogEntry() {
 		c := entry.GetCommonProperties()
 		if isFailure(c) {
 			continue
 		}
-		id, _, _ := strings.Cut(c.GetDownstreamLocalAddress().GetEnvoyInternalAddress().GetEndpointId(), reconnectMark)
-		t.recent[ends{addressOf(c.GetUpstreamLocalAddress()), addressOf(c.GetUpstreamRemoteAddress())}] = id
+		internal := c.GetDownstreamLocalAddress().GetEnvoyInternalAddress()
+		id, _, _ := strings.Cut(internal.GetEndpointId(), reconnectMark)
+		slot := peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: id}
+		t.recent[ends{addressOf(c.GetUpstreamLocalAddress()), addressOf(c.GetUpstreamRemoteAddress())}] = slot
 	}
 }
 
@@ -64,17 +66,17 @@ func (t *slotTable) retain(sockets []socket) {
 	}
 	next := t.recent
 	if next == nil {
-		next = make(map[ends]string, len(t.open))
+		next = make(map[ends]peer, len(t.open))
 	}
 	for _, s := range sockets {
-		if id, ok := t.open[s.ends]; ok && next[s.ends] == "" {
-			next[s.ends] = id
+		if slot, ok := t.open[s.ends]; ok && next[s.ends].slot == "" {
+			next[s.ends] = slot
 		}
 	}
 	t.open, t.recent = next, nil
 }
 
-func (t *slotTable) of(at ends) string {
+func (t *slotTable) of(at ends) peer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.open[at]
