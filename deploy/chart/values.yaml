@@ -59,8 +59,43 @@ federation:
   # Keep this cluster [drained](../tasks/drain.md). Changing it restarts the control plane. False does not end a drain that the CLI started.
   drain: false
 
+# HashiCorp Vault, which can [hold the root CA key or certify the root CA](../operations/root-key.md).
+vault:
+  # The URL of Vault, such as `https://vault.example.com:8200`. Empty means that Vault is not used.
+  # @schema {pattern: "^(https?://[^@ ]+|unix:///.+)?$"}
+  address: ""
+  # The Vault Enterprise namespace.
+  namespace: ""
+  # The name of a Secret in isthmus-system whose key `ca.crt` verifies Vault. Empty means the public CAs.
+  # @schema {pattern: "^[-a-z0-9.]*$"}
+  caSecret: ""
+  # The name of a Secret in isthmus-system whose key `token` holds a Vault token. Use it instead of `kubernetes.role`.
+  # @schema {pattern: "^[-a-z0-9.]*$"}
+  tokenSecret: ""
+  # Vault's Kubernetes auth method.
+  kubernetes:
+    # The role, which must accept the service account isthmus-controlplane.
+    role: ""
+    # The path of the auth method.
+    # @schema {pattern: "^\\w[\\w.-]*(/\\w[\\w.-]*)*$"}
+    mount: kubernetes
+    # The audience of the token that Vault gets. Empty sends the pod's own token, with which Vault can read the cluster's CA keys.
+    audience: vault
+  # The Transit keys that hold root CA keys, as `MOUNT/NAME`. Each new root CA is a new version of the first.
+  # @schema {items: {type: string, pattern: "^\\w[\\w.-]*(/\\w[\\w.-]*)+$"}}
+  transitKeys: []
+  # The PKI engine that certifies the root CA, as `MOUNT` or `MOUNT/issuer/NAME`.
+  # @schema {pattern: "^(\\w[\\w.-]*(/\\w[\\w.-]*)*)?$"}
+  pki: ""
+
 # The federation's root CA. These values take effect while this cluster is the authority cluster, so set them in every cluster.
 rootCA:
+  # Where the keys of new root CAs are created. Empty means `vault` with `vault.transitKeys`, `command` with `signerCommand`, and otherwise `local`.
+  # @schema {enum: ["", local, vault, command]}
+  keyLocation: ""
+  # The absolute path of a [signer command](../operations/root-key.md#use-an-hsm-or-a-cloud-kms) in the control plane's container.
+  # @schema {pattern: "^(/.+)?$"}
+  signerCommand: ""
   # [Rotate the root CA](../operations/certificates.md#rotate-on-a-schedule) when it reaches this age: hours, days, weeks or years from `1h` to `5y`, such as `90d`. Empty means never.
   # @schema {pattern: "^([1-9][0-9]{0,4}[hdwy])?$"}
   rotationInterval: ""

@@ -209,5 +209,16 @@ resourceQuota.enabled: {"default":true,"type":"boolean"}
 rootCA.certManager.issuerRef.group: {"default":"cert-manager.io","type":"string"}
 rootCA.certManager.issuerRef.kind: {"default":"Issuer","type":"string"}
 rootCA.certManager.issuerRef.name: {"default":"","type":"string"}
+rootCA.keyLocation: {"default":"","type":"string"}
 rootCA.rotationInterval: {"default":"","type":"string"}
+rootCA.signerCommand: {"default":"","type":"string"}
 validation.mode: {"default":"reject","type":"string"}
+vault.address: {"default":"","type":"string"}
+vault.caSecret: {"default":"","type":"string"}
+vault.kubernetes.audience: {"default":"vault","type":"string"}
+vault.kubernetes.mount: {"default":"kubernetes","type":"string"}
+vault.kubernetes.role: {"default":"","type":"string"}
+vault.namespace: {"default":"","type":"string"}
+vault.pki: {"default":"","type":"string"}
+vault.tokenSecret: {"default":"","type":"string"}
+vault.transitKeys: {"default":[],"type":"array"}

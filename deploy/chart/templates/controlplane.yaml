@@ -94,6 +94,7 @@ spec:
         - {{ printf "--injection=%s" . | quote }}
         {{- end }}
         {{- with include "isthmus.federationArgs" . | trim }}{{ nindent 8 . }}{{ end }}
+        {{- if not $onHost }}{{ with include "isthmus.rootKeyArgs" . | trim }}{{ nindent 8 . }}{{ end }}{{ end }}
         {{- if .Values.federation.drain }}
         - --drain
         {{- end }}
@@ -145,6 +146,10 @@ spec:
         {{- include "isthmus.containerSettings" $workload | nindent 8 }}
         volumeMounts:
         - {name: run, mountPath: /run/isthmus}
+        {{- $vaultSources := ternary "" (include "isthmus.vaultSources" . | trim) $onHost }}
+        {{- if $vaultSources }}
+        - {name: vault, mountPath: /etc/isthmus/vault, readOnly: true}
+        {{- end }}
         {{- with .Values.controlPlane.volumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -152,6 +157,11 @@ spec:
       # Scratch space. Persistent state is in Secrets.
       - name: run
         emptyDir: {medium: Memory}
+      {{- with $vaultSources }}
+      - name: vault
+        projected:
+          sources: {{- nindent 10 . }}
+      {{- end }}
       {{- with .Values.controlPlane.volumes }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
