@@ -30,8 +30,8 @@ Services, but these are no longer updated and no longer lead to other clusters.
 
 --purge also deletes the keys, the federation state, the ServiceImports that Isthmus wrote with their
 derived Services, and unused CRDs that 'isthmus install' created.
-Run 'isthmus cluster leave' before you purge. Purging the authority cluster leaves the federation
-without an authority cluster.
+Run 'isthmus cluster leave' before you purge. On the authority cluster, first run
+'isthmus trust authority transfer', or the federation is left without an authority.
 
 Pods keep their sidecars until they restart. Such a sidecar gets no updates: its requests fail as
 soon as a server's pod is replaced, and at the latest when its certificate expires. The command lists
