@@ -16,7 +16,6 @@ import (
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/coreos/go-systemd/v22/daemon"
-	"github.com/prometheus/common/model"
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/controlplane/app"
@@ -117,11 +116,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
 	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
 	f.BoolVar(&config.Drain, "drain", false, "keep this cluster drained, as 'isthmus cluster drain' does; set it on every replica")
-	f.Func("root-rotation-interval", "rotate the root CA when it is this `duration` old, such as 90d; set it in every cluster, because any can become the authority (default: never)", func(text string) error {
-		interval, err := model.ParseDuration(text)
-		config.RootRotationInterval = time.Duration(interval)
-		return err
-	})
+	addCAFlags(cmd, &config)
 	f.BoolVar(&config.AllowTap, "allow-tap", false, "allow 'isthmus tap' to stream individual requests; other clusters see only their own requests")
 	f.DurationVar(&config.AgentReturn, "agent-return", 15*time.Second, "after the control plane restarts, how long it uses each workload's last known health while the proxies reconnect")
 	f.StringVar(&config.Prometheus.URL, "prometheus-url", "", "URL of a Prometheus that scrapes this control plane; used for queries older than one hour")

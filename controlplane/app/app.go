@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/spire"
 )
 
 // Names of sockets in Config.Run.
@@ -38,6 +39,11 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	for _, dir := range []string{c.Dir, c.Run} {
 		if err := makeFolder(dir); err != nil {
+			return err
+		}
+	}
+	if c.SPIREDir != "" { // an earlier leader in this pod has left an intermediate CA there, which nothing would renew
+		if err := spire.Seed(c.SPIREDir); err != nil {
 			return err
 		}
 	}

@@ -54,6 +54,8 @@ type Config struct {
 	Drain bool
 	// RootRotationInterval is the age at which the authority cluster replaces the root CA; 0 means never.
 	RootRotationInterval time.Duration
+	// SPIREDir, if set, is shared with a SPIRE server that belongs to this replica. The cluster then founds or joins with SPIRE.
+	SPIREDir string
 	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
 	AllowTap bool
 	// Prometheus is asked about calls that were too long ago to be remembered here.

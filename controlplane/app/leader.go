@@ -71,14 +71,10 @@ func (r *process) lead(ctx context.Context) error {
 	if err := errors.Join(secrets.Load(ctx), cluster.Load(ctx)); err != nil {
 		return err
 	}
-	keyDir, err := store.Open(filepath.Join(c.Dir, "keys"))
+	issuers, err := r.newIssuers(settings)
 	if err != nil {
 		return err
 	}
-	issuers := keys.New(keys.Config{
-		Dir: keyDir, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: c.Log, ClusterDNS: settings.ClusterDNS,
-		Refused: func(a netip.Addr) bool { return keys.Refused(a, keys.Internal(state.Snapshot().Trust)) },
-	})
 	allocator := commit.New(commit.Config{
 		Store: settings.Allocations, Leap: settings.Leap, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: levels.Of(c.Log, "world"),
 	})
@@ -90,7 +86,7 @@ func (r *process) lead(ctx context.Context) error {
 	})
 	proxies, telemetry := local.Proxies, local.Telemetry
 	federation := adminapi.NewFederation(adminapi.Config{
-		State: state, Peers: core, SPIRE: proxies.SPIRE, Gateways: cluster.Gateways, DefaultNamespaces: settings.DefaultNamespaces, Progress: proxies.Follower.Progress,
+		State: state, Peers: core, SPIRE: proxies.SPIRE, OwnSPIRE: c.SPIREDir != "", Gateways: cluster.Gateways, DefaultNamespaces: settings.DefaultNamespaces, Progress: proxies.Follower.Progress,
 		Pulse: local.Pulse, WorkloadSocket: c.socket(workloadSocket), MetricsAddress: settings.MetricsAddress, PrometheusURL: c.Prometheus.URL, Log: c.Log,
 	})
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
@@ -122,6 +118,19 @@ func (r *process) lead(ctx context.Context) error {
 	)...)
 }
 
+// newIssuers builds the part that fetches the keys of JWT issuers.
+func (r *process) newIssuers(settings platform.Settings) (*keys.Keeper, error) {
+	c, state := r.Config, r.state
+	keyDir, err := store.Open(filepath.Join(c.Dir, "keys"))
+	if err != nil {
+		return nil, err
+	}
+	return keys.New(keys.Config{
+		Dir: keyDir, Snapshot: state.Snapshot, Watch: state.Watch, Send: state.Send, Logger: c.Log, ClusterDNS: settings.ClusterDNS,
+		Refused: func(a netip.Addr) bool { return keys.Refused(a, keys.Internal(state.Snapshot().Trust)) },
+	}), nil
+}
+
 // newLocal builds the parts that concern only this cluster: the telemetry stores and the record of its proxies.
 func (r *process) newLocal(settings platform.Settings, m *membership.Membership) (*observability.Cluster, error) {
 	enrolled, err := machines.Open(r.Dir, settings.Keeper)
@@ -140,6 +149,7 @@ func (r *process) newLocal(settings platform.Settings, m *membership.Membership)
 	config := proxyserver.LeaderConfig{
 		Dir: r.Dir, AgentReturn: r.AgentReturn, Membership: m, Platform: settings, Machines: enrolled,
 		Metrics: telemetry.Metrics, Spans: telemetry.AddSpans, Logs: telemetry.AddLogs,
+		SPIRE: proxyserver.SPIREConfig{OwnDir: r.SPIREDir, Removable: r.Kubernetes != nil},
 	}
 	if leader := r.leader.Load(); leader != nil {
 		config.Missing = leader.Missing
@@ -232,7 +242,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 		return adminrpc.Checks(slices.Concat(replicas, []health.Check{
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
-		}, checks.HostLoads(p.Tracker.All(), now), checks.SPIRE(p.SPIRE.Health()), checks.Collector(local.Telemetry.Collector), core.Checks(),
+		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), cluster.Checks(ctx),
 			enrollment.Checks(ctx), local.Membership.CheckRootKeys(), local.Schedule.Checks(now)))
 	}

@@ -113,6 +113,20 @@ rootCA:
       # @schema {pattern: "^[a-z0-9.-]+$"}
       group: cert-manager.io
 
+# A SPIRE server in each control plane pod, which [issues this cluster's workload certificates](../tasks/spiffe.md#on-kubernetes).
+spire:
+  # Run it. Set this before the cluster creates or joins a federation. It needs `federation.name` and `federation.cluster`.
+  enabled: false
+  # The image of the SPIRE server. Its entrypoint must be `spire-server run`.
+  image: ghcr.io/spiffe/spire-server:1.13.3
+  # SPIRE's log level: debug, info, warn or error.
+  # @schema {pattern: "^(debug|info|warn|error)$"}
+  logLevel: info
+  # The resource requests and limits of the SPIRE server and its init container.
+  # @optional
+  resources:
+    requests: {cpu: 50m, memory: 96Mi}
+
 # The leader election of the control plane.
 leaderElection:
   # Create a FlowSchema that gives the Lease priority at the API server. Set it to false if you may not create FlowSchemas.

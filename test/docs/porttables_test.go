@@ -21,6 +21,8 @@ var portTables = []struct {
 		{"15016", "the CLI, with an admin credential", "Admin API and query APIs, over mTLS. Only on plain machines, and only with `--admin-listen`; see [Remote administration](../operations/remote-administration.md)."},
 		{"10250", "API server", "Sidecar injection and validation webhooks; `controlPlane.webhook.port` changes it. The Service `isthmus-webhook` exposes it as port 443."},
 		{"15017", "API server", "The webhooks of a control plane that runs without `--webhook-listen`, which the chart always sets."},
+		{"15018", "none", "With `spire.enabled`, SPIRE's port for agents. Loopback only."},
+		{"15019", "kubelet", "With `spire.enabled`, SPIRE's probes, `/ready` and `/live`."},
 	}},
 	{"## East-west gateway ports", "Port | Clients | Purpose", [][3]string{
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. On Kubernetes; elsewhere only with `--metrics`."},

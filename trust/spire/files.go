@@ -82,6 +82,12 @@ func (a *Authority) write(socket string, p *Place) error {
 // forget removes all files: the key of a former membership is in them.
 func (a *Authority) forget() {
 	a.written = nil
+	if dir := a.config.OwnDir; dir != "" { // that server must still be able to restart
+		if err := Seed(dir); err != nil {
+			a.config.Log.Warn("cannot replace the SPIRE files of a previous membership", "err", err)
+		}
+		return
+	}
 	for _, name := range []string{keyFile, certificateFile, rootsFile, socketFile} {
 		if err := a.files.Remove(name); err != nil {
 			a.config.Log.Warn("cannot remove SPIRE files of a previous membership", "err", err)

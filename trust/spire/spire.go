@@ -40,6 +40,8 @@ type Config struct {
 	Dir string
 	// Keeper stores those files for the next leader; nil if Dir is durable.
 	Keeper store.Keeper
+	// OwnDir, if set, replaces Dir and Keeper. It is shared with a server that belongs to this replica alone; see [Seed].
+	OwnDir string
 	// Place is where SPIRE is to sign; nil while it is not to sign for this cluster.
 	Place func() *Place
 	// Changed gives a value at the start and after each change of Place, until ctx ends.
@@ -106,6 +108,9 @@ type ask struct {
 func New(c Config) (*Authority, error) {
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.OwnDir != "" {
+		return newOwn(c)
 	}
 	files, err := store.OpenKept(c.Dir, c.Keeper)
 	if err != nil {

@@ -31,6 +31,8 @@ type Config struct {
 	State platform.State
 	Peers *peers.Core
 	SPIRE *spire.Authority
+	// OwnSPIRE is set if each replica has its own SPIRE server.
+	OwnSPIRE bool
 	// Gateways is platform.Cluster.Gateways.
 	Gateways func(ctx context.Context, given []string) ([]string, error)
 	// DefaultNamespaces are those that a new member may export when its join token names none.
@@ -105,7 +107,7 @@ func (o *Federation) found(ctx context.Context, r *adminpb.InitRequest, unattend
 	request := membership.FoundRequest{
 		Cluster: mesh.ClusterName(r.GetCluster()), Federation: mesh.FederationName(r.GetFederation()),
 		Region: r.GetRegion(), Gateways: r.GetGateways(), Passphrase: r.GetPassphrase(),
-		Delegates: r.GetSpireSocket() != "", Unattended: unattended,
+		Delegates: o.delegates(r.GetSpireSocket()), Unattended: unattended,
 	}
 	if err := o.adopt(ctx, r.GetSpireSocket(), request.Cluster, request.Federation); err != nil {
 		return nil, err
@@ -189,7 +191,7 @@ func (o *Federation) Join(ctx context.Context, r *adminpb.JoinRequest) (*adminpb
 	}
 	request := membership.JoinRequest{
 		Token: r.GetToken(), Cluster: mesh.ClusterName(r.GetExpectCluster()), Region: r.GetRegion(), Gateways: r.GetGateways(),
-		Delegates: r.GetSpireSocket() != "", Once: r.GetNoWait(),
+		Delegates: o.delegates(r.GetSpireSocket()), Once: r.GetNoWait(),
 	}
 	err := o.membership.CheckJoin(request)
 	if err != nil {

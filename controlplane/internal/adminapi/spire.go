@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -12,10 +13,19 @@ import (
 	"isthmus.dev/isthmus/trust/spire"
 )
 
+// delegates reports whether a new membership gets an intermediate CA for SPIRE. A member that rejoins keeps the kind that it has.
+func (o *Federation) delegates(socket string) bool {
+	_, member := o.membership.Self()
+	return socket != "" || o.OwnSPIRE && !member
+}
+
 // adopt makes sure that the SPIRE server at a socket will sign for this cluster, before anything is founded or joined.
 func (o *Federation) adopt(ctx context.Context, socket string, c mesh.ClusterName, f mesh.FederationName) error {
 	if socket == "" {
 		return nil
+	}
+	if o.OwnSPIRE {
+		return hint.Wrap(errors.New("this control plane runs its own SPIRE server and cannot use another"), "omit --ca and --spire-socket")
 	}
 	if err := spire.CheckSocket(socket); err != nil {
 		return err

@@ -37,6 +37,7 @@ type LeaderConfig struct {
 	Membership  *membership.Membership
 	Platform    platform.Settings
 	Machines    *machines.Store
+	SPIRE       SPIREConfig
 	// Metrics, Spans and Logs receive the proxies' telemetry.
 	Metrics intake.Store
 	Spans   func(self traffic.Party, spans []traffic.Span)
@@ -72,7 +73,7 @@ func NewLeader(s *Server, c LeaderConfig) (*Leader, error) {
 	if c.Platform.FinalDeletion {
 		ledger.ForgetDeleted(state.Snapshot)
 	}
-	signer, err := newSigner(m, c.Dir, c.Platform.Keeper, &s.reissue, log)
+	signer, err := newSigner(m, c.Dir, c.Platform.Keeper, c.SPIRE, &s.reissue, log)
 	if err != nil {
 		return nil, err
 	}

@@ -22,15 +22,17 @@ const spireFolder = "spire"
 type Signer struct {
 	// SPIRE is idle unless the cluster delegates signing to a SPIRE server.
 	SPIRE      *spire.Authority
+	server     SPIREConfig
 	membership *membership.Membership
 	reissue    *bell.Bell // rung when certificates of proxies may rest on something else
 }
 
-func newSigner(m *membership.Membership, dir string, keeper store.Keeper, reissue *bell.Bell, log *slog.Logger) (Signer, error) {
-	authority, err := spire.New(spire.Config{
-		Dir: filepath.Join(dir, spireFolder), Keeper: keeper, Log: log, Changed: reissue.Watch, Turned: reissue.Ring, Grace: time.Minute,
+func newSigner(m *membership.Membership, dir string, keeper store.Keeper, c SPIREConfig, reissue *bell.Bell, log *slog.Logger) (s Signer, err error) {
+	s = Signer{server: c, membership: m, reissue: reissue}
+	s.SPIRE, err = spire.New(spire.Config{
+		Dir: filepath.Join(dir, spireFolder), Keeper: keeper, OwnDir: c.OwnDir, Log: log, Changed: reissue.Watch, Turned: reissue.Ring, Grace: time.Minute,
 		Place: func() *spire.Place {
-			d := m.Delegation()
+			d := s.delegation()
 			if d == nil {
 				return nil
 			}
@@ -41,12 +43,12 @@ func newSigner(m *membership.Membership, dir string, keeper store.Keeper, reissu
 			return identity.Basis(issuing), above
 		},
 	})
-	return Signer{SPIRE: authority, membership: m, reissue: reissue}, err
+	return s, err
 }
 
 // Basis is what certificates of this cluster's proxies rest on that are issued now.
 func (s Signer) Basis() identity.Basis {
-	if s.membership.Delegation() != nil {
+	if s.delegation() != nil {
 		return s.SPIRE.Basis()
 	}
 	return identity.Basis(s.membership.Issuing())
@@ -54,7 +56,7 @@ func (s Signer) Basis() identity.Basis {
 
 // Delegate is who signs for proxies in place of this cluster's intermediate; nil: nobody.
 func (s Signer) Delegate() identity.Signer {
-	if s.membership.Delegation() != nil {
+	if s.delegation() != nil {
 		return s.SPIRE
 	}
 	return nil

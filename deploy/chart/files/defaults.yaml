@@ -212,6 +212,10 @@ rootCA.certManager.issuerRef.name: {"default":"","type":"string"}
 rootCA.keyLocation: {"default":"","type":"string"}
 rootCA.rotationInterval: {"default":"","type":"string"}
 rootCA.signerCommand: {"default":"","type":"string"}
+spire.enabled: {"default":false,"type":"boolean"}
+spire.image: {"default":"ghcr.io/spiffe/spire-server:1.13.3","type":"string"}
+spire.logLevel: {"default":"info","type":"string"}
+spire.resources: {"mergedByHelm":true,"type":"object"}
 validation.mode: {"default":"reject","type":"string"}
 vault.address: {"default":"","type":"string"}
 vault.caSecret: {"default":"","type":"string"}

@@ -37,6 +37,7 @@ Deployment of the same program serves the webhooks there, and takes no part in t
 */}}
 {{- range $name := ternary (list "controlplane" "webhook") (list "controlplane") $hostNetwork }}
 {{- $onHost := eq $name "webhook" }}
+{{- $spire := and $.Values.spire.enabled (not $onHost) }}
 {{- $workload := dict "root" $ "name" $name "values" (ternary (omit $.Values.controlPlane "autoscaling") $.Values.controlPlane $onHost) }}
 {{- with $ }}
 ---
@@ -55,6 +56,7 @@ spec:
     matchLabels: {{ include "isthmus.selector" $workload }}
   template:
     {{- $annotations := dict "kubectl.kubernetes.io/default-container" "controlplane" "prometheus.io/scrape" "true" "prometheus.io/port" "15014" }}
+    {{- if $spire }}{{ $_ := set $annotations "checksum/spire" (include "isthmus.spireConfig" . | sha256sum) }}{{ end }}
     {{- $labels := ternary (dict) (include "isthmus.servingPods" . | fromYaml) $onHost }}
     metadata: {{- include "isthmus.podMetadata" (merge (dict "annotations" $annotations "labels" $labels) $workload) | nindent 6 }}
     spec:
@@ -64,6 +66,9 @@ spec:
       hostNetwork: true
       {{- end }}
       {{- include "isthmus.podSettings" $workload | nindent 6 }}
+      {{- if $spire }}
+      initContainers: {{- include "isthmus.spireContainers" . | nindent 6 }}
+      {{- end }}
       containers:
       - name: controlplane
         image: {{ include "isthmus.image" (dict "root" . "name" "controlplane") }}
@@ -108,6 +113,9 @@ spec:
         {{- if .Values.rootCA.certManager.issuerRef.name }}
         - --cert-manager-issuer={{ .Values.rootCA.certManager.issuerRef.kind }}.{{ .Values.rootCA.certManager.issuerRef.group }}/{{ .Values.rootCA.certManager.issuerRef.name }}
         {{- end }}
+        {{- if $spire }}
+        - --spire-dir=/run/spire
+        {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if .Values.controlPlane.requireAdminPermission }}
         - --require-admin-permission
@@ -150,6 +158,9 @@ spec:
         {{- if $vaultSources }}
         - {name: vault, mountPath: /etc/isthmus/vault, readOnly: true}
         {{- end }}
+        {{- if $spire }}
+        - {name: spire, mountPath: /run/spire}
+        {{- end }}
         {{- with .Values.controlPlane.volumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -161,6 +172,12 @@ spec:
       - name: vault
         projected:
           sources: {{- nindent 10 . }}
+      {{- end }}
+      {{- if $spire }}
+      - name: spire # apart from run, which may hold the root CA key
+        emptyDir: {medium: Memory}
+      - name: spire-config
+        configMap: {name: isthmus-spire}
       {{- end }}
       {{- with .Values.controlPlane.volumes }}
       {{- toYaml . | nindent 6 }}

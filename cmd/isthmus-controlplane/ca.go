@@ -1,0 +1,33 @@
+package main
+
+import (
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/spf13/cobra"
+
+	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/trust/spire"
+)
+
+// addCAFlags adds the flags for scheduled rotation and for SPIRE, and the command that prepares SPIRE's directory.
+func addCAFlags(cmd *cobra.Command, config *app.Config) {
+	f := cmd.Flags()
+	f.Func("root-rotation-interval", "rotate the root CA when it is this `duration` old, such as 90d; "+
+		"set it in every cluster, because any can become the authority (default: never)", func(text string) error {
+		interval, err := model.ParseDuration(text)
+		config.RootRotationInterval = time.Duration(interval)
+		return err
+	})
+	f.StringVar(&config.SPIREDir, "spire-dir", "", "directory shared with a SPIRE server that serves only this replica and issues "+
+		"its proxy certificates, as the Helm value spire.enabled sets it up; see the command spire-init")
+	cmd.AddCommand(&cobra.Command{
+		Use:   "spire-init DIR",
+		Short: "Prepare the directory of --spire-dir, so that SPIRE can start",
+		Long: `Writes a placeholder CA to DIR/upstream, as upstream.pem, upstream.key and roots.pem, for SPIRE's
+UpstreamAuthority "disk". SPIRE must listen at DIR/api.sock. The Helm chart runs this in an init container.`,
+		Example: "  isthmus-controlplane spire-init /run/spire",
+		Args:    cobra.ExactArgs(1),
+		RunE:    func(_ *cobra.Command, args []string) error { return spire.Seed(args[0]) },
+	})
+}
