@@ -89,14 +89,6 @@ func (m *Membership) RootKeyLocation(id mesh.RootID) string {
 	return ""
 }
 
-// RootKeyError returns why the external key of a root CA cannot sign, or nil. It may wait 2 s for the key store.
-func (m *Membership) RootKeyError(id mesh.RootID) error {
-	if s := m.standing.Load(); s != nil && s.roots[id] != nil {
-		return rootkey.Health(s.roots[id].Signer)
-	}
-	return nil
-}
-
 // CheckRootKeys reports whether the authority's external keys can sign, and whether the key is where the configuration
 // puts new ones. It may make a test signature with each, and takes no lock.
 func (m *Membership) CheckRootKeys() []health.Check {

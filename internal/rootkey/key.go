@@ -108,7 +108,7 @@ func (k *Key) request(digest []byte) ([]byte, error) {
 		}
 	}
 	return nil, hint.Wrap(errors.New("the signature does not match the root CA's public key"),
-		"check that the control plane uses the store that created the key, that the key was not replaced, and that the digest is not hashed again")
+		"check that this is the store that created the key, that the key was not replaced, and that the digest is not hashed again")
 }
 
 func notConfigured(kind string) error {

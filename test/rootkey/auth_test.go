@@ -73,8 +73,8 @@ func TestKubernetesAuthenticationLogsInAgain(t *testing.T) {
 	t.Cleanup(func() { _ = apiServer.Close() })
 	v.Write("sys/auth/east", map[string]any{"type": "kubernetes"})
 	v.Write("auth/east/config", map[string]any{
-		"kubernetes_host": "http://" + listener.Addr().String(), "disable_local_ca_jwt": true, "token_reviewer_jwt": serviceAccountToken("vault", 0),
-		"kubernetes_ca_cert": string(must(os.ReadFile(v.CA))(t)),
+		"kubernetes_host": "http://" + listener.Addr().String(), "disable_local_ca_jwt": true,
+		"token_reviewer_jwt": serviceAccountToken("vault", 0), "kubernetes_ca_cert": string(must(os.ReadFile(v.CA))(t)),
 	})
 	v.Write("auth/east/role/isthmus", map[string]any{
 		"bound_service_account_names": "isthmus-controlplane", "bound_service_account_namespaces": "isthmus-system",

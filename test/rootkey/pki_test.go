@@ -56,7 +56,7 @@ func TestVaultPKICertifiesEachRoot(t *testing.T) {
 
 	options.Vault.PKI = "issuing/issuer/mesh"
 	configure(east, options)
-	until(t, "the missing permission in the status", func() bool { return strings.Contains(status(t, east).GetIssuerError(), "permission denied") })
+	until(t, "the issuer's error", func() bool { return strings.Contains(status(t, east).GetIssuerError(), "permission denied") })
 	v.Write("sys/policies/acl/issuing", map[string]any{"policy": `path "issuing/issuer/mesh/sign-intermediate" { capabilities = ["update"] }`})
 	awaitVerified(t, west, second)
 }

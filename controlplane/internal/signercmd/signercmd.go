@@ -83,7 +83,8 @@ func (p Program) run(ctx context.Context, input []byte, args ...string) ([]byte,
 	if reason := strings.Join(strings.Fields(string(stderr.data)), " "); reason != "" {
 		err = fmt.Errorf("%w: %.300q", err, reason)
 	}
-	return nil, hint.Wrap(fmt.Errorf("%s %s failed: %w", p, args[0], err), "run the signer command as the control plane's user to find the cause")
+	return nil, hint.Wrap(fmt.Errorf("%s %s failed: %w", p, args[0], err),
+		"run the signer command as the control plane's user to find the cause")
 }
 
 // capped keeps the first maxOutput bytes.
