@@ -25,19 +25,6 @@ var knownFailures = []known{
 	{"with outlierDetection, they eject the last server too", lost, func(v oracle.Violation, e oracle.Expectation) bool {
 		return besideAbruptFlow(v, e) && slices.ContainsFunc(v.State.Rules, func(r scenario.Rule) bool { return r.Destination.Outliers })
 	}},
-	{"after two rejoins, proxies cannot reconnect to their control plane", []oracle.Law{oracle.Converges, oracle.Available}, lockedOut},
-}
-
-// lockedOut reports whether a cluster has rejoined twice, and then a proxy or the control plane has been interrupted.
-func lockedOut(v oracle.Violation, _ oracle.Expectation) bool {
-	rejoins := map[string]int{}
-	return slices.ContainsFunc(v.State.Events[:min(v.Step, len(v.State.Events))], func(e scenario.Event) bool {
-		cluster, _, part := e.Target.Split()
-		if e.Do == scenario.Rejoin {
-			rejoins[cluster]++
-		}
-		return rejoins[cluster] > 1 && part != "" && part != scenario.App
-	})
 }
 
 func besideAbruptFlow(v oracle.Violation, _ oracle.Expectation) bool {

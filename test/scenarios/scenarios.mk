@@ -6,5 +6,5 @@ scenarios: $(if $(BIN),envoy,build) ## run generated scenarios on the demo: [SEE
 	$(SCENARIOS) -run '^TestGenerated$$' -seed '$(SEED)' -runs '$(or $(RUNS),1)' -file '$(abspath $(FILE))' -bin '$(abspath $(BIN))'
 
 .PHONY: scenarios-short
-scenarios-short: build ## run the fixed seeds and the committed scenarios
+scenarios-short: build ## run the committed scenarios
 	$(SCENARIOS) -run '^TestFixed$$' -parallel 4

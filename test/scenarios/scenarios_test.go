@@ -30,9 +30,6 @@ var (
 	deadline   = flag.Duration("deadline", time.Minute, "how long the mesh may take to meet an expectation")
 )
 
-// fixedSeeds run in continuous integration. Choose short ones that complement each other.
-var fixedSeeds = []int{67, 106}
-
 func TestMain(m *testing.M) {
 	testbed.Main()
 	os.Exit(m.Run())
@@ -61,12 +58,6 @@ func TestFixed(t *testing.T) {
 		t.Run(name(file), func(t *testing.T) {
 			t.Parallel()
 			playFile(t, file, 0)
-		})
-	}
-	for _, seed := range fixedSeeds {
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			t.Parallel()
-			playSeed(t, seed, 0)
 		})
 	}
 }

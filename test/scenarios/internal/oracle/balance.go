@@ -184,7 +184,8 @@ func (m model) usable(p scenario.Pod) bool { return m.Up(m.path(p)...) }
 
 // sound reports whether a pod is usable, and the caller's proxy cannot have heard otherwise.
 func (m model) sound(p scenario.Pod) bool {
-	return m.usable(p) && !slices.ContainsFunc(m.path(p), func(t scenario.Target) bool { return m.Stale[t] })
+	missed := m.Missed[scenario.MissedMove{By: m.caller.cluster, Of: p.Cluster}]
+	return m.usable(p) && !missed && !slices.ContainsFunc(m.path(p), func(t scenario.Target) bool { return m.Stale[t] })
 }
 
 // unready reports whether a pod's application is dead, and every proxy has been told.

@@ -81,11 +81,19 @@ func (r *runner) send(cluster, verb string, objects []scenario.Object) error {
 
 // supports reports whether the programs have the command that an event needs.
 func (r *runner) supports(e scenario.Event) bool {
-	if e.Do != scenario.Drain || !r.Older {
+	command, word := []string{"cluster"}, "undrain"
+	switch e.Do {
+	case scenario.Drain:
+	case scenario.Move, scenario.Rebuild, scenario.Transfer: // one release added all three
+		command, word = []string{"trust", "authority"}, "transfer"
+	default:
 		return true
 	}
-	help, _ := r.isthmus("", "", "cluster", "--help") // empty on an error
-	return bytes.Contains(help, []byte("undrain"))
+	if !r.Older {
+		return true
+	}
+	help, _ := r.isthmus("", "", append(command, "--help")...) // empty on an error
+	return bytes.Contains(help, []byte(word))
 }
 
 // do carries out an event. r.state is the state before it.
@@ -107,31 +115,38 @@ func (r *runner) do(e scenario.Event) (err error) {
 	case part == scenario.Readers:
 		r.load.resume(owner)
 	case e.Do == scenario.Rotate:
-		_, err = r.isthmus(scenario.East, "", "trust", "rotate", "--soak", "1s", "--detach")
+		_, err = r.isthmus(r.state.Authority, "", "trust", "rotate", "--soak", "1s", "--detach")
 	case e.Do == scenario.Rejoin:
-		var token []byte
-		if token, err = r.isthmus(scenario.East, "", "cluster", "token", "create", owner, "--rejoin"); err == nil {
-			_, err = r.isthmus(owner, string(token), "cluster", "join", "--token", "-")
-		}
+		return r.rejoin(owner)
+	case e.Do == scenario.Rebuild:
+		return r.rebuild(owner)
+	case e.Do == scenario.Move:
+		return r.move(owner)
+	case e.Do == scenario.Transfer:
+		_, err = r.isthmus(r.state.Authority, "", "trust", "authority", "transfer", owner, "--yes")
 	case e.Do == scenario.Evict:
-		_, err = r.isthmus(scenario.East, "", "cluster", "evict", owner, "--yes")
+		_, err = r.isthmus(r.state.Authority, "", "cluster", "evict", owner, "--yes")
 	case e.Do == scenario.Drain:
 		_, err = r.isthmus(owner, "", "cluster", "drain", "--yes")
 	case e.Do == scenario.Undrain:
 		_, err = r.isthmus(owner, "", "cluster", "undrain")
 	default:
-		ctx, cancel := context.WithTimeout(r.t.Context(), commandLimit)
-		defer cancel()
 		action := string(e.Do)
 		if e.Do == scenario.Hang {
 			action = control.Freeze
 		}
-		err = r.bed.Control().Fault(ctx, action, string(e.Target))
+		err = r.fault(action, e.Target)
 		if part == scenario.ControlPlane && e.Do == scenario.Kill {
 			time.Sleep(4 * time.Second) // other clusters react after about 3 s, and calls before that would not show it
 		}
 	}
 	return err
+}
+
+func (r *runner) fault(action string, target scenario.Target) error {
+	ctx, cancel := context.WithTimeout(r.t.Context(), commandLimit)
+	defer cancel()
+	return r.bed.Control().Fault(ctx, action, string(target))
 }
 
 // change applies or deletes a rule, and waits until the proxies have it.

@@ -82,7 +82,7 @@ func (r *runner) converge(rotating bool) bool {
 	var warnings []string
 	problem := await(2*r.Deadline, func() string {
 		var trust struct{ Phase string }
-		if rotating && (r.query(scenario.East, &trust, "trust", "status") != nil || trust.Phase != "idle") {
+		if rotating && (r.query(r.state.Authority, &trust, "trust", "status") != nil || trust.Phase != "idle") {
 			return "the rotation is in phase " + trust.Phase
 		}
 		warnings = nil
@@ -91,7 +91,7 @@ func (r *runner) converge(rotating bool) bool {
 				return problem
 			}
 			for _, c := range r.check(cluster) {
-				if c.Status == "fail" || c.ID == cluster+"/peers" || c.ID == cluster+"/proxies" {
+				if c.Status == "fail" || c.ID == cluster+"/peers" || c.ID == cluster+"/proxies" || c.ID == cluster+"/gateway-published" {
 					return fmt.Sprintf("check %s reports %s: %s", c.ID, c.Status, c.Message)
 				}
 				if c.ID != cluster+"/calls" && c.ID != cluster+"/services" { // these lag behind, and would hide the next fault

@@ -50,6 +50,7 @@ type runner struct {
 	steps []oracle.Step
 	pods  map[string]*pod
 	load  *load
+	moves uint16
 	// warnings are the checks that do not pass in a healthy mesh, as CLUSTER/ID.
 	warnings []string
 

@@ -198,7 +198,10 @@ func (g *generator) event(s State) []Event {
 	if refusing := Filter(s.Rules, Rule.restricts); len(refusing) > 0 && g.chance(20) {
 		return g.deletion(pick(g, refusing...))
 	}
-	switch n := g.between(1, 100); {
+	if len(s.Members()) > 1 && g.chance(14) {
+		return g.membership(s, cluster)
+	}
+	switch n := g.between(1, 96); {
 	case n <= 27:
 		var events []Event
 		for _, r := range g.rules(s) {
@@ -231,5 +234,18 @@ func (g *generator) event(s State) []Event {
 		return []Event{{Do: Rotate}}
 	}
 	// Late, because an evicted cluster takes no part in the rest.
-	return []Event{{Do: pick(g, Rejoin, Rejoin, when(len(g.Events) > 10, Evict)), Target: Target(cluster)}}
+	return when(len(g.Events) > 10, []Event{{Do: Evict, Target: Target(cluster)}})
+}
+
+// membership draws events that replace a cluster's address, its state or its role.
+func (g *generator) membership(s State, cluster string) []Event {
+	do := pick(g, Move, Move, Rejoin, Rejoin, Rebuild, Transfer)
+	e := Event{Do: do, Target: Target(cluster)}
+	switch {
+	case do == Move && cluster != s.Authority && g.chance(50):
+		return []Event{{Do: Kill, Target: Of(s.Authority, ControlPlane)}, e}
+	case do == Rejoin && g.chance(30): // the proxies then reconnect with certificates from before both
+		return []Event{e, e, {Do: Restart, Target: Of(cluster, ControlPlane)}}
+	}
+	return []Event{e}
 }

@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/test/internal/traffic"
 )
 
-// The demo's clusters, in the order in which it adds them. East is the authority, and has the ingress gateway.
+// The demo's clusters, in the order in which it adds them. East is the first authority, and has the ingress gateway.
 const (
 	East  = "east"
 	West  = "west"
@@ -179,6 +179,11 @@ const (
 	Evict   Action = "evict"
 	Drain   Action = "drain"
 	Undrain Action = "undrain"
+	// Move gives a cluster's gateway a new address. The old one is gone first.
+	Move Action = "move"
+	// Rebuild deletes the state of a cluster's control plane, except for its registry, and rejoins the cluster.
+	Rebuild  Action = "rebuild"
+	Transfer Action = "transfer" // the target becomes the authority
 )
 
 // Event is one step of a scenario.

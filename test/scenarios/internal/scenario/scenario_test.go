@@ -35,7 +35,7 @@ func TestGeneratedScenariosCanBeReplayed(t *testing.T) {
 		for _, e := range state.Repairs() {
 			state = state.After(e)
 		}
-		if len(state.Faults)+len(state.Stale) > 0 {
+		if len(state.Faults)+len(state.Stale)+len(state.Missed) > 0 {
 			t.Fatalf("after the repairs, faults %v and stale %v remain", state.Faults, state.Stale)
 		}
 	})
@@ -56,8 +56,11 @@ func TestGeneratorDrawsEveryDimension(t *testing.T) {
 			seen[f.Kind], seen[f.From], seen[f.By], seen[f.Token] = true, true, true, true
 		}
 		state := s.Start()
-		for _, e := range s.Events {
-			_, _, part := e.Target.Split()
+		for i, e := range s.Events {
+			owner, _, part := e.Target.Split()
+			seen[when(e.Do == Move && owner == state.Authority, "the authority moves")] = true
+			seen[when(e.Do == Move && !state.Up(Of(state.Authority, ControlPlane)), "a move without the authority")] = true
+			seen[when(e.Do == Rejoin && slices.Contains(s.Events[:i], e), "a repeated rejoin")] = true
 			seen[e.Do], seen[string(e.Do)+" "+part] = true, true
 			state = state.After(e)
 			for _, o := range state.Objects(East) {
@@ -71,6 +74,7 @@ func TestGeneratorDrawsEveryDimension(t *testing.T) {
 		VirtualService, HTTPRoute, GRPCRoute, TLSRoute, Kind("Gateway"), Kind("ReferenceGrant"), DestinationRule, ServiceEntry,
 		SidecarScope, AuthorizationPolicy, PeerAuthentication, RequestAuthentication, RateLimit, Telemetry, ServiceExport,
 		Apply, Delete, Add, Remove, Cut, Stall, Restore, Rotate, Rejoin, Evict, Drain, Undrain,
+		Move, Rebuild, Transfer, "the authority moves", "a move without the authority", "a repeated rejoin",
 	}
 	for _, do := range []Action{Kill, Hang, Restart} {
 		for _, part := range []string{App, Sidecar, Gateway, Ingress, ControlPlane} {

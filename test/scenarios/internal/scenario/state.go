@@ -19,13 +19,19 @@ type State struct {
 	// Stale holds the targets whose failure or recovery may not have reached every proxy, because of a ControlFault.
 	Stale map[Target]bool
 	// Rotating is set while a rotation may be waiting for the faults to end.
-	Rotating bool
+	Rotating  bool
+	Authority string
+	// Missed holds the moves that a cluster may not know of, because its control plane was down.
+	Missed map[MissedMove]bool
 }
+
+// MissedMove is a move of the cluster Of that the cluster By has missed.
+type MissedMove struct{ By, Of string }
 
 // Start returns the state before the first event.
 func (s *Scenario) Start() State {
 	state := State{
-		Scenario: s, Pods: s.Pods,
+		Scenario: s, Pods: s.Pods, Authority: East, Missed: map[MissedMove]bool{},
 		Faults: map[Target]Action{}, Evicted: map[string]bool{}, Drained: map[string]bool{}, Stale: map[Target]bool{},
 	}
 	for _, r := range s.Rules {
@@ -108,9 +114,14 @@ func (s State) Allows(e Event) bool {
 	case Rotate:
 		// Another member must hold the recovery file.
 		return !s.Rotating && len(s.Members()) > 1 && !s.ControlFault()
-	case Rejoin, Evict:
-		return member && part == "" && owner != East && !s.Rotating &&
+	case Rejoin, Rebuild, Transfer, Evict:
+		return member && part == "" && owner != s.Authority && !s.Rotating &&
 			!s.anyFault(func(part string, _ Action) bool { return part != App })
+	case Move:
+		// Two clusters that have each missed the other's move need a third one, or an operator.
+		behind := slices.ContainsFunc(s.Members(), func(c string) bool { return s.Missed[MissedMove{owner, c}] })
+		return member && part == "" && len(s.Members()) > 1 && s.Up(Of(owner, ControlPlane)) && !behind &&
+			!s.anyFault(func(part string, _ Action) bool { return part != App && part != ControlPlane })
 	case Drain, Undrain:
 		return member && part == "" && s.Clusters > 1 && !s.ControlFault() && !s.Stalled() && s.Drained[owner] == (e.Do == Undrain)
 	}
@@ -138,7 +149,7 @@ func (s State) allowsRule(do Action, r Rule) bool {
 // After returns the state that an event leads to.
 func (s State) After(e Event) State {
 	s.Faults, s.Stale = maps.Clone(s.Faults), maps.Clone(s.Stale)
-	s.Evicted, s.Drained = maps.Clone(s.Evicted), maps.Clone(s.Drained)
+	s.Evicted, s.Drained, s.Missed = maps.Clone(s.Evicted), maps.Clone(s.Drained), maps.Clone(s.Missed)
 	owner, _, part := e.Target.Split()
 	switch e.Do {
 	case Apply, Delete:
@@ -171,12 +182,23 @@ func (s State) After(e Event) State {
 		maps.DeleteFunc(s.Faults, func(t Target, _ Action) bool { cluster, _, _ := t.Split(); return cluster == owner })
 	case Drain, Undrain:
 		s.Drained[owner] = e.Do == Drain
+	case Move:
+		for _, c := range s.Members() {
+			if !s.Up(Of(c, ControlPlane)) {
+				s.Missed[MissedMove{c, owner}] = true
+			}
+		}
+	case Rebuild:
+		s.Drained[owner] = false
+	case Transfer:
+		s.Authority = owner
 	}
 	for t := range s.Faults {
 		s.Stale[t] = true
 	}
 	if !s.ControlFault() {
 		clear(s.Stale)
+		clear(s.Missed)
 	}
 	s.Rotating = s.Rotating && len(s.Faults) > 0
 	return s
@@ -190,6 +212,14 @@ func (s State) During(e Event) State {
 		return s.After(Event{Do: Kill, Target: e.Target})
 	case e.Do == Rejoin:
 		return s.After(Event{Do: Cut, Target: Target(owner)})
+	case e.Do == Move:
+		return s.After(e).After(Event{Do: Kill, Target: Of(owner, Gateway)})
+	case e.Do == Rebuild:
+		s = s.After(Event{Do: Cut, Target: Target(owner)}).After(Event{Do: Kill, Target: Of(owner, Ingress)})
+		for _, p := range Filter(s.Pods, func(p Pod) bool { return p.Cluster == owner }) {
+			s = s.After(Event{Do: Kill, Target: p.Part(Sidecar)})
+		}
+		return s
 	case e.Do == Add && e.Pod.NoProbe: // it is ready before its application listens
 		return s.After(e).After(Event{Do: Kill, Target: e.Pod.Part(App)})
 	case e.Rule != nil && e.Rule.Kind == ServiceExport: // it closes the connections to the exporter's pods
