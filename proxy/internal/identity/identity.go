@@ -119,6 +119,8 @@ type Source struct {
 	// unregistered is set by Obtain if Config.Register has not succeeded yet. issuing is held while the identity is replaced.
 	unregistered bool
 	issuing      sync.Mutex
+	// spare is the token that Obtain left unused because the stored identity is trusted. The control plane may still reject that.
+	spare *workload.Token
 }
 
 // New returns a Source that has no identity yet.
@@ -135,6 +137,10 @@ func (s *Source) Run(ctx context.Context) error {
 	}
 	if s.cfg.Register != nil || s.cfg.Projected != "" {
 		registering.Go(func() { s.followCA(ctx) })
+	} else if s.spare != nil {
+		valid, cancel := context.WithDeadline(ctx, time.Unix(s.spare.ExpiresUnix, 0))
+		defer cancel()
+		registering.Go(func() { s.followCA(valid) })
 	}
 	return s.renew(ctx, s.renewOnce)
 }
@@ -218,6 +224,7 @@ func (s *Source) Obtain(ctx context.Context) error {
 	switch {
 	case err == nil && (token == nil || s.serves(kept, token)):
 		s.current.Store(kept)
+		s.spare = token
 		return nil
 	case token == nil && errors.Is(err, fs.ErrNotExist):
 		return hint.Wrap(hint.Code(errors.New("the proxy has no stored identity and no bootstrap token"), "no_identity"),

@@ -58,12 +58,15 @@ func (s *Source) followCA(ctx context.Context) {
 	}
 }
 
-// reenter gets a certificate with the pod's token, or by registering again.
+// reenter gets a certificate with the pod's token, with an unused bootstrap token, or by registering again.
 func (s *Source) reenter(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*issueTimeout)
 	defer cancel()
 	s.issuing.Lock()
 	defer s.issuing.Unlock()
+	if s.spare != nil {
+		return s.first(ctx, s.spare)
+	}
 	if s.cfg.Register != nil {
 		return s.register(ctx, func(ctx context.Context, token *workload.Token) error {
 			if err := s.sameCluster(token.ControlPlane); err != nil {

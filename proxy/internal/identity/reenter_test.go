@@ -15,6 +15,12 @@ func TestRunningProxyEntersARebuiltCluster(t *testing.T) {
 		"registered": func(s *issuing, source *Source) {
 			source.cfg.Register = s.registering(filepath.Join(t.TempDir(), "state")).cfg.Register
 		},
+		"restarted with a token": func(s *issuing, source *Source) {
+			var err error
+			if source.spare, err = readToken(s.proxy(filepath.Join(t.TempDir(), "state"), true).cfg.Token); err != nil {
+				t.Fatal(err)
+			}
+		},
 		"pod": func(s *issuing, source *Source) {
 			known, err := readToken(s.proxy(filepath.Join(t.TempDir(), "state"), true).cfg.Token)
 			if err != nil {
