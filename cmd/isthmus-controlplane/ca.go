@@ -12,6 +12,7 @@ import (
 
 // addCAFlags adds the flags for scheduled rotation and for SPIRE, and the command that prepares SPIRE's directory.
 func addCAFlags(cmd *cobra.Command, config *app.Config) {
+	addRootKeyFlags(cmd.Flags(), &config.RootKey)
 	f := cmd.Flags()
 	f.Func("root-rotation-interval", "rotate the root CA when it is this `duration` old, such as 90d; "+
 		"set it in every cluster, because any can become the authority (default: never)", func(text string) error {

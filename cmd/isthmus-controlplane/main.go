@@ -112,7 +112,6 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.Func("injection", "mesh-wide settings of injected sidecars as `JSON`, which the Helm chart derives from its values", inside.Sidecar.ReadSettings)
 	f.StringVar(&inside.Sidecar.PullPolicy, "proxy-pull-policy", "", "imagePullPolicy of injected sidecars: Always, IfNotPresent or Never (default: the Kubernetes default)")
 	addEtcdFlags(cmd, &config)
-	addRootKeyFlags(f, &config.RootKey)
 	f.StringVar(&config.OTLP.Endpoint, "otlp-endpoint", "", "OTLP collector for traces and logs: grpc://HOST:4317, http://HOST:4318 or https://HOST:4318 (default: none).\nOTEL_EXPORTER_OTLP_HEADERS sets headers; OTEL_EXPORTER_OTLP_INSECURE=true disables TLS for gRPC")
 	f.StringVar(&config.OTLP.CA, "otlp-ca", "", "CA certificate of the collector, PEM (default: OTEL_EXPORTER_OTLP_CERTIFICATE, else the system roots)")
 	f.BoolVar(&config.Drain, "drain", false, "keep this cluster drained, as 'isthmus cluster drain' does; set it on every replica")

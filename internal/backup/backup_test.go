@@ -61,7 +61,7 @@ func TestOpenRejectsBadFiles(t *testing.T) {
 		{"another file", "right", "backup_damaged", []byte("kind: Service\n")},
 		{"flipped bit", "right", "backup_damaged", flipped},
 		{"appended bytes", "right", "backup_damaged", append(bytes.Clone(good), 0)},
-		{"newer format", "right", "format_too_new", changed(func(a *Archive) { a.Format++ })},
+		{"newer format", "right", "format_too_new", changed(func(a *Archive) { a.Format = dataformat.Newest + 1 })},
 		{"path outside the directory", "right", "backup_damaged", changed(func(a *Archive) { a.Files["trust/../../x"] = nil })},
 		{"file in place of the restore's own", "right", "backup_damaged", changed(func(a *Archive) { a.Files["format"] = nil })},
 	} {
