@@ -24,8 +24,8 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|Books)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e '/test/scenarios$$')
+LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|Books|CorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease)$$
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e '/test/scenarios$$')
 
 .PHONY: help
 help: ## list the targets
@@ -65,8 +65,8 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 # The release gate, quickest stages first. Each is a target that builds what it needs; hack/testall records its result for the commit.
-STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-replicas scenarios e2e-long soak-trust \
-	test-release test-machines test-kube
+STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-root-key test-replicas \
+	scenarios e2e-long soak-trust test-release test-machines test-kube
 
 .PHONY: test-all
 test-all: capabilities ## every test, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
@@ -144,6 +144,10 @@ test-replicas: build ## freeze, partition, restart and kill three control-plane 
 test-networks: build ## federate through firewalls, a hub and an HTTP proxy
 	@hack/tinyproxy.sh
 	go test ./test/networks -count=1
+
+.PHONY: test-root-key
+test-root-key: build ## keep the root CA key in a real Vault and in SoftHSM (root, micromamba)
+	go test ./test/rootkey -vet=off -count=1 -parallel 4 -timeout 20m
 
 .PHONY: soak-trust
 soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 100,000 requests; takes 20 minutes
