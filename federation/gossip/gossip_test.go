@@ -36,6 +36,8 @@ type federation struct {
 	nodes map[mesh.ClusterName]*node
 	// keyless: no signature can be verified yet.
 	keyless atomic.Bool
+	// moved maps a member to its new gateway, which the others do not know and so cannot dial.
+	moved sync.Map
 }
 
 type node struct {
@@ -65,6 +67,10 @@ func (f *federation) trust(self mesh.ClusterName) *mesh.Trust {
 			Name: c, Incarnation: 3, Gateways: []mesh.Gateway{{Address: netip.MustParseAddrPort("192.0.2.1:15443")}},
 		})
 	}
+	if at, ok := f.moved.Load(self); ok {
+		own, _ := t.Member(self)
+		own.Gateways[0].Address = at.(netip.AddrPort)
+	}
 	return t
 }
 
@@ -75,6 +81,9 @@ func (f *federation) start(c mesh.ClusterName) *node {
 		Dial: func(ctx context.Context, to mesh.ClusterName) (net.Conn, error) {
 			if dead.Load() {
 				return nil, errors.New("the dead do not dial")
+			}
+			if _, moved := f.moved.Load(to); moved {
+				return nil, errors.New("its old address is gone")
 			}
 			return f.net.Dial(ctx, string(c), string(to))
 		},

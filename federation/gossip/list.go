@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -72,6 +74,8 @@ type List struct {
 	seen      map[mesh.ClusterName]time.Time
 	trips     map[mesh.ClusterName]time.Duration
 	leaving   bool
+	gateways  []netip.AddrPort // this cluster's, since moved
+	moved     time.Time
 
 	changed bell.Bell // rung after every change of a member
 }
@@ -175,6 +179,7 @@ func (l *List) library(self mesh.ClusterName, t *transport) *memberlist.Config {
 	c.UDPBufferSize = maxPacket // packets ride TCP: large ones raise the capacity fortyfold (measured)
 	c.EnableCompression = false // under TLS
 	c.Delegate, c.Events, c.Alive, c.Ping = delegate{l, self}, events{l}, alive{l}, ping{l}
+	c.Merge = merge{l}
 	c.Logger = log.New(&logWriter{l.config.Log}, "", 0)
 	return c
 }
@@ -209,6 +214,9 @@ func (l *List) choose(first bool) []string {
 	var out []string
 	for _, c := range rejoin(names, isUp, rejoinMost) {
 		out = append(out, joinAddress(c))
+	}
+	if c, ok := l.informant(names); ok && !first {
+		out = append([]string{joinAddress(c)}, out...)
 	}
 	return out
 }
@@ -349,6 +357,9 @@ func (l *List) say(self mesh.ClusterName) []byte {
 	}
 	l.mu.Lock()
 	m.Leaving = l.leaving
+	if !slices.Equal(m.Gateways, l.gateways) {
+		l.gateways, l.moved = m.Gateways, time.Now()
+	}
 	l.mu.Unlock()
 	raw, err := m.encode(self, l.config.Sign)
 	if err != nil {
