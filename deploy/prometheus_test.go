@@ -151,6 +151,7 @@ func running(t *testing.T, expressions []string) []*dto.MetricFamily {
 	east := m.Cluster("east")
 	east.Reconfigure(func(c *app.Config) { c.RootRotationInterval = 24 * time.Hour })
 	east.Run(meshtest.Instance{Namespace: "shop", Name: "reviews-1", Service: "reviews"})
+	certifyRoot(t, east)
 	backup, err := east.Trust().BackupAuthority(t.Context(), &adminpb.BackupAuthorityRequest{})
 	if err == nil {
 		_, err = east.Trust().BackupAuthority(t.Context(), &adminpb.BackupAuthorityRequest{Written: backup.GetHash()})

@@ -53,8 +53,9 @@ type StreamsConfig struct {
 	// Basis and Reissue are the fields of [Config].
 	Basis   func() identity.Basis
 	Reissue func(context.Context) <-chan struct{}
-	// Chain identifies what proxies present above their intermediate CA. They renew when it changes. It may be nil.
-	Chain func() string
+	// Chain identifies what proxies are to present above their intermediate CA. They renew when that changes. Outdated is
+	// the serial number of the certificate that the caller connected with, if it has another chain. Chain may be nil.
+	Chain func(context.Context) (current, outdated string)
 }
 
 // Streams serves workloadrpc.Health on one replica. It holds the agents' streams across changes of leader, and repeats their
@@ -167,11 +168,19 @@ func (a *agentStream) setOrder(o Order) {
 	}
 }
 
-func (s *Streams) chain() string {
+// followChain orders a renewal if the chain changed since it was known, or before the stream opened. It returns the current one.
+func (s *Streams) followChain(ctx context.Context, a *agentStream, first bool, known string) string {
 	if s.config.Chain == nil {
 		return ""
 	}
-	return s.config.Chain()
+	current, outdated := s.config.Chain(ctx)
+	if first || current != known {
+		if !first { // the stream outlives renewals
+			s.locked(func() { outdated = cmp.Or(a.last.GetSecrets().GetSerial(), outdated) })
+		}
+		a.setOrder(Order{Unrecorded: outdated})
+	}
+	return current
 }
 
 // sendOrders sends the basis of new certificates and the stream's order, at the start and after each change, until ctx ends.
@@ -179,7 +188,7 @@ func (s *Streams) chain() string {
 func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_ReportServer, a *agentStream) {
 	var sentBasis identity.Basis
 	var sentOrder Order
-	reissue, chain := s.config.Reissue(ctx), s.chain()
+	reissue, chain := s.config.Reissue(ctx), ""
 	for first := true; ; first = false {
 		select {
 		case _, open := <-reissue:
@@ -188,10 +197,7 @@ func (s *Streams) sendOrders(ctx context.Context, stream workloadrpc.Health_Repo
 			}
 		case <-a.ordered:
 		}
-		if now := s.chain(); now != chain {
-			chain = now
-			s.locked(func() { a.setOrder(Order{Unrecorded: a.last.GetSecrets().GetSerial()}) })
-		}
+		chain = s.followChain(ctx, a, first, chain)
 		a.mu.Lock()
 		order := a.order
 		a.mu.Unlock()

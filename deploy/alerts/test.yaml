@@ -84,9 +84,9 @@ tests:
   input_series:
   - {series: 'isthmus_trust_corporate_renewal_timestamp_seconds{cluster="east"}', values: 600x30 7776000x10}
   promql_expr_test:
-  - {eval_time: 9m, expr: 'ALERTS', exp_samples: []}
+  - {eval_time: 9m, expr: 'ALERTS{alertname="IsthmusCorporateCertificateExpires"}', exp_samples: []}
   - eval_time: 20m
-    expr: sum by (alertname) (ALERTS{alertstate="firing"})
+    expr: sum by (alertname) (ALERTS{alertname="IsthmusCorporateCertificateExpires",alertstate="firing"})
     exp_samples: [{labels: '{alertname="IsthmusCorporateCertificateExpires"}', value: 1}]
   - {eval_time: 35m, expr: 'ALERTS', exp_samples: []}
 

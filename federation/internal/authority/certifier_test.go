@@ -2,7 +2,9 @@ package authority
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"log/slog"
 	"slices"
 	"strings"
@@ -237,6 +239,47 @@ func TestRotationMovesToAnotherCorporateCA(t *testing.T) {
 	if n := len(c.workload()); n != 2 || c.waits() {
 		t.Errorf("after the removal, a chain has %d certificates and the rotation waits %v", n, c.waits())
 	}
+}
+
+func TestChainsBelowSPIREStayWithinFiveCertificates(t *testing.T) {
+	c, root := newCertified(t), openssltest.NewRoot(t, "root", openssltest.ECDSA)
+	issuing, a := root.NewIntermediate("issuing", openssltest.ECDSA), c.Membership.Authority()
+	key, err := ca.NewKey()
+	must(t, err)
+	_, err = a.Admit(t.Context(), join.Admission{Cluster: "spire", Key: key.Public(), Delegates: true})
+	must(t, err)
+	chain := func() []*x509.Certificate {
+		t.Helper()
+		issued, err := a.Renew(t.Context(), "spire", key.Public())
+		must(t, err)
+		serverKey, err := ca.NewKey()
+		must(t, err)
+		der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
+			Subject: pkix.Name{CommonName: "server"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+			PermittedURIDomains: []string{"spire.fed.test"}, NotBefore: issued[0].NotBefore, NotAfter: issued[0].NotAfter,
+		}, issued[0], serverKey.Public(), key)
+		must(t, err)
+		server, err := x509.ParseCertificate(der)
+		must(t, err)
+		leaf, err := (&ca.Issuer{Certificate: server, Signer: serverKey}).NewLeaf(ca.Leaf{
+			ID: mesh.WorkloadID("spire.fed.test", "shop", "web"), Key: key.Public(), Usage: ca.UsageBoth, Life: time.Hour,
+		}, time.Now())
+		must(t, err)
+		_, above := c.Membership.Under(issued[0])
+		all := append([]*x509.Certificate{leaf, server, issued[0]}, above...)
+		_, err = c.Membership.Verifier().Verify(all, anchor.Client)
+		must(t, err)
+		return all
+	}
+	c.certify(issuing)
+	must(t, openssltest.Verify(t, root.Certificate, store.CertificatesPEM(chain())))
+	old := store.CertificatesPEM(c.document().Trusted())
+	c.rotate(rotation.Rotation{})
+	c.certify(issuing)
+	c.advance()
+	must(t, openssltest.Verify(t, old, store.CertificatesPEM(chain()))) // the bridge certificate has precedence
+	c.finish()
+	must(t, openssltest.Verify(t, root.Certificate, store.CertificatesPEM(chain())))
 }
 
 func TestForcedRotationDoesNotWaitForCorporateCA(t *testing.T) {
