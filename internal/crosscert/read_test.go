@@ -20,6 +20,7 @@ func TestReadAcceptsWhatCAsHandOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	openssl := func(in []byte, args string) []byte { return openssltest.Run(t, dir, in, args) }
+	der := func(in []byte) []byte { return openssl(in, "x509 -outform DER") }
 	replace := func(data []byte, old, with string) []byte { return bytes.ReplaceAll(data, []byte(old), []byte(with)) }
 	p7, p7DER := openssl(nil, "crl2pkcs7 -nocrl -certfile chain.pem"), openssl(nil, "crl2pkcs7 -nocrl -certfile chain.pem -outform DER")
 	utf16 := []byte{0xff, 0xfe}
@@ -34,7 +35,7 @@ func TestReadAcceptsWhatCAsHandOut(t *testing.T) {
 		"indented":                    replace(issuing.Chain, "\n", "\n    "),
 		"text between blocks":         slices.Concat(openssl(issuing.Certificate, "x509 -text"), openssl(root.Certificate, "x509 -text")),
 		"a private key between":       slices.Concat(issuing.Certificate, openssl(nil, "genpkey -algorithm ed25519"), root.Certificate),
-		"DER":                         slices.Concat(openssl(issuing.Certificate, "x509 -outform DER"), openssl(root.Certificate, "x509 -outform DER")),
+		"DER":                         slices.Concat(der(issuing.Certificate), der(root.Certificate)),
 		"PKCS#7 in PEM":               p7,
 		"PKCS#7 in DER":               p7DER,
 		"PKCS#7 in base64":            []byte(base64.StdEncoding.EncodeToString(p7DER)),

@@ -85,7 +85,8 @@ func (d corporateDemo) restartAuthority(t *testing.T, flags ...string) {
 	if err := os.WriteFile(filepath.Join(dir, "isthmus-controlplane"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("install", bin("isthmus-controlplane"), filepath.Join(d.programs.bin, "current")).CombinedOutput(); err != nil {
+	install := exec.Command("install", bin("isthmus-controlplane"), filepath.Join(d.programs.bin, "current"))
+	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("install: %v\n%s", err, out)
 	}
 	d.programs.install(t, dir, "isthmus-controlplane")
@@ -191,7 +192,8 @@ func TestCorporateCA(t *testing.T) {
 	vault := vaulttest.Start(t)
 	first, second := openssltest.NewRoot(t, "first", openssltest.RSA), openssltest.NewRoot(t, "second", openssltest.ECDSA)
 	third, key := vault.PKI("pki", "rsa"), vault.Transit("transit", "isthmus")
-	flags := []string{"--vault-address", vault.Socket, "--vault-token-file", vault.TokenFile(time.Hour, "transit", "pki"), "--vault-transit-key", key}
+	token := vault.TokenFile(time.Hour, "transit", "pki")
+	flags := []string{"--vault-address", vault.Socket, "--vault-token-file", token, "--vault-transit-key", key}
 	below := func(root *openssltest.CA) func([]byte) []byte {
 		issuing := root.NewIntermediate("issuing", openssltest.RSA)
 		return func(csr []byte) []byte { return slices.Concat(issuing.Chain, issuing.Sign(csr, "")) }

@@ -60,7 +60,8 @@ func TestIssuerCertifiesAndRenewsRoots(t *testing.T) {
 			time.Sleep(d)
 			synctest.Wait()
 			_, err := c.certifier.Automatic()
-			if got := issuer.issued.Load(); got != issued || (err == nil) != (failure == "") || err != nil && !strings.Contains(err.Error(), failure) {
+			got := issuer.issued.Load()
+			if got != issued || (err == nil) != (failure == "") || err != nil && !strings.Contains(err.Error(), failure) {
 				t.Fatalf("%d certificates and error %v, want %d and %q", got, err, issued, failure)
 			}
 		}

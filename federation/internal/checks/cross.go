@@ -42,7 +42,8 @@ func checkCross(d *document.Document, now time.Time) health.Check {
 		return check
 	}
 	if root.CrossSource != "" {
-		check.Hint = fmt.Sprintf("isthmus check on the authority cluster (%s) shows why %s has not renewed it", d.Authority().Name, root.CrossSource)
+		check.Hint = fmt.Sprintf("isthmus check on the authority cluster (%s) shows why %s has not renewed it",
+			d.Authority().Name, root.CrossSource)
 	}
 	if err := root.Cross.Check(authority.Needs(d, root), now); err != nil { // a member may have joined that it does not cover
 		if check.Message = err.Error() + effect; root.Cross.Valid(now) {

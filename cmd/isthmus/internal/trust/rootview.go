@@ -16,10 +16,10 @@ type rootDoc struct {
 	NotAfter  string `json:"notAfter"`
 	Bridged   bool   `json:"bridged"`
 	// Key is where the private key is. KeyError is why its last signature failed. Only the authority knows them.
-	Key      *string `json:"key"`
-	KeyError *string `json:"keyError"`
+	Key      *string `json:"key,omitempty"`
+	KeyError *string `json:"keyError,omitempty"`
 	// Chain is the certificate from a corporate CA, then the CAs above it.
-	Chain []certificateDoc `json:"chain"`
+	Chain []certificateDoc `json:"chain,omitempty"`
 }
 
 type certificateDoc struct {
@@ -59,7 +59,11 @@ func orDash(s *string) string {
 
 // printRoots prints the root CAs and their corporate chains. The issuer's error is among the alarms.
 func printRoots(p *output.Printer, doc *trustDoc) {
-	roots, chains := output.NewGrid("ROOT", "STATE", "EXPIRES", "KEY", "ISSUER"), output.NewGrid("ROOT", "CORPORATE CHAIN", "EXPIRES")
+	columns := []string{"ROOT", "STATE", "EXPIRES"}
+	if slices.ContainsFunc(doc.Roots, func(r rootDoc) bool { return r.Key != nil || len(r.Chain) > 0 }) {
+		columns = append(columns, "KEY", "ISSUER")
+	}
+	roots, chains := output.NewGrid(columns...), output.NewGrid("ROOT", "CORPORATE CHAIN", "EXPIRES")
 	for _, r := range doc.Roots {
 		color, issuer := output.Plain, ""
 		if r.State == "tainted" {
@@ -69,8 +73,10 @@ func printRoots(p *output.Printer, doc *trustDoc) {
 			issuer = cmp.Or(issuer, output.Clean(c.Issuer))
 			chains.Row(r.RootID, output.Clean(c.Subject), orDash(c.NotAfter))
 		}
-		roots.Cells(output.Cell{Text: r.RootID}, output.Cell{Text: r.State, Color: color}, output.Cell{Text: r.NotAfter},
-			output.Cell{Text: orDash(r.Key)}, output.Cell{Text: cmp.Or(issuer, "self-signed")})
+		cells := []output.Cell{
+			{Text: r.RootID}, {Text: r.State, Color: color}, {Text: r.NotAfter}, {Text: orDash(r.Key)}, {Text: cmp.Or(issuer, "self-signed")},
+		}
+		roots.Cells(cells[:len(columns)]...)
 	}
 	roots.Print(p, "no roots")
 	if slices.ContainsFunc(doc.Roots, func(r rootDoc) bool { return len(r.Chain) > 0 }) {

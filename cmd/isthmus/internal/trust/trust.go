@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,7 +41,7 @@ type trustDoc struct {
 	Epoch      uint64            `json:"epoch"`
 	Phase      string            `json:"phase"`
 	Roots      []rootDoc         `json:"roots"`
-	Issuer     *issuerDoc        `json:"issuer"`
+	Issuer     *issuerDoc        `json:"issuer,omitempty"`
 	Rotation   *rotationDoc      `json:"rotation"`
 	Gate       *gateDoc          `json:"gate"`
 	Schedule   *scheduleDoc      `json:"schedule,omitempty"`
@@ -90,7 +91,7 @@ type trustClusterDoc struct {
 	ReportedSecondsAgo   *float64        `json:"reportedSecondsAgo"`
 	WireVersion          uint32          `json:"wireVersion"`
 	CA                   string          `json:"ca"` // who signs for its workloads: isthmus or spire
-	IntermediateNotAfter *string         `json:"intermediateNotAfter"`
+	IntermediateNotAfter *string         `json:"intermediateNotAfter,omitempty"`
 }
 
 type trustProxiesDoc struct {
@@ -263,15 +264,20 @@ func printTrust(p *output.Printer, doc *trustDoc) error {
 			printRotation(p, doc)
 		}
 		p.Printf("\n")
-		grid := output.NewGrid("CLUSTER", "STATE", "CA", "DOCUMENT", "EPOCH", "ROOT", "PROXIES", "ACKED", "REISSUED", "DRAINED", "DISCONNECTED", "CA EXPIRES")
+		columns := []string{"CLUSTER", "STATE", "CA", "DOCUMENT", "EPOCH", "ROOT", "PROXIES", "ACKED", "REISSUED", "DRAINED", "DISCONNECTED"}
+		if slices.ContainsFunc(doc.Clusters, func(c trustClusterDoc) bool { return c.IntermediateNotAfter != nil }) {
+			columns = append(columns, "CA EXPIRES")
+		}
+		grid := output.NewGrid(columns...)
 		for _, c := range doc.Clusters {
 			color, n := output.Green, func(n uint32) string { return fmt.Sprint(n) }
 			if c.State != "ready" {
 				color = output.Yellow
 			}
-			grid.Cells(output.Cell{Text: c.Name}, output.Cell{Text: c.State, Color: color}, output.Cell{Text: c.CA}, output.Cell{Text: fmt.Sprint(c.DocumentSeq)}, output.Cell{Text: fmt.Sprint(c.Epoch)},
-				output.Cell{Text: c.RootID}, output.Cell{Text: n(c.Proxies.Total)}, output.Cell{Text: n(c.Proxies.Acked)}, output.Cell{Text: n(c.Proxies.Reissued)},
-				output.Cell{Text: n(c.Proxies.Drained)}, output.Cell{Text: n(c.Proxies.Away)}, output.Cell{Text: orDash(c.IntermediateNotAfter)})
+			cells := []output.Cell{{Text: c.Name}, {Text: c.State, Color: color}, {Text: c.CA}, {Text: fmt.Sprint(c.DocumentSeq)}, {Text: fmt.Sprint(c.Epoch)},
+				{Text: c.RootID}, {Text: n(c.Proxies.Total)}, {Text: n(c.Proxies.Acked)}, {Text: n(c.Proxies.Reissued)},
+				{Text: n(c.Proxies.Drained)}, {Text: n(c.Proxies.Away)}, {Text: orDash(c.IntermediateNotAfter)}}
+			grid.Cells(cells[:len(columns)]...)
 		}
 		grid.Print(p, "no clusters")
 		if len(doc.Links) > 0 {
