@@ -29,6 +29,7 @@ edge: {replicas: 1, deregistrationDelay: 0s}
 `
 
 // replacedShop spreads requests over all clusters. With the default order, the cluster that is replaced would get none.
+// The CPU requests keep the load running while an installation uses the same cores.
 const replacedShop = `
 apiVersion: v1
 kind: Namespace
@@ -40,9 +41,10 @@ metadata: {name: echo, namespace: shop}
 spec:
   selector: {matchLabels: {app: echo}}
   template:
-    metadata: {labels: {app: echo}}
+    metadata: {labels: {app: echo}, annotations: {sidecar.istio.io/proxyCPU: 400m}}
     spec:
-      containers: [{name: echo, image: "isthmus.local/echo:1", env: [{name: CLUSTER, value: %s}]}]
+      containers:
+      - {name: echo, image: "isthmus.local/echo:1", env: [{name: CLUSTER, value: %s}], resources: {requests: {cpu: 200m}}}
 ---
 apiVersion: v1
 kind: Service
