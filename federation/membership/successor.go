@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/internal/transfer"
@@ -99,7 +101,8 @@ func (m transferring) Finish(ctx context.Context, from mesh.ClusterName,
 		m.soon.Ring() // Run destroys the keys if another cluster's term came first
 	}
 	if after := m.roster.ChainAfter(document.Version{Term: r.GetTerm(), Seq: r.GetSeq()}, 0); len(after) > 0 {
-		return &transfersync.FinishTransferResponse{Document: after[0]}, nil
+		signed, err := proto.Marshal(after[0])
+		return &transfersync.FinishTransferResponse{Document: signed}, err
 	}
 	if refusal == nil {
 		refusal = ErrMoved

@@ -194,7 +194,11 @@ func (m transferring) Pending() (mesh.ClusterName, *transfersync.FinishTransferR
 }
 
 func (m transferring) Settle(id string, outcome *transfersync.FinishTransferResponse) error {
-	if signed := outcome.GetDocument(); signed != nil {
+	if len(outcome.GetDocument()) > 0 {
+		signed, err := document.Unmarshal(outcome.GetDocument())
+		if err != nil {
+			return err
+		}
 		if err := m.roster.Append(signed); err != nil {
 			return err
 		}

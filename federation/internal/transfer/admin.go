@@ -36,7 +36,8 @@ type admin struct {
 }
 
 // TransferAuthority may be repeated after any interruption: it first ends a pending transfer.
-func (a admin) TransferAuthority(ctx context.Context, r *transferadmin.TransferAuthorityRequest) (*transferadmin.TransferAuthorityResponse, error) {
+func (a admin) TransferAuthority(ctx context.Context,
+	r *transferadmin.TransferAuthorityRequest) (*transferadmin.TransferAuthorityResponse, error) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(replyMargin, time.Until(deadline)/4)))

@@ -205,7 +205,8 @@ type successor struct {
 	config Config
 }
 
-func (s successor) PrepareTransfer(ctx context.Context, r *transfersync.PrepareTransferRequest) (*transfersync.PrepareTransferResponse, error) {
+func (s successor) PrepareTransfer(ctx context.Context,
+	r *transfersync.PrepareTransferRequest) (*transfersync.PrepareTransferResponse, error) {
 	from, _ := tunnel.PeerCluster(ctx)
 	prepared, err := s.config.Standing.Prepare(from, r.GetDryRun())
 	if err != nil {
@@ -226,7 +227,8 @@ func (s successor) PrepareTransfer(ctx context.Context, r *transfersync.PrepareT
 	return prepared, nil
 }
 
-func (s successor) FinishTransfer(ctx context.Context, r *transfersync.FinishTransferRequest) (*transfersync.FinishTransferResponse, error) {
+func (s successor) FinishTransfer(ctx context.Context,
+	r *transfersync.FinishTransferRequest) (*transfersync.FinishTransferResponse, error) {
 	from, _ := tunnel.PeerCluster(ctx)
 	return s.config.Standing.Finish(ctx, from, r)
 }

@@ -9,7 +9,6 @@ package transfersync
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	document "isthmus.dev/isthmus/api/document"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -299,8 +298,8 @@ func (x *Handover) GetUnclaimed() string {
 
 type FinishTransferResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The document that follows the caller's last one, if the server has it.
-	Document *document.Signed `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"`
+	// The document that follows the caller's last one, if the server has it: an encoded isthmus.document.v1.Signed.
+	Document []byte `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"`
 	// Otherwise, why the server did not become the authority.
 	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Hint          string `protobuf:"bytes,3,opt,name=hint,proto3" json:"hint,omitempty"`
@@ -338,7 +337,7 @@ func (*FinishTransferResponse) Descriptor() ([]byte, []int) {
 	return file_api_rpc_syncrpc_transfer_proto_rawDescGZIP(), []int{4}
 }
 
-func (x *FinishTransferResponse) GetDocument() *document.Signed {
+func (x *FinishTransferResponse) GetDocument() []byte {
 	if x != nil {
 		return x.Document
 	}
@@ -363,7 +362,7 @@ var File_api_rpc_syncrpc_transfer_proto protoreflect.FileDescriptor
 
 const file_api_rpc_syncrpc_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x1eapi/rpc/syncrpc/transfer.proto\x12\x14isthmus.catalogue.v1\x1a\x1bapi/document/document.proto\"1\n" +
+	"\x1eapi/rpc/syncrpc/transfer.proto\x12\x14isthmus.catalogue.v1\"1\n" +
 	"\x16PrepareTransferRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\"m\n" +
 	"\x17PrepareTransferResponse\x12\x0e\n" +
@@ -385,9 +384,9 @@ const file_api_rpc_syncrpc_transfer_proto_rawDesc = "" +
 	"\x05roots\x18\x04 \x01(\fR\x05roots\x12\x1a\n" +
 	"\brecovery\x18\x05 \x01(\fR\brecovery\x12\x16\n" +
 	"\x06backup\x18\x06 \x01(\fR\x06backup\x12\x1c\n" +
-	"\tunclaimed\x18\a \x01(\tR\tunclaimed\"}\n" +
-	"\x16FinishTransferResponse\x127\n" +
-	"\bdocument\x18\x01 \x01(\v2\x1b.isthmus.document.v1.SignedR\bdocument\x12\x16\n" +
+	"\tunclaimed\x18\a \x01(\tR\tunclaimed\"`\n" +
+	"\x16FinishTransferResponse\x12\x1a\n" +
+	"\bdocument\x18\x01 \x01(\fR\bdocument\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04hint\x18\x03 \x01(\tR\x04hint2\xe8\x01\n" +
 	"\tSuccessor\x12n\n" +
@@ -413,20 +412,18 @@ var file_api_rpc_syncrpc_transfer_proto_goTypes = []any{
 	(*FinishTransferRequest)(nil),   // 2: isthmus.catalogue.v1.FinishTransferRequest
 	(*Handover)(nil),                // 3: isthmus.catalogue.v1.Handover
 	(*FinishTransferResponse)(nil),  // 4: isthmus.catalogue.v1.FinishTransferResponse
-	(*document.Signed)(nil),         // 5: isthmus.document.v1.Signed
 }
 var file_api_rpc_syncrpc_transfer_proto_depIdxs = []int32{
 	3, // 0: isthmus.catalogue.v1.FinishTransferRequest.handover:type_name -> isthmus.catalogue.v1.Handover
-	5, // 1: isthmus.catalogue.v1.FinishTransferResponse.document:type_name -> isthmus.document.v1.Signed
-	0, // 2: isthmus.catalogue.v1.Successor.PrepareTransfer:input_type -> isthmus.catalogue.v1.PrepareTransferRequest
-	2, // 3: isthmus.catalogue.v1.Successor.FinishTransfer:input_type -> isthmus.catalogue.v1.FinishTransferRequest
-	1, // 4: isthmus.catalogue.v1.Successor.PrepareTransfer:output_type -> isthmus.catalogue.v1.PrepareTransferResponse
-	4, // 5: isthmus.catalogue.v1.Successor.FinishTransfer:output_type -> isthmus.catalogue.v1.FinishTransferResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	0, // 1: isthmus.catalogue.v1.Successor.PrepareTransfer:input_type -> isthmus.catalogue.v1.PrepareTransferRequest
+	2, // 2: isthmus.catalogue.v1.Successor.FinishTransfer:input_type -> isthmus.catalogue.v1.FinishTransferRequest
+	1, // 3: isthmus.catalogue.v1.Successor.PrepareTransfer:output_type -> isthmus.catalogue.v1.PrepareTransferResponse
+	4, // 4: isthmus.catalogue.v1.Successor.FinishTransfer:output_type -> isthmus.catalogue.v1.FinishTransferResponse
+	3, // [3:5] is the sub-list for method output_type
+	1, // [1:3] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_api_rpc_syncrpc_transfer_proto_init() }
