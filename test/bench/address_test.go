@@ -81,7 +81,8 @@ func (l *loadBalancer) replace(b *testing.B, delay time.Duration) (accepting tim
 	if delay == 0 {
 		accept()
 	}
-	isthmus(b, "", "--dir", l.dir, "--cluster", l.cluster, "cluster", "set-gateway", netip.AddrPortFrom(l.address, topology.GatewayPort).String())
+	gateway := netip.AddrPortFrom(l.address, topology.GatewayPort)
+	isthmus(b, "", "--dir", l.dir, "--cluster", l.cluster, "cluster", "set-gateway", gateway.String())
 	if delay > 0 {
 		time.Sleep(delay)
 		accept()

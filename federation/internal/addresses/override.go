@@ -31,7 +31,8 @@ func (s *Service) Override(ctx context.Context, name mesh.ClusterName, addresses
 		return Overridden{}, hint.Wrap(hint.Code(err, "not_a_member"), "list the members with: isthmus cluster list")
 	}
 	if name == doc.Self {
-		return Overridden{}, hint.Wrap(hint.Code(fmt.Errorf("%q is this cluster", name), "usage"), "omit --for to change this cluster's own addresses")
+		err := hint.Code(fmt.Errorf("%q is this cluster", name), "usage")
+		return Overridden{}, hint.Wrap(err, "omit --for to change this cluster's own addresses")
 	}
 	gateways, err := document.ParseGateways(addresses)
 	if err != nil {

@@ -129,7 +129,8 @@ func (s *Service) check(ctx context.Context, name mesh.ClusterName, gateways []m
 			if !slices.Contains(other.Gateways, g) || slices.Contains(has, g) || s.reach(ctx, name, g) == nil {
 				continue
 			}
-			err := status.Errorf(codes.InvalidArgument, "gateway %s belongs to cluster %q, and cluster %q does not respond there", g, other.Name, name)
+			err := status.Errorf(codes.InvalidArgument,
+				"gateway %s belongs to cluster %q, and cluster %q does not respond there", g, other.Name, name)
 			return hint.Wrapf(err, "check the address; if it was reassigned, first set the new address of %s, or evict that cluster", other.Name)
 		}
 	}

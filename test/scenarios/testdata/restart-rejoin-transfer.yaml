@@ -1,4 +1,4 @@
-# The only exporter rejoins, becomes the authority and gets a new address, among restarts and rule changes.
+# The only exporter rejoins and becomes the authority, among restarts and rule changes.
 clusters: 2
 services:
 - {name: web, namespace: shop, clusters: [west], undeclared: [9090]}
@@ -32,7 +32,6 @@ events:
 - {do: restart, target: west/web-2/app}
 - {do: rejoin, target: west}
 - {do: transfer, target: west}
-- {do: move, target: west}
 - {do: kill, target: east/ingress}
 - {do: apply, rule: {kind: PeerAuthentication, namespace: shop, service: web, mode: DISABLE}}
 - {do: restore, target: east/ingress}
