@@ -34,7 +34,8 @@ type pod struct {
 func chartConfig(t *testing.T, cluster string) string {
 	t.Helper()
 	values := map[string]any{}
-	if err := chart.Set(values, fmt.Sprintf("spire.enabled=true,federation.name=%s,federation.cluster=%s", meshtest.Federation, cluster)); err != nil {
+	set := fmt.Sprintf("spire.enabled=true,federation.name=%s,federation.cluster=%s", meshtest.Federation, cluster)
+	if err := chart.Set(values, set); err != nil {
 		t.Fatal(err)
 	}
 	manifests, err := chart.Render(chart.Options{Values: values})

@@ -82,7 +82,8 @@ func TestSPIRE(t *testing.T) {
 	if after := warnings(); after != before {
 		t.Errorf("the rotation caused Disconnected warnings:\n%s", c.isthmus(t, "", "events"))
 	}
-	if status := c.isthmus(t, "", "trust", "status"); !regexp.MustCompile(`(?s)scheduled rotation every 90d.*east +ready +spire`).MatchString(status) {
+	status := c.isthmus(t, "", "trust", "status")
+	if !regexp.MustCompile(`(?s)scheduled rotation every 90d.*east +ready +spire`).MatchString(status) {
 		t.Errorf("trust status lacks the schedule or SPIRE:\n%s", status)
 	}
 
