@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
+	"isthmus.dev/isthmus/internal/rpc/restoreadmin"
 	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 	"isthmus.dev/isthmus/internal/rpc/transferadmin"
 	"isthmus.dev/isthmus/mesh"
@@ -103,6 +104,8 @@ type Config struct {
 	Roots rootadmin.RootCertificationServer
 	// Transfer moves the role of the authority. It may be nil.
 	Transfer transferadmin.TransferServer
+	// Restores confirms a restore. It may be nil.
+	Restores restoreadmin.RestoresServer
 	// Machines enrolls machines. It may be nil.
 	Machines adminrpc.MachinesServer
 	// Listening, if set, is called once Run accepts connections.
@@ -211,6 +214,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Transfer != nil {
 		transferadmin.RegisterTransferServer(server, s.config.Transfer)
+	}
+	if s.config.Restores != nil {
+		restoreadmin.RegisterRestoresServer(server, s.config.Restores)
 	}
 	if s.config.Machines != nil {
 		adminrpc.RegisterMachinesServer(server, s.config.Machines)

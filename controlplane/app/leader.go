@@ -100,7 +100,7 @@ func (r *process) lead(ctx context.Context) error {
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
 		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
-		Roots: adminapi.Roots{Peers: core},
+		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core),
 	})
 	proxies.Activate()
 	return platform.Run(ctx, platform.Elected{}, append(
@@ -244,6 +244,6 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), cluster.Checks(ctx),
-			enrollment.Checks(ctx), local.Membership.CheckRootKeys(), local.Schedule.Checks(now)))
+			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now)))
 	}
 }

@@ -3,6 +3,7 @@ package document
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"time"
 
 	auditpb "isthmus.dev/isthmus/api/audit"
@@ -77,6 +78,10 @@ func Change(prev, next *Document) string {
 			return fmt.Sprintf("cluster %s joined", m.Name)
 		case m.Authority && !before.Authority:
 			return fmt.Sprintf("cluster %s became the authority", m.Name)
+		case m.IntermediateKey != before.IntermediateKey && prev.Order().Phase() == next.Order().Phase():
+			return fmt.Sprintf("cluster %s rejoined with a new key", m.Name)
+		case !slices.Equal(m.Namespaces, before.Namespaces) && next.Authority().Name == prev.Authority().Name:
+			return fmt.Sprintf("the namespaces granted to cluster %s became %q", m.Name, m.Namespaces)
 		}
 	}
 	for _, m := range prev.Members {

@@ -129,6 +129,7 @@ type derived struct {
 	document *document.Sealed
 	standing *standing
 	blocked  []mesh.ClusterName
+	held     bool // see distrust.go
 	trust    *mesh.Trust
 	verifier *anchor.Verifier
 	issuer   *ca.Issuer // the intermediate with its chain
@@ -174,6 +175,9 @@ func Open(c Config) (*Membership, error) {
 	m.rootKeys = cmp.Or(c.RootKeys, rootkey.New(rootkey.Config{}))
 	tokens.Record = m.recordToken
 	if err := errors.Join(m.loadUnconfirmed(), m.loadTransfer()); err != nil {
+		return nil, err
+	}
+	if err := m.loadDistrust(); err != nil {
 		return nil, err
 	}
 	if d := r.Current(); d != nil {
@@ -285,7 +289,8 @@ func (m *Membership) present() (*derived, error) {
 	if s == nil || doc == nil {
 		return nil, nil
 	}
-	if d := m.derived.Load(); d != nil && d.document == doc && d.standing == s && slices.Equal(d.blocked, blocked) {
+	held := m.roster.OnHold()
+	if d := m.derived.Load(); d != nil && d.document == doc && d.standing == s && d.held == held && slices.Equal(d.blocked, blocked) {
 		return d, nil
 	}
 	trust, err := m.roster.Trust(s.self)
@@ -296,7 +301,7 @@ func (m *Membership) present() (*derived, error) {
 	if err != nil {
 		return nil, fmt.Errorf("verify with the trust anchors of document %d.%d: %w", trust.Term, trust.Seq, err)
 	}
-	d := &derived{document: doc, standing: s, blocked: blocked, trust: trust, verifier: v.Believing(doc.Keys())}
+	d := &derived{document: doc, standing: s, blocked: blocked, held: held, trust: trust, verifier: v.Believing(doc.Keys())}
 	d.issuing = issuingOf(doc.Document, s.issuer.Certificate)
 	above := append([]*x509.Certificate{s.issuer.Certificate}, doc.Above(d.issuing.Root)...)
 	if d.issuing.Root == (mesh.RootID{}) && s.bridge != nil {
@@ -305,6 +310,9 @@ func (m *Membership) present() (*derived, error) {
 	d.issuer = &ca.Issuer{Certificate: s.issuer.Certificate, Chain: above, Signer: s.issuer.Signer}
 	if err := m.addOwn(d); err != nil {
 		return nil, fmt.Errorf("create trust anchors for this cluster's intermediate CA: %w", err)
+	}
+	if held && doc.Authority().Name == s.self { // its root CA may have been replaced since the backup
+		trust.AnchorPEM = d.own
 	}
 	if trust.Term == doc.Version.Term && trust.Seq == doc.Version.Seq { // else a newer one came in between
 		m.derived.Store(d)
@@ -443,7 +451,7 @@ func (m *Membership) forget() error {
 	}
 	m.standing.Store(nil)
 	m.derived.Store(nil)
-	if err := errors.Join(m.forgetOwn(), m.clearUnconfirmed()); err != nil {
+	if err := errors.Join(m.forgetOwn(), m.clearUnconfirmed(), m.Reviewed()); err != nil {
 		return err
 	}
 	m.leafMu.Lock()

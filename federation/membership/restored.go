@@ -26,8 +26,12 @@ const CodeUnconfirmed = "authority_unconfirmed"
 
 // MarkRestored records that the data directory dir was restored from a backup, and revokes the open join tokens, which
 // may have been used since. Call it before Open.
-func MarkRestored(dir string) error {
-	secrets, err := store.Open(filepath.Join(dir, "trust"))
+func MarkRestored(dir string) error { return MarkRestoredIn(dir, nil, true) }
+
+// MarkRestoredIn is MarkRestored with a keeper, which may be nil. Unless confirmed is set, the cluster trusts no other
+// member yet; see [Membership.Held].
+func MarkRestoredIn(dir string, keeper store.Keeper, confirmed bool) error {
+	secrets, err := store.OpenKept(filepath.Join(dir, "trust"), keeper)
 	if err != nil {
 		return err
 	}
@@ -37,6 +41,15 @@ func MarkRestored(dir string) error {
 	}
 	tokens, err := join.OpenTokens(folder, nil)
 	if err != nil {
+		return err
+	}
+	if confirmed {
+		err = secrets.Remove(distrustFile)
+	} else {
+		err = secrets.Write(distrustFile, []byte(distrustHold))
+	}
+	// The backup's age is no outage that excuses expired certificates.
+	if err := errors.Join(err, secrets.Remove(outageFile)); err != nil {
 		return err
 	}
 	// A later recovery file may have replaced the one that holds the next root CA.
@@ -86,6 +99,9 @@ func (m *Membership) Suspended() error {
 		err := fmt.Errorf("this cluster was restored from a backup that lacks the key of the signing root CA %s, so it cannot act as the authority", signer)
 		return hint.Wrap(hint.Code(err, CodeUnconfirmed),
 			"stop this control plane, run 'isthmus trust authority restore --passphrase-file F' on another member, then start this one again")
+	}
+	if err := m.Held(); err != nil {
+		return err
 	}
 	err := errors.New("this cluster was restored from a backup, and acts as the authority only after every member has reported its federation document")
 	return hint.Wrap(hint.Code(err, CodeUnconfirmed),

@@ -128,6 +128,9 @@ func (c *Core) Restore(ctx context.Context, r RestoreRequest) (*Restored, error)
 	return c.authority.Restore(ctx, r)
 }
 
+// RestoreReports returns what each member has responded since this cluster was restored from a backup.
+func (c *Core) RestoreReports() map[mesh.ClusterName]string { return c.inquiry.Reports() }
+
 // Dropped returns the documents that a restore discarded, oldest first.
 func (c *Core) Dropped() ([]Dropped, error) { return c.authority.Dropped() }
 

@@ -137,6 +137,7 @@ type Core struct {
 	client    *authority.Client
 	transfer  *transfer.Service
 	catchUp   *authority.CatchUp
+	inquiry   *authority.Inquiry
 	telemetry *telemetry.Service
 	reporter  *telemetry.Reporter
 	links     *trustlink.Service
@@ -167,6 +168,7 @@ func New(config Config) (*Core, error) {
 	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Log: c.log})
 	c.client = &authority.Client{Membership: m, Dial: c.relay.Dial}
 	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Log: c.log})
+	c.inquiry = &authority.Inquiry{Membership: m, OnLoopback: c.gateways.OnLoopback, Take: c.takeDocuments, Log: c.log}
 	if err := c.newStreams(filepath.Join(config.Dir, "federation")); err != nil {
 		return nil, err
 	}
@@ -282,6 +284,7 @@ func (c *Core) Run(ctx context.Context) error {
 	if err := c.publisher.Load(); err != nil {
 		return err
 	}
+	c.inquiry.First(ctx)
 	// The document first: catalogues on disk are verified by it.
 	if err := c.config.Send(ctx, mesh.SetTrust{Trust: c.gateways.Trust()}, mesh.Synced{Source: mesh.SourceTrust}); err != nil {
 		return err
@@ -307,6 +310,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.reporter.Run(ctx, c.subscriber.Reported) })
 	group.Go(func() error { return c.authority.Run(ctx) })
 	group.Go(func() error { return c.authority.Confirm(ctx) })
+	group.Go(func() error { return c.inquiry.Run(ctx) })
 	group.Go(func() error { return c.transfer.Run(ctx) })
 	group.Go(func() error { return c.certifier.Run(ctx) })
 	group.Go(func() error { return c.links.Run(ctx) })

@@ -56,6 +56,11 @@ func (r *Roster) Blocked() []mesh.ClusterName {
 func (r *Roster) SetBlocked(name mesh.ClusterName, blocked bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	return r.setBlocked(name, blocked)
+}
+
+// setBlocked is SetBlocked. Callers hold r.mu.
+func (r *Roster) setBlocked(name mesh.ClusterName, blocked bool) error {
 	names := slices.Clone(r.Blocked())
 	at, found := slices.BinarySearch(names, name)
 	switch {

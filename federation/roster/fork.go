@@ -95,6 +95,9 @@ const maxBeside = 100
 // replace puts a branch in the place of what is held after the fork. Callers hold r.mu.
 func (r *Roster) replace(chain []*document.Sealed, b branch) error {
 	aside, err := r.dir.Sub(droppedFolder)
+	if err == nil {
+		err = r.blockRevived(chain[b.after], chain[len(chain)-1], b.documents[len(b.documents)-1])
+	}
 	if err != nil {
 		return err
 	}

@@ -49,6 +49,7 @@ type Roster struct {
 	chain atomic.Pointer[[]*document.Sealed]
 	// blocked is immutable once published; sorted.
 	blocked atomic.Pointer[[]mesh.ClusterName]
+	held    atomic.Bool // see Hold
 
 	mu      sync.Mutex // serialises writers
 	changed bell.Bell  // rung after each change of chain or of blocked
@@ -340,6 +341,10 @@ func (r *Roster) Trust(self mesh.ClusterName) (*mesh.Trust, error) {
 	}
 	// This cluster itself can only be in the file by a mistake of whoever edited it.
 	blocked := slices.DeleteFunc(slices.Clone(r.Blocked()), func(c mesh.ClusterName) bool { return c == self })
+	held := r.OnHold()
+	if held {
+		blocked = others(d, self)
+	}
 	hosts := deals(d, blocked)
 	if err != nil || !anchor.Fits(kept, d.Trusted(), hosts, r.now()) {
 		if kept, err = anchor.Make(d.Trusted(), hosts, r.now()); err != nil {
@@ -350,6 +355,9 @@ func (r *Roster) Trust(self mesh.ClusterName) (*mesh.Trust, error) {
 		}
 	}
 	t := trust(d, self, blocked, kept)
+	if held {
+		return t, nil
+	}
 	t.Links, t.LinkedPEM, err = r.links(d)
 	return t, err
 }
@@ -376,6 +384,7 @@ func (r *Roster) Forget() error {
 		return err
 	}
 	r.blocked.Store(nil)
+	r.held.Store(false)
 	r.chain.Store(nil)
 	r.changed.Ring()
 	return nil

@@ -67,6 +67,8 @@ type Archive struct {
 	Registry []byte
 	// Files are those of the data directory's subdirectories, by their slash-separated path below it.
 	Files map[string][]byte
+	// Confirmed is set before Restore if the administrator trusts the backup's members and machines. It is not in the file.
+	Confirmed bool
 }
 
 // OnKubernetes is the error for a backup of a control plane on Kubernetes.

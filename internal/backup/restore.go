@@ -44,6 +44,8 @@ type Record struct {
 	Restored time.Time `json:"restored"`
 	// KeepCredentials leaves the admin and observer credentials of the backup valid.
 	KeepCredentials bool `json:"keepCredentials"`
+	// Confirmed is Archive.Confirmed.
+	Confirmed bool `json:"confirmed,omitempty"`
 }
 
 // Use locks a data directory against restores until the returned file is closed. The record is nil if the directory was
@@ -85,7 +87,7 @@ func (a *Archive) Restore(dir string, keepCredentials bool, now time.Time) (err 
 		err := fmt.Errorf("the backup is from %s, but this machine's clock has %s", a.Created.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 		return hint.Wrap(hint.Code(err, "clock_skew"), "synchronize the clock, then restore again: timedatectl set-ntp true")
 	}
-	record, err := json.Marshal(Record{ID: rand.Text(), Backup: a.Created, Restored: now.UTC(), KeepCredentials: keepCredentials})
+	record, err := json.Marshal(Record{ID: rand.Text(), Backup: a.Created, Restored: now.UTC(), KeepCredentials: keepCredentials, Confirmed: a.Confirmed})
 	if err != nil {
 		return err
 	}

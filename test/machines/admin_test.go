@@ -36,7 +36,7 @@ func TestRemoteBackupAndRestore(t *testing.T) {
 		systemctl stop isthmus-controlplane
 		mv /var/lib/isthmus /var/lib/isthmus.old
 		install -d -m 0700 -o isthmus -g isthmus /var/lib/isthmus
-		isthmus cluster restore --from plant.backup --passphrase-file passphrase
+		isthmus cluster restore --from plant.backup --passphrase-file passphrase --yes
 		systemctl start isthmus-controlplane`)
 	cp.Await(t, "isthmus machine list -o json | jq -e '.items[0].workloads[0].connected'")
 	web.Await(t, "isthmus workload run --name client --user nobody -- curl -sS http://web.shop.svc.cluster.local/ | grep 'Welcome to nginx'")

@@ -38,8 +38,14 @@ func backUp(t *testing.T, c *meshtest.Cluster) *backup.Archive {
 	return got(backup.Open("backup", bytes.NewReader(got(backup.Encrypt(plain, "p", 1))(t)), "p"))(t)
 }
 
-// restore destroys a cluster's data, and starts it from a backup.
+// restore destroys a cluster's data, and starts it from a backup. On the authority, the administrator confirms the members.
 func restore(t *testing.T, c *meshtest.Cluster, a *backup.Archive, at time.Time) {
+	t.Helper()
+	a.Confirmed = a.Authority
+	restoreAsIs(t, c, a, at)
+}
+
+func restoreAsIs(t *testing.T, c *meshtest.Cluster, a *backup.Archive, at time.Time) {
 	t.Helper()
 	c.Stop()
 	if err := os.RemoveAll(c.Dir()); err != nil {

@@ -3,12 +3,14 @@ package adminapi
 import (
 	"context"
 	"encoding/hex"
+	"fmt"
 	"time"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/peers"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -74,9 +76,17 @@ func (r Trust) RenewRecovery(ctx context.Context, q *adminpb.RenewRecoveryReques
 func (r Trust) RestoreAuthority(ctx context.Context, q *adminpb.RestoreAuthorityRequest) (*adminpb.RestoreAuthorityResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.GetTimeoutMs())*time.Millisecond)
 	defer cancel()
+	if err := r.Membership().Held(); err != nil { // it could hear no member
+		return nil, err
+	}
 	done, err := r.Restore(ctx, peers.RestoreRequest{File: q.GetFile(), Passphrase: q.GetPassphrase(), ForwardOnly: q.GetForwardOnly()})
 	if err != nil {
 		return nil, err
+	}
+	// The lost authority may have evicted a member without anyone hearing of it.
+	if err := r.Membership().RequestReview(); err != nil {
+		return nil, hint.Wrap(fmt.Errorf("this cluster is now the authority, but cannot record that its members need a review: %w", err),
+			"check them with isthmus cluster list")
 	}
 	d := done.Document
 	out := &adminpb.RestoreAuthorityResponse{

@@ -309,7 +309,7 @@ func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]goss
 		if p, ok := heard[m.Name]; ok && !c.Self {
 			c.State, c.DocumentSeq = string(p.State), p.Said.Seq
 		}
-		if slices.Contains(blocked, m.Name) && !c.Self {
+		if (slices.Contains(blocked, m.Name) || o.membership.Roster().OnHold()) && !c.Self {
 			c.State, c.DocumentSeq = stateBlocked, 0
 		}
 		out.Clusters = append(out.Clusters, c)

@@ -93,6 +93,8 @@ type machine struct {
 	// Binding decides whether Address can change. Previous is the address before the last change.
 	Binding  binding `json:"binding,omitempty"`
 	Previous string  `json:"previous,omitempty"`
+	// Held is set from a restore until its confirmation. The machine is rejected meanwhile.
+	Held bool `json:"held,omitempty"`
 }
 
 // state is what the control plane stores. It is one value, so that using a token and enrolling a machine are one write.
@@ -100,7 +102,7 @@ type machine struct {
 type state struct {
 	Tokens   map[string]token   `json:"tokens"`   // by ID
 	Machines map[string]machine `json:"machines"` // by name
-	uids     map[string]bool    // of Machines
+	uids     map[string]bool    // of Machines that are not held
 }
 
 // clone returns a copy without the tokens that expired long ago.
@@ -115,7 +117,9 @@ func (s *state) clone(now time.Time) *state {
 func (s *state) index() {
 	s.uids = make(map[string]bool, len(s.Machines))
 	for _, m := range s.Machines {
-		s.uids[m.UID] = true
+		if !m.Held {
+			s.uids[m.UID] = true
+		}
 	}
 }
 
@@ -179,6 +183,10 @@ func (s *state) authenticate(c *adminpb.MachineCredential) (machine, error) {
 	if !ok || !m.Secret.matches(c.GetSecret()) {
 		return machine{}, reject(codes.Unauthenticated, adminrpc.CodeNotEnrolled, "on the machine, run 'isthmus machine leave' and enroll it again with a new token",
 			"machine %.80q is not enrolled, or was revoked", c.GetName())
+	}
+	if m.Held { // Unavailable, so that the machine retries
+		return machine{}, reject(codes.Unavailable, "restore_unconfirmed", "where the control plane is administered, run: isthmus cluster confirm",
+			"the control plane was restored from a backup, and machine %q has not been confirmed", c.GetName())
 	}
 	return m, nil
 }

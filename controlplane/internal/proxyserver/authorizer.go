@@ -28,7 +28,8 @@ func (a authorizer) enrolled(r identity.Record) error {
 	if a.revoked == nil || !a.revoked(r.UID) {
 		return nil
 	}
-	return hint.Wrap(status.Errorf(codes.PermissionDenied, "the machine of %s was revoked", r), "enroll the machine again, and restart the proxy")
+	return hint.Wrap(status.Errorf(codes.PermissionDenied, "the machine of %s was revoked", r),
+		"enroll the machine again, and restart the proxy; after a restore of the control plane, run isthmus cluster confirm instead")
 }
 
 // trustDomain returns this cluster's trust domain, or false before it has one.

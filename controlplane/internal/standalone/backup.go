@@ -3,7 +3,6 @@ package standalone
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,15 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"isthmus.dev/isthmus/controlplane/internal/adminport"
-	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/controlplane/internal/restored"
 	"isthmus.dev/isthmus/controlplane/succession"
-	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/trust/ca"
-	"isthmus.dev/isthmus/trust/observer"
-	"isthmus.dev/isthmus/trust/store"
 )
 
 // foreign reports whether a directory of the data directory is left out of backups. The registry is dumped instead of
@@ -54,7 +49,8 @@ func (c *cluster) finishRestore(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	if err := errors.Join(membership.MarkRestored(c.Dir), machines.RevokeTokens(c.Dir, time.Now()), c.dropCredentials()); err != nil {
+	options := restored.Options{Confirmed: c.restored.Confirmed, KeepCredentials: c.restored.KeepCredentials}
+	if err := restored.Mark(c.Dir, nil, options); err != nil {
 		return err
 	}
 	// A slot changes less than once a second, so no generation is used twice, even by two restores of one backup.
@@ -71,23 +67,6 @@ func (c *cluster) finishRestore(ctx context.Context) error {
 	}
 	c.Log.Info("restored from a backup", "backup", c.restored.Backup)
 	return syncDirectory(c.Dir)
-}
-
-// dropCredentials revokes the admin and observer credentials, because the backup lacks later revocations.
-func (c *cluster) dropCredentials() error {
-	if c.restored.KeepCredentials {
-		return nil
-	}
-	for _, name := range []string{adminport.Directory, "observers"} {
-		dir, err := store.Open(filepath.Join(c.Dir, name))
-		if err == nil {
-			err = observer.RevokeAll(dir)
-		}
-		if err != nil {
-			return fmt.Errorf("revoke the backup's credentials: %w", err)
-		}
-	}
-	return nil
 }
 
 func syncDirectory(path string) error {

@@ -35,13 +35,16 @@ func (c *Controller) Confirm(ctx context.Context) error {
 
 func (c *Controller) confirmOnce() error {
 	d := c.membership.Roster().Current()
-	if d == nil {
+	if d == nil || c.membership.Roster().OnHold() {
 		return nil
 	}
 	self, _ := c.membership.Self()
 	authority, current := d.Authority().Name, map[mesh.ClusterName]bool{self: true}
 	for _, p := range c.config.Streams.Status() {
 		current[p.Cluster] = p.Connected && p.Told.After(c.since) && !lacks(c.config.Document(), p.Document)
+	}
+	for _, blocked := range c.membership.Roster().Blocked() { // it cannot report, and the administrator may mean to evict it
+		current[blocked] = authority == self
 	}
 	for _, m := range d.Members {
 		if !current[m.Name] && (authority == self || m.Name == authority) {

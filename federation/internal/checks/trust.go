@@ -144,6 +144,6 @@ func checkDropped(dropped []authority.Dropped, err error) []health.Check {
 	}
 	return []health.Check{{
 		ID: idDropped, Status: health.Warn, Message: "these changes were discarded when the authority was restored: " + strings.Join(said, "; "),
-		Hint: "repeat the changes you still need, especially evictions, on the authority cluster; then delete federation/dropped in this control plane's data directory",
+		Hint: "repeat the changes you still need, especially evictions, on the authority cluster; until you unblock it, this cluster blocks a member whose eviction or rejoin was discarded; then delete federation/dropped in this control plane's data directory",
 	}}
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"path/filepath"
@@ -140,7 +139,7 @@ func save(g *cli.Globals, archive []byte, out, passphrase string) error {
 
 func newClusterRestore(g *cli.Globals) *cobra.Command {
 	var from, passphraseFile, dataDir string
-	var keepCredentials bool
+	var keepCredentials, yes bool
 	c := &cobra.Command{
 		Use:   "restore --from FILE --passphrase-file F",
 		Short: "Restore a backup into the empty data directory of a stopped control plane",
@@ -150,7 +149,12 @@ If the command fails, it changes nothing.
 
 At its next start the control plane loads the backup and catches up with the federation. It revokes
 the backup's join and enrollment tokens, and its admin and observer credentials, because the backup
-lacks later revocations. Never run the old control plane and the restored one at the same time.`,
+lacks later revocations. Never run the old control plane and the restored one at the same time.
+
+The backup also lacks later evictions and revoked machines. For the authority cluster, and for a
+cluster with enrolled machines, the command lists whom the backup trusts and asks. Without a terminal
+or --yes, the cluster rejects them until 'isthmus cluster confirm'. Any other cluster trusts the
+members when it has reached the authority cluster.`,
 		Example: "  isthmus cluster restore --from west.backup --passphrase-file passphrase",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -171,7 +175,11 @@ lacks later revocations. Never run the old control plane and the restored one at
 			if err != nil {
 				return err
 			}
-			if err := errors.Join(c.Context().Err(), checkStopped(dataDir)); err != nil {
+			if err := checkStopped(dataDir); err != nil {
+				return err
+			}
+			archive.Confirmed = yes || agreeToTrust(c.Context(), g, archive)
+			if err := c.Context().Err(); err != nil {
 				return err
 			}
 			if err := archive.Restore(dataDir, keepCredentials, time.Now()); err != nil {
@@ -184,6 +192,7 @@ lacks later revocations. Never run the old control plane and the restored one at
 	c.Flags().StringVar(&passphraseFile, "passphrase-file", "", "file with the backup's passphrase, - for stdin (required)")
 	c.Flags().StringVar(&dataDir, "data-dir", defaultDataDir, "the control plane's data directory (its --dir)")
 	c.Flags().BoolVar(&keepCredentials, "keep-credentials", false, "keep the backup's admin and observer credentials valid, even those revoked since")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "trust the backup's members, links and machines, even those evicted or revoked since")
 	return c
 }
 

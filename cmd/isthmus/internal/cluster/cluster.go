@@ -27,7 +27,7 @@ func Commands(g *cli.Globals) []*cobra.Command {
 func newCluster(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Create, join, leave and inspect a federation of clusters", Example: "  isthmus --context east cluster list"}
 	c.AddCommand(newClusterInit(g), newToken(g), newClusterJoin(g), newClusterLeave(g), newClusterEvict(g), newClusterBlock(g), newClusterUnblock(g), newClusterGrant(g), newClusterUngrant(g), newClusterList(g), newClusterStatus(g))
-	c.AddCommand(newClusterBackup(g), newClusterRestore(g), newClusterSetGateway(g), newClusterDrain(g), newClusterUndrain(g))
+	c.AddCommand(newClusterBackup(g), newClusterRestore(g), newClusterConfirm(g), newClusterSetGateway(g), newClusterDrain(g), newClusterUndrain(g))
 	return c
 }
 

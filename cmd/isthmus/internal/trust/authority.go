@@ -198,6 +198,7 @@ are unreachable.`,
 				if err != nil {
 					return err
 				}
+				defer client.OfferReview(c.Context(), g)
 				return printRestored(&g.Printer, r)
 			})
 		},

@@ -1,0 +1,23 @@
+package kube
+
+import (
+	"context"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+// StateUID returns the UID of the Secret that stores a state file, or "" if there is none. Writing the file retains the UID,
+// and restoring the Secret from a backup does not.
+func (c *Client) StateUID(ctx context.Context, path string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
+	defer cancel()
+	var secret corev1.Secret
+	err := c.core().Get().Namespace(mesh.SystemNamespace).Resource("secrets").Name(secretName(path)).Do(ctx).Into(&secret)
+	if err != nil && !apierrors.IsNotFound(err) {
+		return "", explain(err, c.connection.Host, "read "+path)
+	}
+	return string(secret.UID), nil
+}
