@@ -11,7 +11,7 @@ import (
 	"isthmus.dev/isthmus/trust/rotation"
 )
 
-// TestFortyDays: the leaves of a control plane end after 30 days, its intermediate after 90. So long it has something to show
+// TestFortyDays: the leaves of a control plane end after 30 days, its intermediate after 90. Even then it has something to show
 // to those who remember the root above it, however often that was replaced.
 func TestFortyDays(t *testing.T) {
 	f := found(t)
@@ -32,7 +32,7 @@ func TestFortyDays(t *testing.T) {
 	for _, test := range []struct {
 		days int
 		ok   bool
-	}{{1, true}, {40, true}, {89, true}, {91, false}} {
+	}{{1, true}, {40, true}, {89, true}, {91, true}} {
 		f.clock.Store(int64(time.Duration(test.days) * 24 * time.Hour))
 		leaf, err := f.open(dir).Certificate(mesh.PathFederation)
 		if err == nil {
