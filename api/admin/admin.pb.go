@@ -3775,11 +3775,13 @@ func (x *CheckResponse) GetChecks() []*Check {
 }
 
 type Check struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Status        string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"` // ok, warn, fail
-	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	Hint          string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Id      string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Status  string                 `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"` // ok, warn, fail
+	Message string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Hint    string                 `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`
+	// The ID of the check whose warning fully explains this one. Tables and pages show only that check.
+	CausedBy      string `protobuf:"bytes,5,opt,name=caused_by,json=causedBy,proto3" json:"caused_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3838,6 +3840,13 @@ func (x *Check) GetMessage() string {
 func (x *Check) GetHint() string {
 	if x != nil {
 		return x.Hint
+	}
+	return ""
+}
+
+func (x *Check) GetCausedBy() string {
+	if x != nil {
+		return x.CausedBy
 	}
 	return ""
 }
@@ -6100,12 +6109,13 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\n" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"@\n" +
 	"\rCheckResponse\x12/\n" +
-	"\x06checks\x18\x01 \x03(\v2\x17.isthmus.admin.v1.CheckR\x06checks\"]\n" +
+	"\x06checks\x18\x01 \x03(\v2\x17.isthmus.admin.v1.CheckR\x06checks\"z\n" +
 	"\x05Check\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06status\x18\x02 \x01(\tR\x06status\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x12\n" +
-	"\x04hint\x18\x04 \x01(\tR\x04hint\"\xc7\x03\n" +
+	"\x04hint\x18\x04 \x01(\tR\x04hint\x12\x1b\n" +
+	"\tcaused_by\x18\x05 \x01(\tR\bcausedBy\"\xc7\x03\n" +
 	"\x17RegisterWorkloadRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +

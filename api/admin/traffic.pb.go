@@ -176,7 +176,8 @@ type Stat struct {
 	Object string `protobuf:"bytes,9,opt,name=object,proto3" json:"object,omitempty"`
 	Rule   string `protobuf:"bytes,10,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Of what gateways have passed to a service of this cluster; Calls are connections that have ended then, errors those that reached nobody.
-	Passed        *Passed `protobuf:"bytes,11,opt,name=passed,proto3" json:"passed,omitempty"`
+	Passed        *Passed  `protobuf:"bytes,11,opt,name=passed,proto3" json:"passed,omitempty"`
+	Denials       *Denials `protobuf:"bytes,12,opt,name=denials,proto3" json:"denials,omitempty"` // not set: none were reported
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -288,6 +289,153 @@ func (x *Stat) GetPassed() *Passed {
 	return nil
 }
 
+func (x *Stat) GetDenials() *Denials {
+	if x != nil {
+		return x.Denials
+	}
+	return nil
+}
+
+// Denials are the requests and connections that the mesh itself denied. They are not errors. A denied request is also in
+// Calls.number; a connection that failed its handshake may not be.
+type Denials struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Denied        uint64                 `protobuf:"varint,1,opt,name=denied,proto3" json:"denied,omitempty"` // by a security policy or by the export
+	RateLimited   uint64                 `protobuf:"varint,2,opt,name=rate_limited,json=rateLimited,proto3" json:"rate_limited,omitempty"`
+	MtlsFailed    uint64                 `protobuf:"varint,3,opt,name=mtls_failed,json=mtlsFailed,proto3" json:"mtls_failed,omitempty"` // connections
+	Causes        []*Denial              `protobuf:"bytes,4,rep,name=causes,proto3" json:"causes,omitempty"`                            // the most frequent ones, most frequent first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Denials) Reset() {
+	*x = Denials{}
+	mi := &file_api_admin_traffic_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Denials) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Denials) ProtoMessage() {}
+
+func (x *Denials) ProtoReflect() protoreflect.Message {
+	mi := &file_api_admin_traffic_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Denials.ProtoReflect.Descriptor instead.
+func (*Denials) Descriptor() ([]byte, []int) {
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Denials) GetDenied() uint64 {
+	if x != nil {
+		return x.Denied
+	}
+	return 0
+}
+
+func (x *Denials) GetRateLimited() uint64 {
+	if x != nil {
+		return x.RateLimited
+	}
+	return 0
+}
+
+func (x *Denials) GetMtlsFailed() uint64 {
+	if x != nil {
+		return x.MtlsFailed
+	}
+	return 0
+}
+
+func (x *Denials) GetCauses() []*Denial {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
+// Denial counts the calls of one client that were denied for one reason.
+type Denial struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Source *Party                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"` // empty: the client has no identity, or is hidden from this cluster
+	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // authorization, ext-authz, jwt, not-exported, rate-limit, plaintext, handshake
+	// "namespace/name" of the policy that matched, or else of all that can deny for this reason, separated by commas.
+	Policy        string `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`
+	Number        uint64 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Denial) Reset() {
+	*x = Denial{}
+	mi := &file_api_admin_traffic_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Denial) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Denial) ProtoMessage() {}
+
+func (x *Denial) ProtoReflect() protoreflect.Message {
+	mi := &file_api_admin_traffic_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Denial.ProtoReflect.Descriptor instead.
+func (*Denial) Descriptor() ([]byte, []int) {
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Denial) GetSource() *Party {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *Denial) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Denial) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Denial) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 // Passed is what has gone through the cluster's east-west gateways.
 type Passed struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -302,7 +450,7 @@ type Passed struct {
 
 func (x *Passed) Reset() {
 	*x = Passed{}
-	mi := &file_api_admin_traffic_proto_msgTypes[3]
+	mi := &file_api_admin_traffic_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -314,7 +462,7 @@ func (x *Passed) String() string {
 func (*Passed) ProtoMessage() {}
 
 func (x *Passed) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_traffic_proto_msgTypes[3]
+	mi := &file_api_admin_traffic_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -327,7 +475,7 @@ func (x *Passed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Passed.ProtoReflect.Descriptor instead.
 func (*Passed) Descriptor() ([]byte, []int) {
-	return file_api_admin_traffic_proto_rawDescGZIP(), []int{3}
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Passed) GetOpened() uint64 {
@@ -375,7 +523,7 @@ type Calls struct {
 
 func (x *Calls) Reset() {
 	*x = Calls{}
-	mi := &file_api_admin_traffic_proto_msgTypes[4]
+	mi := &file_api_admin_traffic_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +535,7 @@ func (x *Calls) String() string {
 func (*Calls) ProtoMessage() {}
 
 func (x *Calls) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_traffic_proto_msgTypes[4]
+	mi := &file_api_admin_traffic_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +548,7 @@ func (x *Calls) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Calls.ProtoReflect.Descriptor instead.
 func (*Calls) Descriptor() ([]byte, []int) {
-	return file_api_admin_traffic_proto_rawDescGZIP(), []int{4}
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Calls) GetNumber() uint64 {
@@ -458,7 +606,7 @@ type EdgesRequest struct {
 
 func (x *EdgesRequest) Reset() {
 	*x = EdgesRequest{}
-	mi := &file_api_admin_traffic_proto_msgTypes[5]
+	mi := &file_api_admin_traffic_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +618,7 @@ func (x *EdgesRequest) String() string {
 func (*EdgesRequest) ProtoMessage() {}
 
 func (x *EdgesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_traffic_proto_msgTypes[5]
+	mi := &file_api_admin_traffic_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +631,7 @@ func (x *EdgesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgesRequest.ProtoReflect.Descriptor instead.
 func (*EdgesRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_traffic_proto_rawDescGZIP(), []int{5}
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EdgesRequest) GetNamespace() string {
@@ -568,7 +716,7 @@ type EdgesResponse struct {
 
 func (x *EdgesResponse) Reset() {
 	*x = EdgesResponse{}
-	mi := &file_api_admin_traffic_proto_msgTypes[6]
+	mi := &file_api_admin_traffic_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +728,7 @@ func (x *EdgesResponse) String() string {
 func (*EdgesResponse) ProtoMessage() {}
 
 func (x *EdgesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_traffic_proto_msgTypes[6]
+	mi := &file_api_admin_traffic_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +741,7 @@ func (x *EdgesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgesResponse.ProtoReflect.Descriptor instead.
 func (*EdgesResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_traffic_proto_rawDescGZIP(), []int{6}
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EdgesResponse) GetEdges() []*Edge {
@@ -630,15 +778,16 @@ type Edge struct {
 	Callers *Calls `protobuf:"bytes,7,opt,name=callers,proto3" json:"callers,omitempty"`
 	Servers *Calls `protobuf:"bytes,8,opt,name=servers,proto3" json:"servers,omitempty"`
 	// Attempts that no server has seen.
-	Lost          *uint64 `protobuf:"varint,9,opt,name=lost,proto3,oneof" json:"lost,omitempty"`
-	AgeSeconds    float64 `protobuf:"fixed64,10,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	Lost          *uint64  `protobuf:"varint,9,opt,name=lost,proto3,oneof" json:"lost,omitempty"`
+	AgeSeconds    float64  `protobuf:"fixed64,10,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
+	Denials       *Denials `protobuf:"bytes,11,opt,name=denials,proto3" json:"denials,omitempty"` // not set: none were reported
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Edge) Reset() {
 	*x = Edge{}
-	mi := &file_api_admin_traffic_proto_msgTypes[7]
+	mi := &file_api_admin_traffic_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +799,7 @@ func (x *Edge) String() string {
 func (*Edge) ProtoMessage() {}
 
 func (x *Edge) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_traffic_proto_msgTypes[7]
+	mi := &file_api_admin_traffic_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +812,7 @@ func (x *Edge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Edge.ProtoReflect.Descriptor instead.
 func (*Edge) Descriptor() ([]byte, []int) {
-	return file_api_admin_traffic_proto_rawDescGZIP(), []int{7}
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Edge) GetSource() *Party {
@@ -736,6 +885,13 @@ func (x *Edge) GetAgeSeconds() float64 {
 	return 0
 }
 
+func (x *Edge) GetDenials() *Denials {
+	if x != nil {
+		return x.Denials
+	}
+	return nil
+}
+
 type Party struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -748,7 +904,7 @@ type Party struct {
 
 func (x *Party) Reset() {
 	*x = Party{}
-	mi := &file_api_admin_traffic_proto_msgTypes[8]
+	mi := &file_api_admin_traffic_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +916,7 @@ func (x *Party) String() string {
 func (*Party) ProtoMessage() {}
 
 func (x *Party) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_traffic_proto_msgTypes[8]
+	mi := &file_api_admin_traffic_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +929,7 @@ func (x *Party) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Party.ProtoReflect.Descriptor instead.
 func (*Party) Descriptor() ([]byte, []int) {
-	return file_api_admin_traffic_proto_rawDescGZIP(), []int{8}
+	return file_api_admin_traffic_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Party) GetCluster() string {
@@ -819,7 +975,7 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"U\n" +
 	"\fStatResponse\x12,\n" +
 	"\x05stats\x18\x01 \x03(\v2\x16.isthmus.admin.v1.StatR\x05stats\x12\x17\n" +
-	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\"\xd4\x02\n" +
+	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\"\x89\x03\n" +
 	"\x04Stat\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -835,7 +991,19 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\x06object\x18\t \x01(\tR\x06object\x12\x12\n" +
 	"\x04rule\x18\n" +
 	" \x01(\tR\x04rule\x120\n" +
-	"\x06passed\x18\v \x01(\v2\x18.isthmus.admin.v1.PassedR\x06passed\"r\n" +
+	"\x06passed\x18\v \x01(\v2\x18.isthmus.admin.v1.PassedR\x06passed\x123\n" +
+	"\adenials\x18\f \x01(\v2\x19.isthmus.admin.v1.DenialsR\adenials\"\x97\x01\n" +
+	"\aDenials\x12\x16\n" +
+	"\x06denied\x18\x01 \x01(\x04R\x06denied\x12!\n" +
+	"\frate_limited\x18\x02 \x01(\x04R\vrateLimited\x12\x1f\n" +
+	"\vmtls_failed\x18\x03 \x01(\x04R\n" +
+	"mtlsFailed\x120\n" +
+	"\x06causes\x18\x04 \x03(\v2\x18.isthmus.admin.v1.DenialR\x06causes\"\x81\x01\n" +
+	"\x06Denial\x12/\n" +
+	"\x06source\x18\x01 \x01(\v2\x17.isthmus.admin.v1.PartyR\x06source\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06policy\x18\x03 \x01(\tR\x06policy\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\"r\n" +
 	"\x06Passed\x12\x16\n" +
 	"\x06opened\x18\x01 \x01(\x04R\x06opened\x12\x12\n" +
 	"\x04sent\x18\x02 \x01(\x04R\x04sent\x12\x1a\n" +
@@ -866,7 +1034,7 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\rEdgesResponse\x12,\n" +
 	"\x05edges\x18\x01 \x03(\v2\x16.isthmus.admin.v1.EdgeR\x05edges\x12\x17\n" +
 	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\x12\x12\n" +
-	"\x04rest\x18P \x01(\rR\x04rest\"\xa0\x03\n" +
+	"\x04rest\x18P \x01(\rR\x04rest\"\xd5\x03\n" +
 	"\x04Edge\x12/\n" +
 	"\x06source\x18\x01 \x01(\v2\x17.isthmus.admin.v1.PartyR\x06source\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.isthmus.admin.v1.PartyR\vdestination\x12+\n" +
@@ -879,7 +1047,8 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\x04lost\x18\t \x01(\x04H\x01R\x04lost\x88\x01\x01\x12\x1f\n" +
 	"\vage_seconds\x18\n" +
 	" \x01(\x01R\n" +
-	"ageSecondsB\a\n" +
+	"ageSeconds\x123\n" +
+	"\adenials\x18\v \x01(\v2\x19.isthmus.admin.v1.DenialsR\adenialsB\a\n" +
 	"\x05_mtlsB\a\n" +
 	"\x05_lost\"y\n" +
 	"\x05Party\x12\x18\n" +
@@ -900,32 +1069,38 @@ func file_api_admin_traffic_proto_rawDescGZIP() []byte {
 	return file_api_admin_traffic_proto_rawDescData
 }
 
-var file_api_admin_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_api_admin_traffic_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_api_admin_traffic_proto_goTypes = []any{
 	(*StatRequest)(nil),   // 0: isthmus.admin.v1.StatRequest
 	(*StatResponse)(nil),  // 1: isthmus.admin.v1.StatResponse
 	(*Stat)(nil),          // 2: isthmus.admin.v1.Stat
-	(*Passed)(nil),        // 3: isthmus.admin.v1.Passed
-	(*Calls)(nil),         // 4: isthmus.admin.v1.Calls
-	(*EdgesRequest)(nil),  // 5: isthmus.admin.v1.EdgesRequest
-	(*EdgesResponse)(nil), // 6: isthmus.admin.v1.EdgesResponse
-	(*Edge)(nil),          // 7: isthmus.admin.v1.Edge
-	(*Party)(nil),         // 8: isthmus.admin.v1.Party
+	(*Denials)(nil),       // 3: isthmus.admin.v1.Denials
+	(*Denial)(nil),        // 4: isthmus.admin.v1.Denial
+	(*Passed)(nil),        // 5: isthmus.admin.v1.Passed
+	(*Calls)(nil),         // 6: isthmus.admin.v1.Calls
+	(*EdgesRequest)(nil),  // 7: isthmus.admin.v1.EdgesRequest
+	(*EdgesResponse)(nil), // 8: isthmus.admin.v1.EdgesResponse
+	(*Edge)(nil),          // 9: isthmus.admin.v1.Edge
+	(*Party)(nil),         // 10: isthmus.admin.v1.Party
 }
 var file_api_admin_traffic_proto_depIdxs = []int32{
-	2, // 0: isthmus.admin.v1.StatResponse.stats:type_name -> isthmus.admin.v1.Stat
-	4, // 1: isthmus.admin.v1.Stat.calls:type_name -> isthmus.admin.v1.Calls
-	3, // 2: isthmus.admin.v1.Stat.passed:type_name -> isthmus.admin.v1.Passed
-	7, // 3: isthmus.admin.v1.EdgesResponse.edges:type_name -> isthmus.admin.v1.Edge
-	8, // 4: isthmus.admin.v1.Edge.source:type_name -> isthmus.admin.v1.Party
-	8, // 5: isthmus.admin.v1.Edge.destination:type_name -> isthmus.admin.v1.Party
-	4, // 6: isthmus.admin.v1.Edge.callers:type_name -> isthmus.admin.v1.Calls
-	4, // 7: isthmus.admin.v1.Edge.servers:type_name -> isthmus.admin.v1.Calls
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2,  // 0: isthmus.admin.v1.StatResponse.stats:type_name -> isthmus.admin.v1.Stat
+	6,  // 1: isthmus.admin.v1.Stat.calls:type_name -> isthmus.admin.v1.Calls
+	5,  // 2: isthmus.admin.v1.Stat.passed:type_name -> isthmus.admin.v1.Passed
+	3,  // 3: isthmus.admin.v1.Stat.denials:type_name -> isthmus.admin.v1.Denials
+	4,  // 4: isthmus.admin.v1.Denials.causes:type_name -> isthmus.admin.v1.Denial
+	10, // 5: isthmus.admin.v1.Denial.source:type_name -> isthmus.admin.v1.Party
+	9,  // 6: isthmus.admin.v1.EdgesResponse.edges:type_name -> isthmus.admin.v1.Edge
+	10, // 7: isthmus.admin.v1.Edge.source:type_name -> isthmus.admin.v1.Party
+	10, // 8: isthmus.admin.v1.Edge.destination:type_name -> isthmus.admin.v1.Party
+	6,  // 9: isthmus.admin.v1.Edge.callers:type_name -> isthmus.admin.v1.Calls
+	6,  // 10: isthmus.admin.v1.Edge.servers:type_name -> isthmus.admin.v1.Calls
+	3,  // 11: isthmus.admin.v1.Edge.denials:type_name -> isthmus.admin.v1.Denials
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_api_admin_traffic_proto_init() }
@@ -933,15 +1108,15 @@ func file_api_admin_traffic_proto_init() {
 	if File_api_admin_traffic_proto != nil {
 		return
 	}
-	file_api_admin_traffic_proto_msgTypes[3].OneofWrappers = []any{}
-	file_api_admin_traffic_proto_msgTypes[7].OneofWrappers = []any{}
+	file_api_admin_traffic_proto_msgTypes[5].OneofWrappers = []any{}
+	file_api_admin_traffic_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_admin_traffic_proto_rawDesc), len(file_api_admin_traffic_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -330,7 +330,9 @@ type Digest struct {
 	// Services that are left out because there is no room: the busiest are here.
 	Rest uint32 `protobuf:"varint,7,opt,name=rest,proto3" json:"rest,omitempty"`
 	// What the exporter's clients have seen of the viewer's services. They have names and no places.
-	Used          []*Service `protobuf:"bytes,8,rep,name=used,proto3" json:"used,omitempty"`
+	Used []*Service `protobuf:"bytes,8,rep,name=used,proto3" json:"used,omitempty"`
+	// The most recent denials at the services in this digest. Always in the viewer's own part.
+	Denials       []*Denial `protobuf:"bytes,9,rep,name=denials,proto3" json:"denials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -421,6 +423,140 @@ func (x *Digest) GetUsed() []*Service {
 	return nil
 }
 
+func (x *Digest) GetDenials() []*Denial {
+	if x != nil {
+		return x.Denials
+	}
+	return nil
+}
+
+// Denial counts the calls to one service that its proxies denied for one reason.
+type Denial struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Service  uint32                 `protobuf:"varint,1,opt,name=service,proto3" json:"service,omitempty"` // a place in Digest.services
+	Protocol Protocol               `protobuf:"varint,2,opt,name=protocol,proto3,enum=isthmus.observe.v1.Protocol" json:"protocol,omitempty"`
+	Reason   string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The policy and the client's cluster are set for the viewer's own clients, and for all if an ObserverGrant shows callers.
+	Policy  string `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
+	Cluster string `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	// These are set only for the viewer's own clients.
+	Namespace     string `protobuf:"bytes,6,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Workload      string `protobuf:"bytes,7,opt,name=workload,proto3" json:"workload,omitempty"`
+	App           string `protobuf:"bytes,8,opt,name=app,proto3" json:"app,omitempty"`
+	Principal     string `protobuf:"bytes,9,opt,name=principal,proto3" json:"principal,omitempty"`
+	Number        uint64 `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
+	Fresh         uint32 `protobuf:"varint,11,opt,name=fresh,proto3" json:"fresh,omitempty"` // as Service.fresh
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Denial) Reset() {
+	*x = Denial{}
+	mi := &file_api_observe_observe_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Denial) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Denial) ProtoMessage() {}
+
+func (x *Denial) ProtoReflect() protoreflect.Message {
+	mi := &file_api_observe_observe_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Denial.ProtoReflect.Descriptor instead.
+func (*Denial) Descriptor() ([]byte, []int) {
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Denial) GetService() uint32 {
+	if x != nil {
+		return x.Service
+	}
+	return 0
+}
+
+func (x *Denial) GetProtocol() Protocol {
+	if x != nil {
+		return x.Protocol
+	}
+	return Protocol_PROTOCOL_UNSPECIFIED
+}
+
+func (x *Denial) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Denial) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *Denial) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Denial) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Denial) GetWorkload() string {
+	if x != nil {
+		return x.Workload
+	}
+	return ""
+}
+
+func (x *Denial) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *Denial) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Denial) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Denial) GetFresh() uint32 {
+	if x != nil {
+		return x.Fresh
+	}
+	return 0
+}
+
 // Service is what the servers of one service have counted, or in Digest.used its clients, for one protocol.
 type Service struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -450,7 +586,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_api_observe_observe_proto_msgTypes[4]
+	mi := &file_api_observe_observe_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +598,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[4]
+	mi := &file_api_observe_observe_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +611,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{4}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Service) GetPlace() uint32 {
@@ -586,7 +722,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_api_observe_observe_proto_msgTypes[5]
+	mi := &file_api_observe_observe_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +734,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[5]
+	mi := &file_api_observe_observe_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +747,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{5}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Caller) GetCluster() string {
@@ -652,16 +788,18 @@ func (x *Caller) GetFresh() []uint32 {
 type Pulse_Services struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Some workload answers, and calls go well; it answers, and more than 1 call in 20 fails; none answers that there is.
-	Well          uint32 `protobuf:"varint,1,opt,name=well,proto3" json:"well,omitempty"`
-	Failing       uint32 `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"`
-	Unanswered    uint32 `protobuf:"varint,3,opt,name=unanswered,proto3" json:"unanswered,omitempty"`
+	Well       uint32 `protobuf:"varint,1,opt,name=well,proto3" json:"well,omitempty"`
+	Failing    uint32 `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"`
+	Unanswered uint32 `protobuf:"varint,3,opt,name=unanswered,proto3" json:"unanswered,omitempty"`
+	// Those among well whose proxies deny more than 1 call in 20.
+	Denying       uint32 `protobuf:"varint,4,opt,name=denying,proto3" json:"denying,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Pulse_Services) Reset() {
 	*x = Pulse_Services{}
-	mi := &file_api_observe_observe_proto_msgTypes[6]
+	mi := &file_api_observe_observe_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +811,7 @@ func (x *Pulse_Services) String() string {
 func (*Pulse_Services) ProtoMessage() {}
 
 func (x *Pulse_Services) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[6]
+	mi := &file_api_observe_observe_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -710,6 +848,13 @@ func (x *Pulse_Services) GetUnanswered() uint32 {
 	return 0
 }
 
+func (x *Pulse_Services) GetDenying() uint32 {
+	if x != nil {
+		return x.Denying
+	}
+	return 0
+}
+
 type Pulse_Proxies struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// They have taken everything that there is for them; or not yet. Only those that are connected.
@@ -721,7 +866,7 @@ type Pulse_Proxies struct {
 
 func (x *Pulse_Proxies) Reset() {
 	*x = Pulse_Proxies{}
-	mi := &file_api_observe_observe_proto_msgTypes[7]
+	mi := &file_api_observe_observe_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -733,7 +878,7 @@ func (x *Pulse_Proxies) String() string {
 func (*Pulse_Proxies) ProtoMessage() {}
 
 func (x *Pulse_Proxies) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[7]
+	mi := &file_api_observe_observe_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +920,7 @@ type Pulse_Calls struct {
 
 func (x *Pulse_Calls) Reset() {
 	*x = Pulse_Calls{}
-	mi := &file_api_observe_observe_proto_msgTypes[8]
+	mi := &file_api_observe_observe_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -787,7 +932,7 @@ func (x *Pulse_Calls) String() string {
 func (*Pulse_Calls) ProtoMessage() {}
 
 func (x *Pulse_Calls) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[8]
+	mi := &file_api_observe_observe_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -834,7 +979,7 @@ type Pulse_Findings struct {
 
 func (x *Pulse_Findings) Reset() {
 	*x = Pulse_Findings{}
-	mi := &file_api_observe_observe_proto_msgTypes[9]
+	mi := &file_api_observe_observe_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +991,7 @@ func (x *Pulse_Findings) String() string {
 func (*Pulse_Findings) ProtoMessage() {}
 
 func (x *Pulse_Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[9]
+	mi := &file_api_observe_observe_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +1034,7 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x03own\x18\x02 \x01(\fR\x03own\x12\x1b\n" +
 	"\tperiod_ms\x18\x03 \x01(\rR\bperiodMs\x12\x18\n" +
 	"\arefused\x18\x04 \x01(\bR\arefused\x12/\n" +
-	"\x05pulse\x18\x05 \x01(\v2\x19.isthmus.observe.v1.PulseR\x05pulse\"\xa7\x05\n" +
+	"\x05pulse\x18\x05 \x01(\v2\x19.isthmus.observe.v1.PulseR\x05pulse\"\xc1\x05\n" +
 	"\x05Pulse\x12>\n" +
 	"\bservices\x18\x01 \x01(\v2\".isthmus.observe.v1.Pulse.ServicesR\bservices\x12;\n" +
 	"\aproxies\x18\x02 \x01(\v2!.isthmus.observe.v1.Pulse.ProxiesR\aproxies\x125\n" +
@@ -898,13 +1043,14 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x10certificate_ends\x18\x05 \x01(\rR\x0fcertificateEnds\x12+\n" +
 	"\x11intermediate_ends\x18\x06 \x01(\rR\x10intermediateEnds\x12\x1b\n" +
 	"\troot_ends\x18\a \x01(\rR\brootEnds\x12\x10\n" +
-	"\x03ago\x18\b \x01(\rR\x03ago\x1aX\n" +
+	"\x03ago\x18\b \x01(\rR\x03ago\x1ar\n" +
 	"\bServices\x12\x12\n" +
 	"\x04well\x18\x01 \x01(\rR\x04well\x12\x18\n" +
 	"\afailing\x18\x02 \x01(\rR\afailing\x12\x1e\n" +
 	"\n" +
 	"unanswered\x18\x03 \x01(\rR\n" +
-	"unanswered\x1a9\n" +
+	"unanswered\x12\x18\n" +
+	"\adenying\x18\x04 \x01(\rR\adenying\x1a9\n" +
 	"\aProxies\x12\x16\n" +
 	"\x06synced\x18\x01 \x01(\rR\x06synced\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\rR\x06behind\x1aN\n" +
@@ -914,7 +1060,7 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x06p99_ms\x18\x03 \x01(\rR\x05p99Ms\x1a>\n" +
 	"\bFindings\x12\x16\n" +
 	"\x06errors\x18\x01 \x01(\rR\x06errors\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\xab\x02\n" +
+	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\xe1\x02\n" +
 	"\x06Digest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1c\n" +
@@ -923,7 +1069,21 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\bservices\x18\x05 \x03(\v2\x1b.isthmus.observe.v1.ServiceR\bservices\x124\n" +
 	"\acallers\x18\x06 \x03(\v2\x1a.isthmus.observe.v1.CallerR\acallers\x12\x12\n" +
 	"\x04rest\x18\a \x01(\rR\x04rest\x12/\n" +
-	"\x04used\x18\b \x03(\v2\x1b.isthmus.observe.v1.ServiceR\x04used\"\xf2\x02\n" +
+	"\x04used\x18\b \x03(\v2\x1b.isthmus.observe.v1.ServiceR\x04used\x124\n" +
+	"\adenials\x18\t \x03(\v2\x1a.isthmus.observe.v1.DenialR\adenials\"\xbe\x02\n" +
+	"\x06Denial\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\rR\aservice\x128\n" +
+	"\bprotocol\x18\x02 \x01(\x0e2\x1c.isthmus.observe.v1.ProtocolR\bprotocol\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06policy\x18\x04 \x01(\tR\x06policy\x12\x18\n" +
+	"\acluster\x18\x05 \x01(\tR\acluster\x12\x1c\n" +
+	"\tnamespace\x18\x06 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\bworkload\x18\a \x01(\tR\bworkload\x12\x10\n" +
+	"\x03app\x18\b \x01(\tR\x03app\x12\x1c\n" +
+	"\tprincipal\x18\t \x01(\tR\tprincipal\x12\x16\n" +
+	"\x06number\x18\n" +
+	" \x01(\x04R\x06number\x12\x14\n" +
+	"\x05fresh\x18\v \x01(\rR\x05fresh\"\xf2\x02\n" +
 	"\aService\x12\x19\n" +
 	"\x05place\x18\x01 \x01(\rH\x00R\x05place\x88\x01\x01\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -964,35 +1124,38 @@ func file_api_observe_observe_proto_rawDescGZIP() []byte {
 }
 
 var file_api_observe_observe_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_observe_observe_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_api_observe_observe_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_api_observe_observe_proto_goTypes = []any{
 	(Protocol)(0),           // 0: isthmus.observe.v1.Protocol
 	(*ObserveRequest)(nil),  // 1: isthmus.observe.v1.ObserveRequest
 	(*ObserveResponse)(nil), // 2: isthmus.observe.v1.ObserveResponse
 	(*Pulse)(nil),           // 3: isthmus.observe.v1.Pulse
 	(*Digest)(nil),          // 4: isthmus.observe.v1.Digest
-	(*Service)(nil),         // 5: isthmus.observe.v1.Service
-	(*Caller)(nil),          // 6: isthmus.observe.v1.Caller
-	(*Pulse_Services)(nil),  // 7: isthmus.observe.v1.Pulse.Services
-	(*Pulse_Proxies)(nil),   // 8: isthmus.observe.v1.Pulse.Proxies
-	(*Pulse_Calls)(nil),     // 9: isthmus.observe.v1.Pulse.Calls
-	(*Pulse_Findings)(nil),  // 10: isthmus.observe.v1.Pulse.Findings
+	(*Denial)(nil),          // 5: isthmus.observe.v1.Denial
+	(*Service)(nil),         // 6: isthmus.observe.v1.Service
+	(*Caller)(nil),          // 7: isthmus.observe.v1.Caller
+	(*Pulse_Services)(nil),  // 8: isthmus.observe.v1.Pulse.Services
+	(*Pulse_Proxies)(nil),   // 9: isthmus.observe.v1.Pulse.Proxies
+	(*Pulse_Calls)(nil),     // 10: isthmus.observe.v1.Pulse.Calls
+	(*Pulse_Findings)(nil),  // 11: isthmus.observe.v1.Pulse.Findings
 }
 var file_api_observe_observe_proto_depIdxs = []int32{
 	3,  // 0: isthmus.observe.v1.ObserveResponse.pulse:type_name -> isthmus.observe.v1.Pulse
-	7,  // 1: isthmus.observe.v1.Pulse.services:type_name -> isthmus.observe.v1.Pulse.Services
-	8,  // 2: isthmus.observe.v1.Pulse.proxies:type_name -> isthmus.observe.v1.Pulse.Proxies
-	9,  // 3: isthmus.observe.v1.Pulse.calls:type_name -> isthmus.observe.v1.Pulse.Calls
-	10, // 4: isthmus.observe.v1.Pulse.findings:type_name -> isthmus.observe.v1.Pulse.Findings
-	5,  // 5: isthmus.observe.v1.Digest.services:type_name -> isthmus.observe.v1.Service
-	6,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
-	5,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
-	0,  // 8: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	8,  // 1: isthmus.observe.v1.Pulse.services:type_name -> isthmus.observe.v1.Pulse.Services
+	9,  // 2: isthmus.observe.v1.Pulse.proxies:type_name -> isthmus.observe.v1.Pulse.Proxies
+	10, // 3: isthmus.observe.v1.Pulse.calls:type_name -> isthmus.observe.v1.Pulse.Calls
+	11, // 4: isthmus.observe.v1.Pulse.findings:type_name -> isthmus.observe.v1.Pulse.Findings
+	6,  // 5: isthmus.observe.v1.Digest.services:type_name -> isthmus.observe.v1.Service
+	7,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
+	6,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
+	5,  // 8: isthmus.observe.v1.Digest.denials:type_name -> isthmus.observe.v1.Denial
+	0,  // 9: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
+	0,  // 10: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_api_observe_observe_proto_init() }
@@ -1000,14 +1163,14 @@ func file_api_observe_observe_proto_init() {
 	if File_api_observe_observe_proto != nil {
 		return
 	}
-	file_api_observe_observe_proto_msgTypes[4].OneofWrappers = []any{}
+	file_api_observe_observe_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_observe_observe_proto_rawDesc), len(file_api_observe_observe_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

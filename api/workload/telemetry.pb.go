@@ -30,8 +30,12 @@ type Telemetry struct {
 	// Of how many in 10,000 requests about which nobody has decided a trace begins.
 	Sampling *uint32 `protobuf:"varint,1,opt,name=sampling,proto3,oneof" json:"sampling,omitempty"`
 	// Calls that the workload makes, and those that it gets.
-	Caller        *TelemetrySide `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
-	Server        *TelemetrySide `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	Caller *TelemetrySide `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
+	Server *TelemetrySide `protobuf:"bytes,3,opt,name=server,proto3" json:"server,omitempty"`
+	// The workload's policies that can deny calls, by reason. The agent names them in denials for which Envoy names none.
+	Denying map[string]string `protobuf:"bytes,4,rep,name=denying,proto3" json:"denying,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The workload's ports. The agent names their service in denials of connections.
+	Ports         map[uint32]*TelemetryPort `protobuf:"bytes,5,rep,name=ports,proto3" json:"ports,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +91,80 @@ func (x *Telemetry) GetServer() *TelemetrySide {
 	return nil
 }
 
+func (x *Telemetry) GetDenying() map[string]string {
+	if x != nil {
+		return x.Denying
+	}
+	return nil
+}
+
+func (x *Telemetry) GetPorts() map[uint32]*TelemetryPort {
+	if x != nil {
+		return x.Ports
+	}
+	return nil
+}
+
+type TelemetryPort struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Service            string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"` // a host
+	Protocol           string                 `protobuf:"bytes,2,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	PeerAuthentication string                 `protobuf:"bytes,3,opt,name=peer_authentication,json=peerAuthentication,proto3" json:"peer_authentication,omitempty"` // "namespace/name" of the one that requires mTLS; empty: none does, or the mesh's default
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *TelemetryPort) Reset() {
+	*x = TelemetryPort{}
+	mi := &file_api_workload_telemetry_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TelemetryPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TelemetryPort) ProtoMessage() {}
+
+func (x *TelemetryPort) ProtoReflect() protoreflect.Message {
+	mi := &file_api_workload_telemetry_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TelemetryPort.ProtoReflect.Descriptor instead.
+func (*TelemetryPort) Descriptor() ([]byte, []int) {
+	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TelemetryPort) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *TelemetryPort) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *TelemetryPort) GetPeerAuthentication() string {
+	if x != nil {
+		return x.PeerAuthentication
+	}
+	return ""
+}
+
 type TelemetrySide struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// No spans are told.
@@ -101,7 +179,7 @@ type TelemetrySide struct {
 
 func (x *TelemetrySide) Reset() {
 	*x = TelemetrySide{}
-	mi := &file_api_workload_telemetry_proto_msgTypes[1]
+	mi := &file_api_workload_telemetry_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -113,7 +191,7 @@ func (x *TelemetrySide) String() string {
 func (*TelemetrySide) ProtoMessage() {}
 
 func (x *TelemetrySide) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_telemetry_proto_msgTypes[1]
+	mi := &file_api_workload_telemetry_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -126,7 +204,7 @@ func (x *TelemetrySide) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TelemetrySide.ProtoReflect.Descriptor instead.
 func (*TelemetrySide) Descriptor() ([]byte, []int) {
-	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{1}
+	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TelemetrySide) GetSilent() bool {
@@ -169,7 +247,7 @@ type SpanTag struct {
 
 func (x *SpanTag) Reset() {
 	*x = SpanTag{}
-	mi := &file_api_workload_telemetry_proto_msgTypes[2]
+	mi := &file_api_workload_telemetry_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -181,7 +259,7 @@ func (x *SpanTag) String() string {
 func (*SpanTag) ProtoMessage() {}
 
 func (x *SpanTag) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_telemetry_proto_msgTypes[2]
+	mi := &file_api_workload_telemetry_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -194,7 +272,7 @@ func (x *SpanTag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpanTag.ProtoReflect.Descriptor instead.
 func (*SpanTag) Descriptor() ([]byte, []int) {
-	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{2}
+	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SpanTag) GetName() string {
@@ -238,7 +316,7 @@ type AccessLog struct {
 
 func (x *AccessLog) Reset() {
 	*x = AccessLog{}
-	mi := &file_api_workload_telemetry_proto_msgTypes[3]
+	mi := &file_api_workload_telemetry_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -250,7 +328,7 @@ func (x *AccessLog) String() string {
 func (*AccessLog) ProtoMessage() {}
 
 func (x *AccessLog) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_telemetry_proto_msgTypes[3]
+	mi := &file_api_workload_telemetry_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -263,7 +341,7 @@ func (x *AccessLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessLog.ProtoReflect.Descriptor instead.
 func (*AccessLog) Descriptor() ([]byte, []int) {
-	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{3}
+	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AccessLog) GetFile() string {
@@ -322,7 +400,7 @@ type CallCondition struct {
 
 func (x *CallCondition) Reset() {
 	*x = CallCondition{}
-	mi := &file_api_workload_telemetry_proto_msgTypes[4]
+	mi := &file_api_workload_telemetry_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +412,7 @@ func (x *CallCondition) String() string {
 func (*CallCondition) ProtoMessage() {}
 
 func (x *CallCondition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_telemetry_proto_msgTypes[4]
+	mi := &file_api_workload_telemetry_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +425,7 @@ func (x *CallCondition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallCondition.ProtoReflect.Descriptor instead.
 func (*CallCondition) Descriptor() ([]byte, []int) {
-	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{4}
+	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CallCondition) GetProgram() []byte {
@@ -383,7 +461,7 @@ type MetricOverride struct {
 
 func (x *MetricOverride) Reset() {
 	*x = MetricOverride{}
-	mi := &file_api_workload_telemetry_proto_msgTypes[5]
+	mi := &file_api_workload_telemetry_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -395,7 +473,7 @@ func (x *MetricOverride) String() string {
 func (*MetricOverride) ProtoMessage() {}
 
 func (x *MetricOverride) ProtoReflect() protoreflect.Message {
-	mi := &file_api_workload_telemetry_proto_msgTypes[5]
+	mi := &file_api_workload_telemetry_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -408,7 +486,7 @@ func (x *MetricOverride) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetricOverride.ProtoReflect.Descriptor instead.
 func (*MetricOverride) Descriptor() ([]byte, []int) {
-	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{5}
+	return file_api_workload_telemetry_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MetricOverride) GetMetric() string {
@@ -436,12 +514,25 @@ var File_api_workload_telemetry_proto protoreflect.FileDescriptor
 
 const file_api_workload_telemetry_proto_rawDesc = "" +
 	"\n" +
-	"\x1capi/workload/telemetry.proto\x12\x13isthmus.workload.v1\"\xb1\x01\n" +
+	"\x1capi/workload/telemetry.proto\x12\x13isthmus.workload.v1\"\xd3\x03\n" +
 	"\tTelemetry\x12\x1f\n" +
 	"\bsampling\x18\x01 \x01(\rH\x00R\bsampling\x88\x01\x01\x12:\n" +
 	"\x06caller\x18\x02 \x01(\v2\".isthmus.workload.v1.TelemetrySideR\x06caller\x12:\n" +
-	"\x06server\x18\x03 \x01(\v2\".isthmus.workload.v1.TelemetrySideR\x06serverB\v\n" +
-	"\t_sampling\"\xcc\x01\n" +
+	"\x06server\x18\x03 \x01(\v2\".isthmus.workload.v1.TelemetrySideR\x06server\x12E\n" +
+	"\adenying\x18\x04 \x03(\v2+.isthmus.workload.v1.Telemetry.DenyingEntryR\adenying\x12?\n" +
+	"\x05ports\x18\x05 \x03(\v2).isthmus.workload.v1.Telemetry.PortsEntryR\x05ports\x1a:\n" +
+	"\fDenyingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a\\\n" +
+	"\n" +
+	"PortsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\rR\x03key\x128\n" +
+	"\x05value\x18\x02 \x01(\v2\".isthmus.workload.v1.TelemetryPortR\x05value:\x028\x01B\v\n" +
+	"\t_sampling\"v\n" +
+	"\rTelemetryPort\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x1a\n" +
+	"\bprotocol\x18\x02 \x01(\tR\bprotocol\x12/\n" +
+	"\x13peer_authentication\x18\x03 \x01(\tR\x12peerAuthentication\"\xcc\x01\n" +
 	"\rTelemetrySide\x12\x16\n" +
 	"\x06silent\x18\x01 \x01(\bR\x06silent\x120\n" +
 	"\x04tags\x18\x02 \x03(\v2\x1c.isthmus.workload.v1.SpanTagR\x04tags\x122\n" +
@@ -482,29 +573,35 @@ func file_api_workload_telemetry_proto_rawDescGZIP() []byte {
 	return file_api_workload_telemetry_proto_rawDescData
 }
 
-var file_api_workload_telemetry_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_api_workload_telemetry_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_api_workload_telemetry_proto_goTypes = []any{
 	(*Telemetry)(nil),      // 0: isthmus.workload.v1.Telemetry
-	(*TelemetrySide)(nil),  // 1: isthmus.workload.v1.TelemetrySide
-	(*SpanTag)(nil),        // 2: isthmus.workload.v1.SpanTag
-	(*AccessLog)(nil),      // 3: isthmus.workload.v1.AccessLog
-	(*CallCondition)(nil),  // 4: isthmus.workload.v1.CallCondition
-	(*MetricOverride)(nil), // 5: isthmus.workload.v1.MetricOverride
-	nil,                    // 6: isthmus.workload.v1.AccessLog.FieldsEntry
+	(*TelemetryPort)(nil),  // 1: isthmus.workload.v1.TelemetryPort
+	(*TelemetrySide)(nil),  // 2: isthmus.workload.v1.TelemetrySide
+	(*SpanTag)(nil),        // 3: isthmus.workload.v1.SpanTag
+	(*AccessLog)(nil),      // 4: isthmus.workload.v1.AccessLog
+	(*CallCondition)(nil),  // 5: isthmus.workload.v1.CallCondition
+	(*MetricOverride)(nil), // 6: isthmus.workload.v1.MetricOverride
+	nil,                    // 7: isthmus.workload.v1.Telemetry.DenyingEntry
+	nil,                    // 8: isthmus.workload.v1.Telemetry.PortsEntry
+	nil,                    // 9: isthmus.workload.v1.AccessLog.FieldsEntry
 }
 var file_api_workload_telemetry_proto_depIdxs = []int32{
-	1, // 0: isthmus.workload.v1.Telemetry.caller:type_name -> isthmus.workload.v1.TelemetrySide
-	1, // 1: isthmus.workload.v1.Telemetry.server:type_name -> isthmus.workload.v1.TelemetrySide
-	2, // 2: isthmus.workload.v1.TelemetrySide.tags:type_name -> isthmus.workload.v1.SpanTag
-	3, // 3: isthmus.workload.v1.TelemetrySide.logs:type_name -> isthmus.workload.v1.AccessLog
-	5, // 4: isthmus.workload.v1.TelemetrySide.metrics:type_name -> isthmus.workload.v1.MetricOverride
-	6, // 5: isthmus.workload.v1.AccessLog.fields:type_name -> isthmus.workload.v1.AccessLog.FieldsEntry
-	4, // 6: isthmus.workload.v1.AccessLog.only:type_name -> isthmus.workload.v1.CallCondition
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	2,  // 0: isthmus.workload.v1.Telemetry.caller:type_name -> isthmus.workload.v1.TelemetrySide
+	2,  // 1: isthmus.workload.v1.Telemetry.server:type_name -> isthmus.workload.v1.TelemetrySide
+	7,  // 2: isthmus.workload.v1.Telemetry.denying:type_name -> isthmus.workload.v1.Telemetry.DenyingEntry
+	8,  // 3: isthmus.workload.v1.Telemetry.ports:type_name -> isthmus.workload.v1.Telemetry.PortsEntry
+	3,  // 4: isthmus.workload.v1.TelemetrySide.tags:type_name -> isthmus.workload.v1.SpanTag
+	4,  // 5: isthmus.workload.v1.TelemetrySide.logs:type_name -> isthmus.workload.v1.AccessLog
+	6,  // 6: isthmus.workload.v1.TelemetrySide.metrics:type_name -> isthmus.workload.v1.MetricOverride
+	9,  // 7: isthmus.workload.v1.AccessLog.fields:type_name -> isthmus.workload.v1.AccessLog.FieldsEntry
+	5,  // 8: isthmus.workload.v1.AccessLog.only:type_name -> isthmus.workload.v1.CallCondition
+	1,  // 9: isthmus.workload.v1.Telemetry.PortsEntry.value:type_name -> isthmus.workload.v1.TelemetryPort
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_api_workload_telemetry_proto_init() }
@@ -519,7 +616,7 @@ func file_api_workload_telemetry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_workload_telemetry_proto_rawDesc), len(file_api_workload_telemetry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

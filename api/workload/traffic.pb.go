@@ -140,7 +140,10 @@ type TrafficSeries struct {
 	// The proxy is an east-west gateway, between both; peer is not set.
 	Passing bool `protobuf:"varint,9,opt,name=passing,proto3" json:"passing,omitempty"`
 	// The host that a route chose, if it is not service. Agents of earlier releases do not set it.
-	Backend       string `protobuf:"bytes,10,opt,name=backend,proto3" json:"backend,omitempty"`
+	Backend string `protobuf:"bytes,10,opt,name=backend,proto3" json:"backend,omitempty"`
+	// Set in series that count only denials; see package internal/denial.
+	DenialReason  string `protobuf:"bytes,11,opt,name=denial_reason,json=denialReason,proto3" json:"denial_reason,omitempty"`
+	DenialPolicy  string `protobuf:"bytes,12,opt,name=denial_policy,json=denialPolicy,proto3" json:"denial_policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +248,20 @@ func (x *TrafficSeries) GetBackend() string {
 	return ""
 }
 
+func (x *TrafficSeries) GetDenialReason() string {
+	if x != nil {
+		return x.DenialReason
+	}
+	return ""
+}
+
+func (x *TrafficSeries) GetDenialPolicy() string {
+	if x != nil {
+		return x.DenialPolicy
+	}
+	return ""
+}
+
 type TrafficParty struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -342,6 +359,7 @@ type TrafficCounts struct {
 	Closed        uint64   `protobuf:"varint,7,opt,name=closed,proto3" json:"closed,omitempty"`
 	Sent          uint64   `protobuf:"varint,8,opt,name=sent,proto3" json:"sent,omitempty"`
 	Received      uint64   `protobuf:"varint,9,opt,name=received,proto3" json:"received,omitempty"`
+	Denied        uint64   `protobuf:"varint,10,opt,name=denied,proto3" json:"denied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -439,6 +457,13 @@ func (x *TrafficCounts) GetReceived() uint64 {
 	return 0
 }
 
+func (x *TrafficCounts) GetDenied() uint64 {
+	if x != nil {
+		return x.Denied
+	}
+	return 0
+}
+
 // TrafficAck says that a report has been taken. One without a number comes first: reports are welcome.
 type TrafficAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -496,7 +521,7 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\x06forget\x18\x04 \x01(\bR\x06forget\x12:\n" +
 	"\x06series\x18\x05 \x03(\v2\".isthmus.workload.v1.TrafficSeriesR\x06series\x12:\n" +
 	"\x06counts\x18\x06 \x03(\v2\".isthmus.workload.v1.TrafficCountsR\x06counts\x12\x12\n" +
-	"\x04lost\x18\a \x01(\x04R\x04lost\"\xa6\x02\n" +
+	"\x04lost\x18\a \x01(\x04R\x04lost\"\xf0\x02\n" +
 	"\rTrafficSeries\x12 \n" +
 	"\vdestination\x18\x01 \x01(\bR\vdestination\x125\n" +
 	"\x04peer\x18\x02 \x01(\v2!.isthmus.workload.v1.TrafficPartyR\x04peer\x12\x18\n" +
@@ -508,14 +533,16 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\x05route\x18\b \x01(\tR\x05route\x12\x18\n" +
 	"\apassing\x18\t \x01(\bR\apassing\x12\x18\n" +
 	"\abackend\x18\n" +
-	" \x01(\tR\abackend\"\xac\x01\n" +
+	" \x01(\tR\abackend\x12#\n" +
+	"\rdenial_reason\x18\v \x01(\tR\fdenialReason\x12#\n" +
+	"\rdenial_policy\x18\f \x01(\tR\fdenialPolicy\"\xac\x01\n" +
 	"\fTrafficParty\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +
 	"\bworkload\x18\x03 \x01(\tR\bworkload\x12\x10\n" +
 	"\x03app\x18\x04 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x1c\n" +
-	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xf7\x01\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\x8f\x02\n" +
 	"\rTrafficCounts\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x12\x18\n" +
 	"\abuckets\x18\x02 \x03(\x04R\abuckets\x12\x14\n" +
@@ -525,7 +552,9 @@ const file_api_workload_traffic_proto_rawDesc = "" +
 	"\x06opened\x18\x06 \x01(\x04R\x06opened\x12\x16\n" +
 	"\x06closed\x18\a \x01(\x04R\x06closed\x12\x12\n" +
 	"\x04sent\x18\b \x01(\x04R\x04sent\x12\x1a\n" +
-	"\breceived\x18\t \x01(\x04R\breceived\"$\n" +
+	"\breceived\x18\t \x01(\x04R\breceived\x12\x16\n" +
+	"\x06denied\x18\n" +
+	" \x01(\x04R\x06denied\"$\n" +
 	"\n" +
 	"TrafficAck\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06numberB+Z)isthmus.dev/isthmus/api/workload;workloadb\x06proto3"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strconv"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -20,7 +21,7 @@ const (
 
 // Metrics are their names. That of the duration is the histogram's.
 func Metrics() []string {
-	return []string{MetricRequests, MetricDuration, MetricOpened, MetricClosed, MetricSent, MetricReceived, MetricAttempts}
+	return []string{MetricRequests, MetricDuration, MetricOpened, MetricClosed, MetricSent, MetricReceived, MetricAttempts, denial.Metric}
 }
 
 // unknown is Istio's word for what it does not know.
@@ -67,7 +68,11 @@ func (s *Series) AppendLabels(out []Label) []Label {
 		add(n.namespace, cmp.Or(p.Namespace, unknown))
 	}
 	party(&destinationNames, &s.Destination)
-	if s.Protocol == mesh.GRPC {
+	denied := s.Denial.Reason != ""
+	if denied {
+		add("policy", cmp.Or(s.Denial.Policy, unknown))
+		add("reason", string(s.Denial.Reason))
+	} else if s.Protocol == mesh.GRPC {
 		add("grpc_response_status", s.GRPC)
 	}
 	add("reporter", s.Reporter.String())
@@ -75,10 +80,12 @@ func (s *Series) AppendLabels(out []Label) []Label {
 	if s.Backend != "" {
 		add("requested_service", string(cmp.Or(s.Service, unknown)))
 	}
-	if s.Protocol.IsHTTP() {
+	if s.Protocol.IsHTTP() && !denied {
 		add("response_code", strconv.Itoa(int(s.Code)))
 	}
-	add("response_flags", cmp.Or(s.Flags, "-"))
+	if !denied {
+		add("response_flags", cmp.Or(s.Flags, "-"))
+	}
 	if s.Route != "" {
 		add("route", s.Route)
 	}

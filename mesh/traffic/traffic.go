@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -61,6 +62,8 @@ type Series struct {
 	// Route is the name of the rule that took a request, at the caller; empty: none did, or it is not known. It is unique among the rules
 	// for one host.
 	Route string
+	// Denial is set in series that have only Counts.Denied. They have no Code, GRPC, Flags and Route.
+	Denial denial.Cause
 }
 
 // Bounds are the upper bounds of the buckets of a duration, in milliseconds: Envoy's own, which are Istio's.
@@ -78,6 +81,8 @@ type Counts struct {
 	Attempts uint64
 	// Opened and Closed are connections of TCP; Sent are the bytes that callers got, Received those that they sent.
 	Opened, Closed, Sent, Received uint64
+	// Denied are the requests and connections that the proxy itself denied. The other counts include them as before.
+	Denied uint64
 }
 
 // Ended are the calls that have: requests, and connections of TCP.
@@ -106,6 +111,7 @@ func (c *Counts) Add(o Counts) {
 	c.Closed += o.Closed
 	c.Sent += o.Sent
 	c.Received += o.Received
+	c.Denied += o.Denied
 }
 
 // Since is what has come since o, an earlier value of the same counts.
@@ -120,6 +126,7 @@ func (c Counts) Since(o Counts) Counts {
 	c.Closed -= o.Closed
 	c.Sent -= o.Sent
 	c.Received -= o.Received
+	c.Denied -= o.Denied
 	return c
 }
 

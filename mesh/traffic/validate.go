@@ -42,7 +42,7 @@ func (s *Series) Validate() error {
 	case s.Route != RuleOf(s.Route):
 		return fmt.Errorf("%.80q is not a valid route name", s.Route)
 	}
-	return nil
+	return s.Denial.Validate()
 }
 
 func (p *Party) validate() error {
