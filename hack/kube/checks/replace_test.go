@@ -119,7 +119,11 @@ func TestReplaceEveryCluster(t *testing.T) {
 	}
 
 	var finish func(servers ...string)
-	at("west-serves", func() { east.awaitServers(t, "old-east", "old-west"); finish = east.loadReplaced(t) })
+	at("west-serves", func() {
+		east.awaitServers(t, "old-east", "old-west")
+		finish = east.loadReplaced(t)
+		east.awaitServers(t, "old-east", "old-west") // so that the drain does not meet a load that is still connecting
+	})
 	at("west-is-gone", func() { west.leavesNothing(t); shop("new-west") })
 	at("west-2-serves", func() {
 		east.awaitServers(t, "old-east", "new-west")
