@@ -29,6 +29,7 @@ edge: {replicas: 1, deregistrationDelay: 0s}
 `
 
 // replacedShop spreads requests over all clusters. With the default order, the cluster that is replaced would get none.
+// Round robin could send every POST to one pod, because the two loads alternate.
 // The CPU requests keep the load running while an installation uses the same cores.
 const replacedShop = `
 apiVersion: v1
@@ -60,7 +61,7 @@ kind: DestinationRule
 metadata: {name: echo, namespace: shop}
 spec:
   host: echo.shop.svc.clusterset.local
-  trafficPolicy: {loadBalancer: {localityLbSetting: {enabled: false}}}
+  trafficPolicy: {loadBalancer: {simple: RANDOM, localityLbSetting: {enabled: false}}}
 `
 
 const replacedURL = "http://echo.shop.svc.clusterset.local/"
