@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/dataformat"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/secretwatch"
@@ -109,6 +110,14 @@ func claimSecrets(leaders *store.Dir) error {
 	return leaders.Write(dataformat.Name, dataformat.Marker())
 }
 
+// rootIssuer returns nil unless cert-manager certifies the root CAs.
+func (c *cluster) rootIssuer() crosscert.Issuer {
+	if c.CertManagerIssuer == "" {
+		return nil
+	}
+	return certmanager.New(c.client.Dynamic(), c.CertManagerIssuer)
+}
+
 func (c *cluster) Settings() platform.Settings {
 	return platform.Settings{
 		Objects: handing{c.client.Registry(), c.ClusterDomain}, Allocations: c.allocated, Leap: succession.Leap, Keeper: c.secrets, InheritedLedger: true, FinalDeletion: true,
@@ -119,7 +128,7 @@ func (c *cluster) Settings() platform.Settings {
 		Announce: func(_ context.Context, announcement []byte) error {
 			return c.leaders.Write(announcementFile, announcement)
 		},
-		RootIssuer: certmanager.New(c.client.Dynamic(), c.CertManagerIssuer),
+		RootIssuer: c.rootIssuer(),
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
 		DefaultNamespaces:  nil,
 		DefaultAdminAccess: !c.RequireAdminPermission && !c.WaiveAdminPermission,
