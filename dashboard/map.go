@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"net/url"
 	"strconv"
 	"strings"
 
@@ -60,35 +61,79 @@ func readMatrix(ctx context.Context, c clients, _ ask) (any, error) {
 	return view.MatrixOf(members, edges), err
 }
 
-// What is asked for one picture of services.
+// Limits of one service graph.
 const (
 	usualHops    = 2
-	busiestEdges = 1000
+	busiestEdges = 2000
+	mostUnserved = 20 // services that are looked up one by one, see readUnserved
 )
 
-// readGraph reads the services of cluster=NAME, or what is around service=NAMESPACE/NAME, so many hops away.
+// readGraph reads the service graph of all clusters. The parameters cluster=NAME and namespace=NAME narrow it, and
+// service=NAMESPACE/NAME selects what is within hops=N of one service.
 func readGraph(ctx context.Context, c clients, a ask) (any, error) {
-	q := a.said()
-	namespace, name, _ := strings.Cut(q.Get("service"), "/")
-	of := &admin.ListServicesRequest{Namespace: namespace, Name: name, In: q.Get("cluster")}
-	hops := uint64(usualHops)
-	if text := q.Get("hops"); text != "" {
-		var err error
-		if hops, err = strconv.ParseUint(text, 10, 4); err != nil {
-			return nil, status.Errorf(codes.InvalidArgument, "invalid hops %q: must be a number from 0 to 15", text)
-		}
+	request, err := graphRequest(a.said())
+	if err != nil {
+		return nil, err
 	}
-	if !mesh.IsLabel(of.GetIn()) && (!mesh.IsLabel(namespace) || !mesh.IsLabel(name)) {
-		return nil, status.Error(codes.InvalidArgument, "invalid graph request: use graph?cluster=NAME or graph?service=NAMESPACE/NAME")
-	}
+	of := &admin.ListServicesRequest{Namespace: request.GetNamespace(), Name: request.GetName(), In: request.GetIn()}
 	known, err := readServices(ctx, c, of)
 	if err != nil {
 		return nil, err
 	}
-	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, &admin.EdgesRequest{ByService: true, In: of.GetIn(), Namespace: namespace, Name: name, Hops: uint32(hops), Busiest: busiestEdges}))
+	edges, err := adminrpc.Whole(c.mesh.Edges(ctx, request))
 	if err != nil {
+		return nil, err
+	}
+	if err := readUnserved(ctx, c, edges, &known); err != nil {
 		return nil, err
 	}
 	missed, err := readMissed(ctx, c, edges)
 	return view.GraphOf(edges, known, of.GetIn(), missed), err
+}
+
+func graphRequest(q url.Values) (*admin.EdgesRequest, error) {
+	r := &admin.EdgesRequest{ByService: true, In: q.Get("cluster"), Namespace: q.Get("namespace"), Hops: usualHops, Busiest: busiestEdges}
+	for _, key := range []string{"cluster", "namespace"} {
+		if name := q.Get(key); name != "" && !mesh.IsLabel(name) {
+			return nil, status.Errorf(codes.InvalidArgument, "invalid %s %.80q: must be a DNS label", key, name)
+		}
+	}
+	if service := q.Get("service"); service != "" {
+		r.Namespace, r.Name, _ = strings.Cut(service, "/")
+		if !mesh.IsLabel(r.GetNamespace()) || !mesh.IsLabel(r.GetName()) {
+			return nil, status.Errorf(codes.InvalidArgument, "invalid service %.80q: use NAMESPACE/NAME", service)
+		}
+	}
+	if text := q.Get("hops"); text != "" {
+		hops, err := strconv.ParseUint(text, 10, 4)
+		if err != nil {
+			return nil, status.Errorf(codes.InvalidArgument, "invalid hops %q: must be a number from 0 to 15", text)
+		}
+		r.Hops = uint32(hops)
+	}
+	return r, nil
+}
+
+// readUnserved adds the services outside the selection for which requests found no endpoint, so that the graph can draw
+// them in their cluster.
+func readUnserved(ctx context.Context, c clients, edges *admin.EdgesResponse, known *view.Services) error {
+	listed := map[[2]string]bool{}
+	for _, s := range known.Items {
+		listed[[2]string{s.Namespace, s.Name}] = true
+	}
+	left := mostUnserved
+	for _, e := range edges.GetEdges() {
+		name := [2]string{e.GetServiceNamespace(), e.GetService()}
+		if left == 0 || e.GetDestination().GetCluster() != "" || name[0] == "" || listed[name] {
+			continue
+		}
+		listed[name] = true
+		left--
+		list, err := c.mesh.ListServices(ctx, &admin.ListServicesRequest{Namespace: name[0], Name: name[1]})
+		if err != nil {
+			return err
+		}
+		known.Items = append(known.Items, view.ServicesOf(list, nil).Items...)
+	}
+	return nil
 }

@@ -112,6 +112,7 @@ var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"metrics":    readMetrics,
 	"search":     readSearch,
 	"federation": readFederation,
+	"members":    readMembers,
 }
 
 // asked are the pages to which a question belongs.

@@ -8,10 +8,10 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 )
 
-// mostNodes are in a picture: of more nobody could read the names.
-const mostNodes = 200
+// mostNodes limits the size of a graph.
+const mostNodes = 1000
 
-// Graph is the services of a cluster, or those around one, and who calls whom.
+// Graph is the services of all clusters, or a selection of them, and the requests between them.
 type Graph struct {
 	Nodes  []Node `json:"nodes"`
 	Roads  []Road `json:"roads"`
@@ -19,63 +19,109 @@ type Graph struct {
 	Beyond int    `json:"beyond"` // how many more services
 }
 
-// Node is a service in one cluster; or a whole cluster, of which it is not told who calls, or not looked at.
+// Node is a service in one cluster, or a source of requests.
 type Node struct {
-	ID        string  `json:"id"`      // as in Road
+	ID string `json:"id"` // as in Road
+	// Kind is one of:
+	//
+	//	service       a service in Cluster
+	//	workload      a client that is not a service, such as an ingress gateway
+	//	clients       the clients in Cluster whose names are not reported to this cluster
+	//	unidentified  clients of Cluster's services whose cluster is unknown: unauthenticated, or not granted to this cluster
+	//	unserved      a service for which requests found no endpoint in any cluster
+	//	external      a host outside the mesh
+	Kind      string  `json:"kind"`
 	Cluster   string  `json:"cluster"` // empty: outside of the mesh, or nobody was found
 	Namespace string  `json:"namespace"`
-	Name      string  `json:"name"` // empty: a cluster
+	Name      string  `json:"name"` // empty for clients and unidentified
 	Health    Health  `json:"health"`
 	RPS       float64 `json:"rps"` // of calls to it that are on the map
 	Healthy   *uint32 `json:"healthy"`
 	Total     *uint32 `json:"total"`
 }
 
-// GraphOf draws edges. With in, services of other clusters are one node for each cluster, and known has all those of this one. missed says of
-// which services the gateway of the cluster that was asked found no server.
-func GraphOf(edges *admin.EdgesResponse, known Services, in string, missed *admin.StatResponse) Graph {
-	nodes, all := map[string]*Node{}, network{}
-	node := func(cluster, namespace, name string) string {
-		n := Node{ID: cluster, Cluster: cluster}
-		if name != "" && (in == "" || cluster == in || cluster == "") {
-			n.ID, n.Namespace, n.Name = cluster+"/"+namespace+"/"+name, namespace, name
-		}
-		if nodes[n.ID] == nil {
-			nodes[n.ID] = &n
-		}
-		return n.ID
+// nodes are those of a graph, by ID.
+type nodes map[string]*Node
+
+func (all nodes) add(kind, cluster, namespace, name string) *Node {
+	id := cluster + "/" + namespace + "/" + name
+	if kind == "clients" {
+		id = cluster
 	}
-	for _, s := range known.Items {
-		for _, p := range s.Places {
-			if in != "" && p.Cluster != in {
-				continue
-			}
-			n := nodes[node(p.Cluster, s.Namespace, cmp.Or(s.Name, s.Host))]
+	if all[id] == nil {
+		all[id] = &Node{ID: id, Kind: kind, Cluster: cluster, Namespace: namespace, Name: name}
+	} else if kind == "service" { // it was first seen as a client
+		all[id].Kind = kind
+	}
+	return all[id]
+}
+
+func (all nodes) source(e *admin.Edge) *Node {
+	switch from := e.GetSource(); {
+	case from.GetWorkload() != "":
+		return all.add("workload", from.GetCluster(), from.GetNamespace(), from.GetWorkload())
+	case from.GetCluster() != "":
+		return all.add("clients", from.GetCluster(), "", "")
+	}
+	return all.add("unidentified", e.GetDestination().GetCluster(), "", "")
+}
+
+// destination is the node that an edge leads to. A request that found no endpoint names no cluster; if the service
+// exists in only one, the edge leads there, so that the services of a lost cluster stay in that cluster.
+func (all nodes) destination(e *admin.Edge, places map[serviceKey][]Place) *Node {
+	cluster, key := e.GetDestination().GetCluster(), serviceKey{e.GetServiceNamespace(), e.GetService()}
+	if cluster == "" && len(places[key]) == 1 {
+		cluster = places[key][0].Cluster
+	}
+	kind := "service"
+	switch {
+	case key.namespace == "":
+		kind = "external"
+	case cluster == "":
+		kind = "unserved"
+	}
+	n := all.add(kind, cluster, key.namespace, key.name)
+	for _, p := range places[key] {
+		if p.Cluster == cluster {
 			n.Health, n.Healthy, n.Total = p.Health, p.Healthy, p.Total
 		}
 	}
-	for _, e := range edges.GetEdges() {
-		from, to := e.GetSource(), e.GetDestination()
-		if from.GetCluster() == "" && from.GetWorkload() == "" {
-			continue // from outside of the mesh, by nobody whom we could name
+	return n
+}
+
+// GraphOf builds the graph of edges. Known services are in it even without requests; if in is set, only those of that
+// cluster. missed lists the services for which the local east-west gateway found no endpoint.
+func GraphOf(edges *admin.EdgesResponse, known Services, in string, missed *admin.StatResponse) Graph {
+	found, all, places := nodes{}, network{}, map[serviceKey][]Place{}
+	for _, s := range known.Items {
+		places[serviceKey{s.Namespace, s.Name}] = s.Places
+		for _, p := range s.Places {
+			if in == "" || p.Cluster == in {
+				n := found.add("service", p.Cluster, s.Namespace, cmp.Or(s.Name, s.Host))
+				n.Health, n.Healthy, n.Total = p.Health, p.Healthy, p.Total
+			}
 		}
-		s := all.add(node(from.GetCluster(), from.GetNamespace(), from.GetWorkload()), node(to.GetCluster(), e.GetServiceNamespace(), e.GetService()), e)
+	}
+	for _, e := range edges.GetEdges() {
+		to := found.destination(e, places)
+		s := all.add(found.source(e).ID, to.ID, e)
 		s.misses = s.misses || slices.ContainsFunc(missed.GetStats(), func(m *admin.Stat) bool {
-			return m.GetCalls().GetErrors() > 0 && m.GetCluster() == to.GetCluster() && m.GetNamespace() == e.GetServiceNamespace() && m.GetName() == e.GetService()
+			return m.GetCalls().GetErrors() > 0 && m.GetCluster() == to.Cluster && m.GetNamespace() == to.Namespace && m.GetName() == to.Name
 		})
 	}
-	out := Graph{Nodes: []Node{}}
-	roads, rest := all.roads(mostRoads, func(place string) bool { return nodes[place].Health == Down })
-	for _, r := range roads {
-		to := nodes[r.To]
+	gone := func(place string) bool { return found[place].Health == Down }
+	roads, rest := all.roads(mostRoads, gone)
+	every, _ := all.roads(len(all), gone) // a node's rate and health include the edges that are not drawn
+	for _, r := range every {
+		to := found[r.To]
 		to.RPS += r.RPS
 		to.Health = worst(cmp.Or(to.Health, Well), r.Health)
 	}
-	for _, n := range nodes {
+	out := Graph{Nodes: []Node{}, Rest: rest + int(edges.GetRest())}
+	for _, n := range found {
 		n.Health = cmp.Or(n.Health, Unknown) // it only calls
 		out.Nodes = append(out.Nodes, *n)
 	}
-	out.Rest = rest + int(edges.GetRest())
 	out.keep(roads)
 	return out
 }

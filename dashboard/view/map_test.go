@@ -86,20 +86,21 @@ func TestGraph(t *testing.T) {
 	edges := &admin.EdgesResponse{SpanMs: 60_000, Edges: []*admin.Edge{
 		edge("east", "web", "reviews", "west", calls(60, 0), calls(60, 0), 0), edge("east", "cart", "reviews", "west", calls(60, 0), calls(60, 0), 0),
 		edge("west", "reviews", "ratings", "north", calls(60, 60), calls(60, 60), 0), edge("west", "reviews", "nobody", "", calls(6, 6), nil, 0),
-		edge("", "", "reviews", "west", nil, calls(5, 0), 0),
+		edge("", "", "reviews", "west", nil, calls(60, 0), 0),
 	}}
 	g := GraphOf(edges, known, "west", nil)
 	got := ""
 	for _, n := range g.Nodes {
 		got += fmt.Sprintf("%s %s %g; ", n.ID, n.Health, n.RPS)
 	}
-	if want := "/shop/nobody failing 0.1; east unknown 0; north failing 1; west/shop/idle well 0; west/shop/reviews degraded 2; "; got != want {
+	if want := "/shop/nobody failing 0.1; east/shop/cart unknown 0; east/shop/web unknown 0; north/shop/ratings failing 1; " +
+		"west// unknown 0; west/shop/idle well 0; west/shop/reviews degraded 3; "; got != want {
 		t.Errorf("nodes %s\nwant  %s", got, want)
 	}
-	if len(g.Roads) != 3 || g.Roads[0].Requests != 120 {
+	if len(g.Roads) != 5 || g.Roads[0].Requests != 60 {
 		t.Errorf("roads %+v", g.Roads)
 	}
-	for i := range 500 {
+	for i := range 2 * mostNodes {
 		edges.Edges = append(edges.Edges, edge("west", fmt.Sprintf("s%d", i), "reviews", "west", calls(uint64(i+1), 0), nil, 0))
 	}
 	if g = GraphOf(edges, known, "", nil); len(g.Nodes) != mostNodes || g.Beyond == 0 || g.Rest == 0 {

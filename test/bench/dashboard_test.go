@@ -37,41 +37,7 @@ const (
 // dashboard/web/tour/scale.ts says what is looked at.
 func BenchmarkDashboard(b *testing.B) {
 	before, f := load(), figures{}
-	p := newPlane(b, "east")
-	p.start()
-	p.cluster.Found()
-	p.stop()
-	all := crowd.New(b, crowd.Config{Dir: p.dir, Members: *members, Services: 10, Callers: 3, Failing: 97})
-	all.Call(time.Now(), time.Minute)
-	p.start()
-	p.cluster.Ready()
-	go func() {
-		for tick := time.NewTicker(10 * time.Second); ; {
-			select {
-			case now := <-tick.C:
-				all.Call(now, 10*time.Second)
-			case <-b.Context().Done():
-				tick.Stop()
-				return
-			}
-		}
-	}()
-	begun := time.Now()
-	for ready := 0; ready <= *members; time.Sleep(time.Second) {
-		answer, err := p.cluster.Federation().ListClusters(b.Context(), &adminpb.ListClustersRequest{})
-		if err != nil {
-			b.Fatal(err)
-		}
-		ready = 0
-		for _, c := range answer.GetClusters() {
-			if c.GetState() == "ready" {
-				ready++
-			}
-		}
-		if time.Since(begun) > untilAll {
-			b.Fatalf("%d of %d clusters are ready after %s", ready, *members+1, untilAll)
-		}
-	}
+	p, begun := crowdedPlane(b, *members)
 	f.add("connected s", time.Since(begun).Seconds())
 	busyFor := func(d time.Duration) float64 {
 		was := p.used()
@@ -92,17 +58,7 @@ func BenchmarkDashboard(b *testing.B) {
 	f.add("control-plane-alone MiB", memory)
 
 	browser, lines, next := look(b, p)
-	for lines.Scan() {
-		if lines.Text() == pagesOpen {
-			break
-		}
-		name, value, _ := strings.Cut(strings.TrimPrefix(lines.Text(), pagesMeasure), " = ")
-		n, err := strconv.ParseFloat(value, 64)
-		if err != nil {
-			b.Fatalf("the browser says %q", lines.Text())
-		}
-		f.add(name, n)
-	}
+	readFigures(b, lines, f)
 	with := busy()
 	now, _ := resident(b, p.cmd.Process.Pid)
 	f.add("ten-pages %", with-none)
@@ -127,8 +83,66 @@ func BenchmarkDashboard(b *testing.B) {
 	}
 }
 
+// crowdedPlane starts a control plane with that many other members, ten services each, and waits until all are connected.
+// It also returns when the wait began.
+func crowdedPlane(b *testing.B, members int) (*plane, time.Time) {
+	b.Helper()
+	p := newPlane(b, "east")
+	p.start()
+	p.cluster.Found()
+	p.stop()
+	all := crowd.New(b, crowd.Config{Dir: p.dir, Members: members, Services: 10, Callers: 3, Failing: 97})
+	all.Call(time.Now(), time.Minute)
+	p.start()
+	p.cluster.Ready()
+	go func() {
+		for tick := time.NewTicker(10 * time.Second); ; {
+			select {
+			case now := <-tick.C:
+				all.Call(now, 10*time.Second)
+			case <-b.Context().Done():
+				tick.Stop()
+				return
+			}
+		}
+	}()
+	begun := time.Now()
+	for ready := 0; ready <= members; time.Sleep(time.Second) {
+		answer, err := p.cluster.Federation().ListClusters(b.Context(), &adminpb.ListClustersRequest{})
+		if err != nil {
+			b.Fatal(err)
+		}
+		ready = 0
+		for _, c := range answer.GetClusters() {
+			if c.GetState() == "ready" {
+				ready++
+			}
+		}
+		if time.Since(begun) > untilAll {
+			b.Fatalf("%d of %d clusters are ready after %s", ready, members+1, untilAll)
+		}
+	}
+	return p, begun
+}
+
+// readFigures reads what the browser prints, until it has opened its pages or exits.
+func readFigures(b *testing.B, lines *bufio.Scanner, f figures) {
+	b.Helper()
+	for lines.Scan() {
+		if lines.Text() == pagesOpen {
+			break
+		}
+		name, value, _ := strings.Cut(strings.TrimPrefix(lines.Text(), pagesMeasure), " = ")
+		n, err := strconv.ParseFloat(value, 64)
+		if err != nil {
+			b.Fatalf("the browser says %q", lines.Text())
+		}
+		f.add(name, n)
+	}
+}
+
 // look runs the dashboard and a browser; next lets it go on.
-func look(b *testing.B, p *plane) (browser *exec.Cmd, lines *bufio.Scanner, next func()) {
+func look(b *testing.B, p *plane, args ...string) (browser *exec.Cmd, lines *bufio.Scanner, next func()) {
 	b.Helper()
 	server := exec.CommandContext(b.Context(), program(b, "isthmus"), "--admin", filepath.Join(p.run, "admin.sock"), "dashboard")
 	address, err := server.StdoutPipe()
@@ -151,7 +165,7 @@ func look(b *testing.B, p *plane) (browser *exec.Cmd, lines *bufio.Scanner, next
 	if out, err := exec.Command(root+"/hack/web.sh", "--install").CombinedOutput(); err != nil {
 		b.Fatalf("install a browser: %v\n%s", err, out)
 	}
-	browser = exec.CommandContext(b.Context(), root+"/hack/node.sh", "node", "tour/scale.ts", url, *pictures)
+	browser = exec.CommandContext(b.Context(), root+"/hack/node.sh", append([]string{"node", "tour/scale.ts", url, *pictures}, args...)...)
 	browser.Dir, browser.Stderr = root+"/dashboard/web", os.Stderr
 	out, err := browser.StdoutPipe()
 	if err != nil {

@@ -4,6 +4,7 @@ import { locked } from './feed'
 import { Cursor, Then } from './cursor'
 import { volume, whole } from './format'
 import { Live } from './live'
+import { Banners } from './members'
 import { seconds } from './moment'
 import { ChangesPage } from './pages/changes'
 import { Explain } from './pages/explain'
@@ -29,10 +30,18 @@ import { theme } from './theme'
 
 const menus = ['traffic', 'routing', 'mesh'] as const
 
+const kinds: Record<string, string> = { httproute: 'HTTPRoute', grpcroute: 'GRPCRoute', tlsroute: 'TLSRoute', virtualservice: 'VirtualService' }
+
+/** titleOf names an object. In the URL of a route, the name can be KIND:NAME. */
+function titleOf(namespace: string, name: string): string {
+  const [kind = '', rest] = name.split(':')
+  return rest && Object.hasOwn(kinds, kind) ? `${kinds[kind]} ${namespace}/${rest}` : `${namespace}/${name}`
+}
+
 export function App() {
   const { page, namespace, name, query: { at } } = route.value
   const untold = !!page && !!(places[page] as Place).present && seconds(at) !== null
-  const title = page && places[page].parts === 2 ? `${namespace}/${name}` : page ? t(page) : 'Isthmus'
+  const title = page && places[page].parts === 2 ? titleOf(namespace, name) : page ? t(page) : 'Isthmus'
   useSignalEffect(() => {
     document.documentElement.lang = language.value
     document.documentElement.dataset['theme'] = theme.value
@@ -51,6 +60,7 @@ export function App() {
       <SearchDialog />
       <KeysDialog />
       <main id="content" tabIndex={-1}>
+        <Banners />
         <h1>{title}</h1>
         {untold ? <Empty text={t('noPast')} /> : <><Then /><Page key={[page, namespace, name, at].join('/')} /></>}
       </main>

@@ -82,7 +82,7 @@ export interface Road {
 
 export interface Roads { clusters: Cluster[]; roads: Road[]; rest: number; grouped: boolean }
 export interface Graph { nodes: Node[]; roads: Road[]; rest: number; beyond: number }
-export interface Node { id: string; cluster: string; namespace: string; name: string; health: Health; rps: number; healthy: number | null; total: number | null }
+export interface Node { id: string; kind: 'service' | 'workload' | 'clients' | 'unidentified' | 'unserved' | 'external'; cluster: string; namespace: string; name: string; health: Health; rps: number; healthy: number | null; total: number | null }
 
 /** Matrix has the places in clusters of caller and server, requests in a minute, and whether calls fail. */
 export interface Matrix { clusters: string[]; pairs: [from: number, to: number, requests: number, failing: number][] }
@@ -260,6 +260,7 @@ export interface Pages {
   shares: { items: Called[] }
   map: Roads
   graph: Graph
+  members: import('./members').Members
   matrix: Matrix
   findings: { items: Finding[]; checks: Check[] }
   proxies: { items: Proxy[] }

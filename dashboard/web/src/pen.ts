@@ -10,7 +10,6 @@ export type Side = 'start' | 'middle' | 'end'
 
 export interface Pen {
   line(through: Point[], ink: Ink): void
-  curve(from: Point, by: Point, to: Point, ink: Ink): void
   shape(corners: Point[], ink: Ink): void
   circle(at: Point, radius: number, fill: string, ink: Ink): void
   box(at: Point, width: number, height: number, fill: string, ink: Ink): void
@@ -37,13 +36,6 @@ function canvasPen(g: CanvasRenderingContext2D): Pen {
       line(ink)
       g.beginPath()
       for (const p of through) g.lineTo(p.x, p.y)
-      g.stroke()
-    },
-    curve(from, by, to, ink) {
-      line(ink)
-      g.beginPath()
-      g.moveTo(from.x, from.y)
-      g.quadraticCurveTo(by.x, by.y, to.x, to.y)
       g.stroke()
     },
     shape(corners, ink) {
@@ -89,7 +81,6 @@ function svgPen(parts: string[]): Pen {
   const line = (ink: Ink) => `stroke="${ink.colour}" stroke-width="${n(ink.width ?? 0)}" opacity="${n(ink.alpha ?? 1)}"${ink.dash?.length ? ` stroke-dasharray="${ink.dash.join(' ')}"` : ''}`
   return {
     line: (through, ink) => { parts.push(`<path d="M${through.map((p) => `${n(p.x)} ${n(p.y)}`).join('L')}" fill="none" ${line(ink)}/>`) },
-    curve: (a, b, c, ink) => { parts.push(`<path d="M${n(a.x)} ${n(a.y)}Q${n(b.x)} ${n(b.y)} ${n(c.x)} ${n(c.y)}" fill="none" ${line(ink)}/>`) },
     shape: (corners, ink) => { parts.push(`<path d="M${corners.map((c) => `${n(c.x)} ${n(c.y)}`).join('L')}Z" fill="${ink.colour}" opacity="${n(ink.alpha ?? 1)}"/>`) },
     circle: (at, r, fill, ink) => { parts.push(`<circle cx="${n(at.x)}" cy="${n(at.y)}" r="${n(r)}" fill="${fill}" ${line(ink)}/>`) },
     box: (at, w, h, fill, ink) => { parts.push(`<rect x="${n(at.x - w / 2)}" y="${n(at.y - h / 2)}" width="${n(w)}" height="${n(h)}" rx="${n(Math.min(8, h / 4))}" fill="${fill}" ${line(ink)}/>`) },

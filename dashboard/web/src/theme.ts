@@ -11,7 +11,7 @@ export function colour(to: Theme) {
   theme.value = to
 }
 
-export type Colours = Record<Health | 'text' | 'quiet' | 'surface' | 'accent', string>
+export type Colours = Record<Health | 'text' | 'quiet' | 'surface' | 'accent', string> & { clusters: string[] }
 
 /** coloursOf reads those of the page's theme. */
 export function coloursOf(e: Element): Colours {
@@ -23,6 +23,7 @@ export function coloursOf(e: Element): Colours {
   const out = {
     text: of('text'), quiet: of('quiet'), surface: of('surface'), accent: of('accent'),
     well: of('well'), degraded: of('degraded'), failing: of('failing'), down: of('down'), stale: of('stale'), unknown: of('quiet'),
+    clusters: [0, 1, 2, 3, 4, 5].map((i) => of('line' + i)),
   }
   probe.remove()
   return out

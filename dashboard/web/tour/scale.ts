@@ -1,10 +1,11 @@
-// What a large federation costs a browser. usage: node scale.ts URL [FOLDER for pictures]
+// What a large federation costs a browser. usage: node scale.ts URL [FOLDER for pictures] [graph]
 // It prints a line for each figure, then opens ten pages, says "open", and closes them when its input ends.
+// With "graph" it only measures the service graph.
 import { once } from 'node:events'
 import type { CDPSession, Page } from 'playwright-core'
 import { launch, visitor } from './browser.ts'
 
-const [url = '', pictures = ''] = process.argv.slice(2)
+const [url = '', pictures = '', only = ''] = process.argv.slice(2)
 const origin = new URL(url).origin
 const browser = await launch()
 const figure = (name: string, value: number) => console.log(`figure ${name} = ${Math.round(value * 10) / 10}`)
@@ -24,6 +25,39 @@ try {
   await page.goto(url)
   await page.locator('tbody tr').first().waitFor()
 
+  await (only === 'graph' ? graph(page, inside) : everything(page, inside))
+} finally {
+  await browser.close()
+}
+
+/** graph measures the time from navigation, with an empty cache, until all services are drawn and the graph responds to a key. */
+async function graph(page: Page, inside: CDPSession) {
+  await inside.send('Network.enable')
+  await inside.send('Network.setCacheDisabled', { cacheDisabled: true })
+  for (let i = 0; i < 5; i++) {
+    await page.goto('about:blank')
+    await page.waitForTimeout(3000)
+    const [begun, before] = [performance.now(), await processors()]
+    await page.goto(origin + '/map', { waitUntil: 'commit' })
+    await page.waitForFunction(() => document.querySelector('.stage canvas[width]'))
+    await page.locator('.stage [role=listbox]').press('End')
+    await page.waitForFunction(() => document.querySelector('.told')?.textContent?.includes('→'))
+    figure('usable ms', performance.now() - begun)
+    figure('usable CPU-ms', (await processors()) - before)
+  }
+  const drawn = await page.locator('.stage [role=option]').allTextContents()
+  figure('clusters', drawn.filter((text) => text.startsWith('Cluster ')).length)
+  figure('services', drawn.filter((text) => text.startsWith('shop/') && !text.includes('→')).length)
+  figure('edges', drawn.filter((text) => text.includes('→')).length)
+  await page.locator('.stage [role=listbox]').blur()
+  await frames(page)
+  if (!pictures) return
+  await page.reload()
+  await page.locator('.stage canvas[width]').waitFor()
+  await page.screenshot({ path: `${pictures}/graph.png` })
+}
+
+async function everything(page: Page, inside: CDPSession) {
   await payload(page, inside, 'services')
   await filter(page, inside)
   await payload(page, inside, 'map')
@@ -31,15 +65,13 @@ try {
   if (pictures) await paint(page)
   const tabs = ['services', 'services', 'map', 'map', 'map?as=matrix', 'map?cluster=c001', 'map?cluster=c002', 'map?service=shop/reviews-c003', 'service/shop/cart-c001', 'service/shop/cart-c002']
   for (const path of tabs) {
-    const tab = await context.newPage()
+    const tab = await page.context().newPage()
     await tab.goto(`${origin}/${path}`)
     await tab.locator('tbody tr').first().waitFor()
   }
   console.log('open')
   process.stdin.resume()
   await once(process.stdin, 'end')
-} finally {
-  await browser.close()
 }
 
 /** payload is what comes over the wire until a page shows its rows, and what it then holds. */

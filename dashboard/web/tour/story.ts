@@ -66,6 +66,8 @@ async function rotation(page: Page, origin: string) {
   let going = true
   void ended.then(() => { going = false })
   const phases: string[] = []
+  const announced = page.locator('.notice', { hasText: 'root CA rotation is in progress' })
+  await announced.waitFor()
   while (going) {
     const phase = await page.locator('.phases [aria-current]').textContent({ timeout: 500 }).catch(() => null)
     if (phase && phase !== phases.at(-1)) phases.push(phase)
@@ -73,6 +75,7 @@ async function rotation(page: Page, origin: string) {
   }
   assert.equal((await ended)[0], 0, 'the rotation failed')
   await page.locator('.phases [aria-current]').waitFor({ state: 'detached' })
+  await announced.waitFor({ state: 'detached' })
   const order = await page.locator('.phases li').allTextContents()
   assert.ok(phases.length > 1, `only ${phases.join(', ')} was seen`)
   assert.deepEqual(phases, order.filter((p) => phases.includes(p)), 'phases in another order')

@@ -7,10 +7,11 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import type { BrowserContext, Locator, Page } from 'playwright-core'
 import { isthmus, launch, program, ready, seen, visitor } from './browser.ts'
+import { graph, lostCluster } from './graph.ts'
 
 const pictures = process.env['ISTHMUS_PICTURES']
 
-const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
+const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
 
 const browser = await launch()
 try {
@@ -37,6 +38,7 @@ try {
     await opens(page, origin)
   } else {
     await numbers(page, origin)
+    await graph(page, origin)
     await paint(page, origin)
     await keyboard(page, origin)
     await calls(page, origin)
@@ -78,6 +80,8 @@ async function opens(page: Page, origin: string) {
     await page.goto(`${origin}/${path}`)
     await ready(page)
   }
+  await page.goto(origin + '/map')
+  await page.getByRole('option', { name: /^shop\/reviews · west/ }).first().waitFor({ state: 'attached' }) // the layout worker has run
   seen(`${pages.length} pages have opened`)
 }
 
@@ -122,6 +126,7 @@ async function paint(page: Page, origin: string) {
     await page.emulateMedia({ colorScheme })
     await page.goto(`${origin}/${path}`)
     await ready(page)
+    if (path === 'map') await page.locator('.stage canvas').waitFor()
     await page.waitForTimeout(300) // the map is drawn after its tables
     await page.screenshot({ path: `${pictures}/dashboard-${path.split('?')[0]}.png` })
   }
@@ -195,7 +200,7 @@ async function exports(page: Page, origin: string) {
   await page.locator('.stage canvas').waitFor()
   await page.waitForTimeout(500) // the map is drawn after its tables
   const map = await drawn(page, page.locator('.map'))
-  for (const cluster of ['east', 'west', 'north']) assert.ok(map.texts.includes(cluster), map.texts.join())
+  for (const cluster of ['east', 'west', 'north']) assert.ok(map.texts.some((text) => text.startsWith(cluster)), map.texts.join())
   let saved = 1
   for (const [language, title] of [['en', 'Request rate'], ['zh', '请求速率']] as const) for (const path of ['service/shop/reviews', 'query?expression=' + encodeURIComponent('sum by (cluster) (isthmus_build_info)')]) {
     await page.evaluate((l) => localStorage.setItem('language', l), language)
@@ -262,7 +267,7 @@ async function looks(page: Page, origin: string) {
 
 /** A cluster that dies is seen, and so is its return; a page whose control plane is away says so, and comes back by itself. */
 async function broken(page: Page, origin: string) {
-  await page.goto(origin + '/map')
+  await page.goto(origin + '/map?as=clusters')
   await ready(page)
   const west = page.locator('tr', { has: page.getByRole('link', { name: 'west', exact: true }) })
   const time = async (what: string, act: () => void, until: () => Promise<unknown>) => {
@@ -273,6 +278,7 @@ async function broken(page: Page, origin: string) {
   }
   const then = new Date(Date.now() - 2000).toISOString().replace(/\.\d+Z$/, 'Z')
   await time('a dead cluster is shown', () => isthmus('demo', 'fault', 'kill', 'west'), () => west.locator('.chip:not(.well)').waitFor())
+  await lostCluster(page, origin)
   await past(page, origin, then, west)
   await time('its return is shown', () => isthmus('demo', 'fault', 'restore', 'west'), () => west.locator('.chip.well').waitFor())
   await time('a control plane that is away is shown', () => isthmus('demo', 'fault', 'kill', 'east/controlplane'), () => page.locator('.banner').waitFor())
@@ -281,7 +287,7 @@ async function broken(page: Page, origin: string) {
 
 /** Before it died it was well; what has changed since is told; and one key leads back to now. */
 async function past(page: Page, origin: string, then: string, west: Locator) {
-  await page.goto(`${origin}/map?at=${then}`)
+  await page.goto(`${origin}/map?as=clusters&at=${then}`)
   await page.locator('.then').waitFor()
   await west.locator('.chip.well').waitFor()
   await page.keyboard.press('.')
@@ -289,7 +295,7 @@ async function past(page: Page, origin: string, then: string, west: Locator) {
   assert.ok(!page.url().includes('at='), page.url())
   await page.goto(`${origin}/changes`)
   await page.locator('tbody tr', { hasText: 'Cluster' }).filter({ hasText: 'west' }).waitFor()
-  await page.goto(`${origin}/map`)
+  await page.goto(`${origin}/map?as=clusters`)
   await west.waitFor()
   seen('a cluster that is dead now is well in the past')
 }

@@ -3,12 +3,13 @@ import uPlot from 'uplot'
 import 'uplot/dist/uPlot.min.css'
 import type { Charts } from '../data'
 import { unknown } from '../format'
+import { inkOf, members } from '../members'
 import type { Drawing } from '../pen'
 import { Saves } from '../saves'
 import { language, t } from '../text'
 import { coloursOf, theme } from '../theme'
 import { drawChart, type Mark } from './draw'
-import { alone, at, parts, shown, times } from './series'
+import { alone, at, parts, shown, stylesOf, times } from './series'
 
 /** Lines are told apart by a colour and by how they are dashed. */
 const dashes = [[], [8, 4], [2, 3], [12, 3, 2, 3], [4, 4], [16, 6]]
@@ -36,6 +37,8 @@ export function Plot({ data, which, title, name, say, most = 12 }: Props) {
   const [width, resize] = useState(0)
   const [cursor, point] = useState<number | null>(null)
   const lines = data.charts[which]!.lines.slice(0, most)
+  const styles = stylesOf(lines.map((l) => inkOf(l.name)), members.value?.clusters.length ?? 0)
+  const dash = (i: number) => dashes[(styles[i]! + Math.floor(styles[i]! / 6)) % dashes.length]!
   const values = [times(data), ...lines.map((l) => l.values)] as uPlot.AlignedData
   span.current = shown(data)
   const colours = () => [...legend.current!.children].map((e) => getComputedStyle(e.firstElementChild!).color)
@@ -55,11 +58,11 @@ export function Plot({ data, which, title, name, say, most = 12 }: Props) {
       width, height, legend: { show: false }, cursor: { y: false, sync: { key: 'time' }, drag: { x: false, y: false } },
       scales: { x: { range: () => span.current }, y: { range: (_, least, greatest) => [Math.min(0, least ?? 0), greatest > 0 ? greatest * 1.08 : 1] } },
       axes: [{ ...axis, size: 28, incrs: [1, 2, 5, 10, 15, 30, 60, 180].map((minutes) => minutes * 60), values: mark('x', (s) => clock.format(new Date(s * 1000))) }, { ...axis, size: 62, values: mark('y', say) }],
-      series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: inks[i]!, width: 2, dash: dashes[i % dashes.length]!, points: { show: false, size: 5, filter: (u: uPlot, s: number) => alone(u.data[s]!) } }))],
+      series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: inks[i]!, width: 2, dash: dash(i), points: { show: false, size: 5, filter: (u: uPlot, s: number) => alone(u.data[s]!) } }))],
       hooks: { setCursor: [(u) => point(u.cursor.idx ?? null)] },
     }, values, box.current)
     return () => plot.current?.destroy()
-  }, [width, lines.map((l) => l.name).join('\n'), language.value, theme.value, matchMedia('(prefers-color-scheme: dark)').matches])
+  }, [width, lines.map((l) => l.name).join('\n'), styles.join(), language.value, theme.value, matchMedia('(prefers-color-scheme: dark)').matches])
   useEffect(() => plot.current?.setData(values), [data])
   const drawing = (): Drawing | null => {
     const u = plot.current
@@ -72,7 +75,7 @@ export function Plot({ data, which, title, name, say, most = 12 }: Props) {
       title, when: new Intl.DateTimeFormat(language.value, { dateStyle: 'medium', timeStyle: 'short' }).format(new Date(span.current[1] * 1000)),
       left: left / uPlot.pxRatio, width: width / uPlot.pxRatio, height: height / uPlot.pxRatio, x: placed('x'), y: placed('y'),
       lines: lines.map((l, i) => ({
-        text: `${l.name || t('value')}  ${say(at(l, null))}`, colour: inks[i]!, dash: dashes[i % dashes.length]!,
+        text: `${l.name || t('value')}  ${say(at(l, null))}`, colour: inks[i]!, dash: dash(i),
         parts: parts(l.values.slice(first)).map((part) => part.map((p) => ({ x: u.valToPos(values[0][first + p]!, 'x'), y: u.valToPos(l.values[first + p]!, 'y') }))),
       })),
     }, coloursOf(box.current))
@@ -81,7 +84,7 @@ export function Plot({ data, which, title, name, say, most = 12 }: Props) {
     <div class="plot">
       <div ref={box} aria-hidden="true" />
       <ul ref={legend}>{lines.map((l, i) => (
-        <li key={l.name}><svg class={'line' + (i % 6)} width="26" height="8" aria-hidden="true"><line x2="26" y1="4" y2="4" stroke="currentColor" stroke-width="2" stroke-dasharray={dashes[i % dashes.length]!.join(' ')} /></svg> {l.name || t('value')} <b>{cursor === null ? say(at(l, null)) : say(at(l, cursor)) || unknown}</b></li>
+        <li key={l.name}><svg class={'line' + (styles[i]! % 6)} width="26" height="8" aria-hidden="true"><line x2="26" y1="4" y2="4" stroke="currentColor" stroke-width="2" stroke-dasharray={dash(i).join(' ')} /></svg> {l.name || t('value')} <b>{cursor === null ? say(at(l, null)) : say(at(l, cursor)) || unknown}</b></li>
       ))}</ul>
       <p class="saves"><Saves name={name} drawing={drawing} /></p>
     </div>

@@ -65,3 +65,9 @@ export function place(expression: string, message: string): [before: string, wro
   const word = /^\s*(\w+|.)?/s.exec(expression.slice(start))?.[0] ?? ''
   return [expression.slice(0, start), word, expression.slice(start + word.length)]
 }
+
+/** stylesOf numbers the style of each line. A cluster's line has the cluster's number (else -1) in every chart; other lines get unused numbers. */
+export function stylesOf(clusters: number[], members: number): number[] {
+  let next = clusters.some((c) => c >= 0) || clusters.length === 1 ? members : 0
+  return clusters.map((c) => (c >= 0 ? c : next++))
+}

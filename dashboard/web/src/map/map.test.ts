@@ -1,13 +1,15 @@
 import { describe, expect, test } from 'vitest'
 import { apply } from '../change'
 import type { Cluster, Pages, Road } from '../data'
+import { stylesOf } from '../chart/series'
 import { svg } from '../pen'
 import { cells } from './cells'
-import { below, connected, fits } from './flow'
+import { reshape } from './flow'
+import { place, type Shape } from './layout'
 import type { Colours } from '../theme'
 import { paint } from './paint'
 import { clusterSpots, regionsOf } from './places'
-import { along, finder, sceneOf, whole, zoomed } from './scene'
+import { box, finder, sceneOf, through, whole, zoomed } from './scene'
 
 const clusters = (n: number, regions = 20) => Array.from({ length: n }, (_, i) => ({ name: 'c' + i, region: 'r' + (i % regions), health: i === 3 ? 'down' : 'well', rps: 1 }) as Cluster)
 const data = (n: number): Pages['map'] => ({ clusters: clusters(n), roads: [], rest: 0, grouped: n > 60 })
@@ -39,7 +41,7 @@ describe('a scene', () => {
   test('has lines between what it shows, and they are found', () => {
     expect(scene.lines).toHaveLength(2)
     const find = finder(scene)
-    for (const l of scene.lines) expect(find(along(l, 0.5), 1)).toBe(l)
+    for (const l of scene.lines) expect(find(l.label, 1)).toBe(l)
     for (const s of scene.spots) expect(find(s, 1)).toBe(s)
     expect(find({ x: 1, y: 1 }, 1)).toBeUndefined()
   })
@@ -59,13 +61,47 @@ describe('a scene', () => {
   })
 })
 
-test('services keep their places while calls come and go, and those that nobody calls stand below', () => {
-  const node = (id: string) => ({ id })
-  const g = { nodes: ['a', 'b', 'idle'].map(node), roads: [road('a', 'b'), road('b', 'b')], rest: 0, beyond: 0 } as unknown as Pages['graph']
-  expect(connected(g)).toEqual({ nodes: ['a', 'b'], edges: [['a', 'b']] })
-  const placed = { width: 400, height: 60, at: { a: { x: 80, y: 30 }, b: { x: 300, y: 30 } } }
-  expect([fits(placed, ['a']), fits(placed, ['a', 'c']), fits(null, [])]).toEqual([true, false, false])
-  expect(below(placed, ['a', 'b', 'idle']).at['idle']!.y).toBeGreaterThan(60)
+describe('the service graph', () => {
+  const node = (id: string) => ({ id, cluster: id.split('/')[0]! })
+  const chain = ['east/ingress', 'east/web', 'west/reviews', 'north/ratings']
+  const shape: Shape = { nodes: [...chain, 'west/idle', 'west', '/example.com'].map(node), edges: [...chain.slice(1).map((id, i): [string, string] => [chain[i]!, id]), ['west', 'east/web'], ['east/web', '/example.com']] }
+  const large: Shape = { nodes: Array.from({ length: 500 }, (_, i) => node(`c${Math.floor(i / 10)}/s${i}`)), edges: [] }
+  large.edges = large.nodes.map((n, i) => [n.id, large.nodes[(i * 7 + 13) % 500]!.id])
+  type Rectangle = { x: number; y: number; width: number; height: number }
+  const overlap = (a: Rectangle, b: Rectangle) => Math.abs(a.x - b.x) < (a.width + b.width) / 2 && Math.abs(a.y - b.y) < (a.height + b.height) / 2
+
+  test('has each node in the group of its cluster and in no other', () => {
+    for (const s of [shape, large]) {
+      const { at, groups } = place(s)
+      const wrong = s.nodes.filter((n) => [...groups].some(([cluster, frame]) => overlap({ ...at.get(n.id)!, ...box }, frame) !== (cluster === n.cluster)))
+      expect(wrong).toEqual([])
+      expect(new Set([...at.values()].map((p) => `${p.x} ${p.y}`)).size).toBe(s.nodes.length)
+    }
+  })
+  test('leads a request from left to right, with its labels clear of nodes', () => {
+    const { at, routes } = place(shape)
+    const xs = chain.map((id) => at.get(id)!.x)
+    expect(xs).toEqual([...new Set(xs)].sort((a, b) => a - b))
+    expect(routes.size).toBe(shape.edges.length)
+    for (const { label } of routes.values()) for (const p of at.values()) expect(overlap({ ...label, width: 60, height: 16 }, { ...p, ...box })).toBe(false)
+  })
+  test('highlights the whole path through a service', () => {
+    const scene = sceneOf(1, 1, shape.nodes.map((n, i) => ({ id: n.id, x: 200 * i, y: 0, radius: 9 }) as never), shape.edges.map(([from, to]) => road(from, to)))
+    const path = [...through(scene, scene.spots.find((s) => s.id === 'west/reviews')!)].map((l) => l.to.id)
+    expect(path.sort()).toEqual(['east/web', 'east/web', 'north/ratings', 'west/reviews'])
+  })
+  test('keeps its layout when requests stop, and during a failover', () => {
+    const graph = (edges: Shape['edges'], nodes = shape.nodes) => ({ nodes, roads: edges.map(([from, to]) => road(from, to)) }) as Pages['graph']
+    const failover = graph([['east/web', 'north/ratings']])
+    expect(reshape(shape, graph([]), false)).toBeNull()
+    expect(reshape(shape, failover, true)).toBeNull()
+    expect(reshape(shape, failover, false)?.edges).toHaveLength(1)
+    expect(reshape(shape, graph([], [node('/new')]), true)?.edges).toEqual(shape.edges)
+  })
+})
+
+test('a cluster has the same style in every chart', () => {
+  expect([stylesOf([0, 1, 2], 3), stylesOf([2, -1], 3), stylesOf([-1, -1], 3)]).toEqual([[0, 1, 2], [2, 3], [0, 1]])
 })
 
 test('a matrix has a colour for each pair', () => {

@@ -1,44 +1,77 @@
 import { cut, type Pen, type Point } from '../pen'
 import type { Colours } from '../theme'
-import type { Line, Scene, Spot, View } from './scene'
+import { through, type Line, type Scene, type Spot, type View } from './scene'
 
-const fewLines = 24 // that have their rate written on them
+const fewLines = 24 // that have their rate written on them, though no layout has reserved space for it
 const broken = [6, 4] // lines of what fails
+const dotted = [2, 3] // outlines of what is hidden
 
-/** paint draws what is seen of a scene: lines as wide as they are busy, those that fail dashed, then places. Names come where there is room. */
+/** paint draws what is seen of a scene: groups, lines as wide as they are busy, places, then labels. Names come where there is room. */
 export function paint(pen: Pen, s: Scene, v: View, width: number, height: number, c: Colours, say: (l: Line) => string, chosen?: Spot | Line) {
   const at = (p: Point): Point => ({ x: p.x * v.scale + v.x, y: p.y * v.scale + v.y })
   const seen = (p: Point, around: number) => p.x > -around && p.y > -around && p.x < width + around && p.y < height + around
   const busiest = Math.max(1e-9, ...s.lines.map((l) => l.road.rps))
-  const near = (l: Line) => !chosen || l === chosen || l.from === chosen || l.to === chosen
-  const labels: [Point, string, string][] = []
-  for (const l of s.lines) {
-    const [from, by, to] = [at(l.from), at(l.by), at(l.end)]
-    if (!seen(from, 0) && !seen(to, 0) && !seen(by, 0)) continue
-    const well = l.road.health === 'well'
-    const crowded = s.lines.length > 100 && well ? 0.4 : 0.85
-    const ink = { colour: well ? c.quiet : c[l.road.health], width: (1 + 4 * Math.sqrt(l.road.rps / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near(l) ? 0.1 : chosen ? 1 : crowded }
-    pen.curve(from, by, to, ink)
-    pen.shape(arrow(by, to, 4 + ink.width), ink)
-    if ((s.lines.length <= fewLines && v.scale > 0.6 && near(l)) || l === chosen) labels.push([{ x: (from.x + 2 * by.x + to.x) / 4, y: (from.y + 2 * by.y + to.y) / 4 }, say(l), well ? c.text : c[l.road.health]])
+  const marked = chosen && highlighted(s, chosen)
+  const few = (marked?.size ?? s.lines.length) <= fewLines
+  for (const g of s.groups) {
+    const ink = { colour: g.health === 'well' ? clusterColour(g, c) : c[g.health], width: g === chosen ? 3 : 1.5, dash: g.health === 'well' ? [] : broken }
+    pen.box(at(g), 2 * g.radius * v.scale, g.height! * v.scale, ink.colour, { colour: ink.colour, alpha: 0.1 })
+    pen.box(at(g), 2 * g.radius * v.scale, g.height! * v.scale, 'transparent', ink)
   }
-  for (const [p, text, colour] of labels) pen.text(p, text, 12, false, { colour }, c.surface)
-  const lit = chosen && 'road' in chosen ? [chosen.from, chosen.to] : chosen && [chosen, ...s.lines.filter(near).flatMap((l) => [l.from, l.to])]
+  const labels: Line[] = []
+  for (const l of s.lines) {
+    const points = l.points.map(at)
+    if (!points.some((p) => seen(p, 200))) continue
+    const [well, near] = [l.road.health === 'well', !marked || marked.has(l)]
+    const crowded = s.lines.length > 100 && well ? 0.25 : 0.85
+    const ink = { colour: well ? c.quiet : c[l.road.health], width: (1 + 3 * Math.sqrt(l.road.rps / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near ? 0.1 : marked ? 1 : crowded }
+    pen.line(points, ink)
+    pen.shape(arrow(points.at(-3)!, points.at(-1)!, 5 + 1.5 * ink.width), ink)
+    if (((few || l.routed) && v.scale > 0.55 && near) || l === chosen) labels.push(l)
+  }
+  const lit = marked && new Set([chosen, ...[...marked].flatMap((l) => [l.from, l.to])])
   for (const o of s.spots) {
     const p = at(o)
-    if (!seen(p, o.radius * v.scale + 60)) continue
-    spot(pen, o, p, v.scale, c, lit && !lit.includes(o) ? 0.3 : 1, o === chosen)
+    if (seen(p, o.radius * v.scale + 60)) spot(pen, o, p, v.scale, c, lit && !lit.has(o) ? 0.3 : 1, o === chosen)
   }
+  const size = Math.min(14, Math.max(10, 11.5 * v.scale))
+  for (const l of labels) plate(pen, at(l.label), say(l), size, false, l.road.health === 'well' ? c.text : c[l.road.health], c.surface)
+  for (const g of s.groups) {
+    const text = cut([g.label, g.health !== 'well' || v.scale > 0.55 ? g.sub : ''].filter(Boolean).join(' · '), Math.max(14, (g.radius * v.scale) / 3.4))
+    const corner = at({ x: g.x - g.radius, y: g.y - g.height! / 2 })
+    plate(pen, { x: corner.x + 8 + widthOf(text, size + 1) / 2, y: corner.y }, text, size + 1, true, c.surface, g.health === 'well' ? clusterColour(g, c) : c[g.health])
+  }
+}
+
+/** highlighted are the lines that belong to what the user points at. In a service graph, that is the whole path of its requests. */
+function highlighted(s: Scene, chosen: Spot | Line): Set<Line> | undefined {
+  if ('road' in chosen) return new Set([chosen])
+  if (s.groups.includes(chosen)) return undefined
+  return s.groups.length > 0 ? through(s, chosen) : new Set(s.lines.filter((l) => l.from === chosen || l.to === chosen))
+}
+
+const clusterColour = (o: Spot, c: Colours) => c.clusters[(o.ink ?? -1) % c.clusters.length] ?? c.quiet
+
+/** widthOf estimates the width of a text with its padding. A Chinese character is as wide as it is high. */
+const widthOf = (text: string, size: number) => 10 + size * [...text].reduce((sum, letter) => sum + (letter >= '⺀' ? 1 : 0.6), 0)
+
+/** plate writes on an opaque background, so that no line runs through the text. */
+function plate(pen: Pen, at: Point, text: string, size: number, bold: boolean, colour: string, ground: string) {
+  pen.box(at, widthOf(text, size), size + 5, ground, { colour: ground })
+  pen.text(at, text, size, bold, { colour })
 }
 
 function spot(pen: Pen, o: Spot, p: Point, scale: number, c: Colours, alpha: number, chosen: boolean) {
   const well = o.health === 'well' || o.health === 'unknown'
-  const ink = { colour: chosen ? c.accent : c[o.health], width: chosen ? 4 : well ? 2 : 3, dash: well ? [] : broken, alpha }
+  const ink = { colour: chosen || o.focused ? c.accent : c[o.health], width: chosen || o.focused ? 4 : well ? 2 : 3, dash: o.hidden ? dotted : well ? [] : broken, alpha }
   if (o.height) {
-    pen.box(p, o.radius * 2 * scale, o.height * scale, c.surface, ink)
     const size = 12 * scale
-    if (size < 6) return
-    pen.text({ x: p.x, y: p.y - (o.sub ? 7 * scale : 0) }, cut(o.label, o.radius / 3.5), size, true, { colour: c.text, alpha })
+    pen.box(p, o.radius * 2 * scale, o.height * scale, c.surface, { ...ink, width: ink.width * Math.min(0.8, scale + (well ? 0 : 0.3)) })
+    if (size < 7.5) { // there is room for the name only
+      if (o.height * scale >= 10) pen.text(p, cut(o.label, (o.radius * scale) / 2.5), 8, false, { colour: c.text, alpha })
+      return
+    }
+    pen.text({ x: p.x, y: p.y - (o.sub ? 7 * scale : 0) }, cut(o.label, o.radius / 3.7), size, true, { colour: o.hidden ? c.quiet : c.text, alpha })
     if (o.sub) pen.text({ x: p.x, y: p.y + 8 * scale }, cut(o.sub, o.radius / 3), size * 0.9, false, { colour: c.quiet, alpha })
     return
   }
@@ -52,7 +85,7 @@ function spot(pen: Pen, o: Spot, p: Point, scale: number, c: Colours, alpha: num
   if (o.inside && radius >= 17) pen.text(p, o.inside, 12, false, { colour: c.text, alpha })
   if (room < 44 && !chosen) return
   const most = Math.max(6, room / 6.5)
-  pen.text({ x: p.x, y: p.y + radius + 11 }, chosen ? o.label : cut(o.label, most), room < 70 ? 11 : 13, true, { colour: c.text, alpha }, c.surface)
+  pen.text({ x: p.x, y: p.y + radius + 11 }, chosen ? o.label : cut(o.label, most), room < 70 ? 11 : 13, true, { colour: o.ink === undefined ? c.text : clusterColour(o, c), alpha }, c.surface)
   if (o.sub && room >= 80) pen.text({ x: p.x, y: p.y + radius + 27 }, cut(o.sub, most), 12, false, { colour: c.quiet, alpha }, c.surface)
 }
 

@@ -16,12 +16,13 @@ interface Props {
   /** What is known of something that somebody points at. */
   about: (what: Spot | Line) => string
   notes: string[]
+  tall?: boolean
 }
 
 const keyOf = (o: Spot | Line) => ('road' in o ? o.road.from + ' → ' + o.road.to : o.id)
 
 /** Picture is a scene on a canvas, and the same as a list for who has no mouse or sees no pictures. */
-export function Picture({ make, of, say, about, notes }: Props) {
+export function Picture({ make, of, say, about, notes, tall }: Props) {
   const stage = useRef<HTMLDivElement>(null)
   const canvas = useRef<HTMLCanvasElement>(null)
   const [size, resize] = useState({ width: 0, height: 0 })
@@ -31,7 +32,7 @@ export function Picture({ make, of, say, about, notes }: Props) {
   const l = language.value
   const scene = useMemo(() => (size.width ? make(size.width, size.height) : null), [of, size, l])
   const find = useMemo(() => scene && finder(scene), [scene])
-  const things = useMemo(() => (scene ? [...scene.spots, ...scene.lines] : []), [scene])
+  const things = useMemo(() => (scene ? [...scene.groups, ...scene.spots, ...scene.lines] : []), [scene])
   const chosen = key ? things.find((o) => keyOf(o) === key) : undefined
   const now = view ?? (scene && whole(scene, size.width, size.height))
   // It has thousands of entries perhaps, and stays as it is while somebody moves the map about.
@@ -88,7 +89,7 @@ export function Picture({ make, of, say, about, notes }: Props) {
     e.preventDefault()
   }
   return (
-    <figure class="map">
+    <figure class={tall ? 'map graph' : 'map'}>
       <div class="stage" ref={stage}>
         <canvas ref={canvas} class={chosen && !('road' in chosen) && chosen.opens ? 'on' : ''} aria-hidden="true"
           onPointerDown={(e) => { if (now) drag.current = { at: { x: e.offsetX, y: e.offsetY }, view: now, moved: false } }} onPointerMove={move}

@@ -55,14 +55,14 @@ export function rings(count: number, middle: Point, wide: number, high: number):
   }
 }
 
-export interface Words { rate: (rps: number | null) => string; clusters: (n: number) => string }
+export interface Words { rate: (rps: number | null) => string; clusters: (n: number) => string; state?: (c: Cluster) => string; ink?: (cluster: string) => number }
 
 /** clusterSpots are clusters; of many the regions, with the clusters of the one that is looked at in their middle. */
 export function clusterSpots(data: Pages['map'], region: string, width: number, height: number, words: Words): Spot[] {
   const middle = { x: width / 2, y: height / 2 - 8 }
   const [wide, high] = [Math.max(40, width / 2 - 64), Math.max(40, height / 2 - 62)]
   const cluster = (c: Cluster, at: Point, room: number): Spot => ({
-    ...at, id: c.name, label: c.name, sub: data.grouped ? '' : c.region, inside: words.rate(c.rps), health: c.health, room, radius: Math.max(3, Math.min(26, room / 3.2)),
+    ...at, id: c.name, label: c.name, sub: words.state?.(c) || (data.grouped ? '' : c.region), ...(words.ink && { ink: words.ink(c.name) }), inside: words.rate(c.rps), health: c.health, room, radius: Math.max(3, Math.min(26, room / 3.2)),
     opens: { page: 'map', query: { cluster: c.name } },
   })
   if (!data.grouped) {

@@ -20,23 +20,60 @@ export interface Spot extends Point {
   dots?: Health[]
   /** Where a click leads. */
   opens?: Partial<Route>
+  /** The full description, where the label is not enough. */
+  told?: string
+  /** It stands for what another cluster does not report. */
+  hidden?: boolean
+  /** It is the service that the graph is focused on. */
+  focused?: boolean
+  /** A cluster's position in the palette. */
+  ink?: number
 }
 
-export interface Line { from: Spot; to: Spot; by: Point; end: Point; road: Road }
+export interface Line { from: Spot; to: Spot; points: Point[]; label: Point; routed: boolean; road: Road }
 
-export interface Scene { width: number; height: number; spots: Spot[]; lines: Line[] }
+/** Scene has groups if it is a service graph: a frame around the spots of each cluster. */
+export interface Scene { width: number; height: number; spots: Spot[]; lines: Line[]; groups: Spot[] }
 
-/** sceneOf ties roads to the spots at their ends. */
-export function sceneOf(width: number, height: number, spots: Spot[], roads: Road[]): Scene {
+/** box is the size of a service. */
+export const box = { width: 156, height: 38 }
+export const edgeKey = (from: string, to: string) => from + ' → ' + to
+
+/** sceneOf ties roads to the spots at their ends. A road without a route is a simple curve. */
+export function sceneOf(width: number, height: number, spots: Spot[], roads: Road[], routes?: Map<string, { points: Point[]; label: Point }>): Scene {
   const at = new Map(spots.map((s) => [s.id, s]))
   const lines: Line[] = []
   for (const road of roads) {
     const [from, to] = [at.get(road.from), at.get(road.to)]
     if (!from || !to || from === to) continue
+    const route = routes?.get(edgeKey(road.from, road.to))
     const by = bend(from, to)
-    lines.push({ from, to, by, end: edge(by, to), road })
+    const points = rounded(route?.points ?? [edge(by, from), by, edge(by, to)])
+    lines.push({ from, to, points, label: route?.label ?? points[points.length >> 1]!, routed: !!route, road })
   }
-  return { width, height, spots, lines }
+  return { width, height, spots, lines, groups: [] }
+}
+
+const between = (a: Point, b: Point, t: number): Point => ({ x: a.x + (b.x - a.x) * t, y: a.y + (b.y - a.y) * t })
+
+/** rounded cuts the corners of a path twice (Chaikin's algorithm). */
+function rounded(path: Point[]): Point[] {
+  const cut = (all: Point[]) => [all[0]!, ...all.slice(1).flatMap((p, i) => [between(all[i]!, p, 0.25), between(all[i]!, p, 0.75)]), all.at(-1)!]
+  return cut(cut(path))
+}
+
+/** through returns the lines of all requests that lead to a spot or follow from it, over any number of hops. */
+export function through(s: Scene, start: Spot): Set<Line> {
+  const out = new Set<Line>()
+  for (const [near, far] of [['from', 'to'], ['to', 'from']] as const) {
+    const reached = new Set([start])
+    for (const spot of reached) for (const l of s.lines) {
+      if (l[near] !== spot) continue
+      out.add(l)
+      reached.add(l[far])
+    }
+  }
+  return out
 }
 
 /** bend is the middle of the curve of a line: two lines between the same places lie apart. */
@@ -54,18 +91,12 @@ function edge(from: Point, to: Spot): Point {
   return { x: to.x + dx * part, y: to.y + dy * part }
 }
 
-/** along is a point of a line's curve, 0 at its beginning. */
-export function along(l: Line, t: number): Point {
-  const [a, b, c] = [(1 - t) * (1 - t), 2 * t * (1 - t), t * t]
-  return { x: a * l.from.x + b * l.by.x + c * l.end.x, y: a * l.from.y + b * l.by.y + c * l.end.y }
-}
-
 /** View is which part of a scene is seen: a point of it, times scale, and moved. */
 export interface View { scale: number; x: number; y: number }
 
 /** zoomed keeps a point of the screen where it is. */
 export function zoomed(v: View, by: number, at: Point): View {
-  const scale = Math.min(12, Math.max(0.2, v.scale * by))
+  const scale = Math.min(12, Math.max(0.1, v.scale * by))
   const part = scale / v.scale
   return { scale, x: at.x - (at.x - v.x) * part, y: at.y - (at.y - v.y) * part }
 }
@@ -102,11 +133,21 @@ export class Grid<T> {
   private key(x: number, y: number) { return x + ' ' + y }
 }
 
-/** finder gives what is at a point of the scene: a place, else a line. */
+/** finder gives what is at a point of the scene: a place, else the title of a group, else a line. */
 export function finder(s: Scene): (p: Point, scale: number) => Spot | Line | undefined {
-  const lines = new Grid<Line>(40)
-  for (const l of s.lines) for (let t = 0.06; t < 1; t += 0.04) lines.add(along(l, t), l)
+  let grid: Grid<Line> | undefined // built when it is first needed, because a scene is replaced every few seconds
+  const lines = () => {
+    if (grid) return grid
+    grid = new Grid<Line>(40)
+    for (const l of s.lines) l.points.slice(1).forEach((to, i) => {
+      const steps = Math.ceil(Math.hypot(to.x - l.points[i]!.x, to.y - l.points[i]!.y) / 20)
+      for (let k = 1; k <= steps; k++) grid!.add(between(l.points[i]!, to, k / steps), l)
+    })
+    return grid
+  }
   return (p, scale) => s.spots.find((o) => o.height
     ? Math.abs(o.x - p.x) <= o.radius && Math.abs(o.y - p.y) <= o.height / 2
-    : Math.hypot(o.x - p.x, o.y - p.y) <= Math.max(o.radius, 8 / scale)) ?? lines.near(p, Math.min(40, 14 / scale))
+    : Math.hypot(o.x - p.x, o.y - p.y) <= Math.max(o.radius, 8 / scale))
+    ?? s.groups.find((o) => Math.abs(o.x - p.x) <= o.radius && Math.abs(o.y - o.height! / 2 - p.y) <= 10 / scale)
+    ?? lines().near(p, Math.min(40, 14 / scale))
 }

@@ -57,7 +57,7 @@ function Answer({ data }: { data: Explanation }) {
   return (
     <>
       <p class="verdict"><b>{data.host}:{data.port}{data.path}</b> <span class={data.verdict === 'forwarded' ? 'good' : 'bad'}>{t(verdicts[data.verdict] ?? 'unknown')}</span></p>
-      <Table name="shares" rows={data.shares} columns={shareColumns()} id={shareID} order="-share" empty={null} />
+      <Table name="shares" rows={data.shares} columns={shareColumns(data.shares)} id={shareID} order="-share" empty={null} />
       <h2>{t('because')}</h2>
       <ol class="steps">{data.steps.map((s, i) => (
         <li key={i}><b>{known(s.step)}</b> {s.decision}<div class="quiet">{s.reason} {s.object && <code>{s.object} {s.path}</code>}</div>

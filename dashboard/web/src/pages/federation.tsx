@@ -1,6 +1,7 @@
 import type { Federation, Member, PartnerLink, Token } from '../data'
 import { duration, milliseconds, moment, unknown, whole } from '../format'
-import { Chip, Command, Empty } from '../parts'
+import { ClusterState } from '../members'
+import { Command, Empty } from '../parts'
 import { Table, type Shown } from '../table'
 import { known, language, t } from '../text'
 import { worstFirst } from './services'
@@ -67,7 +68,7 @@ function members(data: Federation): Shown<Member>[] {
   const sick = (m: Member) => (m.pulse?.failing == null || m.pulse.unanswered == null ? null : m.pulse.failing + m.pulse.unanswered)
   return [
     { key: 'name', title: t('cluster'), value: (m) => m.name, cell: (m) => <>{m.name} <span class="quiet">{m.self ? t('here') : m.role === 'authority' ? known(m.role) : ''}</span></> },
-    { key: 'state', title: t('state'), value: (m) => worstFirst(m.health), cell: (m) => (m.state === 'ready' ? <Chip health="well" /> : <span class={'level ' + (m.state === 'suspect' ? 'warn' : 'fail')}>{known(m.state)}</span>) },
+    { key: 'state', title: t('state'), value: (m) => worstFirst(m.health), cell: (m) => <ClusterState name={m.name} otherwise={m.state} /> },
     { key: 'region', title: t('region'), minor: true, value: (m) => m.region },
     { key: 'trip', title: t('trip'), number: true, value: (m) => m.roundTripMs, cell: (m) => (m.self ? '' : milliseconds(m.roundTripMs, l)) },
     { key: 'seen', title: t('seen'), number: true, minor: true, value: (m) => m.lastSeenSeconds, cell: (m) => (m.self ? '' : duration(m.lastSeenSeconds, l)) },

@@ -1,53 +1,78 @@
-import { useMemo } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { CallCharts } from '../chart/calls'
 import type { Cluster, Matrix, Pages, Road } from '../data'
+import { once, self } from '../feed'
 import { duration, milliseconds, rate, whole } from '../format'
 import { Live } from '../live'
 import { MatrixPicture } from '../map/matrix'
 import { drawable, Picture } from '../map/picture'
 import { clusterSpots } from '../map/places'
 import { sceneOf, type Line, type Spot } from '../map/scene'
+import { ClusterState, inkOf, members, stateOf, unreachable } from '../members'
 import { Chip, Command, Link } from '../parts'
-import { choose, route } from '../route'
+import { go, route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, known, t } from '../text'
-import { Around } from './around'
+import { ServiceGraph, type Selection } from './graph'
 import { callColumns, worstFirst } from './services'
 
-/** MapPage has levels, each with an address: regions, a region's clusters, a cluster's services, what is around a service. */
+/** With more clusters than this, the map opens with regions instead of services. */
+const fewClusters = 60
+
+/** MapPage has three views: the service graph, the traffic between clusters, and the same as a matrix. The URL holds the view and the selection. */
 export function MapPage() {
-  const { region = '', cluster = '', service = '', hops = '', as = '' } = route.value.query
-  const path = '?' + new URLSearchParams(service ? { service, hops: hops || '2' } : cluster ? { cluster } : { region }).toString()
+  const { region = '', cluster = '', namespace = '', service = '', hops = '2', as = '' } = route.value.query
+  const of: Selection = { cluster, namespace, service, hops }
+  const many = members.value ? members.value.clusters.length > fewClusters : null
+  const view = ['services', 'clusters', 'matrix'].includes(as) ? as : cluster || namespace || service ? 'services' : region || many ? 'clusters' : many === null ? '' : 'services'
+  const path = '?' + new URLSearchParams(view === 'clusters' ? { region } : service ? { cluster, service, hops } : { cluster, namespace }).toString()
   return (
     <>
-      <Way />
-      {as === 'matrix' ? <Live key="matrix" page="matrix">{(d) => <MatrixPage data={d} />}</Live>
-        : service || cluster ? <Live key={path} page="graph" path={path}>{(d) => <Around data={d} cluster={cluster} service={service} hops={hops || '2'} />}</Live>
-          : <Live key={path} page="map" path={path}>{(d) => <Clusters data={d} region={region} />}</Live>}
-      {cluster && !service && as !== 'matrix' && <CallCharts query={{ cluster }} />}
+      <div class="way">
+        <span class="views">{(['services', 'clusters', 'matrix'] as const).map((v) => <Link key={v} to={{ page: 'map', query: { as: v } }} aria-current={v === view ? 'page' : undefined}>{t(v)}</Link>)}</span>
+        {view === 'clusters' && region && <strong>{region}</strong>}
+        {view === 'services' && <Selectors of={of} />}
+      </div>
+      {view === '' && <Live page="members">{() => null}</Live>}
+      {view === 'matrix' && <Live page="matrix">{(d) => <MatrixPage data={d} />}</Live>}
+      {view === 'clusters' && <Live key={'map' + path} page="map" path={path}>{(d) => <Clusters data={d} region={region} />}</Live>}
+      {view === 'services' && <Live key={'graph' + path} page="graph" path={path}>{(d) => <ServiceGraph data={d} of={of} />}</Live>}
+      {view === 'services' && cluster && !service && <CallCharts query={{ cluster }} />}
     </>
   )
 }
 
-/** Way leads back to where one came from. */
-function Way() {
-  const { region, cluster, service, hops = '2', as } = route.value.query
+/** A longer list of services is cut; the namespace selector narrows it. */
+const mostOptions = 1000
+
+function Selectors({ of }: { of: Selection }) {
+  const [services, offer] = useState<Pages['services']['items']>([])
+  useEffect(() => { void once('services').then((all) => offer(all.items.filter((s) => s.namespace)), () => {}) }, []) // the graph reports failures
+  const select = (key: keyof Selection, title: string, none: string, options: string[], also: Partial<Selection> = {}) => (
+    <label>{title} <select name={key} value={of[key]} onChange={(e) => {
+      const next = { ...of, ...also, [key]: e.currentTarget.value }
+      go({ page: 'map', query: { as: 'services', ...next, hops: next.service && next.hops } })
+    }}>
+      {none && <option value="">{none}</option>}
+      {[...new Set([...options.slice(0, mostOptions), of[key]])].filter(Boolean).map((o) => <option key={o} value={o}>{o}</option>)}
+    </select></label>
+  )
   return (
-    <div class="way">
-      {(region || cluster || service || as) && <Link to={{ page: 'map' }}>← {t('allClusters')}</Link>}
-      {region && <strong>{region}</strong>}
-      {cluster && !service && <strong>{cluster}</strong>}
-      {service && <><strong>{service}</strong> <label>{t('hops')} <select value={hops} onChange={(e) => choose({ hops: e.currentTarget.value })}>{['1', '2', '3', '4'].map((n) => <option key={n}>{n}</option>)}</select></label></>}
-      {!cluster && !service && as !== 'matrix' && <span class="tools-end"><Link to={{ page: 'map', query: { as: 'matrix' } }}>{t('matrix')}</Link></span>}
-    </div>
+    <>
+      {select('cluster', t('cluster'), t('allClusters'), members.value?.clusters.map((m) => m.name) ?? [])}
+      {select('namespace', t('namespace'), t('allNamespaces'), [...new Set(services.map((s) => s.namespace))], { service: '' })}
+      {select('service', t('focus'), t('noFocus'), services.filter((s) => !of.namespace || s.namespace === of.namespace).map((s) => s.namespace + '/' + s.name))}
+      {of.service && select('hops', t('hops'), '', ['1', '2', '3', '4'])}
+    </>
   )
 }
 
 /** nameOf is a place as people read it. */
 export function nameOf(place: string): string {
-  const [cluster, namespace, name] = place.split('/')
+  const [cluster = '', namespace, name] = place.split('/')
   if (name === undefined) return namespace ?? place
-  return [namespace, name].filter(Boolean).join('/') + ' · ' + (cluster || t('outside'))
+  if (!name) return cluster === self.value ? t('anonymous') : `${t('otherClients')} (${t('hiddenNode')}) · ${cluster}`
+  return [namespace, name].filter(Boolean).join('/') + ' · ' + (cluster || t(namespace ? 'nobody' : 'outside'))
 }
 
 /** told is what both ends have counted of a road, and how far lost calls got. */
@@ -60,26 +85,27 @@ export function told(r: Road): string {
   return parts.join(' ')
 }
 
-export const about = (what: Spot | Line) => ('road' in what ? told(what.road) : [what.label, t(what.health), what.inside, what.sub].filter(Boolean).join(' · '))
+export const about = (what: Spot | Line) => ('road' in what ? told(what.road) : [what.label, !unreachable(what.id) && t(what.health), what.inside, what.sub].filter(Boolean).join(' · '))
 export const onLine = (l: Line) => rate(l.road.rps, language.value) + (l.road.lost ? ` · ${t('lost')} ${l.road.lost}` : '')
 export const more = (n: number): string[] => (n > 0 ? [t('moreRoads', { n: whole(n, language.value) })] : [])
 
 function Clusters({ data, region }: { data: Pages['map']; region: string }) {
   const l = language.value
-  const words = { rate: (rps: number | null) => rate(rps, l), clusters: (n: number) => t('regionOf', { n: whole(n, l) }) }
+  const words = { rate: (rps: number | null) => rate(rps, l), clusters: (n: number) => t('regionOf', { n: whole(n, l) }), ink: inkOf, state: (c: Cluster) => (stateOf(c.name) === 'ready' ? '' : known(stateOf(c.name))) }
+  const version = useMemo(() => ({}), [data, members.value])
   const shown = useMemo(() => (region && data.grouped ? data.clusters.filter((c) => c.region === region) : data.clusters), [data, region])
   const columns: Shown<Cluster>[] = [
     { key: 'name', title: t('cluster'), value: (c) => c.name, cell: (c) => <><Link to={{ page: 'map', query: { cluster: c.name } }}>{c.name}</Link>{c.self && <span class="quiet"> {t('here')}</span>}</> },
-    { key: 'health', title: t('health'), value: (c) => worstFirst(c.health), cell: (c) => <Chip health={c.health} /> },
+    { key: 'health', title: t('health'), value: (c) => worstFirst(c.health), cell: (c) => (c.state === 'ready' ? <Chip health={c.health} /> : <ClusterState name={c.name} otherwise={c.state} />) },
     { key: 'region', title: t('region'), minor: true, value: (c) => c.region },
     ...callColumns<Cluster>(),
-    { key: 'state', title: t('state'), minor: true, value: (c) => known(c.state) },
+    { key: 'state', title: t('state'), minor: true, value: (c) => known(stateOf(c.name) || c.state) },
     { key: 'trip', title: t('trip'), number: true, minor: true, value: (c) => c.roundTripMs, cell: (c) => milliseconds(c.roundTripMs, l) },
     { key: 'seen', title: t('seen'), number: true, minor: true, value: (c) => c.lastSeenSeconds, cell: (c) => c.self ? '' : c.lastSeenSeconds !== null && c.lastSeenSeconds < 10 ? t('justNow') : duration(c.lastSeenSeconds, l) },
   ]
   return (
     <>
-      {drawable ? <Picture key={region} of={data} make={(w, h) => sceneOf(w, h, clusterSpots(data, region, w, h, words), data.roads)} say={onLine} about={about} notes={more(data.rest)} /> : <p class="quiet">{t('noPicture')}</p>}
+      {drawable ? <Picture key={region} of={version} make={(w, h) => sceneOf(w, h, clusterSpots(data, region, w, h, words), data.roads)} say={onLine} about={about} notes={more(data.rest)} /> : <p class="quiet">{t('noPicture')}</p>}
       <Table name="clusters" rows={shown} columns={columns} id={(c) => c.name} order="health" text={(c) => [c.name, c.region, t(c.health)].join(' ')} empty={<p class="quiet">{t('none')}</p>} />
       <h2>{t('calls')}</h2>
       <Calls roads={data.roads} />

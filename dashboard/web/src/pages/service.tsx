@@ -1,6 +1,7 @@
 import { CallCharts } from '../chart/calls'
 import type { Caller, Detail, Place } from '../data'
 import { duration, moment, whole } from '../format'
+import { ClusterState } from '../members'
 import { seconds } from '../moment'
 import { Chip, Command, Link } from '../parts'
 import { route } from '../route'
@@ -13,8 +14,8 @@ export function ServicePage({ data: s }: { data: Detail }) {
   const l = language.value
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
-    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <><Chip health={p.health} />{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
-      {p.unreachable && p.routing && <> {t('unreachableExporter', { state: t(p.unreachable), age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
+    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
+      {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
     ...callColumns<Place>(),
     { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} ${p.unreachable ? '?' : n}`).join(', ') },
@@ -37,7 +38,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
       <p class="facts">
         <Link to={{ page: 'services' }}>← {t('back')}</Link>
         <Chip health={s.health} /> <code>{s.host}</code> <span>{s.ports.join(', ')}</span> {s.exported && <span>{t('exported')}</span>}
-        <Link to={{ page: 'explain', query: { host: s.host } }}>{t('explain')}</Link> <Link to={{ page: 'events', query: { q: s.name } }}>{t('events')}</Link>
+        <Link to={{ page: 'map', query: { service: s.namespace + '/' + s.name } }}>{t('map')}</Link> <Link to={{ page: 'explain', query: { host: s.host } }}>{t('explain')}</Link> <Link to={{ page: 'events', query: { q: s.name } }}>{t('events')}</Link>
       </p>
       <h2>{t('clusters')}</h2>
       <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />

@@ -1,5 +1,6 @@
 import type { Calls, Health, Pages, Place, Service } from '../data'
-import { duration, milliseconds, percent, rate } from '../format'
+import { milliseconds, percent, rate } from '../format'
+import { stateOf } from '../members'
 import { Chip, Command, Empty, Link } from '../parts'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
@@ -38,11 +39,11 @@ export function Services({ data }: { data: Pages['services'] }) {
 
 export const routingText = { served: 'endpointsServed', demoted: 'endpointsDemoted', withdrawn: 'endpointsWithdrawn' } as const
 
-/** placeText hides an unreachable cluster's count of healthy endpoints. The list has ages in whole minutes. */
+/** placeText hides an unreachable cluster's count of healthy endpoints. */
 function placeText(p: Place): string {
   if (p.total === null) return p.cluster
-  if (!p.unreachable) return `${p.cluster} ${p.healthy}/${p.total}`
-  return `${p.cluster} ?/${p.total} ${t(p.unreachable)}` + (p.ageSeconds > 0 ? ` ${duration(p.ageSeconds, language.value)}` : '')
+  if (p.unreachable) return `${p.cluster} ${t(p.unreachable)}`
+  return `${p.cluster} ${p.healthy}/${p.total}` + (stateOf(p.cluster) === 'drained' ? ' ' + t('drained') : '')
 }
 
 const mostPlaces = 8 // that are named in a row

@@ -8,10 +8,18 @@ import { language, t } from '../text'
 /** lost has a browser draw a bar as what should be none. */
 const lost = { low: 0.001, high: 0.002, optimum: 0 }
 
+/** endpointName replaces "slot 0": another cluster does not report the names of its pods. */
+function endpointName(name: string): string {
+  const slot = /^slot (\d+)$/.exec(name)
+  return slot ? t('remoteEndpoint', { n: String(Number(slot[1]) + 1) }) : name
+}
+
 /** shareColumns say what each place should get of some calls, what it got, and why an instance gets none. */
-export function shareColumns(): Shown<Share>[] {
+export function shareColumns(shares: Share[]): Shown<Share>[] {
   const l = language.value
   return [
+    // A route can reach the same endpoints by two hosts, such as a Service and its ServiceImport.
+    ...(new Set(shares.map((s) => s.host)).size > 1 ? [{ key: 'host', title: t('destination'), value: (s: Share) => s.host }] : []),
     { key: 'cluster', title: t('cluster'), value: (s) => s.cluster, cell: (s) => s.cluster || <span class="bad">{t('nobody')}</span> },
     { key: 'zone', title: t('zone'), minor: true, value: (s) => s.zone },
     { key: 'subset', title: t('subset'), value: (s) => s.subset },
@@ -19,7 +27,7 @@ export function shareColumns(): Shown<Share>[] {
     { key: 'measured', title: t('measured'), number: true, value: (s) => s.measured, cell: (s) => percent(s.measured, l) },
     { key: 'endpoints', title: t('instances'), minor: true, value: (s) => s.endpoints.length, cell: (s) => <>{s.endpoints.map((e) => {
       const why = e.excluded || e.idle
-      return <span key={e.name} class={'place ' + (why ? 'stale' : e.healthy ? 'well' : 'down')} title={`${t('priority')} ${e.priority}, ${t('weight')} ${e.weight}`}>{e.name}{why && ': ' + why}</span>
+      return <span key={e.name} class={'place ' + (why ? 'stale' : e.healthy ? 'well' : 'down')} title={`${e.name}, ${t('priority')} ${e.priority}, ${t('weight')} ${e.weight}`}>{endpointName(e.name)}{why && ': ' + why}</span>
     })}</> },
   ]
 }
@@ -42,7 +50,7 @@ function One({ of: c }: { of: Called }) {
     <section class="called">
       <h3><Link to={{ page: 'explain', query: { from: c.from, host: c.host } }}>{c.source}</Link> → <code>{c.host}</code> <span class="quiet">{t('callsMinute', { number: whole(c.calls, language.value) })}</span></h3>
       {c.findings.map((f) => <div class="banner" role="alert" key={f.message}><b>{f.code}</b> {f.message} <span class="quiet">{f.fix}</span></div>)}
-      {c.shares.length > 0 && <Table name="shares" rows={c.shares} columns={shareColumns()} id={shareID} order="-share" empty={null} />}
+      {c.shares.length > 0 && <Table name="shares" rows={c.shares} columns={shareColumns(c.shares)} id={shareID} order="-share" empty={null} />}
     </section>
   )
 }

@@ -1,6 +1,7 @@
 import type { Certificate, Root, Trust, TrustCluster } from '../data'
 import { duration, moment, unknown, whole } from '../format'
-import { Chip, Command } from '../parts'
+import { ClusterState } from '../members'
+import { Command } from '../parts'
 import { Table, type Shown } from '../table'
 import { known, language, t, type Key } from '../text'
 import { worstFirst } from './services'
@@ -11,7 +12,7 @@ export function TrustPage({ data }: { data: Trust }) {
   const l = language.value
   const clusters: Shown<TrustCluster>[] = [
     { key: 'name', title: t('cluster'), value: (c) => c.name, cell: (c) => <>{c.name}{c.name === data.authority && <span class="quiet"> {known('authority')}</span>}</> },
-    { key: 'state', title: t('state'), value: (c) => worstFirst(c.health), cell: (c) => <Chip health={c.health} /> },
+    { key: 'state', title: t('state'), value: (c) => worstFirst(c.health), cell: (c) => <ClusterState name={c.name} otherwise={c.health === 'degraded' ? 'behind' : c.state} /> },
     { key: 'acked', title: t('trusting'), number: true, value: (c) => c.proxies && c.proxies.acked, cell: (c) => <Part of={c.proxies?.acked} all={c.proxies?.total} /> },
     { key: 'renewed', title: t('renewed'), number: true, value: (c) => c.proxies && c.proxies.reissued, cell: (c) => <Part of={c.proxies?.reissued} all={c.proxies?.total} /> },
     { key: 'away', title: t('away'), number: true, value: (c) => c.proxies && c.proxies.away, cell: (c) => <span class={c.proxies?.away ? 'bad' : ''}>{whole(c.proxies?.away, l)}</span> },

@@ -1,0 +1,104 @@
+import { Graph, layout } from '@dagrejs/dagre'
+import type { Point } from '../pen'
+import { box, edgeKey } from './scene'
+
+// Positions of the service graph. Each cluster is a group; nodes without a cluster are outside all groups.
+
+export interface Shape { nodes: { id: string; cluster: string }[]; edges: [from: string, to: string][] }
+
+/** Frame is a rectangle, by its centre. */
+export interface Frame extends Point { width: number; height: number }
+
+export interface Placed {
+  width: number
+  height: number
+  at: Map<string, Point>
+  groups: Map<string, Frame>
+  /** The edges that were routed around nodes, by edgeKey, each with a free place for its label. */
+  routes: Map<string, { points: Point[]; label: Point }>
+}
+
+const gap = 12
+const label = { width: 64, height: 16 }
+// Dagre's time grows much faster than the graph, and routed edges cannot be followed beyond this size anyway.
+const mostRouted = 120
+
+/** place lays out a small graph from left to right along its requests, and a large one as a grid of clusters. */
+export function place(shape: Shape): Placed {
+  if (shape.edges.length === 0 || shape.edges.length > mostRouted) return tiled(shape)
+  try {
+    return layered(shape)
+  } catch (error) {
+    console.warn('the layered layout failed; using a grid', error)
+    return tiled(shape)
+  }
+}
+
+/** Block is nodes in rows, about as wide as high. */
+function block(ids: string[]) {
+  const columns = Math.max(1, Math.round(Math.sqrt((ids.length * (box.height + gap)) / (box.width + gap))))
+  const [width, height] = [columns * (box.width + gap) - gap, Math.ceil(ids.length / columns) * (box.height + gap) - gap]
+  const put = (centre: Point, at: Placed['at']) => ids.forEach((id, i) => at.set(id, {
+    x: centre.x - width / 2 + (i % columns) * (box.width + gap) + box.width / 2,
+    y: centre.y - height / 2 + Math.floor(i / columns) * (box.height + gap) + box.height / 2,
+  }))
+  return { width, height, put }
+}
+
+function blocks(nodes: Shape['nodes']) {
+  const of = new Map<string, string[]>()
+  for (const n of nodes) of.set(n.cluster, [...(of.get(n.cluster) ?? []), n.id])
+  return [...of].map(([cluster, ids]) => ({ cluster, ...block(ids) }))
+}
+
+function layered({ nodes, edges }: Shape): Placed {
+  const g = new Graph({ compound: true })
+  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 10, ranksep: 26, marginx: 12, marginy: 20 })
+  // The prefixes keep names apart: a cluster's clients have the cluster's name as their ID.
+  const add = (key: string, cluster: string, size: { width: number; height: number }) => {
+    g.setNode(key, { width: size.width, height: size.height })
+    if (!cluster) return
+    g.setNode('group ' + cluster, {})
+    g.setParent(key, 'group ' + cluster)
+  }
+  const busy = new Set(edges.flat())
+  const idle = blocks(nodes.filter((n) => !busy.has(n.id)))
+  for (const n of nodes) if (busy.has(n.id)) add('node ' + n.id, n.cluster, box)
+  for (const b of idle) add('idle ' + b.cluster, b.cluster, b)
+  for (const [from, to] of edges) g.setEdge('node ' + from, 'node ' + to, { ...label, labelpos: 'c' })
+  layout(g)
+  const frame = (key: string): Frame => {
+    const { x, y, width, height } = g.node(key) as Frame
+    return { x, y, width, height }
+  }
+  const { width = 0, height = 0 } = g.graph() as { width?: number; height?: number }
+  const out: Placed = { width, height, at: new Map(), groups: new Map(), routes: new Map() }
+  for (const id of busy) out.at.set(id, frame('node ' + id))
+  for (const b of idle) b.put(frame('idle ' + b.cluster), out.at)
+  for (const { cluster } of nodes) if (cluster) out.groups.set(cluster, frame('group ' + cluster))
+  for (const [from, to] of edges) {
+    const { points, x, y } = g.edge('node ' + from, 'node ' + to) as Point & { points: Point[] }
+    out.routes.set(edgeKey(from, to), { points, label: { x, y } })
+  }
+  return out
+}
+
+/** tiled puts the clusters in rows, in the order of the nodes. */
+function tiled({ nodes }: Shape): Placed {
+  const all = blocks(nodes)
+  const [pad, apart] = [22, all.length > 12 ? 56 : 28] // titles keep their size when a large graph is scaled down
+  const outer = (size: number) => size + 2 * pad + apart
+  const widest = Math.sqrt(2.2 * all.reduce((area, b) => area + outer(b.width) * outer(b.height), 0))
+  const out: Placed = { width: 1, height: 1, at: new Map(), groups: new Map(), routes: new Map() }
+  let [x, y] = [0, 0]
+  for (const b of all) {
+    if (x > 0 && x + outer(b.width) / 2 > widest) [x, y] = [0, out.height]
+    const centre = { x: x + outer(b.width) / 2, y: y + outer(b.height) / 2 }
+    b.put(centre, out.at)
+    if (b.cluster) out.groups.set(b.cluster, { ...centre, width: b.width + 2 * pad, height: b.height + 2 * pad })
+    x += outer(b.width)
+    out.width = Math.max(out.width, x)
+    out.height = Math.max(out.height, y + outer(b.height))
+  }
+  return out
+}

@@ -1,0 +1,67 @@
+import { signal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
+import { follow } from './feed'
+import { Link } from './parts'
+import { route } from './route'
+import { known, t, type Key } from './text'
+
+// The member clusters, as every page shows them: one name for each state, one colour for each cluster.
+
+export interface Members { clusters: { name: string; state: string; drained: boolean; services: number | null }[]; rotation: string }
+
+/** members is null until the first response. Banners keeps it current. */
+export const members = signal<Members | null>(null)
+
+const memberOf = (cluster: string) => members.value?.clusters.find((m) => m.name === cluster)
+
+/** stateOf is the state that isthmus cluster list prints, or "drained". It is empty for a cluster that is not a member. */
+export function stateOf(cluster: string): string {
+  const m = memberOf(cluster)
+  return !m ? '' : m.state === 'ready' && m.drained ? 'drained' : m.state
+}
+
+/** unreachable reports whether what is known about a cluster is out of date. */
+export const unreachable = (cluster: string) => !['', 'ready', 'drained'].includes(stateOf(cluster))
+
+/** inkOf is a cluster's position in the palette, or -1 if the name is not a member's. */
+export const inkOf = (cluster: string) => members.value?.clusters.findIndex((m) => m.name === cluster) ?? -1
+
+/** servicesOf is the number of services that a cluster reports, including those that are hidden from this one. */
+export const servicesOf = (cluster: string) => memberOf(cluster)?.services ?? 0
+
+export const severityOf = (state: string) => (state === 'ready' ? 'well' : ['suspect', 'drained', 'behind'].includes(state) ? 'degraded' : 'down')
+
+/** ClusterState shows the state of a cluster. The page's own data supplies it while the cluster is ready or unknown here. */
+export function ClusterState({ name, otherwise }: { name: string; otherwise: string }) {
+  const state = ['', 'ready'].includes(stateOf(name)) ? otherwise : stateOf(name)
+  const severity = severityOf(state)
+  return <span class={'chip ' + severity}><span aria-hidden="true">{{ well: '●', degraded: '◐', down: '✕' }[severity]}</span> {known(state)}</span>
+}
+
+const announced: [state: string, text: Key][] = [['dead', 'bannerDead'], ['suspect', 'bannerSuspect'], ['drained', 'bannerDrained']]
+const mostNamed = 5
+
+/** Banners announces lost and drained clusters, and a root CA rotation. */
+export function Banners() {
+  const { at } = route.value.query
+  useEffect(() => {
+    const [feed, stop] = follow('members')
+    const unsubscribe = feed.subscribe(({ data }) => { if (data) members.value = data })
+    return () => { unsubscribe(); stop() }
+  }, [at])
+  const { clusters = [], rotation = '' } = members.value ?? {}
+  return (
+    <div class="notices" aria-live="polite">
+      {announced.map(([state, text]) => {
+        const names = clusters.filter((m) => (state === 'drained' ? m.drained : m.state === state)).map((m) => m.name)
+        const named = names.slice(0, mostNamed).join(', ') + (names.length > mostNamed ? ` +${names.length - mostNamed}` : '')
+        return names.length > 0 && (
+          <p key={state} class={'notice ' + severityOf(state)}>
+            <b>{t(names.length > 1 ? 'clustersAre' : 'clusterIs', { names: named, state: known(state) })}</b> {t(text)} <Link to={{ page: 'federation' }}>{t('seeMembers')}</Link>
+          </p>
+        )
+      })}
+      {rotation && <p class="notice"><b>{t('bannerRotation', { phase: known(rotation) })}</b> <Link to={{ page: 'trust' }}>{t('seeProgress')}</Link></p>}
+    </div>
+  )
+}

@@ -1,0 +1,116 @@
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import type { Route } from '../address'
+import type { Node, Pages } from '../data'
+import { self } from '../feed'
+import { rate, whole } from '../format'
+import { reshape } from '../map/flow'
+import type { Placed, Shape } from '../map/layout'
+import { drawable, Picture } from '../map/picture'
+import { box, sceneOf, type Line, type Spot } from '../map/scene'
+import { ClusterState, inkOf, members, servicesOf, severityOf, stateOf, unreachable } from '../members'
+import { Chip, Command, Empty, Link } from '../parts'
+import { shell } from '../rows'
+import { Table, type Shown } from '../table'
+import { known, language, t, type Key } from '../text'
+import { about, Calls, more, nameOf, onLine } from './map'
+import { worstFirst } from './services'
+
+/** Selection narrows the service graph. Empty fields select everything. */
+export interface Selection { cluster: string; namespace: string; service: string; hops: string }
+
+/** ServiceGraph shows the services of all clusters and the requests between them. */
+export function ServiceGraph({ data, of }: { data: Pages['graph']; of: Selection }) {
+  const l = language.value
+  const columns: Shown<Node>[] = [
+    { key: 'name', title: t('service'), value: (n) => nameOf(n.id), cell: (n) => {
+      const [to, name] = [opens(n), <>{n.namespace && <span class="quiet">{n.namespace}/</span>}{labelOf(n)}</>]
+      return to ? <Link to={to}>{name}</Link> : <span title={explained(n)}>{name}{noteOf(n) && <span class="quiet"> ({noteOf(n)})</span>}</span>
+    } },
+    { key: 'cluster', title: t('cluster'), value: (n) => n.cluster, cell: (n) => (n.cluster ? <Link to={{ page: 'map', query: { cluster: n.cluster } }}>{n.cluster}</Link> : '–') },
+    { key: 'health', title: t('health'), value: (n) => worstFirst(n.health), cell: (n) => (unreachable(n.cluster) ? <ClusterState name={n.cluster} otherwise="" /> : n.health === 'unknown' ? '–' : <Chip health={n.health} />) },
+    { key: 'rate', title: t('rate'), number: true, value: (n) => n.rps, cell: (n) => (n.health === 'unknown' ? '–' : rate(n.rps, l)) },
+    { key: 'ready', title: t('running'), number: true, minor: true, value: (n) => n.healthy, cell: (n) => (n.total === null ? '–' : `${unreachable(n.cluster) ? '?' : whole(n.healthy, l)} / ${whole(n.total, l)}`) },
+  ]
+  if (data.nodes.length === 0) return <Empty text={t('noCallsHere')} command={commandOf(of)} />
+  return (
+    <>
+      {drawable ? <Drawn data={data} of={of} /> : <p class="quiet">{t('noPicture')}</p>}
+      <Table name="services" rows={data.nodes} columns={columns} id={(n) => n.id} order="health" text={(n) => [nameOf(n.id), t(n.health)].join(' ')} empty={null} />
+      <h2>{t('calls')}</h2>
+      <Calls roads={data.roads} />
+      <Command text={commandOf(of)} />
+    </>
+  )
+}
+
+function commandOf({ cluster, namespace, service, hops }: Selection): string {
+  const [within = '', name = ''] = service.split('/')
+  const what = service ? `${shell(name)} -n ${shell(within)} --hops ${shell(hops)}` : namespace ? '-n ' + shell(namespace) : '-A'
+  return `isthmus edges ${what} --by-service${cluster && ' --in ' + shell(cluster)}`
+}
+
+const opens = (n: Node): Partial<Route> | undefined => (n.namespace && n.name ? { page: 'map', query: { service: n.namespace + '/' + n.name } } : undefined)
+
+/** hidden reports whether a node stands for clients that another cluster does not name. */
+const hidden = (n: Node) => n.kind === 'clients' || (n.kind === 'unidentified' && n.cluster !== self.value)
+const labelOf = (n: Node) => n.name || t(n.kind === 'clients' ? 'clientsNode' : hidden(n) ? 'otherClients' : 'anonymous')
+
+function noteOf(n: Node): string {
+  const notes: Partial<Record<Node['kind'], Key>> = { clients: 'namesHidden', unserved: 'nobody', external: 'outside' }
+  const note = notes[n.kind] ?? (hidden(n) ? 'hiddenNode' : undefined)
+  return note ? t(note) : ''
+}
+
+const explained = (n: Node) => (!hidden(n) ? '' : t(n.kind === 'clients' ? 'whyNamesHidden' : 'whyClientsHidden', { cluster: n.cluster }))
+
+function spotOf(n: Node, placed: Placed, focus: string): Spot[] {
+  const at = placed.at.get(n.id)
+  if (!at) return [] // its layout is being computed
+  const lost = unreachable(n.cluster)
+  const state = lost ? known(stateOf(n.cluster)) : n.health === 'unknown' || n.health === 'well' ? n.rps > 0 && rate(n.rps, language.value) : t(n.health)
+  const to = opens(n)
+  return [{
+    x: at.x, y: at.y, id: n.id, label: labelOf(n), sub: noteOf(n) || [n.namespace, state].filter(Boolean).join(' · '), inside: '',
+    health: lost && !hidden(n) ? severityOf(stateOf(n.cluster)) : n.health, radius: box.width / 2, height: box.height, room: box.width,
+    told: explained(n) || [nameOf(n.id), lost ? state : n.health !== 'unknown' && t(n.health), n.rps > 0 && rate(n.rps, language.value)].filter(Boolean).join(' · '),
+    hidden: hidden(n), focused: n.namespace + '/' + n.name === focus, ...(to && { opens: to }),
+  }]
+}
+
+/** groupsOf returns the frames of the clusters. Only a graph with all of a cluster's services can count the hidden ones. */
+function groupsOf(data: Pages['graph'], placed: Placed, of: Selection): Spot[] {
+  return [...placed.groups].map(([cluster, frame]): Spot => {
+    const complete = !of.namespace && !of.service && data.beyond === 0 && cluster !== self.value && [cluster, ''].includes(of.cluster)
+    const unseen = complete ? servicesOf(cluster) - data.nodes.filter((n) => n.cluster === cluster && n.kind === 'service' && n.total !== 0).length : 0
+    const state = stateOf(cluster) || 'ready'
+    const sub = [state !== 'ready' && known(state), unseen > 0 && t('hiddenServices', { n: whole(unseen, language.value) })].filter(Boolean).join(' · ')
+    return {
+      x: frame.x, y: frame.y, id: 'group ' + cluster, label: cluster, sub, inside: '', health: severityOf(state), radius: frame.width / 2, height: frame.height, room: frame.width,
+      told: `${t('cluster')} ${cluster} · ${known(state)}` + (unseen > 0 ? '. ' + t('whyServicesHidden', { cluster, n: whole(unseen, language.value) }) : ''),
+      ink: inkOf(cluster), opens: { page: 'map', query: { cluster } },
+    }
+  })
+}
+
+function Drawn({ data, of }: { data: Pages['graph']; of: Selection }) {
+  const [placed, put] = useState<Placed | null>(null)
+  const worker = useRef<Worker | null>(null)
+  const shape = useRef<Shape | null>(null)
+  useEffect(() => {
+    const w = worker.current = new Worker(new URL('../map/flow.worker.ts', import.meta.url), { type: 'module' })
+    w.onmessage = (e: MessageEvent<Placed>) => put(e.data)
+    return () => w.terminate()
+  }, [])
+  const frozen = members.value?.clusters.some((m) => m.state === 'suspect' || m.state === 'dead') ?? false
+  useEffect(() => {
+    const next = reshape(shape.current, data, frozen)
+    if (next) worker.current?.postMessage(shape.current = next)
+  }, [data, frozen])
+  const version = useMemo(() => ({}), [data, placed, members.value, self.value])
+  if (!placed) return <figure class="map graph"><div class="stage" /></figure>
+  const make = () => ({
+    ...sceneOf(placed.width, placed.height, data.nodes.flatMap((n) => spotOf(n, placed, of.service)), data.roads, placed.routes), groups: groupsOf(data, placed, of),
+  })
+  const notes = [...more(data.rest), ...(data.beyond ? [t('moreNodes', { n: whole(data.beyond, language.value) })] : [])]
+  return <Picture tall of={version} make={make} say={onLine} about={(what: Spot | Line) => ('told' in what && what.told) || about(what)} notes={notes} />
+}
