@@ -75,12 +75,12 @@ func (all nodes) destination(e *admin.Edge, places map[serviceKey][]Place) *Node
 	}
 	kind := "service"
 	switch {
-	case key.namespace == "":
+	case cluster == "" && key.namespace == "":
 		kind = "external"
 	case cluster == "":
 		kind = "unserved"
 	}
-	n := all.add(kind, cluster, key.namespace, key.name)
+	n := all.add(kind, cluster, key.namespace, cmp.Or(key.name, "unknown")) // as in the metrics' labels
 	for _, p := range places[key] {
 		if p.Cluster == cluster {
 			n.Health, n.Healthy, n.Total = p.Health, p.Healthy, p.Total

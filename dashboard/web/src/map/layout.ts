@@ -19,7 +19,7 @@ export interface Placed {
 }
 
 const gap = 12
-const label = { width: 64, height: 16 }
+const label = { width: 64, height: 2 } // edgesep adds the rest of its height
 // Dagre's time grows much faster than the graph, and routed edges cannot be followed beyond this size anyway.
 const mostRouted = 120
 
@@ -53,7 +53,7 @@ function blocks(nodes: Shape['nodes']) {
 
 function layered({ nodes, edges }: Shape): Placed {
   const g = new Graph({ compound: true })
-  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 10, ranksep: 26, marginx: 12, marginy: 20 })
+  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 19, ranksep: 110, marginx: 12, marginy: 20 })
   // The prefixes keep names apart: a cluster's clients have the cluster's name as their ID.
   const add = (key: string, cluster: string, size: { width: number; height: number }) => {
     g.setNode(key, { width: size.width, height: size.height })
@@ -76,11 +76,33 @@ function layered({ nodes, edges }: Shape): Placed {
   for (const id of busy) out.at.set(id, frame('node ' + id))
   for (const b of idle) b.put(frame('idle ' + b.cluster), out.at)
   for (const { cluster } of nodes) if (cluster) out.groups.set(cluster, frame('group ' + cluster))
-  for (const [from, to] of edges) {
-    const { points, x, y } = g.edge('node ' + from, 'node ' + to) as Point & { points: Point[] }
-    out.routes.set(edgeKey(from, to), { points, label: { x, y } })
+  const routed = edges.map(([from, to]) => ({ from, to, ...(g.edge('node ' + from, 'node ' + to) as Point & { points: Point[] }) }))
+  const columns = new Map<number, number>() // widths by x
+  const frames = [...[...busy].map((id) => frame('node ' + id)), ...idle.map((b) => frame('idle ' + b.cluster)), ...routed.map(({ x }) => ({ x, ...label }))]
+  for (const f of frames) columns.set(f.x, Math.max(f.width, columns.get(f.x) ?? 0))
+  for (const { from, to, points, x, y } of routed) {
+    out.routes.set(edgeKey(from, to), { points: route([out.at.get(from)!, ...points.slice(1, -1), out.at.get(to)!], columns), label: { x, y } })
   }
   return out
+}
+
+/**
+ * route connects dagre's waypoints, which are free only within their own column. The path crosses each column
+ * horizontally and changes height between columns, so that it runs through no node or label.
+ */
+function route(waypoints: Point[], columns: Map<number, number>): Point[] {
+  const [first, last] = [waypoints[0]!, waypoints.at(-1)!]
+  const side = Math.sign(last.x - first.x)
+  const stops = waypoints.filter((p) => columns.has(p.x))
+  const curves = stops.slice(1).flatMap((to, i) => {
+    const from = stops[i]!
+    const [begin, end] = [from.x + (side * columns.get(from.x)!) / 2, to.x - side * (columns.get(to.x)! / 2 + (to === last ? 10 : 0))]
+    return Array.from({ length: 17 }, (_, k) => { // a cubic Bézier curve with horizontal ends
+      const t = k / 16
+      return { x: begin + (end - begin) * t * (1.5 - 1.5 * t + t * t), y: from.y + (to.y - from.y) * t * t * (3 - 2 * t) }
+    })
+  })
+  return [{ x: first.x + (side * box.width) / 2, y: first.y }, ...curves, { x: last.x - side * (box.width / 2 + 2), y: last.y }]
 }
 
 /** tiled puts the clusters in rows, in the order of the nodes. */

@@ -78,12 +78,13 @@ describe('the service graph', () => {
       expect(new Set([...at.values()].map((p) => `${p.x} ${p.y}`)).size).toBe(s.nodes.length)
     }
   })
-  test('leads a request from left to right, with its labels clear of nodes', () => {
+  test('leads a request from left to right, with its edges and labels clear of nodes', () => {
     const { at, routes } = place(shape)
     const xs = chain.map((id) => at.get(id)!.x)
     expect(xs).toEqual([...new Set(xs)].sort((a, b) => a - b))
     expect(routes.size).toBe(shape.edges.length)
     for (const { label } of routes.values()) for (const p of at.values()) expect(overlap({ ...label, width: 60, height: 16 }, { ...p, ...box })).toBe(false)
+    for (const { points } of routes.values()) expect(points.filter((q) => [...at.values()].some((p) => overlap({ ...q, width: -1, height: -1 }, { ...p, ...box })))).toEqual([])
   })
   test('highlights the whole path through a service', () => {
     const scene = sceneOf(1, 1, shape.nodes.map((n, i) => ({ id: n.id, x: 200 * i, y: 0, radius: 9 }) as never), shape.edges.map(([from, to]) => road(from, to)))

@@ -26,7 +26,7 @@ export function paint(pen: Pen, s: Scene, v: View, width: number, height: number
     const crowded = s.lines.length > 100 && well ? 0.25 : 0.85
     const ink = { colour: well ? c.quiet : c[l.road.health], width: (1 + 3 * Math.sqrt(l.road.rps / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near ? 0.1 : marked ? 1 : crowded }
     pen.line(points, ink)
-    pen.shape(arrow(points.at(-3)!, points.at(-1)!, 5 + 1.5 * ink.width), ink)
+    pen.shape(arrow(points.at(-2)!, points.at(-1)!, 5 + 1.5 * ink.width), ink)
     if (((few || l.routed) && v.scale > 0.55 && near) || l === chosen) labels.push(l)
   }
   const lit = marked && new Set([chosen, ...[...marked].flatMap((l) => [l.from, l.to])])

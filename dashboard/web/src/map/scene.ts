@@ -48,7 +48,7 @@ export function sceneOf(width: number, height: number, spots: Spot[], roads: Roa
     if (!from || !to || from === to) continue
     const route = routes?.get(edgeKey(road.from, road.to))
     const by = bend(from, to)
-    const points = rounded(route?.points ?? [edge(by, from), by, edge(by, to)])
+    const points = route?.points ?? curve(edge(by, from), by, edge(by, to))
     lines.push({ from, to, points, label: route?.label ?? points[points.length >> 1]!, routed: !!route, road })
   }
   return { width, height, spots, lines, groups: [] }
@@ -56,11 +56,8 @@ export function sceneOf(width: number, height: number, spots: Spot[], roads: Roa
 
 const between = (a: Point, b: Point, t: number): Point => ({ x: a.x + (b.x - a.x) * t, y: a.y + (b.y - a.y) * t })
 
-/** rounded cuts the corners of a path twice (Chaikin's algorithm). */
-function rounded(path: Point[]): Point[] {
-  const cut = (all: Point[]) => [all[0]!, ...all.slice(1).flatMap((p, i) => [between(all[i]!, p, 0.25), between(all[i]!, p, 0.75)]), all.at(-1)!]
-  return cut(cut(path))
-}
+/** curve samples a quadratic Bézier curve. */
+const curve = (from: Point, by: Point, to: Point) => Array.from({ length: 13 }, (_, i) => between(between(from, by, i / 12), between(by, to, i / 12), i / 12))
 
 /** through returns the lines of all requests that lead to a spot or follow from it, over any number of hops. */
 export function through(s: Scene, start: Spot): Set<Line> {

@@ -51,17 +51,21 @@ function commandOf({ cluster, namespace, service, hops }: Selection): string {
 
 const opens = (n: Node): Partial<Route> | undefined => (n.namespace && n.name ? { page: 'map', query: { service: n.namespace + '/' + n.name } } : undefined)
 
-/** hidden reports whether a node stands for clients that another cluster does not name. */
-const hidden = (n: Node) => n.kind === 'clients' || (n.kind === 'unidentified' && n.cluster !== self.value)
+/** redacted replaces a name in a namespace that the signed-in user may not see. */
+const redacted = '(hidden)'
+
+/** hidden reports whether a node stands for workloads that are not named to this cluster or user. */
+const hidden = (n: Node) => n.kind === 'clients' || n.name === redacted || (n.kind === 'unidentified' && n.cluster !== self.value)
 const labelOf = (n: Node) => n.name || t(n.kind === 'clients' ? 'clientsNode' : hidden(n) ? 'otherClients' : 'anonymous')
 
 function noteOf(n: Node): string {
   const notes: Partial<Record<Node['kind'], Key>> = { clients: 'namesHidden', unserved: 'nobody', external: 'outside' }
+  if (n.name === redacted) return ''
   const note = notes[n.kind] ?? (hidden(n) ? 'hiddenNode' : undefined)
   return note ? t(note) : ''
 }
 
-const explained = (n: Node) => (!hidden(n) ? '' : t(n.kind === 'clients' ? 'whyNamesHidden' : 'whyClientsHidden', { cluster: n.cluster }))
+const explained = (n: Node) => (!hidden(n) ? '' : t(n.name === redacted ? 'whyRedacted' : n.kind === 'clients' ? 'whyNamesHidden' : 'whyClientsHidden', { cluster: n.cluster }))
 
 function spotOf(n: Node, placed: Placed, focus: string): Spot[] {
   const at = placed.at.get(n.id)
@@ -112,5 +116,5 @@ function Drawn({ data, of }: { data: Pages['graph']; of: Selection }) {
     ...sceneOf(placed.width, placed.height, data.nodes.flatMap((n) => spotOf(n, placed, of.service)), data.roads, placed.routes), groups: groupsOf(data, placed, of),
   })
   const notes = [...more(data.rest), ...(data.beyond ? [t('moreNodes', { n: whole(data.beyond, language.value) })] : [])]
-  return <Picture tall of={version} make={make} say={onLine} about={(what: Spot | Line) => ('told' in what && what.told) || about(what)} notes={notes} />
+  return <Picture tall of={version} make={make} say={(l) => (unreachable(l.road.from.split('/')[0]!) ? '?' : onLine(l))} about={(what: Spot | Line) => ('told' in what && what.told) || about(what)} notes={notes} />
 }
