@@ -5,6 +5,7 @@
 // serves the page on this machine to whoever has its address (package door).
 //
 //	door/     who gets in
+//	access.go who may read which page; internal/scope filters what the page reads
 //	pages.go  the pages, and what each asks the control plane
 //	write.go  what can be changed, by those who may
 //	feed.go   asks once for all who look at the same, while anybody does
@@ -15,10 +16,8 @@
 package dashboard
 
 import (
-	"cmp"
 	"embed"
 	"encoding/json"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"net"
@@ -68,6 +67,7 @@ type Server struct {
 	allowTap bool
 	http     *http.Server
 	metrics  *http.Transport
+	log      *slog.Logger
 }
 
 // New makes a server; Serve comes next.
@@ -77,7 +77,7 @@ func New(c Config) *Server {
 	}
 	search := &finder{}
 	s := &Server{
-		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c),
+		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
 			out.finder, out.writes = search, c.AllowWrites
@@ -89,19 +89,8 @@ func New(c Config) *Server {
 	if err != nil {
 		panic(err) // the folder is in the program
 	}
-	mux := http.NewServeMux()
-	mux.Handle("GET /", page(files))
-	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("POST /login", s.door.Login)
-	mux.Handle("GET "+api+"stream", s.admitted(s.stream))
-	mux.Handle("GET "+api+"tap", s.admitted(s.tap))
-	mux.Handle("GET "+api+"{page...}", s.admitted(s.once))
-	mux.Handle("POST "+api+"route/{namespace}/{name}", s.admitted(s.changeRoute))
-	prometheus := s.admitted(proxyPrometheus(s.metrics, c.Log))
-	mux.Handle("GET "+prometheusAPI, prometheus)
-	mux.Handle("POST "+prometheusAPI, prometheus)
 	s.http = httpserver.New(httpserver.Config{
-		Handler: door.Guard(c.Outside, mux), Log: c.Log, MaxHeaderBytes: 16 << 10, Tune: func(h *http.Server) { h.ConnContext = short },
+		Handler: door.Guard(c.Outside, s.handler(files)), Log: c.Log, MaxHeaderBytes: 16 << 10, Tune: func(h *http.Server) { h.ConnContext = short },
 	})
 	return s
 }
@@ -140,19 +129,6 @@ func page(files fs.FS) http.Handler {
 	})
 }
 
-func (s *Server) admitted(next func(http.ResponseWriter, *http.Request) error) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Cache-Control", "no-store")
-		if !s.door.Admits(r) {
-			refuse(w, http.StatusUnauthorized, "not_admitted", "not logged in: the session or bearer token is missing or invalid", "open the login URL printed by isthmus dashboard")
-			return
-		}
-		if err := next(w, r); err != nil {
-			refuse(w, statusOf(err), cmp.Or(hint.CodeOf(err), strings.ToLower(status.Code(err).String())), status.Convert(err).Message(), hint.Of(err))
-		}
-	})
-}
-
 // refuse answers as commands do with -o json.
 func refuse(w http.ResponseWriter, number int, code, message, fix string) {
 	w.Header().Set("Content-Type", "application/json")
@@ -164,7 +140,7 @@ func statusOf(err error) int {
 	switch hint.CodeOf(err) {
 	case exit.CodeUsage:
 		return http.StatusBadRequest
-	case "read_only", "not_admitted":
+	case "read_only", "not_admitted", "forbidden":
 		return http.StatusForbidden
 	case "no_such_version":
 		return http.StatusNotFound

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/tap"
+	"isthmus.dev/isthmus/dashboard/internal/scope"
 	"isthmus.dev/isthmus/internal/hint/wire"
 )
 
@@ -149,7 +150,7 @@ func TestNames(t *testing.T) {
 func TestLeft(t *testing.T) {
 	s, _ := serve(t, &plane{name: "reviews"})
 	for range 3 {
-		for range s.feeds.follow(t.Context(), []ask{{page: "services"}}, nil) {
+		for range s.feeds.follow(t.Context(), []ask{{scope: scope.All(), page: "services"}}, nil) {
 			break // the browser has gone
 		}
 		if len(s.feeds.open) != 0 {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"isthmus.dev/isthmus/dashboard/internal/scope"
 )
 
 // working is a connection to a control plane that works for some time on each answer, and has nothing to tell.
@@ -43,12 +45,12 @@ func TestShare(t *testing.T) {
 			defer stop()
 			for i := range each {
 				go func() {
-					for range f.follow(ctx, []ask{{page: "metrics", query: fmt.Sprint("followed=", i)}}, nil) {
+					for range f.follow(ctx, []ask{{scope: scope.All(), page: "metrics", query: fmt.Sprint("followed=", i)}}, nil) {
 					}
 				}()
 				go func() {
 					for ctx.Err() == nil {
-						if _, err := f.present(ctx, ask{page: "metrics", query: fmt.Sprint("asked=", i)}); err != nil && ctx.Err() == nil {
+						if _, err := f.present(ctx, ask{scope: scope.All(), page: "metrics", query: fmt.Sprint("asked=", i)}); err != nil && ctx.Err() == nil {
 							t.Error(err)
 						}
 						time.Sleep(readEvery)
@@ -72,7 +74,7 @@ func TestShare(t *testing.T) {
 func TestManyAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFeeds(func(at time.Time) clients { return clientsOf(working{asked: &atomic.Int64{}}, at) })
-		ask := func(i int) ask { return ask{page: "metrics", query: fmt.Sprint("asked=", i)} }
+		ask := func(i int) ask { return ask{scope: scope.All(), page: "metrics", query: fmt.Sprint("asked=", i)} }
 		for i := range 10 * mostAsked {
 			if _, err := f.present(t.Context(), ask(i)); err != nil {
 				t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/dashboard/internal/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/asof"
 	"isthmus.dev/isthmus/mesh"
@@ -31,20 +32,33 @@ type clients struct {
 	config     adminrpc.ConfigClient
 	trust      adminrpc.TrustClient
 	finder     *finder
-	writes     bool // pages may change something
+	writes     bool                     // pages may change something
+	conn       grpc.ClientConnInterface // of the clients above
+	scope      scope.Scope              // what conn is limited to
 }
 
 // clientsOf ask about a time; zero: now.
 func clientsOf(conn grpc.ClientConnInterface, at time.Time) clients {
 	conn = asof.Conn(conn, at)
-	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false}
+	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false, conn, scope.All()}
+}
+
+// within returns clients that see only some namespaces.
+func (c clients) within(s scope.Scope) clients {
+	if s.IsAll() {
+		return c
+	}
+	out := clientsOf(scope.Conn(c.conn, s), time.Time{}) // with an empty search index of their own
+	out.writes, out.scope = c.writes, s
+	return out
 }
 
 // ask is a page, and what of it is looked at.
 type ask struct {
-	page, namespace, name string // of a trace its ID is in namespace
-	query                 string // encoded, in a fixed order
-	at                    int64  // the time that it is about, in seconds since 1970; 0: now
+	page, namespace, name string      // of a trace its ID is in namespace
+	query                 string      // encoded, in a fixed order
+	at                    int64       // the time that it is about, in seconds since 1970; 0: now
+	scope                 scope.Scope // the namespaces that it may show; set by findFor
 }
 
 // said is the query taken apart.

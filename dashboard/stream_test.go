@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/dashboard/internal/scope"
 )
 
 // reader reads server-sent events as a browser does.
@@ -209,7 +211,7 @@ func (silent) Invoke(context.Context, string, any, any, ...grpc.CallOption) erro
 func TestStill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun, places := time.Now(), []int{}
-		for place, e := range newFeeds(func(at time.Time) clients { return clientsOf(silent{}, at) }).follow(t.Context(), []ask{{page: "trust"}}, nil) {
+		for place, e := range newFeeds(func(at time.Time) clients { return clientsOf(silent{}, at) }).follow(t.Context(), []ask{{scope: scope.All(), page: "trust"}}, nil) {
 			if places = append(places, place); place < 0 {
 				break
 			}

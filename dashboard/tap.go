@@ -64,7 +64,7 @@ func (s *Server) tap(w http.ResponseWriter, r *http.Request) error {
 			return nil
 		case <-still.C:
 		case <-look.C:
-			if next.Traced = recent.found(ctx, s.feeds.clients(time.Time{}).mesh); len(next.Traced) == 0 {
+			if next.Traced = recent.found(ctx, s.feeds.clients(time.Time{}).within(viewerOf(r).View).mesh); len(next.Traced) == 0 {
 				continue
 			}
 		case <-tick.C:
@@ -93,7 +93,7 @@ func (s *Server) openTap(ctx context.Context, r *http.Request) (adminrpc.Mesh_Ta
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	return s.feeds.clients(time.Time{}).mesh.Tap(ctx, &admin.TapRequest{Filter: filter, Most: tap.DefaultMost})
+	return s.feeds.clients(time.Time{}).within(viewerOf(r).Tap).mesh.Tap(ctx, &admin.TapRequest{Filter: filter, Most: tap.DefaultMost})
 }
 
 func tapped(t view.Tapped) []byte {

@@ -28,6 +28,9 @@ func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) error {
 	if err := s.door.MayWrite(r); err != nil {
 		return err
 	}
+	if err := viewerOf(r).Write.Require(r.PathValue("namespace")); err != nil {
+		return err
+	}
 	var said routeChange
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, longestChange)).Decode(&said); err != nil {
 		return exit.Usagef("invalid request body: %v", err)
