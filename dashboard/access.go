@@ -10,6 +10,7 @@ type access func(viewer scope.Scope, a ask) (scope.Scope, error)
 // pageAccess declares how each page is filtered. A page that is missing here is denied to restricted viewers.
 var pageAccess = map[string]access{
 	"status":   filtered,
+	"members":  filtered,
 	"services": filtered,
 	"map":      filtered,
 	"matrix":   filtered,

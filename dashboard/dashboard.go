@@ -51,6 +51,8 @@ type Config struct {
 	Bearer string
 	// AllowWrites lets people change routes on the page, as whoever may use Admin can.
 	AllowWrites bool
+	// Target is the CLI flags that select this control plane, such as "--context", "east". Pages add them to the commands that they show.
+	Target []string
 	// Outside is where a proxy in front of it is reached.
 	Outside door.Outside
 	// AllowTap lets those who look see single calls as they happen, if the control plane does, too.
@@ -80,7 +82,7 @@ func New(c Config) *Server {
 		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
-			out.finder, out.writes = search, c.AllowWrites
+			out.finder, out.writes, out.target = search, c.AllowWrites, c.Target
 			return out
 		}),
 	}

@@ -17,6 +17,8 @@ type members struct {
 	Clusters []member `json:"clusters"` // sorted by name
 	// Rotation is the phase of the root CA rotation in progress, or empty.
 	Rotation string `json:"rotation"`
+	// Target is [Config.Target].
+	Target []string `json:"target"`
 }
 
 type member struct {
@@ -30,11 +32,11 @@ type member struct {
 func readMembers(ctx context.Context, c clients, _ ask) (any, error) {
 	list, err := c.federation.ListClusters(ctx, &admin.ListClustersRequest{})
 	if status.Code(err) == codes.FailedPrecondition { // the cluster has not joined a federation
-		return members{Clusters: []member{}}, nil
+		return members{Clusters: []member{}, Target: c.target}, nil
 	} else if err != nil {
 		return nil, err
 	}
-	out := members{Clusters: []member{}}
+	out := members{Clusters: []member{}, Target: c.target}
 	for _, m := range list.GetClusters() {
 		one := member{Name: m.GetName(), State: m.GetState(), Drained: m.GetDrained()}
 		if s := m.GetPulse().GetServices(); s != nil {
@@ -44,7 +46,7 @@ func readMembers(ctx context.Context, c clients, _ ask) (any, error) {
 	}
 	slices.SortFunc(out.Clusters, func(a, b member) int { return strings.Compare(a.Name, b.Name) })
 	// A failure here must not suppress the banner of a lost cluster. The Trust page shows the error.
-	if trust, err := c.trust.TrustStatus(ctx, &admin.TrustStatusRequest{}); err == nil && trust.GetRotation() != nil {
+	if trust, err := c.trust.TrustStatus(ctx, &admin.TrustStatusRequest{}); err == nil && trust.GetPhase() != "idle" {
 		out.Rotation = trust.GetPhase()
 	}
 	return out, nil

@@ -35,12 +35,13 @@ type clients struct {
 	writes     bool                     // pages may change something
 	conn       grpc.ClientConnInterface // of the clients above
 	scope      scope.Scope              // what conn is limited to
+	target     []string                 // see Config
 }
 
 // clientsOf ask about a time; zero: now.
 func clientsOf(conn grpc.ClientConnInterface, at time.Time) clients {
 	conn = asof.Conn(conn, at)
-	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false, conn, scope.All()}
+	return clients{adminrpc.NewFederationClient(conn), adminrpc.NewMeshClient(conn), adminrpc.NewConfigClient(conn), adminrpc.NewTrustClient(conn), &finder{}, false, conn, scope.All(), nil}
 }
 
 // within returns clients that see only some namespaces.
@@ -49,7 +50,7 @@ func (c clients) within(s scope.Scope) clients {
 		return c
 	}
 	out := clientsOf(scope.Conn(c.conn, s), time.Time{}) // with an empty search index of their own
-	out.writes, out.scope = c.writes, s
+	out.writes, out.scope, out.target = c.writes, s, c.target
 	return out
 }
 

@@ -31,7 +31,8 @@ func (s *Supervisor) newDashboard() error {
 		if err != nil {
 			return err
 		}
-		s.dashboard = dashboard.New(dashboard.Config{Admin: conn, AllowTap: true, AllowWrites: true, Log: s.Log})
+		target := []string{"--cluster", c.Name}
+		s.dashboard = dashboard.New(dashboard.Config{Admin: conn, AllowTap: true, AllowWrites: true, Target: target, Log: s.Log})
 	}
 	return nil
 }

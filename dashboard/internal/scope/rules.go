@@ -16,6 +16,7 @@ import (
 var methods = map[string]bool{
 	adminrpc.Federation_Status_FullMethodName:       true,
 	adminrpc.Federation_ListClusters_FullMethodName: true,
+	adminrpc.Trust_TrustStatus_FullMethodName:       true, // only the phase, for the banner
 	adminrpc.Config_Get_FullMethodName:              true,
 	adminrpc.Config_History_FullMethodName:          true,
 	adminrpc.Config_Analyze_FullMethodName:          true,
@@ -46,6 +47,8 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "StatusResponse": {plain: "cluster federation role region version drained_clusters"},
 	v1 + "Cluster":        {plain: "name role state region"},
 	v1 + "Catalogue":      {},
+
+	v1 + "TrustStatusResponse": {plain: "phase"},
 
 	v1 + "Object":        {plain: "api_version kind namespace name json status", keep: when(inNamespace[*admin.Object])},
 	v1 + "ApplyResponse": {plain: "outcomes"},

@@ -1,13 +1,13 @@
 import { signal } from '@preact/signals'
 import { useEffect } from 'preact/hooks'
 import { follow } from './feed'
-import { Link } from './parts'
+import { Link, target } from './parts'
 import { route } from './route'
 import { known, t, type Key } from './text'
 
 // The member clusters, as every page shows them: one name for each state, one colour for each cluster.
 
-export interface Members { clusters: { name: string; state: string; drained: boolean; services: number | null }[]; rotation: string }
+export interface Members { clusters: { name: string; state: string; drained: boolean; services: number | null }[]; rotation: string; target: string[] | null }
 
 /** members is null until the first response. Banners keeps it current. */
 export const members = signal<Members | null>(null)
@@ -46,7 +46,7 @@ export function Banners() {
   const { at } = route.value.query
   useEffect(() => {
     const [feed, stop] = follow('members')
-    const unsubscribe = feed.subscribe(({ data }) => { if (data) members.value = data })
+    const unsubscribe = feed.subscribe(({ data }) => { if (data) [members.value, target.value] = [data, data.target ?? []] })
     return () => { unsubscribe(); stop() }
   }, [at])
   const { clusters = [], rotation = '' } = members.value ?? {}

@@ -4,6 +4,7 @@ import type { Health } from './data'
 import type { Route } from './address'
 import { command } from './moment'
 import { address, go, route } from './route'
+import { targeted } from './rows'
 import { known, t } from './text'
 
 // Small pieces that all pages use.
@@ -33,9 +34,12 @@ export function Link({ to, children, ...rest }: { to: Partial<Route>; children: 
 
 const copied = signal('')
 
+/** target is the flags that select this dashboard's control plane. */
+export const target = signal<string[]>([])
+
 /** Command shows what says the same on the command line. */
 export function Command({ text: of, label }: { text: string; label?: string }) {
-  const text = command(of, route.value.query['at'])
+  const text = targeted(command(of, route.value.query['at']), target.value)
   const copy = async () => {
     await navigator.clipboard.writeText(text)
     copied.value = text

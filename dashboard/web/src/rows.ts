@@ -56,3 +56,6 @@ export function visible(count: number, height: number, scrolled: number, room: n
 export function shell(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : "'" + word.replaceAll("'", "'\\''") + "'"
 }
+
+/** targeted adds the flags that select a control plane to a command that needs one. */
+export const targeted = (command: string, flags: string[]) => command.replace(/^isthmus (?!demo |--)/, () => ['isthmus', ...flags.map(shell), ''].join(' '))

@@ -30,7 +30,7 @@ export async function graph(page: Page, origin: string) {
   await page.reload()
   await drawn(page, /→ shop\/ledger · west/)
   assert.equal(await page.locator('.stage [role=option]', { hasText: 'ratings' }).count(), 0, 'the focus does not narrow the graph')
-  assert.match(await page.locator('.command code').last().innerText(), /^isthmus edges ledger -n shop --hops 1 --by-service/)
+  assert.match(await page.locator('.command code').last().innerText(), /^isthmus --cluster east edges ledger -n shop --hops 1 --by-service/)
   seen('the graph follows a request from the ingress gateway through three clusters, and can be focused')
 }
 

@@ -3,6 +3,7 @@ import { apply } from '../change'
 import type { Cluster, Pages, Road } from '../data'
 import { stylesOf } from '../chart/series'
 import { svg } from '../pen'
+import { targeted } from '../rows'
 import { cells } from './cells'
 import { reshape } from './flow'
 import { place, type Shape } from './layout'
@@ -103,6 +104,12 @@ describe('the service graph', () => {
 
 test('a cluster has the same style in every chart', () => {
   expect([stylesOf([0, 1, 2], 3), stylesOf([2, -1], 3), stylesOf([-1, -1], 3)]).toEqual([[0, 1, 2], [2, 3], [0, 1]])
+})
+
+test('a copied command selects the control plane of the dashboard', () => {
+  expect(targeted('isthmus check', ['--context', 'my prod'])).toBe("isthmus --context 'my prod' check")
+  for (const same of ['isthmus demo dashboard', 'kubectl get pods']) expect(targeted(same, ['--cluster', 'east'])).toBe(same)
+  expect(targeted('isthmus check', [])).toBe('isthmus check')
 })
 
 test('a matrix has a colour for each pair', () => {

@@ -16,7 +16,7 @@ export function TrustPage({ data }: { data: Trust }) {
     { key: 'acked', title: t('trusting'), number: true, value: (c) => c.proxies && c.proxies.acked, cell: (c) => <Part of={c.proxies?.acked} all={c.proxies?.total} /> },
     { key: 'renewed', title: t('renewed'), number: true, value: (c) => c.proxies && c.proxies.reissued, cell: (c) => <Part of={c.proxies?.reissued} all={c.proxies?.total} /> },
     { key: 'away', title: t('away'), number: true, value: (c) => c.proxies && c.proxies.away, cell: (c) => <span class={c.proxies?.away ? 'bad' : ''}>{whole(c.proxies?.away, l)}</span> },
-    { key: 'root', title: t('root'), minor: true, value: (c) => c.root, cell: (c) => <code>{c.root}</code> },
+    { key: 'root', title: t('root'), minor: true, value: (c) => c.root, cell: (c) => <code class="whole">{c.root}</code> },
     { key: 'leaf', title: t('leaf'), minor: true, value: (c) => c.leafEnds, cell: (c) => moment(c.leafEnds, l) },
     { key: 'ca', title: t('caEnds'), minor: true, value: (c) => c.caEnds, cell: (c) => moment(c.caEnds, l) },
     { key: 'reported', title: t('age'), number: true, minor: true, value: (c) => c.reportedSeconds, cell: (c) => duration(c.reportedSeconds, l) },
