@@ -145,6 +145,13 @@ spec:
 			map[string]int{"east": 100}, map[explain.Name]string{explain.Listener: "10.0.0.3:7000 is a workload's IP address"}},
 		{"another port there is none of the service's", kubernetes(), explain.Call{Host: "db", Port: 7001}, explain.Forwarded,
 			map[string]int{"": 100}, map[explain.Name]string{explain.Listener: "10.0.0.3:7001 is not a virtual IP"}},
+		{"a server without a sidecar is reached in plaintext", append(kubernetes(), mesh.SetWorkload{Workload: &mesh.Workload{
+			Name: mesh.WorkloadName{Namespace: "shop", Name: "bare-1"}, Bare: true, Ready: true, Address: netip.MustParseAddr("10.0.0.77"),
+			Labels: map[string]string{"app": "bare"},
+		}}, mesh.SetObject{Name: object("Service", "bare"), Value: &mesh.Service{
+			Name: name("bare"), Selector: map[string]string{"app": "bare"}, Address: netip.MustParseAddr("10.96.0.8"),
+			Ports: []mesh.Port{{Name: "http", Number: 80, TargetPort: 8080, Protocol: mesh.HTTP}},
+		}}), explain.Call{Host: "bare"}, explain.Forwarded, map[string]int{"east": 100}, map[explain.Name]string{explain.Peer: "plaintext"}},
 		{"another account calls", nil, explain.Call{Host: "ratings", Account: "other"}, explain.Forwarded,
 			map[string]int{"east eu-a": 100}, map[explain.Name]string{explain.Identity: "sa/other"}},
 	}

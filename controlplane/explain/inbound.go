@@ -107,6 +107,9 @@ func (q *question) ask(p picked, protected bool) (ruling, error) {
 
 // enter evaluates the inbound listener of a workload for a caller.
 func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
+	if w.Bare {
+		return ruling{allowed: true, reason: "the server has no sidecar, so no policy applies"}, nil
+	}
 	state, _ := m.Plan.For(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: w.Name.Namespace, Instance: w.Name.Name}, build.Own{})
 	l, ok, err := resource[*listenerv3.Listener](state, xds.ListenerType, mesh.InboundListener)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
+	rawbufferv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/raw_buffer/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
 	"isthmus.dev/isthmus/mesh"
@@ -129,7 +130,7 @@ func upstreamTLS(p picked) (*tlsv3.UpstreamTlsContext, error) {
 			break
 		}
 	}
-	if socket == nil {
+	if socket == nil || socket.GetTypedConfig().MessageIs(&rawbufferv3.RawBuffer{}) {
 		return nil, nil
 	}
 	return decode[*tlsv3.UpstreamTlsContext](socket.GetTypedConfig())
