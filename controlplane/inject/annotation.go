@@ -70,6 +70,10 @@ func sidecarProbes(annotations map[string]string) (startup, readiness *corev1.Pr
 // templatesAnnotation selects Istio's injection templates.
 const templatesAnnotation = "inject.istio.io/templates"
 
+// statusAnnotation tells Kiali that a pod is in the mesh. The sidecar is listed under "containers", because Kiali recognizes an
+// init container only by the name istio-proxy.
+const statusAnnotation, sidecarStatus = "sidecar.istio.io/status", `{"containers":["` + mesh.SidecarContainer + `"]}`
+
 // supported lists the Istio annotations that the injector applies to a sidecar.
 var supported = []string{
 	istioInject, proxyConfig, logLevel, agentLogLevel, rewriteProbers, mergeMetrics, userVolume, userVolumeMount,
@@ -80,7 +84,7 @@ var supported = []string{
 // implied are the annotation values that ask for what Isthmus always does.
 var implied = map[string]string{
 	"sidecar.istio.io/nativeSidecar": "true", "sidecar.istio.io/interceptionMode": "REDIRECT", "status.sidecar.istio.io/port": strconv.Itoa(metricsPort),
-	templatesAnnotation: "sidecar", ambientRedirection: "disabled",
+	templatesAnnotation: "sidecar", ambientRedirection: "disabled", statusAnnotation: sidecarStatus,
 }
 
 // warnOfAnnotations names the pod's Istio annotations that are not among applied, and so have no effect.

@@ -100,6 +100,7 @@ func (c Config) add(r Request) (Decision, error) {
 	p.prepend(initContainersPath, len(pod.Spec.InitContainers) == 0, redirect, sidecar)
 	p.prepend("/spec/volumes", len(pod.Spec.Volumes) == 0, added...)
 	p.addPullSecrets(c)
+	p.annotate(statusAnnotation, sidecarStatus)
 	return Decision{Patch: p.operations, Injected: true, Warnings: p.warnings}, nil
 }
 

@@ -106,6 +106,9 @@ func (p *patch) withdraw(sidecar *corev1.Container, probes map[string]Probe) err
 		removeFunc(p, at+"/volumeMounts", c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == apiVolume })
 	}
 	p.unmergeMetrics(sidecar.Args)
+	if p.pod.Annotations[statusAnnotation] == sidecarStatus { // Istio replaces it with its own
+		p.unannotate(statusAnnotation)
+	}
 	removeFunc(p, initContainersPath, p.pod.Spec.InitContainers, isInjected)
 	removeFunc(p, "/spec/volumes", p.pod.Spec.Volumes, func(v corev1.Volume) bool {
 		return slices.ContainsFunc(volumes(true), func(own any) bool { return own.(corev1.Volume).Name == v.Name })

@@ -85,14 +85,21 @@ func (q *Query) matches(s *Summary, spans []traffic.Span) bool {
 	})
 }
 
+// clusterTag is Istio's tag for the cluster that reported a span. Kiali adds it to every search, with the value unnamedCluster
+// if it does not know its cluster's name.
+const clusterTag, unnamedCluster = "istio.cluster_id", "Kubernetes"
+
 // tagged tells whether a span has all attributes that are asked for.
 func (q *Query) tagged(s *traffic.Span) bool {
 	if len(q.Tags) == 0 {
 		return true
 	}
 	found := 0
+	if cluster, asked := q.Tags[clusterTag]; asked && (cluster == string(s.Self().Cluster) || cluster == unnamedCluster) {
+		found++
+	}
 	for _, a := range s.Attributes() {
-		if value, asked := q.Tags[a.Name]; asked && value == a.Value {
+		if value, asked := q.Tags[a.Name]; asked && value == a.Value && a.Name != clusterTag {
 			found++
 		}
 	}

@@ -133,6 +133,7 @@ var portTables = []struct {
 		{"isthmus.dev/import", "ServiceImport, Service, EndpointSlice", "Marks the objects that the control plane writes for an imported service. The value is the import's name."},
 		{"isthmus.dev/serves-proxies", "control plane pods", "Selects the pods of the Services `isthmus-controlplane` and `isthmus-machines`."},
 		{"isthmus.dev/injection-skipped", "Pod", "Why the webhook added no sidecar to a selected pod. A pod that opts out by a label does not reach the webhook."},
+		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},
 		{"isthmus.dev/injection-warnings", "Pod", "The webhook's warnings, such as annotations that have no effect."},
 		{"app.kubernetes.io/component", "the chart's objects", "Selects control plane, gateway and edge proxy pods."},
 		{"app.kubernetes.io/managed-by", "CRDs, ConfigMaps", "Marks objects that Isthmus created."},

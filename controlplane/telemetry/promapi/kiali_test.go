@@ -94,6 +94,8 @@ func TestKiali(t *testing.T) {
 	for path, want := range map[string]string{
 		"/api/v1/query_range?step=15&query=" + url.QueryEscape(`histogram_quantile(0.99, sum(rate(istio_request_duration_milliseconds_bucket{reporter="source",source_workload="web-v1"}[60s])) by (le,reporter))`) +
 			fmt.Sprintf("&start=%d&end=%d", now.Add(-time.Minute).Unix(), now.Unix()): `"metric":{"reporter":"source"},"values":[[`,
+		"/-/healthy":                    "",
+		"/":                             ";", // its search for Jaeger's version panics on a page without one
 		"/api/v1/label/__name__/values": `"istio_requests_total"`,
 		"/api/v1/status/buildinfo":      `"version":"`,
 	} {

@@ -84,6 +84,9 @@ func HandlerAt(queries *telemetry.Queries, own prometheus.Gatherer, log *slog.Lo
 	mux.Handle("GET /api/v1/status/buildinfo", s.answer(func(context.Context, *form) (any, error) {
 		return map[string]string{"version": prometheusVersion, "revision": version.String()}, nil
 	}))
+	for _, probe := range []string{"/-/healthy", "/-/ready"} {
+		mux.HandleFunc("GET "+probe, func(http.ResponseWriter, *http.Request) {})
+	}
 	mux.HandleFunc("GET /federate", s.federate)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; form-action 'self'")
@@ -95,10 +98,10 @@ func HandlerAt(queries *telemetry.Queries, own prometheus.Gatherer, log *slog.Lo
 	return mux
 }
 
-// index is for people who look here with a browser.
+// index is for people who look here with a browser. It must contain a semicolon, or Kiali panics while it looks for Jaeger's version.
 const index = `<!doctype html><meta charset="utf-8"><title>Isthmus: metrics</title><h1>Mesh metrics</h1>
 <form action="api/v1/query"><input name="query" size="80" value="sum by (source_cluster, destination_service) (rate(istio_requests_total[1m]))"> <button>Query</button></form>
-<p>This address serves the Prometheus query API. Use it as a data source in Grafana or Kiali. <a href="api/v1/label/__name__/values">Metric names</a>, <a href="metrics">control plane metrics</a>.</p>
+<p>This address serves the Prometheus query API; use it as a data source in Grafana or Kiali. <a href="api/v1/label/__name__/values">Metric names</a>, <a href="metrics">control plane metrics</a>.</p>
 `
 
 // prometheusVersion is the release whose API this is: askers look at it to know what they may ask.

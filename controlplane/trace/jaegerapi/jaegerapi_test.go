@@ -47,6 +47,10 @@ func TestAnswers(t *testing.T) {
 		{"/api/operations?service=reviews.shop", 200, `[{"name":"GET reviews.shop.svc.cluster.local","spanKind":"server"}]`},
 		{"/api/traces?service=web.shop&start=999999&end=1000001&minDuration=1ms&limit=5&tags=%7B%22error%22%3A%22true%22%7D", 200, `"traceID":"` + id},
 		{"/api/traces?service=web.shop&tags=%7B%22http.response.status_code%22%3A%22200%22%7D", 200, `[]`},
+		// Kiali adds its cluster's name to every search, or "Kubernetes" if it has none.
+		{"/api/traces?service=web.shop&tags=%7B%22istio.cluster_id%22%3A%22east%22%7D", 200, `"traceID":"` + id},
+		{"/api/traces?service=web.shop&tags=%7B%22istio.cluster_id%22%3A%22Kubernetes%22%7D", 200, `"traceID":"` + id},
+		{"/api/traces?service=web.shop&tags=%7B%22istio.cluster_id%22%3A%22west%22%7D", 200, `[]`},
 		{"/api/traces?service=web.shop&minDuration=1s", 200, `[]`},
 		{"/api/traces/1", 200, `"references":[{"refType":"CHILD_OF","traceID":"` + id + `","spanID":"0000000000000001"}]`},
 		{"/api/traces/1", 200, `"warnings":["cluster north did not return its spans"]`},
