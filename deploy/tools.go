@@ -85,18 +85,26 @@ providers:
 }
 
 // kiali is the part of its configuration about others: https://kiali.io/docs/configuration/kialis.kiali.io/. There is no istiod to ask.
+// Kiali therefore needs the cluster's name, by which it matches metrics and traces with its workloads. Its version check
+// expects Jaeger's web page, and control planes up to 0.3.0 lack the /-/healthy that it waits for by default.
 func kiali(s Source, _ string) ([]File, error) {
+	cluster := ""
+	if s.Cluster != "" {
+		cluster = fmt.Sprintf("kubernetes_config:\n  cluster_name: %q\n", s.Cluster)
+	}
 	return []File{{"kiali.yaml", fmt.Sprintf(`external_services:
   istio:
     istio_api_enabled: false
   prometheus:
     url: %[1]q
+    health_check_url: %[2]q
   tracing:
     enabled: true
     provider: jaeger
     internal_url: %[1]q
     use_grpc: false
-`, s.URL)}}, nil
+    disable_version_check: true
+%[3]s`, s.URL, s.URL.JoinPath("api/v1/status/buildinfo"), cluster)}}, nil
 }
 
 // prometheus reads what this cluster has counted of calls, and its control plane's own page. Both come to have the labels that they

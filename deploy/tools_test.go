@@ -42,14 +42,21 @@ func TestTools(t *testing.T) {
 			Istio struct {
 				IstioAPIEnabled bool `yaml:"istio_api_enabled"`
 			}
-			Prometheus struct{ URL string }
-			Tracing    struct {
-				Enabled     bool
-				Provider    string
-				InternalURL string `yaml:"internal_url"`
-				UseGRPC     bool   `yaml:"use_grpc"`
+			Prometheus struct {
+				URL            string
+				HealthCheckURL string `yaml:"health_check_url"`
+			}
+			Tracing struct {
+				Enabled        bool
+				Provider       string
+				InternalURL    string `yaml:"internal_url"`
+				UseGRPC        bool   `yaml:"use_grpc"`
+				NoVersionCheck bool   `yaml:"disable_version_check"`
 			}
 		} `yaml:"external_services"`
+		Kubernetes struct {
+			ClusterName string `yaml:"cluster_name"`
+		} `yaml:"kubernetes_config"`
 	}
 	forms := map[string]any{"datasources/isthmus.yaml": &grafanaSources{}, "dashboards/isthmus.yaml": &grafanaProviders{}, "kiali.yaml": &kialiConfig{}}
 	folder, read := t.TempDir(), 0

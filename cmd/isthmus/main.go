@@ -40,7 +40,9 @@ func run() int {
 // cliConfig connects the command line to the process and to the commands of other packages.
 func cliConfig() root.Config {
 	return root.Config{
-		Config:    cli.Config{In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket},
+		Config: cli.Config{
+			In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket, CurrentContext: kubelist.CurrentContext,
+		},
 		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster},
 		Platform: func(at cli.Kubernetes) (client.Platform, error) {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})

@@ -47,7 +47,7 @@ func invalidValues(err error) error {
 			}
 			continue
 		}
-		problems = append(problems, key+": "+problem)
+		problems = append(problems, key+": "+strings.TrimSuffix(problem, ", <nil>"))
 	}
 	slices.Sort(problems)
 	if len(problems) == 0 {

@@ -6,7 +6,7 @@
 #   @schema {...}   JSON Schema keywords, in addition to those that follow from the default and the key's name.
 #   @optional       null removes the value. For other keys, null means the default.
 
-# The platform whose settings replace the chart's defaults; see [Profiles](#profiles). Your own values take precedence.
+# The platform, or `demo`, whose settings replace the chart's defaults; see [Profiles](#profiles). Your own values take precedence.
 profile: ""
 
 # The DNS domain of the cluster's Services, as the kubelet's `clusterDomain` sets it. See [Cluster domain](../operations/platforms.md#cluster-domain).
@@ -48,10 +48,12 @@ crds:
 federation:
   # The DNS name of the federation to create, such as `mesh.example.com`. With `joinTokenSecret` it creates none, and the token must match it.
   # @schema {pattern: "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+)?$"}
-  name: ""
+  # @default ""
+  name:
   # The name of this cluster, a DNS label. With `joinTokenSecret` it is optional, and the token must match it.
   # @schema {pattern: "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$"}
-  cluster: ""
+  # @default ""
+  cluster:
   # The region of this cluster, which determines the failover order.
   region: ""
   # The name of a Secret in isthmus-system whose key `token` holds a join token. You can create or replace the Secret after the installation.
@@ -437,7 +439,8 @@ edge:
 # The ingress gateway, with the Service isthmus-ingressgateway. Gateways select it with `istio: ingressgateway`.
 ingress:
   # Install it.
-  enabled: false
+  # @default false
+  enabled:
   # The number of pods. It is ignored if `autoscaling.enabled` is true.
   # @optional
   replicas: 2

@@ -17,6 +17,7 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/tools/portforward"
 	"k8s.io/client-go/transport/spdy"
 	"k8s.io/streaming/pkg/httpstream"
@@ -58,9 +59,9 @@ func (c *Client) dialLeader(ctx context.Context, port int) (net.Conn, error) {
 			return nil, err
 		}
 		if name != "" {
-			return c.dialPod(ctx, name, port)
+			return c.DialPod(ctx, mesh.SystemNamespace, name, port)
 		}
-		if errors.Is(why, errNotInstalled) || time.Now().After(late) {
+		if errors.As(why, new(absence)) || time.Now().After(late) {
 			return nil, why
 		}
 		select {
@@ -71,7 +72,16 @@ func (c *Client) dialLeader(ctx context.Context, port int) (net.Conn, error) {
 	}
 }
 
-var errNotInstalled = errors.New("it is not installed")
+// An absence is a reason why there is no control plane that waiting does not change.
+type absence string
+
+func (a absence) Error() string { return string(a) }
+
+const (
+	errNotInstalled absence = "it is not installed"
+	errScaledToZero absence = "its Deployment is scaled to 0"
+	errNoPods       absence = "it has no pods" // and the user cannot read its Deployment
+)
 
 // controlPlanes are the pods of the control plane.
 func (c *Client) controlPlanes(ctx context.Context) ([]corev1.Pod, error) {
@@ -93,11 +103,23 @@ func (c *Client) leader(ctx context.Context) (name string, why, err error) {
 		return hint.Code(fmt.Errorf("no control plane is ready in namespace %s at %s: "+format, append([]any{mesh.SystemNamespace, c.connection.Host}, args...)...), "unreachable")
 	}
 	if len(pods) == 0 {
-		if deployment, _ := c.live(ctx, controlPlaneDeployment().object()); deployment != nil && replicaFailure(deployment) != "" {
-			refusal := replicaFailure(deployment)
+		deployment, err := c.live(ctx, controlPlaneDeployment().object())
+		if err != nil {
+			fix := "check that it is installed and not scaled to 0: kubectl -n " + mesh.SystemNamespace + " get deployments"
+			return "", hint.Wrap(none("%w", errNoPods), fix), nil
+		}
+		if deployment == nil {
+			return "", hint.Wrap(none("%w", errNotInstalled), "install it: isthmus install --context NAME"), nil
+		}
+		if replicas, set, _ := unstructured.NestedInt64(deployment.Object, "spec", "replicas"); set && replicas == 0 {
+			fix := fmt.Sprintf("start it: kubectl -n %s scale deployment %s --replicas=2", mesh.SystemNamespace, deployment.GetName())
+			return "", hint.Wrap(none("%w", errScaledToZero), fix), nil
+		}
+		if refusal := replicaFailure(deployment); refusal != "" {
 			return "", hint.Wrap(none("its pods are rejected: %s", refusal), refusalHint(refusal, mesh.SystemNamespace)), nil
 		}
-		return "", hint.Wrap(none("%w", errNotInstalled), "install it: isthmus install --context NAME"), nil
+		fix := "for details, run kubectl -n " + mesh.SystemNamespace + " describe deployments"
+		return "", hint.Wrap(none("its Deployment has no pods yet"), fix), nil
 	}
 	var slice discoveryv1.EndpointSlice
 	err = c.endpointSlice("GET", leaderSlice(leaseName)).Do(ctx).Into(&slice)
@@ -172,9 +194,10 @@ func (c *Client) forwardingDialer(at *url.URL) (httpstream.Dialer, error) {
 	}), nil
 }
 
-func (c *Client) dialPod(ctx context.Context, name string, port int) (net.Conn, error) {
+// DialPod connects to a port of a pod through the API server, as kubectl port-forward does.
+func (c *Client) DialPod(ctx context.Context, namespace, name string, port int) (net.Conn, error) {
 	doing := "forward a port to pod " + name
-	at := c.core().Post().Namespace(mesh.SystemNamespace).Resource("pods").Name(name).SubResource("portforward").URL()
+	at := c.core().Post().Namespace(namespace).Resource("pods").Name(name).SubResource("portforward").URL()
 	dialer, err := c.forwardingDialer(at)
 	if err != nil {
 		return nil, explain(err, c.connection.Host, doing)

@@ -71,6 +71,20 @@ func TestCommandsExplainRejectedControlPlane(t *testing.T) {
 	}
 }
 
+func TestCommandsTellScaledDownFromNotInstalled(t *testing.T) {
+	const deployment = "apps/v1 Deployment isthmus-system/isthmus-controlplane "
+	for object, want := range map[string]string{
+		deployment + "spec: {replicas: 0}":      "scaled to 0",
+		deployment + "spec: {replicas: 2}":      "no pods yet",
+		"apps/v1 Deployment isthmus-system/gw ": "not installed",
+	} {
+		_, c := newInstallServer(t, documentsOf(object))
+		if _, why, err := c.leader(t.Context()); err != nil || !strings.Contains(fmt.Sprint(why), want) {
+			t.Errorf("%s: got %v, %v; want %q", object, why, err, want)
+		}
+	}
+}
+
 func TestPortForwardFallsBackToSPDY(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodPost { // a role with only create pods/portforward
@@ -89,7 +103,7 @@ func TestPortForwardFallsBackToSPDY(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := c.dialPod(t.Context(), "leader", AdminPort)
+	conn, err := c.DialPod(t.Context(), "isthmus-system", "leader", AdminPort)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,6 +35,8 @@ type Config struct {
 	DefaultSocket string
 	// Tunnel opens the Kubernetes cluster that --context and --kubeconfig select.
 	Tunnel func(Kubernetes) (Tunnel, error)
+	// CurrentContext returns the kubeconfig's current context, or "". If it is nil, as in tests, no command falls back to one.
+	CurrentContext func() string
 }
 
 // Globals are the flags every command has, and the streams it may use. The values are set when a command runs.
@@ -55,6 +58,9 @@ type Globals struct {
 	config      Config
 	format      string
 	interrupted <-chan struct{} // closed by the first signal
+
+	dirByFlag      bool
+	defaultContext func() string // evaluated once, at its first use
 }
 
 // Run runs the command line and returns the exit code; it has then printed the error, if any. ctx is cancelled by the
@@ -149,7 +155,7 @@ func (g *Globals) addFlags(root *cobra.Command) {
 	flags.StringVar(&g.Dir, "dir", "", "demo directory (env ISTHMUS_DEMO_DIR; default: in the user's state directory)")
 	flags.StringVar(&g.Admin, "admin", "", "path of a control plane's admin socket (env ISTHMUS_ADMIN)")
 	flags.StringVar(&g.Credential, "credential", "", "credential file of a control plane on another machine (env ISTHMUS_CREDENTIAL)")
-	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use")
+	flags.StringVar(&g.Kubernetes.Context, "context", "", "kubeconfig context of the Kubernetes cluster to use (default: the current one)")
 	flags.StringVar(&g.Kubernetes.Kubeconfig, "kubeconfig", "", "kubeconfig file (default: KUBECONFIG, else ~/.kube/config)")
 	Must(root.MarkPersistentFlagFilename("kubeconfig"))
 	flags.StringVarP(&g.Namespace, "namespace", "n", "", "namespace to use")
@@ -190,13 +196,16 @@ func (g *Globals) Complete() error {
 	}
 	g.Printer.Format = format
 	g.Printer.Color = output.WantsColor(g.Printer.Out, g.Env)
+	if g.defaultContext == nil {
+		g.dirByFlag, g.defaultContext = g.Dir != "", sync.OnceValue(g.findDefaultContext)
+	}
 	if g.Dir == "" {
 		g.Dir = g.Env("ISTHMUS_DEMO_DIR")
 	}
 	if g.Timeout <= 0 {
 		return exit.Usagef("--timeout %v must be positive", g.Timeout)
 	}
-	if g.Credential != "" && (g.Admin != "" || g.Cluster != "" || g.InKubernetes()) {
+	if g.Credential != "" && (g.Admin != "" || g.Cluster != "" || g.KubernetesByFlag()) {
 		return exit.Usagef("--credential cannot be combined with --context, --kubeconfig, --admin or --cluster")
 	}
 	if g.AllNamespaces && g.Namespace != "" {

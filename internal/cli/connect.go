@@ -38,10 +38,20 @@ type Tunnel struct {
 	DialAdmin, DialMetrics func(context.Context) (net.Conn, error)
 	// Options apply to the gRPC connection to the admin API.
 	Options []grpc.DialOption
+	// Object returns an object of the cluster as decoded JSON, or nil if it does not exist.
+	Object func(ctx context.Context, apiVersion, kind, namespace, name string) (map[string]any, error)
+	Pods   Pods
 }
 
-// InKubernetes tells whether the flags name a cluster of Kubernetes.
-func (g *Globals) InKubernetes() bool { return g.Kubernetes != Kubernetes{} }
+// Pods reaches other pods through the API server.
+type Pods interface {
+	// FindPod returns a ready pod of an application that declares the port, or an empty name. An empty namespace means any.
+	FindPod(ctx context.Context, namespace, app string, port int) (foundIn, name string, err error)
+	DialPod(ctx context.Context, namespace, name string, port int) (net.Conn, error)
+}
+
+// InKubernetes reports whether the command uses a Kubernetes cluster: by its flags, or as the [Globals.DefaultContext].
+func (g *Globals) InKubernetes() bool { return g.KubernetesByFlag() || g.DefaultContext() != "" }
 
 // Connect opens a connection to the admin API of the control plane that the flags name. It fails at once, with a hint,
 // when nothing listens there.
@@ -78,7 +88,7 @@ func (g *Globals) dialer() (Tunnel, error) {
 		if g.Admin != "" || g.Cluster != "" {
 			return Tunnel{}, exit.Usagef("--context and --kubeconfig cannot be combined with --admin or --cluster")
 		}
-		return g.config.Tunnel(g.Kubernetes)
+		return g.OpenKubernetes()
 	}
 	if file := g.CredentialFile(); file != "" {
 		return remoteTunnel(file), nil
@@ -96,7 +106,7 @@ func (g *Globals) dialer() (Tunnel, error) {
 // CredentialFile returns the admin credential that selects a remote control plane, or "". Every flag that selects a
 // cluster takes precedence over ISTHMUS_CREDENTIAL, and that over the other variables.
 func (g *Globals) CredentialFile() string {
-	if g.Credential != "" || g.Admin != "" || g.Cluster != "" || g.InKubernetes() {
+	if g.Credential != "" || g.Admin != "" || g.Cluster != "" || g.KubernetesByFlag() {
 		return g.Credential
 	}
 	return g.Env("ISTHMUS_CREDENTIAL")
@@ -144,8 +154,12 @@ func (g *Globals) AdminSocket() (string, error) {
 	if _, err := os.Stat(g.config.DefaultSocket); err == nil {
 		return g.config.DefaultSocket, nil
 	}
-	return "", hint.Wrap(exit.Usagef("no cluster selected, and %s does not exist", g.config.DefaultSocket),
-		"select one with --context (Kubernetes), --credential (another machine), --cluster (demo: east, west, north) or --admin (a control plane's socket)")
+	fix := "select one with --context (Kubernetes), --credential (another machine), --cluster (demo: east, west, north) " +
+		"or --admin (a control plane's socket)"
+	if g.meansDemo() {
+		fix += "; with a demo, the current kubeconfig context is not used"
+	}
+	return "", hint.Wrap(exit.Usagef("no cluster selected, and %s does not exist", g.config.DefaultSocket), fix)
 }
 
 // Selected returns the demo cluster or the admin socket that the flags or the environment name, with the precedence of

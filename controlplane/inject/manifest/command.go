@@ -12,7 +12,6 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/inject"
-	"isthmus.dev/isthmus/deploy/chart"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -24,7 +23,7 @@ func Command(g *cli.Globals) *cobra.Command {
 	var selected cli.Files
 	var values, set []string
 	c := &cobra.Command{
-		Use:   "inject -f FILE...",
+		Use:   "inject (FILE... | -)",
 		Short: "Add the sidecar to the pods in a manifest",
 		Long: `Print a manifest with the sidecar added to each Pod, Deployment, StatefulSet, DaemonSet, ReplicaSet, Job and CronJob, including those
 in a List. Other objects, and pods with another mesh's proxy, are printed unchanged. No pod gets a second sidecar.
@@ -33,23 +32,27 @@ Istio annotations that have no effect produce a warning on standard error.
 Use it to review or commit the injected manifest. The webhook injects the same sidecar automatically in namespaces labelled
 isthmus.dev/inject=enabled.
 
-The command does not contact a cluster. Pass the Helm values that you installed with, because they select the sidecar image.`,
-		Example: "  isthmus inject -f app.yaml | kubectl apply -f -\n  kubectl get deployment web -o yaml | isthmus inject -f - --values values.yaml",
+The sidecar's image and settings come from the control plane in the Kubernetes cluster. With --values or --set they come from
+those Helm values, and the command contacts no cluster.`,
+		Example: "  kubectl get deploy -o yaml | isthmus inject - | kubectl apply -f -\n  isthmus inject -f app.yaml --values values.yaml",
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(selected.Paths) == 0 {
-				return exit.Usagef("-f FILE is required; use -f - for standard input")
+			if len(selected.Paths)+len(args) == 0 {
+				return exit.Usagef("a file is required; use - for standard input")
 			}
 			files, err := selected.Read(c, g, args, config.MaxInputBytes)
 			if err != nil {
 				return err
 			}
-			rendered, err := chart.Rendered(values, set)
+			rendered, err := controlPlaneManifest(c.Context(), g, values, set)
 			if err != nil {
 				return err
 			}
 			sidecar, err := sidecarOf(rendered)
 			if err != nil {
 				return err
+			}
+			if len(values)+len(set) > 0 && strings.HasPrefix(sidecar.Image, "isthmus.dev/") {
+				g.Printer.Progressf("warning: the image %s is not published; set image.registry", sidecar.Image)
 			}
 			return injectFiles(&g.Printer, files, sidecar)
 		},

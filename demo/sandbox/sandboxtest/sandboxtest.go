@@ -19,6 +19,7 @@ const insideEnv = "ISTHMUS_TEST_INSIDE"
 
 // Main is a TestMain. A system that does not allow the tree fails the tests.
 func Main(m *testing.M) {
+	_ = os.Setenv("KUBECONFIG", os.DevNull) // isthmus would fall back to the developer's current context
 	if os.Getenv(insideEnv) != "" {
 		os.Exit(inside(m))
 	}

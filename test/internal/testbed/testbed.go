@@ -31,6 +31,7 @@ const (
 
 // Main runs the application or the client and exits, if the process was started as one. Otherwise it returns.
 func Main() {
+	_ = os.Setenv("KUBECONFIG", os.DevNull) // isthmus would fall back to the developer's current context
 	var err error
 	switch name, config := os.Getenv(serverEnv), os.Getenv(clientEnv); {
 	case name != "":

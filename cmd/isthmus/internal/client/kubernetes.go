@@ -15,6 +15,7 @@ import (
 
 // Platform is a cluster of Kubernetes, with the rights of who runs the command.
 type Platform interface {
+	cli.Pods
 	// DialAdmin connects to the admin API of the cluster's control plane.
 	DialAdmin(context.Context) (net.Conn, error)
 	// DialMetrics connects to where it answers as Prometheus and Jaeger do.
@@ -76,7 +77,9 @@ func (open Opener) Tunnel(at cli.Kubernetes) (cli.Tunnel, error) {
 		return cli.Tunnel{}, err
 	}
 	options := []grpc.DialOption{adminrpc.TakingOver(platform.Write), identifying(platform)}
-	return cli.Tunnel{DialAdmin: platform.DialAdmin, DialMetrics: platform.DialMetrics, Options: options}, nil
+	return cli.Tunnel{
+		DialAdmin: platform.DialAdmin, DialMetrics: platform.DialMetrics, Options: options, Object: platform.Object, Pods: platform,
+	}, nil
 }
 
 // identifying returns the dial option that sends the user's identity with privileged requests.

@@ -44,7 +44,7 @@ func (d backupDoc) subject() string {
 }
 
 func readPassphrase(g *cli.Globals, file string) (string, error) {
-	if g.InKubernetes() {
+	if g.KubernetesByFlag() {
 		return "", backup.OnKubernetes()
 	}
 	if file == "" {

@@ -114,7 +114,7 @@ func check(c *cobra.Command, g *cli.Globals, open client.Opener, canary bool) er
 func checkBefore(ctx context.Context, g *cli.Globals, open client.Opener, files, set []string) error {
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
-	values := map[string]any{}
+	values := valuesFromEnv(g)
 	documents, err := manifestsOver(values, files, set)
 	if err != nil {
 		return err
@@ -181,7 +181,10 @@ func newVersion(g *cli.Globals) *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error {
 			doc := versionDoc{Client: version.Get()}
 			var unreached error // the client's part is printed all the same
-			if _, nowhere := g.AdminSocket(); !clientOnly && (hint.CodeOf(nowhere) != exit.CodeUsage || g.CredentialFile() != "") {
+			if !clientOnly && g.HasCluster() {
+				if g.DefaultContext() != "" {
+					g.Timeout = g.Patience(c, glance)
+				}
 				unreached = client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 					status, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
 					if err == nil {
@@ -189,6 +192,10 @@ func newVersion(g *cli.Globals) *cobra.Command {
 					}
 					return err
 				})
+			}
+			if unreached != nil && g.InKubernetes() && c.Context().Err() == nil { // Isthmus need not be installed there
+				g.Printer.Progressf("the control plane's version is unknown: %v", unreached)
+				unreached = nil
 			}
 			err := g.Printer.Print(output.View{Doc: doc, Names: []string{doc.Client.Version}, Text: func(p *output.Printer) { printVersion(p, doc) }})
 			return errors.Join(unreached, err)

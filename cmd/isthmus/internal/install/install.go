@@ -56,19 +56,14 @@ type founding struct {
 	joinSecret string
 }
 
-func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
-	var files, set []string
-	var apis definitions
-	var found founding
-	var gateway gatewayFlags
-	var dns dnsMode
-	c := &cobra.Command{
-		Use:   "install [--context NAME] [--cluster NAME --federation F]",
-		Short: "Install Isthmus in a Kubernetes cluster",
-		Long: `Applies the Isthmus Helm chart and waits until its pods are ready and its load balancers have
+const installHelp = `Applies the Isthmus Helm chart and waits until its pods are ready and its load balancers have
 addresses (5 minutes unless --timeout is set). It reports why a pod is rejected or stuck as soon as
 that happens. Running the command again applies only what changed, and deletes objects that the chart
 no longer renders. -o yaml prints the manifests and applies nothing.
+
+You must name the images: with the values image.registry and image.tag, or with the variables
+ISTHMUS_REGISTRY and ISTHMUS_TAG. --set profile=demo installs a one-cluster federation with an ingress
+gateway and the dashboard, and needs no load balancer.
 
 With --cluster and --federation, the command also creates a federation with this cluster as the
 authority cluster. The command then writes an encrypted recovery file to this machine and shows the
@@ -76,8 +71,19 @@ file's passphrase once. You need the file and the passphrase to replace a lost a
 The Helm values federation.name and federation.cluster have the same effect. With
 federation.joinTokenSecret, the command waits for the join if that Secret exists.
 
-` + dnsHelp,
-		Example: "  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
+` + dnsHelp
+
+func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
+	var files, set []string
+	var apis definitions
+	var found founding
+	var gateway gatewayFlags
+	var dns dnsMode
+	c := &cobra.Command{
+		Use:     "install [--context NAME] [--cluster NAME --federation F]",
+		Short:   "Install Isthmus in a Kubernetes cluster",
+		Long:    installHelp,
+		Example: "  isthmus install --set profile=demo -y\n  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			g.Timeout = g.Patience(c, installTimeout)
@@ -96,8 +102,11 @@ federation.joinTokenSecret, the command waits for the join if that Secret exists
 			if err != nil {
 				return err
 			}
-			apis.values = map[string]any{}
+			apis.values = valuesFromEnv(g)
 			documents, err := manifestsOver(apis.values, files, slices.Concat(set, more))
+			if err == nil && adoptProfileFederation(apis.values, documents, found) {
+				documents, err = manifestsOver(apis.values, nil, nil)
+			}
 			if err != nil {
 				return err
 			}
@@ -105,8 +114,16 @@ federation.joinTokenSecret, the command waits for the join if that Secret exists
 				return err
 			}
 			if g.Printer.Format == output.YAML {
+				if !apis.only && !hasRegistry(apis.values) {
+					warn(&g.Printer, noRegistry, setRegistry)
+				}
 				_, err := g.Printer.Out.Write(slices.Concat(apis.documents(), apis.rest(documents)))
 				return err
+			}
+			if !apis.only {
+				if err := requireRegistry(c.Context(), g, open, apis.values); err != nil {
+					return err
+				}
 			}
 			return install(c.Context(), g, open, apis, documents, found, dns)
 		},
@@ -123,7 +140,15 @@ federation.joinTokenSecret, the command waits for the join if that Secret exists
 	c.Flags().StringVar(&found.region, "region", "", "region of this cluster")
 	c.Flags().StringVar(&found.recovery, "recovery-file", "", "path to write the recovery file to (default: isthmus-recovery-FEDERATION.age)")
 	dns.addFlag(c)
+	acceptYes(c)
 	return c
+}
+
+// acceptYes adds istioctl's flag to a command that asks for no confirmation.
+func acceptYes(c *cobra.Command) {
+	c.Flags().BoolP("skip-confirmation", "y", false, "accepted as in istioctl; the command asks for no confirmation")
+	c.Flags().Bool("yes", false, "same as --skip-confirmation")
+	cli.Must(c.Flags().MarkHidden("yes"))
 }
 
 // gatewayFlags are short for values of the chart.
@@ -198,6 +223,7 @@ func (d definitions) rest(documents []byte) []byte {
 func install(ctx context.Context, g *cli.Globals, open client.Opener, apis definitions, documents []byte, found founding, dns dnsMode) error {
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
+	g.AnnounceCurrentContext()
 	platform, err := open(g.Kubernetes)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -117,9 +118,17 @@ func (p *platform) in(t *testing.T, args ...string) (stdout, stderr string, code
 }
 
 func run(t *testing.T, p client.Platform, args ...string) (stdout, stderr string, code int) {
+	env := map[string]string{}
+	if slices.Contains(args, "install") {
+		env["ISTHMUS_REGISTRY"] = "isthmus.dev"
+	}
+	return runWithEnv(t, p, env, args...)
+}
+
+func runWithEnv(t *testing.T, p client.Platform, env map[string]string, args ...string) (stdout, stderr string, code int) {
 	open := client.Opener(func(cli.Kubernetes) (client.Platform, error) { return p, nil })
 	var out, errs strings.Builder
-	config := cli.Config{In: strings.NewReader(""), Out: &out, Err: &errs, Env: func(string) string { return "" }, Tunnel: open.Tunnel}
+	config := cli.Config{In: strings.NewReader(""), Out: &out, Err: &errs, Env: func(name string) string { return env[name] }, Tunnel: open.Tunnel}
 	code = cli.Run(t.Context(), config, clitest.Root(func(g *cli.Globals) []*cobra.Command { return install.Commands(g, open) }), args)
 	return out.String(), errs.String(), code
 }

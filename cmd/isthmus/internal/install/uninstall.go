@@ -61,6 +61,7 @@ type uninstalledDoc struct {
 const listedSidecars = 20
 
 func uninstall(ctx context.Context, g *cli.Globals, open client.Opener, purge, yes bool) error {
+	g.AnnounceCurrentContext()
 	platform, err := open(g.Kubernetes)
 	if err != nil {
 		return err

@@ -88,6 +88,7 @@ Pods keep their old sidecar until they restart.
 	c.Flags().BoolVar(&flags.skipCRDs, "skip-crds", false, "do not update the CRDs")
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the changes that concern this cluster; apply nothing")
 	dns.addFlag(c)
+	acceptYes(c)
 	return c
 }
 

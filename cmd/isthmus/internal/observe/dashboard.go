@@ -3,10 +3,8 @@ package observe
 import (
 	"context"
 	"errors"
-	"fmt"
 	"html/template"
 	"net/http"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +12,6 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
-	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
 )
 
@@ -30,103 +27,20 @@ func (w *window) flags(c *cobra.Command) {
 	cli.Must(c.RegisterFlagCompletionFunc("show", cobra.FixedCompletions([]string{"url", "browser"}, cobra.ShellCompDirectiveNoFileComp)))
 }
 
-// Dashboards are the commands that open the pages of others, below isthmus dashboard: where a program is, a flag says before the
-// environment, and that before the control plane.
+func (w window) validate() error {
+	if w.show != "url" && w.show != "browser" {
+		return exit.Usagef("--show %q is neither url nor browser", w.show)
+	}
+	return nil
+}
+
+// Dashboards returns the subcommands of isthmus dashboard. Their parent must have the flags page, port and show.
 func Dashboards(g *cli.Globals) []*cobra.Command {
 	var out []*cobra.Command
-	for _, of := range pages {
-		out = append(out, newDashboardPage(g, of))
+	for _, of := range addons {
+		out = append(out, newDashboardAddon(g, of))
 	}
 	return append(out, newDashboardEnvoy(g))
-}
-
-// page is a program with pages of its own.
-type page struct {
-	name, title string
-	// told is its address as the control plane knows it.
-	told func(*admin.StatusResponse) string
-	// ours is the path of the control plane's own answer for it; empty: there is none.
-	ours string
-	help string // what else there is to do without one
-	here string // what serves instead, for people
-}
-
-var pages = []page{
-	{"prometheus", "Prometheus", (*admin.StatusResponse).GetPrometheusUrl, "/", "",
-		"If neither is set, the command prints the control plane's --prometheus-url. If that is not set\neither, the command serves the control plane's own Prometheus API on localhost until interrupted."},
-	{"jaeger", "Jaeger", nil, "/api/services", "",
-		"If neither is set, the command serves the control plane's traces through the Jaeger API on\nlocalhost until interrupted."},
-	{"grafana", "Grafana", nil, "", "; 'isthmus observe grafana' prints the dashboards and data sources to install", "'isthmus observe grafana' prints the dashboards and data sources for this mesh."},
-	{"kiali", "Kiali", nil, "", "; 'isthmus observe kiali' prints the Kiali configuration", "'isthmus observe kiali' prints the Kiali configuration for this mesh."},
-}
-
-func newDashboardPage(g *cli.Globals, of page) *cobra.Command {
-	var w window
-	var address string
-	variable := "ISTHMUS_" + strings.ToUpper(of.name) + "_URL"
-	c := &cobra.Command{
-		Use:     of.name,
-		Short:   "Open " + of.title,
-		Long:    "Prints the URL of " + of.title + ", which you set with --url or the environment variable " + variable + ".\n" + of.here,
-		Example: "  isthmus dashboard " + of.name + " --url http://" + of.name + ".example.com --show browser",
-		Args:    cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			if address == "" {
-				address = g.Env(variable)
-			}
-			if address != "" || of.told == nil && of.ours == "" {
-				return elsewhere(c.Context(), g, of, address, variable, w)
-			}
-			status, err := observed(c.Context(), g)
-			if err != nil {
-				return err
-			}
-			if of.told != nil && of.told(status) != "" {
-				return elsewhere(c.Context(), g, of, of.told(status), variable, w)
-			}
-			here := handOn(g, status.GetMetricsSocket())
-			if !answers(here, of.ours) {
-				return elsewhere(c.Context(), g, of, "", variable, w)
-			}
-			return showHere(c.Context(), g, w, of.ours, here)
-		},
-	}
-	c.Flags().StringVar(&address, "url", "", "URL of "+of.title+" (env "+variable+")")
-	w.flags(c)
-	return c
-}
-
-// answers tells whether a control plane has a page.
-func answers(here http.Handler, path string) bool {
-	request, err := http.NewRequest(http.MethodGet, path, nil)
-	if err != nil {
-		return false
-	}
-	w := &head{header: http.Header{}, code: http.StatusOK}
-	here.ServeHTTP(w, request)
-	return w.code < 400
-}
-
-// head takes an answer of which only the code matters.
-type head struct {
-	header http.Header
-	code   int
-}
-
-func (h *head) Header() http.Header         { return h.header }
-func (h *head) Write(p []byte) (int, error) { return len(p), nil }
-func (h *head) WriteHeader(code int)        { h.code = code }
-
-// elsewhere shows a program that somebody has installed.
-func elsewhere(ctx context.Context, g *cli.Globals, of page, address, variable string, w window) error {
-	if address == "" {
-		err := hint.Code(fmt.Errorf("the URL of %s is not configured", of.title), "not_configured")
-		return hint.Wrap(err, "set it with --url or "+variable+of.help)
-	}
-	if !strings.HasPrefix(address, "http://") && !strings.HasPrefix(address, "https://") {
-		return exit.Usagef("%q is not a URL such as http://%s.example.com", address, of.name)
-	}
-	return showURL(ctx, g, address, w)
 }
 
 // showHere serves a page on this machine until ctx ends.
@@ -143,8 +57,8 @@ func showHere(ctx context.Context, g *cli.Globals, w window, path string, handle
 
 // showURL prints an address, and opens it if that is wanted.
 func showURL(ctx context.Context, g *cli.Globals, address string, w window) error {
-	if w.show != "url" && w.show != "browser" {
-		return exit.Usagef("--show %q is neither url nor browser", w.show)
+	if err := w.validate(); err != nil {
+		return err
 	}
 	doc := struct {
 		URL string `json:"url"`

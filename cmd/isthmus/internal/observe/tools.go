@@ -45,12 +45,14 @@ By default, the files point to the address that 'isthmus observe serve --port 90
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cluster := ""
-			if tool.Name == "prometheus" { // it is told whose calls to read
+			if tool.Name == "prometheus" || tool.Name == "kiali" { // their configuration names the cluster
 				if err := client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 					status, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
 					cluster = status.GetCluster()
 					return err
-				}); err != nil {
+				}); err != nil && tool.Name == "kiali" {
+					g.Printer.Progressf("warning: set kubernetes_config.cluster_name to the cluster's name in the federation: %v", err)
+				} else if err != nil {
 					return err
 				}
 			}

@@ -29,7 +29,7 @@ type configKind struct {
 
 // configKinds are the commands but for all, in the order in which that one prints them.
 var configKinds = []configKind{
-	{"cluster", []string{"clusters", "c"}, "Show a proxy's Envoy clusters", []string{"clusters"}, []string{"name", "fqdn", "port"}, clusterTable},
+	{"cluster", []string{"clusters", "c"}, "Show a proxy's Envoy clusters", []string{"clusters"}, []string{"name", "fqdn", "port", "direction", "subset"}, clusterTable},
 	{"listener", []string{"listeners", "l"}, "Show a proxy's listeners", []string{"listeners"}, []string{"name", "port"}, listenerTable},
 	{"route", []string{"routes", "r"}, "Show a proxy's routes", []string{"routes"}, []string{"name"}, routeTable},
 	{"endpoint", []string{"endpoints", "ep", "e"}, "Show a proxy's endpoints and their health", []string{"endpoints", "hosts"}, []string{"name", "fqdn", "port"}, endpointTable},
@@ -45,7 +45,7 @@ func newProxyConfig(g *cli.Globals, use string) *cobra.Command {
 		Use:   use,
 		Short: "Show a proxy's current Envoy configuration",
 		Long: `Shows the live configuration of one sidecar or gateway. Name the proxy as NAME.NAMESPACE (as in
-'isthmus proxy status') or NAMESPACE/NAME. A sidecar has only the hosts that it has loaded on demand.
+'isthmus proxy status'), NAMESPACE/NAME or TYPE/NAME. A sidecar has only the hosts that it has loaded on demand.
 
 -o json prints Envoy's /config_dump format, without private keys and session ticket keys. For the
 subcommands "endpoint" and "all", the output also includes "cluster_statuses" from Envoy's
@@ -68,14 +68,21 @@ func newProxyConfigKind(g *cli.Globals, kind configKind) *cobra.Command {
 		Example: "  isthmus --context east proxy config " + kind.use + " reviews-v1-1.shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			namespace, name, err := client.ProxyName(g, args[0])
+			proxy, err := parseTarget(g, args[0])
 			if err != nil {
 				return err
+			}
+			if strings.Contains(g.Cluster, "|") { // istioctl's --cluster names an Envoy cluster; no demo cluster has such a name
+				only.name, g.Cluster = g.Cluster, ""
 			}
 			if only.port < 0 || only.port > 65535 {
 				return exit.Usagef("--port %d is not a valid port", only.port)
 			}
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				namespace, name, err := proxy.resolve(ctx, cp)
+				if err != nil {
+					return err
+				}
 				d := &dump{Configs: []map[string]any{}}
 				for _, subject := range kind.subjects {
 					if err := addPage(ctx, cp, namespace, name, subject, d); err != nil {
@@ -96,6 +103,10 @@ func newProxyConfigKind(g *cli.Globals, kind configKind) *cobra.Command {
 			c.Flags().StringVar(&only.name, flag, "", "show only the Envoy resource with this name")
 		case "fqdn":
 			c.Flags().StringVar(&only.fqdn, flag, "", "show only entries for this host")
+		case "direction":
+			c.Flags().StringVar(&only.direction, flag, "", "show only inbound or outbound clusters")
+		case "subset":
+			c.Flags().StringVar(&only.subset, flag, "", "show only the clusters of this subset")
 		case "port":
 			c.Flags().IntVar(&only.port, flag, 0, "show only entries for this port")
 		}

@@ -95,8 +95,8 @@ func itemOf(kind, state string, entry any) item {
 
 // narrow chooses among resources; zero fields choose all.
 type narrow struct {
-	name, fqdn string
-	port       int
+	name, fqdn, direction, subset string
+	port                          int
 }
 
 // admits tells whether a resource is chosen. Of a cluster, and of the endpoints of one, host and port are in its name.
@@ -105,6 +105,9 @@ func (n narrow) admits(it item) bool {
 		return false
 	}
 	c := parseCluster(it.name)
+	if n.direction != "" && n.direction != c.direction || n.subset != "" && n.subset != c.subset {
+		return false
+	}
 	port := c.port
 	if it.kind == "listeners" {
 		_, port = addressOf(jsontree.Field(it.body, "address"))

@@ -42,7 +42,7 @@ A changed level lasts until the proxy restarts.`,
 		Example: "  isthmus --context east proxy log reviews-v1-1.shop --level warning,http:debug",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			namespace, name, err := client.ProxyName(g, args[0])
+			proxy, err := parseTarget(g, args[0])
 			if err != nil {
 				return err
 			}
@@ -51,6 +51,10 @@ A changed level lasts until the proxy restarts.`,
 				return err
 			}
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
+				namespace, name, err := proxy.resolve(ctx, cp)
+				if err != nil {
+					return err
+				}
 				page, err := cp.Inspect(ctx, &admin.InspectProxyRequest{Namespace: namespace, Name: name, Subject: "loggers", Levels: levels})
 				if hint.CodeOf(err) == "proxy_refused" && len(levels) > 0 {
 					err = hint.Wrapf(err, "list its loggers: isthmus proxy log %s", args[0])

@@ -15,14 +15,31 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(g *cli.Globals) []*cobra.Command {
-	// The names that people know from istioctl; help shows the long ones.
-	ps, pc := newProxyStatus(g, "ps"), newProxyConfig(g, "pc")
-	ps.Hidden, pc.Hidden = true, true
-	return []*cobra.Command{newProxy(g), newLog(g), ps, pc}
+	commands := []*cobra.Command{newProxy(g), newLog(g)}
+	// The names that people know from istioctl. Help lists them under isthmus proxy.
+	for _, c := range []*cobra.Command{
+		newProxyStatus(g, "proxy-status"), newProxyStatus(g, "ps"), newIstioProxyConfig(g, "proxy-config"), newIstioProxyConfig(g, "pc"),
+	} {
+		c.Hidden = true
+		commands = append(commands, c)
+	}
+	return commands
+}
+
+func newIstioProxyConfig(g *cli.Globals, use string) *cobra.Command {
+	c := newProxyConfig(g, use)
+	c.AddCommand(newProxyLog(g))
+	return c
 }
 
 func newProxy(g *cli.Globals) *cobra.Command {
-	c := &cobra.Command{Use: "proxy", Short: "Inspect this cluster's proxies", Example: "  isthmus --context east proxy status"}
+	c := &cobra.Command{
+		Use:   "proxy",
+		Short: "Inspect this cluster's proxies",
+		Long: `Name a proxy as NAME[.NAMESPACE], NAMESPACE/NAME or TYPE/NAME[.NAMESPACE], such as deployment/reviews.
+istioctl's spellings also work: proxy-status (ps), proxy-config (pc) and proxy-config log.`,
+		Example: "  isthmus --context east proxy status\n  isthmus proxy-config cluster deployment/reviews -n shop",
+	}
 	config := newProxyConfig(g, "config")
 	config.Aliases = []string{"pc"}
 	c.AddCommand(newProxyStatus(g, "status"), config, newProxyLog(g))
@@ -53,17 +70,25 @@ type proxyTypeDoc struct {
 
 func newProxyStatus(g *cli.Globals, use string) *cobra.Command {
 	return g.Dated(&cobra.Command{
-		Use:     use,
+		Use:     use + " [NAME.NAMESPACE]",
 		Short:   "Show whether each proxy is connected and synced",
 		Example: "  isthmus --context east proxy status",
-		Args:    cobra.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 				response, err := cp.Mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
 				if err != nil {
 					return err
 				}
-				doc := output.NewList("ProxyList", output.Map(response.GetProxies(), docOfProxy))
+				namespace := ""
+				if use == "proxy-status" { // the older spellings ignore -n
+					namespace = g.Namespace
+				}
+				proxies, err := selectProxies(g, response.GetProxies(), args, namespace)
+				if err != nil {
+					return err
+				}
+				doc := output.NewList("ProxyList", output.Map(proxies, docOfProxy))
 				names := output.Map(doc.Items, func(d proxyDoc) string { return "proxy/" + d.Instance })
 				status, err := cp.Federation.Status(ctx, &admin.StatusRequest{})
 				if err != nil {

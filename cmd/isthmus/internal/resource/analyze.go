@@ -2,6 +2,7 @@ package resource
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -13,7 +14,6 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
-	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -27,10 +27,11 @@ func newAnalyze(g *cli.Globals, offline Config) *cobra.Command {
 		Long: `Validates configuration files in the same way as 'isthmus apply', but changes nothing. If a cluster
 is selected, the files are checked together with that cluster's configuration. Without files, the
 command checks the cluster's configuration and the resources imported from other clusters.
-If no cluster is selected, Services are checked as for Kubernetes.
+If no cluster is selected, or the current kubeconfig context cannot be read, the files are checked
+alone, and Services as for Kubernetes.
 
-With --context or --kubeconfig, the command reads Services, Istio resources, pods and EndpointSlices
-from the Kubernetes API server. Isthmus need not be installed, and you need only RBAC permission to
+On Kubernetes, the command reads Services, Istio resources, pods and EndpointSlices
+from the API server. Isthmus need not be installed, and you need only RBAC permission to
 list those resources. Without permission for pods or for other namespaces, it skips the checks that
 need them.
 
@@ -59,10 +60,8 @@ The exit code is 79 if any finding is an error. docs/reference/findings.md expla
 					return printAnalyzed(&g.Printer, report.FindingsOf(response.GetFindings()))
 				})
 			}
-			if _, nowhere := g.AdminSocket(); hint.CodeOf(nowhere) == exit.CodeUsage && g.CredentialFile() == "" {
-				g.Printer.Progressf("no cluster selected: checking the files without any cluster's configuration")
-				objects, findings := decoded(request, domain)
-				return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))
+			if !g.HasCluster() {
+				return analyzeAlone(g, offline, request, domain, "no cluster selected")
 			}
 			return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error {
 				response, err := cp.Config.Apply(ctx, request)
@@ -97,11 +96,22 @@ func filesOf(request *admin.ApplyRequest) []config.File {
 	return output.Map(request.GetFiles(), func(f *admin.File) config.File { return config.File{Name: f.GetName(), Data: f.GetYaml()} })
 }
 
+// analyzeAlone checks files without a cluster, and says why.
+func analyzeAlone(g *cli.Globals, offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain, reason string) error {
+	g.Printer.Progressf("%s: checking the files without any cluster's configuration", reason)
+	objects, findings := decoded(request, domain)
+	return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))
+}
+
 // analyzeKubernetes checks what a cluster of Kubernetes has or, if there are files, those against it.
 func analyzeKubernetes(ctx context.Context, g *cli.Globals, offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain) error {
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
 	cluster, err := offline.Kubernetes(ctx, g.Kubernetes, g.Namespace, domain)
+	if err != nil && len(request.GetFiles()) > 0 && g.DefaultContext() != "" && !errors.Is(err, context.Canceled) {
+		g.Printer.Progressf("warning: %v", err)
+		return analyzeAlone(g, offline, request, domain, "cannot read context "+output.Clean(g.DefaultContext()))
+	}
 	if err != nil {
 		return err
 	}

@@ -105,29 +105,3 @@ func TestDashboardEnvoy(t *testing.T) {
 	}
 	stop()
 }
-
-// Without a Prometheus the control plane's own API answers; without Jaeger, it does if it has traces.
-func TestDashboardHere(t *testing.T) {
-	socket, _ := startFake(t, t.TempDir())
-	listener, err := net.Listen("unix", filepath.Join(filepath.Dir(socket), "metrics.sock"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	control := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/" {
-			http.NotFound(w, r)
-		}
-	})}
-	go func() { _ = control.Serve(listener) }()
-	t.Cleanup(func() { control.Close() })
-	address, stop := serving(t, "--admin", socket, "dashboard", "prometheus")
-	if response, err := http.Get(address); err != nil || response.StatusCode != http.StatusOK {
-		t.Errorf("%v, %v", response, err)
-	}
-	stop()
-	var errs bytes.Buffer
-	code := root.Run(t.Context(), root.Config{Config: cli.Config{Out: io.Discard, Err: &errs, Env: func(string) string { return "" }}, Commands: foreign}, []string{"--admin", socket, "dashboard", "jaeger"})
-	if code != exit.Failed || !strings.Contains(errs.String(), "ISTHMUS_JAEGER_URL") {
-		t.Errorf("exit %d: %s", code, &errs)
-	}
-}

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/route"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/trust"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/version"
 )
 
 // Config is what the program around the command line provides.
@@ -45,16 +46,20 @@ exported services in other clusters over end-to-end mTLS.
 
 Select a cluster with --context (Kubernetes), --credential (a control plane on another machine),
 --cluster (the local demo) or --admin (a control plane's Unix socket). Without these, the CLI uses
-the control plane on this machine. Examples use --context; in the demo, write --cluster instead.
+the control plane on this machine, or else the current kubeconfig context, which a command that
+changes something names on stderr. While a demo runs, you must select a cluster.
+Examples use --context; in the demo, write --cluster instead.
 
 Results go to stdout and everything else to stderr. The output of -o json is stable.
 
 Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 control plane unreachable,
 75 timeout, 77 not allowed, 79 configuration errors found, 130 interrupted.`,
 		Example: `  isthmus demo up
-  isthmus install --context east --cluster east --federation mesh.example.com
+  isthmus install --set profile=demo,image.registry=registry.example.com/isthmus
   isthmus --context east check`,
+		Version: version.String(),
 	}
+	root.Flags().Bool("version", false, "show the CLI version")
 	root.AddCommand(slices.Concat(
 		resource.Commands(g, config.Resources), install.Commands(g, config.Platform),
 		cluster.Commands(g), trust.Commands(g, config.Platform), proxy.Commands(g), route.Commands(g), observe.Commands(g), admincmd.Commands(g),
@@ -63,6 +68,7 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 	for _, build := range config.Commands {
 		root.AddCommand(build(g))
 	}
+	announceContext(root, g)
 	root.InitDefaultCompletionCmd() // now, so that cli.Run prepares it too
 	addCompletionExamples(root)
 	return root

@@ -46,6 +46,9 @@ func locate(dir, cluster string) (string, error) {
 // foreign are commands as other packages add them.
 var foreign = []func(*cli.Globals) *cobra.Command{func(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{Use: "dashboard"}
+	page, port := c.Flags().String("page", "", ""), c.Flags().Uint16("port", 0, "")
+	c.Flags().String("show", "", "")
+	c.Run = func(*cobra.Command, []string) { g.Printer.Printf("built-in page %s on port %d\n", *page, *port) }
 	c.AddCommand(observe.Dashboards(g)...)
 	return c
 }, func(g *cli.Globals) *cobra.Command {

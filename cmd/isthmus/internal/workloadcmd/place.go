@@ -16,7 +16,7 @@ import (
 func choose(g *cli.Globals, f flags) (demoCluster string, host *hostrun.Place, err error) {
 	demoCluster, socket := g.Selected()
 	switch {
-	case g.InKubernetes():
+	case g.KubernetesByFlag():
 		return "", nil, hint.Wrap(exit.Usagef("--context and --kubeconfig cannot select where a workload runs"),
 			"to join that cluster from this machine, enroll it with 'isthmus machine enroll', and omit the flag")
 	case g.Credential != "":

@@ -1,0 +1,38 @@
+package proxy
+
+import (
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/cli"
+)
+
+func TestSelectProxies(t *testing.T) {
+	for arg, want := range map[string]string{
+		"deployment/web":            "default/web-5f7c9d-x2b4q default/web-5f7c9d-q4q4q",
+		"deploy/web-v2.shop":        "shop/web-v2-6b8d-z9z9z",
+		"deployment/web.shop":       "",
+		"sts/db.shop":               "shop/db-0",
+		"pod/db-0.shop":             "shop/db-0",
+		"db-0.shop":                 "shop/db-0",
+		"shop/db-0":                 "shop/db-0",
+		"jobs/night":                "jobs/night", // a namespace
+		"deployment/w.*.default":    "",
+		"deployment/\xff.default":   "",
+		"deployment/web/other.shop": "",
+	} {
+		all := []*admin.Proxy{{Instance: "default/web-5f7c9d-q4q4q"}}
+		for _, name := range []string{"default/web-5f7c9d-x2b4q", "shop/web-v2-6b8d-z9z9z", "shop/db-0", "jobs/night"} {
+			all = append(all, &admin.Proxy{Instance: name, Connected: true})
+		}
+		found, err := selectProxies(&cli.Globals{}, all, []string{arg}, "")
+		var names []string
+		for _, p := range found {
+			names = append(names, p.GetInstance())
+		}
+		if got := strings.Join(names, " "); got != want || (err != nil) != (want == "") {
+			t.Errorf("%q: got %q, %v; want %q", arg, got, err, want)
+		}
+	}
+}
