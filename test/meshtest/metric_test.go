@@ -34,15 +34,18 @@ func TestOwnMetrics(t *testing.T) {
 	awaitExport(t, m.Cluster("east"))
 	proxy.Synced()
 
-	response, err := asker(west).Get("http://metrics/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer response.Body.Close()
-	page, err := io.ReadAll(response.Body)
-	if err != nil || response.StatusCode != http.StatusOK {
-		t.Fatalf("%s, %v", response.Status, err)
-	}
+	var page []byte
+	until(t, "the proxy's health report", func() bool { // it travels apart from xDS and from the export
+		response, err := asker(west).Get("http://metrics/metrics")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		if page, err = io.ReadAll(response.Body); err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("%s, %v", response.Status, err)
+		}
+		return !regexp.MustCompile(`service="reviews",state="ready"} 0`).Match(page)
+	})
 	for _, want := range []string{
 		`isthmus_build_info\{cluster="west",commit=".*",version=".+"\} 1`,
 		`isthmus_xds_clients\{cluster="west",kind="sidecar"\} 1`,

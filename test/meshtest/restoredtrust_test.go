@@ -108,9 +108,9 @@ func TestRestoredMemberTrustsNoOneUntilTheAuthorityResponds(t *testing.T) {
 		t.Errorf("without the authority: %v, and north is %s", check, memberState(t, west, "north"))
 	}
 	east.Start()
-	until(t, "the authority's word", func() bool { return restoredTrust(t, west) == nil })
-	if north, east := memberState(t, west, "north"), memberState(t, west, "east"); north != "absent" || east == "blocked" {
-		t.Errorf("north is %s and east is %s", north, east)
+	until(t, "the authority's word", func() bool { return restoredTrust(t, west) == nil && memberState(t, west, "east") != "blocked" })
+	if north := memberState(t, west, "north"); north != "absent" {
+		t.Errorf("north is %s", north)
 	}
 }
 

@@ -5,6 +5,10 @@ SCENARIOS = go test ./test/scenarios -vet=off -count=1 -v -timeout 0
 scenarios: $(if $(BIN),envoy,build) ## run generated scenarios on the demo: [SEED=n] [RUNS=n] [FILE=scenario.yaml] [BIN=dir]
 	$(SCENARIOS) -run '^TestGenerated$$' -seed '$(SEED)' -runs '$(or $(RUNS),1)' -file '$(abspath $(FILE))' -bin '$(abspath $(BIN))'
 
+.PHONY: scenarios-long
+scenarios-long: build ## run the committed scenario that is too slow for CI
+	$(SCENARIOS) -run '^TestGenerated$$' -file '$(abspath test/scenarios/testdata/long/healing.yaml)'
+
 .PHONY: scenarios-short
 scenarios-short: build ## run the committed scenarios
 	$(SCENARIOS) -run '^TestFixed$$' -parallel 4
