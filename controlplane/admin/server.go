@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 	"isthmus.dev/isthmus/internal/rpc/restoreadmin"
 	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 	"isthmus.dev/isthmus/internal/rpc/transferadmin"
@@ -100,6 +101,8 @@ type Config struct {
 	Gateways adminrpc.GatewaysServer
 	// Drain moves traffic away from this cluster. It may be nil.
 	Drain *clusterdrain.Controller
+	// Inspection describes workloads, gateways and access to services. It may be nil.
+	Inspection inspectadmin.InspectionServer
 	// Roots has a corporate CA certify the root CAs. It may be nil.
 	Roots rootadmin.RootCertificationServer
 	// Transfer moves the role of the authority. It may be nil.
@@ -208,6 +211,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	}
 	if s.config.Drain != nil {
 		drainadmin.RegisterDrainServer(server, &drainServer{drain: s.config.Drain, mesh: &meshServer{config: s.config}})
+	}
+	if s.config.Inspection != nil {
+		inspectadmin.RegisterInspectionServer(server, s.config.Inspection)
 	}
 	if s.config.Roots != nil {
 		rootadmin.RegisterRootCertificationServer(server, s.config.Roots)

@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/clusterdrain"
 	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/internal/forward"
+	"isthmus.dev/isthmus/controlplane/internal/inspection"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -100,7 +101,7 @@ func (r *process) lead(ctx context.Context) error {
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
 		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
-		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core),
+		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core), Inspection: newInspection(local, core, settings),
 	})
 	proxies.Activate()
 	return platform.Run(ctx, platform.Elected{}, append(
@@ -201,7 +202,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 	return peers.New(peers.Config{
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
 		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer, PreviewDrain: drain.For,
-		RootIssuer: c.rootIssuer(settings),
+		RootIssuer: c.rootIssuer(settings), ListClients: inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
 		View: func() (catalog.View, bool) {
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{

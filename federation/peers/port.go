@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/rpc/addresssync"
+	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
 	"isthmus.dev/isthmus/internal/rpc/transfersync"
@@ -32,6 +33,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	count := grpc.ChainStreamInterceptor(c.relay.CountInbound(syncrpc.Sync_Subscribe_FullMethodName))
 	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), []grpc.ServerOption{protect, count})...)
 	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
+	clientsync.RegisterClientsServer(members, newClientsServer(c))
 	drainsync.RegisterDrainServer(members, newDrainServer(c))
 	relaysync.RegisterRelayServer(members, c.relay)
 	transfersync.RegisterSuccessorServer(members, c.transfer.Successor())

@@ -21,7 +21,7 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(g *cli.Globals) []*cobra.Command {
-	return []*cobra.Command{newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newService(g), newRateLimit(g)}
+	return []*cobra.Command{newRoute(g), newExplain(g), newWhatIf(g), newAuthz(g), newPolicy(g), newService(g), newRateLimit(g)}
 }
 
 func newRoute(g *cli.Globals) *cobra.Command {

@@ -1,0 +1,103 @@
+package route
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/mesh"
+)
+
+func newPolicy(g *cli.Globals) *cobra.Command {
+	c := &cobra.Command{Use: "policy", Short: "Suggest authorization policies", Example: "  isthmus --context west policy suggest reviews -n shop"}
+	c.AddCommand(newPolicySuggest(g))
+	return c
+}
+
+func newPolicySuggest(g *cli.Globals) *cobra.Command {
+	var window time.Duration
+	var anyCluster bool
+	c := &cobra.Command{
+		Use:   "suggest SERVICE",
+		Short: "Print an AuthorizationPolicy that allows only a service's observed clients",
+		Long: `Prints an AuthorizationPolicy that allows the clients which a service has served, from any cluster, on
+the ports that they used. Run it on a cluster that runs the service. Nothing is applied.
+
+The policy is a dry run until you remove its annotation istio.io/dry-run. Comments name the period
+that it covers, the clients that it omits, and any data that is hidden or incomplete. It never allows
+a plaintext client or a client that is denied.`,
+		Example: `  isthmus --context west policy suggest reviews -n shop
+  isthmus --context west policy suggest reviews -n shop --window 10m | kubectl --context west apply -f -`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if !mesh.IsLabel(args[0]) || g.AllNamespaces {
+				return exit.Usagef("specify one service by its name, and its namespace with -n")
+			}
+			if window < time.Second || window > time.Hour {
+				return exit.Usagef("invalid --window %v: must be between 1s and 1h", window)
+			}
+			access, err := serviceAccess(c.Context(), g, &inspectadmin.ServiceAccessRequest{
+				Namespace: g.NamespaceOrDefault(), Name: args[0], WindowMs: window.Milliseconds(), AnyCluster: anyCluster,
+			})
+			if err != nil {
+				return err
+			}
+			return printSuggestion(&g.Printer, access)
+		},
+	}
+	c.Flags().DurationVar(&window, "window", time.Hour, "time window of the observed traffic, ending now")
+	c.Flags().BoolVar(&anyCluster, "any-cluster", false, "allow each client's service account in every cluster, not only where it was seen")
+	return c
+}
+
+func serviceAccess(ctx context.Context, g *cli.Globals, r *inspectadmin.ServiceAccessRequest) (*inspectadmin.ServiceAccessResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	conn, err := g.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close() }() // the response is complete
+	access, err := inspectadmin.NewInspectionClient(conn).ServiceAccess(ctx, r)
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		return nil, hint.Wrap(errors.New("this control plane cannot suggest policies"), "upgrade it to the release of this CLI")
+	case err != nil:
+		return nil, err
+	case access.GetPolicyYaml() == "":
+		err = hint.Code(fmt.Errorf("cannot suggest a policy for %s/%s in this cluster", r.GetNamespace(), r.GetName()), "no_suggestion")
+		for _, n := range access.GetNotes() {
+			err = hint.Wrap(err, n.GetText())
+		}
+		return nil, err
+	}
+	return access, nil
+}
+
+// printSuggestion prints the policy in every format. JSON has no comments, so its notes go to stderr.
+func printSuggestion(p *output.Printer, access *inspectadmin.ServiceAccessResponse) error {
+	if p.Format != output.JSON && p.Format != output.Name {
+		p.Printf("%s", access.GetPolicyYaml())
+		return nil
+	}
+	var policy map[string]any
+	if err := yaml.Unmarshal([]byte(access.GetPolicyYaml()), &policy); err != nil {
+		return fmt.Errorf("decode the suggested policy: %w", err)
+	}
+	for _, n := range access.GetNotes() {
+		p.Progressf("note: %s", output.Clean(n.GetText()))
+	}
+	metadata, _ := policy["metadata"].(map[string]any)
+	return p.Print(output.View{Doc: policy, Names: []string{fmt.Sprint(metadata["name"])}})
+}

@@ -1,0 +1,16 @@
+package app
+
+import (
+	"isthmus.dev/isthmus/controlplane/internal/inspection"
+	"isthmus.dev/isthmus/controlplane/internal/observability"
+	"isthmus.dev/isthmus/controlplane/internal/platform"
+	"isthmus.dev/isthmus/federation/peers"
+)
+
+// newInspection builds the part that describes workloads, gateways and access to services.
+func newInspection(local *observability.Cluster, core *peers.Core, settings platform.Settings) *inspection.Server {
+	return &inspection.Server{
+		Snapshot: local.State.Snapshot, Plan: local.Proxies.XDS.Plan, Window: local.Telemetry.Metrics.Window,
+		Proxies: local.Proxies.Proxies, Get: settings.Objects.Get, Ask: core.AskClients,
+	}
+}
