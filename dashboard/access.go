@@ -32,6 +32,12 @@ var pageAccess = map[string]access{
 	"route":   inNamespace,
 	"draft":   inNamespace,
 
+	"workloads": filtered,
+	"gateways":  filtered,
+	"access":    inNamespace,
+	"workload":  inNamespace,
+	"object":    inNamespace,
+
 	"charts": chartAccess,
 
 	"trust":      unrestricted,

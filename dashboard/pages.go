@@ -122,6 +122,12 @@ var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"route":  readRoute,
 	"draft":  readDraft,
 
+	"access":    readAccess,
+	"workloads": readWorkloads,
+	"workload":  readObject,
+	"gateways":  readGateways,
+	"object":    readObject,
+
 	"charts":     readCharts,
 	"query":      readQuery,
 	"metrics":    readMetrics,
@@ -157,8 +163,8 @@ func find(text string) (ask, error) {
 	if asked[page] {
 		a.query = said.Encode()
 	}
-	service := page == "service" || page == "shares"
-	switch detail := service || page == "route" || page == "draft"; {
+	service := page == "service" || page == "shares" || page == "access"
+	switch detail := service || page == "route" || page == "draft" || page == "workload" || page == "object"; {
 	case pages[page] == nil, !detail && page != "trace" && rest != "":
 		return ask{}, status.Error(codes.NotFound, "page not found")
 	case detail && (!mesh.IsLabel(namespace) || name == "" || service && !mesh.IsLabel(name)):

@@ -20,7 +20,7 @@ var (
 	noteSelector  = note{"noSelector", "The service has no selector, so a policy cannot select exactly its workloads."}
 	noteScope     = note{"scope", "Some clients are in namespaces that you may not see. A policy without them would deny them."}
 
-	noteNoTraffic = note{"noTraffic", "No client can be allowed from the traffic of this period. The policy has no rules, so it allows nothing."}
+	noteNoTraffic = note{"noTraffic", "This period has no traffic that a policy can allow. The policy has no rules, and allows nothing."}
 	noteShort     = note{"short", "The metrics cover only {names}. They start again when the control plane restarts or its leader changes."}
 	noteUnnamed   = note{"unnamed", "The metrics store was full and dropped the names of some clients, so clients may be missing."}
 	noteOffline   = note{"offline", "Clients may be missing, because these sidecars are not connected: {names}."}
@@ -39,9 +39,9 @@ var (
 	noteDenied = note{"denied", "These clients are not allowed, because they were denied or are denied now: {names}."}
 	noteKept   = note{"kept", "These clients are left to the existing ALLOW policies, whose conditions a new rule could lift: {names}. " +
 		"Keep those policies."}
-	noteUnnameable = note{"unnameable", "The policy denies these clients, because their trust domain has another meaning in a policy: {names}."}
+	noteUnnameable = note{"unnameable", "The policy denies these clients, because it cannot name them exactly: {names}."}
 	noteGateway    = note{"gateway", "Allowing a gateway allows every client that the gateway forwards: {names}."}
-	noteEdge       = note{"edge", "An edge proxy authenticates no client. Allowing it allows every pod without a sidecar in its cluster: {names}."}
+	noteEdge       = note{"edge", "Allowing an edge proxy allows every pod without a sidecar in its cluster: {names}."}
 	noteExisting   = note{"existing", "ALLOW policies add up. Clients that these policies allow stay allowed until you delete them: {names}."}
 	noteShared     = note{"shared", "The policy also applies to other services of the same workloads, and includes their clients: {names}."}
 	noteRoot       = note{"root", "This is a root namespace, so the policy applies to workloads with these labels in every namespace."}

@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/tap"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
 
 // methods are the RPCs that pages may call for a restricted viewer.
@@ -38,6 +39,11 @@ var methods = map[string]bool{
 	adminrpc.Mesh_Check_FullMethodName:              true, // Check has no rule, so the list is empty
 	adminrpc.Mesh_Past_FullMethodName:               true,
 	adminrpc.Mesh_Compare_FullMethodName:            true,
+
+	inspectadmin.Inspection_ServiceAccess_FullMethodName:      true,
+	inspectadmin.Inspection_ListWorkloads_FullMethodName:      true,
+	inspectadmin.Inspection_ListGatewayObjects_FullMethodName: true,
+	inspectadmin.Inspection_Describe_FullMethodName:           true,
 }
 
 const v1 = "isthmus.admin.v1."
@@ -87,6 +93,19 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "ForecastEdge":     {plain: "namespace workload host cluster", keep: when(keepCaller[*admin.ForecastEdge])},
 	v1 + "ForecastCluster":  {plain: "name"},
 	v1 + "ForecastRefused":  {plain: "namespace workload host", prose: "reason", keep: when(keepCaller[*admin.ForecastRefused])},
+
+	v1 + "ServiceAccessResponse": {plain: "cluster from until policy_yaml", keep: when(keepAccess)},
+	v1 + "AccessClient":          {plain: "kind principal cluster namespace served_in verdict"},
+	v1 + "AccessNote":            {plain: "code subject text"},
+	v1 + "PortMode":              {plain: "mode"},
+	v1 + "ObjectLink":            {plain: "kind namespace name action", keep: when(inNamespace[*inspectadmin.ObjectLink])},
+	v1 + "GatewaySummary":        {keep: when(ownObject[*inspectadmin.GatewaySummary])},
+	v1 + "GatewayServer":         {plain: "tls hosts"},
+	v1 + "DescribeResponse":      {plain: "yaml", keep: when(ownObject[*inspectadmin.DescribeResponse])},
+	v1 + "WorkloadSummary": {
+		plain: "namespace name workload kind proxy service_account address zone services",
+		keep:  when(inNamespace[*inspectadmin.WorkloadSummary]),
+	},
 
 	v1 + "TapResponse":     {plain: "cluster", prose: "silent"},
 	"isthmus.tap.v1.Told":  {keep: when(uncountHidden)},

@@ -14,6 +14,7 @@ import { Services } from './pages/services'
 import { Settings } from './pages/settings'
 import { FederationPage } from './pages/federation'
 import { Query } from './pages/query'
+import { InspectionPage } from './pages/workloads'
 import { Findings, Proxies } from './pages/standing'
 import { Events, TracePage, Traces } from './pages/requests'
 import { Tap } from './pages/tap'
@@ -35,7 +36,7 @@ const kinds: Record<string, string> = { httproute: 'HTTPRoute', grpcroute: 'GRPC
 /** titleOf names an object. In the URL of a route, the name can be KIND:NAME. */
 function titleOf(namespace: string, name: string): string {
   const [kind = '', rest] = name.split(':')
-  return rest && Object.hasOwn(kinds, kind) ? `${kinds[kind]} ${namespace}/${rest}` : `${namespace}/${name}`
+  return rest ? `${Object.hasOwn(kinds, kind) ? kinds[kind] : kind.split('.')[0]} ${namespace}/${rest}` : `${namespace}/${name}`
 }
 
 export function App() {
@@ -112,6 +113,7 @@ function Page() {
     case 'traces': return <Live page="traces">{(d) => <Traces data={d} />}</Live>
     case 'trace': return <Live page="trace" path={'/' + namespace}>{(d) => <TracePage data={d} id={namespace} />}</Live>
     case 'findings': return <Live page="findings">{(d) => <Findings data={d} />}</Live>
+    case 'access': case 'workloads': case 'workload': case 'gateways': case 'object': return <InspectionPage />
     case 'proxies': return <Live page="proxies">{(d) => <Proxies data={d} />}</Live>
     case 'changes': return <ChangesPage />
     case 'settings': return <Settings />

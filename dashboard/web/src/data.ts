@@ -1,3 +1,5 @@
+import type { InspectionPages } from './inspection'
+
 // What the server tells, as package view has it. null is unknown.
 
 export type Health = 'well' | 'degraded' | 'failing' | 'down' | 'stale' | 'unknown'
@@ -253,7 +255,7 @@ export interface Applied { applied: boolean; version: number; findings: Finding[
 
 
 /** Pages are what can be asked for, by its path. */
-export interface Pages {
+export interface Pages extends InspectionPages {
   status: Standing
   services: { items: Service[] }
   service: Detail

@@ -20,7 +20,9 @@ import (
 )
 
 func newPolicy(g *cli.Globals) *cobra.Command {
-	c := &cobra.Command{Use: "policy", Short: "Suggest authorization policies", Example: "  isthmus --context west policy suggest reviews -n shop"}
+	c := &cobra.Command{
+		Use: "policy", Short: "Suggest authorization policies", Example: "  isthmus --context west policy suggest reviews -n shop",
+	}
 	c.AddCommand(newPolicySuggest(g))
 	return c
 }

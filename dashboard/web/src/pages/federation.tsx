@@ -78,7 +78,7 @@ function members(data: Federation): Shown<Member>[] {
     { key: 'services', title: t('healthyServices'), number: true, minor: true, value: (m) => m.pulse && m.pulse.well, cell: (m) => <Of well={m.pulse?.well} bad={sick(m)} /> },
     { key: 'proxies', title: t('syncedProxies'), number: true, minor: true, value: (m) => m.pulse && m.pulse.synced, cell: (m) => <Of well={m.pulse?.synced} bad={m.pulse?.behind} /> },
     { key: 'told', title: t('told'), number: true, minor: true, value: (m) => m.pulse && m.pulse.ageSeconds, cell: (m) => <span class={m.pulse?.stale ? 'level warn' : ''}>{duration(m.pulse?.ageSeconds, l)}</span> },
-    { key: 'gateways', title: t('gateways'), minor: true, value: (m) => m.gateways.join(' ') },
+    { key: 'gateways', title: t('eastWestGateways'), minor: true, value: (m) => m.gateways.join(' ') },
   ]
 }
 

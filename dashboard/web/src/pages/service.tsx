@@ -38,6 +38,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
       <p class="facts">
         <Link to={{ page: 'services' }}>← {t('back')}</Link>
         <Chip health={s.health} /> <code>{s.host}</code> <span>{s.ports.join(', ')}</span> {s.exported && <span>{t('exported')}</span>}
+        {s.namespace && <Link to={{ page: 'access', namespace: s.namespace, name: s.name }}>{t('access')}</Link>}
         <Link to={{ page: 'map', query: { service: s.namespace + '/' + s.name } }}>{t('map')}</Link> <Link to={{ page: 'explain', query: { host: s.host } }}>{t('explain')}</Link> <Link to={{ page: 'events', query: { q: s.name } }}>{t('events')}</Link>
       </p>
       <h2>{t('clusters')}</h2>

@@ -94,12 +94,12 @@ function ObjectPage({ data: d }: { data: Described }) {
             <span>{t('serviceAccount')} <code>{w.serviceAccount}</code></span> <code>{w.address}</code> <span>{w.zone}</span>
           </p>
           {w.services.length > 0 && <p>{t('services')}: <ServiceLinks of={w} /></p>}
-          {w.proxy === 'ingress' && <p>{t('gatewayObjects')}: <ObjectNames of={d.gateways} /></p>}
+          {w.proxy === 'ingress' && <p>{t('gateways')}: <ObjectNames of={d.gateways} /></p>}
         </>
       )}
       {g && (
         <>
-          <p class="facts"><Link to={{ page: 'gateways' }}>← {t('gatewayObjects')}</Link> <span>{o.kind === 'Gateway' ? 'Istio' : 'Gateway API'}</span></p>
+          <p class="facts"><Link to={{ page: 'gateways' }}>← {t('gateways')}</Link> <span>{o.kind === 'Gateway' ? 'Istio' : 'Gateway API'}</span></p>
           <Table name="servers" rows={g.servers} columns={servers} id={(s) => JSON.stringify(s)} order="port" empty={<p class="bad">{t('noServers')}</p>} />
           <p>{t('routes')}: <ObjectNames of={g.routes} /></p>
           <p>{t('proxies')}: <ObjectNames of={g.proxies} /></p>

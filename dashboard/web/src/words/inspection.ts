@@ -1,5 +1,5 @@
 export const en = {
-  access: 'Security', workloads: 'Workloads', workload: 'Workload', gatewayObjects: 'Gateways',
+  access: 'Security', workloads: 'Workloads', workload: 'Workload',
   observedClients: 'Who calls this service', observedPeriod: 'Requests and TCP connections from {from} to {until}. Responses with status 401 or 403 count as denied.', noClients: 'No client was seen in this period.',
   idleClients: 'Who else may call it', idleClientsAbout: 'What the sidecars in {cluster} would decide for clients that sent nothing. A conditional decision depends on the request, the port or the instance.',
   clientIdentity: 'Client', transport: 'Transport', plaintext: 'plaintext', callsServed: 'Served', callsDenied: 'Denied', servedIn: 'Served in', suggestedPorts: 'Suggested ports',
@@ -15,7 +15,7 @@ export const en = {
 }
 
 export const zh: Record<keyof typeof en, string> = {
-  access: '安全', workloads: '工作负载', workload: '工作负载', gatewayObjects: '网关',
+  access: '安全', workloads: '工作负载', workload: '工作负载',
   observedClients: '谁在调用此服务', observedPeriod: '{from} 至 {until} 的请求和 TCP 连接。状态码为 401 或 403 的响应计为被拒绝。', noClients: '此时段内未发现客户端。',
   idleClients: '还有谁可以调用', idleClientsAbout: '{cluster} 中的 Sidecar 对没有流量的客户端会作出的决定。“有条件”表示结果取决于请求、端口或实例。',
   clientIdentity: '客户端', transport: '传输方式', plaintext: '明文', callsServed: '已处理', callsDenied: '被拒绝', servedIn: '处理集群', suggestedPorts: '建议的端口',
@@ -50,9 +50,9 @@ export const notes: Record<string, string> = {
   plaintext: '明文客户端没有身份，因此会被此策略拒绝。它们在此时段内的调用次数：{names}。请在强制执行前为它们添加 Sidecar。',
   denied: '以下客户端曾被拒绝或当前被拒绝，因此不被允许：{names}。',
   kept: '以下客户端仍由现有的 ALLOW 策略决定，因为新规则可能解除这些策略的条件：{names}。请保留这些策略。',
-  unnameable: '以下客户端的信任域在策略中另有含义，因此会被此策略拒绝：{names}。',
+  unnameable: '此策略无法准确指定以下客户端，因此会拒绝它们：{names}。',
   gateway: '允许一个网关，即允许该网关转发的所有客户端：{names}。',
-  edge: '边缘代理不认证客户端。允许它，即允许其集群中所有没有 Sidecar 的 Pod：{names}。',
+  edge: '允许一个边缘代理，即允许其集群中所有没有 Sidecar 的 Pod：{names}。',
   existing: '多个 ALLOW 策略的效果会叠加。在删除以下策略之前，它们允许的客户端仍被允许：{names}。',
   shared: '此策略也适用于相同工作负载的其他服务，并包含它们的客户端：{names}。',
   root: '这是根命名空间，因此此策略适用于所有命名空间中带有这些标签的工作负载。',

@@ -1,0 +1,51 @@
+package dashboard
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// readAccess reads who may call a service and who does. The control plane writes the suggested policy, so it gets the scope.
+func readAccess(ctx context.Context, c clients, a ask) (any, error) {
+	return inspected(inspectadmin.NewInspectionClient(c.conn).ServiceAccess(ctx, &inspectadmin.ServiceAccessRequest{
+		Namespace: a.namespace, Name: a.name, Idle: true, Scoped: !c.scope.IsAll(), Visible: c.scope.Namespaces(),
+	}))
+}
+
+func readWorkloads(ctx context.Context, c clients, _ ask) (any, error) {
+	return inspected(inspectadmin.NewInspectionClient(c.conn).ListWorkloads(ctx, &inspectadmin.ListWorkloadsRequest{}))
+}
+
+func readGateways(ctx context.Context, c clients, _ ask) (any, error) {
+	return inspected(inspectadmin.NewInspectionClient(c.conn).ListGatewayObjects(ctx, &inspectadmin.ListGatewayObjectsRequest{}))
+}
+
+// readObject reads workload/NAMESPACE/NAME or object/NAMESPACE/KIND:NAME.
+func readObject(ctx context.Context, c clients, a ask) (any, error) {
+	request := &inspectadmin.DescribeRequest{Kind: mesh.KindWorkload, Namespace: a.namespace, Name: a.name}
+	if a.page == "object" {
+		request.Kind, request.Name, _ = strings.Cut(a.name, ":")
+	}
+	return inspected(inspectadmin.NewInspectionClient(c.conn).Describe(ctx, request))
+}
+
+// inspected converts a response to the data of a page, which has every field.
+func inspected(response proto.Message, err error) (any, error) {
+	if status.Code(err) == codes.Unimplemented {
+		return nil, hint.Wrap(status.Error(codes.Unimplemented, "the control plane is too old for this page"), "isthmus upgrade")
+	} else if err != nil {
+		return nil, err
+	}
+	data, err := protojson.MarshalOptions{EmitUnpopulated: true}.Marshal(response)
+	return json.RawMessage(data), err
+}
