@@ -22,12 +22,18 @@ const gap = 12
 const label = { width: 64, height: 2 } // edgesep adds the rest of its height
 // Dagre's time grows much faster than the graph, and routed edges cannot be followed beyond this size anyway.
 const mostRouted = 120
+// Dagre stacks the groups, and more would not fit on a screen.
+const mostStacked = 12
+// A larger layout has no readable names when it is scaled to a screen.
+const legible = { width: 4000, height: 2200 }
 
 /** place lays out a small graph from left to right along its requests, and a large one as a grid of clusters. */
 export function place(shape: Shape): Placed {
-  if (shape.edges.length === 0 || shape.edges.length > mostRouted) return tiled(shape)
+  if (shape.edges.length === 0 || shape.edges.length > mostRouted || new Set(shape.nodes.map((n) => n.cluster)).size > mostStacked) return tiled(shape)
   try {
-    return layered(shape)
+    const roomy = layered(shape, 160)
+    const out = roomy.width > legible.width / 2 ? layered(shape, 56) : roomy
+    return out.width > legible.width || out.height > legible.height ? tiled(shape) : out
   } catch (error) {
     console.warn('the layered layout failed; using a grid', error)
     return tiled(shape)
@@ -51,9 +57,9 @@ function blocks(nodes: Shape['nodes']) {
   return [...of].map(([cluster, ids]) => ({ cluster, ...block(ids) }))
 }
 
-function layered({ nodes, edges }: Shape): Placed {
+function layered({ nodes, edges }: Shape, ranksep: number): Placed {
   const g = new Graph({ compound: true })
-  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 19, ranksep: 110, marginx: 12, marginy: 20 })
+  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 19, ranksep, marginx: 12, marginy: 20 })
   // The prefixes keep names apart: a cluster's clients have the cluster's name as their ID.
   const add = (key: string, cluster: string, size: { width: number; height: number }) => {
     g.setNode(key, { width: size.width, height: size.height })

@@ -39,7 +39,7 @@ export function paint(pen: Pen, s: Scene, v: View, width: number, height: number
   for (const g of s.groups) {
     const text = cut([g.label, g.health !== 'well' || v.scale > 0.55 ? g.sub : ''].filter(Boolean).join(' · '), Math.max(14, (g.radius * v.scale) / 3.4))
     const corner = at({ x: g.x - g.radius, y: g.y - g.height! / 2 })
-    plate(pen, { x: corner.x + 8 + widthOf(text, size + 1) / 2, y: corner.y }, text, size + 1, true, c.surface, g.health === 'well' ? clusterColour(g, c) : c[g.health])
+    plate(pen, { x: corner.x + 8 + widthOf(text, size + 1) / 2, y: corner.y - (v.scale < 0.55 ? 3 : 0) }, text, size + 1, true, c.surface, g.health === 'well' ? clusterColour(g, c) : c[g.health])
   }
 }
 
