@@ -67,7 +67,7 @@ func TestLongAbsenceOfTheAuthority(t *testing.T) {
 	reviews := func(want func(failed, requests int) bool) func() string {
 		return func() string {
 			c := d.call(t, "west", "reviews"+domain, "--count", "20", "--timeout", "2s")
-			if !want(int(c.Failed), int(c.Requests)) {
+			if !want(c.Failed, c.Requests) {
 				return c.String()
 			}
 			return ""

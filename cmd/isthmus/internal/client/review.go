@@ -65,7 +65,8 @@ func AskToTrust(ctx context.Context, g *cli.Globals) error {
 // OfferReview is ConfirmRestore after a command that has succeeded, and so only reports a failure.
 func OfferReview(ctx context.Context, g *cli.Globals) {
 	if _, err := ConfirmRestore(ctx, g, false); err != nil {
-		g.Printer.Progressf("isthmus check warns until you have reviewed the members; evict any that must not stay, then run: isthmus cluster confirm")
+		g.Printer.Progressf("isthmus check warns until you have reviewed the members; " +
+			"evict any that must not stay, then run: isthmus cluster confirm")
 	}
 }
 

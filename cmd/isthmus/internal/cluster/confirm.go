@@ -71,7 +71,8 @@ func agreeToTrust(ctx context.Context, g *cli.Globals, a *backup.Archive) bool {
 		g.Printer.Progressf("the cluster trusts the other members when it has reached the authority cluster, %s", d.Authority().Name)
 		return false
 	}
-	g.Printer.Progressf("the backup cannot know whether any of these was evicted, revoked or replaced after %s:", a.Created.Format(time.RFC3339))
+	g.Printer.Progressf("the backup cannot know whether any of these was evicted, revoked or replaced after %s:",
+		a.Created.Format(time.RFC3339))
 	list := func(format string, args ...any) {
 		g.Printer.Progressf("  %s", output.Clean(fmt.Sprintf(format, args...)))
 	}
@@ -92,7 +93,8 @@ func agreeToTrust(ctx context.Context, g *cli.Globals, a *backup.Archive) bool {
 	if client.AskToTrust(ctx, g) == nil {
 		return true
 	}
-	g.Printer.Progressf("isthmus: warning: not confirmed; the cluster may reject those members, links and machines until you start it and run: " +
+	g.Printer.Progressf("isthmus: warning: not confirmed; the cluster may reject those members, links and machines " +
+		"until you start it and run: " +
 		"isthmus cluster confirm")
 	return false
 }
