@@ -1,14 +1,19 @@
 package dashboard
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"os"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"isthmus.dev/isthmus/dashboard/door"
 	"isthmus.dev/isthmus/internal/cli"
@@ -20,21 +25,21 @@ import (
 // Command is `isthmus dashboard`. The caller adds its subcommands.
 func Command(g *cli.Globals) *cobra.Command {
 	var port uint16
-	var show, tokenFile, external string
+	var show, tokenFile, external, first string
 	var allowTap, allowWrites bool
 	c := &cobra.Command{
 		Use:   "dashboard",
 		Short: "Serve the web dashboard",
 		Long: `Serves a web dashboard with the services, traffic, routes and health of all clusters, as seen by one control plane.
 The command prints a login URL that works once, within 10 minutes, and runs until interrupted.
+All tabs of that browser then stay logged in. To log in another browser, press Enter for a new URL.
 The dashboard is read-only unless you pass --allow-writes, which lets users change route weights and roll back a VirtualService.
 
 With --api-token-file, API clients can read the dashboard's data as JSON under /api/isthmus/v1/ and
 use the Prometheus API under /api/v1/. Clients send the content of that file as a bearer token.
 
-The dashboard listens on 127.0.0.1 only. To share it, put a reverse proxy in front and set
---external-url to the proxy's URL. The reverse proxy must forward the Host header and must not
-buffer responses.
+The dashboard listens on 127.0.0.1 only. Behind a reverse proxy, set --external-url to the proxy's URL.
+To share the dashboard with a team, use 'isthmus dashboard serve'.
 
 The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admin interface.`,
 		Example: "  isthmus --context east dashboard --show browser\n  isthmus --cluster east dashboard --allow-writes",
@@ -63,13 +68,15 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
 			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: targetOf(g, external != "")})
-			url := server.URL(listener.Addr().String())
+			login := func() string { return strings.Replace(server.URL(listener.Addr().String()), "/#", "/"+first+"#", 1) }
+			url := login()
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {
 				return errors.Join(err, listener.Close())
 			}
 			if show == "browser" {
 				g.OpenBrowser(c.Context(), url)
 			}
+			go onEnter(g.In, func() { fmt.Fprintln(c.OutOrStdout(), login()) })
 			stop := context.AfterFunc(c.Context(), func() { server.Close() })
 			defer stop()
 			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -80,11 +87,25 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 	}
 	c.Flags().Uint16Var(&port, "port", 0, "local port to listen on; 0 picks a free port")
 	c.Flags().StringVar(&show, "show", "url", "how to show the login URL: url prints it, browser also opens it")
+	c.AddCommand(serveCommand(g))
+	c.Flags().StringVar(&first, "page", "", "page that the login URL opens, such as map or traces")
 	c.Flags().StringVar(&tokenFile, "api-token-file", "", "file containing the bearer token for API clients")
 	c.Flags().BoolVar(&allowWrites, "allow-writes", false, "allow logged-in users to change route weights and roll back routes")
 	c.Flags().StringVar(&external, "external-url", "", "URL of a reverse proxy in front of the dashboard, such as https://mesh.example.com")
 	c.Flags().BoolVar(&allowTap, "allow-tap", false, "enable the Live requests page; the control plane must also run with --allow-tap")
 	return c
+}
+
+// onEnter calls f for each line that is typed on a terminal. It ends with the process, because the read cannot be cancelled.
+func onEnter(in io.Reader, f func()) {
+	file, ok := in.(*os.File)
+	if !ok || !term.IsTerminal(int(file.Fd())) {
+		return
+	}
+	ignoreBackgroundReads()
+	for lines := bufio.NewScanner(file); lines.Scan(); {
+		f()
+	}
 }
 
 // shortestBearer is what a token is long at least: one that can be guessed opens the door to everybody on this machine.

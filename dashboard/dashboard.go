@@ -4,7 +4,7 @@
 // and each page names the command that says the same. The control plane opens no port for it. A person runs `isthmus dashboard`, which
 // serves the page on this machine to whoever has its address (package door).
 //
-//	door/     who gets in
+//	door/     who gets in locally; internal/signin does that for `isthmus dashboard serve`, which a team shares
 //	access.go who may read which page; internal/scope filters what the page reads
 //	pages.go  the pages, and what each asks the control plane
 //	write.go  what can be changed, by those who may
@@ -30,6 +30,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/dashboard/door"
+	"isthmus.dev/isthmus/dashboard/internal/memo"
+	"isthmus.dev/isthmus/dashboard/internal/signin"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpserver"
@@ -58,6 +60,8 @@ type Config struct {
 	// AllowTap lets those who look see single calls as they happen, if the control plane does, too.
 	AllowTap bool
 	Log      *slog.Logger // nil: none
+
+	users *signin.Service // of a shared dashboard; nil: the login URL and Bearer admit
 }
 
 // Server serves the page and its data.
@@ -70,6 +74,9 @@ type Server struct {
 	http     *http.Server
 	metrics  *http.Transport
 	log      *slog.Logger
+	users    *signin.Service          // nil unless the dashboard is shared
+	admin    grpc.ClientConnInterface // never returns a stored response
+	stored   *memo.Conn               // nil unless the dashboard is shared
 }
 
 // New makes a server; Serve comes next.
@@ -77,9 +84,15 @@ func New(c Config) *Server {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	search := &finder{}
+	search, direct := &finder{}, c.Admin
+	var stored *memo.Conn
+	if c.users != nil {
+		stored = memo.New(direct)
+		c.Admin = stored
+	}
 	s := &Server{
 		door: door.New(c.Bearer, time.Now), outside: c.Outside, allowTap: c.AllowTap, metrics: metricsTransport(c), log: c.Log,
+		users: c.users, admin: direct, stored: stored,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
 			out.finder, out.writes, out.target = search, c.AllowWrites, c.Target
@@ -144,6 +157,10 @@ func statusOf(err error) int {
 		return http.StatusBadRequest
 	case "read_only", "not_admitted", "forbidden":
 		return http.StatusForbidden
+	case "not_signed_in":
+		return http.StatusUnauthorized
+	case "sign_in_unavailable":
+		return http.StatusServiceUnavailable
 	case "no_such_version":
 		return http.StatusNotFound
 	}

@@ -75,7 +75,9 @@ func newFeeds(c func(at time.Time) clients) *feeds {
 func (f *feeds) read(ctx context.Context, a ask) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, readLate)
 	defer cancel()
-	data, err := pages[a.page](ctx, f.clients(a.asked()).within(a.scope), a)
+	c := f.clients(a.asked()).within(a.scope)
+	c.writes = c.writes && !a.readOnly
+	data, err := pages[a.page](ctx, c, a)
 	if err != nil {
 		return nil, err
 	}

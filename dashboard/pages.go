@@ -60,6 +60,7 @@ type ask struct {
 	query                 string      // encoded, in a fixed order
 	at                    int64       // the time that it is about, in seconds since 1970; 0: now
 	scope                 scope.Scope // the namespaces that it may show; set by findFor
+	readOnly              bool        // of the status page: the viewer may not write
 }
 
 // said is the query taken apart.

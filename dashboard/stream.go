@@ -26,7 +26,7 @@ const (
 
 // once answers with the present data of a page.
 func (s *Server) once(w http.ResponseWriter, r *http.Request) error {
-	a, err := findFor(viewerOf(r).View, r.PathValue("page")+"?"+r.URL.RawQuery)
+	a, err := findPage(r, r.PathValue("page")+"?"+r.URL.RawQuery)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request) error {
 	asks, places := make([]ask, 0, len(said)), make([]int, 0, len(said))
 	wrong := map[int]event{}
 	for i, text := range said {
-		if a, err := findFor(viewerOf(r).View, text); err != nil {
+		if a, err := findPage(r, text); err != nil {
 			wrong[i] = newEvent(a, nil, err)
 		} else {
 			asks, places = append(asks, a), append(places, i)

@@ -13,6 +13,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/api/tap"
+	"isthmus.dev/isthmus/dashboard/internal/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -42,6 +43,7 @@ func (s *Server) tap(w http.ResponseWriter, r *http.Request) error {
 		return send("event: %s\nid: %d\ndata: %s", name, number, text)
 	}
 	stream, err := s.openTap(ctx, r)
+	s.audit(r, "tap", err, "filter", r.URL.RawQuery[:min(len(r.URL.RawQuery), 512)])
 	if err != nil {
 		tell("failure", newEvent(ask{}, nil, err).text)
 		return nil
@@ -84,6 +86,9 @@ func (s *Server) openTap(ctx context.Context, r *http.Request) (adminrpc.Mesh_Ta
 	if !s.allowTap {
 		err := hint.Code(status.Error(codes.PermissionDenied, "live requests are disabled in this dashboard"), "tap_off")
 		return nil, hint.Wrap(err, "restart it with isthmus dashboard --allow-tap")
+	}
+	if viewerOf(r).Tap.IsEmpty() {
+		return nil, scope.Denied("you have no permission to watch live requests")
 	}
 	if len(r.URL.RawQuery) > longestQuery {
 		return nil, status.Errorf(codes.InvalidArgument, "the request filter has %d bytes; the limit is %d", len(r.URL.RawQuery), longestQuery)

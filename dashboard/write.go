@@ -3,10 +3,11 @@ package dashboard
 import (
 	"encoding/json"
 	"net/http"
-	"time"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config/draft"
+	"isthmus.dev/isthmus/dashboard/internal/scope"
 	"isthmus.dev/isthmus/dashboard/view"
 	"isthmus.dev/isthmus/internal/exit"
 )
@@ -24,19 +25,19 @@ type routeChange struct {
 }
 
 // changeRoute does what `isthmus route set-weight` and `isthmus route undo` do.
-func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) error {
-	if err := s.door.MayWrite(r); err != nil {
-		return err
-	}
-	if err := viewerOf(r).Write.Require(r.PathValue("namespace")); err != nil {
-		return err
-	}
+func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) (err error) {
 	var said routeChange
+	defer func() {
+		s.audit(r, "change-route", err, "route", r.PathValue("namespace")+"/"+r.PathValue("name"), "weights", said.Weights, "to", said.To)
+	}()
+	if err := s.mayWrite(r); err != nil {
+		return err
+	}
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, longestChange)).Decode(&said); err != nil {
 		return exit.Usagef("invalid request body: %v", err)
 	}
 	kind, name := routeNamed(r.PathValue("name"))
-	c, kept := s.feeds.clients(time.Time{}).config, &admin.HistoryRequest{Kind: kind, Namespace: r.PathValue("namespace"), Name: name}
+	c, kept := adminrpc.NewConfigClient(s.admin), &admin.HistoryRequest{Kind: kind, Namespace: r.PathValue("namespace"), Name: name}
 	history, err := c.History(r.Context(), kept)
 	if err != nil {
 		return err
@@ -49,9 +50,23 @@ func (s *Server) changeRoute(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s.stored.Forget()
 	s.feeds.anew()
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(view.AppliedOf(response)) // else the browser went
+	return nil
+}
+
+// mayWrite checks the write permission. [door.Guard] has already rejected any Origin but the dashboard's own.
+func (s *Server) mayWrite(r *http.Request) error {
+	switch {
+	case s.users == nil || !s.door.AllowWrites:
+		return s.door.MayWrite(r)
+	case r.Header.Get("Origin") == "":
+		return scope.Denied("the request has no Origin header")
+	case !viewerOf(r).Write.Allows(r.PathValue("namespace")):
+		return scope.Denied("you have no permission to change routes in this namespace")
+	}
 	return nil
 }
 

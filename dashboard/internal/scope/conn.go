@@ -123,7 +123,7 @@ func (s Scope) failure(request proto.Message, err error) error {
 	if code == codes.NotFound || explains && code != codes.Unavailable && code != codes.DeadlineExceeded {
 		return status.Error(codes.NotFound, "not found in the namespaces that you may see")
 	}
-	out := status.Error(code, s.Redact(status.Convert(err).Message()))
+	var out error = statusError{code, s.Redact(status.Convert(err).Message())}
 	if name := hint.CodeOf(err); name != "" {
 		out = hint.Code(out, name)
 	}

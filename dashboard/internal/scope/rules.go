@@ -50,11 +50,11 @@ const v1 = "isthmus.admin.v1."
 
 // rules lists the messages with text that a restricted viewer may receive.
 var rules = map[protoreflect.FullName]rule{
-	v1 + "StatusResponse": {plain: "cluster federation role region version drained_clusters"},
-	v1 + "Cluster":        {plain: "name role state region"},
-	v1 + "Catalogue":      {},
-
+	v1 + "StatusResponse":      {plain: "cluster federation role region version drained_clusters"},
+	v1 + "Cluster":             {plain: "name role state region"},
+	v1 + "Catalogue":           {},
 	v1 + "TrustStatusResponse": {plain: "phase"},
+	v1 + "TrustRotation":       {},
 
 	v1 + "Object":        {plain: "api_version kind namespace name json status", keep: when(inNamespace[*admin.Object])},
 	v1 + "ApplyResponse": {plain: "outcomes"},

@@ -75,8 +75,19 @@ func (s Scope) Require(namespace string) error {
 
 // Denied returns the error for something outside the viewer's permissions.
 func Denied(message string) error {
-	return hint.Wrap(hint.Code(status.Error(codes.PermissionDenied, message), "forbidden"), "ask the administrator of the dashboard for access")
+	return hint.Wrap(hint.Code(statusError{codes.PermissionDenied, message}, "forbidden"), "ask the administrator of the dashboard for access")
 }
+
+// statusError is a gRPC status whose text has no "rpc error" prefix, which would show once the error is wrapped.
+type statusError struct {
+	code    codes.Code
+	message string
+}
+
+func (e statusError) Error() string { return e.message }
+
+// GRPCStatus is what [status.FromError] looks for.
+func (e statusError) GRPCStatus() *status.Status { return status.New(e.code, e.message) }
 
 const label = `[a-z0-9](?:[-a-z0-9]*[a-z0-9])?`
 

@@ -1,58 +1,46 @@
-// How this tab gets in. The token of the address is worth two secrets, once: a cookie that no script sees, and this one, which other
-// tabs of this page may have, too.
+// How a browser logs in. A session has a cookie that no script sees, and a secret that all tabs of this origin share.
+import { signal } from '@preact/signals'
 
 const kept = 'isthmus-secret'
-const others = typeof BroadcastChannel === 'undefined' ? null : new BroadcastChannel(kept)
 
-export const secret = () => sessionStorage.getItem(kept) ?? ''
+/** Session describes a shared dashboard: the ways to sign in, and the user if there is one. */
+export interface Session { oidc: boolean; token: boolean; user?: string; namespaces?: string[] }
 
-let leave = () => {} // gives the lock back
-const patience = 10_000 // with a tab that is in, and busy
-const glance = 300 // where nobody says whether there is one: a browser does so for pages that nobody can have changed on their way
+/** session is null in a local dashboard. */
+export const session = signal<Session | null>(null)
+/** failed is true after the OIDC provider's response was rejected. */
+export const failed = signal(false)
 
-/** enter tells whether this tab is let in. It may tell so again: a tab that had no time lets it in later. */
+export const secret = () => localStorage.getItem(kept) ?? ''
+export const forget = () => localStorage.removeItem(kept)
+
+async function describe(withSecret: string): Promise<Session | null> {
+  const response = await fetch('/auth/session', { headers: { 'X-Isthmus-Secret': withSecret } }).catch(() => null)
+  return response?.headers.get('Content-Type') === 'application/json' ? await response.json() as Session : null
+}
+
+/** redeem exchanges a token for a session, and returns the HTTP status. */
+export async function redeem(path: string, token: string): Promise<number> {
+  const response = await fetch(path, { method: 'POST', body: JSON.stringify({ token }) })
+  if (response.ok) localStorage.setItem(kept, ((await response.json()) as { secret: string }).secret)
+  return response.status
+}
+
+/** enter reports whether this tab is logged in. If it is not, it reloads once another tab logs in. */
 export async function enter(tell: (inside: boolean) => void) {
-  others?.addEventListener('message', (e: MessageEvent<string>) => {
-    if (!secret()) return
-    const asker = new BroadcastChannel(e.data)
-    asker.postMessage(secret())
-    asker.close()
-  })
-  const token = new URLSearchParams(location.hash.slice(1)).get('token')
-  if (token) {
-    history.replaceState(null, '', location.pathname + location.search)
-    const answer = await fetch('/login', { method: 'POST', body: JSON.stringify({ token }) })
-    if (answer.ok) sessionStorage.setItem(kept, ((await answer.json()) as { secret: string }).secret)
-  }
-  const inside = () => {
-    void navigator.locks?.request(kept, { mode: 'shared' }, () => new Promise<void>((done) => { leave = done }))
-    tell(true)
-  }
-  if (secret()) return inside()
-  await askOthers(inside)
-  if (!secret()) tell(false)
+  const fragment = new URLSearchParams(location.hash.slice(1))
+  const [token, offered] = [fragment.get('token'), fragment.get('secret')]
+  failed.value = fragment.has('failed')
+  if (token || offered || failed.value) history.replaceState(null, '', location.pathname + location.search)
+  if (token) await redeem('/login', token)
+  if (offered && (await describe(offered))?.user) localStorage.setItem(kept, offered) // a link cannot replace a valid secret
+  session.value = await describe(secret())
+  addEventListener('storage', (e) => { if (e.key === kept && (session.value || !e.oldValue)) location.reload() })
+  tell(session.value ? !!session.value.user : !!secret())
 }
 
-/** askOthers has a tab that is in tell its secret, and waits for it if there is one: it holds a lock, which is seen even if it has no time to answer. */
-async function askOthers(told: () => void): Promise<void> {
-  if (!others) return
-  const held = (await navigator.locks?.query())?.held
-  if (held && !held.some((lock) => lock.name === kept)) return
-  const name = kept + Math.random() // all that are in answer, and this tab alone hears them
-  const answer = new BroadcastChannel(name)
-  return new Promise((done) => {
-    answer.addEventListener('message', (e: MessageEvent<string>) => {
-      answer.close()
-      sessionStorage.setItem(kept, e.data)
-      told()
-      done()
-    }, { once: true })
-    others.postMessage(name)
-    setTimeout(done, held ? patience : glance)
-  })
-}
-
-export function forget() {
-  sessionStorage.removeItem(kept)
-  leave()
+export async function signOut() {
+  await fetch('/auth/logout', { method: 'POST', headers: { 'X-Isthmus-Secret': secret() } })
+  forget()
+  location.reload()
 }

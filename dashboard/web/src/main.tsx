@@ -1,10 +1,16 @@
 import { render } from 'preact'
 import { App } from './app'
-import { enter } from './door'
+import { enter, session } from './door'
 import { locked } from './feed'
 import { listen } from './keys'
 import './style.css'
+import { Account, SignIn } from './signin'
+
+function Root() {
+  if (!session.value) return <App />
+  return locked.value ? <SignIn session={session.value} /> : <><Account session={session.value} /><App /></>
+}
 
 await enter((inside) => { locked.value = !inside })
 listen()
-render(<App />, document.getElementById('app')!)
+render(<Root />, document.getElementById('app')!)

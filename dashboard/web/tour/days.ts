@@ -30,7 +30,7 @@ try {
 /** inside waits until a page shows data, and not that it may not. */
 function inside(page: Page) { return page.locator('main table').first().waitFor() }
 
-/** A new tab gets in by another one, which may have no time just then. */
+/** A new tab is logged in even while the first one is busy. */
 async function busy(context: BrowserContext, page: Page, origin: string) {
   const done = page.evaluate(() => { for (const end = Date.now() + 2000; Date.now() < end;); })
   const other = await context.newPage()
@@ -38,16 +38,7 @@ async function busy(context: BrowserContext, page: Page, origin: string) {
   await inside(other)
   await done
   await other.close()
-
-  // One that is busy for longer than anybody waits lets it in all the same.
-  const longer = page.evaluate(() => { for (const end = Date.now() + 13_000; Date.now() < end;); })
-  const late = await context.newPage()
-  await late.goto(origin + '/trust')
-  await late.locator('main.locked').waitFor()
-  await inside(late)
-  await longer
-  await late.close()
-  seen('a new tab waits for one that is busy')
+  seen('a new tab does not wait for one that is busy')
 }
 
 /** What others write, or have somebody open, is text, and turns nothing else around. */

@@ -1,4 +1,5 @@
 import * as common from './common'
+import * as signin from './signin'
 import * as map from './map'
 import * as trust from './trust'
 import * as explain from './explain'
@@ -14,9 +15,9 @@ import * as routes from './routes'
 import * as flags from './flags'
 
 // The words of the page, a file for each part of it. A key that a language lacks fails the build; one that two files have, a test.
-export const catalogue = [common, map, trust, explain, requests, whatif, inspection, tap, charts, search, federation, past, routes, flags]
+export const catalogue = [common, signin, map, trust, explain, requests, whatif, inspection, tap, charts, search, federation, past, routes, flags]
 
-export const en = { ...common.en, ...map.en, ...trust.en, ...explain.en, ...requests.en, ...whatif.en, ...inspection.en, ...tap.en, ...charts.en, ...search.en, ...federation.en, ...past.en, ...routes.en, ...flags.en }
-export const zh: Record<Key, string> = { ...common.zh, ...map.zh, ...trust.zh, ...explain.zh, ...requests.zh, ...whatif.zh, ...inspection.zh, ...tap.zh, ...charts.zh, ...search.zh, ...federation.zh, ...past.zh, ...routes.zh, ...flags.zh }
+export const en = { ...common.en, ...signin.en, ...map.en, ...trust.en, ...explain.en, ...requests.en, ...whatif.en, ...inspection.en, ...tap.en, ...charts.en, ...search.en, ...federation.en, ...past.en, ...routes.en, ...flags.en }
+export const zh: Record<Key, string> = { ...common.zh, ...signin.zh, ...map.zh, ...trust.zh, ...explain.zh, ...requests.zh, ...whatif.zh, ...inspection.zh, ...tap.zh, ...charts.zh, ...search.zh, ...federation.zh, ...past.zh, ...routes.zh, ...flags.zh }
 
 export type Key = keyof typeof en

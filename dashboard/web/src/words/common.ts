@@ -16,7 +16,7 @@ export const en = {
   theme: 'Theme', system: 'System', light: 'Light', dark: 'Dark', language: 'Language',
   keys: 'Keyboard shortcuts', keyFilter: 'filter the table', keyGo: 'go to', keyHelp: 'show keyboard shortcuts', close: 'Close', menu: 'Navigation', traffic: 'Traffic', routing: 'Routing', mesh: 'Mesh', skip: 'Skip to content',
   connecting: 'Loading…', old: 'The control plane is not responding. This data is {age} old.', lostServer: 'The dashboard server is unreachable. Restart it:',
-  locked: 'This login URL was already used or has expired. Each URL works once, within 10 minutes. To get a new one, restart the dashboard:', lockedDo: 'In the demo:', reached: 'Viewing from {cluster}', observing: 'Metrics received from other clusters (clusters: {clusters}, interval: {seconds} s)', minute: 'Requests in the last minute', ago: '{age} ago',
+  locked: 'This login URL was already used or has expired. Each URL works once, within 10 minutes. To get a new one, press Enter where this command runs:', lockedDo: 'In the demo:', reached: 'Viewing from {cluster}', observing: 'Metrics received from other clusters (clusters: {clusters}, interval: {seconds} s)', minute: 'Requests in the last minute', ago: '{age} ago',
   noSuchPage: 'Page not found.', noSuchService: 'Service not found in this cluster or in its imports.', back: 'All services',
 }
 
@@ -38,6 +38,6 @@ export const zh: Record<keyof typeof en, string> = {
   theme: '主题', system: '跟随系统', light: '浅色', dark: '深色', language: '语言',
   keys: '快捷键', keyFilter: '筛选表格', keyGo: '前往', keyHelp: '显示快捷键', close: '关闭', menu: '导航', traffic: '流量', routing: '路由', mesh: '网格', skip: '跳到内容',
   connecting: '正在加载…', old: '控制平面无响应。当前显示的是 {age} 前的数据。', lostServer: '无法连接控制台服务。请重新启动：',
-  locked: '此登录链接已被使用或已过期。每个链接只能在 10 分钟内使用一次。重新启动控制台即可获得新链接：', lockedDo: '在演示环境中：', reached: '当前集群：{cluster}', observing: '从其他集群接收的指标（集群数：{clusters}，间隔：{seconds} 秒）', minute: '最近一分钟的请求', ago: '{age} 前',
+  locked: '此登录链接已被使用或已过期。每个链接只能在 10 分钟内使用一次。在运行以下命令的终端中按回车键即可获得新链接：', lockedDo: '在演示环境中：', reached: '当前集群：{cluster}', observing: '从其他集群接收的指标（集群数：{clusters}，间隔：{seconds} 秒）', minute: '最近一分钟的请求', ago: '{age} 前',
   noSuchPage: '页面不存在。', noSuchService: '本集群及其导入的服务中没有此服务。', back: '所有服务',
 }

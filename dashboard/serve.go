@@ -1,0 +1,197 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/dashboard/door"
+	"isthmus.dev/isthmus/dashboard/internal/signin"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/exit"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/loopback"
+)
+
+// serveFlags are the flags of `isthmus dashboard serve`.
+type serveFlags struct {
+	listen, external, secretFile, caFile string
+	kubernetes, allowTap, allowWrites    bool
+	grants                               []string
+	session                              time.Duration
+	oidc                                 signin.OIDC
+}
+
+func serveCommand(g *cli.Globals) *cobra.Command {
+	var f serveFlags
+	c := &cobra.Command{
+		Use:   "serve",
+		Short: "Serve the dashboard to a team",
+		Long: `Serves the dashboard to users who sign in by OIDC or with a Kubernetes token.
+Each user sees only the namespaces that RBAC or --grant allows. Sign-ins, writes and taps are logged to stderr.
+
+The Helm value dashboard.enabled runs this command with --kubernetes. On a plain machine,
+isthmus-dashboard.service runs it with a read-only --credential. It serves plain HTTP, so put a gateway in front.`,
+		Example: "  isthmus --credential dashboard.credential dashboard serve --external-url https://mesh.example.com \\\n" +
+			"    --oidc-issuer https://login.example.com --oidc-client-id isthmus --grant view:team-a=shop",
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return f.run(c.Context(), g, slog.New(slog.NewJSONHandler(c.ErrOrStderr(), nil)))
+		},
+	}
+	flags := c.Flags()
+	flags.StringVar(&f.listen, "listen", "127.0.0.1:8080", "address to listen on")
+	flags.StringVar(&f.external, "external-url", "", "URL that users open, such as https://mesh.example.com")
+	flags.BoolVar(&f.kubernetes, "kubernetes", false, "run in a pod: accept Kubernetes tokens, and check permissions by RBAC")
+	flags.StringArrayVar(&f.grants, "grant", nil, "permission of an OIDC group, as view|write|tap:GROUP=NAMESPACE,...; * means all (repeatable)")
+	flags.BoolVar(&f.allowWrites, "allow-writes", false, "let users with the write permission change routes; requires --kubernetes")
+	flags.BoolVar(&f.allowTap, "allow-tap", false, "let users with the tap permission watch live requests")
+	flags.DurationVar(&f.session, "session-duration", signin.DefaultSession, "how long a sign-in lasts")
+	flags.StringVar(&f.oidc.Issuer, "oidc-issuer", "", "issuer URL of the OIDC provider")
+	flags.StringVar(&f.oidc.ClientID, "oidc-client-id", "", "client ID of the dashboard")
+	flags.StringVar(&f.secretFile, "oidc-client-secret-file", "", "file containing the client secret; omit it for a public client")
+	flags.StringVar(&f.caFile, "oidc-ca-file", "", "PEM file with the CA of the OIDC provider, if the system does not trust it")
+	flags.StringSliceVar(&f.oidc.Scopes, "oidc-scopes", []string{"email", "profile"}, "scopes to request in addition to openid")
+	flags.StringVar(&f.oidc.UsernameClaim, "oidc-username-claim", "email", "claim of the ID token that names the user")
+	flags.StringVar(&f.oidc.GroupsClaim, "oidc-groups-claim", "groups", "claim of the ID token that lists the user's groups")
+	flags.StringVar(&f.oidc.Prefix, "oidc-prefix", "oidc:", "prefix of OIDC users and groups in RBAC and the audit log")
+	return c
+}
+
+func (f *serveFlags) run(ctx context.Context, g *cli.Globals, log *slog.Logger) error {
+	config, err := f.config(g, log)
+	if err != nil {
+		return err
+	}
+	if f.kubernetes {
+		g.Kubernetes.Current = true // without a kubeconfig, that is the pod's ServiceAccount
+	}
+	conn, err := connectPatiently(ctx, g, log)
+	if conn == nil {
+		return err
+	}
+	defer conn.Close()
+	if !f.kubernetes {
+		if err := requireReadOnly(ctx, conn); err != nil {
+			return err
+		}
+	}
+	listener, err := net.Listen("tcp", f.listen)
+	if err != nil {
+		return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --listen address")
+	}
+	config.Admin, config.Metrics = conn, g
+	server := New(config)
+	log.Info("serving the dashboard", "address", listener.Addr().String())
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("serve the dashboard: %w", err)
+	}
+	return nil
+}
+
+// config checks the flags.
+func (f *serveFlags) config(g *cli.Globals, log *slog.Logger) (c Config, err error) {
+	switch {
+	case !f.kubernetes && f.oidc.Issuer == "":
+		return c, hint.Wrap(exit.Usagef("users have no way to sign in"), "set --oidc-issuer, or run in a pod with --kubernetes")
+	case !f.kubernetes && g.CredentialFile() == "":
+		return c, hint.Wrap(exit.Usagef("a shared dashboard needs a read-only --credential"), createCredential)
+	case !f.kubernetes && f.allowWrites:
+		return c, exit.Usagef("--allow-writes requires --kubernetes, because a read-only credential cannot change routes")
+	case f.oidc.Issuer == "" && len(f.grants) > 0:
+		return c, exit.Usagef("--grant applies to OIDC groups, so it requires --oidc-issuer")
+	case f.session < time.Minute:
+		return c, exit.Usagef("--session-duration is %s; the minimum is 1m", f.session)
+	}
+	c = Config{AllowTap: f.allowTap, AllowWrites: f.allowWrites, Log: log}
+	users := signin.Config{Session: f.session, Log: log}
+	if f.external != "" {
+		if c.Outside, err = door.ParseOutside(f.external); err != nil {
+			return c, exit.Usagef("--external-url: %v", err)
+		}
+		users.ExternalURL = c.Outside.String()
+	}
+	for _, text := range f.grants {
+		grant, err := signin.ParseGrant(text)
+		if err != nil {
+			return c, exit.Usagef("--grant: %v", err)
+		}
+		users.Grants = append(users.Grants, grant)
+	}
+	if f.oidc.Issuer != "" {
+		if users.OIDC, err = f.provider(g); err != nil {
+			return c, err
+		}
+	}
+	if f.kubernetes {
+		if users.Kubernetes, err = signin.InCluster(g.Env); err != nil {
+			return c, hint.Wrap(fmt.Errorf("find the API server: %w", err), "--kubernetes works only inside a Kubernetes pod")
+		}
+	}
+	c.users = signin.New(users)
+	return c, nil
+}
+
+func (f *serveFlags) provider(g *cli.Globals) (*signin.OIDC, error) {
+	issuer, err := url.Parse(f.oidc.Issuer)
+	if err != nil || issuer.Scheme != "https" && (issuer.Scheme != "http" || !loopback.Means(issuer.Host)) {
+		return nil, exit.Usagef("--oidc-issuer %q must be an https URL", f.oidc.Issuer)
+	}
+	if f.oidc.ClientID == "" || f.external == "" {
+		return nil, exit.Usagef("--oidc-issuer requires --oidc-client-id and --external-url")
+	}
+	if f.secretFile != "" {
+		if f.oidc.ClientSecret, err = g.ReadToken("OIDC client secret", f.secretFile); err != nil {
+			return nil, err
+		}
+	}
+	if f.oidc.Client, err = signin.HTTPClient(f.caFile); err != nil {
+		return nil, exit.Usagef("--oidc-ca-file: %v", err)
+	}
+	return &f.oidc, nil
+}
+
+// connectPatiently waits for a control plane that starts together with the dashboard. It returns nil, nil if ctx ends.
+func connectPatiently(ctx context.Context, g *cli.Globals, log *slog.Logger) (*grpc.ClientConn, error) {
+	for {
+		conn, err := g.Connect(ctx)
+		if hint.CodeOf(err) != exit.CodeUnreachable {
+			return conn, err
+		}
+		log.Info("waiting for the control plane", "err", err)
+		select {
+		case <-ctx.Done():
+			return nil, nil
+		case <-time.After(2 * time.Second):
+		}
+	}
+}
+
+const createCredential = "create one: sudo isthmus admin credential create dashboard --read-only --out FILE"
+
+// requireReadOnly rejects a credential that may write. It applies an empty list of files, which changes nothing.
+func requireReadOnly(ctx context.Context, conn grpc.ClientConnInterface) error {
+	ctx, cancel := context.WithTimeout(ctx, readLate)
+	defer cancel()
+	_, err := adminrpc.NewConfigClient(conn).Apply(ctx, &admin.ApplyRequest{})
+	switch status.Code(err) {
+	case codes.PermissionDenied:
+		return nil
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Unauthenticated, codes.Canceled:
+		return fmt.Errorf("check the credential: %w", err)
+	}
+	return hint.Wrap(exit.Usagef("the credential is not read-only, and a shared dashboard must not hold an admin credential"), createCredential)
+}
