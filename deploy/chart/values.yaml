@@ -594,6 +594,45 @@ egress:
     # The autoscaler's `behavior`.
     behavior: {}
 
+# The [shared dashboard](../tasks/dashboard-shared.md).
+dashboard:
+  # Install it, with the Service isthmus-dashboard. This also turns on `controlPlane.requireAdminPermission`.
+  # @default false
+  enabled:
+  # The URL of the gateway in front of it, such as `https://mesh.example.com`. If empty, only a forwarded port reaches it.
+  externalURL: ""
+  # Let users with the write permission change routes. The dashboard may then update routes in all namespaces.
+  allowWrites: false
+  # Let users with the tap permission watch live requests. The control plane needs `--allow-tap` too.
+  allowTap: false
+  # Sign-in by OpenID Connect. Kubernetes tokens always work.
+  oidc:
+    # The provider's issuer URL. Empty disables OIDC.
+    issuer: ""
+    # The dashboard's client ID.
+    clientID: ""
+    # A Secret with the key `client-secret`. Empty means a public client.
+    clientSecretName: ""
+    # A ConfigMap with the provider's CA in the key `ca.crt`. Empty means the public CAs.
+    caConfigMapName: ""
+    # The scopes to request in addition to `openid`.
+    # @schema {items: {type: string}}
+    scopes: [email, profile]
+  # Namespaces that OIDC groups may use in addition to RBAC, such as `{name: team-a, view: [shop], write: [], tap: []}`. `*` means all.
+  # @schema {items: {type: object, required: [name], additionalProperties: false, properties: {name: {type: string}, view: {type: array, items: {type: string}}, write: {type: array, items: {type: string}}, tap: {type: array, items: {type: string}}}}}
+  groups: []
+  # Extra arguments of `isthmus dashboard serve`.
+  # @schema {items: {type: string}}
+  args: []
+  # The container's resource requests and limits.
+  # @optional
+  resources:
+    requests: {cpu: 20m, memory: 64Mi}
+  # The pod's node selector.
+  nodeSelector: {}
+  # The pod's tolerations.
+  tolerations: []
+
 # Machines outside the cluster that join its mesh. Machines and pods must be able to route to each other's addresses.
 machines:
   # Let machines enroll. This creates the Service isthmus-machines, which exposes the control plane's port 15012, and allows the control plane to write WorkloadEntries.

@@ -45,6 +45,7 @@ contents:
   - {src: deploy/package/etc/controlplane.conf, dst: /etc/isthmus/controlplane.conf, type: config|noreplace, file_info: {mode: 0640}}
   - {src: deploy/package/etc/gateway.conf, dst: /etc/isthmus/gateway.conf, type: config|noreplace, file_info: {mode: 0640}}
   - {src: deploy/package/etc/ingress.conf, dst: /etc/isthmus/ingress.conf, type: config|noreplace, file_info: {mode: 0640}}
+  - {src: deploy/package/etc/dashboard.conf, dst: /etc/isthmus/dashboard.conf, type: config|noreplace, file_info: {mode: 0640}}
   - {dst: /etc/isthmus/sidecars, type: dir, file_info: {mode: 0755}}
   - {src: deploy/package/etc/needrestart.conf, dst: /etc/needrestart/conf.d/isthmus.conf, type: config, packager: deb, file_info: {mode: 0644}}
 

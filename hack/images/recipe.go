@@ -155,7 +155,7 @@ func checkedEnvoy(b build) (string, error) {
 	return filepath.Join(root, ".cache", "cross", b.arch, "envoy"), nil
 }
 
-// controlPlane is the product's control plane, a static program.
+// controlPlane has the control plane, and the CLI for the shared dashboard. Both are static programs.
 func controlPlane(b build) (Image, error) {
 	bin, err := product(b)
 	if err != nil {
@@ -163,6 +163,9 @@ func controlPlane(b build) (Image, error) {
 	}
 	image, err := Program(filepath.Join(bin, "isthmus-controlplane"))
 	if err != nil {
+		return Image{}, err
+	}
+	if err := image.Files.AddFile("/isthmus", filepath.Join(bin, "isthmus"), 0o755); err != nil {
 		return Image{}, err
 	}
 	return image, image.Files.AddCABundle(filepath.Join(b.work, "packages"))

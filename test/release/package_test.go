@@ -13,6 +13,7 @@ import (
 
 // packaged lists the files of both packages, with their modes and owners.
 const packaged = `-rw-r----- root/root /etc/isthmus/controlplane.conf
+-rw-r----- root/root /etc/isthmus/dashboard.conf
 -rw-r----- root/root /etc/isthmus/gateway.conf
 -rw-r----- root/root /etc/isthmus/ingress.conf
 -rwxr-xr-x root/root /usr/bin/isthmus
@@ -21,6 +22,7 @@ const packaged = `-rw-r----- root/root /etc/isthmus/controlplane.conf
 -rwxr-xr-x root/root /usr/bin/isthmus-shop
 -rw-r--r-- root/root /usr/lib/systemd/system/isthmus-capture@.service
 -rw-r--r-- root/root /usr/lib/systemd/system/isthmus-controlplane.service
+-rw-r--r-- root/root /usr/lib/systemd/system/isthmus-dashboard.service
 -rw-r--r-- root/root /usr/lib/systemd/system/isthmus-gateway.service
 -rw-r--r-- root/root /usr/lib/systemd/system/isthmus-ingress.service
 -rw-r--r-- root/root /usr/lib/systemd/system/isthmus-sidecar@.service
@@ -54,7 +56,7 @@ func checkPackages(t *testing.T, stem, arch string) {
 		t.Helper()
 		return run(t, dir, "rpm", "--dbpath", dir, "--query", "--package", "--queryformat", format, stem+".rpm")
 	}
-	const configuration = "/etc/isthmus/controlplane.conf\n/etc/isthmus/gateway.conf\n/etc/isthmus/ingress.conf"
+	const configuration = "/etc/isthmus/controlplane.conf\n/etc/isthmus/dashboard.conf\n/etc/isthmus/gateway.conf\n/etc/isthmus/ingress.conf"
 	const needrestart = "/etc/needrestart/conf.d/isthmus.conf"
 
 	sameLines(t, "files of the deb", shell(`dpkg-deb --contents "$0.deb" | awk '!/^drwxr-xr-x root.root/ { print $1, $2, substr($6, 2) }'`),

@@ -117,7 +117,7 @@ spec:
         - --spire-dir=/run/spire
         {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
-        {{- if .Values.controlPlane.requireAdminPermission }}
+        {{- if or .Values.controlPlane.requireAdminPermission .Values.dashboard.enabled }}
         - --require-admin-permission
         {{- else if hasKey .Values.controlPlane "requireAdminPermission" }}
         - --require-admin-permission=false

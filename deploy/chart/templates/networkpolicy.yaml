@@ -10,6 +10,7 @@
   {{- if (index $.Values .).enabled }}{{ $_ := set $allowed (print . "gateway") (dict "15020" $metricsFrom) }}{{ end }}
 {{- end }}
 {{- if .Values.edge.enabled }}{{ $_ := set $allowed "edge" (dict "15008" $gateways "15020" $metricsFrom) }}{{ end }}
+{{- if .Values.dashboard.enabled }}{{ $_ := set $allowed "dashboard" (dict "8080" (list)) }}{{ end }}
 {{- if .Values.gatewayAPI.gateways }}{{ $_ := set $allowed "provisioner" (dict) }}{{ end }}
 {{- range $name, $ports := $allowed }}
 ---

@@ -7,7 +7,7 @@ systemd-sysusers isthmus.conf
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
 running=$(systemctl list-units --plain --no-legend --full --state=active 'isthmus-controlplane.service' 'isthmus-gateway.service' \
-	'isthmus-ingress.service' 'isthmus-capture@*.service' 'isthmus-sidecar@*.service' | cut -d ' ' -f 1)
+	'isthmus-ingress.service' 'isthmus-dashboard.service' 'isthmus-capture@*.service' 'isthmus-sidecar@*.service' | cut -d ' ' -f 1)
 if [ -n "$running" ]; then
 	echo 'isthmus: these units still run the previous version:'
 	echo "$running" | sed 's/^/  /'

@@ -10,12 +10,12 @@ esac
 
 # Disabling a template disables all its instances.
 systemctl --quiet --no-reload disable isthmus-controlplane.service isthmus-gateway.service isthmus-ingress.service \
-	isthmus-capture@.service isthmus-sidecar@.service || true
+	isthmus-dashboard.service isthmus-capture@.service isthmus-sidecar@.service || true
 
 # In a chroot, the running units and the nftables rules belong to another system.
 [ -d /run/systemd/system ] || exit 0
 systemctl stop isthmus-controlplane.service isthmus-gateway.service isthmus-ingress.service \
-	'isthmus-capture@*.service' 'isthmus-sidecar@*.service' || true
+	isthmus-dashboard.service 'isthmus-capture@*.service' 'isthmus-sidecar@*.service' || true
 
 # Without their sidecars, the rules would block the traffic that they capture.
 for file in /etc/isthmus/sidecars/*.yaml; do
