@@ -22,7 +22,7 @@ metadata: {{- include "isthmus.metadata" $workload | nindent 2 }}
 rules:
 - {apiGroups: [""], resources: [pods], verbs: [list]}
 - {apiGroups: [""], resources: [pods/portforward], verbs: [get, create]}
-- {apiGroups: [coordination.k8s.io], resources: [leases], verbs: [get]}
+- {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get]} # one names the leader
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
