@@ -1,8 +1,10 @@
 package dashboard
 
 import (
+	"bytes"
 	"context"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 
@@ -11,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
 
 // secret is the namespace that restricted viewers must never see.
@@ -36,6 +39,11 @@ func (e *everything) Invoke(_ context.Context, _ string, request, response any, 
 	fill(response.(proto.Message).ProtoReflect(), "shop", 0)
 	if q, ok := request.(*admin.QueryRequest); ok && !strings.Contains(q.GetExpression(), `destination_service_namespace=`) {
 		response.(*admin.QueryResponse).Series[0].Labels = map[string]string{"destination_service_namespace": secret}
+	}
+	if r, ok := request.(*inspectadmin.ServiceAccessRequest); ok && r.GetScoped() && !slices.Contains(r.GetVisible(), secret) {
+		// The control plane filters this response itself.
+		encoded := must(proto.Marshal(response.(proto.Message)))
+		return proto.Unmarshal(bytes.ReplaceAll(encoded, []byte(secret), []byte("other")), response.(proto.Message))
 	}
 	return nil
 }
