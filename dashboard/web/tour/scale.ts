@@ -37,13 +37,12 @@ async function graph(page: Page, inside: CDPSession) {
   for (let i = 0; i < 5; i++) {
     await page.goto('about:blank')
     await page.waitForTimeout(3000)
-    const [begun, before] = [performance.now(), await processors()]
+    const begun = performance.now()
     await page.goto(origin + '/map', { waitUntil: 'commit' })
     await page.waitForFunction(() => document.querySelector('.stage canvas[width]'))
     await page.locator('.stage [role=listbox]').press('End')
     await page.waitForFunction(() => document.querySelector('.told')?.textContent?.includes('→'))
     figure('usable ms', performance.now() - begun)
-    figure('usable CPU-ms', (await processors()) - before)
   }
   const drawn = await page.locator('.stage [role=option]').allTextContents()
   figure('clusters', drawn.filter((text) => text.startsWith('Cluster ')).length)
