@@ -1,6 +1,8 @@
 package app
 
 import (
+	"time"
+
 	"isthmus.dev/isthmus/controlplane/internal/inspection"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -11,6 +13,6 @@ import (
 func newInspection(local *observability.Cluster, core *peers.Core, settings platform.Settings) *inspection.Server {
 	return &inspection.Server{
 		Snapshot: local.State.Snapshot, Plan: local.Proxies.XDS.Plan, Window: local.Telemetry.Metrics.Window,
-		Proxies: local.Proxies.Proxies, Get: settings.Objects.Get, Ask: core.AskClients,
+		Proxies: local.Proxies.Proxies, Get: settings.Objects.Get, Ask: core.AskClients, Started: time.Now(),
 	}
 }

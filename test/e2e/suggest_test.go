@@ -54,6 +54,8 @@ func TestSuggestedPolicyAdmitsObservedClients(t *testing.T) {
 		d.awaitCode(t, "north", ratings, "newcomer", "403")
 	})
 
+	t.Run("plaintext", func(t *testing.T) { suggestWithPlaintext(t, d, principal("west", "caller")) })
+
 	t.Run("TCP", func(t *testing.T) {
 		const ledger = "ledger" + domain + ":7000"
 		connect := func(cluster, account string, wantFailed int) {
@@ -80,6 +82,18 @@ func TestSuggestedPolicyAdmitsObservedClients(t *testing.T) {
 			t.Errorf("east does not run the service, but got %+v", got)
 		}
 	})
+}
+
+// suggestWithPlaintext checks that a plaintext client is announced and then denied, while clients with a sidecar keep working.
+func suggestWithPlaintext(t *testing.T, d *demo, principal string) {
+	const payroll = "payroll.shop.svc.cluster.local"
+	d.apply(t, "west", security("PeerAuthentication", "shop", "both", "{mtls: {mode: PERMISSIVE}}"))
+	pod := podAddress(t, d, "west", "payroll-1") + ":8080/"
+	d.awaitCode(t, "west", pod, "caller", "200")
+	d.awaitCode(t, "west", payroll, "caller", "200")
+	d.apply(t, "west", enforced(t, d.awaitSuggestion(t, "west", "payroll", []string{principal}, "Plaintext clients have no identity")))
+	d.awaitCode(t, "west", pod, "caller", "403")
+	d.awaitCode(t, "west", payroll, "caller", "200")
 }
 
 // awaitCode waits until several requests in a row get one status.

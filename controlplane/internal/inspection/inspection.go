@@ -28,10 +28,14 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// retention is how long the control plane keeps metrics.
-const retention = time.Hour
+const (
+	// retention is how long the control plane keeps metrics.
+	retention = time.Hour
+	// maxWindow limits a window that Prometheus completes.
+	maxWindow = 366 * 24 * time.Hour
+)
 
-// Server implements inspectadmin.InspectionServer. All fields are required.
+// Server implements inspectadmin.InspectionServer. All fields but History are required.
 type Server struct {
 	inspectadmin.UnimplementedInspectionServer
 	Snapshot func() *world.Snapshot
@@ -39,6 +43,10 @@ type Server struct {
 	Window   func(now time.Time, d time.Duration) telemetry.Window
 	Proxies  func() []*admin.Proxy
 	Get      func(context.Context, mesh.ObjectName) (config.Stored, error)
+	// Started is when this control plane began to collect metrics.
+	Started time.Time
+	// History completes a window from Prometheus. ok is false if Prometheus has nothing to add.
+	History func(ctx context.Context, now time.Time, d time.Duration) (w telemetry.Window, ok bool, err error)
 	// Ask omits the members that do not respond.
 	Ask func(context.Context, []mesh.ClusterName, *clientsync.ListClientsRequest) map[mesh.ClusterName]*clientsync.ListClientsResponse
 }
@@ -67,16 +75,15 @@ type target struct {
 
 // ServiceAccess implements inspectadmin.InspectionServer.
 func (s *Server) ServiceAccess(ctx context.Context, q *inspectadmin.ServiceAccessRequest) (*inspectadmin.ServiceAccessResponse, error) {
-	if q.GetWindowMs() < 0 || q.GetWindowMs() > retention.Milliseconds() {
-		err := hint.Code(status.Error(codes.InvalidArgument, "the time window is out of range"), "usage")
-		return nil, hint.Wrapf(err, "metrics are retained for %v", retention)
+	if q.GetWindowMs() < 0 || q.GetWindowMs() > maxWindow.Milliseconds() {
+		return nil, hint.Code(status.Error(codes.InvalidArgument, "the time window is negative or longer than a year"), "usage")
 	}
 	r, err := s.newReport(q)
 	if err != nil {
 		return nil, err
 	}
 	now, asked := time.Now(), cmp.Or(time.Duration(q.GetWindowMs())*time.Millisecond, retention)
-	window := s.Window(now, asked)
+	window := s.window(ctx, r, now, asked)
 	r.observe(window)
 	if members := r.importers(); len(members) > 0 {
 		request := &clientsync.ListClientsRequest{Namespace: r.name.Namespace, Name: r.name.Name, WindowMs: asked.Milliseconds()}
@@ -94,12 +101,26 @@ func (s *Server) ServiceAccess(ctx context.Context, q *inspectadmin.ServiceAcces
 	r.notePolicies(out.Policies)
 	complete := r.restrict(out)
 	if obstacle := r.obstacle(complete); obstacle != nil {
-		out.Notes = []*inspectadmin.AccessNote{obstacle}
+		out.Notes = slices.Insert(slices.DeleteFunc(r.notes, aboutSuggestion), 0, obstacle)
 		return out, nil
 	}
 	out.Notes = r.notes
 	out.PolicyYaml, err = r.suggestion(out)
 	return out, err
+}
+
+// window returns the metrics of the last d. Only a request that names its window uses Prometheus, because pages poll.
+func (s *Server) window(ctx context.Context, r *report, now time.Time, d time.Duration) telemetry.Window {
+	if s.History != nil && r.request.GetWindowMs() != 0 {
+		if w, ok, err := s.History(ctx, now, d); ok {
+			return w
+		} else if err != nil {
+			r.note(notePrometheus)
+		}
+	}
+	w := s.Window(now, min(d, retention))
+	w.Span = min(w.Span, now.Sub(s.Started)) // another cluster's first summary can backdate the store
+	return w
 }
 
 func (s *Server) newReport(q *inspectadmin.ServiceAccessRequest) (*report, error) {

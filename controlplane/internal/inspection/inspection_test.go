@@ -194,6 +194,23 @@ func TestSuggestionAllowsOnlyServedClients(t *testing.T) {
 	}
 }
 
+func TestPeriodIsWhatTheMetricsCover(t *testing.T) {
+	f := newFixture(t)
+	f.Started = time.Now().Add(-5 * time.Second)
+	f.receive(request{web, "reviews", 200})
+	for notes, history := range map[string]error{"": nil, "prometheus short": context.DeadlineExceeded} {
+		f.History = func(_ context.Context, now time.Time, d time.Duration) (telemetry.Window, bool, error) {
+			w := f.Window(now, d)
+			w.Span = d
+			return w, history == nil, history
+		}
+		out := f.access(t, &inspectadmin.ServiceAccessRequest{})
+		if noteCodes(out.GetNotes()) != notes || !strings.Contains(out.GetPolicyYaml(), out.GetFrom()+"/"+out.GetUntil()) {
+			t.Errorf("want the notes %q:\n%s", notes, out.GetPolicyYaml())
+		}
+	}
+}
+
 func TestIdleIdentitiesGetVerdicts(t *testing.T) {
 	f := newFixture(t, policy("p", "{rules: [{from: [{source: {namespaces: [shop]}}, {source: {principals: ["+remote+"]}}]}]}"))
 	var got []string

@@ -15,24 +15,26 @@ import (
 type note struct{ code, text string }
 
 var (
-	noteElsewhere = note{"elsewhere", "The service runs only in other clusters: {names}. A policy applies at the server, so ask one of them."}
+	noteElsewhere = note{"elsewhere", "The service runs only in other clusters: {names}. " +
+		"Only they know its policies and plaintext clients, so ask one of them."}
 	noteNoSidecar = note{"noSidecar", "No instance of the service has a sidecar in this cluster, so no sidecar reports its clients."}
 	noteSelector  = note{"noSelector", "The service has no selector, so a policy cannot select exactly its workloads."}
 	noteScope     = note{"scope", "Some clients are in namespaces that you may not see. A policy without them would deny them."}
 
 	noteNoTraffic = note{"noTraffic", "This period has no traffic that a policy can allow. The policy has no rules, and allows nothing."}
-	noteShort     = note{"short", "The metrics cover only {names}. They start again when the control plane restarts or its leader changes."}
+	noteShort     = note{"short", "The metrics cover only {names}. Older ones need the control plane's --prometheus-url and a --window."}
 	noteUnnamed   = note{"unnamed", "The metrics store was full and dropped the names of some clients, so clients may be missing."}
 	noteOffline   = note{"offline", "Clients may be missing, because these sidecars are not connected: {names}."}
 	noteDisabled  = note{"disabled", "Clients may be missing, because a Telemetry resource disables or changes server metrics of: {names}."}
 	noteBare      = note{"bare", "These instances have no sidecar, so they report no clients and enforce no policy: {names}."}
 	noteHidden    = note{"hidden", "These clusters hide their clients that another exporter serves: {names}. " +
-		"After a failover to this cluster, the policy denies such clients. An ObserverGrant with traces in those clusters reveals them."}
+		"A policy without them denies them after a failover. An ObserverGrant with traces in those clusters reveals them."}
 	noteSilent = note{"silent", "These clusters are unreachable or run release 0.3.0 or earlier: {names}. " +
 		"Their clients that another exporter serves are missing."}
-	notePartial   = note{"partial", "These clusters reported only some of their clients, or a shorter period: {names}."}
-	noteExporters = note{"exporters", "These clusters also serve the service, and each needs its own policy: {names}."}
-	noteIdleLimit = note{"idleLimit", "Only some of the identities without traffic are listed. Use isthmus authz check for the others."}
+	notePartial    = note{"partial", "These clusters reported only some of their clients, or a shorter period: {names}."}
+	noteExporters  = note{"exporters", "These clusters also serve the service, and each needs its own policy: {names}."}
+	notePrometheus = note{"prometheus", "The query to Prometheus failed, so older traffic is missing."}
+	noteIdleLimit  = note{"idleLimit", "Only some of the identities without traffic are listed. Use isthmus authz check for the others."}
 
 	notePlaintext = note{"plaintext", "Plaintext clients have no identity, so the policy denies them. Their calls in this period: {names}. " +
 		"Give them a sidecar before you enforce it."}
@@ -60,6 +62,11 @@ func (n note) about(names ...string) *inspectadmin.AccessNote {
 	}
 	subject := strings.Join(names, ", ")
 	return &inspectadmin.AccessNote{Code: n.code, Subject: subject, Text: strings.Replace(n.text, "{names}", subject, 1)}
+}
+
+// aboutSuggestion reports whether a note matters only if there is a suggestion. The others say that the list of clients has gaps.
+func aboutSuggestion(n *inspectadmin.AccessNote) bool {
+	return !slices.Contains([]string{noteHidden.code, noteSilent.code, notePartial.code, noteUnnamed.code}, n.GetCode())
 }
 
 func (r *report) note(n note) { r.notes = append(r.notes, n.about()) }

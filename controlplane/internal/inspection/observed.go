@@ -141,18 +141,14 @@ func (r *report) ports(instances []*mesh.Workload, only *mesh.ServiceName) (out 
 	return union(out)
 }
 
-// importers returns the members whose clients this cluster's instances may have to serve.
+// importers returns the members whose calls to the service may go to another cluster than this one.
 func (r *report) importers() (out []mesh.ClusterName) {
-	trust := r.mesh.Snapshot.Trust
-	if trust == nil || r.service == nil || r.service.Export == nil {
+	trust, exported := r.mesh.Snapshot.Trust, r.service != nil && r.service.Export != nil
+	if trust == nil || len(r.otherExporters()) == 0 || !exported && len(r.instances) > 0 {
 		return nil
 	}
-	imported := r.mesh.Snapshot.Imports.At(r.name)
-	if imported == nil || len(imported.Exporters) < 2 {
-		return nil // every call arrives here
-	}
 	for _, m := range trust.Members {
-		if m.Name != r.self && mesh.Admits(r.service.Export.To, m.Name) {
+		if m.Name != r.self && (!exported || mesh.Admits(r.service.Export.To, m.Name)) {
 			out = append(out, m.Name)
 		}
 	}

@@ -46,8 +46,8 @@ a plaintext client or a client that is denied.`,
 			if !mesh.IsLabel(args[0]) || g.AllNamespaces {
 				return exit.Usagef("specify one service by its name, and its namespace with -n")
 			}
-			if window < time.Second || window > time.Hour {
-				return exit.Usagef("invalid --window %v: must be between 1s and 1h", window)
+			if window < time.Second {
+				return exit.Usagef("invalid --window %v: must be at least 1s", window)
 			}
 			access, err := serviceAccess(c.Context(), g, &inspectadmin.ServiceAccessRequest{
 				Namespace: g.NamespaceOrDefault(), Name: args[0], WindowMs: window.Milliseconds(), AnyCluster: anyCluster,
@@ -79,8 +79,8 @@ func serviceAccess(ctx context.Context, g *cli.Globals, r *inspectadmin.ServiceA
 		return nil, err
 	case access.GetPolicyYaml() == "":
 		err = hint.Code(fmt.Errorf("cannot suggest a policy for %s/%s in this cluster", r.GetNamespace(), r.GetName()), "no_suggestion")
-		for _, n := range access.GetNotes() {
-			err = hint.Wrap(err, n.GetText())
+		if notes := access.GetNotes(); len(notes) > 0 {
+			err = hint.Wrap(err, notes[0].GetText())
 		}
 		return nil, err
 	}

@@ -58,7 +58,7 @@ export function Yaml({ text, name }: { text: string; name: string }) {
   }
   return (
     <>
-      <pre class="diff" tabIndex={0} role="region" aria-label="YAML">{text}</pre>
+      <pre class="diff" style={{ maxHeight: 'none' }} tabIndex={0} role="region" aria-label="YAML">{text}</pre>
       <p class="facts">
         <button type="button" onClick={copy}>{t(copied.value ? 'copied' : 'copy')}</button>
         <button type="button" onClick={() => save(name + '.yaml', 'application/yaml', text)}>{t('download')}</button>
