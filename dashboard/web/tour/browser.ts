@@ -26,4 +26,4 @@ export async function visitor(browser: Browser, options: BrowserContextOptions =
 }
 
 /** ready waits until a page shows what it is about. */
-export const ready = (page: Page) => page.locator('main table, main form, main .empty').first().waitFor()
+export const ready = (page: Page) => page.locator('main table, main form, main .empty, main pre').first().waitFor()

@@ -11,7 +11,7 @@ import { graph, lostCluster } from './graph.ts'
 
 const pictures = process.env['ISTHMUS_PICTURES']
 
-const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'access/shop/ratings', 'workloads', 'gateways', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
+const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'access/shop/ratings', 'workloads', 'workload/shop/storefront-1', 'gateways', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
 
 const browser = await launch()
 try {

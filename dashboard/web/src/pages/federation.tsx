@@ -57,7 +57,7 @@ function Exports({ of: { namespaces, catalogue } }: { of: Member }) {
       {whole(catalogue.services, language.value)}
       {!namespaces.includes('*') && <span class="quiet"> {t('ofNamespaces', { names: namespaces.join(', ') || unknown })}</span>}
       {catalogue.findings > 0 && <span class="bad"> {t('leftOutServices', { n: String(catalogue.findings) })}</span>}
-      {catalogue.heardSeconds > fresh && <span class="level warn" title={catalogue.error}> {t('ago', { age: duration(catalogue.heardSeconds, language.value) })}</span>}
+      {catalogue.heardSeconds > fresh && <span class="level warn" title={catalogue.error}> ({t('ago', { age: duration(catalogue.heardSeconds, language.value) })})</span>}
     </>
   )
 }

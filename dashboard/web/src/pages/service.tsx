@@ -1,7 +1,7 @@
 import { CallCharts } from '../chart/calls'
 import type { Caller, Detail, Place } from '../data'
 import { duration, moment, whole } from '../format'
-import { ClusterState } from '../members'
+import { ClusterState, stateOf } from '../members'
 import { seconds } from '../moment'
 import { Chip, Command, Link } from '../parts'
 import { route } from '../route'
@@ -14,7 +14,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
   const l = language.value
   const places: Shown<Place>[] = [
     { key: 'cluster', title: t('cluster'), value: (p) => p.cluster },
-    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
+    { key: 'health', title: t('health'), value: (p) => worstFirst(p.health), cell: (p) => <>{p.unreachable ? <ClusterState name={p.cluster} otherwise={p.unreachable} /> : <Chip health={p.health} />}{stateOf(p.cluster) === 'drained' && <> <ClusterState name={p.cluster} otherwise="" /></>}{p.downSince && <> {t('sinceThen', { time: moment(p.downSince, l) })}</>}
       {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
     ...callColumns<Place>(),
