@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/prometheus/common/model"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -23,38 +24,69 @@ const (
 	mostSeries = 200
 )
 
-// chart is an expression about the calls that a selector chooses, apart by a label.
+// longSpans are the time ranges of charts beyond chartSpan.
+var longSpans = []string{"6h", "24h", "168h", "720h"}
+
+// chart is an expression about the calls that a selector (1) chooses, apart by a label (2), with rates over a window (3).
 type chart struct{ name, expression string }
+
+// allCalls is the rate of requests and TCP connections. It omits east-west gateways, which count the same connections again and
+// know only the destination's cluster.
+const allCalls = `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s}[%[3]s])` +
+	` or rate(istio_tcp_connections_closed_total{%[1]s,destination_workload_namespace!="unknown"}[%[3]s])` +
+	` or rate(istio_tcp_connections_closed_total{%[1]s,destination_cluster="unknown"}[%[3]s])))`
 
 // charts are those of a service and of a cluster: requests, and connections of TCP that have ended, as package traffic
 // counts them (Ended, Failed). Both ends of a call count it: the one that has seen more is right, for a server that died has seen
 // nothing, and callers in other clusters do not tell. How long it took only servers tell.
 var charts = []chart{
-	{"rate", `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s}[1m]) or rate(istio_tcp_connections_closed_total{%[1]s}[1m])))`},
-	{"errors", `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s,response_code=~"0|5.."}[1m]) or rate(istio_requests_total{%[1]s,grpc_response_status=~"2|4|12|13|14|15"}[1m])` +
-		` or rate(istio_tcp_connections_closed_total{%[1]s,response_flags=~".*(NR|NC|UH|UO|URX|UAEX).*"}[1m])))` +
-		` or 0 * max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s}[1m]) or rate(istio_tcp_connections_closed_total{%[1]s}[1m])))`},
-	{"p50", `histogram_quantile(0.5, sum by (le, %[2]s) (rate(istio_request_duration_milliseconds_bucket{reporter="destination",%[1]s}[1m])))`},
-	{"p99", `histogram_quantile(0.99, sum by (le, %[2]s) (rate(istio_request_duration_milliseconds_bucket{reporter="destination",%[1]s}[1m])))`},
+	{"rate", allCalls},
+	{"errors", `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s,response_code=~"0|5.."}[%[3]s])` +
+		` or rate(istio_requests_total{%[1]s,grpc_response_status=~"2|4|12|13|14|15"}[%[3]s])` +
+		` or rate(istio_tcp_connections_closed_total{%[1]s,response_flags=~".*(NR|NC|UH|UO|URX|UAEX).*"}[%[3]s]))) or 0 * ` + allCalls},
+	{"p50", `histogram_quantile(0.5, ` + latency + `)`},
+	{"p99", `histogram_quantile(0.99, ` + latency + `)`},
+	{deniedChart, `sum by (%[2]s) (rate(isthmus_denied_total{%[1]s}[%[3]s]))`},
 }
 
-// readCharts asks about the calls of the last hour: to a service, by the cluster that answered, or to a cluster, by that of the callers.
+const (
+	latency = `sum by (le, %[2]s) (rate(istio_request_duration_milliseconds_bucket{reporter="destination",%[1]s}[%[3]s]))`
+	// deniedChart is shown only if there were denials.
+	deniedChart = "denied"
+)
+
+// readCharts asks about the calls of the last hour, or of since: to a service, by the cluster that answered, or to a cluster, by that of
+// the callers.
 func readCharts(ctx context.Context, c clients, a ask) (any, error) {
 	q := a.said()
+	span, err := time.ParseDuration(cmp.Or(q.Get("since"), chartSpan.String()))
+	if err != nil || span < time.Minute {
+		return nil, status.Errorf(codes.InvalidArgument, "invalid time range %.40q: use a duration such as 24h", q.Get("since"))
+	}
 	selector, by := fmt.Sprintf(`destination_service_namespace=%q,destination_service_name=%q`, q.Get("namespace"), q.Get("name")), "destination_cluster"
 	if cluster := q.Get("cluster"); cluster != "" {
 		selector, by = fmt.Sprintf(`destination_cluster=%q`, cluster), "source_cluster"
 	}
+	// A rate covers at least its step, so that no call falls between two values.
+	step := max(chartStep, (span / (chartSpan / chartStep)).Truncate(chartStep))
+	window := model.Duration(max(time.Minute, step))
 	end := a.end().Truncate(chartStep) // so that values stay where they are from one look to the next
 	var out view.Charts
+	if s, err := c.federation.Status(ctx, &admin.StatusRequest{}); err == nil && s.GetPrometheusUrl() != "" { // the charts work without it
+		out.Spans = longSpans
+	}
 	for _, one := range charts {
-		expression := fmt.Sprintf(one.expression, selector, by)
-		r, err := c.mesh.Query(ctx, &admin.QueryRequest{Expression: expression, EndUnixMs: end.UnixMilli(), SpanMs: chartSpan.Milliseconds(), StepMs: chartStep.Milliseconds()})
+		expression := fmt.Sprintf(one.expression, selector, by, window)
+		r, err := c.mesh.Query(ctx, &admin.QueryRequest{
+			Expression: expression, EndUnixMs: end.UnixMilli(), SpanMs: span.Milliseconds(), StepMs: step.Milliseconds(),
+		})
 		if err != nil {
 			return nil, err
 		}
 		out.Start, out.Step = r.GetStartUnixMs(), r.GetStepMs()
-		out.Charts = append(out.Charts, view.ChartOf(one.name, expression, r, mostLines))
+		if one.name != deniedChart || len(r.GetSeries()) > 0 {
+			out.Charts = append(out.Charts, view.ChartOf(one.name, expression, r, mostLines))
+		}
 	}
 	return out, nil
 }

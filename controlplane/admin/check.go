@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
@@ -31,10 +32,12 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 		out = append(out, checkRejected(snapshot)...)
 		out = append(out, checkVersions(version.String(), s.config.Proxies())...)
 	}
+	var calls telemetry.Window
 	if s.config.Proxies != nil && s.config.Traffic != nil && snapshot.Trust != nil {
 		now := time.Now()
 		out = append(out, checkTraffic(s.config.Proxies(), now, s.config.Traffic.Window(now, 0).Heard[snapshot.Trust.Self]))
-		out = append(out, checkCalls(s.config.Traffic.Window(now, callsWindow))...)
+		calls = s.config.Traffic.Window(now, callsWindow)
+		out = slices.Concat(out, checkCalls(calls), checkDenials(calls))
 	}
 	response := &admin.CheckResponse{Checks: adminrpc.Checks(out)}
 	if s.config.Checks != nil {
@@ -47,6 +50,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 			}
 		}
 	}
+	markConsequences(response.Checks, snapshot, time.Now(), calls)
 	return response, nil
 }
 
@@ -59,9 +63,11 @@ func (s *meshServer) checkPast(request *admin.CheckRequest) (*admin.CheckRespons
 	if err != nil {
 		return nil, err
 	}
-	return &admin.CheckResponse{Checks: adminrpc.Checks([]health.Check{
+	checks := adminrpc.Checks([]health.Check{
 		checkState(m.snapshot), checkMembership(m.snapshot), checkPeers(m.snapshot), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
-	})}, nil
+	})
+	markConsequences(checks, m.snapshot, m.now(), telemetry.Window{})
+	return &admin.CheckResponse{Checks: checks}, nil
 }
 
 // checkRegistry also counts the proxies that are registered.
@@ -129,17 +135,24 @@ func checkPeers(snapshot *world.Snapshot) health.Check {
 // mostUnanswered services are named.
 const mostUnanswered = 5
 
-// checkServices is about those that have instances, none of which is ready in any cluster. One that has none was perhaps not started yet.
-func checkServices(snapshot *world.Snapshot, now time.Time) health.Check {
-	var silent []string
+// unready returns the services that have instances, none of which is ready in any cluster. One without any may not have started yet.
+func unready(snapshot *world.Snapshot, now time.Time) (out []*admin.Service) {
 	for _, s := range services(snapshot, namesOf(snapshot, nil), now) {
 		total, healthy := uint32(0), uint32(0)
 		for _, c := range s.GetClusters() {
 			total, healthy = total+c.GetTotal(), healthy+c.GetHealthy()
 		}
 		if total > 0 && healthy == 0 {
-			silent = append(silent, s.GetNamespace()+"/"+s.GetName())
+			out = append(out, s)
 		}
+	}
+	return out
+}
+
+func checkServices(snapshot *world.Snapshot, now time.Time) health.Check {
+	var silent []string
+	for _, s := range unready(snapshot, now) {
+		silent = append(silent, s.GetNamespace()+"/"+s.GetName())
 	}
 	if len(silent) == 0 {
 		return health.Check{ID: "services", Status: health.OK, Message: "every service with endpoints has at least one ready endpoint"}

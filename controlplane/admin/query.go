@@ -89,7 +89,7 @@ func spanOf(r *admin.QueryRequest, now time.Time) (end time.Time, span, step tim
 	case strings.TrimSpace(r.GetExpression()) == "":
 		err = refused("query is empty", "for example: sum by (destination_service) (rate(istio_requests_total[1m]))")
 	case r.GetSpanMs() < 0 || r.GetSpanMs() > longest.Milliseconds() || r.GetStepMs() < 0 || r.GetStepMs() > longest.Milliseconds():
-		err = refused("query range or step is negative or longer than ten years", "metrics are retained for one hour")
+		err = refused("query range or step is negative or longer than ten years", "metrics are retained for one hour, and for longer only in the Prometheus of --prometheus-url")
 	case span == 0:
 		return end, 0, 0, nil
 	case step == 0:

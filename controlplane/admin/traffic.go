@@ -60,18 +60,14 @@ func (s *meshServer) window(ms int64) (time.Duration, error) {
 		return usualWindow, nil
 	case ms < 0 || ms > longestWindow.Milliseconds():
 		err := hint.Code(status.Errorf(codes.InvalidArgument, "invalid time window %v", window), "usage")
-		return 0, hint.Wrapf(err, "metrics are retained for %v", longestWindow)
+		return 0, hint.Wrapf(err, "metrics are retained for %v; for longer windows, start the control plane with --prometheus-url", longestWindow)
 	}
 	return window, nil
 }
 
 // Stat adds up calls by where they went. What is known to be there has a row, called or not.
 func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.StatResponse, error) {
-	window, err := s.window(r.GetWindowMs())
-	if err != nil {
-		return nil, err
-	}
-	m, err := s.config.moment(r)
+	window, m, err := s.trafficOver(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +108,7 @@ func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.Sta
 func newStat(row *stat.Row) *admin.Stat {
 	return &admin.Stat{
 		Namespace: row.Namespace, Name: row.Name, Cluster: string(row.Cluster), Calls: newCalls(row.Calls), ByCallers: row.Callers, ByServers: row.Servers,
-		AgeSeconds: row.Age.Seconds(), State: string(row.State),
+		AgeSeconds: row.Age.Seconds(), State: string(row.State), Denials: row.Denials.Message(),
 	}
 }
 
@@ -230,11 +226,7 @@ func callable(snapshot *world.Snapshot, kind stat.Kind) ([]stat.Subject, error) 
 
 // Edges tells who has called whom.
 func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingServer[admin.EdgesResponse]) error {
-	window, err := s.window(r.GetWindowMs())
-	if err != nil {
-		return err
-	}
-	m, err := s.config.moment(r)
+	window, m, err := s.trafficOver(stream.Context(), r)
 	if err != nil {
 		return err
 	}
@@ -267,6 +259,9 @@ func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingSer
 	}
 	out := part()
 	for e := range chosen {
+		if m.estimated() {
+			e.Lost = nil
+		}
 		if len(out.Edges) == edgesAtOnce {
 			if err := stream.Send(out); err != nil {
 				return err
@@ -276,6 +271,7 @@ func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingSer
 		out.Edges = append(out.Edges, &admin.Edge{
 			Source: party(e.Source), Destination: party(e.Destination), ServiceNamespace: e.Service.Namespace, Service: e.Service.Name,
 			Protocol: string(e.Protocol), Mtls: e.MTLS, Callers: newCalls(e.Callers), Servers: newCalls(e.Servers), Lost: e.Lost, AgeSeconds: e.Age.Seconds(),
+			Denials: e.Denials.Message(),
 		})
 	}
 	return stream.Send(out)

@@ -17,11 +17,13 @@ type Called struct {
 	All *stat.Calls
 	// Services are those to each.
 	Services map[mesh.ServiceName]*stat.Calls
+
+	denying map[mesh.ServiceName]bool
 }
 
 // CalledOf takes them out of what was seen.
 func CalledOf(s stat.Seen, self mesh.ClusterName) Called {
-	out := Called{Services: map[mesh.ServiceName]*stat.Calls{}}
+	out := Called{Services: map[mesh.ServiceName]*stat.Calls{}, denying: map[mesh.ServiceName]bool{}}
 	s.Window = s.Window.Only(func(r *telemetry.Row) bool { return r.Destination.Cluster == self }) // of many clusters, hardly any
 	for _, row := range stat.Of(s, stat.Clusters, []stat.Subject{{Name: string(self), Cluster: self}}) {
 		if row.Cluster == self && row.State == stat.Fresh {
@@ -30,7 +32,8 @@ func CalledOf(s stat.Seen, self mesh.ClusterName) Called {
 	}
 	for _, row := range stat.Of(s, stat.Services, nil) {
 		if row.Cluster == self {
-			out.Services[mesh.ServiceName{Namespace: row.Namespace, Name: row.Name}] = row.Calls
+			name := mesh.ServiceName{Namespace: row.Namespace, Name: row.Name}
+			out.Services[name], out.denying[name] = row.Calls, float64(row.Denials.Total()) > stat.Tolerated*float64(row.Calls.Number)
 		}
 	}
 	return out
@@ -58,6 +61,9 @@ func (f *Facts) Pulse(called Called) *observe.Pulse {
 			p.Services.Failing++
 		default:
 			p.Services.Well++
+			if called.denying[name] {
+				p.Services.Denying++
+			}
 		}
 	}
 	if all := called.All; all != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unique"
 
+	"isthmus.dev/isthmus/controlplane/internal/denials"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -26,6 +27,8 @@ type Edge struct {
 	// Age is how long ago the end that has been silent for longer was heard; Stale says that it is too long for one of them.
 	Age   time.Duration
 	Stale bool
+	// Denials are the calls that a proxy denied; nil if none were reported.
+	Denials *denials.Sum
 
 	told bool // Callers are another cluster's
 }

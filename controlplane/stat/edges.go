@@ -6,6 +6,7 @@ import (
 	"time"
 	"unique"
 
+	"isthmus.dev/isthmus/controlplane/internal/denials"
 	"isthmus.dev/isthmus/internal/sparse"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -23,6 +24,7 @@ type kept struct {
 	callers, servers    sparse.Numbers // [Calls]
 	number, lost        uint64         // number is that of [Edge.Calls]
 	age                 time.Duration
+	denials             *denials.Sum
 	flags               flags
 }
 
@@ -56,6 +58,7 @@ func Edges(s Seen, level Level) Set {
 			out = append(out, keep(e))
 		}
 	}
+	out = withDenials(out, &s, level)
 	slices.SortFunc(out, kept.compare)
 	if 4*len(out) < 3*cap(out) {
 		out = slices.Clone(out)
@@ -87,7 +90,7 @@ func (k *kept) edge() Edge {
 	has := func(f flags) bool { return k.flags&f != 0 }
 	e := Edge{
 		Source: k.source.Value(), Destination: k.destination.Value(), Service: k.service.Value(), Protocol: k.protocol,
-		Age: k.age, Stale: has(isStale), told: has(isTold),
+		Age: k.age, Stale: has(isStale), told: has(isTold), Denials: k.denials,
 	}
 	if has(hasCallers) {
 		e.Callers = new(callsOf(k.callers))

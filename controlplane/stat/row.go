@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/denials"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -48,6 +49,8 @@ type Row struct {
 	Callers, Servers bool
 	Age              time.Duration
 	State            State
+	// Denials are the calls that a proxy denied; nil if none were reported.
+	Denials *denials.Sum
 }
 
 // Of adds up calls. There is also a row for each of known, which has no calls perhaps. The order is that of names.
@@ -90,6 +93,7 @@ func Of(s Seen, kind Kind, known []Subject) []Row {
 			rows[subject] = row
 		}
 	}
+	addDenials(rows, &s, kind)
 	for subject, of := range served {
 		if of.Took != (Calls{}).Took {
 			rows[subject].Calls.Took = of.Took

@@ -151,6 +151,9 @@ func (s *side) mtls() *bool {
 func fold(w telemetry.Window, level Level) (callers, servers map[ends]*side) {
 	callers, servers = map[ends]*side{}, map[ends]*side{}
 	for r := range w.Rows() {
+		if r.Denial.Reason != "" {
+			continue
+		}
 		of := callers
 		switch r.Reporter {
 		case traffic.Passing:

@@ -22,6 +22,7 @@ const (
 	colClosed
 	colSent
 	colReceived
+	colDenied
 	colUnnamed
 	colRefused
 	columns
@@ -48,6 +49,7 @@ func pack(c *traffic.Counts) (v cells, ok bool) {
 	}
 	v[colBeyond] = c.Requests - min(c.Requests, inBuckets)
 	v[colAttempts], v[colOpened], v[colClosed], v[colSent], v[colReceived] = c.Attempts, c.Opened, c.Closed, c.Sent, c.Received
+	v[colDenied] = c.Denied
 	if !(c.Milliseconds >= 0 && c.Milliseconds < most/timeUnit) {
 		return v, false
 	}
@@ -68,6 +70,7 @@ func (v *cells) counts() (c traffic.Counts) {
 	}
 	c.Milliseconds = float64(v[colTime]) / timeUnit
 	c.Attempts, c.Opened, c.Closed, c.Sent, c.Received = v[colAttempts], v[colOpened], v[colClosed], v[colSent], v[colReceived]
+	c.Denied = v[colDenied]
 	return c
 }
 

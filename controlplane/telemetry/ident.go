@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 	"unique"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -27,10 +28,11 @@ type called struct {
 	service, backend   mesh.Host
 	protocol           mesh.Protocol
 	grpc, flags, route string
+	denial             denial.Cause
 }
 
 func identify(from mesh.ClusterName, s *traffic.Series) ident {
-	call := called{s.Reporter, s.Code, s.Service, s.Backend, s.Protocol, s.GRPC, s.Flags, s.Route}
+	call := called{s.Reporter, s.Code, s.Service, s.Backend, s.Protocol, s.GRPC, s.Flags, s.Route, s.Denial}
 	return ident{unique.Make(from), unique.Make(s.Source), unique.Make(s.Destination), unique.Make(call)}
 }
 
@@ -46,7 +48,7 @@ func (i *ident) series() traffic.Series {
 	c := i.call.Value()
 	return traffic.Series{
 		Reporter: c.reporter, Source: i.source.Value(), Destination: i.destination.Value(), Service: c.service, Protocol: c.protocol, Code: c.code,
-		GRPC: c.grpc, Flags: c.flags, Route: c.route, Backend: c.backend,
+		GRPC: c.grpc, Flags: c.flags, Route: c.route, Backend: c.backend, Denial: c.denial,
 	}
 }
 
@@ -56,6 +58,7 @@ func texts(s *traffic.Series) []*string {
 		(*string)(&s.Source.Cluster), &s.Source.Namespace, &s.Source.Workload, &s.Source.App, &s.Source.Version, &s.Source.Principal,
 		(*string)(&s.Destination.Cluster), &s.Destination.Namespace, &s.Destination.Workload, &s.Destination.App, &s.Destination.Version, &s.Destination.Principal,
 		(*string)(&s.Service), (*string)(&s.Protocol), &s.GRPC, &s.Flags, &s.Route, (*string)(&s.Backend),
+		(*string)(&s.Denial.Reason), &s.Denial.Policy,
 	}
 }
 
@@ -70,6 +73,9 @@ func canonical(s *traffic.Series) (text int) {
 	}
 	if s.Protocol != mesh.GRPC {
 		s.GRPC = ""
+	}
+	if s.Denial.Reason != "" {
+		s.Code, s.GRPC, s.Flags = 0, "", ""
 	}
 	if s.Flags == "-" {
 		s.Flags = ""
@@ -96,6 +102,6 @@ func printable(s *traffic.Series) bool {
 // unnamed is what a series is counted under where there is no room for one more of its kind: the sums stay right.
 func unnamed(s traffic.Series) traffic.Series {
 	s.Source, s.Destination, s.Service = traffic.Party{Cluster: s.Source.Cluster}, traffic.Party{Cluster: s.Destination.Cluster}, ""
-	s.Route, s.Backend = "", ""
+	s.Route, s.Backend, s.Denial.Policy = "", "", ""
 	return s
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -27,6 +28,7 @@ const (
 	ofRequests kind = iota
 	ofAttempts
 	ofConnections
+	ofDenials
 	ofLosses
 	kinds
 )
@@ -34,6 +36,7 @@ const (
 // kindColumns are the first and the last column of each kind.
 var kindColumns = [kinds][2]int{
 	ofRequests: {colBuckets, colBeyond}, ofAttempts: {colAttempts, colAttempts}, ofConnections: {colOpened, colReceived}, ofLosses: {colUnnamed, colRefused},
+	ofDenials: {colDenied, colDenied},
 }
 
 // kindsOf tells what a row with these counts has anything of.
@@ -69,6 +72,7 @@ var (
 		{traffic.MetricClosed, "counter", "TCP connections closed."},
 		{traffic.MetricSent, "counter", "Bytes sent to clients over TCP connections, counted at least every 30 s."},
 		{traffic.MetricReceived, "counter", "Bytes received from clients over TCP connections, counted at least every 30 s."},
+		{denial.Metric, "counter", denial.Help},
 		{metricUnnamed, "counter", "Metrics reports from proxies that were stored without workload and service labels because a cluster exceeded its series limit."},
 		{metricRefused, "counter", "Metrics reports from proxies that were dropped because they were invalid or the store was full."},
 	}
@@ -82,6 +86,7 @@ var (
 		{traffic.MetricClosed, ofConnections, 1, colClosed, []part{{last: colClosed}}},
 		{traffic.MetricSent, ofConnections, 1, colSent, []part{{last: colSent}}},
 		{traffic.MetricReceived, ofConnections, 1, colReceived, []part{{last: colReceived}}},
+		{denial.Metric, ofDenials, 1, colDenied, []part{{last: colDenied}}},
 		{metricUnnamed, ofLosses, 1, colUnnamed, []part{{last: colUnnamed}}},
 		{metricRefused, ofLosses, 1, colRefused, []part{{last: colRefused}}},
 	}

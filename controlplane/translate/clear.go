@@ -88,6 +88,7 @@ func (in *inbound) plaintextManager(p *appPort, calls side, routes string) *hcmv
 	m.EarlyHeaderMutationExtensions = sanitize(append(fromApplication(), p.keepVersion(versionFromClient)...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE
 	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(true)), calls.traced()
+	m.AccessLog = append(m.AccessLog, calls.deniedRequests())
 	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())})...)
 	return m
 }

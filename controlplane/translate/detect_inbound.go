@@ -118,6 +118,7 @@ func insideListener(port uint32, http, tcp []*listenerv3.Filter) *listenerv3.Lis
 		Name: InsideName(port), TrafficDirection: corev3.TrafficDirection_INBOUND,
 		ListenerSpecifier: &listenerv3.Listener_InternalListener{InternalListener: &listenerv3.Listener_InternalListenerConfig{}},
 		ListenerFilters:   []*listenerv3.ListenerFilter{originalDst()},
+		AccessLog:         deniedInside,
 		FilterChains:      []*listenerv3.FilterChain{{Name: httpChain, Filters: http}, {Name: tcpChain, Filters: tcp}, {Name: closedChain}},
 	}
 }

@@ -95,7 +95,7 @@ func EdgeListener(exports []*EdgeExport) xds.Resource {
 	base := &listenerv3.Listener{
 		Name: inboundListener, Address: socketAddress("0.0.0.0", mesh.EdgePort), TrafficDirection: corev3.TrafficDirection_INBOUND,
 		ListenerFilters: []*listenerv3.ListenerFilter{tlsInspector()}, ListenerFiltersTimeout: duration(HandshakeTimeout),
-		TcpKeepalive: inboundKeepalive(), DefaultFilterChain: &listenerv3.FilterChain{Name: closedChain},
+		TcpKeepalive: inboundKeepalive(), DefaultFilterChain: &listenerv3.FilterChain{Name: closedChain}, AccessLog: deniedAtEdge,
 	}
 	return link(inboundListener, (*listenerv3.Listener)(nil), func(l *linker) {
 		l.fragment(rule.Encode(base))

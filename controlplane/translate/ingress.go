@@ -115,6 +115,7 @@ func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnection
 	last, calls := router(), gatewayCalls[mesh.HTTP]
 	last.UpstreamHttpFilters = budgetFilters
 	m.AccessLog, last.UpstreamLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests), calls.attempts, calls.traced
+	m.AccessLog = append(m.AccessLog, deniedAtGateway)
 	m.HttpFilters = chain(slices.Concat(accessFilters(), routeFilters, []rule.Filter{gatewayGRPCWeb})...)
 	// A JWT or an external authorizer can select another route than the CORS filter saw, so the filter runs again after them.
 	m.HttpFilters = append(m.HttpFilters, corsFilter.HTTP, httpFilter(routerFilter, last))

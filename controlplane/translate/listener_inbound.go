@@ -60,6 +60,7 @@ func (v *view) inbound(out Resources, w *mesh.Workload, ports []*appPort, guard 
 		ListenerFilters:        []*listenerv3.ListenerFilter{originalDst()},
 		ListenerFiltersTimeout: duration(HandshakeTimeout),
 		TcpKeepalive:           inboundKeepalive(),
+		AccessLog:              deniedAtSidecar,
 	}
 	in := &inbound{view: v, out: out, workload: w, guard: guard, listener: l, ports: map[string]*choice{}}
 	for _, p := range ports {
@@ -199,6 +200,7 @@ func serveSidecars(m *hcmv3.HttpConnectionManager, calls side, grpc bool, keep [
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET
 	reportHTTP(m)
 	m.AccessLog, m.Tracing = slices.Concat(m.AccessLog, logs, calls.requests(grpc)), calls.traced()
+	m.AccessLog = append(m.AccessLog, calls.deniedRequests(exportVerdict))
 	m.SetCurrentClientCertDetails = &hcmv3.HttpConnectionManager_SetCurrentClientCertDetails{Uri: true}
 	m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{
 		marked(flagged("UF"), resilience.UnreachedHeader), // could not connect

@@ -9,6 +9,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -19,7 +20,7 @@ import (
 const inboundPassthrough = "InboundPassthroughCluster"
 
 // closedChain is the inbound chain without filters, whose connections Envoy closes.
-const closedChain = "closed"
+const closedChain = denial.ClosedChain
 
 // proxyPorts are those of the sidecar's own listeners. A connection passed through to one would return, without end.
 var proxyPorts = []uint32{OutboundPort, InboundPort}

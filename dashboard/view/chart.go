@@ -15,6 +15,8 @@ type Charts struct {
 	Start  int64   `json:"start"` // of the first value, in milliseconds since 1970
 	Step   int64   `json:"step"`  // in milliseconds; 0: there is one value
 	Charts []Chart `json:"charts"`
+	// Spans are the longer time ranges on offer, which need a Prometheus.
+	Spans []string `json:"spans,omitempty"`
 }
 
 // Chart is what one expression gives.

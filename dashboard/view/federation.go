@@ -49,7 +49,8 @@ type Pulse struct {
 	Well       *uint32    `json:"well"` // services
 	Failing    *uint32    `json:"failing"`
 	Unanswered *uint32    `json:"unanswered"`
-	Synced     *uint32    `json:"synced"` // proxies
+	Denying    uint32     `json:"denying,omitempty"` // among well
+	Synced     *uint32    `json:"synced"`            // proxies
 	Behind     *uint32    `json:"behind"`
 	Errors     *uint32    `json:"errors"` // findings
 	Warnings   *uint32    `json:"warnings"`
@@ -124,6 +125,7 @@ func pulseOf(m *admin.Cluster) *Pulse {
 	out := &Pulse{AgeSeconds: m.GetPulseAgeSeconds(), Stale: m.GetPulseStale()}
 	if s := p.GetServices(); s != nil {
 		out.Well, out.Failing, out.Unanswered = new(s.GetWell()), new(s.GetFailing()), new(s.GetUnanswered())
+		out.Denying = s.GetDenying()
 	}
 	if x := p.GetProxies(); x != nil {
 		out.Synced, out.Behind = new(x.GetSynced()), new(x.GetBehind())

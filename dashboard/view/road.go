@@ -23,6 +23,7 @@ type Road struct {
 	Received *uint64 `json:"received"`
 	Refused  *uint64 `json:"refused"` // errors that servers have answered with
 	Where    Where   `json:"where"`
+	denials
 }
 
 // Where is what part of the way failing calls did not get over.
@@ -68,6 +69,7 @@ func (n network) add(from, to string, e *admin.Edge) *stretch {
 		s.received += c.GetNumber()
 		s.refused += c.GetErrors()
 	}
+	s.calls.deny(e.GetDenials())
 	if e.Lost != nil {
 		if s.lost == nil {
 			s.lost = new(uint64)
@@ -104,6 +106,7 @@ func (r *Road) compare(o *Road) int {
 func (s *stretch) road(gone func(string) bool) Road {
 	c := s.calls.shown()
 	r := Road{From: s.from, To: s.to, Requests: s.calls.Number, Errors: s.calls.Errors, Lost: s.lost, P99Ms: c.P99Ms, Health: healthOf(c)}
+	r.denials = c.denials
 	if c.RPS != nil {
 		r.RPS = *c.RPS
 	}

@@ -10,7 +10,8 @@ import (
 // Detail is one service with those who call it.
 type Detail struct {
 	Service
-	Callers []Caller `json:"callers"`
+	Callers []Caller      `json:"callers"`
+	Denials []denialCause `json:"denials"`
 }
 
 // Caller is one workload that calls it, or all that is known of one.
@@ -41,7 +42,7 @@ func DetailOf(all Services, namespace, name string, edges *admin.EdgesResponse, 
 					p.DownSince = downSince(events, "Service "+namespace+"/"+name, p.Cluster)
 				}
 			}
-			return &Detail{s, callersOf(namespace, name, edges)}
+			return &Detail{s, callersOf(namespace, name, edges), causesOf(namespace, name, edges)}
 		}
 	}
 	return nil
@@ -84,6 +85,7 @@ func callersOf(namespace, name string, edges *admin.EdgesResponse) []Caller {
 		if e.GetServers() != nil {
 			c.Received = new(e.GetServers().GetNumber())
 		}
+		one.deny(e.GetDenials())
 		c.Calls = one.shown()
 		c.Health = healthOf(c.Calls)
 		if c.Lost != nil && *c.Lost > 0 {

@@ -97,6 +97,7 @@ func serviceOf(s *admin.Service, called []*admin.Stat) Service {
 	for _, s := range rest {
 		if s.GetCluster() == "" { // nobody was found there, which is no place
 			all.add(s.GetCalls())
+			all.deny(s.GetDenials())
 			continue
 		}
 		p := Place{Cluster: s.GetCluster()}
@@ -112,7 +113,7 @@ func serviceOf(s *admin.Service, called []*admin.Stat) Service {
 func together(s Service) Health {
 	var serving, missing []Health
 	for _, p := range s.Places {
-		if slices.Contains([]Health{Well, Degraded, Failing}, p.Health) {
+		if slices.Contains([]Health{Well, Degraded, Denying, Failing}, p.Health) {
 			serving = append(serving, p.Health)
 		} else {
 			missing = append(missing, p.Health)
@@ -132,6 +133,8 @@ func (p *Place) take(s *admin.Stat, all *sum) {
 	var one sum
 	one.add(s.GetCalls())
 	all.add(s.GetCalls())
+	one.deny(s.GetDenials())
+	all.deny(s.GetDenials())
 	p.Calls = one.shown()
 	p.AgeSeconds = max(p.AgeSeconds, s.GetAgeSeconds())
 	p.Health = Health(map[string]Health{"stale": Stale, "unknown": Unknown}[s.GetState()])

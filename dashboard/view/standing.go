@@ -28,13 +28,15 @@ type Check struct {
 	Status  string `json:"status"` // a health.Status: ok, warn, fail
 	Message string `json:"message"`
 	Hint    string `json:"hint"`
+	// CausedBy is the ID of the check whose warning fully explains this one.
+	CausedBy string `json:"causedBy,omitempty"`
 }
 
 // FindingsOf has the order of the answers: the worst first.
 func FindingsOf(found *admin.AnalyzeResponse, checks *admin.CheckResponse) Findings {
 	out := Findings{findingsOf(found.GetFindings()), []Check{}}
 	for _, c := range checks.GetChecks() {
-		out.Checks = append(out.Checks, Check{c.GetId(), c.GetStatus(), c.GetMessage(), c.GetHint()})
+		out.Checks = append(out.Checks, Check{c.GetId(), c.GetStatus(), c.GetMessage(), c.GetHint(), c.GetCausedBy()})
 	}
 	return out
 }

@@ -20,12 +20,14 @@ type Calls struct {
 	SuccessRate *float64 `json:"successRate"` // 0..1; null without calls
 	P50Ms       *float64 `json:"p50Ms"`
 	P99Ms       *float64 `json:"p99Ms"`
+	denials
 }
 
 // sum adds up calls; what nobody knows stays unknown.
 type sum struct {
 	known bool
 	admin.Calls
+	denials
 }
 
 func (s *sum) add(c *admin.Calls) {
@@ -50,6 +52,7 @@ func (s *sum) shown() Calls {
 		return Calls{}
 	}
 	out := Calls{Requests: &s.Number, RPS: &s.PerSecond, Errors: &s.Errors, P50Ms: quantile(s.Took, 0.5), P99Ms: quantile(s.Took, 0.99)}
+	out.denials = s.denials
 	if s.Number > 0 {
 		out.SuccessRate = new(1 - float64(s.Errors)/float64(s.Number))
 	}
@@ -72,6 +75,7 @@ type Health string
 const (
 	Down     Health = "down"     // nobody is there to answer
 	Failing  Health = "failing"  // one in a hundred calls fails, or more
+	Denying  Health = "denying"  // the mesh denies more than one in twenty calls
 	Degraded Health = "degraded" // some instances are not ready
 	Stale    Health = "stale"    // what is known is old
 	Unknown  Health = "unknown"
@@ -81,7 +85,7 @@ const (
 // failing is the part of calls from which on a service is Failing.
 const failing = 0.01
 
-var order = []Health{Down, Failing, Degraded, Stale, Unknown, Well}
+var order = []Health{Down, Failing, Denying, Degraded, Stale, Unknown, Well}
 
 // worst of some; Well without any.
 func worst(all ...Health) Health {
@@ -91,6 +95,9 @@ func worst(all ...Health) Health {
 func healthOf(c Calls) Health {
 	if c.SuccessRate != nil && 1-*c.SuccessRate >= failing {
 		return Failing
+	}
+	if c.tooMany(c.Requests) {
+		return Denying
 	}
 	return Well
 }

@@ -31,6 +31,25 @@ groups:
       description: "The error rate is above 5% over both the last hour and the last 5 minutes."
       runbook: docs/reference/alerts.md#isthmuscallsfail
 
+  # Denials are not errors, so IsthmusCallsFail ignores them. The alert also fires if no call is served at all.
+  - record: service:isthmus_denied:rate5m
+    expr: sum by (destination_service_namespace, destination_service_name) (rate(isthmus_denied_total[5m]))
+  - alert: IsthmusCallsDenied
+    expr: |
+      sum by (destination_service_namespace, destination_service_name, source_cluster, source_principal, reason, policy) (rate(isthmus_denied_total[5m])) > 0
+      unless on (destination_service_namespace, destination_service_name)
+        service:isthmus_denied:rate5m <= 0.05 * sum by (destination_service_namespace, destination_service_name) (
+            rate(istio_requests_total{reporter="destination"}[5m])
+          or
+            rate(istio_tcp_connections_closed_total{reporter="destination"}[5m])
+        )
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.destination_service_namespace }}/{{ $labels.destination_service_name }} denies calls from {{ $labels.source_principal }} (reason {{ $labels.reason }}, policy {{ $labels.policy }})"
+      description: "The mesh denies more than 5% of the calls to this service."
+      runbook: docs/reference/alerts.md#isthmuscallsdenied
+
   # A cluster that reports no metrics has no series, so missing data does not count as loss.
   - alert: IsthmusCallsLost
     expr: |

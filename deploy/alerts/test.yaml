@@ -26,6 +26,23 @@ tests:
     expr: sum by (alertname, destination_service_name) (ALERTS{alertname="IsthmusCallsFail",alertstate="firing"})
     exp_samples: [{labels: '{alertname="IsthmusCallsFail",destination_service_name="inventory"}', value: 1}]
 
+- name: from minute 20 on a policy denies every request to storefront, and ledger rejects plaintext; reviews denies 1%, and the 403s of ratings are its own
+  interval: 1m
+  input_series:
+  - {series: 'istio_requests_total{reporter="destination",destination_service_namespace="shop",destination_service_name="storefront"}', values: 0+100x60}
+  - {series: 'isthmus_denied_total{destination_service_namespace="shop",destination_service_name="storefront",source_cluster="east",source_principal="caller",reason="authorization",policy="shop/storefront"}', values: 0x19 0+100x40}
+  - {series: 'isthmus_denied_total{destination_service_namespace="shop",destination_service_name="ledger",reason="plaintext",policy="shop/strict"}', values: 0x19 0+10x40}
+  - {series: 'istio_requests_total{reporter="destination",destination_service_namespace="shop",destination_service_name="reviews"}', values: 0+100x60}
+  - {series: 'isthmus_denied_total{destination_service_namespace="shop",destination_service_name="reviews",reason="rate-limit"}', values: 0+1x60}
+  - {series: 'istio_requests_total{reporter="destination",destination_service_namespace="shop",destination_service_name="ratings",response_code="403"}', values: 0+100x60}
+  promql_expr_test:
+  - {eval_time: 20m, expr: 'ALERTS{alertname="IsthmusCallsDenied",alertstate="firing"}', exp_samples: []}
+  - eval_time: 30m
+    expr: sum by (destination_service_name, source_principal, reason, policy) (ALERTS{alertname="IsthmusCallsDenied",alertstate="firing"})
+    exp_samples:
+    - {labels: '{destination_service_name="storefront",source_principal="caller",reason="authorization",policy="shop/storefront"}', value: 1}
+    - {labels: '{destination_service_name="ledger",reason="plaintext",policy="shop/strict"}', value: 1}
+
 - name: from minute 20 on one call in ten from east to west is lost; north tells nothing, which is not a loss
   interval: 1m
   input_series:

@@ -68,6 +68,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 		own.Fresh = trimmed(own.Fresh)
 		d.Callers = []*pb.Caller{own}
 	}
+	d.Denials = m.denials(viewer, common.served, seen)
 	used, left, cut := m.used(viewer)
 	if d.Used = used; left > 0 {
 		d.Rest = uint32(common.rest + left) // in the place of the common one

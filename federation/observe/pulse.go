@@ -25,7 +25,11 @@ type Pulse struct {
 
 // PulseServices are services by how they are: they answer and calls go well; they answer and too many calls fail; there are
 // workloads, and none answers.
-type PulseServices struct{ Well, Failing, Unanswered uint32 }
+type PulseServices struct {
+	Well, Failing, Unanswered uint32
+	// Denying are those among Well whose proxies deny too many calls.
+	Denying uint32
+}
 
 // PulseProxies are connected proxies that have taken everything there is for them, and those that have not.
 type PulseProxies struct{ Synced, Behind uint32 }
@@ -46,7 +50,7 @@ func (p *Pulse) Stale(now time.Time) bool { return now.Sub(p.At) > 3*PulsePeriod
 func (p *Pulse) Wire() *pb.Pulse {
 	out := &pb.Pulse{CertificateEnds: minutes(p.CertificateEnds), IntermediateEnds: minutes(p.IntermediateEnds), RootEnds: minutes(p.RootEnds)}
 	if s := p.Services; s != nil {
-		out.Services = &pb.Pulse_Services{Well: s.Well, Failing: s.Failing, Unanswered: s.Unanswered}
+		out.Services = &pb.Pulse_Services{Well: s.Well, Failing: s.Failing, Unanswered: s.Unanswered, Denying: s.Denying}
 	}
 	if x := p.Proxies; x != nil {
 		out.Proxies = &pb.Pulse_Proxies{Synced: x.Synced, Behind: x.Behind}
@@ -94,7 +98,7 @@ func ReadPulse(now time.Time, p *pb.Pulse) (*Pulse, error) {
 		}
 	}
 	if s := p.GetServices(); s != nil {
-		out.Services = &PulseServices{s.GetWell(), s.GetFailing(), s.GetUnanswered()}
+		out.Services = &PulseServices{s.GetWell(), s.GetFailing(), s.GetUnanswered(), min(s.GetDenying(), s.GetWell())}
 	}
 	if x := p.GetProxies(); x != nil {
 		out.Proxies = &PulseProxies{x.GetSynced(), x.GetBehind()}

@@ -61,6 +61,7 @@ type Reader struct {
 	moved       int  // how many rows the last digest gave: the next will have about as many
 	held        held // of what is served without Other: all together. Of callers only Closed and Failed
 	named       map[mesh.ServiceName]bool
+	denied      map[traffic.Series]uint64 // the totals in the last digest
 }
 
 // Begun tells whether a digest has been read, with which later ones are compared.
@@ -91,7 +92,7 @@ func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (
 	next := &reading{Reader: r, out: &out, peer: from, restarted: r.begun && d.Incarnation != r.incarnation, held: unused.Get().(counts)}
 	defer next.held.free()
 	out.Rows = make([]Row, 0, r.moved)
-	next.services(d, catalogue)
+	r.denied = next.denials(d, next.services(d, catalogue))
 	next.late = r.begun && !r.past && out.At.Sub(r.at) > 3*max(r.period, Shortest)
 	next.used(d)
 	if d.Rest > 0 && !next.restarted && len(r.held)+len(next.held) <= maxKeys {
@@ -119,8 +120,11 @@ type reading struct {
 	rows []Row // room for those of one service
 }
 
-// services makes rows of what has moved.
-func (r *reading) services(d *pb.Digest, catalogue *Names) {
+// services makes rows of what has moved. If the digest has denials, it returns the host of each valid service.
+func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
+	if len(d.Denials) > 0 {
+		hosts = make([]mesh.Host, len(d.Services))
+	}
 	callers, next := r.callers(d), uint32(0)
 	for i, s := range d.Services {
 		listed := s.Place != nil || s.Name == ""
@@ -145,7 +149,11 @@ func (r *reading) services(d *pb.Digest, catalogue *Names) {
 			host = key.Service.ClusterSetHost()
 		}
 		r.split(key, host, r.since(key, count, d.Number, s.Fresh), callers[i], d.Number)
+		if hosts != nil {
+			hosts[i] = host
+		}
 	}
+	return hosts
 }
 
 // countOf is what a service has in a digest; false: it cannot be right.
@@ -278,7 +286,7 @@ func (r *reading) since(key Key, count Count, number uint64, fresh uint32) Count
 		return Count{}
 	case r.restarted:
 		return count
-	case !told && (fresh == 0 || uint64(fresh) > number || number-uint64(fresh) < r.number):
+	case !told && !r.isNew(number, fresh):
 		return Count{}
 	}
 	before := unpack(last)
@@ -288,6 +296,11 @@ func (r *reading) since(key Key, count Count, number uint64, fresh uint32) Count
 		return Count{}
 	}
 	return more
+}
+
+// isNew reports whether a count in the digest with that number began after the last digest that was read.
+func (r *reading) isNew(number uint64, fresh uint32) bool {
+	return fresh != 0 && uint64(fresh) <= number && number-uint64(fresh) >= r.number
 }
 
 // caller is what one cluster has called of a service.

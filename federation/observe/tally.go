@@ -107,6 +107,7 @@ type Tally struct {
 	mu sync.Mutex // guards what follows
 	// served are the services here, which callers could fill; used those of other clusters.
 	served, used map[Key]*row
+	denied       map[deniedKey]*row
 	// number is how often somebody has looked.
 	number uint64
 }
@@ -126,11 +127,11 @@ type point struct {
 
 // NewTally begins to count.
 func NewTally(now time.Time) *Tally {
-	return &Tally{Incarnation: uint64(now.UnixMilli()), begun: now, served: map[Key]*row{}, used: map[Key]*row{}}
+	return &Tally{Incarnation: uint64(now.UnixMilli()), begun: now, served: map[Key]*row{}, used: map[Key]*row{}, denied: map[deniedKey]*row{}}
 }
 
 // Add adds what proxies of this cluster have counted. Of what callers have counted only calls to other clusters are told: of the rest the
-// servers tell.
+// servers tell. An east-west gateway counts the same connections as the servers behind it, so its counts are ignored.
 func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 	service, _, ok := mesh.ParseHost(s.Service)
 	key := Key{service, s.Protocol, s.Source.Cluster, false}
@@ -138,7 +139,7 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		key.Other, key.Used = s.Destination.Cluster, true
 		ok = ok && key.Other != "" && key.Other != s.Source.Cluster && now.Sub(t.begun) >= settled
 	}
-	if !ok {
+	if !ok || s.Reporter == traffic.Passing || key.Used && c.Denied > 0 {
 		return
 	}
 	more := Count{Buckets: c.Buckets, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received}
@@ -151,6 +152,9 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 	at := sliceOf(now)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if c.Denied > 0 {
+		t.addDenied(at, service, s, c.Denied) // the service gets its row below, even if it served nothing
+	}
 	rows := t.served
 	if key.Used {
 		rows = t.used
@@ -163,19 +167,24 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		r = &row{begun: t.number}
 		rows[key] = r
 	}
+	r.add(at, &more)
+}
+
+// add adds counts in the slice at.
+func (r *row) add(at int64, more *Count) {
 	if n := len(r.past); n == 0 || r.past[n-1].slice < at {
 		for len(r.past) > 0 && r.past[0].slice <= at-kept {
 			r.past = r.past[1:]
 		}
 		r.past = append(r.past, point{at, r.total})
 	}
-	r.total.add(&more)
+	r.total.add(more)
 }
 
 func sliceOf(t time.Time) int64 { return t.UnixNano() / int64(slice) }
 
 // purge forgets what has not moved for a minute; false: there is nothing like that.
-func purge(rows map[Key]*row, at int64) bool {
+func purge[K comparable](rows map[K]*row, at int64) bool {
 	before := len(rows)
 	for key, r := range rows {
 		if r.past[len(r.past)-1].slice <= at-kept {
@@ -189,6 +198,8 @@ func purge(rows map[Key]*row, at int64) bool {
 type Counted struct {
 	Served []Served // by name and protocol
 	Used   []Used   // by cluster, then likewise
+
+	denied map[deniedKey]deniedCount
 }
 
 // Used is what clients here have seen of a service in another cluster. It has no callers.
@@ -222,6 +233,7 @@ func (t *Tally) Look(now time.Time) (Counted, uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.number++
+	purge(t.denied, sliceOf(now))
 	return t.before(now, 0), t.number
 }
 
@@ -259,6 +271,13 @@ func (t *Tally) before(now time.Time, last int64) (out Counted) {
 	for key, r := range t.used {
 		count, minute := r.before(end, last)
 		out.Used = append(out.Used, Used{key.Other, Served{Service: key.Service, Protocol: key.Protocol, Count: count, Minute: minute, Begun: r.begun}})
+	}
+	for key, r := range t.denied {
+		if out.denied == nil {
+			out.denied = map[deniedKey]deniedCount{}
+		}
+		count, minute := r.before(end, last)
+		out.denied[key] = deniedCount{count.Closed, minute, r.begun}
 	}
 	slices.SortFunc(out.Served, func(a, b Served) int { return a.compare(&b) })
 	slices.SortFunc(out.Used, func(a, b Used) int { return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), a.compare(&b.Served)) })

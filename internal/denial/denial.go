@@ -9,6 +9,9 @@ import (
 // Metric counts denied requests and connections. It has the labels of Istio's metrics, and "reason" and "policy".
 const Metric = "isthmus_denied_total"
 
+// Help describes Metric.
+const Help = "Requests and connections that a proxy denied: by a policy, by a rate limit, or because mTLS failed."
+
 // Reason is the mechanism that denied a call.
 type Reason string
 
@@ -48,7 +51,9 @@ type Cause struct {
 
 // Validate checks a cause that another process reported.
 func (c Cause) Validate() error {
-	invalid := func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') && !strings.ContainsRune("-./,", r) }
+	invalid := func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < '0' || r > '9') && !strings.ContainsRune("-./,", r)
+	}
 	switch {
 	case c == Cause{}:
 	case !c.Reason.Known():

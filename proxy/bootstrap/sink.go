@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"slices"
 	"time"
 
 	xdscorev3 "github.com/cncf/xds/go/xds/core/v3"
@@ -11,6 +12,7 @@ import (
 	sinkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/stat_sinks/open_telemetry/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -36,7 +38,7 @@ func sink(kind mesh.ProxyKind) *metricsv3.StatsSink {
 	}
 	counted := map[string]*xdsmatcherv3.Matcher_OnMatch{}
 	for _, scope := range scopes {
-		for _, m := range traffic.Measures {
+		for _, m := range append(slices.Clone(traffic.Measures), denial.Measure) {
 			name := scope + "." + string(m)
 			counted[name] = does(&sinkv3.SinkConfig_ConversionAction{MetricName: name})
 		}

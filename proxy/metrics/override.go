@@ -6,6 +6,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -93,6 +94,12 @@ func (o Overrides) Told(moved []Moved) []Moved {
 		by, calls := o[m.Reporter], traffic.MetricRequests
 		if m.Protocol == mesh.TCP {
 			calls = traffic.MetricOpened
+		}
+		if m.Denied > 0 {
+			calls = denial.Metric
+		}
+		if by[denial.Metric].Off {
+			m.Denied = 0
 		}
 		if by[traffic.MetricRequests].Off {
 			m.Requests, m.Milliseconds, m.Buckets = 0, 0, traffic.Counts{}.Buckets

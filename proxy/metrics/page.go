@@ -7,6 +7,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
@@ -25,6 +26,7 @@ var families = []struct {
 	{traffic.MetricClosed, "TCP connections closed.", func(c *traffic.Counts) uint64 { return c.Closed }},
 	{traffic.MetricSent, "Bytes sent to clients over TCP connections, counted at least every 30 s.", func(c *traffic.Counts) uint64 { return c.Sent }},
 	{traffic.MetricReceived, "Bytes received from clients over TCP connections, counted at least every 30 s.", func(c *traffic.Counts) uint64 { return c.Received }},
+	{denial.Metric, denial.Help, func(c *traffic.Counts) uint64 { return c.Denied }},
 }
 
 // Families are the totals under Istio's names.

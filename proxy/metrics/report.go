@@ -50,7 +50,7 @@ func seriesOf(s *traffic.Series) *workload.TrafficSeries {
 	}
 	return &workload.TrafficSeries{
 		Destination: s.Reporter == traffic.Destination, Service: string(s.Service), Protocol: string(s.Protocol), Code: uint32(s.Code), Grpc: s.GRPC, Flags: s.Flags, Route: s.Route,
-		Passing: s.Reporter == traffic.Passing, Backend: string(s.Backend),
+		Passing: s.Reporter == traffic.Passing, Backend: string(s.Backend), DenialReason: string(s.Denial.Reason), DenialPolicy: s.Denial.Policy,
 		Peer: &workload.TrafficParty{
 			Cluster: string(peer.Cluster), Namespace: peer.Namespace, Workload: peer.Workload, App: peer.App, Version: peer.Version, Principal: peer.Principal,
 		},
@@ -61,6 +61,6 @@ func countsOf(number uint32, c *traffic.Counts) *workload.TrafficCounts {
 	first, buckets := traffic.Moved(&c.Buckets)
 	return &workload.TrafficCounts{
 		Series: number, Buckets: buckets, First: first, Milliseconds: c.Milliseconds,
-		Attempts: c.Attempts, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received,
+		Attempts: c.Attempts, Opened: c.Opened, Closed: c.Closed, Sent: c.Sent, Received: c.Received, Denied: c.Denied,
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"unique"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -76,6 +77,7 @@ func seriesOf(s *workload.TrafficSeries) (traffic.Series, error) {
 	}
 	out := traffic.Series{Service: mesh.Host(s.GetService()), Protocol: mesh.Protocol(s.GetProtocol()), Code: uint16(s.GetCode()), GRPC: s.GetGrpc(), Flags: s.GetFlags(), Route: s.GetRoute()}
 	out.Backend = mesh.Host(s.GetBackend())
+	out.Denial = denial.Cause{Reason: denial.Reason(s.GetDenialReason()), Policy: s.GetDenialPolicy()}
 	switch {
 	case s.GetPassing():
 		out.Reporter = traffic.Passing
@@ -93,11 +95,12 @@ func seriesOf(s *workload.TrafficSeries) (traffic.Series, error) {
 func countsOf(c *workload.TrafficCounts) (traffic.Counts, error) {
 	out := traffic.Counts{
 		Milliseconds: c.GetMilliseconds(), Attempts: c.GetAttempts(), Opened: c.GetOpened(), Closed: c.GetClosed(), Sent: c.GetSent(), Received: c.GetReceived(),
+		Denied: c.GetDenied(),
 	}
 	if int64(c.GetFirst())+int64(len(c.GetBuckets())) > int64(len(out.Buckets)) {
 		return out, fmt.Errorf("%d histogram buckets starting at index %d exceed the %d defined", len(c.GetBuckets()), c.GetFirst(), len(out.Buckets))
 	}
-	most := max(out.Attempts, out.Opened, out.Closed, out.Sent, out.Received)
+	most := max(out.Attempts, out.Opened, out.Closed, out.Sent, out.Received, out.Denied)
 	for i, n := range c.GetBuckets() {
 		most = max(most, n)
 		out.Buckets[int(c.GetFirst())+i] = n

@@ -140,8 +140,8 @@ func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
 	case id.Kind == mesh.EastWest:
 		return p.gateway, Own{}
 	}
-	calls := p.tell(id.Workload(), own.calls)
 	if id.Kind == mesh.Edge {
+		calls := p.tell(id.Workload(), "", own.calls)
 		return xds.Union(p.edge.state, calls.state), Own{calls: calls}
 	}
 	if id.Kind == mesh.Ingress {
@@ -149,10 +149,13 @@ func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
 		if w == nil {
 			w = &mesh.Workload{Name: id.Workload()}
 		}
-		own.ingress, own.calls = p.ingress(w, own.ingress), calls
-		return xds.Union(own.ingress.state, calls.state), own
+		own.ingress = p.ingress(w, own.ingress)
+		own.calls = p.tell(id.Workload(), denialNames(own.ingress.guard, nil, nil), own.calls)
+		return xds.Union(own.ingress.state, own.calls.state), own
 	}
+	calls := own.calls
 	own = p.own(id.Workload(), own)
+	calls = p.tell(id.Workload(), own.denialNames, calls)
 	own.calls = calls
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.layers.common, p.layers.zone(own.zone), p.layers.namespaces[own.view],
 		p.layers.places[place{own.view, own.zone}], own.state, own.chosen.state, own.chosen.secrets, own.outbound, calls.state, p.serviceRecords.of(own.workload)), own

@@ -34,6 +34,8 @@ type Own struct {
 	// ingress is all that it has where it is no sidecar but an ingress gateway.
 	ingress *ingress
 	calls   told
+	// denialNames are the result of the function of that name for state.
+	denialNames string
 }
 
 func (p Plan) own(name mesh.WorkloadName, had Own) Own {
@@ -77,9 +79,10 @@ func (o *Own) sameServerSide(had Own) bool {
 // serverSide translates a sidecar's inbound resources, unless those of had are current.
 func (o *Own) serverSide(had Own) {
 	if o.sameServerSide(had) {
-		o.state = had.state
+		o.state, o.denialNames = had.state, had.denialNames
 		return
 	}
+	o.denialNames = denialNames(o.guard, o.workload, o.serving)
 	var services []*mesh.Service
 	if o.serving != nil {
 		services = o.serving.Services

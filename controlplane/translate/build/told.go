@@ -15,6 +15,7 @@ type told struct {
 	state xds.State
 	said  rule.Said
 	mesh  *rule.Mesh
+	names string // see denialNames
 }
 
 // telling keeps what was made, by what objects say: workloads of which the same is said share it.
@@ -28,13 +29,13 @@ func (st *step) retell() {
 }
 
 // tell makes what a workload is to have of what it had.
-func (p Plan) tell(name mesh.WorkloadName, had told) told {
+func (p Plan) tell(name mesh.WorkloadName, names string, had told) told {
 	var labels []map[string]string
 	if w := p.seen.Workloads.At(name); w != nil {
 		labels = w.LabelSets()
 	}
-	next := told{said: rule.SaidFor(labels, rule.LevelsOf(name.Namespace, p.seen.Mesh, p.seen.Reports.At)), mesh: p.seen.Mesh}
-	if next.said == had.said && next.mesh == had.mesh {
+	next := told{said: rule.SaidFor(labels, rule.LevelsOf(name.Namespace, p.seen.Mesh, p.seen.Reports.At)), mesh: p.seen.Mesh, names: names}
+	if next.said == had.said && next.mesh == had.mesh && names == had.names {
 		return had
 	}
 	made, known := p.telling.by.Load(next.said)
@@ -45,6 +46,6 @@ func (p Plan) tell(name mesh.WorkloadName, had told) told {
 		}
 		made, _ = p.telling.by.LoadOrStore(next.said, state)
 	}
-	next.state = made.(xds.State)
+	next.state = withDenialNames(made.(xds.State), names)
 	return next
 }

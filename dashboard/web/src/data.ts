@@ -2,9 +2,13 @@ import type { InspectionPages } from './inspection'
 
 // What the server tells, as package view has it. null is unknown.
 
-export type Health = 'well' | 'degraded' | 'failing' | 'down' | 'stale' | 'unknown'
+export type Health = 'well' | 'degraded' | 'denying' | 'failing' | 'down' | 'stale' | 'unknown'
 
-export interface Calls {
+/** Denials count the calls that the mesh itself denied; absent means none. */
+export interface Denials { denied?: number; rateLimited?: number; mtlsFailed?: number }
+export interface Denial { cluster: string; namespace: string; workload: string; principal: string; at: string; reason: string; policy: string; count: number }
+
+export interface Calls extends Denials {
   requests: number | null
   rps: number | null
   errors: number | null
@@ -50,7 +54,7 @@ export interface Caller extends Calls {
   health: Health
 }
 
-export interface Detail extends Service { callers: Caller[] }
+export interface Detail extends Service { callers: Caller[]; denials: Denial[] }
 
 export interface Cluster extends Calls {
   name: string
@@ -67,7 +71,7 @@ export interface Cluster extends Calls {
 }
 
 /** Road is between places: a cluster by its name, "region/NAME", or a service as "CLUSTER/NAMESPACE/NAME". */
-export interface Road {
+export interface Road extends Denials {
   from: string
   to: string
   requests: number
@@ -90,7 +94,7 @@ export interface Node { id: string; kind: 'service' | 'workload' | 'clients' | '
 export interface Matrix { clusters: string[]; pairs: [from: number, to: number, requests: number, failing: number][] }
 
 export interface Finding { code: string; level: string; object: string; path: string; message: string; fix: string }
-export interface Check { id: string; status: string; message: string; hint: string }
+export interface Check { id: string; status: string; message: string; hint: string; causedBy?: string }
 export interface Proxy { namespace: string; name: string; kind: string; version: string; connected: boolean; behind: string[] | null; nack: string; health: Health }
 
 export interface Trust {
@@ -177,7 +181,7 @@ export interface Call {
 export interface Tapped { calls: Call[]; omitted: number; traced: string[] | null; silent: Record<string, string> | null }
 
 /** Charts are values over the same time: the first at start, in milliseconds. */
-export interface Charts { start: number; step: number; charts: Chart[] }
+export interface Charts { start: number; step: number; charts: Chart[]; spans?: string[] }
 export interface Chart { name: string; expression: string; lines: Line[]; rest: number; warnings: string[] }
 export interface Line { name: string; labels: Record<string, string> | null; values: (number | null)[] }
 export interface Metric { name: string; type: string; help: string }
@@ -209,6 +213,8 @@ export interface Pulse {
   well: number | null
   failing: number | null
   unanswered: number | null
+  /** Among well. */
+  denying?: number
   synced: number | null
   behind: number | null
   errors: number | null

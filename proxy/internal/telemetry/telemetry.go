@@ -115,6 +115,7 @@ func (t *Pipeline) Apply(state xds.State) {
 	sides := [2]*workload.TelemetrySide{traffic.Source: said.GetCaller(), traffic.Destination: said.GetServer()}
 	overrides := overridesOf(sides)
 	t.collector.Override(overrides)
+	t.collector.NameDenials(said)
 	t.signals.Change(spansOf(sides))
 	logs, keys := t.logsOf(sides)
 	maps.Copy(keys, unusedMeasures(overrides))

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
@@ -14,8 +15,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
+	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/proxy/internal/denials"
 	"isthmus.dev/isthmus/proxy/metrics"
 )
 
@@ -35,6 +38,7 @@ type Collector struct {
 	refusals rate.Sometimes
 	id       [16]byte  // names the counting, which begins here
 	moved    bell.Bell // rung when queue changes
+	names    atomic.Pointer[workload.Telemetry]
 
 	mu     sync.Mutex // guards all below
 	totals *metrics.Totals
@@ -57,7 +61,9 @@ func New(party func() traffic.Party, log *slog.Logger) *Collector {
 
 // Export takes what has moved in an Envoy.
 func (c *Collector) Export(_ context.Context, r *collectorpb.ExportMetricsServiceRequest) (*collectorpb.ExportMetricsServiceResponse, error) {
+	denied := denials.Take(c.party(), c.names.Load(), r.GetResourceMetrics())
 	moved, refused, why := metrics.Read(c.party(), r.GetResourceMetrics())
+	moved = append(moved, denied...)
 	c.mu.Lock()
 	c.totals.Add(moved)
 	c.queue.Add(time.Now(), c.overrides.Told(moved))
@@ -151,6 +157,9 @@ func (c *Collector) Override(o metrics.Overrides) {
 	defer c.mu.Unlock()
 	c.overrides = o
 }
+
+// NameDenials sets the configuration from which denials get the names of policies and services.
+func (c *Collector) NameDenials(t *workload.Telemetry) { c.names.Store(t) }
 
 // Families are the totals, and what there is to say about them.
 func (c *Collector) Families() []*dto.MetricFamily {

@@ -25,6 +25,7 @@ type pulseServicesDoc struct {
 	Well       uint32 `json:"well"`
 	Failing    uint32 `json:"failing"`
 	Unanswered uint32 `json:"unanswered"`
+	Denying    uint32 `json:"denying,omitempty"` // among well
 }
 
 type pulseProxiesDoc struct {
@@ -54,7 +55,7 @@ func docOfPulse(c *admin.Cluster) *pulseDoc {
 		doc.State = "stale"
 	}
 	if s := p.GetServices(); s != nil {
-		doc.Services = &pulseServicesDoc{s.GetWell(), s.GetFailing(), s.GetUnanswered()}
+		doc.Services = &pulseServicesDoc{s.GetWell(), s.GetFailing(), s.GetUnanswered(), s.GetDenying()}
 	}
 	if x := p.GetProxies(); x != nil {
 		doc.Proxies = &pulseProxiesDoc{x.GetSynced(), x.GetBehind()}
@@ -88,6 +89,9 @@ func (d *pulseDoc) cells(now time.Time) []output.Cell {
 	}
 	if s := d.Services; s != nil {
 		cells[0] = bad(s.Failing+s.Unanswered, "%d/%d/%d", s.Well, s.Failing, s.Unanswered)
+		if s.Denying > 0 {
+			cells[0] = bad(s.Denying, "%s, %d denying", cells[0].Text, s.Denying)
+		}
 	}
 	if x := d.Proxies; x != nil {
 		cells[1] = bad(x.Behind, "%d/%d", x.Synced, x.Behind)

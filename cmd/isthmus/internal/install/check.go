@@ -80,7 +80,7 @@ func check(c *cobra.Command, g *cli.Globals, open client.Opener, canary bool) er
 		response, err := cp.Mesh.Check(ctx, &admin.CheckRequest{})
 		doc.Checks = report.ChecksOf(response.GetChecks())
 		if err == nil && trials {
-			doc.Checks = append(doc.Checks, reported(checkPeerGateways(ctx, cp))...)
+			doc.Checks = append(doc.Checks, checkPeerGateways(ctx, cp, doc.Checks)...)
 		}
 		return err
 	})

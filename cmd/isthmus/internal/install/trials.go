@@ -3,6 +3,7 @@ package install
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -59,20 +60,22 @@ func checkWorkloads(ctx context.Context, platform client.Platform, documents []b
 
 // checkPeerGateways has the control plane make a TLS handshake through every gateway address of every other member. A failure is
 // only a warning, because this cluster works without its peers.
-func checkPeerGateways(ctx context.Context, cp client.Client) []health.Check {
+func checkPeerGateways(ctx context.Context, cp client.Client, others []report.Check) []report.Check {
 	if status, err := cp.Federation.Status(ctx, &admin.StatusRequest{}); err == nil && status.GetFederation() == "" {
 		return nil
 	}
-	check := health.Check{ID: "peer-gateways", Status: health.Warn}
+	check := report.Check{ID: "peer-gateways", Status: health.Warn}
 	response, err := cp.Trust.VerifyTrust(ctx, &admin.VerifyTrustRequest{EachGateway: true})
 	if err != nil {
 		check.Message, check.Hint = "cannot run this check: "+err.Error(), hint.Of(err)
-		return []health.Check{check}
+		return []report.Check{check}
 	}
 	var failures []string
+	lost, explained := lostMembers(others), true
 	for _, pair := range response.GetPairs() {
 		if pair.GetError() != "" {
 			failures = append(failures, pair.GetError())
+			explained = explained && slices.Contains(lost, pair.GetTo())
 		}
 	}
 	switch total := len(response.GetPairs()); {
@@ -83,10 +86,26 @@ func checkPeerGateways(ctx context.Context, cp client.Client) []health.Check {
 	default:
 		check.Message = fmt.Sprintf("%d of %d TLS handshakes failed: %s", len(failures), total, several.Of(failures, 3))
 		check.Hint = "allow TCP from this cluster's pods to these addresses in firewalls and load balancer source ranges, and run 'isthmus check' in those clusters"
+		if explained {
+			check.CausedBy = "peers"
+		}
 	}
-	return []health.Check{check}
+	return []report.Check{check}
+}
+
+// lostMembers returns the members that the check "peers" reports as unreachable.
+func lostMembers(checks []report.Check) []string {
+	for _, c := range checks {
+		if names, found := strings.CutPrefix(c.Message, "cannot reach "); found && c.ID == "peers" {
+			names, _, _ = strings.Cut(names, ";")
+			return strings.Split(names, ", ")
+		}
+	}
+	return nil
 }
 
 func reported(checks []health.Check) []report.Check {
-	return output.Map(checks, func(c health.Check) report.Check { return report.Check(c) })
+	return output.Map(checks, func(c health.Check) report.Check {
+		return report.Check{ID: c.ID, Status: c.Status, Message: c.Message, Hint: c.Hint}
+	})
 }

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,6 +29,7 @@ type edgeDoc struct {
 	LostBetween *uint64        `json:"lostBetween"` // attempts that no server has seen
 	P99Ms       *float64       `json:"p99Ms"`
 	AgeSeconds  float64        `json:"ageSeconds"`
+	deniedDoc
 }
 
 type sourceDoc struct {
@@ -59,6 +61,7 @@ each request:
   ATTEMPTS   attempts sent by the client, including retries
   RECEIVED   attempts counted by the servers
   LOST       attempts that no server counted, excluding the last few seconds
+  DENIED     calls that the mesh denied; shown with their causes, if there are any
 
 RECEIVED can exceed ATTEMPTS if a client's sidecar was killed before it reported its last two
 seconds of traffic. "-" means unknown: other clusters report totals per service, not per workload.
@@ -103,9 +106,9 @@ In a large mesh, reduce the output with --by-pair, --in, --hops or --busiest.`,
 func docOfEdge(e *admin.Edge) edgeDoc {
 	from, to := e.GetSource(), e.GetDestination()
 	doc := edgeDoc{
-		Source:      sourceDoc{output.Optional(from.GetCluster()), output.Optional(from.GetNamespace()), output.Optional(from.GetWorkload()), output.Optional(from.GetPrincipal())},
+		Source:      docOfSource(from),
 		Destination: destinationDoc{output.Optional(to.GetCluster()), output.Optional(e.GetServiceNamespace()), output.Optional(e.GetService()), output.Optional(to.GetWorkload())},
-		Protocol:    e.GetProtocol(), MTLS: e.Mtls, LostBetween: e.Lost, AgeSeconds: e.GetAgeSeconds(),
+		Protocol:    e.GetProtocol(), MTLS: e.Mtls, LostBetween: e.Lost, AgeSeconds: e.GetAgeSeconds(), deniedDoc: docOfDenials(e.GetDenials()),
 	}
 	calls := e.GetCallers()
 	if calls == nil {
@@ -134,6 +137,10 @@ func printEdgeGrid(p *output.Printer, docs []edgeDoc) {
 	if p.Format == output.Wide {
 		header = append(header, "PROTOCOL", "IDENTITY", "LAST SEEN")
 	}
+	denied := anyDenied(docs)
+	if denied {
+		header = slices.Insert(header, 5, "DENIED")
+	}
 	grid := output.NewGrid(header...)
 	for _, d := range docs {
 		failed, lost, received := output.Plain, output.Plain, output.Plain
@@ -154,9 +161,16 @@ func printEdgeGrid(p *output.Printer, docs []edgeDoc) {
 		if p.Format == output.Wide {
 			row = append(row, output.Cell{Text: d.Protocol}, output.Cell{Text: output.Value(d.Source.Principal)}, output.Cell{Text: output.Ago(d.AgeSeconds) + " ago"})
 		}
+		if denied {
+			row = slices.Insert(row, 5, d.cell())
+		}
 		grid.Cells(row...)
 	}
 	grid.Print(p, "no traffic")
+	printDenials(p, docs, func(d edgeDoc) (string, []denialDoc) {
+		to := d.Destination
+		return path(to.Cluster, to.Namespace, to.Service, to.Workload), d.Denials
+	})
 }
 
 // path joins what is known of a name.

@@ -36,6 +36,7 @@ type statDoc struct {
 	P95Ms       *float64 `json:"p95Ms"`
 	P99Ms       *float64 `json:"p99Ms"`
 	Attempts    *uint64  `json:"attempts"`
+	deniedDoc
 	// CountedBy is whose proxies have counted: callers, servers, or both for different requests.
 	CountedBy     *string  `json:"countedBy"`
 	WindowSeconds float64  `json:"windowSeconds"`
@@ -108,6 +109,9 @@ RPS is the current request rate. It ignores any part of the window before traffi
 once traffic stops. With --window 3m or more, RPS is instead the mean over the window. A row without
 a cluster counts requests to external services and requests that found no endpoint. "-" means
 unknown, not 0. "stale" means that no report arrived for several seconds.
+
+DENIED appears when the mesh has denied calls: by a policy, by a rate limit, or because mTLS failed.
+A second table then names the clients and the policies. Denials do not lower SUCCESS.
 
 'isthmus stat route' shows each route of the VirtualService NAME, as counted by clients in this
 cluster. Requests that match no route are omitted.
@@ -185,6 +189,8 @@ func docOfStat(kind string, s *admin.Stat, seconds float64) statDoc {
 	doc.Requests, doc.Errors, doc.Attempts, doc.AgeSeconds = &calls.Number, &calls.Errors, &calls.Attempts, &s.AgeSeconds
 	if kind == "route" || kind == "gateway" {
 		doc.Attempts = nil // of these nobody counts them
+	} else {
+		doc.deniedDoc = docOfDenials(s.GetDenials())
 	}
 	if p := s.GetPassed(); p != nil {
 		doc.Connections = &connectionsDoc{p.Open, p.GetOpened(), calls.Number - calls.Errors, calls.Errors, p.GetSent(), p.GetReceived()}
@@ -223,6 +229,9 @@ func printStats(p *output.Printer, docs []statDoc) error {
 	names := output.Map(docs, func(d statDoc) string { return strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/") })
 	return p.Print(output.View{Doc: output.NewList("StatList", docs), Names: slices.Compact(names), Text: func(p *output.Printer) {
 		statGrid(docs, p.Format == output.Wide).Print(p, "no traffic and no services")
+		printDenials(p, docs, func(d statDoc) (string, []denialDoc) {
+			return path(d.Cluster, output.Optional(d.Namespace), &d.Name), d.Denials
+		})
 	}})
 }
 
@@ -259,6 +268,10 @@ func statGrid(docs []statDoc, wide bool) *output.Grid {
 	if wide {
 		header = append(header, "ERRORS", "COUNTED BY")
 	}
+	denied := anyDenied(docs)
+	if denied {
+		header = slices.Insert(header, 6, "DENIED")
+	}
 	ruled := slices.ContainsFunc(docs, func(d statDoc) bool { return d.Rule != "" })
 	if ruled {
 		header = slices.Insert(header, 2, "RULE")
@@ -274,6 +287,9 @@ func statGrid(docs []statDoc, wide bool) *output.Grid {
 		}
 		row := []output.Cell{{Text: d.Namespace}, {Text: d.Name}, {Text: output.OrNone(d.Cluster, "%s")}, {Text: output.OrNone(d.Requests, "%d")}, {Text: output.OrNone(d.RPS, "%.1f")},
 			{Text: rate, Color: color}, {Text: output.OrNone(d.Attempts, "%d")}, {Text: milliseconds(d.P50Ms)}, {Text: milliseconds(d.P95Ms)}, {Text: milliseconds(d.P99Ms)}, freshness(d)}
+		if denied {
+			row = slices.Insert(row, 6, d.cell())
+		}
 		if ruled {
 			row = slices.Insert(row, 2, output.Cell{Text: d.Rule})
 		}

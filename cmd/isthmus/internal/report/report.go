@@ -113,20 +113,30 @@ type Check struct {
 	Status  health.Status `json:"status"`
 	Message string        `json:"message"`
 	Hint    string        `json:"hint"`
+	// CausedBy is the ID of the check whose warning fully explains this one.
+	CausedBy string `json:"causedBy,omitempty"`
 }
 
 // ChecksOf converts checks to their JSON form.
 func ChecksOf(all []*admin.Check) []Check {
 	return output.Map(all, func(c *admin.Check) Check {
-		return Check{c.GetId(), health.Status(c.GetStatus()), c.GetMessage(), c.GetHint()}
+		return Check{c.GetId(), health.Status(c.GetStatus()), c.GetMessage(), c.GetHint(), c.GetCausedBy()}
 	})
 }
 
-// PrintChecks prints one line per check, and the fix below each check that did not pass.
+// PrintChecks prints one line per check, and the fix below each check that did not pass. Consequences follow their cause.
 func PrintChecks(p *output.Printer, checks []Check) {
 	colors := map[health.Status]output.Color{health.OK: output.Green, health.Warn: output.Yellow, health.Fail: output.Red}
 	for _, check := range checks {
+		if check.CausedBy != "" {
+			continue
+		}
 		p.Printf("%s %s: %s\n", p.Paint(colors[check.Status], fmt.Sprintf("%-4s", output.Clean(string(check.Status)))), output.Clean(check.ID), output.Clean(check.Message))
+		for _, effect := range checks {
+			if effect.CausedBy == check.ID {
+				p.Printf("     effect: %s\n", output.Clean(effect.Message))
+			}
+		}
 		if check.Hint != "" && check.Status != health.OK {
 			p.Printf("     fix: %s\n", output.Clean(check.Hint))
 		}

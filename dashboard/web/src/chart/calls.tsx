@@ -3,6 +3,7 @@ import { useAsked } from '../asked'
 import type { Chart, Charts } from '../data'
 import { milliseconds, rate } from '../format'
 import { Link } from '../parts'
+import { choose, route } from '../route'
 import { language, t, type Key } from '../text'
 import { Numbers } from './numbers'
 import { Plot } from './plot'
@@ -10,30 +11,37 @@ import { Plot } from './plot'
 /** often is how many milliseconds apart the past hour is looked at: the control plane notes it as often. */
 export const often = 10_000
 
-const titles: Record<string, Key> = { rate: 'rate', errors: 'failures', p50: 'half', p99: 'nearlyAll' }
+/** seldom is for longer ranges, whose steps are minutes or hours. */
+const seldom = 60_000
+
+const titles: Record<string, Key> = { rate: 'rate', errors: 'failures', denied: 'deniedRate', p50: 'half', p99: 'nearlyAll' }
 
 /** named says who it is that Prometheus' labels call unknown. */
 function named(all: Charts, who: string): Charts {
   return { ...all, charts: all.charts.map((c) => ({ ...c, lines: c.lines.map((l) => (l.name === 'unknown' ? { ...l, name: who } : l)) })) }
 }
 
-/** CallCharts are the calls of the last hour, to a service or to a cluster. */
+/** CallCharts are the calls to a service or to a cluster: of the last hour, or of longer if the control plane has a Prometheus. */
 export function CallCharts({ query }: { query: { namespace: string; name: string } | { cluster: string } }) {
-  const { data: told, failure } = useAsked('charts', '?' + new URLSearchParams(query), often)
+  const { since = '1h' } = route.value.query
+  const { data: told, failure } = useAsked('charts', '?' + new URLSearchParams({ ...query, since }), since === '1h' ? often : seldom)
+  const spans = [...new Set(['1h', ...told?.spans ?? [], since])]
   const who = t('cluster' in query ? 'anonymous' : 'nobody')
   const data = useMemo(() => told && named(told, who), [told, who])
   const l = language.value
   const title = (c: Chart) => t(titles[c.name]!)
   return (
     <section>
-      <h2>{t('lastHour')} <span class="quiet">{t('cluster' in query ? 'byCaller' : 'byCluster')}</span></h2>
+      <h2>{t(since === '1h' ? 'lastHour' : 'callHistory')} <span class="quiet">{t('cluster' in query ? 'byCaller' : 'byCluster')}</span></h2>
+      {spans.length > 1 && <p><label>{t('since')} <select value={since} onChange={(e) => choose({ since: e.currentTarget.value })}>{spans.map((s) => <option key={s}>{s}</option>)}</select></label></p>}
+      {[...new Set(data?.charts.flatMap((c) => c.warnings))].map((w) => <p class="quiet" key={w}>{w}</p>)}
       {failure && <p class="quiet" role="status">{failure.message || t('lostServer')}</p>}
       {!data ? !failure && <p class="quiet" role="status">{t('connecting')}</p> : (
         <>
           <div class="charts">{data.charts.map((c, i) => (
             <figure key={c.name}>
-              <figcaption><b>{title(c)}</b> <Link to={{ page: 'query', query: { expression: c.expression } }}>{t('askMore')}</Link></figcaption>
-              {c.lines.length ? <Plot data={data} which={i} name={c.name} title={`${'cluster' in query ? query.cluster : `${query.namespace}/${query.name}`} · ${title(c)}`} say={(v) => (c.name === 'rate' || c.name === 'errors' ? rate(v, l) : milliseconds(v, l))} /> : <p class="quiet">{t('noValues')}</p>}
+              <figcaption><b>{title(c)}</b> <Link to={{ page: 'query', query: { expression: c.expression, since } }}>{t('askMore')}</Link></figcaption>
+              {c.lines.length ? <Plot data={data} which={i} name={c.name} title={`${'cluster' in query ? query.cluster : `${query.namespace}/${query.name}`} · ${title(c)}`} say={(v) => (c.name === 'p50' || c.name === 'p99' ? milliseconds(v, l) : rate(v, l))} /> : <p class="quiet">{t('noValues')}</p>}
             </figure>
           ))}</div>
           <Numbers data={data} name="calls" title={title} />

@@ -52,12 +52,14 @@ export function Plot({ data, which, title, name, say, most = 12 }: Props) {
     const inks = colours()
     const style = getComputedStyle(box.current)
     const clock = new Intl.DateTimeFormat(language.value, { hour: '2-digit', minute: '2-digit', hour12: false })
+    const day = new Intl.DateTimeFormat(language.value, { month: 'short', day: 'numeric' })
+    const label = (s: number) => (span.current[1] - span.current[0] > 2 * 86_400 && new Date(s * 1000).getHours() === 0 ? day : clock).format(new Date(s * 1000))
     const mark = (axis: 'x' | 'y', text: (value: number) => string) => (_: uPlot, all: number[]) => (marks.current[axis] = all.map((at) => ({ at, text: text(at) }))).map((m) => m.text)
     const axis = { stroke: style.color, grid: { stroke: style.borderTopColor, width: 1 }, ticks: { show: false }, font: '12px system-ui, sans-serif' }
     plot.current = new uPlot({
       width, height, legend: { show: false }, cursor: { y: false, sync: { key: 'time' }, drag: { x: false, y: false } },
       scales: { x: { range: () => span.current }, y: { range: (_, least, greatest) => [Math.min(0, least ?? 0), greatest > 0 ? greatest * 1.08 : 1] } },
-      axes: [{ ...axis, size: 28, incrs: [1, 2, 5, 10, 15, 30, 60, 180].map((minutes) => minutes * 60), values: mark('x', (s) => clock.format(new Date(s * 1000))) }, { ...axis, size: 62, values: mark('y', say) }],
+      axes: [{ ...axis, size: 28, incrs: [1, 2, 5, 10, 15, 30, 60, 180, 360, 720, 1440, 2880, 10_080].map((minutes) => minutes * 60), values: mark('x', label) }, { ...axis, size: 62, values: mark('y', say) }],
       series: [{}, ...lines.map((l, i) => ({ label: l.name, stroke: inks[i]!, width: 2, dash: dash(i), points: { show: false, size: 5, filter: (u: uPlot, s: number) => alone(u.data[s]!) } }))],
       hooks: { setCursor: [(u) => point(u.cursor.idx ?? null)] },
     }, values, box.current)

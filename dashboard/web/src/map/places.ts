@@ -4,7 +4,7 @@ import type { Spot } from './scene'
 
 // Where clusters and regions stand. It depends on their names alone, so that nothing jumps while calls come and go.
 
-const severity: Health[] = ['down', 'failing', 'degraded', 'stale', 'unknown', 'well']
+const severity: Health[] = ['down', 'failing', 'denying', 'degraded', 'stale', 'unknown', 'well']
 
 /** Region is the clusters of one, added up. */
 export interface Region { name: string; health: Health; rps: number | null; clusters: Cluster[] }

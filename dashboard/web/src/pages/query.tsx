@@ -13,7 +13,7 @@ import { shell } from '../rows'
 import { Table, type Shown } from '../table'
 import { language, t, type Key } from '../text'
 
-const spans = ['5m', '15m', '30m', '1h']
+const spans = ['5m', '15m', '30m', '1h', '6h', '24h', '168h', '720h']
 
 /** Questions that people have, and how PromQL asks them. */
 const examples: [Key, string][] = [

@@ -7,6 +7,7 @@ import { Chip, Command, Link } from '../parts'
 import { route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
+import { DenialTable } from './denials'
 import { callColumns, routingText, worstFirst } from './services'
 import { Shares } from './shares'
 
@@ -43,6 +44,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
       </p>
       <h2>{t('clusters')}</h2>
       <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />
+      <DenialTable of={s.denials} />
       {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
       <CallCharts query={{ namespace: s.namespace, name: s.name }} />
       <h2>{t('callers')}</h2>

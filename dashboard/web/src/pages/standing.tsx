@@ -20,7 +20,7 @@ export function Findings({ data }: { data: Pages['findings'] }) {
   const checks: Shown<Check>[] = [
     { key: 'status', title: t('state'), value: (c) => results.indexOf(c.status), cell: (c) => <span class={'level ' + c.status}>{known(c.status)}</span> },
     { key: 'id', title: t('name'), value: (c) => c.id },
-    { key: 'message', title: t('says'), value: (c) => c.message, cell: (c) => <div class="long">{c.message}{c.status !== 'ok' && c.hint && <div class="quiet">{c.hint}</div>}</div> },
+    { key: 'message', title: t('says'), value: (c) => c.message, cell: (c) => <div class="long">{c.message}{c.status !== 'ok' && c.hint && <div class="quiet">{c.hint}</div>}<Consequences of={data.checks.filter((o) => o.causedBy === c.id)} /></div> },
   ]
   return (
     <>
@@ -30,7 +30,7 @@ export function Findings({ data }: { data: Pages['findings'] }) {
       {data.checks.length > 0 && (
         <>
           <h2>{t('checks')}</h2>
-          <Table name="checks" rows={data.checks} columns={checks} id={(c) => c.id} order="status" empty={null} />
+          <Table name="checks" rows={data.checks.filter((c) => !c.causedBy)} columns={checks} id={(c) => c.id} order="status" empty={null} />
           <Command text="isthmus check" />
         </>
       )}
@@ -55,4 +55,10 @@ export function Proxies({ data }: { data: Pages['proxies'] }) {
       <Command text="isthmus proxy status" />
     </>
   )
+}
+
+/** Consequences are the warnings that another check fully explains. */
+function Consequences({ of }: { of: Check[] }) {
+  if (of.length === 0) return null
+  return <details><summary>{t('consequences')} ({of.length})</summary><ul>{of.map((c) => <li key={c.id}>{c.id}: {c.message}</li>)}</ul></details>
 }

@@ -1,0 +1,41 @@
+package admin
+
+import (
+	"testing"
+	"time"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
+	trust := &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "north"}, {Name: "west"}}}
+	north := mesh.SetRemote{Cluster: "north", Catalogue: &mesh.Catalogue{Cluster: "north", Reachable: true}}
+	snapshot, now := world.Folded{}.Apply(mesh.SetTrust{Trust: trust}, north).Snapshot(), time.Unix(1_800_000_000, 0)
+	for _, tt := range []struct {
+		id, message string
+		failingIn   []mesh.ClusterName
+		want        string
+	}{
+		{"streams", `no stream from cluster "west": timeout`, nil, "peers"},
+		{"streams", `no stream from cluster "west": timeout; 2 findings in the catalogue of cluster "north"`, nil, ""},
+		{"freshness", `stale data from cluster "north": metrics`, nil, ""},
+		{"document", `cluster "west": invalid signature`, nil, ""},
+		{"calls", "", []mesh.ClusterName{"west"}, "peers"},
+		{"calls", "", []mesh.ClusterName{"west", "north"}, ""},
+	} {
+		store := telemetry.New(func() mesh.ClusterName { return "east" })
+		for _, in := range tt.failingIn {
+			store.Add(now, "east", traffic.Series{
+				Destination: traffic.Party{Cluster: in}, Service: "web.shop.svc.clusterset.local", Protocol: mesh.HTTP, Code: 503, Flags: "UF",
+			}, traffic.Counts{Requests: 10})
+		}
+		check := &admin.Check{Id: tt.id, Status: "warn", Message: tt.message}
+		if markConsequences([]*admin.Check{check}, snapshot, now, store.Window(now, callsWindow)); check.GetCausedBy() != tt.want {
+			t.Errorf("%+v: caused by %q", tt, check.GetCausedBy())
+		}
+	}
+}

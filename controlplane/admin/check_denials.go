@@ -1,0 +1,39 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+
+	"isthmus.dev/isthmus/controlplane/stat"
+	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+// checkDenials names the services of this cluster whose proxies deny at least nine calls in ten. Denying some clients is what
+// policies are for, but denying nearly all suggests a mistake. There is no check if there are no such services.
+func checkDenials(w telemetry.Window) []health.Check {
+	all, denied := map[stat.Service]uint64{}, map[stat.Service]uint64{}
+	for row := range w.Rows() {
+		if service := stat.ServiceOf(row.Service); row.From == w.Self && row.Reporter == traffic.Destination && service.Namespace != "" {
+			all[service] += row.Ended()
+			denied[service] += row.Denied
+		}
+	}
+	var names []string
+	for service, n := range denied {
+		if n >= minUnanswered && 10*n >= 9*all[service] {
+			names = append(names, service.Namespace+"/"+service.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []health.Check{{
+		ID: "denials", Status: health.Warn,
+		Message: fmt.Sprintf("in the last %v, the mesh denied nearly all calls to %s", callsWindow, several.Of(names, mostUnanswered)),
+		Hint:    "'isthmus stat service' shows the clients, the reasons and the policies",
+	}}
+}

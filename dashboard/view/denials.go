@@ -1,0 +1,64 @@
+package view
+
+import (
+	"cmp"
+	"slices"
+
+	"isthmus.dev/isthmus/api/admin"
+)
+
+// denying is the share of denied calls above which a service is Denying. The alert IsthmusCallsDenied has it too.
+const denying = 0.05
+
+// denials counts the calls that the mesh itself denied. They are not errors.
+type denials struct {
+	Denied      uint64 `json:"denied,omitempty"` // by a security policy or by the export
+	RateLimited uint64 `json:"rateLimited,omitempty"`
+	MTLSFailed  uint64 `json:"mtlsFailed,omitempty"`
+}
+
+func (d *denials) deny(more *admin.Denials) {
+	d.Denied += more.GetDenied()
+	d.RateLimited += more.GetRateLimited()
+	d.MTLSFailed += more.GetMtlsFailed()
+}
+
+// tooMany reports whether the denials are a noticeable share of the calls. A failed handshake may not be among the calls.
+func (d denials) tooMany(calls *uint64) bool {
+	return float64(d.Denied+d.RateLimited+d.MTLSFailed) > denying*float64(*cmp.Or(calls, new(uint64)))
+}
+
+// denialCause is one client's calls to a service that were denied for one reason.
+type denialCause struct {
+	Cluster   string `json:"cluster"` // empty: the client has no identity, or is hidden
+	Namespace string `json:"namespace"`
+	Workload  string `json:"workload"`
+	Principal string `json:"principal"`
+	At        string `json:"at"` // the cluster that denied them; empty: a gateway did
+	Reason    string `json:"reason"`
+	Policy    string `json:"policy"`
+	Count     uint64 `json:"count"`
+}
+
+// causesOf returns the denials of a service, most frequent first. It adds up the service's workloads.
+func causesOf(namespace, name string, edges *admin.EdgesResponse) []denialCause {
+	out, places := []denialCause{}, map[denialCause]int{}
+	for _, e := range edges.GetEdges() {
+		if e.GetServiceNamespace() != namespace || e.GetService() != name {
+			continue
+		}
+		for _, c := range e.GetDenials().GetCauses() {
+			from := c.GetSource()
+			key := denialCause{
+				Cluster: from.GetCluster(), Namespace: from.GetNamespace(), Workload: from.GetWorkload(), Principal: from.GetPrincipal(),
+				At: e.GetDestination().GetCluster(), Reason: c.GetReason(), Policy: c.GetPolicy(),
+			}
+			if _, known := places[key]; !known {
+				places[key], out = len(out), append(out, key)
+			}
+			out[places[key]].Count += c.GetNumber()
+		}
+	}
+	slices.SortStableFunc(out, func(a, b denialCause) int { return cmp.Compare(b.Count, a.Count) })
+	return out
+}

@@ -1,0 +1,153 @@
+package observe
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/internal/denial"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
+)
+
+const (
+	// maxDenials limits the combinations of service, client and cause in a tally, and in one summary that is read.
+	maxDenials = 2000
+	// denialBytes is the room for denials in one summary. Where room is short, they get 1/denialPart of it.
+	denialBytes, denialPart = 8 << 10, 8
+)
+
+// deniedKey is what denials are counted by.
+type deniedKey struct {
+	service  mesh.ServiceName
+	protocol mesh.Protocol
+	source   traffic.Party
+	cause    denial.Cause
+}
+
+// deniedCount is the number of denials since their row began, and in the last minute.
+type deniedCount struct{ total, minute, begun uint64 }
+
+// addDenied needs mu. A row counts its denials as closed connections.
+func (t *Tally) addDenied(at int64, service mesh.ServiceName, s *traffic.Series, n uint64) {
+	key := deniedKey{service, s.Protocol, s.Source, s.Denial}
+	key.source.Version = ""
+	if t.denied[key] == nil {
+		if len(t.denied) >= maxDenials && !purge(t.denied, at) {
+			return
+		}
+		t.denied[key] = &row{begun: t.number}
+	}
+	t.denied[key].add(at, &Count{Closed: n})
+}
+
+// visibleDenials returns the denials that a viewer may see, with the places of their services in its summary. It sees who was
+// denied and by which policy for its own clients. For other clients it sees the number and the reason, and with a grant for
+// callers also the cluster and the policy.
+func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []byte) (map[deniedKey]deniedCount, map[mesh.ServiceName]int) {
+	places, out := map[mesh.ServiceName]int{}, map[deniedKey]deniedCount{}
+	for place, i := range served {
+		places[m.Served[i].Service] = place
+	}
+	for key, count := range m.denied {
+		place, shown := places[key.service]
+		switch {
+		case !shown:
+			continue
+		case key.source.Cluster == viewer:
+		case sight(seen[served[place]]) == open:
+			key.source = traffic.Party{Cluster: key.source.Cluster}
+		default:
+			key.source, key.cause.Policy = traffic.Party{}, ""
+		}
+		if sum, found := out[key]; found {
+			count = deniedCount{sum.total + count.total, sum.minute + count.minute, min(sum.begun, count.begun)}
+		}
+		out[key] = count
+	}
+	return out, places
+}
+
+// denials returns a viewer's denials as they are sent: the most frequent ones that fit.
+func (m *Moment) denials(viewer mesh.ClusterName, served []int, seen []byte) (out []*pb.Denial) {
+	if len(m.denied) == 0 {
+		return nil
+	}
+	counts, places := m.visibleDenials(viewer, served, seen)
+	room := denialBytes
+	if m.Room > 0 {
+		room = min(room, m.Room/denialPart)
+	}
+	busiest := func(a, b deniedKey) int { return cmp.Compare(counts[b].minute, counts[a].minute) }
+	for _, key := range slices.SortedFunc(maps.Keys(counts), busiest) {
+		from := key.source
+		d := &pb.Denial{
+			Service: uint32(places[key.service]), Protocol: protocols[key.protocol], Reason: string(key.cause.Reason), Policy: key.cause.Policy,
+			Cluster: string(from.Cluster), Namespace: from.Namespace, Workload: from.Workload, App: from.App, Principal: from.Principal,
+			Number: counts[key].total, Fresh: m.fresh(counts[key].begun),
+		}
+		if room -= proto.Size(d) + 3; room < 0 {
+			break
+		}
+		out = append(out, d)
+	}
+	return out
+}
+
+// denials makes rows of the denials since the last summary, and returns their totals. hosts are those of the summary's
+// services, by place.
+func (r *reading) denials(d *pb.Digest, hosts []mesh.Host) map[traffic.Series]uint64 {
+	if len(d.Denials) == 0 {
+		return nil
+	}
+	totals := map[traffic.Series]uint64{}
+	for _, one := range d.Denials[:min(len(d.Denials), maxDenials)] {
+		if !denial.Reason(one.Reason).Known() {
+			continue // from a later version
+		}
+		series, ok := r.deniedSeries(one, hosts)
+		if _, twice := totals[series]; !ok || twice || one.Number > mostCalls {
+			r.out.Dropped++
+			continue
+		}
+		totals[series] = one.Number
+		last, known := r.denied[series]
+		switch {
+		case !r.begun:
+			continue
+		case r.restarted || r.isNew(d.Number, one.Fresh) && !r.past: // the exporter forgets idle rows, so a known one can be new too
+			last = 0
+		case !known && !r.isNew(d.Number, one.Fresh):
+			continue
+		}
+		r.add([]Row{{series, traffic.Counts{Denied: one.Number - min(last, one.Number)}}})
+	}
+	return totals
+}
+
+func (r *reading) deniedSeries(d *pb.Denial, hosts []mesh.Host) (s traffic.Series, ok bool) {
+	if int64(d.Service) >= int64(len(hosts)) {
+		return s, false
+	}
+	service, _, ok := mesh.ParseHost(hosts[d.Service])
+	s = traffic.Series{
+		Reporter: traffic.Destination, Service: hosts[d.Service], Denial: denial.Cause{Reason: denial.Reason(d.Reason), Policy: d.Policy},
+		Source:      traffic.Party{Cluster: mesh.ClusterName(d.Cluster)},
+		Destination: traffic.Party{Cluster: r.peer.Name, Namespace: service.Namespace},
+	}
+	for protocol, sent := range protocols {
+		if sent == d.Protocol {
+			s.Protocol = protocol
+		}
+	}
+	switch from := &s.Source; {
+	case from.Cluster == r.peer.Self:
+		from.Namespace, from.Workload, from.App, from.Principal = d.Namespace, d.Workload, d.App, d.Principal
+	case from.Cluster != "" && !r.peer.Member(from.Cluster): // for example, a linked trust domain
+		from.Cluster = ""
+	}
+	return s, ok && s.Validate() == nil
+}
