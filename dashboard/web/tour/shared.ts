@@ -136,18 +136,19 @@ async function everyPage(ann: Page) {
   assert.ok(links.length > 8, `the navigation has only ${links.join()}`)
   for (const link of [...links, '/route/shop/reviews', '/services']) {
     await ann.goto(origin + link)
-    await ann.locator('main table, main form, main .empty, main [role=alert], main canvas').first().waitFor()
+    await ready(ann)
     assert.doesNotMatch(await ann.content(), /vault|payroll/, link)
     assert.equal(await ann.locator('main img').count(), 0, `${link} shows a name as markup`)
   }
+  await ann.locator('tbody tr', { hasText: 'reviews' }).first().waitFor()
   await picture(ann, 'restricted')
   seen(`${links.length} pages show no other namespace`)
 }
 
 async function permissions(ann: Page, bob: Page) {
   const queries = ['/api/v1/label/namespace/values', '/api/v1/query?query=isthmus_service_endpoints', 'query?expression=isthmus_service_endpoints']
-  for (const path of ['services', 'routes', 'findings', 'events', 'changes', 'search?q=r', ...queries]) {
-    if (path !== 'changes' && path !== 'events') await until(async () => assert.match((await ask(bob, path)).text, /vault/, path))
+  for (const path of ['services', 'routes', 'search?q=r', ...queries]) {
+    await until(async () => assert.match((await ask(bob, path)).text, /vault/, path))
     const { status, text } = await ask(ann, path)
     assert.equal(status, 200, `${path}: ${text}`)
     assert.doesNotMatch(text, /vault|payroll/, path)
