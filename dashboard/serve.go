@@ -45,7 +45,7 @@ Each user sees only the namespaces that RBAC or --grant allows. Sign-ins, writes
 The Helm value dashboard.enabled runs this command with --kubernetes. On a plain machine,
 isthmus-dashboard.service runs it with a read-only --credential. It serves plain HTTP, so put a gateway in front.`,
 		Example: "  isthmus --credential dashboard.credential dashboard serve --external-url https://mesh.example.com \\\n" +
-			"    --oidc-issuer https://login.example.com --oidc-client-id isthmus --grant view:team-a=shop",
+			"    --oidc-issuer https://login.example.com --oidc-client-id mesh --grant view:team-a=shop",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return f.run(c.Context(), g, slog.New(slog.NewJSONHandler(c.ErrOrStderr(), nil)))
@@ -55,7 +55,8 @@ isthmus-dashboard.service runs it with a read-only --credential. It serves plain
 	flags.StringVar(&f.listen, "listen", "127.0.0.1:8080", "address to listen on")
 	flags.StringVar(&f.external, "external-url", "", "URL that users open, such as https://mesh.example.com")
 	flags.BoolVar(&f.kubernetes, "kubernetes", false, "run in a pod: accept Kubernetes tokens, and check permissions by RBAC")
-	flags.StringArrayVar(&f.grants, "grant", nil, "permission of an OIDC group, as view|write|tap:GROUP=NAMESPACE,...; * means all (repeatable)")
+	flags.StringArrayVar(&f.grants, "grant", nil,
+		"permission of an OIDC group, as view|write|tap:GROUP=NAMESPACE,...; * means all (repeatable)")
 	flags.BoolVar(&f.allowWrites, "allow-writes", false, "let users with the write permission change routes; requires --kubernetes")
 	flags.BoolVar(&f.allowTap, "allow-tap", false, "let users with the tap permission watch live requests")
 	flags.DurationVar(&f.session, "session-duration", signin.DefaultSession, "how long a sign-in lasts")
@@ -193,5 +194,6 @@ func requireReadOnly(ctx context.Context, conn grpc.ClientConnInterface) error {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.Unauthenticated, codes.Canceled:
 		return fmt.Errorf("check the credential: %w", err)
 	}
-	return hint.Wrap(exit.Usagef("the credential is not read-only, and a shared dashboard must not hold an admin credential"), createCredential)
+	return hint.Wrap(exit.Usagef("the credential is not read-only, and a shared dashboard must not hold an admin credential"),
+		createCredential)
 }

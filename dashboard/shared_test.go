@@ -55,7 +55,8 @@ func must[T any](value T, err error) T {
 
 func newTeam(t *testing.T) *team {
 	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	keys := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: "ES256"}}, Algorithms: []string{"ES256"}}
+	keys := &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: "ES256"}}}
+	keys.Algorithms = []string{"ES256"}
 	issuer := httptest.NewServer(keys)
 	t.Cleanup(issuer.Close)
 	keys.SetIssuer(issuer.URL)
@@ -143,7 +144,8 @@ func pathsOf(page, namespace string) []string {
 
 func TestEveryPageHidesOtherNamespaces(t *testing.T) {
 	m := newTeam(t)
-	root, reader := http.Header{"Authorization": {"Bearer " + m.token("admin")}}, http.Header{"Authorization": {"Bearer " + m.token("reader")}}
+	root := http.Header{"Authorization": {"Bearer " + m.token("admin")}}
+	reader := http.Header{"Authorization": {"Bearer " + m.token("reader")}}
 	revealing := 0
 	for _, page := range slices.Sorted(maps.Keys(pages)) {
 		if pageAccess[page] == nil {
@@ -174,7 +176,9 @@ func TestEveryPageHidesOtherNamespaces(t *testing.T) {
 
 func TestEveryEndpointHidesOtherNamespaces(t *testing.T) {
 	m := newTeam(t)
-	prometheus := []string{"query?query=up", "query_range?query=up", "series?match[]=up", "labels", "label/x/values", "read", "query_exemplars"}
+	prometheus := []string{
+		"query?query=up", "query_range?query=up", "series?match[]=up", "labels", "label/x/values", "read", "query_exemplars",
+	}
 	for i := range prometheus {
 		prometheus[i] = prometheusAPI + prometheus[i]
 	}
@@ -251,7 +255,8 @@ func TestWritesAndTapsNeedPermissionAndAreAudited(t *testing.T) {
 	m.read(m.signIn("reader"), "GET", api+"tap", "")
 	log := string(must(os.ReadFile(m.log)))
 	for _, want := range []string{
-		"action=change-route user=oidc:owner outcome=ok route=shop/reviews", `action=change-route user=oidc:reader outcome="you have no permission`,
+		"action=change-route user=oidc:owner outcome=ok route=shop/reviews",
+		`action=change-route user=oidc:reader outcome="you have no permission`,
 		"action=tap user=oidc:owner outcome=ok", `action=tap user=oidc:reader outcome="you have no permission`,
 	} {
 		if !strings.Contains(log, want) {

@@ -7,12 +7,14 @@ import (
 
 func TestDashboardValues(t *testing.T) {
 	const args = "Deployment/isthmus-dashboard spec.template.spec.containers.0.args"
-	const oidc = "externalURL: 'https://mesh.example.com', oidc: {issuer: 'https://login.example.com', clientID: isthmus, clientSecretName: s}"
+	const oidc = "externalURL: 'https://mesh.example.com', " +
+		"oidc: {issuer: 'https://login.example.com', clientID: isthmus, clientSecretName: s}"
 	for values, want := range map[string]map[string]string{
 		"": {"Service/isthmus-dashboard": "", "ClusterRole/isthmus-dashboard": ""},
 		"dashboard: {enabled: true}": {
 			args: "[--kubernetes --listen=:8080]", "Service/isthmus-dashboard spec.ports": "port:80",
-			"ClusterRole/isthmus-dashboard rules":                                  "resources:[namespaces] verbs:[list]]]", // and no later rule
+			"ClusterRole/isthmus-dashboard rules": "resources:[namespaces] verbs:[list]]]", // and no later rule
+
 			"Deployment/isthmus-controlplane spec.template.spec.containers.0.args": "--require-admin-permission",
 		},
 		"dashboard: {enabled: true, allowWrites: true, " + oidc + ", groups: [{name: a, view: [shop, web], tap: ['*']}]}": {

@@ -134,11 +134,11 @@ func (s Scope) failure(request proto.Message, err error) error {
 }
 
 // NewStream implements [grpc.ClientConnInterface].
-func (c scoped) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, options ...grpc.CallOption) (grpc.ClientStream, error) {
+func (c scoped) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	if !methods[method] {
 		return nil, errUnfiltered
 	}
-	inner, err := c.conn.NewStream(ctx, desc, method, options...)
+	inner, err := c.conn.NewStream(ctx, desc, method, opts...)
 	if err != nil {
 		return nil, c.scope.failure(nil, err)
 	}

@@ -75,7 +75,8 @@ func (s Scope) Require(namespace string) error {
 
 // Denied returns the error for something outside the viewer's permissions.
 func Denied(message string) error {
-	return hint.Wrap(hint.Code(statusError{codes.PermissionDenied, message}, "forbidden"), "ask the administrator of the dashboard for access")
+	err := hint.Code(statusError{codes.PermissionDenied, message}, "forbidden")
+	return hint.Wrap(err, "ask the administrator of the dashboard for access")
 }
 
 // statusError is a gRPC status whose text has no "rpc error" prefix, which would show once the error is wrapped.

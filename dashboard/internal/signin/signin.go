@@ -96,7 +96,8 @@ func (s *Service) Register(mux *http.ServeMux) {
 }
 
 // ErrUnauthenticated means that a request has no valid session or token.
-var ErrUnauthenticated = hint.Wrap(hint.Code(errors.New("not signed in: the session or token is missing, invalid or expired"), "not_signed_in"),
+var ErrUnauthenticated = hint.Wrap(
+	hint.Code(errors.New("not signed in: the session or token is missing, invalid or expired"), "not_signed_in"),
 	"sign in again, or send a valid token in the header Authorization: Bearer")
 
 // Authenticate returns the user of a request. A bearer token never permits writes.

@@ -148,7 +148,8 @@ func apiServer(t *testing.T, rules *atomic.Pointer[[]string]) *Kubernetes {
 		user, audience, _ := strings.Cut(spec.Token, "@")
 		rule := spec.User + " " + spec.ResourceAttributes.Resource + " " + spec.ResourceAttributes.Namespace
 		respond(w, map[string]any{"status": map[string]any{
-			"authenticated": audience == append(spec.Audiences, "api")[0], "audiences": []string{audience}, "user": map[string]string{"username": user},
+			"authenticated": audience == append(spec.Audiences, "api")[0], "audiences": []string{audience},
+			"user":    map[string]string{"username": user},
 			"allowed": slices.Contains(*rules.Load(), rule) || slices.Contains(spec.Groups, "system:masters"),
 		}})
 	}))

@@ -8,7 +8,7 @@ import { Account, SignIn } from './signin'
 
 function Root() {
   if (!session.value) return <App />
-  return locked.value ? <SignIn session={session.value} /> : <><Account session={session.value} /><App /></>
+  return locked.value ? <SignIn session={session.value} /> : <><App /><Account session={session.value} /></>
 }
 
 await enter((inside) => { locked.value = !inside })

@@ -30,7 +30,7 @@ try {
   await reopen(ann)
   const nobody = await signIn(markup, '/')
   await nobody.locator('.account', { hasText: markup }).waitFor()
-  assert.equal(await nobody.locator('img').count(), 0, 'a user name became markup')
+  assert.equal(await nobody.locator('img[src=x]').count(), 0, 'a user name became markup')
   assert.equal((await ask(nobody, 'services')).status, 403)
   seen('a user without a group sees nothing, and markup in a name is text')
   await bob.getByRole('button', { name: 'Sign out' }).click()
@@ -140,7 +140,8 @@ async function everyPage(ann: Page) {
     assert.doesNotMatch(await ann.content(), /vault|payroll/, link)
     assert.equal(await ann.locator('main img').count(), 0, `${link} shows a name as markup`)
   }
-  await ann.locator('tbody tr', { hasText: 'reviews' }).first().waitFor()
+  const row = await ann.locator('tbody tr', { hasText: 'reviews' }).first().boundingBox()
+  assert.ok(row && row.x > 100 && row.y < 500, `the table is not beside the navigation: ${JSON.stringify(row)}`)
   await picture(ann, 'restricted')
   seen(`${links.length} pages show no other namespace`)
 }

@@ -28,7 +28,8 @@ func TestSharedDashboard(t *testing.T) {
 		"-o", "jsonpath={.items[0].endpoints[0].targetRef.name}")
 	port := c.forward(t, system, strings.TrimSpace(pod), 8080)[8080]
 	get := func(token, path string) (int, string) {
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d/api/isthmus/v1/%s", port, path), nil)
+		address := fmt.Sprintf("http://127.0.0.1:%d/api/isthmus/v1/%s", port, path)
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
