@@ -11,3 +11,6 @@ ingress:
   enabled: true
   # Clients use the node ports, or kubectl port-forward.
   type: NodePort
+dashboard:
+  # Tutorials open a dashboard. Users sign in with a Kubernetes token.
+  enabled: true
