@@ -104,7 +104,8 @@ func TestFindPodPrefersUsualNamespacesAndNeedsThePort(t *testing.T) {
 			t.Fatal(err)
 		}
 		for app, want := range map[string]string{"prometheus": "monitoring/server", "kiali": "/"} {
-			if namespace, name, err := (kubelist.Client{Client: api}).FindPod(t.Context(), "", app, 9090); err != nil || namespace+"/"+name != want {
+			namespace, name, err := kubelist.Client{Client: api}.FindPod(t.Context(), "", app, 9090)
+			if err != nil || namespace+"/"+name != want {
 				t.Errorf("%s, allowed everywhere %v: found %s/%s, %v; want %s", app, everywhere, namespace, name, err, want)
 			}
 		}

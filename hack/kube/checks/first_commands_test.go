@@ -78,8 +78,8 @@ type terminal struct {
 func newTerminal(t *testing.T, c *cluster) terminal {
 	dir := t.TempDir()
 	return terminal{dir, []string{
-		"PATH=" + writePageCommands(t, filepath.Join(dir, "bin"), "") + ":" + os.Getenv("PATH"), "HOME=" + dir, "KUBECONFIG=" + c.Kubeconfig,
-		"ISTHMUS_REGISTRY=isthmus.local", "ISTHMUS_TAG=1",
+		"PATH=" + writePageCommands(t, filepath.Join(dir, "bin"), "") + ":" + os.Getenv("PATH"),
+		"HOME=" + dir, "KUBECONFIG=" + c.Kubeconfig, "ISTHMUS_REGISTRY=isthmus.local", "ISTHMUS_TAG=1",
 	}}
 }
 
@@ -186,7 +186,7 @@ func demoServices(t *testing.T, c *cluster) {
 			t.Errorf("Service %s needs a load balancer", s.Name)
 		}
 	}
-	c.apply(t, "default", firstIngress)
+	c.applyGateways(t, "default", firstIngress)
 	defer c.kubectl(t, "delete", "-n", "default", "gateway.networking.istio.io/web", "virtualservice/web")
 	c.shell(t, "monitoring", "grafana/tools", "curl -sSf -m 5 -H 'Host: web.example.com' http://isthmus-ingressgateway."+system, "web-app")
 	// Without an external URL, it accepts only the Host header of a forwarded port.

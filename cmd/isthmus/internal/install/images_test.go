@@ -25,7 +25,8 @@ func TestInstallNeedsRegistry(t *testing.T) {
 	} {
 		p := &platform{objects: c.objects}
 		_, errs, code := runWithEnv(t, p, nil, strings.Fields(c.line)...)
-		if refused := code != 0; code != c.code || refused != (p.applied == nil) || refused != strings.Contains(errs, "--set image.registry=") {
+		refused := code != 0
+		if code != c.code || refused != (p.applied == nil) || refused != strings.Contains(errs, "--set image.registry=") {
 			t.Errorf("%s with %v: exit %d, %d applied: %s", c.line, c.objects, code, len(p.applied), errs)
 		}
 	}

@@ -80,11 +80,13 @@ func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
 	var gateway gatewayFlags
 	var dns dnsMode
 	c := &cobra.Command{
-		Use:     "install [--context NAME] [--cluster NAME --federation F]",
-		Short:   "Install Isthmus in a Kubernetes cluster",
-		Long:    installHelp,
-		Example: "  isthmus install --set profile=demo -y\n  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
-		Args:    cobra.NoArgs,
+		Use:   "install [--context NAME] [--cluster NAME --federation F]",
+		Short: "Install Isthmus in a Kubernetes cluster",
+		Long:  installHelp,
+		Example: "  isthmus install --set profile=demo -y\n" +
+			"  isthmus install --context east --cluster east --federation mesh.example.com\n  isthmus install --context west\n" +
+			"  isthmus install -o yaml --set image.registry=registry.example.com/isthmus",
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			g.Timeout = g.Patience(c, installTimeout)
 			if err := dns.validate(g.Printer.Format); err != nil {

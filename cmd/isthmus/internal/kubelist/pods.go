@@ -35,7 +35,8 @@ func (c Client) FindPod(ctx context.Context, namespace, app string, port int) (f
 		if apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err) {
 			code = exit.CodeNotAllowed
 		}
-		return "", "", hint.Wrap(hint.Code(fmt.Errorf("look for %s: %w", app, err), code), "check that kubectl get pods works, or pass --url")
+		err = hint.Code(fmt.Errorf("look for %s: %w", app, err), code)
+		return "", "", hint.Wrap(err, "check that kubectl get pods works, or pass --url")
 	}
 	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !serves(&p, port) })
 	if len(pods) == 0 {

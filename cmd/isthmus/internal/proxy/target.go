@@ -17,12 +17,13 @@ import (
 const generated = `[bcdfghjklmnpqrstvwxz2456789]`
 
 // podSuffixes gives what follows an object's name in the names of its pods, by the spellings of its kind.
+// The demo numbers the pods of a workload.
 var podSuffixes = []struct {
 	kinds  []string
 	suffix string
 }{
 	{[]string{"pod", "pods", "po"}, ``},
-	{[]string{"deployment", "deployments", "deploy"}, `-(` + generated + `{1,10}-` + generated + `{5}|[0-9]+)`}, // the demo numbers its pods
+	{[]string{"deployment", "deployments", "deploy"}, `-(` + generated + `{1,10}-` + generated + `{5}|[0-9]+)`},
 	{[]string{"statefulset", "statefulsets", "sts"}, `-[0-9]+`},
 	{[]string{"daemonset", "daemonsets", "ds", "replicaset", "replicasets", "rs", "job", "jobs"}, `-` + generated + `{5}`},
 }
