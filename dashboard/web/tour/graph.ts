@@ -1,7 +1,8 @@
 // The steps of tour.ts for the service graph and the banners.
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import type { Page } from 'playwright-core'
-import { isthmus, seen } from './browser.ts'
+import { isthmus, program, seen } from './browser.ts'
 
 /** drawn waits for a node, edge or cluster on the canvas, by the text that screen readers get. */
 const drawn = (page: Page, text: RegExp) => page.locator('.stage [role=option]', { hasText: text }).first().waitFor({ state: 'attached' })
@@ -32,6 +33,22 @@ export async function graph(page: Page, origin: string) {
   assert.equal(await page.locator('.stage [role=option]', { hasText: 'ratings' }).count(), 0, 'the focus does not narrow the graph')
   assert.match(await page.locator('.command code').last().innerText(), /^isthmus --cluster east edges ledger -n shop --hops 1 --by-service/)
   seen('the graph follows a request from the ingress gateway through three clusters, and can be focused')
+  await denials(page, origin)
+}
+
+/** Requests that a policy denies are counted on their edge. */
+async function denials(page: Page, origin: string) {
+  const file = '../../test/e2e/testdata/dashboard/deny.yaml'
+  isthmus('--cluster', 'east', 'apply', '-f', file)
+  await page.goto(origin + '/map?service=shop/storefront')
+  const edge = page.locator('.stage [role=option]', { hasText: /shop\/caller · east → shop\/storefront · east: denying.*denied by a policy/ })
+  for (let attempts = 0; (await edge.count()) === 0; attempts++) {
+    assert.ok(attempts < 40, 'the graph shows no denials')
+    spawnSync(program, ['demo', 'call', '--from', 'east', '--to', 'storefront.shop.svc.cluster.local', '--count', '10'])
+    await page.waitForTimeout(1500)
+  }
+  isthmus('--cluster', 'east', 'delete', '-f', file)
+  seen('denied requests are on their edge')
 }
 
 /** While west is down, every page announces it and names its state alike, and its services stay in its group. */

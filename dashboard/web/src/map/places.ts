@@ -20,8 +20,8 @@ export function regionsOf(clusters: Cluster[]): Region[] {
   for (const r of out.values()) {
     // One of fifty that is away does not make a region bad.
     const worst = r.clusters.map((c) => severity.indexOf(c.health)).sort((a, b) => a - b)
-    const health = severity[worst[Math.floor(worst.length / 2)] ?? 5] ?? 'well'
-    r.health = health === 'well' && worst[0]! < 5 ? 'degraded' : health
+    const health = severity[worst[Math.floor(worst.length / 2)] ?? -1] ?? 'well'
+    r.health = health === 'well' && severity[worst[0]!] !== 'well' ? 'degraded' : health
   }
   return [...out.values()]
 }

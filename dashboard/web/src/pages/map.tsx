@@ -13,6 +13,7 @@ import { Chip, Command, Link } from '../parts'
 import { go, route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, known, t } from '../text'
+import { denied } from './denials'
 import { ServiceGraph, type Selection } from './graph'
 import { callColumns, worstFirst } from './services'
 
@@ -80,13 +81,14 @@ export function told(r: Road): string {
   const l = language.value
   const parts = [`${nameOf(r.from)} → ${nameOf(r.to)}: ${t(r.health)}, ${rate(r.rps, l)}.`, t('counted', { attempts: whole(r.attempts, l), received: whole(r.received, l) })]
   if (r.errors) parts.push(t('failedThere', { n: whole(r.errors, l) }))
+  for (const [key, n] of [['edgeDenied', r.denied], ['edgeRateLimited', r.rateLimited], ['edgeMtlsFailed', r.mtlsFailed]] as const) if (n) parts.push(t(key, { n: whole(n, l) }))
   if (r.lost) parts.push(t('lostBetween', { n: whole(r.lost, l) }))
   if (r.where) parts.push(t(r.where))
   return parts.join(' ')
 }
 
 export const about = (what: Spot | Line) => ('road' in what ? told(what.road) : [what.label, !unreachable(what.id) && t(what.health), what.inside, what.sub].filter(Boolean).join(' · '))
-export const onLine = (l: Line) => rate(l.road.rps, language.value) + (l.road.lost ? ` · ${t('lost')} ${l.road.lost}` : '')
+export const onLine = (l: Line) => rate(l.road.rps, language.value) + (l.road.lost ? ` · ${t('lost')} ${l.road.lost}` : '') + (denied(l.road) ? ' · ' + t('deniedOnEdge', { n: whole(denied(l.road), language.value) }) : '')
 export const more = (n: number): string[] => (n > 0 ? [t('moreRoads', { n: whole(n, language.value) })] : [])
 
 function Clusters({ data, region }: { data: Pages['map']; region: string }) {
@@ -123,6 +125,7 @@ export function Calls({ roads }: { roads: Road[] }) {
     { key: 'health', title: t('health'), value: (r) => worstFirst(r.health), cell: (r) => <Chip health={r.health} /> },
     { key: 'rate', title: t('rate'), number: true, value: (r) => r.rps, cell: (r) => rate(r.rps, l) },
     { key: 'errors', title: t('errors'), number: true, value: (r) => r.errors, cell: (r) => <span class={r.errors ? 'bad' : ''} title={r.where && t(r.where)}>{whole(r.errors, l)}</span> },
+    { key: 'denied', title: t('deniedCalls'), number: true, value: denied, cell: (r) => <span class={denied(r) ? 'bad' : ''}>{whole(denied(r), l)}</span> },
     { key: 'attempts', title: t('attempts'), number: true, minor: true, value: (r) => r.attempts, cell: (r) => whole(r.attempts, l) },
     { key: 'received', title: t('received'), number: true, minor: true, value: (r) => r.received, cell: (r) => whole(r.received, l) },
     { key: 'lost', title: t('lost'), number: true, value: (r) => r.lost, cell: (r) => <span class={r.lost ? 'bad' : ''}>{whole(r.lost, l)}</span> },
