@@ -14,5 +14,6 @@ func newInspection(local *observability.Cluster, core *peers.Core, settings plat
 	return &inspection.Server{
 		Snapshot: local.State.Snapshot, Plan: local.Proxies.XDS.Plan, Window: local.Telemetry.Metrics.Window,
 		Proxies: local.Proxies.Proxies, Get: settings.Objects.Get, Ask: core.AskClients, Started: time.Now(),
+		History: local.Telemetry.Queries().History,
 	}
 }
