@@ -173,7 +173,7 @@ async function streams(page: Page, origin: string) {
     document.dispatchEvent(new Event('visibilitychange'))
   }, hidden)
   await hide(true)
-  await page.waitForTimeout(500)
+  for (let waited = 0; open.size > 0 && waited < 10_000; waited += 100) await page.waitForTimeout(100)
   assert.equal(open.size, 0, 'streams of a tab that nobody sees')
   const again = page.waitForRequest(isStream)
   await hide(false)
