@@ -24,7 +24,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|Books|CorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease)$$
+LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|Books|CorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e '/test/scenarios$$')
 
 .PHONY: help

@@ -26,7 +26,7 @@ import (
 func Command(g *cli.Globals) *cobra.Command {
 	var port uint16
 	var show, tokenFile, external, first string
-	var allowTap, allowWrites bool
+	var allowTap, allowWrites, openAPIs bool
 	c := &cobra.Command{
 		Use:   "dashboard",
 		Short: "Serve the web dashboard",
@@ -67,7 +67,7 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 			if err != nil {
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
-			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: targetOf(g, external != "")})
+			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: targetOf(g, external != ""), openQueryAPIs: openAPIs})
 			login := func() string { return strings.Replace(server.URL(listener.Addr().String()), "/#", "/"+first+"#", 1) }
 			url := login()
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {
@@ -87,6 +87,8 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 	}
 	c.Flags().Uint16Var(&port, "port", 0, "local port to listen on; 0 picks a free port")
 	c.Flags().StringVar(&show, "show", "url", "how to show the login URL: url prints it, browser also opens it")
+	c.Flags().BoolVar(&openAPIs, "open-query-apis", false, "serve the Prometheus and Jaeger APIs without a login; set by the subcommands of those names")
+	cli.Must(c.Flags().MarkHidden("open-query-apis"))
 	c.AddCommand(serveCommand(g))
 	c.Flags().StringVar(&first, "page", "", "page that the login URL opens, such as map or traces")
 	c.Flags().StringVar(&tokenFile, "api-token-file", "", "file containing the bearer token for API clients")

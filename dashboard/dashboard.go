@@ -62,6 +62,8 @@ type Config struct {
 	Log      *slog.Logger // nil: none
 
 	users *signin.Service // of a shared dashboard; nil: the login URL and Bearer admit
+	// openQueryAPIs serves the Prometheus and Jaeger APIs without a login, as `isthmus observe serve` does.
+	openQueryAPIs bool
 }
 
 // Server serves the page and its data.
@@ -104,8 +106,12 @@ func New(c Config) *Server {
 	if err != nil {
 		panic(err) // the folder is in the program
 	}
+	handler := s.handler(files)
+	if c.openQueryAPIs {
+		handler = s.withQueryAPIs(handler)
+	}
 	s.http = httpserver.New(httpserver.Config{
-		Handler: door.Guard(c.Outside, s.handler(files)), Log: c.Log, MaxHeaderBytes: 16 << 10, Tune: func(h *http.Server) { h.ConnContext = short },
+		Handler: door.Guard(c.Outside, handler), Log: c.Log, MaxHeaderBytes: 16 << 10, Tune: func(h *http.Server) { h.ConnContext = short },
 	})
 	return s
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/api/admin"
@@ -71,4 +72,17 @@ func proxyPrometheus(transport http.RoundTripper, log *slog.Logger) func(http.Re
 		proxy.ServeHTTP(w, r)
 		return nil
 	}
+}
+
+// withQueryAPIs forwards the paths of the control plane's metrics endpoint for any client, and passes the rest to pages.
+func (s *Server) withQueryAPIs(pages http.Handler) http.Handler {
+	forward := proxyPrometheus(s.metrics, s.log)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		first, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
+		if first == "api" && !strings.HasPrefix(r.URL.Path, api) || first == "metrics" || first == "federate" || first == "-" {
+			_ = forward(w, r) // it responds to failures itself
+			return
+		}
+		pages.ServeHTTP(w, r)
+	})
 }

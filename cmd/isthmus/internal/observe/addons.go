@@ -111,7 +111,11 @@ func (a addon) open(c *cobra.Command, g *cli.Globals, w window) error {
 	}
 	g.Printer.Progressf("found no %s; opening the built-in dashboard", a.title)
 	dashboard := c.Parent()
-	for flag, value := range map[string]string{"page": a.page, "port": strconv.Itoa(int(w.port)), "show": w.show} {
+	flags := map[string]string{"page": a.page, "port": strconv.Itoa(int(w.port)), "show": w.show}
+	if a.name == "prometheus" || a.name == "jaeger" { // scripts rely on that tool's API at the port
+		flags["open-query-apis"] = "true"
+	}
+	for flag, value := range flags {
 		if err := dashboard.Flags().Set(flag, value); err != nil {
 			return err
 		}

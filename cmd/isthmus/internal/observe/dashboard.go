@@ -34,7 +34,7 @@ func (w window) validate() error {
 	return nil
 }
 
-// Dashboards returns the subcommands of isthmus dashboard. Their parent must have the flags page, port and show.
+// Dashboards returns the subcommands of isthmus dashboard. Their parent must have the flags page, port, show and open-query-apis.
 func Dashboards(g *cli.Globals) []*cobra.Command {
 	var out []*cobra.Command
 	for _, of := range addons {

@@ -48,6 +48,7 @@ var foreign = []func(*cli.Globals) *cobra.Command{func(g *cli.Globals) *cobra.Co
 	c := &cobra.Command{Use: "dashboard"}
 	page, port := c.Flags().String("page", "", ""), c.Flags().Uint16("port", 0, "")
 	c.Flags().String("show", "", "")
+	c.Flags().Bool("open-query-apis", false, "")
 	c.Run = func(*cobra.Command, []string) { g.Printer.Printf("built-in page %s on port %d\n", *page, *port) }
 	c.AddCommand(observe.Dashboards(g)...)
 	return c
