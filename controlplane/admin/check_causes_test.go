@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -36,6 +38,20 @@ func TestOnlyWarningsAboutLostMembersAreConsequences(t *testing.T) {
 		check := &admin.Check{Id: tt.id, Status: "warn", Message: tt.message}
 		if markConsequences([]*admin.Check{check}, snapshot, now, store.Window(now, callsWindow)); check.GetCausedBy() != tt.want {
 			t.Errorf("%+v: caused by %q", tt, check.GetCausedBy())
+		}
+	}
+}
+
+func TestCheckWarnsIfNearlyAllCallsAreDenied(t *testing.T) {
+	for denied, warns := range map[uint64]bool{100: true, 50: false} {
+		store, now := telemetry.New(func() mesh.ClusterName { return "east" }), time.Unix(1_800_000_000, 0)
+		series := traffic.Series{Reporter: traffic.Destination, Service: "web.shop.svc.cluster.local", Protocol: mesh.HTTP, Code: 403}
+		store.Add(now, "east", series, traffic.Counts{Requests: 100})
+		series.Denial.Reason = denial.Authorization
+		store.Add(now, "east", series, traffic.Counts{Denied: denied})
+		got := checkDenials(store.Window(now.Add(30*time.Second), usualWindow))
+		if warns != (len(got) == 1 && strings.Contains(got[0].Message, "shop/web")) {
+			t.Errorf("%d of 100 requests denied: got %v, want a warning: %v", denied, got, warns)
 		}
 	}
 }

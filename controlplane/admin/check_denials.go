@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"fmt"
 	"slices"
 
 	"isthmus.dev/isthmus/controlplane/stat"
@@ -33,7 +32,7 @@ func checkDenials(w telemetry.Window) []health.Check {
 	slices.Sort(names)
 	return []health.Check{{
 		ID: "denials", Status: health.Warn,
-		Message: fmt.Sprintf("in the last %v, the mesh denied nearly all calls to %s", callsWindow, several.Of(names, mostUnanswered)),
+		Message: "in the last minute, the mesh denied nearly all calls to " + several.Of(names, mostUnanswered),
 		Hint:    "'isthmus stat service' shows the clients, the reasons and the policies",
 	}}
 }

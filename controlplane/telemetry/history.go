@@ -93,10 +93,11 @@ func (q *Queries) recordedSince(ctx context.Context, selector string, start, end
 
 // olderRows returns what the proxies of self counted in the time d before end.
 func (q *Queries) olderRows(ctx context.Context, self mesh.ClusterName, selector string, d time.Duration, end time.Time) ([]*Row, error) {
-	// increase omits the first value of a new series, which can be all that a rare client sent. Two jobs may scrape the same
-	// counts, from the control plane and from the proxies.
-	const increase = `max by (%[1]s) (sum by (%[1]s,job) (increase(%[2]s[%[3]dms]) or ` +
-		`label_replace(min_over_time(%[2]s[%[3]dms]) unless %[2]s offset %[3]dms, "first", "1", "", ""))) > 0`
+	// increase extrapolates, and omits the first value of a new series, which can be all that a rare client sent. It is used only
+	// for counters that restarted. Two jobs may scrape the same counts, from the control plane and from the proxies.
+	const last = `last_over_time(%[2]s[%[3]dms])`
+	const increase = `max by (%[1]s) (sum by (%[1]s,job) ((` + last + ` - (%[2]s offset %[3]dms or 0 * ` + last + `) >= 0` +
+		` and resets(%[2]s[%[3]dms]) == 0) or increase(%[2]s[%[3]dms]))) > 0`
 	vectors := make([]promql.Vector, len(historyMetrics))
 	var group errgroup.Group
 	for i, m := range historyMetrics {
