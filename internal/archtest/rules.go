@@ -29,6 +29,9 @@ var Rooms = [][]string{
 	{"internal"},
 }
 
+// vocabulary is package mesh, and the shared types that are not exported to other modules.
+var vocabulary = []string{"mesh/...", "internal/denial"}
+
 // effects is what a pure package may not import. Messages of go-control-plane share a package with their stubs, so
 // that module is not in the list; gRPC itself is.
 var effects = []string{
@@ -66,9 +69,9 @@ var Rules = []Rule{
 	{
 		Name:      "mesh is the vocabulary",
 		Reason:    "every package shares these types, so they may depend on nothing but the standard library",
-		Subjects:  []string{"mesh/..."},
+		Subjects:  vocabulary,
 		Reach:     Everything,
-		Forbidden: func(_, path string) bool { return !isStandard(path) && !matches(relative(path), "mesh/...") },
+		Forbidden: func(_, path string) bool { return !isStandard(path) && !matchesAny(relative(path), vocabulary) },
 	},
 	{
 		Name:      "pure packages have no effects",
@@ -97,7 +100,7 @@ var Rules = []Rule{
 		Subjects: []string{"trust/..."},
 		Reach:    Own,
 		Forbidden: func(_, path string) bool {
-			return isOwn(path) && !matchesAny(relative(path), []string{"mesh/...", "api/...", "trust/...", "internal/hint", "internal/backoff"})
+			return isOwn(path) && !matchesAny(relative(path), []string{"mesh/...", "internal/denial", "api/...", "trust/...", "internal/hint", "internal/backoff"})
 		},
 	},
 	{
@@ -211,6 +214,9 @@ const nowhere = ""
 
 // roomOf is the room that a package is in.
 func roomOf(pkg string) string {
+	if matches(pkg, "internal/rpc/...") { // generated from api/rpc
+		return "api"
+	}
 	if top, _, _ := strings.Cut(pkg, "/"); levelOf(top) >= 0 {
 		return top
 	}

@@ -95,6 +95,7 @@ var portTables = []struct {
 		{"gateway.networking.k8s.io/gateway-name gateway.istio.io/managed", "A Gateway API Gateway's objects", "Labels with the Gateway's name and its controller. Isthmus sets them."},
 		{"isthmus.dev/gateway-image", "A Gateway API Gateway's pods", "The proxy image. Isthmus sets it, so that an upgrade replaces the pods."},
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
+		{"isthmus.dev/observed-period", "AuthorizationPolicy", "The period whose clients `isthmus policy suggest` has listed. It has no effect."},
 		{"isthmus.dev/failure-detection", "[MeshSettings](meshsettings.md), [DestinationRule](destinationrule.md)", "`Patient` (default) or `Fast`: the [failure detection profile](timeouts.md#failure-detection-profiles)."},
 		{"isthmus.dev/failover-threshold", "MeshSettings, DestinationRule",
 			"The percentage of ready pods below which traffic [spills over](../tasks/global-traffic.md#spill-over-when-pods-fail). The default is 50, within a region."},
