@@ -67,7 +67,7 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 			if err != nil {
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
-			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: targetOf(g, external != ""), openQueryAPIs: openAPIs})
+			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: new(targetOf(g, external != "")), openQueryAPIs: openAPIs})
 			login := func() string { return strings.Replace(server.URL(listener.Addr().String()), "/#", "/"+first+"#", 1) }
 			url := login()
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {

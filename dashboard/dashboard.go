@@ -53,8 +53,8 @@ type Config struct {
 	Bearer string
 	// AllowWrites lets people change routes on the page, as whoever may use Admin can.
 	AllowWrites bool
-	// Target is the CLI flags that select this control plane, such as "--context", "east". Pages add them to the commands that they show.
-	Target []string
+	// Target is the CLI flags that select this control plane, for the commands that pages show. The pointer keeps Config comparable.
+	Target *[]string
 	// Outside is where a proxy in front of it is reached.
 	Outside door.Outside
 	// AllowTap lets those who look see single calls as they happen, if the control plane does, too.
@@ -97,7 +97,10 @@ func New(c Config) *Server {
 		users: c.users, admin: direct, stored: stored,
 		feeds: newFeeds(func(at time.Time) clients {
 			out := clientsOf(c.Admin, at)
-			out.finder, out.writes, out.target = search, c.AllowWrites, c.Target
+			out.finder, out.writes = search, c.AllowWrites
+			if c.Target != nil {
+				out.target = *c.Target
+			}
 			return out
 		}),
 	}

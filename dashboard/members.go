@@ -17,7 +17,7 @@ type members struct {
 	Clusters []member `json:"clusters"` // sorted by name
 	// Rotation is the phase of the root CA rotation in progress, or empty.
 	Rotation string `json:"rotation"`
-	// Target is [Config.Target].
+	// Target is the CLI flags that select this control plane.
 	Target []string `json:"target"`
 }
 

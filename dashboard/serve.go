@@ -96,7 +96,7 @@ func (f *serveFlags) run(ctx context.Context, g *cli.Globals, log *slog.Logger) 
 	config.Admin, config.Metrics = conn, g
 	server := New(config)
 	log.Info("serving the dashboard", "address", listener.Addr().String())
-	defer context.AfterFunc(ctx, func() { server.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve the dashboard: %w", err)
 	}

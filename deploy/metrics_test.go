@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/util/annotations"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
+	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -84,6 +85,8 @@ func called(store *telemetry.Store, at time.Time) {
 		if s.Protocol.IsHTTP() {
 			s.Reporter, s.Code, s.GRPC = traffic.Source, 0, ""
 			store.Add(at, "east", s, traffic.Counts{Attempts: 11})
+			s.Reporter, s.Denial = traffic.Destination, denial.Cause{Reason: denial.Authorization, Policy: "shop/closed"}
+			store.Add(at, "west", s, traffic.Counts{Denied: 5})
 		}
 	}
 }

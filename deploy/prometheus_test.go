@@ -29,6 +29,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/telemetry/promapi"
 	real "isthmus.dev/isthmus/internal/promtest"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/test/meshtest"
 )
 
@@ -169,7 +170,7 @@ func running(t *testing.T, expressions []string) []*dto.MetricFamily {
 			t.Fatal(err)
 		}
 		parser.Inspect(parsed, func(node parser.Node, _ []parser.Node) error {
-			if s, ok := node.(*parser.VectorSelector); ok && !strings.HasPrefix(s.Name, "istio_") && s.Name != "isthmus_request_attempts_total" {
+			if s, ok := node.(*parser.VectorSelector); ok && !strings.HasPrefix(s.Name, "istio_") && !slices.Contains(traffic.Metrics(), s.Name) {
 				want[s.Name] = true
 			}
 			return nil

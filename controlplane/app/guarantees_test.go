@@ -48,7 +48,8 @@ func TestPortForMachinesServesNoAdminAPI(t *testing.T) {
 	for _, service := range []grpc.ServiceDesc{
 		adminrpc.Config_ServiceDesc, adminrpc.Mesh_ServiceDesc, adminrpc.Federation_ServiceDesc, adminrpc.Trust_ServiceDesc,
 		adminrpc.Machines_ServiceDesc, adminrpc.Secrets_ServiceDesc, adminrpc.Observers_ServiceDesc,
-		adminrpc.AdminCredentials_ServiceDesc, adminrpc.LocalGateway_ServiceDesc, drainadmin.Drain_ServiceDesc, addressadmin.Addresses_ServiceDesc,
+		adminrpc.AdminCredentials_ServiceDesc, adminrpc.LocalGateway_ServiceDesc, drainadmin.Drain_ServiceDesc,
+		addressadmin.Addresses_ServiceDesc,
 		rootadmin.RootCertification_ServiceDesc,
 	} {
 		for _, method := range service.Methods {

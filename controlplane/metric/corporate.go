@@ -13,17 +13,17 @@ func certifiedRoot(f *Facts) *document.Root {
 }
 
 func corporateExpiry(f *Facts, emit emit) {
-	if root := certifiedRoot(f); root != nil && len(root.Cross) > 0 {
-		at(root.Cross.FirstToExpire().NotAfter, emit)
+	if root := certifiedRoot(f); root != nil && len(root.Cross()) > 0 {
+		at(root.Cross().FirstToExpire().NotAfter, emit)
 	}
 }
 
 func corporateRenewal(f *Facts, emit emit) {
 	switch root := certifiedRoot(f); {
 	case root == nil:
-	case len(root.Cross) == 0:
+	case len(root.Cross()) == 0:
 		at(root.Certificate.NotBefore, emit)
 	default:
-		at(root.Cross.WarnAt(root.CrossSource != ""), emit)
+		at(root.Cross().WarnAt(root.CrossSource != ""), emit)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/golden"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
@@ -60,7 +61,7 @@ func busy() *Facts {
 		Document: &document.Sealed{Document: &document.Document{
 			Version: document.Version{Seq: 12}, CrossRequired: true, Roots: []document.Root{{
 				Certificate: &x509.Certificate{NotAfter: at(5000)}, ID: mesh.RootID{0xab}, State: docpb.Root_ACTIVE,
-				Cross: []*x509.Certificate{{NotBefore: at(0), NotAfter: at(4000)}}, CrossSource: "issuer",
+				CrossChain: &crosscert.Chain{{NotBefore: at(0), NotAfter: at(4000)}}, CrossSource: "issuer",
 			}},
 			Rotation: &rotation.Rotation{Phase: rotation.Soak, Started: at(50)},
 		}},

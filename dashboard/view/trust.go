@@ -48,8 +48,8 @@ type Root struct {
 	Bridged bool      `json:"bridged"`
 	// Key is where the private key is; empty except on the authority.
 	Key string `json:"key"`
-	// Chain is the certificate from a corporate CA, then the CAs above it.
-	Chain []certificate `json:"chain"`
+	// Chain is the certificate from a corporate CA, then the CAs above it. The pointer keeps Root comparable.
+	Chain *[]certificate `json:"chain"`
 }
 
 type certificate struct {
@@ -114,7 +114,7 @@ func TrustOf(t *admin.TrustStatusResponse, document string) Trust {
 		for _, c := range r.GetChain() {
 			chain = append(chain, certificate{c.GetSubject(), c.GetIssuer(), at(c.GetNotAfterUnix())})
 		}
-		out.Roots = append(out.Roots, Root{r.GetRootId(), r.GetState(), at(r.GetNotAfterUnix()), r.GetBridged(), r.GetKeyLocation(), chain})
+		out.Roots = append(out.Roots, Root{r.GetRootId(), r.GetState(), at(r.GetNotAfterUnix()), r.GetBridged(), r.GetKeyLocation(), &chain})
 	}
 	for _, c := range t.GetClusters() {
 		one := TrustCluster{Name: c.GetName(), State: c.GetState(), Health: trustHealth(c.GetState()), Document: c.GetDocumentSeq(), Root: c.GetRootId(), CA: c.GetCa()}

@@ -32,7 +32,7 @@ func (s *Supervisor) newDashboard() error {
 			return err
 		}
 		target := []string{"--cluster", c.Name}
-		s.dashboard = dashboard.New(dashboard.Config{Admin: conn, AllowTap: true, AllowWrites: true, Target: target, Log: s.Log})
+		s.dashboard = dashboard.New(dashboard.Config{Admin: conn, AllowTap: true, AllowWrites: true, Target: &target, Log: s.Log})
 	}
 	return nil
 }

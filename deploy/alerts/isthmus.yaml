@@ -32,13 +32,12 @@ groups:
       runbook: docs/reference/alerts.md#isthmuscallsfail
 
   # Denials are not errors, so IsthmusCallsFail ignores them. The alert also fires if no call is served at all.
-  - record: service:isthmus_denied:rate5m
-    expr: sum by (destination_service_namespace, destination_service_name) (rate(isthmus_denied_total[5m]))
   - alert: IsthmusCallsDenied
     expr: |
       sum by (destination_service_namespace, destination_service_name, source_cluster, source_principal, reason, policy) (rate(isthmus_denied_total[5m])) > 0
       unless on (destination_service_namespace, destination_service_name)
-        service:isthmus_denied:rate5m <= 0.05 * sum by (destination_service_namespace, destination_service_name) (
+        sum by (destination_service_namespace, destination_service_name) (rate(isthmus_denied_total[5m]))
+        <= 0.05 * sum by (destination_service_namespace, destination_service_name) (
             rate(istio_requests_total{reporter="destination"}[5m])
           or
             rate(istio_tcp_connections_closed_total{reporter="destination"}[5m])

@@ -22,7 +22,7 @@ func (r *Root) decodeCross(w *pb.Root) {
 	}
 	chain, err := crosscert.Parse(w.GetCrossChain())
 	if err == nil && bytes.Equal(chain[0].RawSubjectPublicKeyInfo, r.Certificate.RawSubjectPublicKeyInfo) {
-		r.Cross, r.CrossSource = chain, w.GetCrossSource()
+		r.CrossChain, r.CrossSource = new(crosscert.Chain(chain)), w.GetCrossSource()
 	}
 }
 
@@ -36,7 +36,7 @@ func CrossCertify(prev *Sealed, key Key, id mesh.RootID, chain crosscert.Chain, 
 	if len(source) > maxCrossSource {
 		return nil, fmt.Errorf("the name of issuer %.40q has %d bytes (limit %d)", source, len(source), maxCrossSource)
 	}
-	d.Roots[i].Cross, d.Roots[i].CrossSource, d.CrossRequired = chain, source, true
+	d.Roots[i].CrossChain, d.Roots[i].CrossSource, d.CrossRequired = &chain, source, true
 	return sign(d, []Key{key})
 }
 
@@ -44,7 +44,7 @@ func CrossCertify(prev *Sealed, key Key, id mesh.RootID, chain crosscert.Chain, 
 func RemoveCross(prev *Sealed, key Key, now time.Time) (*Sealed, error) {
 	d := next(prev, now)
 	for i := range d.Roots {
-		d.Roots[i].Cross, d.Roots[i].CrossSource = nil, ""
+		d.Roots[i].CrossChain, d.Roots[i].CrossSource = nil, ""
 	}
 	d.CrossRequired = false
 	return sign(d, []Key{key})
@@ -54,6 +54,14 @@ func RemoveCross(prev *Sealed, key Key, now time.Time) (*Sealed, error) {
 func crossChanged(prev, next *Document) bool {
 	return slices.ContainsFunc(next.Roots, func(r Root) bool {
 		before, ok := prev.Root(r.ID[:])
-		return ok && !slices.EqualFunc(crosscert.DER(before.Cross), crosscert.DER(r.Cross), bytes.Equal)
+		return ok && !slices.EqualFunc(crosscert.DER(before.Cross()), crosscert.DER(r.Cross()), bytes.Equal)
 	})
+}
+
+// Cross returns the root's certificate from a corporate CA and the CAs above it, or nil.
+func (r Root) Cross() crosscert.Chain {
+	if r.CrossChain == nil {
+		return nil
+	}
+	return *r.CrossChain
 }

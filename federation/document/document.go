@@ -78,8 +78,9 @@ type Root struct {
 	// Bridge is this root's name and key, certified by the root before it: as the last certificate of a chain it leads who
 	// does not know this root to the one it knows. Nil but in a rotation to this root.
 	Bridge *x509.Certificate
-	// Cross is this root's certificate from a corporate CA, if any. CrossSource names the automatic issuer that returned it.
-	Cross       crosscert.Chain
+	// CrossChain is nil unless a corporate CA has certified this root; see [Root.Cross]. The pointer keeps Root comparable.
+	CrossChain *crosscert.Chain
+	// CrossSource names the automatic issuer that returned that certificate.
 	CrossSource string
 }
 
@@ -224,7 +225,7 @@ func (d *Document) encode() ([]byte, error) {
 		CertificationRequired: d.CrossRequired,
 	}
 	for _, r := range d.Roots {
-		w := &pb.Root{Certificate: r.Certificate.Raw, State: r.State, CrossChain: crosscert.DER(r.Cross), CrossSource: r.CrossSource}
+		w := &pb.Root{Certificate: r.Certificate.Raw, State: r.State, CrossChain: crosscert.DER(r.Cross()), CrossSource: r.CrossSource}
 		if r.Bridge != nil {
 			w.Bridge = r.Bridge.Raw
 		}

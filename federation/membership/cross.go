@@ -64,14 +64,14 @@ func aboveWorkloads(d *document.Document, id mesh.RootID, intermediate *x509.Cer
 	var previous crosscert.Chain
 	if r := d.Rotation; root.Bridge != nil && !r.Forced { // a compromised root's certificate is about to be revoked
 		if from, ok := d.Root(r.From[:]); ok {
-			previous = from.Cross
+			previous = from.Cross()
 		}
 	}
 	levels := 1
 	if ca.Delegates(intermediate) {
 		levels++
 	}
-	return crosscert.Above(levels, root.Cross, root.Bridge, previous, d.Issued)
+	return crosscert.Above(levels, root.Cross(), root.Bridge, previous, d.Issued)
 }
 
 // workloadIssuer is d.issuer with the cross-certificate. Control planes do not present that to each other.

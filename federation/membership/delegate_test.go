@@ -43,7 +43,7 @@ func TestDelegates(t *testing.T) {
 	if f.east.Delegation() != nil {
 		t.Error("the authority delegates, too")
 	}
-	f.clock.Add(int64(ca.IntermediateRenew + 2*ca.Backdate))
+	f.clock.Add(int64(ca.IntermediateRenewAfter + 2*ca.Backdate))
 	before := west.Delegation().Issuer.Certificate
 	f.follow(west)
 	if west.Delegation().Issuer.Certificate.Equal(before) {

@@ -234,7 +234,7 @@ func TestRenew(t *testing.T) {
 	}
 	leaf, err := west.Certificate(mesh.PathFederation)
 	must(t, err)
-	f.clock.Add(int64(ca.IntermediateRenew + time.Hour))
+	f.clock.Add(int64(ca.IntermediateRenewAfter + time.Hour))
 	run(f.east)
 	run(west)
 	renewed := west.Issuer().Certificate
@@ -383,7 +383,7 @@ func TestRun(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- m.Run(ctx, nil) }()
-		time.Sleep(ca.IntermediateRenew - time.Hour)
+		time.Sleep(ca.IntermediateRenewAfter - time.Hour)
 		if !m.Issuer().Certificate.Equal(old) {
 			t.Error("renewed too early")
 		}

@@ -46,7 +46,7 @@ func TestOutageCountsForAWeekAfterItEnds(t *testing.T) {
 		expect("six days later", 100*day, 101*day)
 		runFor(t, m, 2*day)
 		expect("eight days later", 0, 0)
-		if age := time.Since(m.Issuer().Certificate.NotBefore); age > ca.IntermediateRenew+ca.Backdate {
+		if age := time.Since(m.Issuer().Certificate.NotBefore); age > ca.IntermediateRenewAfter+ca.Backdate {
 			t.Errorf("the intermediate CA is %v old", age)
 		}
 	})

@@ -27,7 +27,7 @@ const (
 )
 
 // Run renews this cluster's intermediate, until ctx ends: at once when the document says that another root signs for it, and
-// when it is ca.IntermediateRenew old. The authority does it itself; a member calls ask, which sends a request (PKCS#10)
+// when it is ca.IntermediateRenewAfter old. The authority does it itself; a member calls ask, which sends a request (PKCS#10)
 // to the authority's Membership.Renew and returns the chain (DER). A failure is logged and retried: within seconds if the
 // cluster or a rotation waits for it, otherwise within an hour.
 func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr []byte) ([][]byte, error)) error {
@@ -75,7 +75,7 @@ func (m *Membership) Run(ctx context.Context, ask func(ctx context.Context, csr 
 // renewalDue is when an intermediate is renewed. The jitter comes from its random serial number, so a restart keeps it.
 func renewalDue(c *x509.Certificate) time.Time {
 	jitter := new(big.Int).Mod(c.SerialNumber, big.NewInt(int64(renewJitter)))
-	return c.NotBefore.Add(ca.Backdate + ca.IntermediateRenew - time.Duration(jitter.Int64()))
+	return c.NotBefore.Add(ca.Backdate + ca.IntermediateRenewAfter - time.Duration(jitter.Int64()))
 }
 
 // untilDue is how long Run may pause if nothing fails. A new intermediate is due at once if the clocks differ by a day.

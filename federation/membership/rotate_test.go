@@ -173,7 +173,7 @@ func TestRenewedAhead(t *testing.T) {
 	must(t, err)
 	f.follow(west)
 	must(t, f.east.Authority().Advance(f.east.Roster().Current(), nil))
-	f.clock.Add(int64(ca.IntermediateRenew + time.Hour))
+	f.clock.Add(int64(ca.IntermediateRenewAfter + time.Hour))
 	f.renew(west)
 	if got := west.Issuing(); got.Root != begun.To || got.Epoch != 1 {
 		t.Errorf("west issues under %v, want the new root in epoch 1", got)

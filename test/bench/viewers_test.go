@@ -110,7 +110,7 @@ func openGraph(ctx context.Context, b *testing.B, address, token string) {
 		response, err := get("graph")
 		if err == nil {
 			text, err = io.ReadAll(response.Body)
-			response.Body.Close()
+			_ = response.Body.Close()
 		}
 		if strings.Count(string(text), `"namespace":"`+crowd.Namespace+`"`) >= 10*(*viewedClusters-1) {
 			break

@@ -24,12 +24,16 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Lives of certificates. An intermediate is renewed when IntermediateRenew old, long before it ends, so that an
+// Lives of certificates. An intermediate is renewed when IntermediateRenewAfter old, long before it ends, so that an
 // absent authority hurts nobody for almost three months.
 const (
-	RootLife          = 10 * 365 * 24 * time.Hour
-	IntermediateLife  = 90 * 24 * time.Hour
-	IntermediateRenew = 24 * time.Hour
+	RootLife               = 10 * 365 * 24 * time.Hour
+	IntermediateLife       = 90 * 24 * time.Hour
+	IntermediateRenewAfter = 24 * time.Hour
+	// IntermediateRenew is the age at which releases up to 0.3.0 renew an intermediate.
+	//
+	// Deprecated: use IntermediateRenewAfter.
+	IntermediateRenew = 30 * 24 * time.Hour
 	SystemLeafLife    = 30 * 24 * time.Hour
 	WorkloadLeafLife  = 12 * time.Hour
 	// Backdate is how far a certificate's start lies in the past: what a verifier's clock may lag.

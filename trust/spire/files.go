@@ -124,7 +124,7 @@ func (a *Authority) kept(td mesh.TrustDomain, key crypto.Signer, now time.Time) 
 		return nil
 	}
 	roots, err := a.files.ReadCertificates(rootsFile)
-	if err != nil || ca.CheckIntermediate(certs[0], roots[0], td, key.Public(), now.Add(ca.IntermediateRenew)) != nil {
+	if err != nil || ca.CheckIntermediate(certs[0], roots[0], td, key.Public(), now.Add(ca.IntermediateRenewAfter)) != nil {
 		return nil
 	}
 	return &Place{TrustDomain: td, Issuer: &ca.Issuer{Certificate: certs[0], Signer: key}, Roots: roots}

@@ -62,7 +62,7 @@ func (r Trust) describeCAs(d *document.Sealed, out *adminpb.TrustStatusResponse)
 			out.Roots[i].KeyError = err.Error()
 			out.Alarms = append(out.Alarms, &adminpb.TrustAlarm{Code: "root-key", Message: err.Error(), Hint: "isthmus check tests the key again"})
 		}
-		for _, c := range root.Cross {
+		for _, c := range root.Cross() {
 			out.Roots[i].Chain = append(out.Roots[i].Chain, &adminpb.TrustCertificate{
 				Subject: c.Subject.String(), Issuer: c.Issuer.String(), NotAfterUnix: c.NotAfter.Unix(),
 			})

@@ -96,7 +96,7 @@ func (c *Certifier) Import(user audit.User, certs []*x509.Certificate) (*Importe
 	if c.Issuer != nil {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s will replace this certificate as soon as it can", c.Issuer))
 	}
-	if slices.EqualFunc(root.Cross, chain, (*x509.Certificate).Equal) {
+	if slices.EqualFunc(root.Cross(), chain, (*x509.Certificate).Equal) {
 		return out, nil
 	}
 	return out, a.CrossCertify(root.ID, chain, "")
@@ -126,7 +126,7 @@ func verifyChain(d *document.Sealed, root *document.Root, certs []*x509.Certific
 			"have the CA sign the request that isthmus trust root csr prints now")
 	}
 	for _, r := range d.Roots {
-		certs = slices.Concat(certs, r.Cross)
+		certs = slices.Concat(certs, r.Cross())
 	}
 	chain, err := crosscert.Build(cross, certs, now)
 	if err != nil {
@@ -162,7 +162,7 @@ func (c *Certifier) Automatic() (issuer string, failure error) {
 // awaitCross keeps a planned rotation from switching to a root without a cross-certificate. A deadline does not open the
 // gate, because clients outside the mesh would then reject every workload. A forced rotation is too urgent to wait.
 func awaitCross(d *document.Sealed, gate rotation.Gate, now time.Time) rotation.Gate {
-	if !d.CrossRequired || !d.Order().Unsigned() || d.Rotation.Forced || lasting(d).Cross.Valid(now) {
+	if !d.CrossRequired || !d.Order().Unsigned() || d.Rotation.Forced || lasting(d).Cross().Valid(now) {
 		return gate
 	}
 	needs := rotation.Laggard{Reason: crosscert.WaitReason, Message: fmt.Sprintf(

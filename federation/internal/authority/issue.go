@@ -91,11 +91,11 @@ func (c *Certifier) certifyDue(ctx context.Context, before map[mesh.RootID]*atte
 
 // renewal returns when root needs a new certificate: after two thirds of its chain's validity, or at once.
 func (c *Certifier) renewal(root *document.Root) time.Time {
-	if len(root.Cross) == 0 || root.CrossSource != c.Issuer.String() {
+	if len(root.Cross()) == 0 || root.CrossSource != c.Issuer.String() {
 		return time.Time{}
 	}
-	end := root.Cross.FirstToExpire().NotAfter
-	return end.Add(-end.Sub(root.Cross[0].NotBefore) / 3)
+	end := root.Cross().FirstToExpire().NotAfter
+	return end.Add(-end.Sub(root.Cross()[0].NotBefore) / 3)
 }
 
 func (c *Certifier) attempt(ctx context.Context, a *membership.Authority, d *document.Sealed, root *document.Root, s *attempts) {
@@ -137,7 +137,7 @@ func (c *Certifier) issue(ctx context.Context, a *membership.Authority, d *docum
 		return err
 	}
 	first := chain.FirstToExpire()
-	if !c.renewal(root).IsZero() && !first.NotAfter.After(root.Cross.FirstToExpire().NotAfter) {
+	if !c.renewal(root).IsZero() && !first.NotAfter.After(root.Cross().FirstToExpire().NotAfter) {
 		return hint.Wrap(fmt.Errorf("the new chain is valid no longer than the current one: %q expires at %s",
 			first.Subject, first.NotAfter.UTC().Format(time.RFC3339)), "renew the certificate of the issuing CA")
 	}

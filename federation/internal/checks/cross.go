@@ -37,7 +37,7 @@ func checkCross(d *document.Document, now time.Time) health.Check {
 	check := health.Check{ID: idCross, Status: health.Fail, Hint: fmt.Sprintf(
 		"on the authority cluster (%s), run isthmus trust root csr, have the CA sign the request, and run isthmus trust root import -f FILE",
 		d.Authority().Name)}
-	if len(root.Cross) == 0 {
+	if len(root.Cross()) == 0 {
 		check.Message = fmt.Sprintf("root CA %s has no certificate from the corporate CA", root.ID) + effect
 		return check
 	}
@@ -45,19 +45,19 @@ func checkCross(d *document.Document, now time.Time) health.Check {
 		check.Hint = fmt.Sprintf("isthmus check on the authority cluster (%s) shows why %s has not renewed it",
 			d.Authority().Name, root.CrossSource)
 	}
-	if err := root.Cross.Check(authority.Needs(d, root), now); err != nil { // a member may have joined that it does not cover
-		if check.Message = err.Error() + effect; root.Cross.Valid(now) {
+	if err := root.Cross().Check(authority.Needs(d, root), now); err != nil { // a member may have joined that it does not cover
+		if check.Message = err.Error() + effect; root.Cross().Valid(now) {
 			check.Hint = hint.Of(err)
 		}
 		return check
 	}
-	first := root.Cross.FirstToExpire()
+	first := root.Cross().FirstToExpire()
 	end := first.NotAfter.UTC().Format(time.RFC3339)
-	if now.After(root.Cross.WarnAt(root.CrossSource != "")) {
+	if now.After(root.Cross().WarnAt(root.CrossSource != "")) {
 		check.Status = health.Warn
 		check.Message = fmt.Sprintf("the certificate of %q from %q expires at %s", first.Subject, first.Issuer, end)
 		return check
 	}
 	return health.Check{ID: idCross, Status: health.OK, Message: fmt.Sprintf(
-		"root CA %s is certified by %q under %q until %s", root.ID, root.Cross[0].Issuer, root.Cross.Top(), end)}
+		"root CA %s is certified by %q under %q until %s", root.ID, root.Cross()[0].Issuer, root.Cross().Top(), end)}
 }
