@@ -8,6 +8,7 @@ import (
 
 	pb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/mesh"
 )
