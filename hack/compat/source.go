@@ -65,6 +65,11 @@ func packageLines(files []*ast.File) (lines []string) {
 						lines = append(lines, "route "+pattern)
 					}
 				}
+			case *ast.KeyValueExpr: // a row in a table of routes
+				key, _ := node.Key.(*ast.Ident)
+				if pattern, ok := text(node.Value, constants); ok && key != nil && key.Name == "pattern" && strings.Contains(pattern, " /") {
+					lines = append(lines, "route "+pattern)
+				}
 			case *ast.BasicLit:
 				switch value, _ := text(node, nil); {
 				case metricName.MatchString(value):
