@@ -36,7 +36,8 @@ func TestCorporateCheckWarnsBeforeExpiry(t *testing.T) {
 	} {
 		got := checkCross(&document.Document{
 			Federation: "fed.test", Members: []document.Member{{Member: mesh.Member{Name: "east", Authority: true}}},
-			Roots: []document.Root{{Certificate: &x509.Certificate{}, State: pb.Root_ACTIVE, CrossChain: new(crosscert.Chain(c.chain)), CrossSource: c.source}},
+			Roots: []document.Root{{Certificate: &x509.Certificate{}, State: pb.Root_ACTIVE,
+				CrossChain: new(crosscert.Chain(c.chain)), CrossSource: c.source}},
 		}, now)
 		if got.Status != c.status || !strings.Contains(got.Message, c.want) || (got.Hint == "") != (c.status == health.OK) {
 			t.Errorf("got %+v, want %s with %q", got, c.status, c.want)
