@@ -190,7 +190,7 @@ func TestEveryEndpointHidesOtherNamespaces(t *testing.T) {
 		"GET " + prometheusAPI:                     prometheus,
 		"POST " + prometheusAPI:                    prometheus,
 	}
-	owner, stranger := m.signIn("owner"), m.signIn("stranger")
+	owner, otherUser := m.signIn("owner"), m.signIn("other")
 	for _, e := range m.server.endpoints() {
 		if requests[e.pattern] == nil {
 			t.Errorf("this test has no request for %s", e.pattern)
@@ -200,7 +200,7 @@ func TestEveryEndpointHidesOtherNamespaces(t *testing.T) {
 			if _, text := m.read(owner, method, path, "query=up"); strings.Contains(text, secret) {
 				t.Errorf("%s %s reveals the namespace: %s", method, path, text)
 			}
-			for want, who := range map[int]http.Header{401: {"Cookie": owner["Cookie"]}, 403: stranger} {
+			for want, who := range map[int]http.Header{401: {"Cookie": owner["Cookie"]}, 403: otherUser} {
 				if got, _ := m.read(who, method, path, ""); got != want {
 					t.Errorf("%s %s: status %d, want %d", method, path, got, want)
 				}

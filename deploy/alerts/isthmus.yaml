@@ -125,7 +125,7 @@ groups:
       description: "Without it, clients that trust only the corporate root reject workloads. Run isthmus check on the authority cluster."
       runbook: docs/reference/alerts.md#isthmuscorporatecertificateexpires
 
-  # An intermediate CA is valid for 90 days and is renewed after 30.
+  # An intermediate CA is valid for 90 days and is renewed daily.
   - alert: IsthmusIntermediateExpires
     expr: isthmus_trust_intermediate_expiry_timestamp_seconds - time() < 30 * 86400
     labels: {severity: warning}

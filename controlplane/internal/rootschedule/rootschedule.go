@@ -160,7 +160,7 @@ func (s *Schedule) step(ctx context.Context, now time.Time) (*delay, time.Durati
 	return s.failure, 0
 }
 
-// holdOff delays the next rotation if the last one was rolled back, whoever started it.
+// holdOff delays the next rotation if the last one was rolled back, even if it was started manually.
 func (s *Schedule) holdOff(d *document.Sealed) *delay {
 	for _, e := range slices.Backward(s.config.Federation.AuditLog()) {
 		if e.Action != audit.Rotation || e.Detail["phase"] != rotation.Idle.String() {
