@@ -189,12 +189,16 @@ func (x *MachineToken) GetGatewayPorts() []uint32 {
 }
 
 type CreateMachineTokenRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Grant         *MachineGrant          `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"` // empty fields get their defaults
-	TtlSeconds    int64                  `protobuf:"varint,2,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
-	ControlPlane  string                 `protobuf:"bytes,3,opt,name=control_plane,json=controlPlane,proto3" json:"control_plane,omitempty"` // empty: the control plane's own address
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Grant        *MachineGrant          `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"` // empty fields get their defaults
+	TtlSeconds   int64                  `protobuf:"varint,2,opt,name=ttl_seconds,json=ttlSeconds,proto3" json:"ttl_seconds,omitempty"`
+	ControlPlane string                 `protobuf:"bytes,3,opt,name=control_plane,json=controlPlane,proto3" json:"control_plane,omitempty"` // empty: the control plane's own address
+	// If set, the token is reusable: this many machines can be enrolled with it at a time.
+	MaxMachines uint32 `protobuf:"varint,4,opt,name=max_machines,json=maxMachines,proto3" json:"max_machines,omitempty"`
+	// An enrollment of a reusable token expires when its machine has been disconnected for this long.
+	ExpireAfterSeconds int64 `protobuf:"varint,5,opt,name=expire_after_seconds,json=expireAfterSeconds,proto3" json:"expire_after_seconds,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *CreateMachineTokenRequest) Reset() {
@@ -248,10 +252,25 @@ func (x *CreateMachineTokenRequest) GetControlPlane() string {
 	return ""
 }
 
+func (x *CreateMachineTokenRequest) GetMaxMachines() uint32 {
+	if x != nil {
+		return x.MaxMachines
+	}
+	return 0
+}
+
+func (x *CreateMachineTokenRequest) GetExpireAfterSeconds() int64 {
+	if x != nil {
+		return x.ExpireAfterSeconds
+	}
+	return 0
+}
+
 type CreateMachineTokenResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         *MachineToken          `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
 	ExpiresUnix   int64                  `protobuf:"varint,2,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
+	MaxMachines   uint32                 `protobuf:"varint,3,opt,name=max_machines,json=maxMachines,proto3" json:"max_machines,omitempty"` // as requested; earlier releases leave it 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,13 +319,23 @@ func (x *CreateMachineTokenResponse) GetExpiresUnix() int64 {
 	return 0
 }
 
+func (x *CreateMachineTokenResponse) GetMaxMachines() uint32 {
+	if x != nil {
+		return x.MaxMachines
+	}
+	return 0
+}
+
 type MachineTokenInfo struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Grant         *MachineGrant          `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
-	ExpiresUnix   int64                  `protobuf:"varint,3,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`     // open, used, expired or revoked
-	Machine       string                 `protobuf:"bytes,5,opt,name=machine,proto3" json:"machine,omitempty"` // that used it
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Grant       *MachineGrant          `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
+	ExpiresUnix int64                  `protobuf:"varint,3,opt,name=expires_unix,json=expiresUnix,proto3" json:"expires_unix,omitempty"`
+	State       string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`     // open, used, expired or revoked
+	Machine     string                 `protobuf:"bytes,5,opt,name=machine,proto3" json:"machine,omitempty"` // that used it
+	// Of a reusable token: its limit, and how many of its machines are enrolled.
+	MaxMachines   uint32 `protobuf:"varint,6,opt,name=max_machines,json=maxMachines,proto3" json:"max_machines,omitempty"`
+	Machines      uint32 `protobuf:"varint,7,opt,name=machines,proto3" json:"machines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -374,6 +403,20 @@ func (x *MachineTokenInfo) GetMachine() string {
 		return x.Machine
 	}
 	return ""
+}
+
+func (x *MachineTokenInfo) GetMaxMachines() uint32 {
+	if x != nil {
+		return x.MaxMachines
+	}
+	return 0
+}
+
+func (x *MachineTokenInfo) GetMachines() uint32 {
+	if x != nil {
+		return x.Machines
+	}
+	return 0
 }
 
 type ListMachineTokensRequest struct {
@@ -537,12 +580,15 @@ func (*RevokeMachineTokenResponse) Descriptor() ([]byte, []int) {
 }
 
 type Machine struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Grant         *MachineGrant          `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"` // as it reported at enrollment
-	EnrolledUnix  int64                  `protobuf:"varint,4,opt,name=enrolled_unix,json=enrolledUnix,proto3" json:"enrolled_unix,omitempty"`
-	Workloads     []*MachineWorkload     `protobuf:"bytes,5,rep,name=workloads,proto3" json:"workloads,omitempty"`
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Name               string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Grant              *MachineGrant          `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
+	Address            string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"` // the last one that it reported
+	EnrolledUnix       int64                  `protobuf:"varint,4,opt,name=enrolled_unix,json=enrolledUnix,proto3" json:"enrolled_unix,omitempty"`
+	Workloads          []*MachineWorkload     `protobuf:"bytes,5,rep,name=workloads,proto3" json:"workloads,omitempty"`
+	ExpireAfterSeconds int64                  `protobuf:"varint,6,opt,name=expire_after_seconds,json=expireAfterSeconds,proto3" json:"expire_after_seconds,omitempty"` // 0: the enrollment does not expire
+	// The addresses of copies of the machine that were rejected recently.
+	Copies        []string `protobuf:"bytes,7,rep,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -612,10 +658,27 @@ func (x *Machine) GetWorkloads() []*MachineWorkload {
 	return nil
 }
 
+func (x *Machine) GetExpireAfterSeconds() int64 {
+	if x != nil {
+		return x.ExpireAfterSeconds
+	}
+	return 0
+}
+
+func (x *Machine) GetCopies() []string {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
 type MachineWorkload struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Connected     bool                   `protobuf:"varint,2,opt,name=connected,proto3" json:"connected,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Connected bool                   `protobuf:"varint,2,opt,name=connected,proto3" json:"connected,omitempty"`
+	// Why its last registration was rejected, and how to fix that. Empty if it was accepted.
+	Rejection     string `protobuf:"bytes,3,opt,name=rejection,proto3" json:"rejection,omitempty"`
+	Hint          string `protobuf:"bytes,4,opt,name=hint,proto3" json:"hint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -662,6 +725,20 @@ func (x *MachineWorkload) GetConnected() bool {
 		return x.Connected
 	}
 	return false
+}
+
+func (x *MachineWorkload) GetRejection() string {
+	if x != nil {
+		return x.Rejection
+	}
+	return ""
+}
+
+func (x *MachineWorkload) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
 }
 
 type ListMachinesRequest struct {
@@ -847,7 +924,8 @@ type MachineCredential struct {
 	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Secret []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The machine's clock. Certificates do not work on a machine whose clock is wrong.
-	NowUnix       int64 `protobuf:"varint,3,opt,name=now_unix,json=nowUnix,proto3" json:"now_unix,omitempty"`
+	NowUnix       int64        `protobuf:"varint,3,opt,name=now_unix,json=nowUnix,proto3" json:"now_unix,omitempty"`
+	Host          *MachineHost `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"` // not sent by 0.3.0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -903,6 +981,85 @@ func (x *MachineCredential) GetNowUnix() int64 {
 	return 0
 }
 
+func (x *MachineCredential) GetHost() *MachineHost {
+	if x != nil {
+		return x.Host
+	}
+	return nil
+}
+
+// MachineHost tells a machine from a copy of its disk. It guards against accidents, and proves nothing.
+type MachineHost struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The IPv4 address and the MAC address with which the host reaches the control plane. Each may be empty.
+	Address string `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	Mac     string `protobuf:"bytes,2,opt,name=mac,proto3" json:"mac,omitempty"`
+	// The IPv4 and MAC addresses of all its interfaces.
+	All []string `protobuf:"bytes,3,rep,name=all,proto3" json:"all,omitempty"`
+	// The request comes from a proxy that is already running, so that proxy's connection is no sign of another host.
+	Running       bool `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MachineHost) Reset() {
+	*x = MachineHost{}
+	mi := &file_api_admin_machine_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MachineHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MachineHost) ProtoMessage() {}
+
+func (x *MachineHost) ProtoReflect() protoreflect.Message {
+	mi := &file_api_admin_machine_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MachineHost.ProtoReflect.Descriptor instead.
+func (*MachineHost) Descriptor() ([]byte, []int) {
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *MachineHost) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *MachineHost) GetMac() string {
+	if x != nil {
+		return x.Mac
+	}
+	return ""
+}
+
+func (x *MachineHost) GetAll() []string {
+	if x != nil {
+		return x.All
+	}
+	return nil
+}
+
+func (x *MachineHost) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
 // EnrollRequest can be repeated with the same token and credential.
 type EnrollRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -911,13 +1068,14 @@ type EnrollRequest struct {
 	TokenSecret   []byte                 `protobuf:"bytes,3,opt,name=token_secret,json=tokenSecret,proto3" json:"token_secret,omitempty"`
 	Address       string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`                                // of the machine
 	AddressFixed  bool                   `protobuf:"varint,5,opt,name=address_fixed,json=addressFixed,proto3" json:"address_fixed,omitempty"` // the user specified the address; otherwise the machine detected it
+	Replaces      []byte                 `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                              // the secret of an enrollment with the same name, which this one replaces
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_api_admin_machine_proto_msgTypes[16]
+	mi := &file_api_admin_machine_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -929,7 +1087,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[16]
+	mi := &file_api_admin_machine_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -942,7 +1100,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{16}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EnrollRequest) GetMachine() *MachineCredential {
@@ -980,6 +1138,13 @@ func (x *EnrollRequest) GetAddressFixed() bool {
 	return false
 }
 
+func (x *EnrollRequest) GetReplaces() []byte {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
 type EnrollResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -988,7 +1153,7 @@ type EnrollResponse struct {
 
 func (x *EnrollResponse) Reset() {
 	*x = EnrollResponse{}
-	mi := &file_api_admin_machine_proto_msgTypes[17]
+	mi := &file_api_admin_machine_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1165,7 @@ func (x *EnrollResponse) String() string {
 func (*EnrollResponse) ProtoMessage() {}
 
 func (x *EnrollResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[17]
+	mi := &file_api_admin_machine_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,19 +1178,20 @@ func (x *EnrollResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollResponse.ProtoReflect.Descriptor instead.
 func (*EnrollResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{17}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{18}
 }
 
 type DescribeMachineRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Machine       *MachineCredential     `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
+	Status        bool                   `protobuf:"varint,2,opt,name=status,proto3" json:"status,omitempty"` // also report the machine's state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeMachineRequest) Reset() {
 	*x = DescribeMachineRequest{}
-	mi := &file_api_admin_machine_proto_msgTypes[18]
+	mi := &file_api_admin_machine_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1037,7 +1203,7 @@ func (x *DescribeMachineRequest) String() string {
 func (*DescribeMachineRequest) ProtoMessage() {}
 
 func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[18]
+	mi := &file_api_admin_machine_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1050,7 +1216,7 @@ func (x *DescribeMachineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMachineRequest.ProtoReflect.Descriptor instead.
 func (*DescribeMachineRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{18}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DescribeMachineRequest) GetMachine() *MachineCredential {
@@ -1060,18 +1226,26 @@ func (x *DescribeMachineRequest) GetMachine() *MachineCredential {
 	return nil
 }
 
+func (x *DescribeMachineRequest) GetStatus() bool {
+	if x != nil {
+		return x.Status
+	}
+	return false
+}
+
 // DescribeMachineResponse has the settings of the machine's WorkloadGroup. It is empty without a group.
 type DescribeMachineResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ports         map[string]uint32      `protobuf:"bytes,1,rep,name=ports,proto3" json:"ports,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	Probe         string                 `protobuf:"bytes,2,opt,name=probe,proto3" json:"probe,omitempty"` // tcp, http:/PATH, none or empty
+	Probe         string                 `protobuf:"bytes,2,opt,name=probe,proto3" json:"probe,omitempty"`   // tcp, http:/PATH, none or empty
+	Status        *Machine               `protobuf:"bytes,3,opt,name=status,proto3" json:"status,omitempty"` // if requested
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeMachineResponse) Reset() {
 	*x = DescribeMachineResponse{}
-	mi := &file_api_admin_machine_proto_msgTypes[19]
+	mi := &file_api_admin_machine_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1257,7 @@ func (x *DescribeMachineResponse) String() string {
 func (*DescribeMachineResponse) ProtoMessage() {}
 
 func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[19]
+	mi := &file_api_admin_machine_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1270,7 @@ func (x *DescribeMachineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMachineResponse.ProtoReflect.Descriptor instead.
 func (*DescribeMachineResponse) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{19}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DescribeMachineResponse) GetPorts() map[string]uint32 {
@@ -1113,6 +1287,13 @@ func (x *DescribeMachineResponse) GetProbe() string {
 	return ""
 }
 
+func (x *DescribeMachineResponse) GetStatus() *Machine {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
 type RegisterOnMachineRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Machine *MachineCredential     `protobuf:"bytes,1,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -1124,7 +1305,7 @@ type RegisterOnMachineRequest struct {
 
 func (x *RegisterOnMachineRequest) Reset() {
 	*x = RegisterOnMachineRequest{}
-	mi := &file_api_admin_machine_proto_msgTypes[20]
+	mi := &file_api_admin_machine_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1317,7 @@ func (x *RegisterOnMachineRequest) String() string {
 func (*RegisterOnMachineRequest) ProtoMessage() {}
 
 func (x *RegisterOnMachineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[20]
+	mi := &file_api_admin_machine_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1330,7 @@ func (x *RegisterOnMachineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterOnMachineRequest.ProtoReflect.Descriptor instead.
 func (*RegisterOnMachineRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{20}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RegisterOnMachineRequest) GetMachine() *MachineCredential {
@@ -1176,7 +1357,7 @@ type DeregisterOnMachineRequest struct {
 
 func (x *DeregisterOnMachineRequest) Reset() {
 	*x = DeregisterOnMachineRequest{}
-	mi := &file_api_admin_machine_proto_msgTypes[21]
+	mi := &file_api_admin_machine_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1369,7 @@ func (x *DeregisterOnMachineRequest) String() string {
 func (*DeregisterOnMachineRequest) ProtoMessage() {}
 
 func (x *DeregisterOnMachineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[21]
+	mi := &file_api_admin_machine_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1382,7 @@ func (x *DeregisterOnMachineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeregisterOnMachineRequest.ProtoReflect.Descriptor instead.
 func (*DeregisterOnMachineRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{21}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeregisterOnMachineRequest) GetMachine() *MachineCredential {
@@ -1227,7 +1408,7 @@ type UnenrollRequest struct {
 
 func (x *UnenrollRequest) Reset() {
 	*x = UnenrollRequest{}
-	mi := &file_api_admin_machine_proto_msgTypes[22]
+	mi := &file_api_admin_machine_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1420,7 @@ func (x *UnenrollRequest) String() string {
 func (*UnenrollRequest) ProtoMessage() {}
 
 func (x *UnenrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_admin_machine_proto_msgTypes[22]
+	mi := &file_api_admin_machine_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1433,7 @@ func (x *UnenrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnenrollRequest.ProtoReflect.Descriptor instead.
 func (*UnenrollRequest) Descriptor() ([]byte, []int) {
-	return file_api_admin_machine_proto_rawDescGZIP(), []int{22}
+	return file_api_admin_machine_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UnenrollRequest) GetMachine() *MachineCredential {
@@ -1280,36 +1461,45 @@ const file_api_admin_machine_proto_rawDesc = "" +
 	"\n" +
 	"server_key\x18\x05 \x01(\fR\tserverKey\x124\n" +
 	"\x05grant\x18\x06 \x01(\v2\x1e.isthmus.admin.v1.MachineGrantR\x05grant\x12#\n" +
-	"\rgateway_ports\x18\a \x03(\rR\fgatewayPorts\"\x97\x01\n" +
+	"\rgateway_ports\x18\a \x03(\rR\fgatewayPorts\"\xec\x01\n" +
 	"\x19CreateMachineTokenRequest\x124\n" +
 	"\x05grant\x18\x01 \x01(\v2\x1e.isthmus.admin.v1.MachineGrantR\x05grant\x12\x1f\n" +
 	"\vttl_seconds\x18\x02 \x01(\x03R\n" +
 	"ttlSeconds\x12#\n" +
-	"\rcontrol_plane\x18\x03 \x01(\tR\fcontrolPlane\"u\n" +
+	"\rcontrol_plane\x18\x03 \x01(\tR\fcontrolPlane\x12!\n" +
+	"\fmax_machines\x18\x04 \x01(\rR\vmaxMachines\x120\n" +
+	"\x14expire_after_seconds\x18\x05 \x01(\x03R\x12expireAfterSeconds\"\x98\x01\n" +
 	"\x1aCreateMachineTokenResponse\x124\n" +
 	"\x05token\x18\x01 \x01(\v2\x1e.isthmus.admin.v1.MachineTokenR\x05token\x12!\n" +
-	"\fexpires_unix\x18\x02 \x01(\x03R\vexpiresUnix\"\xab\x01\n" +
+	"\fexpires_unix\x18\x02 \x01(\x03R\vexpiresUnix\x12!\n" +
+	"\fmax_machines\x18\x03 \x01(\rR\vmaxMachines\"\xea\x01\n" +
 	"\x10MachineTokenInfo\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x124\n" +
 	"\x05grant\x18\x02 \x01(\v2\x1e.isthmus.admin.v1.MachineGrantR\x05grant\x12!\n" +
 	"\fexpires_unix\x18\x03 \x01(\x03R\vexpiresUnix\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x18\n" +
-	"\amachine\x18\x05 \x01(\tR\amachine\"\x1a\n" +
+	"\amachine\x18\x05 \x01(\tR\amachine\x12!\n" +
+	"\fmax_machines\x18\x06 \x01(\rR\vmaxMachines\x12\x1a\n" +
+	"\bmachines\x18\a \x01(\rR\bmachines\"\x1a\n" +
 	"\x18ListMachineTokensRequest\"W\n" +
 	"\x19ListMachineTokensResponse\x12:\n" +
 	"\x06tokens\x18\x01 \x03(\v2\".isthmus.admin.v1.MachineTokenInfoR\x06tokens\"+\n" +
 	"\x19RevokeMachineTokenRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1c\n" +
-	"\x1aRevokeMachineTokenResponse\"\xd3\x01\n" +
+	"\x1aRevokeMachineTokenResponse\"\x9d\x02\n" +
 	"\aMachine\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x124\n" +
 	"\x05grant\x18\x02 \x01(\v2\x1e.isthmus.admin.v1.MachineGrantR\x05grant\x12\x18\n" +
 	"\aaddress\x18\x03 \x01(\tR\aaddress\x12#\n" +
 	"\renrolled_unix\x18\x04 \x01(\x03R\fenrolledUnix\x12?\n" +
-	"\tworkloads\x18\x05 \x03(\v2!.isthmus.admin.v1.MachineWorkloadR\tworkloads\"C\n" +
+	"\tworkloads\x18\x05 \x03(\v2!.isthmus.admin.v1.MachineWorkloadR\tworkloads\x120\n" +
+	"\x14expire_after_seconds\x18\x06 \x01(\x03R\x12expireAfterSeconds\x12\x16\n" +
+	"\x06copies\x18\a \x03(\tR\x06copies\"u\n" +
 	"\x0fMachineWorkload\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
-	"\tconnected\x18\x02 \x01(\bR\tconnected\"\x15\n" +
+	"\tconnected\x18\x02 \x01(\bR\tconnected\x12\x1c\n" +
+	"\trejection\x18\x03 \x01(\tR\trejection\x12\x12\n" +
+	"\x04hint\x18\x04 \x01(\tR\x04hint\"\x15\n" +
 	"\x13ListMachinesRequest\"M\n" +
 	"\x14ListMachinesResponse\x125\n" +
 	"\bmachines\x18\x01 \x03(\v2\x19.isthmus.admin.v1.MachineR\bmachines\"*\n" +
@@ -1317,23 +1507,32 @@ const file_api_admin_machine_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"o\n" +
 	"\x15RevokeMachineResponse\x12\x1c\n" +
 	"\tworkloads\x18\x01 \x03(\tR\tworkloads\x128\n" +
-	"\x18certificates_expire_unix\x18\x02 \x01(\x03R\x16certificatesExpireUnix\"Z\n" +
+	"\x18certificates_expire_unix\x18\x02 \x01(\x03R\x16certificatesExpireUnix\"\x8d\x01\n" +
 	"\x11MachineCredential\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x19\n" +
-	"\bnow_unix\x18\x03 \x01(\x03R\anowUnix\"\xcb\x01\n" +
+	"\bnow_unix\x18\x03 \x01(\x03R\anowUnix\x121\n" +
+	"\x04host\x18\x04 \x01(\v2\x1d.isthmus.admin.v1.MachineHostR\x04host\"e\n" +
+	"\vMachineHost\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x10\n" +
+	"\x03mac\x18\x02 \x01(\tR\x03mac\x12\x10\n" +
+	"\x03all\x18\x03 \x03(\tR\x03all\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\bR\arunning\"\xe7\x01\n" +
 	"\rEnrollRequest\x12=\n" +
 	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x12!\n" +
 	"\ftoken_secret\x18\x03 \x01(\fR\vtokenSecret\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12#\n" +
-	"\raddress_fixed\x18\x05 \x01(\bR\faddressFixed\"\x10\n" +
-	"\x0eEnrollResponse\"W\n" +
+	"\raddress_fixed\x18\x05 \x01(\bR\faddressFixed\x12\x1a\n" +
+	"\breplaces\x18\x06 \x01(\fR\breplaces\"\x10\n" +
+	"\x0eEnrollResponse\"o\n" +
 	"\x16DescribeMachineRequest\x12=\n" +
-	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\"\xb5\x01\n" +
+	"\amachine\x18\x01 \x01(\v2#.isthmus.admin.v1.MachineCredentialR\amachine\x12\x16\n" +
+	"\x06status\x18\x02 \x01(\bR\x06status\"\xe8\x01\n" +
 	"\x17DescribeMachineResponse\x12J\n" +
 	"\x05ports\x18\x01 \x03(\v24.isthmus.admin.v1.DescribeMachineResponse.PortsEntryR\x05ports\x12\x14\n" +
-	"\x05probe\x18\x02 \x01(\tR\x05probe\x1a8\n" +
+	"\x05probe\x18\x02 \x01(\tR\x05probe\x121\n" +
+	"\x06status\x18\x03 \x01(\v2\x19.isthmus.admin.v1.MachineR\x06status\x1a8\n" +
 	"\n" +
 	"PortsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -1359,7 +1558,7 @@ func file_api_admin_machine_proto_rawDescGZIP() []byte {
 	return file_api_admin_machine_proto_rawDescData
 }
 
-var file_api_admin_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_api_admin_machine_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_api_admin_machine_proto_goTypes = []any{
 	(*MachineGrant)(nil),               // 0: isthmus.admin.v1.MachineGrant
 	(*MachineToken)(nil),               // 1: isthmus.admin.v1.MachineToken
@@ -1377,15 +1576,16 @@ var file_api_admin_machine_proto_goTypes = []any{
 	(*RevokeMachineRequest)(nil),       // 13: isthmus.admin.v1.RevokeMachineRequest
 	(*RevokeMachineResponse)(nil),      // 14: isthmus.admin.v1.RevokeMachineResponse
 	(*MachineCredential)(nil),          // 15: isthmus.admin.v1.MachineCredential
-	(*EnrollRequest)(nil),              // 16: isthmus.admin.v1.EnrollRequest
-	(*EnrollResponse)(nil),             // 17: isthmus.admin.v1.EnrollResponse
-	(*DescribeMachineRequest)(nil),     // 18: isthmus.admin.v1.DescribeMachineRequest
-	(*DescribeMachineResponse)(nil),    // 19: isthmus.admin.v1.DescribeMachineResponse
-	(*RegisterOnMachineRequest)(nil),   // 20: isthmus.admin.v1.RegisterOnMachineRequest
-	(*DeregisterOnMachineRequest)(nil), // 21: isthmus.admin.v1.DeregisterOnMachineRequest
-	(*UnenrollRequest)(nil),            // 22: isthmus.admin.v1.UnenrollRequest
-	nil,                                // 23: isthmus.admin.v1.DescribeMachineResponse.PortsEntry
-	(*RegisterWorkloadRequest)(nil),    // 24: isthmus.admin.v1.RegisterWorkloadRequest
+	(*MachineHost)(nil),                // 16: isthmus.admin.v1.MachineHost
+	(*EnrollRequest)(nil),              // 17: isthmus.admin.v1.EnrollRequest
+	(*EnrollResponse)(nil),             // 18: isthmus.admin.v1.EnrollResponse
+	(*DescribeMachineRequest)(nil),     // 19: isthmus.admin.v1.DescribeMachineRequest
+	(*DescribeMachineResponse)(nil),    // 20: isthmus.admin.v1.DescribeMachineResponse
+	(*RegisterOnMachineRequest)(nil),   // 21: isthmus.admin.v1.RegisterOnMachineRequest
+	(*DeregisterOnMachineRequest)(nil), // 22: isthmus.admin.v1.DeregisterOnMachineRequest
+	(*UnenrollRequest)(nil),            // 23: isthmus.admin.v1.UnenrollRequest
+	nil,                                // 24: isthmus.admin.v1.DescribeMachineResponse.PortsEntry
+	(*RegisterWorkloadRequest)(nil),    // 25: isthmus.admin.v1.RegisterWorkloadRequest
 }
 var file_api_admin_machine_proto_depIdxs = []int32{
 	0,  // 0: isthmus.admin.v1.MachineToken.grant:type_name -> isthmus.admin.v1.MachineGrant
@@ -1396,18 +1596,20 @@ var file_api_admin_machine_proto_depIdxs = []int32{
 	0,  // 5: isthmus.admin.v1.Machine.grant:type_name -> isthmus.admin.v1.MachineGrant
 	10, // 6: isthmus.admin.v1.Machine.workloads:type_name -> isthmus.admin.v1.MachineWorkload
 	9,  // 7: isthmus.admin.v1.ListMachinesResponse.machines:type_name -> isthmus.admin.v1.Machine
-	15, // 8: isthmus.admin.v1.EnrollRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
-	15, // 9: isthmus.admin.v1.DescribeMachineRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
-	23, // 10: isthmus.admin.v1.DescribeMachineResponse.ports:type_name -> isthmus.admin.v1.DescribeMachineResponse.PortsEntry
-	15, // 11: isthmus.admin.v1.RegisterOnMachineRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
-	24, // 12: isthmus.admin.v1.RegisterOnMachineRequest.workload:type_name -> isthmus.admin.v1.RegisterWorkloadRequest
-	15, // 13: isthmus.admin.v1.DeregisterOnMachineRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
-	15, // 14: isthmus.admin.v1.UnenrollRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	16, // 8: isthmus.admin.v1.MachineCredential.host:type_name -> isthmus.admin.v1.MachineHost
+	15, // 9: isthmus.admin.v1.EnrollRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
+	15, // 10: isthmus.admin.v1.DescribeMachineRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
+	24, // 11: isthmus.admin.v1.DescribeMachineResponse.ports:type_name -> isthmus.admin.v1.DescribeMachineResponse.PortsEntry
+	9,  // 12: isthmus.admin.v1.DescribeMachineResponse.status:type_name -> isthmus.admin.v1.Machine
+	15, // 13: isthmus.admin.v1.RegisterOnMachineRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
+	25, // 14: isthmus.admin.v1.RegisterOnMachineRequest.workload:type_name -> isthmus.admin.v1.RegisterWorkloadRequest
+	15, // 15: isthmus.admin.v1.DeregisterOnMachineRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
+	15, // 16: isthmus.admin.v1.UnenrollRequest.machine:type_name -> isthmus.admin.v1.MachineCredential
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_api_admin_machine_proto_init() }
@@ -1422,7 +1624,7 @@ func file_api_admin_machine_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_admin_machine_proto_rawDesc), len(file_api_admin_machine_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
