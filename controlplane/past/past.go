@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/soakbuild"
 	"isthmus.dev/isthmus/internal/weight"
 )
 
@@ -114,7 +115,7 @@ func (h *History) weigh(i int, next *Moment) {
 // forget drops the moments that had ended an hour ago.
 func (h *History) forget(now time.Time) {
 	n := 0
-	for ; n+1 < len(h.moments) && !h.moments[n+1].At.After(now.Add(-Span)); n++ {
+	for ; n+1 < len(h.moments) && !h.moments[n+1].At.After(now.Add(-soakbuild.Period(Span))); n++ {
 		h.bytes -= h.moments[n].bytes
 	}
 	h.moments = slices.Delete(h.moments, 0, n)
@@ -188,7 +189,7 @@ func (h *History) Size(now time.Time) Size {
 	s := Size{Moments: len(h.moments), Bytes: h.bytes, Thinned: h.thinned}
 	if len(h.moments) > 0 {
 		s.From = h.moments[0].At
-		if first := now.Add(-Span); s.From.Before(first) {
+		if first := now.Add(-soakbuild.Period(Span)); s.From.Before(first) {
 			s.From = first
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/joinrpc"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/soakbuild"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/ca"
@@ -108,7 +109,7 @@ func (m *MemberService) mayRenew(c mesh.ClusterName, epoch uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r := m.renewals[c]; r.limit == nil || r.epoch < epoch {
-		m.renewals[c] = renewals{epoch: epoch, limit: rate.NewLimiter(rate.Every(renewEvery), renewAtOnce)}
+		m.renewals[c] = renewals{epoch: epoch, limit: rate.NewLimiter(rate.Every(soakbuild.Period(renewEvery)), renewAtOnce)}
 	}
 	return m.renewals[c].limit.Allow()
 }

@@ -237,7 +237,8 @@ func (i *Issuer) NewLeaf(l Leaf, now time.Time) (*x509.Certificate, error) {
 
 // clamp sets the life of a certificate: life from now, never beyond the issuer's own.
 func (i *Issuer) clamp(template *x509.Certificate, life time.Duration, now time.Time) {
-	template.NotBefore, template.NotAfter = now.Add(-Backdate), now.Add(life)
+	backdate, life := validity(template, life)
+	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(life)
 	if template.NotBefore.Before(i.Certificate.NotBefore) {
 		template.NotBefore = i.Certificate.NotBefore
 	}
