@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -21,6 +22,7 @@ type result struct {
 	Slow     int            `json:"slow"` // took longer than a second
 	LongestS float64        `json:"longestSeconds"`
 	P50Ms    float64        `json:"p50Ms"`
+	P90Ms    float64        `json:"p90Ms"`
 	P99Ms    float64        `json:"p99Ms"`
 	Why      map[string]int `json:"why,omitempty"` // of those that failed
 	// FailedAt are the seconds after the start in which any failed that began then.
@@ -29,17 +31,18 @@ type result struct {
 }
 
 // load sends requests at a steady rate, whether or not earlier ones are answered: echo load [--rps N] [--for D] [--while-input] URL.
-// Times count from when each was due.
+// Times count from when each was due. Each failed request is logged on standard error.
 func load(args []string) error {
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
 	rps := flags.Int("rps", 200, "requests a second")
 	lasting := flags.Duration("for", 10*time.Second, "how long")
 	method := flags.String("method", http.MethodGet, "HTTP method")
+	body := flags.Int("body", 0, "size of the request body, in bytes")
 	input := flags.Bool("while-input", false, "end sooner, when standard input does")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if flags.NArg() != 1 || *rps <= 0 || *lasting <= 0 {
+	if flags.NArg() != 1 || *rps <= 0 || *lasting <= 0 || *body < 0 {
 		return errors.New("want: echo load [--rps N] [--for D] URL")
 	}
 	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: *rps}}
@@ -60,12 +63,13 @@ func load(args []string) error {
 			fmt.Fprintln(os.Stderr, "load is running")
 		}
 		sent.Go(func() {
-			by, err := ask(&client, *method, flags.Arg(0))
+			by, err := ask(&client, *method, flags.Arg(0), *body)
 			seconds := time.Since(start).Seconds()
 			mu.Lock()
 			defer mu.Unlock()
 			took = append(took, seconds)
 			if err != nil {
+				fmt.Fprintf(os.Stderr, "failed: %s %s at %s after %.3f s: %v\n", *method, flags.Arg(0), start.UTC().Format("15:04:05.000"), seconds, err)
 				out.Failed++
 				out.Why[err.Error()]++
 				if at := int(start.Sub(began).Seconds()); !slices.Contains(out.FailedAt, at) {
@@ -82,11 +86,12 @@ func load(args []string) error {
 	sent.Wait()
 	slices.Sort(took)
 	out.LongestS, out.P50Ms, out.P99Ms = took[len(took)-1], 1000*took[len(took)/2], 1000*took[len(took)*99/100]
+	out.P90Ms = 1000 * took[len(took)*90/100]
 	return json.NewEncoder(os.Stdout).Encode(out)
 }
 
-func ask(client *http.Client, method, url string) (by string, err error) {
-	request, err := http.NewRequest(method, url, nil)
+func ask(client *http.Client, method, url string, body int) (by string, err error) {
+	request, err := http.NewRequest(method, url, bytes.NewReader(make([]byte, body)))
 	if err != nil {
 		return "", err
 	}
@@ -102,6 +107,9 @@ func ask(client *http.Client, method, url string) (by string, err error) {
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &a)
+	}
+	if err == nil && a.Received != int64(body) {
+		err = fmt.Errorf("the server received %d of %d bytes", a.Received, body)
 	}
 	return a.Cluster, err
 }

@@ -42,11 +42,17 @@ func (f onWrite) Write(p []byte) (int, error) { f(); return len(p), nil }
 // load has a pod of a deployment of shop call a URL 200 times a second, until the function that it returns is called.
 func (c *cluster) load(t testing.TB, deployment, method, url string, rps int) (end func() load) {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), "kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/"+deployment, "-c", "echo", "--",
-		"/echo", "load", "--for", "15m", "--while-input", "--rps", fmt.Sprint(rps), "--method", method, url)
+	return c.loggedLoad(t, io.Discard, deployment, rps, "--for", "15m", "--method", method, url)
+}
+
+// loggedLoad is load with the arguments of echo load. It writes each failed request to log at once.
+func (c *cluster) loggedLoad(t testing.TB, log io.Writer, deployment string, rps int, args ...string) (end func() load) {
+	t.Helper()
+	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), append([]string{"kubectl", "--name", c.lab, c.Name, "--", "-n", "shop", "exec", "-i", "deploy/" + deployment, "-c", "echo", "--",
+		"/echo", "load", "--while-input", "--rps", fmt.Sprint(rps)}, args...)...)
 	var out, problems bytes.Buffer
 	started := make(chan struct{})
-	command.Stdout, command.Stderr = &out, io.MultiWriter(&problems, onWrite(sync.OnceFunc(func() { close(started) })))
+	command.Stdout, command.Stderr = &out, io.MultiWriter(&problems, log, onWrite(sync.OnceFunc(func() { close(started) })))
 	input, err := command.StdinPipe()
 	if err == nil {
 		err = command.Start()
