@@ -1203,9 +1203,12 @@ type Question struct {
 	Id      uint64  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Subject Subject `protobuf:"varint,2,opt,name=subject,proto3,enum=isthmus.workload.v1.Subject" json:"subject,omitempty"`
 	// With SUBJECT_LOGGERS: levels to set before, by the name of a logger. "" is every logger, and is set first.
-	Levels        map[string]string `protobuf:"bytes,3,rep,name=levels,proto3" json:"levels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Levels map[string]string `protobuf:"bytes,3,rep,name=levels,proto3" json:"levels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Instead of a subject: a Go runtime profile of the agent, such as heap, and the duration of a CPU profile.
+	Profile        string `protobuf:"bytes,4,opt,name=profile,proto3" json:"profile,omitempty"`
+	ProfileSeconds uint32 `protobuf:"varint,5,opt,name=profile_seconds,json=profileSeconds,proto3" json:"profile_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Question) Reset() {
@@ -1257,6 +1260,20 @@ func (x *Question) GetLevels() map[string]string {
 		return x.Levels
 	}
 	return nil
+}
+
+func (x *Question) GetProfile() string {
+	if x != nil {
+		return x.Profile
+	}
+	return ""
+}
+
+func (x *Question) GetProfileSeconds() uint32 {
+	if x != nil {
+		return x.ProfileSeconds
+	}
+	return 0
 }
 
 // Answer is one part of an answer. The parts together are a gzip stream of Envoy's page, which has no private keys.
@@ -1436,11 +1453,13 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\n" +
 	"unrecorded\x18\x05 \x01(\tR\n" +
 	"unrecorded\x12%\n" +
-	"\x0estop_accepting\x18\x06 \x01(\bR\rstopAccepting\"\xd0\x01\n" +
+	"\x0estop_accepting\x18\x06 \x01(\bR\rstopAccepting\"\x93\x02\n" +
 	"\bQuestion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\asubject\x18\x02 \x01(\x0e2\x1c.isthmus.workload.v1.SubjectR\asubject\x12A\n" +
-	"\x06levels\x18\x03 \x03(\v2).isthmus.workload.v1.Question.LevelsEntryR\x06levels\x1a9\n" +
+	"\x06levels\x18\x03 \x03(\v2).isthmus.workload.v1.Question.LevelsEntryR\x06levels\x12\x18\n" +
+	"\aprofile\x18\x04 \x01(\tR\aprofile\x12'\n" +
+	"\x0fprofile_seconds\x18\x05 \x01(\rR\x0eprofileSeconds\x1a9\n" +
 	"\vLevelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"n\n" +

@@ -35,6 +35,7 @@ import (
 	"isthmus.dev/isthmus/internal/rpc/addressadmin"
 	"isthmus.dev/isthmus/internal/rpc/drainadmin"
 	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/internal/rpc/profileadmin"
 	"isthmus.dev/isthmus/internal/rpc/restoreadmin"
 	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 	"isthmus.dev/isthmus/internal/rpc/transferadmin"
@@ -236,6 +237,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	if s.config.Observers != nil {
 		adminrpc.RegisterObserversServer(server, &observerServer{observers: s.config.Observers})
 	}
+	profileadmin.RegisterProfilerServer(server, &profileServer{mesh: &meshServer{config: s.config}})
 	adminrpc.RegisterAdminCredentialsServer(server, &credentialServer{config: s.config})
 	adminrpc.RegisterBackupsServer(server, &backupServer{config: s.config})
 	healthpb.RegisterHealthServer(server, health.NewServer())

@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/profile"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/deadport"
@@ -260,6 +261,7 @@ func (a *Agent) serveAdmin(ctx context.Context, l net.Listener) error {
 	a.health.Register(mux)
 	mux.HandleFunc("GET /drained", a.serveDrained)
 	a.envoy.Admin.Register(mux)
+	profile.Register(mux)
 	if err := httpserver.Serve(ctx, l, httpserver.Config{Handler: mux, IdleTimeout: time.Minute, Log: a.cfg.Log}); err != nil {
 		return fmt.Errorf("serve %s: %w", a.sockets.agent, err)
 	}

@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/profile"
 )
 
 const (
@@ -137,6 +138,9 @@ func (w writer) Write(p []byte) (int, error) {
 
 // page writes the page of Envoy's that a question is about.
 func (e Inspector) page(ctx context.Context, question *workload.Question, to io.Writer) error {
+	if name := question.GetProfile(); name != "" {
+		return profile.Write(ctx, to, name, question.GetProfileSeconds())
+	}
 	method, page := http.MethodGet, inspected[question.GetSubject()]
 	if question.GetSubject() == workload.Subject_SUBJECT_LOGGERS {
 		own, others := ownLevels(question.GetLevels())

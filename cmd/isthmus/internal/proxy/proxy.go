@@ -15,7 +15,7 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands(g *cli.Globals) []*cobra.Command {
-	commands := []*cobra.Command{newProxy(g), newLog(g)}
+	commands := []*cobra.Command{newProxy(g), newLog(g), newProfile(g)}
 	// The names that people know from istioctl. Help lists them under isthmus proxy.
 	for _, c := range []*cobra.Command{
 		newProxyStatus(g, "proxy-status"), newProxyStatus(g, "ps"), newIstioProxyConfig(g, "proxy-config"), newIstioProxyConfig(g, "pc"),
