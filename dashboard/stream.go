@@ -104,6 +104,11 @@ func events(w http.ResponseWriter, r *http.Request) func(text string, values ...
 	h := w.Header()
 	h.Set("Content-Type", "text/event-stream")
 	h.Set("X-Accel-Buffering", "no") // an nginx in front holds nothing back
+	if r.ProtoMajor == 1 {
+		// Chromium keeps reading a cancelled response for up to 5 s to reuse its connection (HttpResponseBodyDrainer). Such
+		// streams would use up the browser's limit when a user moves quickly between pages.
+		h.Set("Connection", "close")
+	}
 	connection, out := http.NewResponseController(w), answer(w, r)
 	return func(text string, values ...any) bool {
 		if connection.SetWriteDeadline(time.Now().Add(writeLate)) != nil {

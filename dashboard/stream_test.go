@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -197,6 +198,20 @@ func TestManyTabs(t *testing.T) {
 	}
 	if s.end("b"); len(s.open) != 0 {
 		t.Errorf("%d browsers are remembered that have gone", len(s.open))
+	}
+}
+
+// Chromium would keep a cancelled stream open for 5 s if it could reuse the connection, and reach the limit with one tab.
+func TestStreamConnectionIsNotReused(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { events(w, r)(": here") }))
+	defer server.Close()
+	response, err := server.Client().Get(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if !response.Close {
+		t.Error("the response to a stream request lacks Connection: close")
 	}
 }
 

@@ -21,7 +21,7 @@ try {
   const page = await context.newPage()
   const wrong: string[] = []
   page.on('pageerror', (e) => wrong.push(e.message))
-  page.on('console', (m) => { if (m.type() === 'error') wrong.push(m.text()) })
+  page.on('console', (m) => { if (m.type() === 'error') wrong.push(`${m.text()} (${m.location().url})`) })
 
   const begun = Date.now()
   await page.goto(url)
