@@ -332,7 +332,10 @@ type Digest struct {
 	// What the exporter's clients have seen of the viewer's services. They have names and no places.
 	Used []*Service `protobuf:"bytes,8,rep,name=used,proto3" json:"used,omitempty"`
 	// The most recent denials at the services in this digest. Always in the viewer's own part.
-	Denials       []*Denial `protobuf:"bytes,9,rep,name=denials,proto3" json:"denials,omitempty"`
+	Denials []*Denial `protobuf:"bytes,9,rep,name=denials,proto3" json:"denials,omitempty"`
+	// The busiest client workloads of the services in this digest, for a viewer that has a grant for callers and traces.
+	// Always in the viewer's own part.
+	Clients       []*Client `protobuf:"bytes,10,rep,name=clients,proto3" json:"clients,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +433,114 @@ func (x *Digest) GetDenials() []*Denial {
 	return nil
 }
 
+func (x *Digest) GetClients() []*Client {
+	if x != nil {
+		return x.Clients
+	}
+	return nil
+}
+
+// Client counts one workload's calls to one service. They are also included in the Caller of its cluster.
+type Client struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Service       uint32                 `protobuf:"varint,1,opt,name=service,proto3" json:"service,omitempty"` // a place in Digest.services
+	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Namespace     string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Workload      string                 `protobuf:"bytes,4,opt,name=workload,proto3" json:"workload,omitempty"`
+	App           string                 `protobuf:"bytes,5,opt,name=app,proto3" json:"app,omitempty"`
+	Calls         uint64                 `protobuf:"varint,6,opt,name=calls,proto3" json:"calls,omitempty"`
+	Failed        uint64                 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
+	Fresh         uint32                 `protobuf:"varint,8,opt,name=fresh,proto3" json:"fresh,omitempty"` // as Service.fresh
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Client) Reset() {
+	*x = Client{}
+	mi := &file_api_observe_observe_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Client) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Client) ProtoMessage() {}
+
+func (x *Client) ProtoReflect() protoreflect.Message {
+	mi := &file_api_observe_observe_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Client.ProtoReflect.Descriptor instead.
+func (*Client) Descriptor() ([]byte, []int) {
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Client) GetService() uint32 {
+	if x != nil {
+		return x.Service
+	}
+	return 0
+}
+
+func (x *Client) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Client) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *Client) GetWorkload() string {
+	if x != nil {
+		return x.Workload
+	}
+	return ""
+}
+
+func (x *Client) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *Client) GetCalls() uint64 {
+	if x != nil {
+		return x.Calls
+	}
+	return 0
+}
+
+func (x *Client) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *Client) GetFresh() uint32 {
+	if x != nil {
+		return x.Fresh
+	}
+	return 0
+}
+
 // Denial counts the calls to one service that its proxies denied for one reason.
 type Denial struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -452,7 +563,7 @@ type Denial struct {
 
 func (x *Denial) Reset() {
 	*x = Denial{}
-	mi := &file_api_observe_observe_proto_msgTypes[4]
+	mi := &file_api_observe_observe_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -464,7 +575,7 @@ func (x *Denial) String() string {
 func (*Denial) ProtoMessage() {}
 
 func (x *Denial) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[4]
+	mi := &file_api_observe_observe_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -477,7 +588,7 @@ func (x *Denial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Denial.ProtoReflect.Descriptor instead.
 func (*Denial) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{4}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Denial) GetService() uint32 {
@@ -586,7 +697,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_api_observe_observe_proto_msgTypes[5]
+	mi := &file_api_observe_observe_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +709,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[5]
+	mi := &file_api_observe_observe_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +722,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{5}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Service) GetPlace() uint32 {
@@ -722,7 +833,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_api_observe_observe_proto_msgTypes[6]
+	mi := &file_api_observe_observe_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +845,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[6]
+	mi := &file_api_observe_observe_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +858,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{6}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Caller) GetCluster() string {
@@ -799,7 +910,7 @@ type Pulse_Services struct {
 
 func (x *Pulse_Services) Reset() {
 	*x = Pulse_Services{}
-	mi := &file_api_observe_observe_proto_msgTypes[7]
+	mi := &file_api_observe_observe_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +922,7 @@ func (x *Pulse_Services) String() string {
 func (*Pulse_Services) ProtoMessage() {}
 
 func (x *Pulse_Services) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[7]
+	mi := &file_api_observe_observe_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -866,7 +977,7 @@ type Pulse_Proxies struct {
 
 func (x *Pulse_Proxies) Reset() {
 	*x = Pulse_Proxies{}
-	mi := &file_api_observe_observe_proto_msgTypes[8]
+	mi := &file_api_observe_observe_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +989,7 @@ func (x *Pulse_Proxies) String() string {
 func (*Pulse_Proxies) ProtoMessage() {}
 
 func (x *Pulse_Proxies) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[8]
+	mi := &file_api_observe_observe_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -920,7 +1031,7 @@ type Pulse_Calls struct {
 
 func (x *Pulse_Calls) Reset() {
 	*x = Pulse_Calls{}
-	mi := &file_api_observe_observe_proto_msgTypes[9]
+	mi := &file_api_observe_observe_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1043,7 @@ func (x *Pulse_Calls) String() string {
 func (*Pulse_Calls) ProtoMessage() {}
 
 func (x *Pulse_Calls) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[9]
+	mi := &file_api_observe_observe_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1090,7 @@ type Pulse_Findings struct {
 
 func (x *Pulse_Findings) Reset() {
 	*x = Pulse_Findings{}
-	mi := &file_api_observe_observe_proto_msgTypes[10]
+	mi := &file_api_observe_observe_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1102,7 @@ func (x *Pulse_Findings) String() string {
 func (*Pulse_Findings) ProtoMessage() {}
 
 func (x *Pulse_Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[10]
+	mi := &file_api_observe_observe_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1171,7 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x06p99_ms\x18\x03 \x01(\rR\x05p99Ms\x1a>\n" +
 	"\bFindings\x12\x16\n" +
 	"\x06errors\x18\x01 \x01(\rR\x06errors\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\xe1\x02\n" +
+	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\x97\x03\n" +
 	"\x06Digest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1c\n" +
@@ -1070,7 +1181,18 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\acallers\x18\x06 \x03(\v2\x1a.isthmus.observe.v1.CallerR\acallers\x12\x12\n" +
 	"\x04rest\x18\a \x01(\rR\x04rest\x12/\n" +
 	"\x04used\x18\b \x03(\v2\x1b.isthmus.observe.v1.ServiceR\x04used\x124\n" +
-	"\adenials\x18\t \x03(\v2\x1a.isthmus.observe.v1.DenialR\adenials\"\xbe\x02\n" +
+	"\adenials\x18\t \x03(\v2\x1a.isthmus.observe.v1.DenialR\adenials\x124\n" +
+	"\aclients\x18\n" +
+	" \x03(\v2\x1a.isthmus.observe.v1.ClientR\aclients\"\xcc\x01\n" +
+	"\x06Client\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\rR\aservice\x12\x18\n" +
+	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1c\n" +
+	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x1a\n" +
+	"\bworkload\x18\x04 \x01(\tR\bworkload\x12\x10\n" +
+	"\x03app\x18\x05 \x01(\tR\x03app\x12\x14\n" +
+	"\x05calls\x18\x06 \x01(\x04R\x05calls\x12\x16\n" +
+	"\x06failed\x18\a \x01(\x04R\x06failed\x12\x14\n" +
+	"\x05fresh\x18\b \x01(\rR\x05fresh\"\xbe\x02\n" +
 	"\x06Denial\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\rR\aservice\x128\n" +
 	"\bprotocol\x18\x02 \x01(\x0e2\x1c.isthmus.observe.v1.ProtocolR\bprotocol\x12\x16\n" +
@@ -1124,38 +1246,40 @@ func file_api_observe_observe_proto_rawDescGZIP() []byte {
 }
 
 var file_api_observe_observe_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_observe_observe_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_api_observe_observe_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_api_observe_observe_proto_goTypes = []any{
 	(Protocol)(0),           // 0: isthmus.observe.v1.Protocol
 	(*ObserveRequest)(nil),  // 1: isthmus.observe.v1.ObserveRequest
 	(*ObserveResponse)(nil), // 2: isthmus.observe.v1.ObserveResponse
 	(*Pulse)(nil),           // 3: isthmus.observe.v1.Pulse
 	(*Digest)(nil),          // 4: isthmus.observe.v1.Digest
-	(*Denial)(nil),          // 5: isthmus.observe.v1.Denial
-	(*Service)(nil),         // 6: isthmus.observe.v1.Service
-	(*Caller)(nil),          // 7: isthmus.observe.v1.Caller
-	(*Pulse_Services)(nil),  // 8: isthmus.observe.v1.Pulse.Services
-	(*Pulse_Proxies)(nil),   // 9: isthmus.observe.v1.Pulse.Proxies
-	(*Pulse_Calls)(nil),     // 10: isthmus.observe.v1.Pulse.Calls
-	(*Pulse_Findings)(nil),  // 11: isthmus.observe.v1.Pulse.Findings
+	(*Client)(nil),          // 5: isthmus.observe.v1.Client
+	(*Denial)(nil),          // 6: isthmus.observe.v1.Denial
+	(*Service)(nil),         // 7: isthmus.observe.v1.Service
+	(*Caller)(nil),          // 8: isthmus.observe.v1.Caller
+	(*Pulse_Services)(nil),  // 9: isthmus.observe.v1.Pulse.Services
+	(*Pulse_Proxies)(nil),   // 10: isthmus.observe.v1.Pulse.Proxies
+	(*Pulse_Calls)(nil),     // 11: isthmus.observe.v1.Pulse.Calls
+	(*Pulse_Findings)(nil),  // 12: isthmus.observe.v1.Pulse.Findings
 }
 var file_api_observe_observe_proto_depIdxs = []int32{
 	3,  // 0: isthmus.observe.v1.ObserveResponse.pulse:type_name -> isthmus.observe.v1.Pulse
-	8,  // 1: isthmus.observe.v1.Pulse.services:type_name -> isthmus.observe.v1.Pulse.Services
-	9,  // 2: isthmus.observe.v1.Pulse.proxies:type_name -> isthmus.observe.v1.Pulse.Proxies
-	10, // 3: isthmus.observe.v1.Pulse.calls:type_name -> isthmus.observe.v1.Pulse.Calls
-	11, // 4: isthmus.observe.v1.Pulse.findings:type_name -> isthmus.observe.v1.Pulse.Findings
-	6,  // 5: isthmus.observe.v1.Digest.services:type_name -> isthmus.observe.v1.Service
-	7,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
-	6,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
-	5,  // 8: isthmus.observe.v1.Digest.denials:type_name -> isthmus.observe.v1.Denial
-	0,  // 9: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
-	0,  // 10: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	9,  // 1: isthmus.observe.v1.Pulse.services:type_name -> isthmus.observe.v1.Pulse.Services
+	10, // 2: isthmus.observe.v1.Pulse.proxies:type_name -> isthmus.observe.v1.Pulse.Proxies
+	11, // 3: isthmus.observe.v1.Pulse.calls:type_name -> isthmus.observe.v1.Pulse.Calls
+	12, // 4: isthmus.observe.v1.Pulse.findings:type_name -> isthmus.observe.v1.Pulse.Findings
+	7,  // 5: isthmus.observe.v1.Digest.services:type_name -> isthmus.observe.v1.Service
+	8,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
+	7,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
+	6,  // 8: isthmus.observe.v1.Digest.denials:type_name -> isthmus.observe.v1.Denial
+	5,  // 9: isthmus.observe.v1.Digest.clients:type_name -> isthmus.observe.v1.Client
+	0,  // 10: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
+	0,  // 11: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_api_observe_observe_proto_init() }
@@ -1163,14 +1287,14 @@ func file_api_observe_observe_proto_init() {
 	if File_api_observe_observe_proto != nil {
 		return
 	}
-	file_api_observe_observe_proto_msgTypes[5].OneofWrappers = []any{}
+	file_api_observe_observe_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_observe_observe_proto_rawDesc), len(file_api_observe_observe_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -58,7 +58,7 @@ func (m *Moment) visibleDenials(viewer mesh.ClusterName, served []int, seen []by
 		case !shown:
 			continue
 		case key.source.Cluster == viewer:
-		case sight(seen[served[place]]) == open:
+		case sight(seen[served[place]]) >= open:
 			key.source = traffic.Party{Cluster: key.source.Cluster}
 		default:
 			key.source, key.cause.Policy = traffic.Party{}, ""

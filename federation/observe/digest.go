@@ -60,7 +60,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 	for place, i := range common.served {
 		of := m.Served[i].Callers
 		at, called := slices.BinarySearchFunc(of, viewer, func(c Called, v mesh.ClusterName) int { return cmp.Compare(c.Cluster, v) })
-		if called && sight(seen[i]) != open {
+		if called && sight(seen[i]) < open {
 			m.add(own, place, of[at])
 		}
 	}
@@ -69,6 +69,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 		d.Callers = []*pb.Caller{own}
 	}
 	d.Denials = m.denials(viewer, common.served, seen)
+	d.Clients = m.visibleClients(viewer, common.served, seen)
 	used, left, cut := m.used(viewer)
 	if d.Used = used; left > 0 {
 		d.Rest = uint32(common.rest + left) // in the place of the common one
@@ -148,7 +149,7 @@ func (m *Moment) with(services []*pb.Service, shown []int, seen []byte, rest int
 			}
 			next = at + 1
 		}
-		if sight(seen[i]) != open {
+		if sight(seen[i]) < open {
 			continue
 		}
 		for _, c := range m.Served[i].Callers {
@@ -187,7 +188,7 @@ func (m *Moment) fit(services []*pb.Service, shown []int, seen []byte, room int)
 	room -= headSize
 	for n, i := range busy {
 		room -= proto.Size(services[i]) + 3 + callSize
-		if sight(seen[i]) == open {
+		if sight(seen[i]) >= open {
 			room -= callSize * len(m.Served[i].Callers)
 		}
 		if room < 0 {

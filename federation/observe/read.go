@@ -62,6 +62,7 @@ type Reader struct {
 	held        held // of what is served without Other: all together. Of callers only Closed and Failed
 	named       map[mesh.ServiceName]bool
 	denied      map[traffic.Series]uint64 // the totals in the last digest
+	clients     map[clientKey]clientTotal // likewise
 }
 
 // Begun tells whether a digest has been read, with which later ones are compared.
@@ -93,6 +94,7 @@ func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (
 	defer next.held.free()
 	out.Rows = make([]Row, 0, r.moved)
 	r.denied = next.denials(d, next.services(d, catalogue))
+	r.clients = next.totals
 	next.late = r.begun && !r.past && out.At.Sub(r.at) > 3*max(r.period, Shortest)
 	next.used(d)
 	if d.Rest > 0 && !next.restarted && len(r.held)+len(next.held) <= maxKeys {
@@ -118,6 +120,8 @@ type reading struct {
 	late bool
 	held counts
 	rows []Row // room for those of one service
+	// totals are those of this digest's clients.
+	totals map[clientKey]clientTotal
 }
 
 // services makes rows of what has moved. If the digest has denials, it returns the host of each valid service.
@@ -125,7 +129,7 @@ func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
 	if len(d.Denials) > 0 {
 		hosts = make([]mesh.Host, len(d.Services))
 	}
-	callers, next := r.callers(d), uint32(0)
+	callers, clients, next := r.callers(d), r.clientsByPlace(d), uint32(0)
 	for i, s := range d.Services {
 		listed := s.Place != nil || s.Name == ""
 		if s.Place != nil {
@@ -148,7 +152,7 @@ func (r *reading) services(d *pb.Digest, catalogue *Names) (hosts []mesh.Host) {
 		if listed {
 			host = key.Service.ClusterSetHost()
 		}
-		r.split(key, host, r.since(key, count, d.Number, s.Fresh), callers[i], d.Number)
+		r.split(key, host, r.since(key, count, d.Number, s.Fresh), callers[i], clients[i], d.Number)
 		if hosts != nil {
 			hosts[i] = host
 		}
@@ -176,7 +180,7 @@ func (r *reading) add(rows []Row) {
 }
 
 // split makes rows of what a service has newly counted, one for each caller that is known and one for the rest.
-func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, number uint64) {
+func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, clients []*pb.Client, number uint64) {
 	series := traffic.Series{
 		Reporter: traffic.Destination, Protocol: key.Protocol, Service: host,
 		Destination: traffic.Party{Cluster: r.peer.Name, Namespace: key.Service.Namespace},
@@ -193,6 +197,11 @@ func (r *reading) split(key Key, host mesh.Host, all Count, callers []caller, nu
 		well := min(more.Closed-bad, good)
 		good, failed = good-well, failed-bad
 		series.Source.Cluster = c.cluster
+		for _, client := range clients {
+			if mesh.ClusterName(client.Cluster) == c.cluster {
+				rows = r.client(rows, series, key.Service, client, number, &well, &bad)
+			}
+		}
 		rows = ended(rows, series, well, bad)
 	}
 	series.Source.Cluster = ""

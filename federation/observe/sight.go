@@ -69,6 +69,7 @@ const (
 	offered       // all that its servers have counted, and of the callers the viewer alone
 	granted       // the same by an ObserverGrant, so also if it is not exported to the viewer
 	open          // all callers, too
+	named         // and the callers' workloads, which a grant for traces already reveals
 )
 
 // CallSight is how much a viewer may see of a single call.
@@ -105,14 +106,18 @@ func (e *Exporter) sees(viewer mesh.ClusterName, name mesh.ServiceName) sight {
 	if _, listed := e.Catalogue.place(name); listed && e.Self.Exports(s) && mesh.Admits(s.Export.To, viewer) {
 		seen = offered
 	}
+	traces := false
 	for _, o := range e.Observers {
-		switch {
-		case !o.See(viewer, name.Namespace):
-		case o.Callers:
-			return open
-		default:
-			seen = granted
+		if !o.See(viewer, name.Namespace) {
+			continue
 		}
+		seen, traces = max(seen, granted), traces || o.Traces
+		if o.Callers {
+			seen = open
+		}
+	}
+	if seen == open && traces {
+		return named
 	}
 	return seen
 }

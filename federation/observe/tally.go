@@ -108,6 +108,7 @@ type Tally struct {
 	// served are the services here, which callers could fill; used those of other clusters.
 	served, used map[Key]*row
 	denied       map[deniedKey]*row
+	clients      map[clientKey]*row
 	// number is how often somebody has looked.
 	number uint64
 }
@@ -127,7 +128,10 @@ type point struct {
 
 // NewTally begins to count.
 func NewTally(now time.Time) *Tally {
-	return &Tally{Incarnation: uint64(now.UnixMilli()), begun: now, served: map[Key]*row{}, used: map[Key]*row{}, denied: map[deniedKey]*row{}}
+	return &Tally{
+		Incarnation: uint64(now.UnixMilli()), begun: now,
+		served: map[Key]*row{}, used: map[Key]*row{}, denied: map[deniedKey]*row{}, clients: map[clientKey]*row{},
+	}
 }
 
 // Add adds what proxies of this cluster have counted. Of what callers have counted only calls to other clusters are told: of the rest the
@@ -168,6 +172,9 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 		rows[key] = r
 	}
 	r.add(at, &more)
+	if !key.Used {
+		t.addClient(at, clientKey{service, s.Protocol, s.Source}, &more)
+	}
 }
 
 // add adds counts in the slice at.
@@ -199,7 +206,8 @@ type Counted struct {
 	Served []Served // by name and protocol
 	Used   []Used   // by cluster, then likewise
 
-	denied map[deniedKey]deniedCount
+	denied  map[deniedKey]deniedCount
+	clients []clientCount // busiest first
 }
 
 // Used is what clients here have seen of a service in another cluster. It has no callers.
@@ -234,6 +242,7 @@ func (t *Tally) Look(now time.Time) (Counted, uint64) {
 	defer t.mu.Unlock()
 	t.number++
 	purge(t.denied, sliceOf(now))
+	purge(t.clients, sliceOf(now))
 	return t.before(now, 0), t.number
 }
 
@@ -279,6 +288,7 @@ func (t *Tally) before(now time.Time, last int64) (out Counted) {
 		count, minute := r.before(end, last)
 		out.denied[key] = deniedCount{count.Closed, minute, r.begun}
 	}
+	out.clients = t.clientsBefore(end, last)
 	slices.SortFunc(out.Served, func(a, b Served) int { return a.compare(&b) })
 	slices.SortFunc(out.Used, func(a, b Used) int { return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), a.compare(&b.Served)) })
 	return out

@@ -19,7 +19,9 @@ export async function graph(page: Page, origin: string) {
     else await page.waitForTimeout(200)
   }
   isthmus('--cluster', 'east', 'delete', '-f', file)
+  isthmus('demo', 'call', '--from', 'north', '--to', 'storefront.shop.svc.cluster.local', '--count', '20')
   await page.goto(origin + '/map')
+  await drawn(page, /shop\/storefront · north → shop\/ledger · west/) // between two other clusters
   await drawn(page, /istio-ingressgateway · east → shop\/storefront · east/)
   await drawn(page, /shop\/storefront · east → shop\/reviews · north/)
   await drawn(page, /shop\/storefront · east → shop\/ledger · west/)
