@@ -135,6 +135,9 @@ func (a *standing) things(of map[mesh.ServiceName]bool) map[thing]string {
 	out := map[thing]string{}
 	for _, c := range a.clusters.GetClusters() {
 		out[thing{kind: kindCluster, name: c.GetName()}] = c.GetState()
+		if c.GetDrained() && c.GetState() == "ready" {
+			out[thing{kind: kindCluster, name: c.GetName()}] = "drained"
+		}
 	}
 	if t := a.trust; t.GetFederation() != "" {
 		out[thing{kind: kindFederation, name: t.GetFederation()}] = fmt.Sprintf("document %d.%d, %s", t.GetTerm(), t.GetSeq(), t.GetPhase())

@@ -1,0 +1,22 @@
+package admin
+
+import (
+	"testing"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/world"
+)
+
+func TestCompareReportsADrain(t *testing.T) {
+	snapshot := world.Folded{}.Apply().Snapshot()
+	west := func(state string, drained bool) *standing {
+		clusters := []*admin.Cluster{{Name: "west", State: state, Drained: drained}}
+		return &standing{snapshot: snapshot, clusters: &admin.ListClustersResponse{Clusters: clusters}}
+	}
+	for state, want := range map[string]string{"ready": "drained", "dead": "dead"} {
+		got := compare(west("ready", false), west(state, true))
+		if len(got) != 1 || got[0].GetBefore() != "ready" || got[0].GetAfter() != want {
+			t.Errorf("a drained cluster that is %s: got %v, want ready to %s", state, got, want)
+		}
+	}
+}
