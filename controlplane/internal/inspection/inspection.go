@@ -49,6 +49,8 @@ type Server struct {
 	History func(ctx context.Context, now time.Time, d time.Duration) (w telemetry.Window, ok bool, err error)
 	// Ask omits the members that do not respond.
 	Ask func(context.Context, []mesh.ClusterName, *clientsync.ListClientsRequest) map[mesh.ClusterName]*clientsync.ListClientsResponse
+
+	last lastReports
 }
 
 // report is the state of one ServiceAccess request.
@@ -87,7 +89,9 @@ func (s *Server) ServiceAccess(ctx context.Context, q *inspectadmin.ServiceAcces
 	r.observe(window)
 	if members := r.importers(); len(members) > 0 {
 		request := &clientsync.ListClientsRequest{Namespace: r.name.Namespace, Name: r.name.Name, WindowMs: asked.Milliseconds()}
-		r.addRemote(members, s.Ask(ctx, members, request), window.Span)
+		reports, remembered := s.last.complete(now, members, request, s.Ask(ctx, members, request))
+		r.addRemote(members, reports, window.Span)
+		r.noteAbout(noteRemembered, remembered)
 	}
 	if q.GetIdle() {
 		r.addIdle()

@@ -29,8 +29,10 @@ var (
 	noteBare      = note{"bare", "These instances have no sidecar, so they report no clients and enforce no policy: {names}."}
 	noteHidden    = note{"hidden", "These clusters hide their clients that another exporter serves: {names}. " +
 		"A policy without them denies them after a failover. An ObserverGrant with traces in those clusters reveals them."}
-	noteSilent = note{"silent", "These clusters are unreachable or run release 0.3.0 or earlier: {names}. " +
+	noteSilent = note{"silent", "These clusters did not respond, or run release 0.3.0 or earlier: {names}. " +
 		"Their clients that another exporter serves are missing."}
+	noteRemembered = note{"remembered", "These clusters did not respond: {names}. " +
+		"Their clients that another exporter serves are from their last report."}
 	notePartial    = note{"partial", "These clusters reported only some of their clients, or a shorter period: {names}."}
 	noteExporters  = note{"exporters", "These clusters also serve the service, and each needs its own policy: {names}."}
 	notePrometheus = note{"prometheus", "The query to Prometheus failed, so older traffic is missing."}
@@ -66,7 +68,8 @@ func (n note) about(names ...string) *inspectadmin.AccessNote {
 
 // aboutSuggestion reports whether a note matters only if there is a suggestion. The others say that the list of clients has gaps.
 func aboutSuggestion(n *inspectadmin.AccessNote) bool {
-	return !slices.Contains([]string{noteHidden.code, noteSilent.code, notePartial.code, noteUnnamed.code}, n.GetCode())
+	gaps := []string{noteHidden.code, noteSilent.code, noteRemembered.code, notePartial.code, noteUnnamed.code}
+	return !slices.Contains(gaps, n.GetCode())
 }
 
 func (r *report) note(n note) { r.notes = append(r.notes, n.about()) }
