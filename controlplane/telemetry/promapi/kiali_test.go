@@ -24,10 +24,10 @@ var (
 		"destination_service_namespace,destination_service,destination_service_name,destination_workload_namespace,destination_workload,"+
 		"destination_canonical_service,destination_canonical_revision", ",")
 	kialiRequests = append([]string{"source_cluster", "destination_cluster", "request_protocol", "response_code", "grpc_response_status", "response_flags"}, kialiLabels...)
-	kialiTCP      = append([]string{"source_cluster", "destination_cluster", "response_flags"}, kialiLabels...)
+	kialiTCP      = append([]string{"source_cluster", "destination_cluster", "response_flags", "app"}, kialiLabels...)
 )
 
-// TestKiali asks what Kiali's graph asks of a namespace: calls from outside of the mesh, from other namespaces, and from its own.
+// TestKiali sends the queries of Kiali's graph of a namespace, and checks the labels that Kiali requires.
 func TestKiali(t *testing.T) {
 	store, now := telemetry.New(func() mesh.ClusterName { return "east" }), time.Now()
 	web := traffic.Party{Cluster: "east", Namespace: "front", Workload: "web-v1", App: "web", Version: "v1"}
@@ -41,8 +41,9 @@ func TestKiali(t *testing.T) {
 			{Source: reviews, Destination: ledger, Service: "ledger.shop.svc.cluster.local", Protocol: mesh.GRPC, Code: 200, GRPC: "0"},
 			{Reporter: traffic.Destination, Destination: ledger, Service: "ledger.shop.svc.cluster.local", Protocol: mesh.HTTP, Code: 200}, // a caller without a sidecar
 			{Source: reviews, Destination: ledger, Service: "ledger.shop.svc.cluster.local", Protocol: mesh.TCP},
+			{Reporter: traffic.Destination, Source: web, Destination: ledger, Service: "ledger.shop.svc.cluster.local", Protocol: mesh.TCP},
 		} {
-			c := traffic.Counts{Opened: 1, Sent: 1000}
+			c := traffic.Counts{Opened: 1, Sent: 1000, Received: 100}
 			if s.Protocol.IsHTTP() {
 				c = traffic.Counts{Requests: 2, Milliseconds: 6}
 				c.Buckets[2] = 2
@@ -54,18 +55,8 @@ func TestKiali(t *testing.T) {
 	server := httptest.NewServer(Handler(telemetry.NewQueries(store, log), prometheus.NewRegistry(), log))
 	defer server.Close()
 
-	for _, test := range []struct {
-		metric, where string
-		by            []string
-		series        int
-		rate          float64 // of each
-	}{
-		{"istio_requests_total", `reporter="destination",source_workload="unknown",destination_workload_namespace="shop"`, kialiRequests, 1, 1},
-		{"istio_requests_total", `reporter="source",source_workload_namespace!="shop",source_workload!="unknown",destination_service_namespace="shop"`, kialiRequests, 2, 1},
-		{"istio_requests_total", `reporter="source",source_workload_namespace="shop"`, kialiRequests, 1, 1},
-		{"istio_tcp_sent_bytes_total", `reporter="source",source_workload_namespace="shop"`, kialiTCP, 1, 500},
-	} {
-		query := fmt.Sprintf(`sum(rate(%s{%s} [60s])) by (%s) > 0`, test.metric, test.where, strings.Join(test.by, ","))
+	for _, test := range kialiQueries() {
+		query := strings.ReplaceAll(test.query, "BY", strings.Join(test.by, ","))
 		code, body := get(t, server.URL+"/api/v1/query?query="+url.QueryEscape(query))
 		var answer struct {
 			Data struct {
@@ -80,13 +71,13 @@ func TestKiali(t *testing.T) {
 		}
 		for _, s := range answer.Data.Result {
 			for _, label := range test.by {
-				if s.Metric[label] == "" && label != "grpc_response_status" {
+				if s.Metric[label] == "" && label != "grpc_response_status" && label != "app" { // Kiali tolerates the absence of these
 					t.Errorf("%s\nlacks %s: %v", query, label, s.Metric)
 				}
 			}
 			var rate float64
-			if _, err := fmt.Sscan(fmt.Sprint(s.Value[1]), &rate); err != nil || rate < 0.95*test.rate || rate > 1.05*test.rate {
-				t.Errorf("%s\n%v: %g, want %g", query, s.Metric, rate, test.rate)
+			if _, err := fmt.Sscan(fmt.Sprint(s.Value[1]), &rate); err != nil || rate < 0.95*test.value || rate > 1.05*test.value {
+				t.Errorf("%s\n%v: %g, want %g", query, s.Metric, rate, test.value)
 			}
 		}
 	}
