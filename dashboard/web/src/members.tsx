@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks'
 import { follow } from './feed'
 import { Link, target } from './parts'
 import { route } from './route'
+import { stateName } from './states'
 import { known, t, type Key } from './text'
 
 // The member clusters, as every page shows them: one name for each state, one colour for each cluster.
@@ -14,10 +15,10 @@ export const members = signal<Members | null>(null)
 
 const memberOf = (cluster: string) => members.value?.clusters.find((m) => m.name === cluster)
 
-/** stateOf is the state that isthmus cluster list prints, or "drained". It is empty for a cluster that is not a member. */
+/** stateOf is a cluster's state, as the banners name it. It is empty for a cluster that is not a member. */
 export function stateOf(cluster: string): string {
   const m = memberOf(cluster)
-  return !m ? '' : m.state === 'ready' && m.drained ? 'drained' : m.state
+  return !m ? '' : m.state === 'ready' && m.drained ? 'drained' : stateName(m.state)
 }
 
 /** unreachable reports whether what is known about a cluster is out of date. */
@@ -33,7 +34,7 @@ export const severityOf = (state: string) => (state === 'ready' ? 'well' : ['sus
 
 /** ClusterState shows the state of a cluster. The page's own data supplies it while the cluster is ready or unknown here. */
 export function ClusterState({ name, otherwise }: { name: string; otherwise: string }) {
-  const state = ['', 'ready'].includes(stateOf(name)) ? otherwise : stateOf(name)
+  const state = ['', 'ready'].includes(stateOf(name)) ? stateName(otherwise) : stateOf(name)
   const severity = severityOf(state)
   return <span class={'chip ' + severity}><span aria-hidden="true">{{ well: '●', degraded: '◐', down: '✕' }[severity]}</span> {known(state)}</span>
 }
@@ -53,7 +54,7 @@ export function Banners() {
   return (
     <div class="notices" aria-live="polite">
       {announced.map(([state, text]) => {
-        const names = clusters.filter((m) => (state === 'drained' ? m.drained : m.state === state)).map((m) => m.name)
+        const names = clusters.filter((m) => (state === 'drained' ? m.drained : stateName(m.state) === state)).map((m) => m.name)
         const named = names.slice(0, mostNamed).join(', ') + (names.length > mostNamed ? ` +${names.length - mostNamed}` : '')
         return names.length > 0 && (
           <p key={state} class={'notice ' + severityOf(state)}>

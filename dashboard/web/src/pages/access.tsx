@@ -1,5 +1,6 @@
 import { moment, unknown, whole } from '../format'
 import type { Access, AccessClient, AccessNote } from '../inspection'
+import { ClusterState, unreachable } from '../members'
 import { Command, Link } from '../parts'
 import { route } from '../route'
 import { Table, type Shown } from '../table'
@@ -21,12 +22,19 @@ function noteText(n: AccessNote): string {
   return language.value === 'zh' && Object.hasOwn(notes, n.code) ? notes[n.code]!.replace('{names}', () => n.subject) : n.text
 }
 
+/** gaps are the codes of the notes that say that clients may be missing or out of date. */
+const gaps = ['remembered', 'silent', 'hidden', 'partial', 'unnamed', 'offline', 'disabled', 'bare']
+
+function Notes({ of }: { of: AccessNote[] }) {
+  return of.length === 0 ? null : <ul>{of.map((n) => <li key={n.code}>{noteText(n)}</li>)}</ul>
+}
+
 /** AccessPage shows who calls a service, who may, and a policy that allows only the former. */
 export function AccessPage({ data: a }: { data: Access }) {
   const l = language.value
   const { namespace, name } = route.value
   const id = (c: AccessClient) => JSON.stringify([c.kind, c.cluster, c.principal])
-  const who: Shown<AccessClient> = { key: 'client', title: t('clientIdentity'), value: clientName, cell: (c) => <span class="long" title={c.principal}>{clientName(c)}{roles[c.kind] && <span class="quiet"> ({t(roles[c.kind]!)})</span>}</span> }
+  const who: Shown<AccessClient> = { key: 'client', title: t('clientIdentity'), value: clientName, cell: (c) => <span class="long" title={c.principal}>{clientName(c)}{unreachable(c.cluster) && <> <ClusterState name={c.cluster} otherwise="" /></>}{roles[c.kind] && <span class="quiet"> ({t(roles[c.kind]!)})</span>}</span> }
   const verdict: Shown<AccessClient>[] = [
     { key: 'verdict', title: t('verdictNow'), value: (c) => c.verdict, cell: (c) => c.verdict ? <span class={'level ' + verdicts[c.verdict][1]}>{t(verdicts[c.verdict][0])}</span> : unknown },
     { key: 'policy', title: t('decidedBy'), minor: true, value: (c) => c.decidedBy?.name ?? '', cell: (c) => c.decidedBy ? <ObjectName of={c.decidedBy} bare /> : unknown },
@@ -52,6 +60,7 @@ export function AccessPage({ data: a }: { data: Access }) {
       <h2>{t('observedClients')}</h2>
       <p class="quiet">{t('observedPeriod', { from: moment(a.from, l), until: moment(a.until, l) })}</p>
       <Table name="clients" rows={a.clients.filter(active)} columns={observed} id={id} order="client" empty={<p class="quiet">{t('noClients')}</p>} />
+      <Notes of={a.notes.filter((n) => gaps.includes(n.code))} />
       {a.clients.some((c) => c.verdict) && (
         <>
           <h2>{t('idleClients')}</h2>
@@ -62,7 +71,7 @@ export function AccessPage({ data: a }: { data: Access }) {
       )}
       <h2>{t('suggestedPolicy')}</h2>
       {a.policyYaml && <p>{t('suggestedAbout')}</p>}
-      {a.notes.length > 0 && <ul>{a.notes.map((n) => <li key={n.code}>{noteText(n)}</li>)}</ul>}
+      <Notes of={a.notes.filter((n) => !gaps.includes(n.code))} />
       {a.policyYaml && <><Yaml text={a.policyYaml} name={name + '-clients'} /><Command text={`isthmus policy suggest ${name} -n ${namespace}`} /></>}
     </>
   )

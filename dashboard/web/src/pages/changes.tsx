@@ -4,6 +4,7 @@ import { Live } from '../live'
 import { text } from '../moment'
 import { Command, Empty } from '../parts'
 import { choose, route } from '../route'
+import { stateName } from '../states'
 import { Table, type Shown } from '../table'
 import { known, language, t } from '../text'
 
@@ -26,21 +27,23 @@ export function ChangesPage() {
   )
 }
 
+const shown = (d: Difference, value: string | null) => (value === null ? unknown : known(d.kind === 'Cluster' ? stateName(value) : value))
+
 function List({ data }: { data: Changes }) {
   const l = language.value
   const columns: Shown<Difference>[] = [
     { key: 'kind', title: t('kind'), minor: true, value: (d) => d.kind, cell: (d) => known(d.kind) },
     { key: 'name', title: t('name'), value: (d) => d.name, cell: (d) => <><span class="narrow quiet">{known(d.kind)} {d.cluster}<br /></span><code class="long">{d.name}</code></> },
     { key: 'cluster', title: t('cluster'), minor: true, value: (d) => d.cluster },
-    { key: 'before', title: t('was'), value: (d) => d.before, cell: (d) => d.before === null ? unknown : known(d.before) },
-    { key: 'after', title: t('became'), value: (d) => d.after, cell: (d) => d.after === null ? unknown : known(d.after) },
+    { key: 'before', title: t('was'), value: (d) => d.before, cell: (d) => shown(d, d.before) },
+    { key: 'after', title: t('became'), value: (d) => d.after, cell: (d) => shown(d, d.after) },
   ]
   const [from, to] = [text(Date.parse(data.from) / 1000), data.to && text(Date.parse(data.to) / 1000)]
   return (
     <>
       <p class="quiet">{t('changesOf', { from: moment(from, l), to: to ? moment(to, l) : t('untilNow') })}</p>
       <Table name="changes" rows={data.items} columns={columns} id={(d) => JSON.stringify([d.kind, d.name, d.cluster])}
-        text={(d) => [d.kind, known(d.kind), d.name, d.cluster, d.before, d.after].join(' ')} empty={<Empty text={t('noChanges')} />} />
+        text={(d) => [d.kind, known(d.kind), d.name, d.cluster, shown(d, d.before), shown(d, d.after)].join(' ')} empty={<Empty text={t('noChanges')} />} />
       {data.rest > 0 && <p class="quiet">{t('moreLeft', { n: String(data.rest) })}</p>}
       <Command text={`isthmus diff --from ${from}` + (to ? ` --to ${to}` : '')} />
     </>

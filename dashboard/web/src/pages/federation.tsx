@@ -1,6 +1,6 @@
 import type { Federation, Member, PartnerLink, Token } from '../data'
 import { duration, milliseconds, moment, unknown, whole } from '../format'
-import { ClusterState } from '../members'
+import { ClusterState, stateOf } from '../members'
 import { Command, Empty } from '../parts'
 import { Table, type Shown } from '../table'
 import { known, language, t } from '../text'
@@ -13,7 +13,7 @@ export function FederationPage({ data }: { data: Federation }) {
   return (
     <>
       <p class="facts"><b>{data.name}</b> <span class="quiet">{t('newestDocument', { document: data.document })} · {t('controlPlane', { version: data.version })}</span></p>
-      <Table name="members" rows={data.members} columns={members(data)} id={(m) => m.name} order="name" text={(m) => [m.name, m.region, m.role, known(m.state), ...m.gateways].join(' ')} empty={null} />
+      <Table name="members" rows={data.members} columns={members(data)} id={(m) => m.name} order="name" text={(m) => [m.name, m.region, m.role, known(stateOf(m.name) || m.state), ...m.gateways].join(' ')} empty={null} />
       <p class={behind(data).length ? 'level warn' : 'quiet'}>{believing(data)}</p>
       <Command text="isthmus cluster list -o wide" />
       <h2>{t('tokens')}</h2>

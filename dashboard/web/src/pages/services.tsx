@@ -2,6 +2,7 @@ import type { Calls, Health, Pages, Place, Service } from '../data'
 import { milliseconds, percent, rate, whole } from '../format'
 import { stateOf } from '../members'
 import { Chip, Command, Empty, Link } from '../parts'
+import { succeeded } from '../states'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { denied } from './denials'
@@ -14,7 +15,7 @@ export function callColumns<T extends Calls>(): Shown<T>[] {
   const l = language.value
   return [
     { key: 'rate', title: t('rate'), number: true, value: (r) => r.rps, cell: (r) => rate(r.rps, l) },
-    { key: 'success', title: t('success'), number: true, value: (r) => r.successRate, cell: (r) => <span class={r.errors ? 'bad' : ''}>{percent(r.successRate, l)}</span> },
+    { key: 'success', title: t('success'), number: true, value: succeeded, cell: (r) => <span class={r.errors || denied(r) ? 'bad' : ''}>{percent(succeeded(r), l)}</span> },
     { key: 'denied', title: t('deniedCalls'), number: true, value: (r) => r.requests === null ? null : denied(r), cell: (r) => <span class={denied(r) ? 'bad' : ''}>{whole(r.requests === null ? null : denied(r), l)}</span> },
     { key: 'p50', title: t('p50'), number: true, minor: true, value: (r) => r.p50Ms, cell: (r) => milliseconds(r.p50Ms, l) },
     { key: 'p99', title: t('p99'), number: true, minor: true, value: (r) => r.p99Ms, cell: (r) => milliseconds(r.p99Ms, l) },

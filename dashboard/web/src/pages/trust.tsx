@@ -1,6 +1,6 @@
 import type { Certificate, Root, Trust, TrustCluster } from '../data'
 import { duration, moment, unknown, whole } from '../format'
-import { ClusterState } from '../members'
+import { ClusterState, unreachable } from '../members'
 import { Command } from '../parts'
 import { Table, type Shown } from '../table'
 import { known, language, t, type Key } from '../text'
@@ -42,7 +42,7 @@ export function TrustPage({ data }: { data: Trust }) {
       </ol>
       <p class="quiet">{data.rotation ? [t('rotating'), known(data.phase), data.rotation.paused && t('paused'), data.rotation.forced && t('forced'), t('begun', { time: moment(data.rotation.started, l) })].filter(Boolean).join(' · ') : t('idle')} · {t('document')} {data.document}</p>
       {data.rotation && data.rotation.waitingFor.length > 0 && (
-        <><h2>{t('blocking')}</h2><ul>{data.rotation.waitingFor.map((w) => <li key={w.cluster + w.proxy}><b>{[w.cluster, w.proxy].filter(Boolean).join('/')}</b> {w.message}{w.until && <span class="quiet"> ({t('until', { time: moment(w.until, l) })})</span>}</li>)}</ul></>
+        <><h2>{t('blocking')}</h2><ul>{data.rotation.waitingFor.map((w) => <li key={w.cluster + w.proxy}><b>{[w.cluster, w.proxy].filter(Boolean).join('/')}</b> {unreachable(w.cluster) && <><ClusterState name={w.cluster} otherwise="" /> </>}{w.message}{w.until && <span class="quiet"> ({t('until', { time: moment(w.until, l) })})</span>}</li>)}</ul></>
       )}
       <Table name="clusters" rows={data.clusters} columns={clusters} id={(c) => c.name} order="name" empty={null} />
       <h2>{t('roots')}</h2>

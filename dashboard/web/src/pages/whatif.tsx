@@ -3,11 +3,12 @@ import type { Forecast, ForecastCluster, Loss, Losses, Moved } from '../data'
 import { once, self } from '../feed'
 import { rate } from '../format'
 import { Live } from '../live'
+import { ClusterState, stateOf, unreachable } from '../members'
 import { Command } from '../parts'
 import { choose, route } from '../route'
 import { shell } from '../rows'
 import { Table, type Shown } from '../table'
-import { language, t, type Key } from '../text'
+import { known, language, t, type Key } from '../text'
 
 const kinds: [keyof Losses, Key][] = [['clusters', 'cluster'], ['zones', 'zone'], ['gateways', 'gateway'], ['links', 'link'], ['evictions', 'eviction']]
 
@@ -48,11 +49,17 @@ function Switch({ of, on, turn }: { of: Loss; on: boolean; turn: (change: string
   return <button type="button" aria-pressed={on} onClick={() => turn(of.change)}>{of.text}</button>
 }
 
+/** Named is a cluster's name, with its state unless it is ready. */
+function Named({ cluster }: { cluster: string }) {
+  return <>{cluster} {!['', 'ready'].includes(stateOf(cluster)) && <ClusterState name={cluster} otherwise="" />}</>
+}
+
 function Answer({ data, factor }: { data: Forecast; factor: number }) {
   const heavier = data.clusters.filter((c) => (c.factor ?? 0) > factor).map((c) => c.name)
+  const lost = data.clusters.filter((c) => c.after > 0 && unreachable(c.name)).map((c) => `${c.name} (${known(stateOf(c.name))})`)
   const l = language.value
   const clusters: Shown<ForecastCluster>[] = [
-    { key: 'name', title: t('cluster'), value: (c) => c.name },
+    { key: 'name', title: t('cluster'), value: (c) => c.name, cell: (c) => <Named cluster={c.name} /> },
     { key: 'now', title: t('now'), number: true, value: (c) => c.before, cell: (c) => rate(c.before, l) },
     { key: 'then', title: t('then'), number: true, value: (c) => c.after, cell: (c) => rate(c.after, l) },
     { key: 'factor', title: t('factor'), number: true, value: (c) => c.factor, cell: (c) => c.factor === null ? '–' : <span class={c.factor > factor ? 'bad' : ''}>× {new Intl.NumberFormat(l, { maximumFractionDigits: 1 }).format(c.factor)}</span> },
@@ -60,13 +67,14 @@ function Answer({ data, factor }: { data: Forecast; factor: number }) {
   const moved: Shown<Moved>[] = [
     { key: 'caller', title: t('caller'), value: (m) => m.workload },
     { key: 'host', title: t('service'), value: (m) => m.host },
-    { key: 'cluster', title: t('cluster'), value: (m) => m.cluster, cell: (m) => m.cluster || <span class="bad">{t('nobody')}</span> },
+    { key: 'cluster', title: t('cluster'), value: (m) => m.cluster, cell: (m) => m.cluster ? <Named cluster={m.cluster} /> : <span class="bad">{t('nobody')}</span> },
     { key: 'now', title: t('now'), number: true, value: (m) => m.before, cell: (m) => rate(m.before, l) },
     { key: 'then', title: t('then'), number: true, value: (m) => m.after, cell: (m) => rate(m.after, l) },
   ]
   return (
     <>
       {data.unserved.length > 0 && <div class="banner" role="alert"><b>{t('unserved')}</b> {data.unserved.join(', ')}</div>}
+      {lost.length > 0 && <div class="banner" role="alert"><b>{t('toLost')}</b> {lost.join(', ')}</div>}
       {heavier.length > 0 && <div class="banner" role="alert"><b>{t('heavier', { factor: String(factor) })}</b> {heavier.join(', ')}</div>}
       {data.refused.map((r) => <div class="banner" role="alert" key={r.workload + r.host}><b>{r.workload} → {r.host} {t('refused')}</b> {r.reason}</div>)}
       {self.value && <p class="quiet">{t('ownCalls', { cluster: self.value })}</p>}

@@ -1,0 +1,27 @@
+import type { Calls, Health } from './data'
+
+// How the API's values are shown, where a page shows something else than the API returns.
+
+/** stateName is the name of a cluster's state on every page. The API has further names for two of the states. */
+export function stateName(state: string): string {
+  if (state === 'left') return 'dead' // its control plane announced that it stopped
+  return state === 'absent' ? 'behind' : state // in a trust status: it has sent no report
+}
+
+const entered: Record<string, string> = { Lost: 'dead', Back: 'ready', Drained: 'drained', Blocked: 'blocked' }
+
+/** stateEntered is the state that an event's cluster entered. It is empty for other events. */
+export const stateEntered = (reason: string) => (Object.hasOwn(entered, reason) ? entered[reason]! : '')
+
+/**
+ * succeeded is the share of calls that neither failed nor were denied. The API's successRate counts only failures.
+ * It is null for an unreachable cluster's services until a call fails, because the counts then end at the last contact.
+ */
+export function succeeded(c: Calls & { health?: Health; unreachable?: string }): number | null {
+  const rejected = (c.denied ?? 0) + (c.rateLimited ?? 0)
+  const served = Math.max(0, (c.requests ?? 0) - (c.errors ?? 0) - rejected)
+  // A failed handshake is among the requests only if the client's proxy reported it, and then as an error.
+  const all = Math.max(c.requests ?? 0, served + rejected + (c.mtlsFailed ?? 0))
+  if (all === 0 || (served === all && (c.health === 'stale' || c.unreachable))) return null
+  return served / all
+}
