@@ -180,7 +180,7 @@ func TestImportOutlastsLeadersAndAMissingCatalogue(t *testing.T) {
 		}
 		l.create(l.exports.kind, web)
 		l.send(localService(false, 1)...)
-		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 true")
+		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
 		l.send(fromWest())
 		l.expectEndpoints("east 10.0.1.1:8080 true", "west 10.0.0.9:20000 false")
 		l.send(mesh.SetObject{Name: export.Name}, mesh.SetRemote{Cluster: "west", Catalogue: &mesh.Catalogue{Cluster: "west"}})

@@ -40,7 +40,6 @@ type slicer struct {
 	cluster mesh.ClusterName
 	slices  []slice
 	last    map[string]int // the index of the newest slice with some ports
-	away    bool           // see drainsAway
 }
 
 // add appends an endpoint. target returns where it serves a port of the import, or 0.
@@ -66,10 +65,14 @@ func (s *slicer) add(e discoveryv1.Endpoint, target func(mesh.DeclaredPort) uint
 
 // open begins a slice. Its name does not depend on its ports, so a change of ports takes one write.
 func (s *slicer) open(ports []discoveryv1.EndpointPort) int {
-	sum := sha256.Sum256([]byte(s.cluster))
-	name := fmt.Sprintf("%s-%x-%d", s.of.Service.Derived().Name, sum[:5], len(s.slices))
+	name := sliceName(s.of.Service, string(s.cluster), len(s.slices))
 	s.slices = append(s.slices, slice{name: name, service: s.serviceLabel(), cluster: s.cluster, ports: ports})
 	return len(s.slices) - 1
+}
+
+func sliceName(service mesh.ServiceName, group string, index int) string {
+	sum := sha256.Sum256([]byte(group))
+	return fmt.Sprintf("%s-%x-%d", service.Derived().Name, sum[:5], index)
 }
 
 // serviceLabel returns the value of kubernetes.io/service-name. CoreDNS gives each endpoint with a hostname the PTR record
@@ -88,34 +91,40 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 	if i == nil {
 		return nil
 	}
-	away := drainsAway(snapshot, i)
 	for k := range i.Exporters {
 		e := &i.Exporters[k]
-		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}, away: away}
+		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
 		switch {
 		case e.Local != nil:
-			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local))
-		case e.Withdrawn:
-		case i.Resolution.Headless:
+			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local), drainedPorts(snapshot, i))
+		case i.Resolution.Headless && !e.Withdrawn:
 			s.addPods(e.Remote)
-		case e.Remote.AcceptsEdge() && snapshot.EdgePorts.At(i.Service) != nil:
-			s.addEdges(e, snapshot.Edges, *snapshot.EdgePorts.At(i.Service))
-		}
-		if len(s.slices) == 0 {
-			s.open(nil)
 		}
 		out = append(out, s.slices...)
+	}
+	out = append(out, edgeRouteOf(snapshot, i).slices(i.Service, snapshot.Edges, out)...)
+	for _, e := range i.Exporters {
+		if !slices.ContainsFunc(out, func(s slice) bool { return s.cluster == e.Cluster }) {
+			s := &slicer{of: i, cluster: e.Cluster}
+			s.open(nil)
+			out = append(out, s.slices...)
+		}
 	}
 	return out
 }
 
-// drainsAway reports whether this cluster is drained and an edge proxy can carry an import's connections to a better exporter.
-// The local endpoints and the edge proxies then swap their roles as ready and standby.
-func drainsAway(snapshot *world.Snapshot, i *mesh.Import) bool {
-	if !snapshot.Drained || i.Resolution.Headless || len(snapshot.Edges) == 0 || snapshot.EdgePorts.At(i.Service) == nil {
-		return false
+// drainedPorts returns the ports at which this cluster is drained and an edge proxy can carry connections to a better exporter.
+// At those, the local endpoints are the standby.
+func drainedPorts(snapshot *world.Snapshot, i *mesh.Import) (out []mesh.DeclaredPort) {
+	if !snapshot.Drained || len(snapshot.Edges) == 0 {
+		return nil
 	}
-	return slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool { return preferred(&e) && e.Remote.AcceptsEdge() })
+	for _, p := range i.Resolution.Ports {
+		if slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool { return preferred(&e) && edgePort(snapshot, i, &e, p) != 0 }) {
+			out = append(out, p)
+		}
+	}
+	return out
 }
 
 // preferred reports whether another cluster has healthy pods and ranks before a drained one.
@@ -136,13 +145,10 @@ func exportedEndpoints(snapshot *world.Snapshot, service *mesh.Service) []mesh.L
 	})
 }
 
-func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed) {
+func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed, drained []mesh.DeclaredPort) {
 	distribution := s.of.Resolution.Distribution
 	for _, e := range endpoints {
 		out := endpoint(e.Address.String(), e.Ready, e.Terminating)
-		if s.away && e.Ready {
-			out = endpoint(e.Address.String(), false, true)
-		}
 		out.NodeName, out.Zone = optional(e.Node), optional(e.Zone)
 		if s.of.Resolution.Headless { // otherwise its only effect is a second PTR record
 			out.Hostname = optional(e.Hostname)
@@ -153,15 +159,38 @@ func (s *slicer) addLocal(service *mesh.Service, endpoints []mesh.Listed) {
 				out.Hints.ForNodes = []discoveryv1.ForNode{{Name: e.Node}}
 			}
 		}
-		s.add(out, func(p mesh.DeclaredPort) uint32 {
+		target := func(p mesh.DeclaredPort) uint32 {
 			for _, own := range service.Traits.Ports {
 				if own.Number == p.Number && own.Transport == p.Transport {
 					return e.Ports[own.Name]
 				}
 			}
 			return 0
-		})
+		}
+		if e.Ready && len(drained) > 0 {
+			s.addDrained(out, target, drained)
+		} else {
+			s.add(out, target)
+		}
 	}
+}
+
+// addDrained appends a ready endpoint, as a standby at the drained ports. Ports that share a target port stay together,
+// because Cilium has one state for each address and port.
+func (s *slicer) addDrained(e discoveryv1.Endpoint, target func(mesh.DeclaredPort) uint32, drained []mesh.DeclaredPort) {
+	those := func(stay bool) func(mesh.DeclaredPort) uint32 {
+		return func(p mesh.DeclaredPort) uint32 {
+			if stay != slices.ContainsFunc(s.of.Resolution.Ports, func(other mesh.DeclaredPort) bool {
+				return other.Transport == p.Transport && target(other) == target(p) && !slices.Contains(drained, other)
+			}) {
+				return 0
+			}
+			return target(p)
+		}
+	}
+	s.add(e, those(true))
+	e.Conditions = endpoint("", false, true).Conditions
+	s.add(e, those(false))
 }
 
 // addPods lists the pods' own addresses, as KEP-1645 requires.
@@ -175,22 +204,6 @@ func (s *slicer) addPods(service *mesh.ExportedService) {
 				return 0
 			}
 			return pod.Ports[at]
-		})
-	}
-}
-
-// addEdges lists the edge proxies for the ports at which an exporter has a healthy pod. If this cluster exports the service too,
-// they are standby: kube-proxy uses terminating endpoints only while none is ready.
-func (s *slicer) addEdges(e *mesh.Exporter, edges []*mesh.Workload, ports mesh.EdgePorts) {
-	standby := slices.ContainsFunc(s.of.Exporters, func(e mesh.Exporter) bool { return e.Local != nil })
-	standby = standby && (!s.away || !preferred(e))
-	for _, edge := range edges {
-		s.add(endpoint(edge.Address.String(), !standby, standby), func(p mesh.DeclaredPort) uint32 {
-			serves := func(k mesh.Slot) bool { return k.Healthy > 0 && !slices.Contains(k.Down, p.Number) }
-			if p.Transport != mesh.TransportTCP || !slices.Contains(e.Ports, p.Number) || !slices.ContainsFunc(e.Remote.Slots, serves) {
-				return 0
-			}
-			return ports[p.Number]
 		})
 	}
 }

@@ -49,8 +49,8 @@ func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mes
 	if existing != nil && c.owns(existing) && s.Identity != nil && slices.ContainsFunc(existing.Status.Clusters, func(of mcsv1.ClusterStatus) bool {
 		return undecided(s, name, mesh.ClusterName(of.Cluster))
 	}) {
-		// An exporter that is merely down keeps its share. Only this cluster's endpoints are known to be current.
-		return "", c.syncSlices(ctx, existing, slicesOf(s, i), func(cluster string) bool { return cluster == string(s.Identity.Self) })
+		// An exporter that is merely down keeps its share.
+		return "", c.syncSlices(ctx, existing, retainRemote(s, existing, c.slices.of(name)))
 	}
 	if i == nil {
 		return "", c.removeImport(ctx, name)
@@ -83,7 +83,7 @@ func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mes
 		}
 	})
 	if err == nil {
-		err = c.syncSlices(ctx, imported, wanted, func(string) bool { return true })
+		err = c.syncSlices(ctx, imported, wanted)
 	}
 	if err != nil {
 		return "", err
@@ -132,28 +132,6 @@ func (c *Controller) syncService(ctx context.Context, owner *mcsv1.ServiceImport
 		return nil, err
 	}
 	return []string{service.Spec.ClusterIP}, nil
-}
-
-// syncSlices writes the wanted EndpointSlices of some source clusters, and then deletes their others.
-func (c *Controller) syncSlices(ctx context.Context, owner *mcsv1.ServiceImport, wanted []slice, of func(cluster string) bool) error {
-	name, keep := mesh.ServiceName{Namespace: owner.Namespace, Name: owner.Name}, map[string]bool{}
-	for _, want := range wanted {
-		if keep[want.name] = true; !of(string(want.cluster)) {
-			continue
-		}
-		ours := func(*discoveryv1.EndpointSlice) bool { return true }
-		if _, err := c.slices.ensure(ctx, mesh.ServiceName{Namespace: name.Namespace, Name: want.name}, ours, func(s *discoveryv1.EndpointSlice) { want.edit(s, owner) }); err != nil {
-			return err
-		}
-	}
-	for _, s := range c.slices.of(name) {
-		if !keep[s.Name] && of(s.Labels[mcsv1.LabelSourceCluster]) {
-			if err := c.slices.remove(ctx, s); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // removeImport deletes the dependents itself, because the garbage collector discovers a new CRD only after a delay.
