@@ -74,7 +74,8 @@ func (p *patch) fillGateway(c Config, namespace Namespace, at int) error {
 	own, path := p.pod.Spec.Containers[at], fmt.Sprintf("%s/%d", containersPath, at)
 	resources, badResources := (&patch{pod: p.pod}).resources(c, namespace, own.Resources) // its warnings are about sidecars
 	tuning, badTuning := p.proxyArgs(c, resources)
-	if err := cmp.Or(badResources, badTuning); err != nil {
+	user, badUser := sidecarUser(namespace)
+	if err := cmp.Or(badResources, badTuning, badUser); err != nil {
 		return err
 	}
 	if len(own.Command)+len(own.Args) > 0 {
@@ -100,7 +101,7 @@ func (p *patch) fillGateway(c Config, namespace Namespace, at int) error {
 		p.prepend(path+"/ports", len(own.Ports) == 0, corev1.ContainerPort{Name: "isthmus-metrics", ContainerPort: metricsPort, Protocol: corev1.ProtocolTCP})
 	}
 	p.set(path+"/resources", resources)
-	p.set(path+"/securityContext", gatewaySecurity(own.SecurityContext, p.pod.Spec.SecurityContext))
+	p.set(path+"/securityContext", gatewaySecurity(own.SecurityContext, p.pod.Spec.SecurityContext, user))
 	if own.ReadinessProbe == nil {
 		ready := corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Path: "/healthz/ready", Port: intstr.FromInt32(kubeletPort)}}
 		p.set(path+"/readinessProbe", corev1.Probe{ProbeHandler: ready, PeriodSeconds: 2, TimeoutSeconds: 3, FailureThreshold: 4})
@@ -128,11 +129,11 @@ func defaultPullPolicy(image string) corev1.PullPolicy {
 }
 
 // gatewaySecurity adds what the Pod Security level restricted requires to the settings of a container and its pod. Both may be nil.
-func gatewaySecurity(own *corev1.SecurityContext, pod *corev1.PodSecurityContext) *corev1.SecurityContext {
+func gatewaySecurity(own *corev1.SecurityContext, pod *corev1.PodSecurityContext, user int64) *corev1.SecurityContext {
 	out := cmp.Or(own.DeepCopy(), &corev1.SecurityContext{})
 	pod = cmp.Or(pod, &corev1.PodSecurityContext{})
 	if out.RunAsUser == nil && pod.RunAsUser == nil {
-		out.RunAsUser, out.RunAsGroup = ref(int64(User)), cmp.Or(out.RunAsGroup, pod.RunAsGroup, ref(int64(User)))
+		out.RunAsUser, out.RunAsGroup = &user, cmp.Or(out.RunAsGroup, pod.RunAsGroup, &user)
 	}
 	if out.RunAsNonRoot == nil && pod.RunAsNonRoot == nil && *cmp.Or(out.RunAsUser, pod.RunAsUser) != 0 {
 		out.RunAsNonRoot = ref(true)
