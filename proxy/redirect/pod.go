@@ -69,6 +69,15 @@ func (p *Pod) Validate() error {
 
 // Plan returns the rules of the main table. dnsServers are as for [Pod.Install].
 func (p *Pod) Plan(dnsServers []string) (Plan, error) {
+	c, err := p.parsed(dnsServers)
+	if err != nil {
+		return Plan{}, err
+	}
+	return New(c)
+}
+
+// parsed returns the configuration with the flags' lists.
+func (p *Pod) parsed(dnsServers []string) (Config, error) {
 	c, errs := p.config, []error(nil)
 	ports := func(flag string, numbers []uint) (out []uint16) {
 		for _, n := range numbers {
@@ -108,10 +117,7 @@ func (p *Pod) Plan(dnsServers []string) (Plan, error) {
 			c.DNSServers = append(c.DNSServers, server)
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
-		return Plan{}, err
-	}
-	return New(c)
+	return c, errors.Join(errs...)
 }
 
 func commaSeparated(list string) []string {
@@ -123,11 +129,15 @@ func commaSeparated(list string) []string {
 // dnsServers are the addresses in the pod's resolv.conf. If they are unknown, pass nil: the sidecar then answers the
 // queries to every DNS server. warn receives the errors, with hints, of rules that the mesh works without.
 func (p *Pod) Install(dnsServers []string, warn func(error)) error {
-	plan, err := p.Plan(dnsServers)
+	config, err := p.parsed(dnsServers)
 	if err != nil {
 		return err
 	}
-	if err := CloseIPv6Except(p.config.ExcludeInterfaces); err != nil {
+	plan, err := New(config)
+	if err != nil {
+		return err
+	}
+	if err := closeIPv6For(config); err != nil {
 		return explain(err)
 	}
 	if p.preserveSource {
