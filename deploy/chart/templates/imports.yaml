@@ -19,6 +19,10 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [create, update, delete]
+# OpenShift requires this for an EndpointSlice with pod addresses, also for the leader's. Elsewhere it has no effect.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices/restricted]
+  verbs: [create]
 # Kubernetes would mirror an Endpoints object with a derived Service's name into an EndpointSlice.
 - apiGroups: [""]
   resources: [endpoints]
