@@ -38,11 +38,10 @@ kind: MutatingWebhookConfiguration
 metadata:
   name: isthmus-inject
   annotations: {{- include "isthmus.webhookAnnotations" . | nindent 4 }}
-  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
-  {{- if .Values.cni.enabled }}
-  annotations:
+    {{- if .Values.cni.enabled }}
     isthmus.dev/cni-namespace: {{ .Values.cni.namespace | quote }} # where isthmus check finds the node agents
-  {{- end }}
+    {{- end }}
+  labels: {{- include "isthmus.labels" (dict "root" . "name" "controlplane") | nindent 4 }}
 webhooks:
 {{- include "isthmus.webhook" (dict "root" . "name" "namespace" "namespace" (list $ours) "pod" "") }}
 {{- include "isthmus.webhook" (dict "root" . "name" "pod" "namespace" (list) "pod" $ours) }}
