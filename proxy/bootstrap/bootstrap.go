@@ -44,6 +44,8 @@ type Config struct {
 	// Descriptors is how many files and sockets Envoy may have open (RLIMIT_NOFILE); 0 means 1,024, what most systems
 	// give who asks for nothing. The limits on connections follow from it.
 	Descriptors uint64
+	// Memory is the memory limit of Envoy's cgroup in bytes, or 0. An ingress gateway sheds load before it reaches it.
+	Memory uint64
 	// Unmarked says that a sidecar's connections have no mark: the redirect knows them by their user.
 	Unmarked bool
 }
@@ -88,7 +90,7 @@ func New(c Config) (*bootstrapv3.Bootstrap, error) {
 			{Name: "envoy.bootstrap.internal_listener", TypedConfig: pack(&internalv3.InternalListener{})},
 		},
 		LayeredRuntime:      runtime(c.Kind, limits),
-		OverloadManager:     overload(c.Kind, limits.Connections),
+		OverloadManager:     overload(c.Kind, limits.Connections, c.Memory),
 		StatsConfig:         stats(c.Kind),
 		DeferredStatOptions: &bootstrapv3.Bootstrap_DeferredStatOptions{EnableDeferredCreationStats: true},
 		Watchdogs:           &bootstrapv3.Watchdogs{MainThreadWatchdog: watchdog(), WorkerWatchdog: watchdog()},

@@ -74,7 +74,16 @@ func LimitsOf(kind mesh.ProxyKind, descriptors uint64) Limits {
 // connections, and each takes some 42 kB (docs/design/routing.md#connection-limits): there is room for as many as by TCP, beside those.
 const ingressHeap = 8 << 30
 
-func overload(kind mesh.ProxyKind, connections uint64) *overloadv3.OverloadManager {
+// heapLimit lowers ingressHeap to fit a memory limit, which is 0 if there is none. The rest is for the agent, Envoy's code and
+// the kernel's socket buffers. Envoy's cgroup_memory monitor counts the page cache too, so it would shed load without need.
+func heapLimit(memory uint64) uint64 {
+	if memory == 0 {
+		return ingressHeap
+	}
+	return min(ingressHeap, memory-min(max(memory/5, 64<<20), memory/2))
+}
+
+func overload(kind mesh.ProxyKind, connections, memory uint64) *overloadv3.OverloadManager {
 	m := &overloadv3.OverloadManager{ResourceMonitors: []*overloadv3.ResourceMonitor{{
 		Name: "envoy.resource_monitors.global_downstream_max_connections",
 		ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(
@@ -85,7 +94,7 @@ func overload(kind mesh.ProxyKind, connections uint64) *overloadv3.OverloadManag
 	}
 	const heap = "envoy.resource_monitors.fixed_heap"
 	m.ResourceMonitors = append(m.ResourceMonitors, &overloadv3.ResourceMonitor{
-		Name: heap, ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(&heapv3.FixedHeapConfig{MaxHeapSizeBytes: ingressHeap})},
+		Name: heap, ConfigType: &overloadv3.ResourceMonitor_TypedConfig{TypedConfig: pack(&heapv3.FixedHeapConfig{MaxHeapSizeBytes: heapLimit(memory)})},
 	})
 	for _, what := range []string{"connections", "requests"} { // each request of an open connection may buffer a stream window
 		m.Actions = append(m.Actions, &overloadv3.OverloadAction{Name: "envoy.overload_actions.stop_accepting_" + what, Triggers: []*overloadv3.Trigger{{

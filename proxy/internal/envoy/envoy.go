@@ -85,7 +85,7 @@ func minor(v string) string { return v[:strings.LastIndex(v, ".")] }
 // Config configures a Supervisor.
 type Config struct {
 	Path        string           // of the Envoy binary
-	Bootstrap   bootstrap.Config // New sets its Descriptors
+	Bootstrap   bootstrap.Config // New sets its Descriptors and Memory
 	StateDir    string           // receives the bootstrap file
 	Concurrency int              // worker threads; 0 means 1
 	LogLevel    string           // empty means the bootstrap package's default
@@ -118,7 +118,7 @@ func New(cfg Config) (*Supervisor, error) {
 		return nil, hint.Wrapf(fmt.Errorf("the file descriptor limit is %d, but envoy needs at least %d", descriptors, bootstrap.LeastDescriptors),
 			"raise RLIMIT_NOFILE (ulimit -Hn, or LimitNOFILE in the systemd unit) to %d", bootstrap.WantedDescriptors(cfg.Bootstrap.Kind))
 	}
-	cfg.Bootstrap.Descriptors = descriptors
+	cfg.Bootstrap.Descriptors, cfg.Bootstrap.Memory = descriptors, memoryLimit(cfg)
 	b, err := bootstrap.New(cfg.Bootstrap)
 	if err != nil {
 		return nil, hint.Wrap(err, "choose a shorter socket directory (--run) or instance name")
