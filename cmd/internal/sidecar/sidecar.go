@@ -3,7 +3,7 @@
 package sidecar
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,10 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
 	"isthmus.dev/isthmus/internal/hint"
-	"isthmus.dev/isthmus/internal/textfile"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -105,82 +102,73 @@ func NameOf(path string) (string, error) {
 	return name, nil
 }
 
-// Load reads and validates a file.
+// Load reads and validates a file. A running sidecar's settings come from [Open].
 func Load(path string) (File, error) {
+	f, _, err := load(path)
+	return f, err
+}
+
+// CheckFile validates a file of any name.
+func CheckFile(path string) error {
+	text, err := read(path)
+	if err != nil {
+		return fmt.Errorf("read the sidecar's file: %w", err)
+	}
+	if _, err := parse("", text); err != nil {
+		return hint.Code(fmt.Errorf("%s: %w", path, err), "invalid")
+	}
+	return nil
+}
+
+func load(path string) (f File, text []byte, err error) {
 	name, err := NameOf(path)
 	if err != nil {
-		return File{}, err
+		return File{}, nil, err
+	}
+	fix := fmt.Sprintf("restore the file, or run 'isthmus workload remove %s' and add the workload again", name)
+	if last := LastValidPath(path); last != "" {
+		if _, err := os.Stat(last); err == nil {
+			fix = fmt.Sprintf("restore the file from %s, or run: isthmus workload remove %s", last, name)
+		}
+	}
+	if text, err = read(path); errors.Is(err, os.ErrPermission) {
+		fix = "make it readable for all users: chmod 644 " + path
+	}
+	if err != nil {
+		return File{}, nil, hint.Wrap(fmt.Errorf("read the sidecar's file: %w", err), fix)
+	}
+	if f, err = parse(name, text); err != nil {
+		return File{}, nil, hint.Wrap(hint.Code(fmt.Errorf("%s: %w", path, err), "invalid"), cmp.Or(hint.Of(err), fix))
+	}
+	return f, text, nil
+}
+
+func read(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a pipe would block
+		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
 	in, err := os.Open(path)
 	if err != nil {
-		return File{}, fmt.Errorf("read the sidecar's file: %w", err)
+		return nil, err
 	}
 	defer in.Close()
-	raw, err := io.ReadAll(io.LimitReader(in, maxFile+1))
-	if err != nil {
-		return File{}, fmt.Errorf("read the sidecar's file: %w", err)
-	}
-	f, err := parse(name, raw)
-	if err != nil {
-		return File{}, hint.Wrapf(hint.Code(fmt.Errorf("%s: %w", path, err), "invalid"), "correct the file, or run 'isthmus workload remove %s' and add the workload again", name)
-	}
-	return f, nil
+	return io.ReadAll(io.LimitReader(in, maxFile+1))
 }
 
-var unknownField = regexp.MustCompile(`field (\S+) not found in type \S+`)
-
-func parse(name string, raw []byte) (File, error) {
-	if len(raw) > maxFile {
-		return File{}, errors.New("the file is larger than 1 MiB")
-	}
-	text, _, err := textfile.Decode(raw)
-	if err != nil {
-		return File{}, err
-	}
-	f, decoder := File{Name: name}, yaml.NewDecoder(bytes.NewReader(text))
-	decoder.KnownFields(true)
-	var mismatch *yaml.TypeError
-	switch err := decoder.Decode(&f); {
-	case errors.Is(err, io.EOF):
-		return File{}, errors.New("the file is empty")
-	case errors.As(err, &mismatch):
-		return File{}, errors.New(unknownField.ReplaceAllString(strings.Join(mismatch.Errors, "; "), `unknown field "$1"`))
-	case err != nil:
-		return File{}, err
-	}
-	for {
-		var more any
-		if err := decoder.Decode(&more); errors.Is(err, io.EOF) {
-			return f, f.Validate()
-		} else if err != nil || more != nil {
-			return File{}, errors.New("the file has more than one YAML document")
-		}
-	}
-}
-
-// List returns the valid files in dir, sorted by name. The error reports the others.
+// List returns the settings of the sidecars in dir as [Open] does, sorted by name. The error reports those that have none.
 func List(dir string) ([]File, error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("list this machine's sidecars: %w", err)
-	}
+	names, err := Names(dir)
 	var files []File
-	var errs []error
-	for _, entry := range entries {
-		if _, err := NameOf(entry.Name()); err != nil {
-			continue // an editor's backup, for example
+	for _, name := range names {
+		s, unusable := Open(Path(dir, name))
+		if err = errors.Join(err, unusable); unusable == nil {
+			files = append(files, s.File)
 		}
-		f, err := Load(filepath.Join(dir, entry.Name()))
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		files = append(files, f)
 	}
-	return files, errors.Join(errs...)
+	return files, err
 }
 
-// Using returns the names of the sidecars in dir that use an enrollment. A sidecar with an invalid file cannot start, and is ignored.
+// Using returns the names of the sidecars in dir that use an enrollment. A sidecar without settings cannot start, and is ignored.
 func Using(dir, enrollment string) (names []string) {
 	files, _ := List(dir)
 	for _, f := range files {
@@ -196,49 +184,77 @@ var (
 	interfaceName = regexp.MustCompile(`^[-A-Za-z0-9_.@]{1,14}[-A-Za-z0-9_.@*]?$`)
 )
 
+// fieldError is a mistake in the first of some fields that the file sets.
+type fieldError struct {
+	fields       []string
+	problem, fix string
+}
+
+func (e *fieldError) Error() string { return e.problem }
+
+func invalid(fields, fix, format string, args ...any) error {
+	return &fieldError{strings.Fields(fields), fmt.Sprintf(format, args...), fix}
+}
+
 // Validate names the first field that is wrong. The control plane validates what is registered with it.
 func (f File) Validate() error {
 	switch _, badProbe := mesh.ParseProbe(f.Probe); {
 	case !mesh.IsLabel(f.Enrollment):
-		return fmt.Errorf("enrollment %q is not the name of an enrollment", f.Enrollment)
+		return invalid("enrollment", "use the name of a file in /var/lib/isthmus-machine, without .json",
+			"enrollment %q is not the name of an enrollment", f.Enrollment)
 	case f.AllUsers == (len(f.Users) > 0):
-		return errors.New("set either users or allUsers")
+		return invalid("allUsers users", "for example, for Debian's nginx: users: [www-data]", "set either users or allUsers")
 	case f.Service == "" && (f.Export || len(f.Ports) > 0):
-		return errors.New("ports and export need a service")
+		return invalid("service ports export", "set service, or list the ports in inboundPorts", "ports and export need a service")
 	case badProbe != nil:
-		return badProbe
+		return invalid("probe", "write it like this: http:/healthz", "%v", badProbe)
 	case f.PortOffset%OffsetStep != 0 || f.PortOffset > MaxOffset:
-		return fmt.Errorf("portOffset %d is not a multiple of %d up to %d", f.PortOffset, OffsetStep, MaxOffset)
+		return invalid("portOffset", "choose one that no other sidecar of this machine has",
+			"portOffset %d is not a multiple of %d up to %d", f.PortOffset, OffsetStep, MaxOffset)
 	case f.Drain < 0:
-		return fmt.Errorf("drain %s is negative", f.Drain)
+		return invalid("drain", "write it like this: 30s", "drain %s is negative", f.Drain)
 	case f.MetricsAddress.IsValid() && !f.MetricsAddress.Is4():
-		return fmt.Errorf("metricsAddress %s is not an IPv4 address", f.MetricsAddress)
-	case slices.Contains(slices.Concat(f.Declared(), f.ExcludeInboundPorts, f.ExcludeOutboundPorts), 0):
-		return errors.New("a port must be between 1 and 65535")
+		return invalid("metricsAddress", "use 127.0.0.1 or an address of this machine", "metricsAddress %s is not an IPv4 address", f.MetricsAddress)
 	case f.Loopback && len(f.Declared()) == 0:
-		return errors.New("loopback needs an inbound port")
-	}
-	for _, port := range f.Declared() {
-		if slices.Contains(f.Listeners().All(), port) || slices.Contains(File{}.Listeners().All(), port) {
-			return fmt.Errorf("port %d is reserved for the sidecar", port)
-		}
-		if slices.Contains(f.ExcludeInboundPorts, port) {
-			return fmt.Errorf("inbound port %d is both captured and excluded", port)
-		}
+		return invalid("loopback", "list the port in ports or inboundPorts", "loopback needs an inbound port")
 	}
 	for _, user := range f.Users {
 		if !userName.MatchString(user) {
-			return fmt.Errorf("%q is not a user name or ID", user)
+			return invalid("users", "separate the users with commas", "%q is not a user name or ID", user)
 		}
 	}
 	for _, network := range f.ExcludeOutboundRanges {
 		if !network.Addr().Is4() {
-			return fmt.Errorf("excluded range %s is not an IPv4 network", network)
+			return invalid("excludeOutboundRanges", "remove it; outbound IPv6 is never captured", "excluded range %s is not an IPv4 network", network)
 		}
 	}
 	for _, name := range f.ExcludeInterfaces {
 		if !interfaceName.MatchString(name) || name == "lo" {
-			return fmt.Errorf("cannot exclude interface %q: want a name other than lo, of at most 15 characters, which may end in *", name)
+			return invalid("excludeInterfaces", "use a name that 'ip link' shows",
+				"cannot exclude interface %q: want a name other than lo, of at most 15 characters, which may end in *", name)
+		}
+	}
+	return f.validatePorts()
+}
+
+func (f File) validatePorts() error {
+	for _, list := range []struct {
+		field    string
+		ports    []uint16
+		captured bool
+	}{
+		{"ports", File{Ports: f.Ports}.Declared(), true}, {"inboundPorts", f.InboundPorts, true},
+		{"excludeInboundPorts", f.ExcludeInboundPorts, false}, {"excludeOutboundPorts", f.ExcludeOutboundPorts, false},
+	} {
+		for _, port := range list.ports {
+			switch {
+			case port == 0:
+				return invalid(list.field, "give each item a port number", "a port must be between 1 and 65535")
+			case list.captured && slices.Contains(append(f.Listeners().All(), File{}.Listeners().All()...), port):
+				return invalid(list.field, "give the service another port", "port %d is reserved for the sidecar", port)
+			case list.captured && slices.Contains(f.ExcludeInboundPorts, port):
+				return invalid("excludeInboundPorts", "remove it from one of the two lists", "inbound port %d is both captured and excluded", port)
+			}
 		}
 	}
 	return nil
