@@ -88,6 +88,18 @@ func CheckPorts(f sidecar.File) error {
 	return nil
 }
 
+// ServedPorts returns the captured ports on which a service listens for other machines.
+func ServedPorts(f sidecar.File, h Host) (ports []uint16) {
+	sockets, _ := listeners() // CheckApplication reports the error
+	for _, s := range sockets {
+		if port := s.address.Port(); !s.address.Addr().IsLoopback() && f.CapturesInbound(port) && !slices.Contains(reservedPorts(f, h), port) {
+			ports = append(ports, port)
+		}
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
 // CheckApplication fails if the sidecar could not reach what listens on a declared port. address is the machine's.
 // A port on which nothing listens yet is no error.
 func CheckApplication(f sidecar.File, h Host, address netip.Addr) error {

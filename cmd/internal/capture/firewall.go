@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/google/nftables"
 
@@ -29,7 +28,7 @@ func CheckFirewall(f sidecar.File, address netip.Addr) error {
 	}
 	ports, outside := f.Listeners(), interfaceOf(address)
 	for _, c := range chains {
-		if c.Hooknum == nil || strings.HasPrefix(c.Table.Name, tablePrefix) || c.Table.Family != nftables.TableFamilyINet && c.Table.Family != nftables.TableFamilyIPv4 {
+		if !isForeign(c) {
 			continue
 		}
 		switch {

@@ -28,10 +28,11 @@ const (
 // systemUsers run systemd-resolved and the time daemons. A sidecar needs both to start, so allUsers does not capture them.
 var systemUsers = []string{"systemd-resolve", "systemd-timesync", "_chrony", "chrony", "ntp", "ntpsec"}
 
-var errUnknownUser = errors.New("unknown user")
+// errBadUser is in the chain of the error about a user that cannot be captured. The other rules do not depend on that user.
+var errBadUser = errors.New("user")
 
-// Inspect reads what the rules depend on. dir has the machine's sidecar files. If only a captured user is unknown, the rest of the
-// result is valid.
+// Inspect reads what the rules depend on. dir has the machine's sidecar files. If only a captured user is unusable, the rest of
+// the result is valid.
 func Inspect(f sidecar.File, dir string) (h Host, err error) {
 	if h.Sidecar, err = ProxyUser(); err != nil {
 		return Host{}, err
@@ -42,7 +43,7 @@ func Inspect(f sidecar.File, dir string) (h Host, err error) {
 	for _, name := range f.Users {
 		uid, unknown := lookup(name)
 		if unknown == nil && slices.Contains(own, uid) {
-			return Host{}, hint.Wrap(fmt.Errorf("user %s runs Isthmus itself, and cannot be captured", name), "specify the user that the service runs as")
+			unknown = hint.Wrap(fmt.Errorf("%w %s runs Isthmus itself, and cannot be captured", errBadUser, name), "specify the user that the service runs as")
 		} else if unknown == nil {
 			h.Users = append(h.Users, uid)
 		}
@@ -52,7 +53,7 @@ func Inspect(f sidecar.File, dir string) (h Host, err error) {
 		return h, err
 	}
 	h.Exempt = append(knownUsers(controlPlaneUser), knownUsers(systemUsers...)...)
-	others, _ := sidecar.List(dir) // a sidecar with an invalid file does not start
+	others, _ := sidecar.List(dir) // a sidecar without settings does not start
 	for _, other := range others {
 		h.Exempt, h.IsthmusPorts = append(h.Exempt, knownUsers(other.Users...)...), append(h.IsthmusPorts, other.Listeners().All()...)
 	}
@@ -84,7 +85,7 @@ func lookup(name string) (uint32, error) {
 	}
 	uid, err := strconv.ParseUint(id, 10, 32)
 	if err != nil || uid == math.MaxUint32 {
-		return 0, hint.Wrapf(hint.Code(fmt.Errorf("%w %s", errUnknownUser, name), "not_found"),
+		return 0, hint.Wrapf(hint.Code(fmt.Errorf("unknown %w %s", errBadUser, name), "not_found"),
 			"find the service's user with 'ps -eo user,comm'; for a user that is not in /etc/passwd, specify the ID that 'id -u %s' prints", name)
 	}
 	return uint32(uid), nil

@@ -67,6 +67,8 @@ var (
 	localhost = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	loopback  = netip.MustParsePrefix("127.0.0.0/8")
 	linkLocal = netip.MustParsePrefix("169.254.0.0/16")
+	// azurePlatform is not link-local, and Azure's agent adds rules that reserve it for root.
+	azurePlatform = netip.MustParsePrefix("168.63.129.16/32")
 	// toApplication is the address from which a sidecar connects to its application.
 	toApplication = netip.MustParseAddr(mesh.ApplicationSource)
 	// controlPlanePorts serve proxies, gateways and administrators.
@@ -82,13 +84,17 @@ type planner struct {
 	ports sidecar.Listeners
 }
 
+func priorityOf(f sidecar.File) int32 {
+	if f.AllUsers {
+		return allUsersPriority
+	}
+	return perUserPriority
+}
+
 // NewPlan returns the table for a valid file.
 func NewPlan(f sidecar.File, h Host) Plan {
 	p := planner{f, h, f.Listeners()}
-	priority := int32(perUserPriority)
-	if f.AllUsers {
-		priority = allUsersPriority
-	}
+	priority := priorityOf(f)
 	// The kernel adopts a connection that is older than its tracking with any packet. Redirecting that would break it.
 	onlyNew := []rule{join(ipv6(), leave()), join(notOpening(), leave())}
 	fromOutside := append([]rule{join(arrivesOn("lo"), leave())}, each(f.ExcludeInterfaces, arrivesOn, leave())...)
@@ -128,11 +134,16 @@ func (p planner) inbound(action rule) []rule {
 	if !p.file.AllUsers {
 		return rules
 	}
-	excluded := slices.Concat(p.file.ExcludeInboundPorts, p.host.SSHPorts, p.host.IsthmusPorts, controlPlanePorts, []uint16{gatewayPort}, p.ports.All())
+	excluded := slices.Concat(p.file.ExcludeInboundPorts, reservedPorts(p.file, p.host))
 	return slices.Concat(rules, each(excluded, tcp.port, leave()), []rule{
 		join(toNetwork(linkLocal), leave()),
 		join(tcp.any(), action),
 	})
+}
+
+// reservedPorts are the inbound ports of SSH and Isthmus.
+func reservedPorts(f sidecar.File, h Host) []uint16 {
+	return slices.Concat(h.SSHPorts, h.IsthmusPorts, controlPlanePorts, []uint16{gatewayPort}, f.Listeners().All())
 }
 
 // output sorts the machine's own packets by their user.
@@ -167,12 +178,25 @@ func (p planner) outbound() []rule {
 	f, capture := p.file, join(tcp.any(), redirect(p.ports.Outbound))
 	rules := slices.Concat(p.queries(udp, redirect(p.ports.DNS)), p.queries(tcp, redirect(p.ports.DNS)),
 		[]rule{join(toMachine(), leave()), join(toNetwork(mesh.Virtual), capture)},
-		each(slices.Concat(f.ExcludeOutboundPorts, p.host.SSHPorts, controlPlanePorts), tcp.port, leave()),
-		each(append([]string{workloadInterfaces}, f.ExcludeInterfaces...), leavesOn, leave()))
-	for _, network := range append([]netip.Prefix{linkLocal}, f.ExcludeOutboundRanges...) {
+		each(uncapturedPorts(f, p.host), tcp.port, leave()),
+		each(uncapturedInterfaces(f), leavesOn, leave()))
+	for _, network := range uncapturedNetworks(f) {
 		rules = append(rules, join(toNetwork(network), leave()))
 	}
 	return append(rules, capture)
+}
+
+// The outbound traffic that bypasses the sidecar.
+func uncapturedPorts(f sidecar.File, h Host) []uint16 {
+	return slices.Concat(f.ExcludeOutboundPorts, h.SSHPorts, controlPlanePorts)
+}
+
+func uncapturedInterfaces(f sidecar.File) []string {
+	return append([]string{workloadInterfaces}, f.ExcludeInterfaces...)
+}
+
+func uncapturedNetworks(f sidecar.File) []netip.Prefix {
+	return append([]netip.Prefix{linkLocal, azurePlatform}, f.ExcludeOutboundRanges...)
 }
 
 func (p planner) capturesDNS() bool { return capturesDNS(p.file) }

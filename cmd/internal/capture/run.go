@@ -22,6 +22,9 @@ import (
 // inspectEvery is how soon the rules follow resolv.conf, sshd's configuration and the other sidecars.
 const inspectEvery = time.Second
 
+// firewallEvery is how soon a new rule of the outbound firewall is checked. iptables-legacy and routes send no nftables events.
+const firewallEvery = 5 * time.Second
+
 // Config configures [Run].
 type Config struct {
 	File sidecar.File
@@ -29,7 +32,9 @@ type Config struct {
 	Dir string
 	// Ready is called once the rules are installed.
 	Ready func()
-	Log   *slog.Logger
+	// Firewall, if set, is called with each result of [CheckOutbound].
+	Firewall func(error)
+	Log      *slog.Logger
 }
 
 // Run installs a sidecar's table, route and DNS settings, and restores them whenever they change, until ctx ends. It leaves them installed.
@@ -65,7 +70,23 @@ func run(ctx context.Context, cfg Config, inspect func() (Host, error), configur
 		}
 		return nil
 	})
+	group.Go(func() error { // apart from the rules, because a large firewall takes time
+		watchFirewall(ctx, cfg, inspect)
+		return nil
+	})
 	return group.Wait()
+}
+
+// watchFirewall reports rules of the outbound firewall that the sidecar defeats, until ctx ends.
+func watchFirewall(ctx context.Context, cfg Config, inspect func() (Host, error)) {
+	found := problems{log: cfg.Log, message: "the machine's outbound firewall may not have its effect"}
+	for running := true; running; running = backoff.Sleep(ctx, firewallEvery) {
+		host, _ := inspect() // the keeper reports the error
+		err := checkOutbound(cfg.File, host)
+		if found.report(err); cfg.Firewall != nil {
+			cfg.Firewall(err)
+		}
+	}
 }
 
 // watch signals each change of the machine's ruleset.
@@ -117,7 +138,7 @@ func (k *keeper) keep(ctx context.Context, changed <-chan struct{}) error {
 // update installs the table if the machine needs other rules than before, and the route if it is missing.
 func (k *keeper) update() error {
 	host, incomplete := k.inspect()
-	if incomplete != nil && !errors.Is(incomplete, errUnknownUser) { // the other users and the inbound ports still need their rules
+	if incomplete != nil && !errors.Is(incomplete, errBadUser) { // the other users and the inbound ports still need their rules
 		return incomplete
 	}
 	if plan := NewPlan(k.cfg.File, host); plan.String() != k.plan.String() {

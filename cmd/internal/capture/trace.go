@@ -16,11 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// packet is the SYN of an IPv4 connection to this machine, from an unknown client.
+// packet is the first of an IPv4 connection: from an unknown client to this machine, or else from one of its processes.
 type packet struct {
-	in         net.Interface
-	to         netip.AddrPort
-	redirected bool
+	in, out         net.Interface
+	from            *owner // nil for an inbound packet
+	to              netip.AddrPort
+	udp, redirected bool
 }
 
 // fate is what rules do with a packet.
@@ -31,6 +32,7 @@ const (
 	accepted       // for at least some clients, or the rules cannot be read
 	blocked
 	translated
+	marked // for later rules or policy routing; the chain continues
 )
 
 // match is the result of a condition, which may depend on what is unknown about the packet.
@@ -54,13 +56,12 @@ const maxJumps = 16
 
 // tracer runs a table's rules on a packet. Where a condition is uncertain, it favors the packet.
 type tracer struct {
-	conn   *nftables.Conn
-	table  *nftables.Table
+	rules  *ruleset
 	packet packet
 }
 
 func trace(conn *nftables.Conn, c *nftables.Chain, p packet) fate {
-	result := tracer{conn, c.Table, p}.chain(c.Name, 0)
+	result := tracer{newRuleset(conn, c.Table), p}.chain(c.Name, 0)
 	if result == undecided && c.Policy != nil && *c.Policy == nftables.ChainPolicyDrop {
 		return blocked
 	}
@@ -68,14 +69,14 @@ func trace(conn *nftables.Conn, c *nftables.Chain, p packet) fate {
 }
 
 func (t tracer) chain(name string, depth int) fate {
-	rules, err := t.conn.GetRules(t.table, &nftables.Chain{Name: name})
+	rules, err := t.rules.rules(name)
 	if err != nil || depth > maxJumps {
 		return accepted
 	}
 	mayHaveLeft := false
 	for _, r := range rules {
 		matched, result, verdict := t.rule(r.Exprs)
-		if matched == no {
+		if matched == no || result == marked && verdict.Kind == expr.VerdictContinue {
 			continue
 		}
 		if verdict.Kind == expr.VerdictJump || verdict.Kind == expr.VerdictGoto {
@@ -96,35 +97,48 @@ func (t tracer) chain(name string, depth int) fate {
 // rule returns whether a rule matches, and its action.
 func (t tracer) rule(exprs []expr.Any) (matched match, result fate, verdict expr.Verdict) {
 	matched, verdict.Kind = yes, expr.VerdictContinue
-	var value []byte // what was loaded last; nil if it is unknown
+	var loaded expr.Any
+	var value []byte    // what was loaded last; nil if it is unknown
+	aboutOwner := false // the next condition tests the owner, perhaps in a concatenation
 	for _, e := range exprs {
 		m := yes
+		aboutOwner = aboutOwner || t.packet.from != nil && isAboutOwner(e)
 		switch e := e.(type) {
 		case *expr.Counter, *expr.Log, *expr.Objref:
 		case *expr.Meta, *expr.Payload, *expr.Ct, *expr.Fib, *expr.Immediate:
-			value = t.packet.load(e)
+			if loaded, value = e, t.packet.load(e); setsMark(e) {
+				result = marked
+			}
 		case *expr.Bitwise:
 			value = applyMask(value, e)
 		case *expr.Cmp:
-			m = compare(value, e.Op, e.Data)
+			if m = compare(value, e.Op, e.Data); e.Op != expr.CmpOpEq && e.Op != expr.CmpOpNeq {
+				m = compare(ordered(value, loaded), e.Op, e.Data)
+			}
 		case *expr.Range:
-			if m = min(compare(value, expr.CmpOpGte, e.FromData), compare(value, expr.CmpOpLte, e.ToData)); e.Op == expr.CmpOpNeq {
+			v := ordered(value, loaded)
+			if m = min(compare(v, expr.CmpOpGte, e.FromData), compare(v, expr.CmpOpLte, e.ToData)); e.Op == expr.CmpOpNeq {
 				m = yes - m
 			}
 		case *expr.Lookup:
-			m, verdict = t.lookup(value, e)
+			m, verdict = t.lookup(value, loaded, e)
 		case *expr.Match:
 			m = t.packet.matchExtension(e)
 		case *expr.Verdict:
 			verdict = *e
 		case *expr.Reject:
 			result = blocked
-		case *expr.NAT, *expr.Redir:
+		case *expr.NAT, *expr.Redir, *expr.Masq:
 			result = translated
 		case *expr.Target:
-			result = map[string]fate{"REJECT": blocked, "DNAT": translated, "REDIRECT": translated}[e.Name]
+			result = targets[e.Name]
 		default:
 			m, value = maybe, nil
+		}
+		if aboutOwner && isCondition(e) {
+			if aboutOwner = false; m == maybe {
+				m = t.packet.from.opaque()
+			}
 		}
 		if matched = min(matched, m); matched == no {
 			break
@@ -139,21 +153,80 @@ func (t tracer) rule(exprs []expr.Any) (matched match, result fate, verdict expr
 	return matched, result, verdict
 }
 
+// targets are the iptables targets that matter.
+var targets = map[string]fate{
+	"REJECT": blocked, "DNAT": translated, "REDIRECT": translated, "SNAT": translated, "MASQUERADE": translated, "MARK": marked, "CONNMARK": marked,
+}
+
+func isCondition(e expr.Any) bool {
+	switch e.(type) {
+	case *expr.Cmp, *expr.Range, *expr.Lookup, *expr.Match:
+		return true
+	}
+	return false
+}
+
+func setsMark(e expr.Any) bool {
+	switch e := e.(type) {
+	case *expr.Meta:
+		return e.SourceRegister && e.Key == expr.MetaKeyMARK
+	case *expr.Ct:
+		return e.SourceRegister && e.Key == expr.CtKeyMARK
+	}
+	return false
+}
+
+func (p packet) protocol() []byte {
+	if p.udp {
+		return []byte{unix.IPPROTO_UDP}
+	}
+	return []byte{unix.IPPROTO_TCP}
+}
+
+// addressType is the routing type of the destination.
+func (p packet) addressType() uint32 {
+	if p.from == nil || p.to.Addr().IsLoopback() || p.out.Index == loopbackIndex {
+		return unix.RTN_LOCAL
+	}
+	return unix.RTN_UNICAST
+}
+
+// meta returns what the kernel knows about the packet, or nil if it is unknown.
+func (p packet) meta(key expr.MetaKey) []byte {
+	switch inbound, outbound := p.in.Index != 0, p.from != nil; {
+	case key == expr.MetaKeyNFPROTO:
+		return []byte{unix.NFPROTO_IPV4}
+	case key == expr.MetaKeyL4PROTO:
+		return p.protocol()
+	case key == expr.MetaKeyPROTOCOL:
+		return portBytes(unix.ETH_P_IP)
+	case key == expr.MetaKeyPKTTYPE:
+		return []byte{unix.PACKET_HOST}
+	case inbound && key == expr.MetaKeyIIF:
+		return native(uint32(p.in.Index))
+	case inbound && key == expr.MetaKeyIIFNAME:
+		return interfaceBytes(p.in.Name)
+	case outbound && key == expr.MetaKeyOIF:
+		return native(uint32(p.out.Index))
+	case outbound && key == expr.MetaKeyOIFNAME:
+		return interfaceBytes(p.out.Name)
+	case outbound && key == expr.MetaKeySKUID:
+		return native(p.from.uid)
+	case outbound && key == expr.MetaKeySKGID:
+		return native(p.from.gid)
+	}
+	return nil
+}
+
 // load returns a field of the packet, or nil if it is unknown.
 func (p packet) load(e expr.Any) []byte {
 	switch e := e.(type) {
 	case *expr.Meta:
-		known := map[expr.MetaKey][]byte{
-			expr.MetaKeyNFPROTO: {unix.NFPROTO_IPV4}, expr.MetaKeyL4PROTO: {unix.IPPROTO_TCP}, expr.MetaKeyPROTOCOL: portBytes(unix.ETH_P_IP), expr.MetaKeyPKTTYPE: {unix.PACKET_HOST},
-		}
-		if p.in.Index != 0 {
-			known[expr.MetaKeyIIF], known[expr.MetaKeyIIFNAME] = native(uint32(p.in.Index)), interfaceBytes(p.in.Name)
-		}
-		return known[e.Key]
+		return p.meta(e.Key)
 	case *expr.Payload:
 		switch network, transport := e.Base == expr.PayloadBaseNetworkHeader, e.Base == expr.PayloadBaseTransportHeader; {
 		case network && e.Offset == protocolOffset && e.Len == 1:
-			return []byte{unix.IPPROTO_TCP}
+			return p.protocol()
 		case network && e.Offset == destinationOffset && e.Len <= 4:
 			return p.to.Addr().AsSlice()[:e.Len]
 		case transport && e.Offset == portOffset && e.Len == 2:
@@ -165,7 +238,7 @@ func (p packet) load(e expr.Any) []byte {
 		return map[expr.CtKey][]byte{expr.CtKeySTATE: native(expr.CtStateBitNEW), expr.CtKeySTATUS: native(p.ifRedirected(statusDNAT))}[e.Key]
 	case *expr.Fib:
 		if e.FlagDADDR && e.ResultADDRTYPE {
-			return native(unix.RTN_LOCAL)
+			return native(p.addressType())
 		}
 	}
 	return nil
@@ -200,9 +273,9 @@ func compare(value []byte, op expr.CmpOp, data []byte) match {
 }
 
 // lookup searches a set or a verdict map.
-func (t tracer) lookup(value []byte, e *expr.Lookup) (match, expr.Verdict) {
-	verdict, isVerdictMap := expr.Verdict{Kind: expr.VerdictContinue}, e.IsDestRegSet && e.DestRegister == unix.NFT_REG_VERDICT
-	elements, err := t.conn.GetSetElements(&nftables.Set{Table: t.table, Name: e.SetName})
+func (t tracer) lookup(value []byte, loaded expr.Any, e *expr.Lookup) (match, expr.Verdict) {
+	verdict, isVerdictMap := expr.Verdict{Kind: expr.VerdictContinue}, isVerdictMap(e)
+	elements, err := t.rules.elements(e.SetName)
 	if err != nil || value == nil || slices.ContainsFunc(elements, func(el nftables.SetElement) bool { return len(el.Key) != len(value) }) {
 		if isVerdictMap {
 			verdict.Kind = expr.VerdictAccept
@@ -210,7 +283,10 @@ func (t tracer) lookup(value []byte, e *expr.Lookup) (match, expr.Verdict) {
 		return maybe, verdict
 	}
 	// In a set of intervals, the nearest element at or below the value starts or ends one.
-	intervals := slices.ContainsFunc(elements, func(el nftables.SetElement) bool { return el.IntervalEnd })
+	intervals := hasIntervals(elements)
+	if intervals {
+		value = ordered(value, loaded)
+	}
 	var found *nftables.SetElement
 	for i, el := range elements {
 		order := bytes.Compare(el.Key, value)
@@ -220,16 +296,31 @@ func (t tracer) lookup(value []byte, e *expr.Lookup) (match, expr.Verdict) {
 	}
 	contained := found != nil && !found.IntervalEnd
 	if contained && isVerdictMap {
-		attributes, _ := netlink.UnmarshalAttributes(found.Val) // the kernel's
-		for _, a := range attributes {
-			if a.Type == unix.NFTA_VERDICT_CODE && len(a.Data) == 4 {
-				verdict.Kind = expr.VerdictKind(int32(binary.BigEndian.Uint32(a.Data)))
-			} else if a.Type == unix.NFTA_VERDICT_CHAIN {
-				verdict.Chain = unix.ByteSliceToString(a.Data)
-			}
-		}
+		verdict = verdictOf(*found)
 	}
 	return matchIf(contained != e.Invert), verdict
+}
+
+func isVerdictMap(e *expr.Lookup) bool {
+	return e.IsDestRegSet && e.DestRegister == unix.NFT_REG_VERDICT
+}
+
+func hasIntervals(elements []nftables.SetElement) bool {
+	return slices.ContainsFunc(elements, func(el nftables.SetElement) bool { return el.IntervalEnd })
+}
+
+// verdictOf decodes an element of a verdict map.
+func verdictOf(element nftables.SetElement) expr.Verdict {
+	verdict := expr.Verdict{Kind: expr.VerdictContinue}
+	attributes, _ := netlink.UnmarshalAttributes(element.Val) // the kernel's
+	for _, a := range attributes {
+		if a.Type == unix.NFTA_VERDICT_CODE && len(a.Data) == 4 {
+			verdict.Kind = expr.VerdictKind(int32(binary.BigEndian.Uint32(a.Data)))
+		} else if a.Type == unix.NFTA_VERDICT_CHAIN {
+			verdict.Chain = unix.ByteSliceToString(a.Data)
+		}
+	}
+	return verdict
 }
 
 // Of linux/netfilter/xt_conntrack.h and xt_multiport.h.
@@ -241,6 +332,9 @@ const (
 
 // matchExtension evaluates the iptables extensions that firewalls commonly use.
 func (p packet) matchExtension(e *expr.Match) match {
+	if p.from != nil && isAboutOwner(e) {
+		return p.from.matchExtension(e)
+	}
 	port := p.to.Port()
 	switch info := e.Info.(type) {
 	case *xt.Comment:
@@ -249,13 +343,17 @@ func (p packet) matchExtension(e *expr.Match) match {
 		if info.InvFlags == 0 && info.Option == 0 && info.SrcPorts == [2]uint16{0, 0xffff} {
 			return matchIf(info.DstPorts[0] <= port && port <= info.DstPorts[1] && flagSYN&info.FlagsMask == info.FlagsCmp)
 		}
+	case *xt.Udp:
+		if info.InvFlags == 0 && info.SrcPorts == [2]uint16{0, 0xffff} {
+			return matchIf(info.DstPorts[0] <= port && port <= info.DstPorts[1])
+		}
 	case *xt.ConntrackMtinfo3:
 		if flags := xt.ConntrackFlags(info.MatchFlags); flags&^xt.ConntrackStateAlias == xt.ConntrackState {
 			return matchIf((uint32(info.StateMask)&(expr.CtStateBitNEW|p.ifRedirected(stateDNAT)) != 0) == (info.InvertFlags == 0))
 		}
 	case *xt.AddrTypeV1:
 		if info.Source == 0 && info.Flags == 0 {
-			return matchIf(info.Dest&(1<<unix.RTN_LOCAL) != 0)
+			return matchIf(info.Dest&(1<<p.addressType()) != 0)
 		}
 	case *xt.Unknown:
 		if d := *info; e.Name == "multiport" && len(d) > multiportNot && d[0] == multiportDestination && d[1] <= 15 {
