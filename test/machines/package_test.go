@@ -13,7 +13,7 @@ func TestUnitsPassSystemdAnalyze(t *testing.T) {
 	exposure := map[string]int{
 		"isthmus-capture@.service":     19,
 		"isthmus-controlplane.service": 13,
-		"isthmus-dashboard.service":    15,
+		"isthmus-dashboard.service":    14,
 		"isthmus-gateway.service":      15,
 		"isthmus-ingress.service":      16,
 		"isthmus-sidecar@.service":     15,
