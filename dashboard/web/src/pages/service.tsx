@@ -19,7 +19,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
       {p.unreachable && p.routing && <> {t('unreachableExporter', { age: duration(p.ageSeconds, l), routing: t(routingText[p.routing]) })}</>}</> },
     { key: 'ready', title: t('running'), number: true, value: (p) => p.healthy, cell: (p) => `${p.unreachable ? '?' : whole(p.healthy, l)} / ${whole(p.total, l)}` },
     ...callColumns<Place>(),
-    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} ${p.unreachable ? '?' : n}`).join(', ') },
+    { key: 'localities', title: t('localities'), minor: true, value: (p) => Object.entries(p.localities).map(([zone, n]) => `${zone} (${p.unreachable ? '?' : n})`).join(', ') },
   ]
   if (seconds(route.value.query['at']) === null) { // how old it was earlier nobody remembers
     places.push({ key: 'age', title: t('age'), number: true, minor: true, value: (p) => p.ageSeconds, cell: (p) => duration(p.ageSeconds, l) })

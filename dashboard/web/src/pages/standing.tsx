@@ -12,7 +12,7 @@ const results = ['fail', 'warn', 'ok']
 export function Findings({ data }: { data: Pages['findings'] }) {
   const columns: Shown<Finding>[] = [
     { key: 'level', title: t('level'), value: (f) => levels.indexOf(f.level), cell: (f) => <span class={'level ' + f.level}>{known(f.level)}</span> },
-    { key: 'object', title: t('object'), value: (f) => f.object, cell: (f) => <div class="long"><code>{f.object}</code> <span class="quiet">{f.path}</span></div> },
+    { key: 'object', title: t('object'), value: (f) => f.object, cell: (f) => <div class="long" style={{ minWidth: '12ch' }}><code>{f.object}</code> <span class="quiet">{f.path}</span></div> },
     { key: 'message', title: t('message'), value: (f) => f.message, cell: (f) => <span class="long">{f.message}</span> },
     { key: 'fix', title: t('fix'), minor: true, value: (f) => f.fix, cell: (f) => <span class="long">{f.fix}</span> },
     { key: 'code', title: t('code'), minor: true, value: (f) => f.code },
