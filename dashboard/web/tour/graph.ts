@@ -19,9 +19,12 @@ export async function graph(page: Page, origin: string) {
     else await page.waitForTimeout(200)
   }
   isthmus('--cluster', 'east', 'delete', '-f', file)
+  const toWest = '../../test/e2e/testdata/etcd/canary.yaml'
+  isthmus('--cluster', 'north', 'apply', '-f', toWest)
   isthmus('demo', 'call', '--from', 'north', '--to', 'storefront.shop.svc.cluster.local', '--count', '20')
   await page.goto(origin + '/map')
-  await drawn(page, /shop\/storefront · north → shop\/ledger · west/) // between two other clusters
+  await drawn(page, /shop\/storefront · north → shop\/reviews · west/) // between two other clusters
+  isthmus('--cluster', 'north', 'delete', '-f', toWest)
   await drawn(page, /istio-ingressgateway · east → shop\/storefront · east/)
   await drawn(page, /shop\/storefront · east → shop\/reviews · north/)
   await drawn(page, /shop\/storefront · east → shop\/ledger · west/)
@@ -63,5 +66,11 @@ export async function lostCluster(page: Page, origin: string) {
   await drawn(page, /^Cluster west · dead/)
   await drawn(page, /^shop\/ledger · west · dead/)
   assert.equal(await page.locator('.stage [role=option]', { hasText: 'external' }).count(), 0, 'a service of a lost cluster is shown as external')
+  for (const path of ['events', 'changes']) {
+    await page.goto(`${origin}/${path}`)
+    await page.locator('tbody tr', { hasText: 'west' }).getByText('dead', { exact: true }).first().waitFor()
+  }
+  await page.goto(origin + '/whatif?if=cluster:north=gone')
+  await page.locator('tbody tr', { hasText: 'west' }).locator('.chip', { hasText: 'dead' }).first().waitFor()
   seen('a lost cluster is announced on every page and stays in the graph')
 }
