@@ -8,10 +8,11 @@ import { createRequire } from 'node:module'
 import type { BrowserContext, Locator, Page } from 'playwright-core'
 import { isthmus, launch, program, ready, seen, visitor } from './browser.ts'
 import { graph, lostCluster } from './graph.ts'
+import { markupStaysText } from './markup.ts'
 
 const pictures = process.env['ISTHMUS_PICTURES']
 
-const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'access/shop/ratings', 'workloads', 'workload/shop/storefront-1', 'gateways', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
+const pages = ['services', 'service/shop/reviews', 'map', 'explain?from=storefront-1.shop&host=reviews.shop.svc.clusterset.local', 'whatif?if=cluster:north=gone', 'routes', 'route/shop/reviews?w=west=50,north=50', 'traces', 'tap', 'query?expression=sum+by+(destination_cluster)+(rate(istio_requests_total[1m]))', 'map?cluster=west', 'map?as=clusters', 'access/shop/ratings', 'access/shop/reviews', 'workloads', 'workload/shop/storefront-1', 'gateways', 'federation', 'events', 'trust', 'findings', 'proxies', 'changes', 'settings']
 
 const browser = await launch()
 try {
@@ -45,7 +46,9 @@ try {
     wrong.splice(0) // the browser tells of each answer that is an error, and one was wanted
     await exports(page, origin)
     isthmus('--cluster', 'east', 'apply', '-f', '../../test/e2e/testdata/etcd/canary.yaml') // there is a rule to look at
+    pages.push(await trace(page, origin))
     await looks(page, origin)
+    await markupStaysText(context, origin, pages)
     for (const kind of ['virtualservice', 'destinationrule']) isthmus('--cluster', 'east', 'delete', kind, 'reviews', '-n', 'shop')
     await broken(page, origin)
   }
@@ -117,6 +120,18 @@ async function numbers(page: Page, origin: string) {
 
 function perSecond(text: string): number {
   return text.startsWith('<') ? 0 : Number(text.replace('/s', '').replace(',', ''))
+}
+
+/** trace opens a trace that crosses clusters, and returns its path. */
+async function trace(page: Page, origin: string): Promise<string> {
+  const id = '7'.repeat(32)
+  isthmus('demo', 'call', '--from', 'east', '--to', 'reviews.shop.svc.clusterset.local', '--count', '1', '--header', `traceparent=00-${id}-${'1'.repeat(16)}-01`)
+  await page.goto(origin + '/traces?q=' + id)
+  await page.locator('tbody a').first().click()
+  await page.waitForURL('**/trace/*')
+  for (const cluster of [/east/, /north|west/]) await page.locator('tbody .branch', { hasText: cluster }).first().waitFor()
+  seen('a trace shows its spans in two clusters')
+  return new URL(page.url()).pathname.slice(1)
 }
 
 /** Pictures for docs/images, while the calls are fresh. */
