@@ -529,6 +529,14 @@ gatewayAPI:
   # The number of pods with which a Gateway starts. Scale its Deployment to change that later.
   # @schema {minimum: 1}
   replicas: 2
+  # Default annotations for new LoadBalancer Services. A Gateway's own take precedence.
+  annotations: {}
+  # As `ingress.deregistrationDelay`.
+  # @default 10s
+  deregistrationDelay:
+  # As `ingress.minReadySeconds`.
+  # @default 10
+  minReadySeconds:
 
 # The egress gateway, with the ClusterIP Service isthmus-egressgateway. Gateways select it with `istio: egressgateway`.
 egress:

@@ -11,13 +11,13 @@ import (
 )
 
 // RunProvisioner provisions Gateways with the pod's service account, until ctx ends.
-func RunProvisioner(ctx context.Context, replicas int, namespaces []string, log *slog.Logger) error {
+func RunProvisioner(ctx context.Context, config gatewayapi.ProvisionerConfig, log *slog.Logger) error {
 	kube.LogTo(levels.Of(log, "kubernetes"))
 	client, err := kube.Open(kube.Config{Inside: true})
 	if err != nil {
 		return hint.Wrap(err, "the provisioner runs only in a Kubernetes pod; the Helm value gatewayAPI.gateways installs it")
 	}
-	config := gatewayapi.ProvisionerConfig{Replicas: replicas, Namespaces: namespaces, ShareSecrets: true}
+	config.ShareSecrets = true
 	return gatewayapi.NewProvisioner(client.Dynamic(), config, log).Run(ctx)
 }
 
@@ -26,6 +26,6 @@ func (c *cluster) provisionGateways(ctx context.Context) error {
 	if c.GatewayReplicas <= 0 {
 		return nil
 	}
-	config := gatewayapi.ProvisionerConfig{Replicas: c.GatewayReplicas}
+	config := gatewayapi.ProvisionerConfig{Replicas: c.GatewayReplicas, Balancer: gatewayapi.DefaultBalancer()}
 	return gatewayapi.NewProvisioner(c.client.Dynamic(), config, levels.Of(c.log, "registry")).Run(ctx)
 }

@@ -149,7 +149,10 @@ gateway.topologySpreadConstraints: {"default":[],"type":"array"}
 gateway.type: {"default":"LoadBalancer","type":"string"}
 gateway.volumeMounts: {"default":[],"type":"array"}
 gateway.volumes: {"default":[],"type":"array"}
+gatewayAPI.annotations: {"default":{},"ofStrings":true,"type":"object"}
+gatewayAPI.deregistrationDelay: {"default":"10s","type":"string"}
 gatewayAPI.gateways: {"default":true,"type":"boolean"}
+gatewayAPI.minReadySeconds: {"default":10,"type":"integer"}
 gatewayAPI.namespaces: {"default":[],"type":"array"}
 gatewayAPI.replicas: {"default":2,"type":"integer"}
 gatewayAPI.resources: {"default":{},"type":"object"}

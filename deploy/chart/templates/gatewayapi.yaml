@@ -10,6 +10,8 @@
 {{- $_ := set $resources "requests" (dict "cpu" "10m" "memory" "32Mi") }}
 {{- $_ := set $values "resources" (mergeOverwrite $resources .Values.gatewayAPI.resources) }}
 {{- $workload := dict "root" . "name" "provisioner" "values" $values }}
+{{- $balancer := pick .Values.gatewayAPI "annotations" "minReadySeconds" }}
+{{- $_ := set $balancer "deregistrationSeconds" (include "isthmus.seconds" (list "gatewayAPI.deregistrationDelay" .Values.gatewayAPI.deregistrationDelay "10s") | int) }}
 # The provisioner of the Gateway API's Gateways. It has the RBAC permissions that the control plane must not have;
 # docs/security.md lists them.
 apiVersion: v1
@@ -119,6 +121,7 @@ spec:
         args:
         - provisioner
         - --replicas={{ .Values.gatewayAPI.replicas }}
+        - {{ print "--load-balancer=" (toJson $balancer) | quote }}
         {{- with $namespaces }}
         - --namespaces={{ join "," . }}
         {{- end }}

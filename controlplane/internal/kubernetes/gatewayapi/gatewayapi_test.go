@@ -40,7 +40,7 @@ func TestProvisioning(t *testing.T) {
 	s := world.Folded{}.Apply(update).Snapshot()
 	objects := Template{}.objects(u, s.GatewayAPI.Own(update.Name).Listeners)
 	for kind, wants := range map[string][]string{
-		"Service":    {`"loadBalancerIP":"192.0.2.1"`, `"ports":[{"name":"http-80","port":80,"protocol":"TCP","targetPort":80},{"name":"tls-443"`},
+		"Service":    {`"loadBalancerIP":"192.0.2.1"`, `"ports":[{"appProtocol":"http","name":"http-80","port":80,"protocol":"TCP","targetPort":80},{"name":"tls-443"`},
 		"Deployment": {`"serviceAccountName":"web-isthmus"`, `"maxUnavailable":0`}, "ServiceAccount": nil,
 	} {
 		text, _ := json.Marshal(objects[kind])

@@ -36,6 +36,7 @@ type ProvisionerConfig struct {
 	Namespaces []string
 	// ShareSecrets lets the control plane read the Secrets of listeners. A provisioner inside the control plane need not.
 	ShareSecrets bool
+	Balancer     Balancer
 }
 
 // Provisioner creates the GatewayClass and the objects of each Gateway. It decides from the specs of Gateways, classes and
@@ -171,7 +172,9 @@ func (c *Provisioner) provision(
 		image, _, _ = unstructured.NestedString(live.Object, "spec", "template", "metadata", "annotations", annotationImage)
 	}
 	unshared := c.shareSecrets(ctx, gateway, secrets)
-	if err := c.applyAll(ctx, provisioned, Template{Image: image}.objects(gateway, listeners), gateway); err != nil {
+	service, _ := c.cached("Service", gateway.GetNamespace(), nameFor(gateway.GetName()))
+	template := Template{Image: image, Balancer: c.config.Balancer.forService(service)}
+	if err := c.applyAll(ctx, provisioned, template.objects(gateway, listeners), gateway); err != nil {
 		return err
 	}
 	return unshared

@@ -25,8 +25,8 @@ const (
 	managedSelector         = labelManaged + "=" + managedBy
 	annotationImage         = "isthmus.dev/gateway-image"
 	annotationServiceType   = "networking.istio.io/service-type"
-	// A terminating pod serves for deregistration, while load balancers withdraw it, and then waits up to drain for requests.
-	deregistration, drain = 10 * time.Second, 30 * time.Second
+	// drain is how long a terminating pod waits for requests, after Balancer.Deregistration.
+	drain = 30 * time.Second
 )
 
 // managedKind is a kind of object that the provisioner writes.
@@ -49,6 +49,7 @@ var provisioned = []managedKind{
 type Template struct {
 	// Image is that of injected proxies. It is noted in the pods, so that an upgrade rolls them.
 	Image string
+	Balancer
 }
 
 type object = map[string]any
@@ -93,7 +94,7 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.L
 		"Service":             service,
 		"PodDisruptionBudget": {"selector": object{"matchLabels": selector}, "maxUnavailable": int64(1), "unhealthyPodEvictionPolicy": "AlwaysAllow"},
 		"Deployment": {
-			"selector": object{"matchLabels": selector}, "minReadySeconds": int64(deregistration.Seconds()),
+			"selector": object{"matchLabels": selector}, "minReadySeconds": int64(t.MinReady.Seconds()),
 			"strategy": object{"rollingUpdate": object{"maxUnavailable": int64(0), "maxSurge": int64(1)}},
 			"template": t.pod(name, selector, infrastructure),
 		},
@@ -107,6 +108,9 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.L
 		if specs[p.kind] != nil {
 			out[p.kind]["spec"] = specs[p.kind]
 		}
+	}
+	if service["type"] == "LoadBalancer" {
+		out["Service"]["metadata"].(object)["annotations"] = stringMap(t.Annotations, stringMap(infrastructure.Annotations))
 	}
 	return out
 }
@@ -127,26 +131,34 @@ func (t Template) pod(account string, selector object, infrastructure *gatewayv1
 			"annotations": stringMap(infrastructure.Annotations, object{"inject.istio.io/templates": "gateway", annotationImage: t.Image}),
 		},
 		"spec": object{
-			"serviceAccountName": account, "terminationGracePeriodSeconds": int64((deregistration + drain).Seconds()) + 10,
+			"serviceAccountName": account, "terminationGracePeriodSeconds": int64((t.Deregistration + drain).Seconds()) + 10,
 			"nodeSelector":    object{"kubernetes.io/os": "linux"},
 			"securityContext": object{"sysctls": []any{object{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}}},
 			"affinity":        object{"podAntiAffinity": object{"preferredDuringSchedulingIgnoredDuringExecution": []any{object{"weight": int64(100), "podAffinityTerm": apart}}}},
 			"containers": []any{object{
-				"name": "istio-proxy", "image": "auto", "lifecycle": object{"preStop": object{"sleep": object{"seconds": int64(deregistration.Seconds())}}},
+				"name": "istio-proxy", "image": "auto", "lifecycle": object{"preStop": object{"sleep": object{"seconds": int64(t.Deregistration.Seconds())}}},
 			}},
 		},
 	}
 }
 
 func servicePorts(listeners []rule.Listener) (ports []any) {
-	protocols := map[uint32]string{}
+	byNumber := map[uint32]object{}
 	for _, l := range listeners {
-		if protocols[l.Port] = "http"; l.Encrypted() {
-			protocols[l.Port] = "tls"
+		if byNumber[l.Port] == nil {
+			byNumber[l.Port] = object{"port": int64(l.Port), "targetPort": int64(l.Port), "protocol": "TCP"}
+		}
+		prefix, protocol := "http", "http"
+		if l.Encrypted() {
+			prefix, protocol = "tls", "https"
+		}
+		byNumber[l.Port]["name"] = fmt.Sprint(prefix, "-", l.Port)
+		if !l.Passes && !l.Whole {
+			byNumber[l.Port]["appProtocol"] = protocol // Knative selects the port to probe by it
 		}
 	}
-	for _, port := range slices.Sorted(maps.Keys(protocols)) {
-		ports = append(ports, object{"name": fmt.Sprint(protocols[port], "-", port), "port": int64(port), "targetPort": int64(port), "protocol": "TCP"})
+	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
+		ports = append(ports, byNumber[number])
 	}
 	return ports
 }

@@ -18,3 +18,13 @@ ingress:
   minReadySeconds: 60
   # It needs several to stop using one.
   deregistrationDelay: 30s
+gatewayAPI:
+  annotations:
+    # As for `ingress`.
+    service.beta.kubernetes.io/aws-load-balancer-type: nlb
+    # As for `ingress`.
+    service.beta.kubernetes.io/aws-load-balancer-cross-zone-load-balancing-enabled: "true"
+  # As for `ingress`.
+  minReadySeconds: 60
+  # As for `ingress`.
+  deregistrationDelay: 30s
