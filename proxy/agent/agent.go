@@ -143,7 +143,7 @@ func (a *Agent) wire() error {
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
-		Monitor: a.health, Dial: a.identity.Dial, OnAck: a.identity.Order,
+		Monitor: a.health, Dial: a.identity.Dial, Leaf: a.identity.Leaf, OnAck: a.identity.Order,
 		Shared: []health.Stream{inspector.Serve, a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
 	}
 	if a.secrets != nil {

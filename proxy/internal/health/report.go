@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"crypto/x509"
 	"sync"
 	"time"
 
@@ -22,6 +23,8 @@ type Stream = func(ctx context.Context, conn *grpc.ClientConn) error
 type Reporter struct {
 	Monitor *Monitor
 	Dial    func() (*grpc.ClientConn, error)
+	// Leaf returns the certificate that a new connection presents. If it is nil, a working connection is never replaced.
+	Leaf func() *x509.Certificate
 	// OnAck receives each response, from one goroutine at a time.
 	OnAck func(*workload.HealthAck)
 	// Shared streams use the connection of the health stream. Each is retried unless the control plane does not implement it.
@@ -40,25 +43,45 @@ func (h Reporter) Run(ctx context.Context) error {
 	}
 }
 
-// stream reports on one stream until it ends.
+// handOver is how long a replaced connection stays open, so that the control plane does not take the workload for gone.
+const handOver = 10 * time.Second
+
+// stream reports on one stream until it ends, or until its connection must be replaced.
+//
+// The control plane verifies a connection's certificate for each new RPC. Once that certificate has expired, or its root CA
+// is retired, the health stream continues, but shared streams need a connection with the renewed certificate.
 func (h Reporter) stream(ctx context.Context, wait *backoff.Backoff) error {
 	var beside sync.WaitGroup
 	defer beside.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	renewed := h.watchLeaf()
 	conn, err := h.Dial()
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	stream, err := workloadrpc.NewHealthClient(conn).Report(ctx)
+	open, hangUp := context.WithCancel(ctx)
+	context.AfterFunc(open, func() { conn.Close() })
+	var linger time.Duration
+	defer func() { time.AfterFunc(linger, hangUp) }()
+	stream, err := workloadrpc.NewHealthClient(conn).Report(open)
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	outdated := make(chan error, len(h.Shared))
 	ended := make(chan error, 1)
 	go func() { ended <- h.answers(ctx, stream) }()
 	for _, shared := range h.Shared {
-		beside.Go(func() { again(ctx, func() error { return shared(ctx, conn) }) })
+		beside.Go(func() {
+			again(ctx, func() error {
+				err := shared(ctx, conn)
+				if status.Code(err) == codes.Unauthenticated && renewed() {
+					outdated <- err
+					<-ctx.Done()
+				}
+				return err
+			})
+		})
 	}
 	changed := h.Monitor.changed.Watch(ctx)
 	var last *workload.HealthReport
@@ -67,18 +90,30 @@ func (h Reporter) stream(ctx context.Context, wait *backoff.Backoff) error {
 		case <-changed:
 		case err := <-ended:
 			return err
+		case err := <-outdated:
+			linger = handOver
+			return err
 		}
 		now := h.Monitor.report.Load()
 		if now == nil || proto.Equal(last, now) {
 			continue
 		}
 		if err := stream.Send(now); err != nil {
-			cancel()
+			hangUp()
 			return <-ended
 		}
 		last = now
 		wait.Reset()
 	}
+}
+
+// watchLeaf returns a function that reports whether the certificate has been renewed since.
+func (h Reporter) watchLeaf() (renewed func() bool) {
+	if h.Leaf == nil {
+		return func() bool { return false }
+	}
+	first := h.Leaf()
+	return func() bool { return !h.Leaf().Equal(first) }
 }
 
 // lasted is the age from which a shared stream has worked. One that a replica relays ends at each change of leader.
@@ -106,6 +141,9 @@ func (h Reporter) answers(ctx context.Context, stream grpc.BidiStreamingClient[w
 		ack, err := stream.Recv()
 		if err != nil {
 			return err
+		}
+		if ctx.Err() != nil {
+			return ctx.Err() // the next stream gets the same orders
 		}
 		if ack.Drain {
 			h.Monitor.Drain(ctx)

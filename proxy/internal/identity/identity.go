@@ -151,6 +151,9 @@ func (s *Source) Current() *Identity { return s.current.Load() }
 // Expiry returns when the current certificate expires.
 func (s *Source) Expiry() time.Time { return s.Current().Chain[0].NotAfter }
 
+// Leaf returns the current certificate.
+func (s *Source) Leaf() *x509.Certificate { return s.Current().Chain[0] }
+
 // Rotated receives after a renewal. It supports one reader.
 func (s *Source) Rotated() <-chan struct{} { return s.rotated }
 
