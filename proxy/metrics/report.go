@@ -10,10 +10,14 @@ import (
 // maxNumbered is how many series one stream has numbers for. Then it begins anew.
 const maxNumbered = 2 * MaxSeries
 
+// renumberEvery is how often a stream begins anew anyway, so that neither end keeps the series of deleted workloads and services.
+const renumberEvery = 5 * time.Minute
+
 // Speaker makes the reports of one stream: a series is written out once, then it is a number. Use NewSpeaker.
 type Speaker struct {
 	counting []byte // nil: it is said
 	numbers  map[traffic.Series]uint32
+	since    time.Time // of the first number
 }
 
 // NewSpeaker begins a stream; counting names the Queue whose batches it tells.
@@ -27,8 +31,11 @@ func (s *Speaker) Report(now time.Time, b *Batch) *workload.TrafficReport {
 		Counting: s.counting, Number: b.Number, OverMs: uint64(max(0, now.Sub(b.Since).Milliseconds())), Lost: b.Lost, Counts: make([]*workload.TrafficCounts, 0, len(b.Moved)),
 	}
 	s.counting = nil
-	if len(s.numbers)+len(b.Moved) > maxNumbered {
+	if len(s.numbers)+len(b.Moved) > maxNumbered || len(s.numbers) > 0 && now.Sub(s.since) >= renumberEvery {
 		r.Forget, s.numbers = true, map[traffic.Series]uint32{}
+	}
+	if len(s.numbers) == 0 {
+		s.since = now
 	}
 	for i := range b.Moved {
 		m := &b.Moved[i]
