@@ -111,6 +111,7 @@ type Tally struct {
 	clients      map[clientKey]*row
 	// number is how often somebody has looked.
 	number uint64
+	swept  int64 // the slice of the last dropIdle
 }
 
 // row is one count, and what it was in the last minute.
@@ -156,6 +157,7 @@ func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
 	at := sliceOf(now)
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.dropIdle(at)
 	if c.Denied > 0 {
 		t.addDenied(at, service, s, c.Denied) // the service gets its row below, even if it served nothing
 	}
