@@ -21,12 +21,20 @@ kube-down: kubelab ## take them away without a trace
 .PHONY: test-kube
 test-kube: kube-build build ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
 	cd hack/images && go test ./...
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^TestRestrictive$$'
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^Test(Restrictive|Soak)$$'
 	@$(MAKE) test-kube-restrictive
 
 .PHONY: test-kube-restrictive
 test-kube-restrictive: kube-build build
 	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -v -count=1 -timeout 45m -run '^TestRestrictive$$' -clusters 2 -restrictive
+
+SOAK ?= 1h
+
+.PHONY: soak
+soak: kube-build build ## an hour (SOAK) of changing pods, Services, rules and certificates under load, on Kubernetes (root)
+	rm -rf .cache/soak
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus KUBELAB_NAME=soak go test -vet=off ./checks -short -v -count=1 -timeout 0 \
+		-run '^TestSoak$$' -clusters 2 -nodes 1 -soak $(SOAK) -soak-dir $(CURDIR)/.cache/soak
 
 # The part of test-kube that continuous integration runs: install, join, requests across clusters, ordinary workloads.
 .PHONY: test-kube-short

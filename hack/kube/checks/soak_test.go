@@ -1,0 +1,160 @@
+package checks
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+)
+
+var (
+	soakFor = flag.Duration("soak", 0, "duration of TestSoak")
+	soakDir = flag.String("soak-dir", "", "directory for the samples, heap profiles and logs of TestSoak")
+)
+
+const (
+	// soakPeriod is the lifetime of leaf certificates, the renewal interval of intermediate CAs, which live for three
+	// periods, and the retention of the mesh's history. It divides 40 minutes, so minutes 20 and 60 have the same phase.
+	soakPeriod = 4 * time.Minute
+	// soakRate is in requests per second, for each load.
+	soakRate = 3
+)
+
+// soakPod is an echo server. It closes its connections on SIGTERM, so it needs Kubernetes' usual preStop delay.
+const soakPod = `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: PROGRAM, namespace: shop}
+spec:
+  selector: {matchLabels: {app: PROGRAM}}
+  template:
+    metadata: {labels: {app: PROGRAM, role: ROLE, isthmus.dev/inject: INJECT}}
+    spec:
+      containers:
+      - name: echo
+        image: isthmus.local/echo:1
+        env: [{name: CLUSTER, value: CLUSTERNAME}]
+        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 5}
+        lifecycle: {preStop: {sleep: {seconds: 5}}}
+`
+
+const soakService = "selector: {role: server}, ports: [{name: http, port: 80, targetPort: 8080}]"
+
+const soakIngress = publicGateway + `---
+apiVersion: networking.istio.io/v1
+kind: VirtualService
+metadata: {name: public, namespace: shop}
+spec: {hosts: ["*"], gateways: [public], http: [{route: [{destination: {host: from-c2.shop.svc.clusterset.local}}]}]}
+`
+
+// TestSoak changes pods, Services and rules constantly, under load and with short certificate lifetimes. No request may
+// fail, and no process may change by more than 10 % between a third of the duration and the end.
+func TestSoak(t *testing.T) {
+	if *soakFor < 5*time.Minute || *soakDir == "" {
+		t.Fatal("this test needs a lab of its own, -soak of at least 5m, and -soak-dir; run make soak")
+	}
+	if err := os.MkdirAll(*soakDir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	east, west := mcsNamespace{clusters[0], "shop"}, mcsNamespace{clusters[1], "shop"}
+	loadSoakBuild(t, east.cluster, west.cluster)
+	deploySoak(t, east, west)
+	watched := newSoakSampler(t, east.cluster, west.cluster)
+	loads := startSoakLoads(t, east, west)
+
+	begin := time.Now()
+	t.Logf("the soak begins at %s; its files are in %s", begin.UTC().Format(time.TimeOnly), *soakDir)
+	func() {
+		var sampling sync.WaitGroup
+		defer sampling.Wait()
+		sampling.Go(func() { watched.run(t, begin) })
+		churn(t, east, west, begin)
+	}()
+	noneFailed(t, loads)
+	watched.compare(t)
+	watched.checkRenewals(t)
+	watched.saveLogs(t)
+	checkTraces(t, east.cluster)
+	checkTraces(t, west.cluster)
+}
+
+// loadSoakBuild replaces the lab's control plane image by one that is linked with soakPeriod. Proxies need no such
+// build, because the control plane sets the time of their renewals.
+func loadSoakBuild(t *testing.T, into ...*cluster) {
+	dir := t.TempDir()
+	binary, image := filepath.Join(dir, "isthmus-controlplane"), filepath.Join(dir, "image.tar")
+	const module = "isthmus.dev/isthmus/"
+	link := fmt.Sprintf("-w -X %[1]sinternal/soakbuild.period=%[2]s -X %[1]strust/ca.soakPeriod=%[2]s", module, soakPeriod)
+	for _, args := range [][]string{
+		{"build", "-C", "../../..", "-ldflags", link, "-o", binary, "./cmd/isthmus-controlplane"},
+		{"run", "-C", "../../images", "./cmd/images", "build", "--name", "isthmus.local/controlplane:1", "-o", image,
+			"--file", "/isthmus-controlplane=" + binary, "--entrypoint", "/isthmus-controlplane"},
+	} {
+		command := exec.Command("go", args...)
+		command.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := command.CombinedOutput(); err != nil {
+			t.Fatalf("%v: %v\n%s", command.Args, err, out)
+		}
+	}
+	for _, c := range into {
+		if _, err := kubelab("load-image", "--name", c.lab, c.Name, image); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// deploySoak gives each cluster a client and a server that stay, the Service web, and the export from-CLUSTER.
+// East also has a second control plane replica, and an ingress gateway with a visitor that has no sidecar.
+func deploySoak(t *testing.T, east, west mcsNamespace) {
+	// The default sampling rate of heap profiles is too coarse to locate a slow leak.
+	const values = "gateway.replicas=1,edge.replicas=1,crds.gatewayAPI=true," +
+		"controlPlane.env[0].name=GODEBUG,controlPlane.env[0].value=memprofilerate=32768"
+	federate(t, east.cluster, west.cluster, "shop",
+		values+",ingress.enabled=true,ingress.replicas=1,ingress.minReadySeconds=0", values+",controlPlane.replicas=1")
+	for _, n := range []mcsNamespace{east, west} {
+		n.diagnoseOnFailure(t)
+		n.apply(t, n.ns, strictShop)
+		n.deploySoakPod(t, "client", "client", injectOn)
+		n.deploySoakPod(t, "server", "server", injectOn)
+		n.service(t, "web", soakService)
+		n.exportService(t, "from-"+n.Name, soakService)
+	}
+	east.deploySoakPod(t, "visitor", "client", injectOff)
+	east.applyGateways(t, east.ns, soakIngress)
+	for _, n := range []mcsNamespace{east, west} {
+		n.run(t, "rollout", "status", "deployment", "--timeout", "5m")
+	}
+}
+
+func (n mcsNamespace) deploySoakPod(t *testing.T, name, role, inject string) {
+	n.apply(t, n.ns, soakPod, "PROGRAM", name, "ROLE", role, "INJECT", inject)
+}
+
+// startSoakLoads starts each load once its URL responds.
+func startSoakLoads(t *testing.T, east, west mcsNamespace) map[string]func() load {
+	loads := map[string]func() load{}
+	for _, l := range []struct {
+		from                     mcsNamespace
+		deployment, method, host string
+	}{
+		{east, "client", "GET", "web"},
+		{west, "client", "POST", "web"},
+		{east, "client", "POST", east.host("from-" + west.Name)},
+		{west, "client", "GET", west.host("from-" + east.Name)},
+		{east, "visitor", "POST", "isthmus-ingressgateway.isthmus-system"},
+	} {
+		name, url := fmt.Sprintf("%s/%s %s %s", l.from.Name, l.deployment, l.method, l.host), "http://"+l.host+"/"
+		pod := l.from.podField(t, l.deployment, "metadata.name")
+		eventually(t, name, func() error { _, err := l.from.burst(t, pod, url); return err })
+		args := []string{"--for", (*soakFor + time.Hour).String(), "--method", l.method}
+		if l.method == "POST" {
+			args = append(args, "--body", "1024")
+		}
+		loads[name] = l.from.loggedLoad(t, t.Output(), l.deployment, soakRate, append(args, url)...)
+	}
+	return loads
+}
