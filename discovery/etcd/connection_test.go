@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
@@ -62,7 +61,7 @@ func TestWatchLeavesAMemberWithoutALeader(t *testing.T) {
 	}
 }
 
-func TestHealthReportsAlarmsAndSize(t *testing.T) {
+func TestHealthReportsAlarms(t *testing.T) {
 	t.Parallel()
 	client := clientOf(t, etcdtest.StartCluster(t))
 	status, err := client.Status(t.Context(), client.Endpoints()[0])
@@ -73,9 +72,5 @@ func TestHealthReportsAlarmsAndSize(t *testing.T) {
 	noError(t, err)
 	if check := NewStore(client).Health(t.Context()); check.Status != health.Fail || !strings.Contains(check.Message, "NOSPACE") {
 		t.Errorf("with an alarm: %+v", check)
-	}
-	status.DbSize = status.DbSizeQuota - 1
-	if check := judge([]string{"a"}, []*clientv3.StatusResponse{status}, true); check.Status != health.Warn || !strings.Contains(check.Message, "of 2048 MiB") {
-		t.Errorf("nearly full: %+v", check)
 	}
 }

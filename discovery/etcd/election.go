@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -14,6 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/limits"
 )
 
 // ReplicasPrefix starts every key that only a control plane with replicas has.
@@ -28,6 +30,9 @@ const (
 // resignTimeout limits the revocation of a lease at exit. The lease expires anyway.
 const resignTimeout = 2 * time.Second
 
+// fullPause separates two campaigns while etcd is at its quota.
+const fullPause = time.Second
+
 // ElectionConfig describes a candidate.
 type ElectionConfig struct {
 	Client *clientv3.Client
@@ -41,18 +46,19 @@ type ElectionConfig struct {
 	Log *slog.Logger
 }
 
-// Election is one replica's part in the leader election. Its methods must not be called concurrently.
+// Election is one replica's part in the leader election. Only Stalled may be called concurrently with other methods.
 type Election struct {
 	config ElectionConfig
 	lease  clientv3.LeaseID // NoLease while it has none
+	full   atomic.Bool      // etcd's quota ended the last campaign, and no later one has got a lease
 }
 
 // JoinElection claims the replica's name. The error has the code replica_name_taken if a running replica has it.
-// Call Lead next, or Close.
+// Call Lead next, or Close. While etcd is at its quota, the claim is left to Lead, so that the replica can follow.
 func JoinElection(ctx context.Context, c ElectionConfig) (*Election, error) {
 	c.TTL = orDefault(c.TTL, 10*time.Second)
 	e := &Election{config: c}
-	if err := e.join(ctx, true); err != nil {
+	if err := e.join(ctx, true); err != nil && !errors.Is(err, rpctypes.ErrNoSpace) {
 		e.Close()
 		return nil, explain(fmt.Errorf("join the leader election: %w", err))
 	}
@@ -150,6 +156,14 @@ func (e *Election) Lead(ctx context.Context, lead func(context.Context, *Term) e
 		if elected || hint.CodeOf(err) == codeNameTaken {
 			return err
 		}
+		if errors.Is(err, rpctypes.ErrNoSpace) {
+			if !e.full.Swap(true) {
+				e.config.Log.Error("etcd is at its quota, so this replica cannot become the leader", "hint", limits.ExternalEtcd.Fix)
+			}
+			e.Close() // it must not look like a leader to the others
+			backoff.Sleep(ctx, fullPause)
+			continue
+		}
 		if !failing && ctx.Err() == nil {
 			e.config.Log.Warn("the leader election was interrupted, retrying", "err", err)
 		}
@@ -158,11 +172,24 @@ func (e *Election) Lead(ctx context.Context, lead func(context.Context, *Term) e
 	return nil
 }
 
+// Stalled returns an error with the code registry_full while there is no leader because etcd is at its quota.
+func (e *Election) Stalled(ctx context.Context) error {
+	if !e.full.Load() {
+		return nil
+	}
+	candidates, err := get(ctx, e.config.Client, electionAt+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	if err != nil || candidates.Count > 0 {
+		return err
+	}
+	return hint.Wrap(hint.Code(errors.New("etcd is at its quota, so no leader can be elected"), "registry_full"), limits.ExternalEtcd.Fix)
+}
+
 // attempt campaigns once. A candidate keeps its place in the queue for as long as its lease lasts.
 func (e *Election) attempt(ctx context.Context, lead func(context.Context, *Term) error) (elected bool, err error) {
 	if err := e.join(ctx, false); err != nil {
 		return false, err
 	}
+	e.full.Store(false)
 	// The lease is renewed until lead has returned, because a leader writes while it shuts down.
 	renewing, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, end := context.WithCancelCause(ctx)
@@ -210,5 +237,6 @@ func (e *Election) campaign(ctx context.Context, end context.CancelCauseFunc) (*
 	}
 	// Campaign waits only for the earlier candidates, even if this one's key is gone.
 	term := &Term{client: e.config.Client, key: election.Key(), revision: election.Rev(), end: end}
-	return term, term.Verify(ctx)
+	// A replica cannot return to following once it leads, so it leads only if it can write.
+	return term, term.checkWritable(ctx)
 }

@@ -11,6 +11,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -76,6 +77,8 @@ type EmbeddedConfig struct {
 	LockWait time.Duration
 	// StartTimeout bounds the start, replay of the log included; 0 means 20 s.
 	StartTimeout time.Duration
+
+	quota int64 // 0 means quotaBytes; tests set less
 }
 
 // Server is a running embedded server. Close it after the last use of its client.
@@ -85,6 +88,7 @@ type Server struct {
 	client *clientv3.Client
 	trap   *trap
 	lock   *os.File
+	upkeep *upkeep
 }
 
 // segmentSize guards the one setting etcd has only as a variable of its package.
@@ -112,14 +116,16 @@ func Embedded(ctx context.Context, config EmbeddedConfig) (*Server, error) {
 	}
 	segmentSize.Do(func() { wal.SegmentSizeBytes = walSegmentBytes })
 	trap := newTrap(logger)
-	ctx, cancel := context.WithTimeout(ctx, orDefault(config.StartTimeout, 20*time.Second))
+	starting, cancel := context.WithTimeout(ctx, orDefault(config.StartTimeout, 20*time.Second))
 	defer cancel()
-	e, err := startServer(ctx, serverConfig(config, trap), trap)
+	e, err := startServer(starting, serverConfig(config, trap), trap)
 	if err != nil {
 		lock.Close()
 		return nil, damaged(config.Dir, err)
 	}
-	return &Server{dir: config.Dir, etcd: e, client: v3client.New(e.Server), trap: trap, lock: lock}, nil
+	s := &Server{dir: config.Dir, etcd: e, client: v3client.New(e.Server), trap: trap, lock: lock}
+	s.startUpkeep(ctx, logger)
+	return s, nil
 }
 
 func serverConfig(config EmbeddedConfig, trap *trap) *embed.Config {
@@ -136,7 +142,7 @@ func serverConfig(config EmbeddedConfig, trap *trap) *embed.Config {
 	c.InitialCluster = c.Name + "=" + advertised.String()
 	c.TickMs, c.ElectionMs = tickMs, electionMs
 	c.AutoCompactionMode, c.AutoCompactionRetention = "revision", keepRevisions
-	c.QuotaBackendBytes = quotaBytes
+	c.QuotaBackendBytes = cmp.Or(config.quota, quotaBytes)
 	c.MaxTxnOps = MaxTxnOps
 	c.SnapshotCount, c.SnapshotCatchUpEntries = logEntries, 1
 	return c
@@ -203,6 +209,7 @@ func (s *Server) Err() error {
 
 // Close stops the server and lets go of the folder. After a failure it only lets go.
 func (s *Server) Close() error {
+	s.upkeep.close()
 	err := s.client.Close()
 	if errors.Is(err, context.Canceled) {
 		err = nil // the client of a process of one has no connection to close

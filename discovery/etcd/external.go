@@ -61,9 +61,12 @@ func External(ctx context.Context, config ExternalConfig) (*clientv3.Client, err
 	if err != nil {
 		return nil, fmt.Errorf("connect to etcd %v: %w", config.Endpoints, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, orDefault(config.DialTimeout, 5*time.Second))
+	dialing, cancel := context.WithTimeout(ctx, orDefault(config.DialTimeout, 5*time.Second))
 	defer cancel()
-	if _, err := client.Get(ctx, prefix, clientv3.WithLimit(1), clientv3.WithKeysOnly(), clientv3.WithPrefix()); err != nil {
+	if _, err := client.Get(dialing, prefix, clientv3.WithLimit(1), clientv3.WithKeysOnly(), clientv3.WithPrefix()); err != nil {
+		if cause := config.expired(ctx); cause != nil {
+			return nil, errors.Join(fmt.Errorf("connect to etcd: %w", cause), client.Close())
+		}
 		return nil, hint.Wrap(errors.Join(fmt.Errorf("etcd at %v does not respond: %w", config.Endpoints, err), client.Close()),
 			"check that etcd is running, that --etcd-ca signed its certificate, and that it accepts --etcd-cert")
 	}

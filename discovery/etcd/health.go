@@ -11,12 +11,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/limits"
 )
 
 // healthTimeout limits the requests of Health, which run in parallel.
 const healthTimeout = 2 * time.Second
 
-// Health checks an external cluster: its members, its quorum, its alarms, its size and each endpoint. The check has no ID.
+// Health checks an external cluster: its members, its quorum, its alarms and each endpoint. The check has no ID.
+// [ExternalConfig.Limits] has its size.
 func (s *Store) Health(ctx context.Context) health.Check {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -57,7 +59,6 @@ func (s *Store) voters(ctx context.Context) (n int) {
 // judge makes the check. The status of an endpoint that did not respond is nil.
 func judge(endpoints []string, statuses []*clientv3.StatusResponse, quorum bool) health.Check {
 	var down, alarms []string
-	var full string
 	for i, status := range statuses {
 		if status == nil || status.Leader == 0 {
 			down = append(down, endpoints[i])
@@ -66,25 +67,19 @@ func judge(endpoints []string, statuses []*clientv3.StatusResponse, quorum bool)
 		for _, alarm := range status.Errors {
 			alarms = append(alarms, strings.Join(strings.Fields(alarm), " "))
 		}
-		if quota := status.DbSizeQuota; quota > 0 && status.DbSize > quota/5*4 { // etcd reports its quota since 3.6
-			full = fmt.Sprintf("etcd at %s uses %d of %d MiB", endpoints[i], status.DbSize>>20, quota>>20)
-		}
 	}
 	slices.Sort(alarms)
 	healthy := fmt.Sprintf("%d of %d etcd endpoints are healthy", len(endpoints)-len(down), len(endpoints))
-	const shrink = "run etcd with --auto-compaction-retention, and free space with etcdctl compact and etcdctl defrag"
 	switch {
 	case !quorum:
 		return health.Check{Status: health.Fail, Message: "etcd has no quorum or is unreachable, so changes are rejected: " + healthy,
 			Hint: "start the etcd members that are down (etcdctl endpoint status --cluster); running workloads keep their configuration"}
 	case len(alarms) > 0:
 		return health.Check{Status: health.Fail, Message: "etcd has raised alarms, so changes are rejected: " + strings.Join(slices.Compact(alarms), "; "),
-			Hint: "for NOSPACE, " + shrink + "; then run etcdctl alarm disarm"}
+			Hint: "for NOSPACE, " + limits.ExternalEtcd.Fix}
 	case len(down) > 0:
 		return health.Check{Status: health.Warn, Message: healthy + "; down or without a leader: " + strings.Join(down, ", "),
 			Hint: "repair these members before another one fails, or correct --etcd-endpoints"}
-	case full != "":
-		return health.Check{Status: health.Warn, Message: full, Hint: shrink}
 	}
 	return health.Check{Status: health.OK, Message: "the registry is an external etcd; " + healthy}
 }

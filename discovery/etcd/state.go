@@ -33,6 +33,8 @@ const (
 	chunkBytes = 512 << 10
 	// cachedBytes is the size up to which a file stays in memory, so that a directory of credentials opens while etcd is down.
 	cachedBytes = 64 << 10
+	// maxChunks is how many chunks appends may give a file before it is written whole again.
+	maxChunks = 1024
 	// settleEvery is the pause between two attempts to undo a failed write.
 	settleEvery = time.Second
 )
@@ -42,6 +44,19 @@ type head struct {
 	ID     string `json:"id"`
 	SHA256 []byte `json:"sha256"`
 	cached []byte // the contents, or nil
+	// size is in bytes, and count in chunks. Both are 0 until the file has been read or written in this term.
+	size, count int
+}
+
+func (h *head) chunk(i int) string { return fmt.Sprintf("%s%06d", h.chunks(), i) }
+
+// extendedBy reports whether data is this version and one more chunk, as after an entry in a log.
+func (h *head) extendedBy(data []byte) bool {
+	if h == nil || h.count == 0 || h.count >= maxChunks || len(data) <= h.size || len(data)-h.size > chunkBytes {
+		return false
+	}
+	sum := sha256.Sum256(data[:h.size])
+	return slices.Equal(sum[:], h.SHA256)
 }
 
 func (h *head) chunks() string { return chunksAt + h.ID + "/" }
@@ -165,16 +180,17 @@ func (s *State) read(file string, h *head) ([]byte, error) {
 		}
 		return nil, stateDamaged(file)
 	}
+	h.size, h.count = len(data), len(response.Kvs)
 	if len(data) <= cachedBytes {
 		h.cached = data
 	}
 	return data, nil
 }
 
-// Keep replaces a file atomically.
+// Keep replaces a file atomically. If the file has only grown, only its new end is written.
 func (s *State) Keep(folder, name string, data []byte) error {
 	sum := sha256.Sum256(data)
-	h := &head{ID: rand.Text(), SHA256: sum[:]}
+	h := &head{ID: rand.Text(), SHA256: sum[:], size: len(data)}
 	if len(data) <= cachedBytes {
 		h.cached = append([]byte{}, data...)
 	}
@@ -193,7 +209,11 @@ func (s *State) replace(folder, name string, next *head, data []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.heads[file]
+	extends := before.extendedBy(data)
 	if err = s.undo(); err == nil && (before != nil || next != nil) {
+		if extends {
+			next.ID, next.count, data = before.ID, before.count, data[before.size:]
+		}
 		err = s.put(file, next, data)
 	}
 	if err != nil {
@@ -202,7 +222,7 @@ func (s *State) replace(folder, name string, next *head, data []byte) error {
 	if s.heads[file] = next; next == nil {
 		delete(s.heads, file)
 	}
-	if before != nil { // only now, because undo needs them
+	if before != nil && !extends { // only now, because undo needs them
 		s.garbage = append(s.garbage, before.chunks())
 	}
 	return nil
@@ -211,9 +231,10 @@ func (s *State) replace(folder, name string, next *head, data []byte) error {
 // put writes the chunks, and the head together with the last one.
 func (s *State) put(file string, h *head, data []byte) (err error) {
 	var last []clientv3.Op
-	for i := 0; len(data) > 0 && err == nil; i++ {
+	fresh := h != nil && h.count == 0
+	for ; len(data) > 0 && err == nil; h.count++ {
 		n := min(len(data), chunkBytes)
-		last, data = []clientv3.Op{clientv3.OpPut(fmt.Sprintf("%s%06d", h.chunks(), i), string(data[:n]))}, data[n:]
+		last, data = []clientv3.Op{clientv3.OpPut(h.chunk(h.count), string(data[:n]))}, data[n:]
 		if len(data) > 0 {
 			err = s.write(last...)
 		}
@@ -222,7 +243,7 @@ func (s *State) put(file string, h *head, data []byte) (err error) {
 		err = s.write(append(last, setHead(file, h))...)
 	}
 	if err != nil {
-		if s.doubtful = file; h != nil {
+		if s.doubtful = file; fresh {
 			s.garbage = append(s.garbage, h.chunks())
 		}
 	}
@@ -242,7 +263,12 @@ func (s *State) undo() error {
 	if s.doubtful == "" {
 		return nil
 	}
-	if err := s.write(setHead(s.doubtful, s.heads[s.doubtful])); err != nil {
+	h := s.heads[s.doubtful]
+	ops := []clientv3.Op{setHead(s.doubtful, h)}
+	if h != nil && h.count > 0 { // the write may have appended a chunk
+		ops = append(ops, clientv3.OpDelete(h.chunk(h.count)))
+	}
+	if err := s.write(ops...); err != nil {
 		return err
 	}
 	s.doubtful = ""

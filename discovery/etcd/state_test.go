@@ -77,6 +77,7 @@ func TestStateHoldsExactlyTheSuccessfulWrites(t *testing.T) {
 	}
 	for _, write := range []func() error{
 		func() error { return state.Keep(folder, "small", []byte("2")) },
+		func() error { return state.Keep(folder, "small", []byte("1 and more")) },
 		func() error { return state.Keep(folder, "new", []byte("2")) },
 		func() error { return state.Forget(folder, "large") },
 	} {

@@ -13,6 +13,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -48,7 +49,9 @@ const pageSize = 5000
 type Store struct {
 	client *clientv3.Client
 	// space, if set, refuses new objects.
-	space    func() error
+	space func() error
+	// makeRoom, if set, precedes every write that is not only a deletion.
+	makeRoom func(context.Context)
 	pageSize int64
 	// term, if set, fences every write.
 	term *Term
@@ -361,7 +364,8 @@ func parseKey(key string) (mesh.ObjectName, bool) {
 func explain(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrNoSpace):
-		return hint.Wrap(hint.Code(err, "registry_full"), "the registry is at its quota; delete objects, then raise the quota or defragment etcd (etcdctl defrag; etcdctl alarm disarm)")
+		return hint.Wrap(hint.Code(err, "registry_full"), "etcd is at its quota; the embedded etcd recovers by itself once you delete objects; "+
+			"for an external one, "+limits.ExternalEtcd.Fix)
 	case errors.Is(err, rpctypes.ErrTooManyOps):
 		return hint.Wrap(hint.Code(err, "too_many_objects"), "apply fewer objects at once, or raise --max-txn-ops of the etcd server")
 	case errors.Is(err, rpctypes.ErrRequestTooLarge):

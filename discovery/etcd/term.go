@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -54,6 +56,15 @@ func (t *Term) lost() error {
 	err := notLeader("its election key in etcd is gone")
 	t.end(err)
 	return err
+}
+
+// checkWritable fails if etcd has no space for a leader's first writes. etcd charges a transaction for its larger
+// branch, so the value counts against the quota although it is never stored.
+func (t *Term) checkWritable(ctx context.Context) error {
+	return retry(ctx, func(ctx context.Context) error {
+		_, err := t.commit(ctx, nil, nil, []clientv3.Op{clientv3.OpPut(ReplicasPrefix+"probe", strings.Repeat(" ", chunkBytes))})
+		return err
+	})
 }
 
 // Verify returns nil if etcd confirms that the term lasts.
@@ -119,6 +130,9 @@ func get(ctx context.Context, client *clientv3.Client, key string, options ...cl
 
 // commit is how a Store writes.
 func (s *Store) commit(ctx context.Context, conditions []clientv3.Cmp, then, otherwise []clientv3.Op) (*clientv3.TxnResponse, error) {
+	if s.makeRoom != nil && slices.ContainsFunc(then, clientv3.Op.IsPut) {
+		s.makeRoom(ctx)
+	}
 	if s.term != nil {
 		return s.term.commit(ctx, conditions, then, otherwise)
 	}
