@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/inspection"
+	"isthmus.dev/isthmus/controlplane/internal/limitwatch"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -93,13 +94,14 @@ func (r *process) lead(ctx context.Context) error {
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
 	enrollment := newEnrollment(c, settings, proxies.Machines, local, core)
 	port, remote := r.newAdminPort(settings, listening)
+	monitor := r.newMonitor(cluster, local, allocator, core, enrollment, remote, metrics.Observers())
 	api := admin.New(admin.Config{
 		Socket: c.socket(adminSocket), Logger: levels.Of(c.Log, "admin"), Registry: settings.Objects, Access: settings.AdminAccess, Snapshot: state.Snapshot, Folded: r.owner.Folded,
 		Federation: federation, Trust: trust, Reckon: core.Reckon, AskRules: core.AskRules, Audit: core.Audit(), OwnAudit: core.OwnAudit(),
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: r.inspect(), Plan: proxies.XDS.Plan, Secrets: secrets,
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
-		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment),
+		Past: &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment, monitor),
 		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
 		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core), Inspection: newInspection(local, core, settings),
 	})
@@ -110,7 +112,7 @@ func (r *process) lead(ctx context.Context) error {
 			Served: proxies.Served, Acknowledged: proxies.Acknowledged,
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
-		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(telemetry.Run),
+		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(monitor.Run), platform.LeaderOnly(telemetry.Run),
 		platform.LeaderOnly(func(ctx context.Context) error { return r.serveAsLeader(ctx, proxies, settings, listening) }),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run), platform.LeaderOnly(trust.Schedule.Run),
 		r.adminAPI(api, listening), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), r.localGateway(enrollment),
@@ -233,18 +235,19 @@ func (r *process) newAdminPort(settings platform.Settings, listening func()) (*a
 
 // allChecks lists the checks that follow the admin server's own.
 func (r *process) allChecks(cluster platform.Cluster, local *observability.Cluster, allocator *commit.Committer, core *peers.Core,
-	enrollment *machines.Service) func(context.Context) []*adminpb.Check {
+	enrollment *machines.Service, monitor *limitwatch.Monitor) func(context.Context) []*adminpb.Check {
 	return func(ctx context.Context) []*adminpb.Check {
 		s, p, now := local.State.Snapshot(), local.Proxies, time.Now()
+		withLimits := monitor.Check(ctx)
 		var replicas []health.Check
 		if leader := r.leader.Load(); leader != nil {
 			replicas = append(replicas, leader.Check())
 		}
-		return adminrpc.Checks(slices.Concat(replicas, []health.Check{
+		return adminrpc.Checks(withLimits(slices.Concat(replicas, []health.Check{
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), cluster.Checks(ctx),
-			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now)))
+			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now))))
 	}
 }

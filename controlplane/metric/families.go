@@ -43,6 +43,11 @@ var families = []family{
 		[]string{"namespace", "service", "state"}, gauge, endpoints},
 	{"isthmus_findings", "Findings that isthmus analyze reports for the current configuration, by level.", []string{"level"}, gauge, findings},
 
+	{"isthmus_limit_status", "Status of something that expires or fills, as in isthmus check: 0 is ok, 1 warn and 2 fail.",
+		limitLabel, gauge, eachLimit(limitStatus)},
+	{"isthmus_limit_expiry_timestamp_seconds", "Expiry time of a limit's most urgent object.", limitLabel, gauge, eachLimit(limitExpiry)},
+	{"isthmus_limit_usage_ratio", "Used share of a limit's fullest object.", limitLabel, gauge, eachLimit(limitUsage)},
+
 	{"isthmus_federation_document_sequence", "Sequence number of the current federation document.", nil, gauge, func(f *Facts, emit emit) {
 		if f.Document != nil {
 			emit(float64(f.Document.Version.Seq))

@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -50,6 +51,8 @@ type Facts struct {
 	Traces, TraceBytes int
 	// Exported are spans and log records that a collector has taken, NotExported those that it has not.
 	Exported, NotExported uint64
+	// Limits are the readings of what expires or fills.
+	Limits []limits.Reading
 }
 
 // Proxy is one that is connected.

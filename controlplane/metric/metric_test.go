@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/golden"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/rotation"
@@ -67,6 +68,10 @@ func busy() *Facts {
 		}},
 		Followed: rotation.Proxies{Total: 10, Drained: 5, Nacked: 1, Away: 1}, IntermediateEnds: at(4000), RotationDue: at(4500), Series: 30, Bytes: 4096,
 		IntermediateIssued: at(400),
+		Limits: []limits.Reading{
+			limits.EtcdServerCertificate.Until("a", at(0), at(6000)), limits.EtcdServerCertificate.Until("b", at(0), at(100)),
+			limits.Members.Count("", 950), limits.Links.Count("", 4), {Limit: limits.RootKeyStore},
+		},
 	}
 }
 

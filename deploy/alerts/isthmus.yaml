@@ -172,6 +172,37 @@ groups:
       description: "The rotation could not start, is waiting, or was rolled back. Run isthmus check on the authority cluster."
       runbook: docs/reference/alerts.md#isthmusrotationoverdue
 
+  - alert: IsthmusRootKeyUnavailable
+    expr: isthmus_limit_status{limit="root-key-store"} > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The authority cluster {{ $labels.cluster }} cannot sign with the root CA key"
+      description: "Joins, evictions, intermediate CA renewals and rotations wait. Check Vault or the signer command."
+      runbook: docs/reference/alerts.md#isthmusrootkeyunavailable
+
+- name: isthmus-limits
+  rules:
+  # Generated from the list of limits: go test ./deploy -run Limits -update
+  - alert: IsthmusLimitNear
+    expr: isthmus_limit_status{limit!~"root-ca|intermediate-ca|corporate-chain|root-key-store|proxy-certificate"} == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The limit {{ $labels.limit }} needs attention in cluster {{ $labels.cluster }}"
+      description: "Something expires soon or is nearly full. isthmus check names the object and the fix."
+      runbook: docs/reference/alerts.md#isthmuslimitnear
+
+  - alert: IsthmusLimitReached
+    expr: isthmus_limit_status{limit!~"root-ca|intermediate-ca|corporate-chain|root-key-store|proxy-certificate"} == 2
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: "The limit {{ $labels.limit }} is reached in cluster {{ $labels.cluster }}"
+      description: "Something has expired or is full. isthmus check names the object and the fix."
+      runbook: docs/reference/alerts.md#isthmuslimitreached
+  # End of generated rules
+
 - name: isthmus-configuration
   rules:
   - alert: IsthmusConfigurationRefused

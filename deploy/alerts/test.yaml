@@ -178,3 +178,23 @@ tests:
     expr: sum by (alertname) (ALERTS{alertname="IsthmusProxiesBehind",alertstate="firing"})
     exp_samples: [{labels: '{alertname="IsthmusProxiesBehind"}', value: 1}]
   - {eval_time: 30m, expr: 'ALERTS{alertstate="firing"}', exp_samples: []}
+
+- name: the root key store fails for 2 minutes, and later for 20; etcd nears its quota, then reaches it; the root CA has an alert of its own
+  interval: 1m
+  input_series:
+  - {series: 'isthmus_limit_status{cluster="east",limit="root-key-store"}', values: 0x4 1x1 0x12 1x19 0x20}
+  - {series: 'isthmus_limit_status{cluster="east",limit="external-etcd"}', values: 0x19 1x19 2x9 0x10}
+  - {series: 'isthmus_limit_status{cluster="east",limit="root-ca"}', values: 1x29 2x30}
+  promql_expr_test:
+  - {eval_time: 12m, expr: 'ALERTS{alertname="IsthmusRootKeyUnavailable",alertstate="firing"}', exp_samples: []}
+  - {eval_time: 19m, expr: 'ALERTS{alertname="IsthmusLimitNear",alertstate="firing"}', exp_samples: []}
+  - {eval_time: 35m, expr: 'ALERTS{alertname="IsthmusLimitReached",alertstate="firing"}', exp_samples: []}
+  - eval_time: 35m
+    expr: sum by (alertname, limit) (ALERTS{alertname="IsthmusRootKeyUnavailable",alertstate="firing"} or ALERTS{alertname="IsthmusLimitNear",alertstate="firing"})
+    exp_samples:
+    - {labels: '{alertname="IsthmusRootKeyUnavailable",limit="root-key-store"}', value: 1}
+    - {labels: '{alertname="IsthmusLimitNear",limit="external-etcd"}', value: 1}
+  - eval_time: 45m
+    expr: sum by (alertname, limit) (ALERTS{alertname="IsthmusLimitReached",alertstate="firing"} or ALERTS{alertstate="firing"})
+    exp_samples: [{labels: '{alertname="IsthmusLimitReached",limit="external-etcd"}', value: 1}]
+  - {eval_time: 55m, expr: 'ALERTS{alertstate="firing"}', exp_samples: []}

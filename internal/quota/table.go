@@ -69,11 +69,15 @@ func (t *Table[K]) Release(key K) {
 
 // Warning is [Pool.Warning] for the party that holds the most.
 func (t *Table[K]) Warning() error {
-	largest, most := Administrator, 0
+	party, held := t.largest()
+	return t.Pool.Warning(party, held, len(t.holders))
+}
+
+func (t *Table[K]) largest() (largest Party, most int) {
 	for party, held := range t.held {
 		if party != Administrator && (held > most || held == most && party < largest) {
 			largest, most = party, held
 		}
 	}
-	return t.Pool.Warning(largest, most, len(t.holders))
+	return largest, most
 }

@@ -19,6 +19,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -58,6 +59,7 @@ const look = 30 * time.Second
 type Committer struct {
 	config  Config
 	without atomic.Pointer[map[mesh.ClusterName]int]
+	usage   atomic.Pointer[[]limits.Reading]
 
 	// Owned by Run.
 	version int64
@@ -85,6 +87,14 @@ func New(c Config) *Committer {
 		c.Retry = 500 * time.Millisecond
 	}
 	return &Committer{config: c}
+}
+
+// Limits returns the use of the virtual IPs.
+func (c *Committer) Limits() []limits.Reading {
+	if readings := c.usage.Load(); readings != nil {
+		return *readings
+	}
+	return nil
 }
 
 // Without counts, by the cluster that exports them ("" is this one), the names that have no virtual address because the
@@ -355,6 +365,9 @@ func (c *Committer) next(now time.Time) mesh.Allocated {
 		for _, host := range c.table.Waiting() {
 			c.foreign.push(host)
 		}
+	}
+	if len(p.VIPs) > 0 || c.usage.Load() == nil {
+		c.usage.Store(new(c.table.Limits()))
 	}
 	return p
 }

@@ -10,6 +10,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/proxies"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/spire"
@@ -32,7 +33,7 @@ func Ledger(ledger *proxies.Ledger) health.Check {
 }
 
 // endsSoon is how long before its end a certificate is spoken of.
-const endsSoon = 7 * 24 * time.Hour
+var endsSoon = limits.GatewayCertificate.Margin
 
 // Secrets names the certificates that gateways will soon be refused for, or are.
 func Secrets(all pmap.Map[mesh.CredentialName, mesh.Credential], now time.Time) health.Check {

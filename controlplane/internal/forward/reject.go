@@ -32,7 +32,7 @@ func (f *Forwarder) reject(ctx context.Context, service Service, client net.Conn
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { client.Close() })()
 	message := fmt.Sprintf("control plane replica %s cannot reach a leader", f.config.Name)
-	const fix = "check the replicas' logs, and that they reach etcd and each other's --replica-listen address"
+	const fix = "check the replicas' logs, that etcd is not full, and that they reach etcd and each other's --replica-listen address"
 	switch service {
 	case Admin, Gateway:
 		err := wire.Status(hint.Wrap(hint.Code(status.Error(codes.Unavailable, message), exit.CodeUnreachable), fix))

@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"sync/atomic"
 
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/inject/webhook"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/gatewayapi"
@@ -58,6 +60,7 @@ type cluster struct {
 	source    *kube.Source
 	imports   *mcs.Controller
 	machines  machines
+	renewal   *atomic.Pointer[webhook.Renewal]
 }
 
 // Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
@@ -67,6 +70,7 @@ func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 		return nil, err
 	}
 	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
+	c.renewal = &p.renewal
 	leaders, err := store.OpenKept(filepath.Join(p.dir, leadersDir), c.secrets)
 	if err == nil {
 		err = claimSecrets(leaders)

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"isthmus.dev/isthmus/controlplane/inject"
+	"isthmus.dev/isthmus/controlplane/inject/webhook"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
@@ -48,6 +49,8 @@ type Platform struct {
 	log    *slog.Logger
 	client *kube.Client
 	probes probes
+	// renewal is set once the webhook serves.
+	renewal atomic.Pointer[webhook.Renewal]
 }
 
 // New connects to the API server with the pod's service account. dir is the data directory.

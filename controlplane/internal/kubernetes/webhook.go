@@ -49,6 +49,7 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	p.probes.webhook.Store(true)
 	renewal := &webhook.Renewal{Shared: p.webhookCertificate, Trust: p.client.TrustWebhook, Log: log}
 	renewal.Shown.Store(certificate)
+	p.renewal.Store(renewal)
 	running.Go(func() { renewal.Run(ctx) })
 	return webhook.Serve(ctx, listener, webhook.Config{
 		Certificate: renewal.Shown.Load, Sidecar: p.config.Sidecar, ClusterDomain: p.config.ClusterDomain, Log: log, Level: namespaces.Level,

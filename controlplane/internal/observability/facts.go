@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -26,6 +27,8 @@ type Cluster struct {
 	Telemetry  *Telemetry
 	Findings   Findings
 	Schedule   *rootschedule.Schedule
+	// Measured returns the last readings of what expires or fills.
+	Measured func() []limits.Reading
 }
 
 // facts are what the control plane tells of itself.
@@ -55,6 +58,7 @@ func (c *Cluster) facts() *metric.Facts {
 func (c *Cluster) page(federation Federation) *metric.Facts {
 	f, name := c.facts(), c.Telemetry.config.Name()
 	f.Members, f.RotationDue = members(federation), c.Schedule.Due(f.Document)
+	f.Limits = c.Measured()
 	if own := federation.Reports()[name].Report; own != nil {
 		f.Followed = own.Proxies
 	}

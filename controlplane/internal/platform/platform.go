@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/internal/backup"
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
@@ -54,6 +55,8 @@ type Cluster interface {
 	// CheckStorage reports whether the stored state is intact and writable. Checks are the platform's other checks.
 	CheckStorage(ctx context.Context) health.Check
 	Checks(ctx context.Context) []health.Check
+	// Limits measures what expires or fills on this platform.
+	Limits(ctx context.Context) []limits.Reading
 }
 
 // Settings are the stores and defaults that differ between platforms.

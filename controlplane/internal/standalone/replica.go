@@ -98,7 +98,12 @@ func (r *replica) Serving() platform.Serving {
 
 func (r *replica) Self() (string, netip.AddrPort) { return r.ReplicaListen.String(), r.ReplicaListen }
 
+// Announcement fails while a full etcd prevents an election. Followers would otherwise conclude that they are cut off
+// from the last leader, and close their proxies' connections.
 func (r *replica) Announcement(ctx context.Context) ([]byte, error) {
+	if err := r.election.Stalled(ctx); err != nil {
+		return nil, err
+	}
 	return r.objects.Announcement(ctx)
 }
 

@@ -11,7 +11,6 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/internal/ownership"
-	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/quota"
 )
 
@@ -40,15 +39,6 @@ func (c *cluster) etcdStatus(ctx context.Context) (*etcdserverpb.StatusResponse,
 	}
 	status, err := c.embedded.Client().Status(ctx, "")
 	return (*etcdserverpb.StatusResponse)(status), err
-}
-
-// checkReserve warns before machines are refused. It returns nothing otherwise.
-func (c *cluster) checkReserve(ctx context.Context) []health.Check {
-	pool, used, ok := c.space(ctx)
-	if err := pool.Warning(allMachines, 0, used); ok && err != nil {
-		return []health.Check{health.Unless(err, "registry-quota", health.Warn, "")}
-	}
-	return nil
 }
 
 // unreserved is the registry without the space that is reserved for the administrator.

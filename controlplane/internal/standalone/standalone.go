@@ -92,7 +92,8 @@ func (p Platform) Connect(ctx context.Context, state platform.State) (platform.R
 	if err := c.checkNoReplicas(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	if err := c.objects.ClaimFormat(ctx); err != nil {
+	// A full registry must start, so that objects can be deleted. The next start marks it.
+	if err := c.objects.ClaimFormat(ctx); err != nil && hint.CodeOf(err) != "registry_full" {
 		return nil, errors.Join(err, c.Close())
 	}
 	if err := c.finishRestore(ctx); err != nil {
@@ -217,7 +218,7 @@ func (c *cluster) CheckStorage(ctx context.Context) health.Check {
 
 // Checks warns while other clusters cannot reach this one, or the client key of an external etcd does not load or is not private.
 func (c *cluster) Checks(ctx context.Context) []health.Check {
-	checks := append(c.checkGateway(ctx), c.checkReserve(ctx)...)
+	checks := c.checkGateway(ctx)
 	if c.embedded != nil {
 		return checks
 	}

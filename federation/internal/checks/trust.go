@@ -10,13 +10,14 @@ import (
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
 	"isthmus.dev/isthmus/trust/rotation"
 )
 
 // rootWarn is how long before the end of the root that signs a person should replace it.
-const rootWarn = 365 * 24 * time.Hour
+var rootWarn = limits.RootCA.Margin
 
 // idRotation is the check of a rotation that does not go on. It is an alarm, too.
 const idRotation = "rotation"

@@ -28,6 +28,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
@@ -72,6 +73,7 @@ type Controller struct {
 	ips     clusterIPs
 	// portWarning is written by follow, which owns the ports.
 	portWarning atomic.Pointer[error]
+	portReading atomic.Pointer[limits.Reading]
 
 	mu       sync.Mutex // guards problems
 	problems map[mesh.ServiceName]string

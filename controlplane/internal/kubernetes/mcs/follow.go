@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -37,6 +38,7 @@ func (c *Controller) follow(ctx context.Context) {
 		case <-poll.C:
 			c.readOmitted()
 			c.portWarning.Store(new(c.Ports.held.Warning()))
+			c.portReading.Store(new(c.Ports.held.Reading(limits.EdgePorts)))
 		}
 		s := c.State.Snapshot()
 		c.changes(seen, s, due)
