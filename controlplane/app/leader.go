@@ -83,7 +83,7 @@ func (r *process) lead(ctx context.Context) error {
 	trust := adminapi.Trust{Core: core}.WithSchedule(c.RootRotationInterval, levels.Of(c.Log, "federation"))
 	local.Schedule = trust.Schedule
 	metrics := observability.NewServer(observability.ServerConfig{
-		Cluster: local, Federation: core, Listen: r.listenMetrics(cluster), Expose: settings.ExposeMetrics,
+		Cluster: local, Federation: core, Listen: r.listenMetrics(cluster), Expose: settings.ExposeMetrics, Collectors: settings.Collectors,
 		ObserveListen: c.ObserveListen, ObserveListener: r.forwarded(forward.Observers), Dir: c.Dir, Keeper: settings.Keeper, Log: c.Log,
 	})
 	proxies, telemetry := local.Proxies, local.Telemetry

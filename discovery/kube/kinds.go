@@ -130,7 +130,7 @@ func (s *Source) watchKinds(ctx context.Context, group *errgroup.Group, served [
 			} else if isGatewayContext(r.GroupResource()) {
 				newFeed = s.contextFeed
 			}
-			w = &kindWatch{resource: r.GroupResource(), feed: s.connect(ctx, newFeed(r))}
+			w = &kindWatch{resource: r.GroupResource(), feed: s.connect(ctx, s.observed(newFeed(r)))}
 			w.served.Store(true)
 			s.kinds.mu.Lock()
 			s.kinds.all = append(s.kinds.all, w)

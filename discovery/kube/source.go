@@ -34,6 +34,9 @@ type SourceConfig struct {
 	Stored func(ctx context.Context, file string) ([]byte, error)
 	// ClusterDomain is the DNS domain of the cluster's Services.
 	ClusterDomain mesh.ClusterDomain
+	// Observe, if set, sees each version of a configuration object or a namespace before its updates are sent, and nil after its
+	// deletion. Calls are concurrent. It must not block, or change or retain the object.
+	Observe func(mesh.ObjectName, *unstructured.Unstructured)
 }
 
 // Source watches an API server and tells the owner of the state: services, their endpoints, pods, and whatever is configured. It keeps

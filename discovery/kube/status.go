@@ -15,6 +15,8 @@ import (
 )
 
 // Marked are the objects that have a condition of the type that belongs to their kind; those of a kind without any are not looked at.
+//
+// Deprecated: [SourceConfig.Observe] shows the conditions without further requests.
 func (c *Client) Marked(ctx context.Context, typeOf func(kind string) string) ([]mesh.ObjectName, error) {
 	served, err := resources(ctx, c.connection)
 	if err != nil {

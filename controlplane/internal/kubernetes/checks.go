@@ -14,7 +14,8 @@ import (
 )
 
 func (c *cluster) Checks(ctx context.Context) []health.Check {
-	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), c.imports.Checks(), c.checkSidecars(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
+	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), []health.Check{c.writes.Check()}, c.imports.Checks(),
+		c.checkSidecars(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
 }
 
 // CheckStorage is the check of the disk, where that is Secrets.

@@ -10,12 +10,15 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"isthmus.dev/isthmus/controlplane/admin"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/gatewayapi"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/kube"
@@ -61,6 +64,8 @@ type cluster struct {
 	imports   *mcs.Controller
 	machines  machines
 	renewal   *atomic.Pointer[webhook.Renewal]
+	observed  *observed
+	writes    *reconcile.Monitor
 }
 
 // Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
@@ -94,10 +99,13 @@ func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.imports = mcs.New(mcs.Config{Client: p.client.Dynamic(), State: state, Ports: ports, Log: levels.Of(p.log, "registry")})
-	c.gateways = gateways{find: p.client.Gateways, leaders: leaders, state: state, log: p.log}
-	c.machines = machines{api: p.client, state: state, log: levels.Of(p.log, "registry")}
-	c.source = r.source
+	c.source, c.observed, c.writes = r.source, r.observed, reconcile.NewMonitor()
+	c.imports = mcs.New(mcs.Config{
+		Client: p.client.Dynamic(), State: state, Namespaces: c.observed.activeNamespaces, Ports: ports,
+		Monitor: c.writes, Log: levels.Of(p.log, "registry"),
+	})
+	c.gateways = gateways{find: p.client.Gateways, leaders: leaders, state: state, monitor: c.writes, log: p.log}
+	c.machines = machines{api: p.client, state: state, monitor: c.writes, log: levels.Of(p.log, "registry")}
 	c.declared = &declared{Declaration: c.Federation, secret: p.client.SystemSecret, leaders: leaders, log: levels.Of(p.log, "federation")}
 	return c, c.declared.recall(ctx, p.client.Dynamic())
 }
@@ -132,7 +140,7 @@ func (c *cluster) Settings() platform.Settings {
 		Announce: func(_ context.Context, announcement []byte) error {
 			return c.leaders.Write(announcementFile, announcement)
 		},
-		RootIssuer: c.rootIssuer(),
+		RootIssuer: c.rootIssuer(), Collectors: []prometheus.Collector{c.writes},
 		// Namespaces belong to many teams, so a new member exports none unless its token names them.
 		DefaultNamespaces:  nil,
 		DefaultAdminAccess: !c.RequireAdminPermission && !c.WaiveAdminPermission,
@@ -158,21 +166,23 @@ func (c *cluster) Parts(cp platform.ControlPlane) []platform.Part {
 		platform.LeaderOnly(func(ctx context.Context) error { c.copies.Run(ctx, log); return nil }),
 		platform.LeaderOnly(func(ctx context.Context) error { c.allocated.Run(ctx, log); return nil }),
 		platform.LeaderOnly(c.secrets.Watch),
-		platform.LeaderOnly(c.publishRoots),
+		platform.LeaderOnly(rootPublisher{api: c.client, state: c.state, monitor: c.writes, log: c.log}.run),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			return gatewaysecrets.Read(ctx, c.state, secretwatch.InCluster(mesh.SystemNamespace))
 		}),
 		platform.LeaderOnly(func(ctx context.Context) error { return c.follow(ctx, cp.MoveGateways) }),
-		platform.LeaderOnly(newStatusWriter(c.client, c.state.Snapshot, cp.Findings, c.log).Run),
+		platform.LeaderOnly((&statusWriter{
+			api: c.client, objects: c.observed, snapshot: c.state.Snapshot, analyze: cp.Findings, monitor: c.writes, log: c.log,
+		}).run),
 		platform.LeaderOnly(c.imports.Run),
 		platform.LeaderOnly(gatewayapi.New(gatewayapi.Config{
-			Client: c.client.Dynamic(), Snapshot: cp.Served, Acknowledged: cp.Acknowledged, Log: log,
+			Client: c.client.Dynamic(), Snapshot: cp.Served, Acknowledged: cp.Acknowledged, Monitor: c.writes, Log: log,
 		}).Run),
 		platform.LeaderOnly(c.provisionGateways),
 		platform.LeaderOnly(func(ctx context.Context) error {
 			return c.source.Persist(ctx, c.secrets, filepath.Join(c.dir, validDir))
 		}),
-		platform.LeaderOnly((&publisher{api: c.client, config: c.Config, state: c.state, log: c.log}).run),
+		platform.LeaderOnly((&publisher{api: c.client, config: c.Config, state: c.state, monitor: c.writes, log: c.log}).run),
 		platform.LeaderOnly(c.machines.recordReadiness),
 		platform.LeaderOnly(c.declared.run),
 		platform.LeaderOnly(func(ctx context.Context) error {

@@ -25,7 +25,7 @@ const formerFile = "former-memberships"
 const maxFormer = 100
 
 // recall looks for the traces of a membership whose state was lost: the root CA ConfigMaps, which outlive the state
-// Secrets and the system namespace. It must precede publishRoots, which deletes one of them in a cluster that is in no
+// Secrets and the system namespace. It must precede the rootPublisher, which deletes one of them in a cluster that is in no
 // federation.
 func (d *declared) recall(ctx context.Context, api dynamic.Interface) error {
 	if d.empty() {

@@ -3,13 +3,15 @@ package kubernetes
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
-	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -26,6 +28,7 @@ type gateways struct {
 	find    func(context.Context) (addresses []string, pending string, err error)
 	leaders *store.Dir // state that one leader leaves for the next
 	state   platform.State
+	monitor *reconcile.Monitor
 	log     *slog.Logger
 }
 
@@ -52,29 +55,30 @@ func (g gateways) Gateways(ctx context.Context, said []string) ([]string, error)
 
 // follow has the federation know where the Service of the gateways is reached, until ctx ends.
 func (g gateways) follow(ctx context.Context, move func(context.Context, []string) error) error {
-	said, pause := "", movedEvery
-	for backoff.Sleep(ctx, pause) {
+	pause := movedEvery // owned by the syncs of the only key
+	publish := func(ctx context.Context, _ reconcile.Key) error {
 		if g.state.Snapshot().Trust == nil {
-			continue
+			return nil
 		}
 		if _, err := g.leaders.Read(gatewaysFile); !errors.Is(err, fs.ErrNotExist) {
-			continue
+			return err
 		}
 		began := time.Now()
 		found, pending, err := g.find(ctx)
 		pause = min(max(50*time.Since(began), movedEvery), movedAtLeastEvery)
-		if err == nil && (pending != "" || len(found) == 0) {
-			continue // it may be back in a moment, with the address that it had
-		} else if err == nil {
-			err = move(ctx, found)
+		if err != nil || pending != "" || len(found) == 0 {
+			return err // an address that is missing may be back in a moment
 		}
-		switch {
-		case err == nil:
-			said = ""
-		case err.Error() != said && ctx.Err() == nil:
-			said = err.Error()
-			g.log.Warn("cannot publish the east-west gateway address to other clusters yet", "err", err)
+		if err := move(ctx, found); err != nil {
+			return fmt.Errorf("publish the east-west gateway's address to other clusters: %w", err)
 		}
+		return nil
 	}
+	queue := reconcile.New(reconcile.Config{
+		Name: "gateway-address", Sync: publish, Timeout: time.Minute, Resync: func() time.Duration { return pause },
+		Monitor: g.monitor, Log: g.log,
+	})
+	queue.AddAfter(reconcile.Key{Kind: "Service", Namespace: mesh.SystemNamespace, Name: "isthmus-gateway"}, movedEvery)
+	queue.Run(ctx, nil)
 	return nil
 }

@@ -6,15 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
-	"time"
 
-	"golang.org/x/time/rate"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"k8s.io/client-go/util/workqueue"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/discovery/kube"
@@ -32,9 +29,10 @@ type machineAPI interface {
 
 // machines does for the workloads of WorkloadEntries what the kubelet and the cluster's network do for pods.
 type machines struct {
-	api   machineAPI
-	state platform.State
-	log   *slog.Logger
+	api     machineAPI
+	state   platform.State
+	monitor *reconcile.Monitor
+	log     *slog.Logger
 }
 
 // machineRole implements platform.Settings.MachineRole.
@@ -72,47 +70,33 @@ func readiness(w *mesh.Workload) mesh.Condition {
 
 // recordReadiness writes the readiness of registered workloads to their WorkloadEntries, until ctx ends.
 func (m machines) recordReadiness(ctx context.Context) error {
-	queue := workqueue.NewTypedDelayingQueue[mesh.WorkloadName]()
-	var writing sync.WaitGroup
-	writing.Go(func() { m.writeReadiness(ctx, queue) })
-	defer writing.Wait()
-	defer queue.ShutDown()
-	seen := &world.Snapshot{}
-	for range m.state.Watch(ctx) {
-		s := m.state.Snapshot()
-		if !s.Ready {
-			continue
-		}
-		for name := range pmap.Diff(seen.Machines, s.Machines) {
-			if registered(seen.Machines.At(name)) || registered(s.Machines.At(name)) {
-				queue.Add(name)
+	queue := reconcile.New(reconcile.Config{
+		Name: "machines", Sync: m.writeReadiness, PerSecond: writesPerSecond, Monitor: m.monitor, Log: m.log,
+	})
+	queue.Run(ctx, func() {
+		seen := &world.Snapshot{}
+		for range m.state.Watch(ctx) {
+			s := m.state.Snapshot()
+			if !s.Ready {
+				continue
 			}
+			for name := range pmap.Diff(seen.Machines, s.Machines) {
+				if registered(seen.Machines.At(name)) || registered(s.Machines.At(name)) {
+					queue.Add(reconcile.Key{Kind: config.KindWorkloadEntry, Namespace: name.Namespace, Name: name.Name})
+				}
+			}
+			seen = s
 		}
-		seen = s
-	}
+	})
 	return nil
 }
 
-func (m machines) writeReadiness(ctx context.Context, queue workqueue.TypedDelayingInterface[mesh.WorkloadName]) {
-	logged := ""
-	for limit := rate.NewLimiter(writesPerSecond, 1); ; {
-		name, shutDown := queue.Get()
-		if shutDown || limit.Wait(ctx) != nil {
-			return
-		}
-		if w := m.state.Snapshot().Machines.At(name); w != nil {
-			limited, cancel := context.WithTimeout(ctx, analyzeEvery)
-			err := m.api.Mark(limited, mesh.ObjectName{Kind: config.KindWorkloadEntry, Namespace: name.Namespace, Name: name.Name}, readiness(w))
-			if cancel(); err != nil && ctx.Err() == nil {
-				queue.AddAfter(name, time.Second)
-				if err.Error() != logged {
-					logged = err.Error()
-					m.log.Warn("cannot record the readiness of a WorkloadEntry", "workload", name.String(), "err", err)
-				}
-			}
-		}
-		queue.Done(name)
+func (m machines) writeReadiness(ctx context.Context, entry reconcile.Key) error {
+	w := m.state.Snapshot().Machines.At(mesh.WorkloadName{Namespace: entry.Namespace, Name: entry.Name})
+	if w == nil {
+		return nil
 	}
+	return m.api.Mark(ctx, entry, readiness(w))
 }
 
 // checks reports whether machines can reach the control plane. It returns nothing for a cluster that neither accepts nor has any.

@@ -15,8 +15,9 @@ import (
 type replica struct {
 	*Platform
 	reviewer
-	state  platform.State
-	source *kube.Source
+	state    platform.State
+	source   *kube.Source
+	observed *observed
 }
 
 // Connect implements platform.Platform. A replica that serves only the webhooks waits until ctx ends.
@@ -32,13 +33,14 @@ func (p *Platform) Connect(ctx context.Context, state platform.State) (platform.
 	if err != nil {
 		return nil, err
 	}
+	objects := &observed{}
 	source := p.client.NewSource(kube.SourceConfig{
-		ClusterDomain: p.config.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send,
+		ClusterDomain: p.config.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send, Observe: objects.observe,
 		Stored: func(ctx context.Context, file string) ([]byte, error) {
 			return p.client.StateFile(ctx, validDir+"/"+file)
 		},
 	})
-	return &replica{Platform: p, reviewer: newReviewer(p.client, state), state: state, source: source}, nil
+	return &replica{Platform: p, reviewer: newReviewer(p.client, state), state: state, source: source, observed: objects}, nil
 }
 
 // Lead implements platform.Elector. A replica that loses the Lease exits, and follows after its restart.

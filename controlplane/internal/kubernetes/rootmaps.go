@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -21,79 +20,61 @@ type rootMaps interface {
 	WatchRoots(ctx context.Context, listed func(), changed func(namespace string))
 }
 
-func (c *cluster) publishRoots(ctx context.Context) error {
-	publishRoots(ctx, c.client, c.state, c.log)
-	return nil
+// repairDelay batches edits, and slows a conflict with a tool that keeps reverting the ConfigMap.
+const repairDelay = 200 * time.Millisecond
+
+// rootPublisher keeps the ConfigMap by which new sidecars verify this control plane in each namespace with sidecars.
+// It restores one that is edited or deleted.
+type rootPublisher struct {
+	api     rootMaps
+	state   platform.State
+	monitor *reconcile.Monitor
+	log     *slog.Logger
 }
 
-// publishRoots keeps the ConfigMap by which new sidecars verify this control plane in each namespace with sidecars, until ctx
-// ends. It restores one that is edited or deleted, and retries failures each second.
-func publishRoots(ctx context.Context, maps rootMaps, state platform.State, log *slog.Logger) {
-	edits, listed := make(chan string, maxEdits), make(chan struct{}, 1)
+func (p rootPublisher) run(ctx context.Context) error {
+	queue := reconcile.New(reconcile.Config{Name: "root-ca", Sync: p.sync, Monitor: p.monitor, Log: p.log})
+	key := func(namespace string) reconcile.Key {
+		return reconcile.Key{Kind: "ConfigMap", Namespace: namespace, Name: mesh.RootMap}
+	}
+	add := func(old, now *world.Snapshot) {
+		for _, namespace := range rootsDue(old, now) {
+			queue.Add(key(namespace))
+		}
+	}
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() {
-		maps.WatchRoots(ctx, func() { listed <- struct{}{} }, func(namespace string) {
-			select {
-			case edits <- namespace:
-			case <-ctx.Done():
-			}
-		})
+		listed := func() { add(&world.Snapshot{}, p.state.Snapshot()) } // one may have been deleted before the watch began
+		p.api.WatchRoots(ctx, listed, func(namespace string) { queue.AddAfter(key(namespace), repairDelay) })
 	})
-	seen, due, changed := &world.Snapshot{}, map[string]bool{}, state.Watch(ctx)
-	for failing := false; ctx.Err() == nil; failing = len(due) > 0 {
-		edited := map[string]bool{}
-		if failing {
-			backoff.Sleep(ctx, time.Second)
-		} else {
-			select {
-			case <-changed:
-			case <-listed:
-				seen = &world.Snapshot{} // check all again: one may have been deleted before the watch began
-			case namespace := <-edits:
-				edited[namespace] = true
-				backoff.Sleep(ctx, repairDelay)
-			}
+	queue.Run(ctx, func() {
+		seen := &world.Snapshot{}
+		for range p.state.Watch(ctx) {
+			s := p.state.Snapshot()
+			add(seen, s)
+			seen = s
 		}
-		for len(edits) > 0 {
-			edited[<-edits] = true
-		}
-		s := state.Snapshot()
-		for _, namespace := range slices.Concat(rootsDue(seen, s), needingRoots(s, edited)) {
-			due[namespace] = true
-		}
-		seen = s
-		for namespace := range due {
-			if err := maps.PutRoot(ctx, namespace, s.Trust); err == nil {
-				delete(due, namespace)
-			} else if !failing && ctx.Err() == nil {
-				log.Warn("cannot write the root CA ConfigMap, so new sidecars in the namespace cannot verify the control plane", "namespace", namespace, "err", err)
-			}
-		}
-	}
+	})
+	return nil
 }
 
-const (
-	// repairDelay batches edits, and slows a conflict with a tool that keeps reverting the ConfigMap.
-	repairDelay = 200 * time.Millisecond
-	// maxEdits is how many edits make a batch.
-	maxEdits = 1024
-)
+// sync writes one ConfigMap. Outside a federation, it deletes that of the system namespace and leaves the others.
+func (p rootPublisher) sync(ctx context.Context, key reconcile.Key) error {
+	s := p.state.Snapshot()
+	if s.Ready && (key.Namespace == mesh.SystemNamespace || s.Trust != nil && hasSidecars(s, key.Namespace)) {
+		return p.api.PutRoot(ctx, key.Namespace, s.Trust)
+	}
+	return nil
+}
 
-// needingRoots returns those of the namespaces that need the ConfigMap.
-func needingRoots(s *world.Snapshot, namespaces map[string]bool) (out []string) {
-	if len(namespaces) == 0 || !s.Ready || s.Trust == nil {
-		return nil
-	}
-	if namespaces[mesh.SystemNamespace] {
-		out = append(out, mesh.SystemNamespace)
-	}
+func hasSidecars(s *world.Snapshot, namespace string) bool {
 	for name, w := range s.Workloads.All() {
-		if namespaces[name.Namespace] && !w.Bare && !w.Machine {
-			out = append(out, name.Namespace)
+		if name.Namespace == namespace && !w.Bare && !w.Machine {
+			return true
 		}
 	}
-	return out
+	return false
 }
 
 // rootsDue are the namespaces to be looked at after a change: all where the anchors are others, else those with a new sidecar, for a namespace

@@ -72,7 +72,7 @@ func TestDeletedRootMapIsRestored(t *testing.T) {
 		s.Workloads = s.Workloads.With(map[mesh.WorkloadName]*mesh.Workload{name: {Name: name}})
 		f := fakeRoots{snapshot: s, deleted: make(chan string), written: make(chan string, 10)}
 		defer close(f.deleted)
-		go publishRoots(t.Context(), f, f, slog.New(slog.DiscardHandler))
+		go func() { _ = rootPublisher{api: f, state: f, log: slog.New(slog.DiscardHandler)}.run(t.Context()) }()
 		written := func() (all []string) {
 			for time.Sleep(time.Second); len(f.written) > 0; {
 				all = append(all, <-f.written)

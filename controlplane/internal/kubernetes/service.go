@@ -7,9 +7,10 @@ import (
 	"net/netip"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/discovery/kube"
-	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // proxyPort is where every replica serves proxies.
@@ -28,12 +29,13 @@ type serviceAPI interface {
 
 // publisher makes the control plane's Service lead to all replicas, and tells the CLI who leads.
 type publisher struct {
-	api    serviceAPI
-	config Config
-	state  platform.State
-	log    *slog.Logger
+	api     serviceAPI
+	config  Config
+	state   platform.State
+	monitor *reconcile.Monitor
+	log     *slog.Logger
 
-	// Owned by run: whether it has written the leader's EndpointSlice, and whether the selector covered this pod then.
+	// Owned by publish: whether it has written the leader's EndpointSlice, and whether the selector covered this pod then.
 	written, selected bool
 }
 
@@ -44,22 +46,17 @@ func (p *publisher) run(ctx context.Context) error {
 			break
 		}
 	}
-	for failing, pause := false, time.Duration(0); backoff.Sleep(ctx, pause); {
-		err := p.publish(ctx)
-		if err != nil && !failing && ctx.Err() == nil {
-			p.log.Warn("cannot update the control plane's Service, so proxies or the CLI may not reach it", "err", err)
-		}
-		if failing, pause = err != nil, selectorEvery; failing {
-			pause = time.Second
-		}
-	}
+	queue := reconcile.New(reconcile.Config{
+		Name: "service", Sync: func(ctx context.Context, _ reconcile.Key) error { return p.publish(ctx) },
+		Resync: func() time.Duration { return selectorEvery }, Monitor: p.monitor, Log: p.log,
+	})
+	queue.Add(reconcile.Key{Kind: "Service", Namespace: mesh.SystemNamespace, Name: p.config.Service})
+	queue.Run(ctx, nil)
 	return nil
 }
 
 // publish keeps the leader's EndpointSlice in the Service only while the Service's selector does not cover this pod.
 func (p *publisher) publish(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, selectorEvery)
-	defer cancel()
 	c := p.config
 	selected, unknown := p.api.SelectReplicas(ctx, c.Service, c.Pod)
 	if p.written && (unknown != nil || p.selected == selected) {

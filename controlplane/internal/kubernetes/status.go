@@ -4,15 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"maps"
-	"reflect"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-	"k8s.io/client-go/util/workqueue"
-
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/status"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/backoff"
@@ -22,103 +18,111 @@ import (
 const (
 	// analyzeEvery is how often the objects are analyzed while they change.
 	analyzeEvery = 5 * time.Second
+	// publishedWithin covers the debounce between an object's arrival and the snapshot that has it.
+	publishedWithin = 500 * time.Millisecond
 	// writesPerSecond limits the status updates.
 	writesPerSecond = 20
 )
 
 // statuses is the part of the API server that holds the objects' status.
 type statuses interface {
-	Marked(ctx context.Context, typeOf func(kind string) string) ([]mesh.ObjectName, error)
 	Mark(ctx context.Context, name mesh.ObjectName, is mesh.Condition) error
 }
 
 type findings = map[mesh.ObjectName][]mesh.Finding
 
+// analysis has the warnings and errors of the generations that arrived before covers.
+type analysis struct {
+	found  findings
+	covers time.Time
+}
+
 // statusWriter reports each object's warnings and errors in its status. It leaves alone an object that never had any.
 type statusWriter struct {
 	api      statuses
+	objects  *observed
 	snapshot func() *world.Snapshot
 	analyze  func(*world.Snapshot) findings
+	monitor  *reconcile.Monitor
 	log      *slog.Logger
-	found    atomic.Pointer[findings] // the last analysis
+	last     atomic.Pointer[analysis]
 }
 
-func newStatusWriter(api statuses, snapshot func() *world.Snapshot, analyze func(*world.Snapshot) findings, log *slog.Logger) *statusWriter {
-	return &statusWriter{api: api, snapshot: snapshot, analyze: analyze, log: log}
-}
-
-// Run keeps the statuses current until ctx ends.
-func (w *statusWriter) Run(ctx context.Context) error {
-	// The objects that a previous leader marked may have been fixed since.
-	due, err := w.api.Marked(ctx, status.TypeOf)
-	for ; err != nil && ctx.Err() == nil; due, err = w.api.Marked(ctx, status.TypeOf) {
-		w.log.Warn("cannot determine which objects need a status update", "err", err)
-		backoff.Sleep(ctx, analyzeEvery)
-	}
-	queue := workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[mesh.ObjectName]{
-		Queue: workqueue.NewTypedWithConfig(workqueue.TypedQueueConfig[mesh.ObjectName]{Queue: &rejectedFirst{found: &w.found}}),
+// run keeps the statuses current until ctx ends.
+func (w *statusWriter) run(ctx context.Context) error {
+	queue := reconcile.New(reconcile.Config{
+		Name: "status", Sync: w.sync, PerSecond: writesPerSecond, Order: &rejectedFirst{last: &w.last}, Monitor: w.monitor, Log: w.log,
 	})
-	var writing sync.WaitGroup
-	writing.Go(func() { w.write(ctx, queue) })
-	defer writing.Wait()
-	defer queue.ShutDown()
-	var analyzed *world.Snapshot
-	for last := (findings{}); backoff.Sleep(ctx, analyzeEvery); {
-		s := w.snapshot()
-		if !s.Ready || s == analyzed {
-			continue
-		}
-		now := findings{}
-		for name, all := range w.analyze(s) {
-			if all = slices.DeleteFunc(slices.Clone(all), func(f mesh.Finding) bool { return f.Level == mesh.LevelInfo }); len(all) > 0 && status.TypeOf(name.Kind) != "" {
-				now[name] = all
+	queue.Run(ctx, func() {
+		var analyzed *world.Snapshot
+		var found findings
+		for backoff.Sleep(ctx, analyzeEvery) {
+			covers, s := time.Now().Add(-publishedWithin), w.snapshot()
+			if !s.Ready {
+				continue
+			}
+			if s != analyzed {
+				analyzed, found = s, reportable(w.analyze(s))
+			}
+			w.last.Store(&analysis{found, covers})
+			for _, name := range slices.AppendSeq(w.objects.marked(), maps.Keys(found)) {
+				if _, due := w.wanted(name, w.objects.object(name)); due {
+					queue.Recheck(name)
+				}
 			}
 		}
-		w.found.Store(&now)
-		for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(last)), maps.Keys(now)) {
-			if !reflect.DeepEqual(now[name], last[name]) {
-				due = append(due, name)
-			}
-		}
-		for _, name := range due {
-			queue.Add(name)
-		}
-		analyzed, last, due = s, now, nil
-	}
+	})
 	return nil
 }
 
-// write updates the status of each queued object, and retries those that fail.
-func (w *statusWriter) write(ctx context.Context, queue workqueue.TypedDelayingInterface[mesh.ObjectName]) {
-	logged := ""
-	for limit := rate.NewLimiter(writesPerSecond, 1); ; {
-		name, shutDown := queue.Get()
-		if shutDown || limit.Wait(ctx) != nil {
-			return
+// reportable returns the warnings and errors.
+func reportable(all findings) findings {
+	out := findings{}
+	for name, found := range all {
+		found = slices.DeleteFunc(slices.Clone(found), func(f mesh.Finding) bool { return f.Level == mesh.LevelInfo })
+		if len(found) > 0 {
+			out[name] = found
 		}
-		limited, cancel := context.WithTimeout(ctx, analyzeEvery)
-		if err := w.api.Mark(limited, name, status.Of(name.Kind, (*w.found.Load())[name])); err != nil && ctx.Err() == nil {
-			queue.AddAfter(name, analyzeEvery)
-			if err.Error() != logged {
-				logged = err.Error()
-				w.log.Warn("cannot update the status of an object", "object", name.String(), "err", err)
-			}
-		}
-		cancel()
-		queue.Done(name)
 	}
+	return out
+}
+
+// wanted returns an object's condition, and whether it has to be written. A generation waits for an analysis that covers it.
+func (w *statusWriter) wanted(name mesh.ObjectName, object stored) (want mesh.Condition, due bool) {
+	last := w.last.Load()
+	if object.since.IsZero() || object.since.After(last.covers) || object.condition.Type == "" && len(last.found[name]) == 0 {
+		return want, false
+	}
+	want = status.Of(name.Kind, last.found[name])
+	if object.sent.Type != "" {
+		return want, want != object.sent
+	}
+	return want, want != object.condition || !object.current
+}
+
+func (w *statusWriter) sync(ctx context.Context, name mesh.ObjectName) error {
+	object := w.objects.object(name)
+	want, due := w.wanted(name, object)
+	if !due {
+		return nil
+	}
+	if err := w.api.Mark(ctx, name, want); err != nil {
+		return err
+	}
+	w.objects.noteSent(name, object.version, want)
+	return nil
 }
 
 // rejectedFirst is a workqueue.Queue in the order of status.Order, so that a backlog of warnings does not delay a rejection.
 type rejectedFirst struct {
-	found  *atomic.Pointer[findings]
+	last   *atomic.Pointer[analysis]
 	added  map[mesh.ObjectName]int // when each was added, as a count
 	count  int
-	sorted []mesh.ObjectName // nil after a change of added
+	sorted []mesh.ObjectName // nil after a change of added or of the findings
 }
 
-func (q *rejectedFirst) Len() int                   { return len(q.added) }
-func (q *rejectedFirst) Touch(name mesh.ObjectName) { q.Push(name) }
+func (q *rejectedFirst) Len() int              { return len(q.added) }
+func (q *rejectedFirst) Touch(mesh.ObjectName) { q.sorted = nil }
 
 func (q *rejectedFirst) Push(name mesh.ObjectName) {
 	if q.added == nil {
@@ -130,7 +134,7 @@ func (q *rejectedFirst) Push(name mesh.ObjectName) {
 
 func (q *rejectedFirst) Pop() (name mesh.ObjectName) {
 	if q.sorted == nil {
-		q.sorted = status.Order(q.added, *q.found.Load())
+		q.sorted = status.Order(q.added, q.last.Load().found)
 	}
 	name, q.sorted = q.sorted[0], q.sorted[1:]
 	delete(q.added, name)

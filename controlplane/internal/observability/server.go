@@ -29,6 +29,8 @@ type ServerConfig struct {
 	Listen func(context.Context) (net.Listener, error)
 	// Expose is platform.Settings.ExposeMetrics.
 	Expose func(prometheus.Gatherer)
+	// Collectors is platform.Settings.Collectors.
+	Collectors []prometheus.Collector
 	// ObserveListen is a host:port for remote clients with certificates; empty: none.
 	ObserveListen string
 	// ObserveListener, if set, is served instead of a listener at ObserveListen.
@@ -113,5 +115,8 @@ func (s *Server) note(ctx context.Context, own prometheus.Gatherer) {
 // own are the control plane's own metrics.
 func (s *Server) own() prometheus.Gatherer {
 	page := func() *metric.Facts { return s.config.Cluster.page(s.config.Federation) }
-	return metric.New(s.telemetry.config.Name, page, s.config.Cluster.Proxies.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	counted := []prometheus.Collector{
+		s.config.Cluster.Proxies.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	}
+	return metric.New(s.telemetry.config.Name, page, append(counted, s.config.Collectors...)...)
 }

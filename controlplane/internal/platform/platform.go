@@ -90,6 +90,8 @@ type Settings struct {
 	MetricsAddress string
 	// ExposeMetrics receives the control plane's own metrics, to serve them where the platform's Prometheus scrapes; nil if there is no such place.
 	ExposeMetrics func(prometheus.Gatherer)
+	// Collectors are the platform's part of the control plane's own metrics.
+	Collectors []prometheus.Collector
 	// DefaultNamespaces are those that a new member may export when its join token names none.
 	DefaultNamespaces []string
 	// RootIssuer certifies root CAs through the platform; nil if none is configured.

@@ -46,8 +46,8 @@ func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructur
 	if o == nil || s.GatewayAPI.Own(o.Name) == nil || u.GetDeletionTimestamp() != nil {
 		return nil
 	}
-	if w := c.watches[scope{kind: "Service"}]; w == nil || !w.HasSynced() {
-		c.again = true
+	if w := (*c.watches.Load())[scope{kind: "Service"}]; w == nil || !w.HasSynced() {
+		c.recheck.Store(true)
 		return nil // a new leader must not withdraw the addresses
 	}
 	front := s.Fronts.At(o.Name)
@@ -55,7 +55,7 @@ func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructur
 	usable, rejected := accept(o.Gateway)
 	service, _ := c.cached("Service", u.GetNamespace(), nameFor(u.GetName()))
 	if service == nil && rejected.Reason == "" && time.Since(u.GetCreationTimestamp().Time) < provisioningTime {
-		c.again = true
+		c.recheck.Store(true)
 		return nil
 	}
 
@@ -93,11 +93,20 @@ func awaitService(gateway, service *unstructured.Unstructured, listeners []rule.
 			}
 		}
 	}
-	failed := meta.FindStatusCondition(field[gatewayv1.GatewayStatus](gateway, "status").Conditions, provisioningFailed)
-	if failed != nil && failed.ObservedGeneration == gateway.GetGeneration() {
+	// While a write is merely retried, what exists keeps running.
+	if failed := provisioningFailure(gateway); failed != nil && (failed.Reason != reasonRetrying || pending == waiting) {
 		pending = trouble(gatewayv1.GatewayReasonNoResources, failed.Message)
 	}
 	return addresses, pending
+}
+
+// provisioningFailure returns the provisioner's condition for the current generation of a Gateway, or nil.
+func provisioningFailure(gateway *unstructured.Unstructured) *metav1.Condition {
+	failed := meta.FindStatusCondition(field[gatewayv1.GatewayStatus](gateway, "status").Conditions, provisioningFailed)
+	if failed == nil || failed.ObservedGeneration != gateway.GetGeneration() {
+		return nil
+	}
+	return failed
 }
 
 // addressesOf returns where clients reach a Gateway's Service.
@@ -146,7 +155,7 @@ func (c *Controller) awaitProxies(s *world.Snapshot, gateway *rule.Listen, liste
 	case len(ready) == 0:
 		return trouble(gatewayv1.GatewayReasonPending, "no pod of Deployment "+nameFor(gateway.Object.Name)+" is ready")
 	case !known && slices.ContainsFunc(ready, func(pod mesh.WorkloadName) bool { return !c.Acknowledged(s, pod) }):
-		c.again = true // no event reports an acknowledgement
+		c.recheck.Store(true) // no event reports an acknowledgement
 		return trouble(gatewayv1.GatewayReasonPending, "the pods have not acknowledged the configuration; see isthmus proxy status")
 	}
 	return rule.Problem{}

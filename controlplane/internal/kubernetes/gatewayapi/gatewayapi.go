@@ -6,26 +6,22 @@ package gatewayapi
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
 
 const (
-	// tick is the pause between passes, and so batches changes. A pass is skipped if nothing has changed.
+	// tick is the pause between two looks at all objects, and so batches changes. It is skipped if nothing has changed.
 	tick = 200 * time.Millisecond
-	// discoverEvery is how often missing CRDs are looked for, and retryAfter the pause after a failed request.
-	discoverEvery, retryAfter = 5 * time.Second, 2 * time.Second
-	// maxRouteWrites limits a pass, so that a thousand new routes do not delay a Gateway.
-	maxRouteWrites = 50
-	requestTimeout = 10 * time.Second
 
 	// manager is also the provisioner's field manager, so that it owns the fields that release 0.3.0 applied.
 	manager   = "isthmus-controlplane"
@@ -39,28 +35,37 @@ type Config struct {
 	Snapshot func() *world.Snapshot
 	// Acknowledged reports whether a gateway's Envoy has accepted its configuration for a snapshot.
 	Acknowledged func(*world.Snapshot, mesh.WorkloadName) bool
+	Monitor      *reconcile.Monitor
 	Log          *slog.Logger
 }
 
 // Controller writes the status of the Gateway API's objects.
 type Controller struct {
 	Config
-	*reconciler
-	// written has the resourceVersion from which each status was last written, until the informer has a later one. Run owns it.
-	written map[types.UID]string
+	*caches
 }
 
 // New returns a controller. It starts nothing.
 func New(c Config) *Controller {
-	return &Controller{Config: c, reconciler: newReconciler(c.Client, c.Log)}
+	out := &Controller{Config: c, caches: newCaches(c.Client, c.Log)}
+	out.changed = func(_ string, _, _ *unstructured.Unstructured) { out.recheck.Store(true) }
+	return out
 }
 
-// Run reconciles until ctx ends.
+// Run reconciles until ctx ends. Routes have a queue of their own, so that a thousand new ones do not delay a Gateway.
 func (c *Controller) Run(ctx context.Context) error {
+	defer c.Monitor.Include("provisioner", c.provisioningReport)()
+	gateways := reconcile.New(reconcile.Config{Name: "gateway-status", Sync: c.sync, Monitor: c.Monitor, Log: c.Log})
+	routes := reconcile.New(reconcile.Config{Name: "route-status", Sync: c.sync, Monitor: c.Monitor, Log: c.Log})
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { gateways.Run(ctx, nil) })
+	running.Go(func() { routes.Run(ctx, nil) })
 	seen := &world.Snapshot{}
-	c.run(ctx, c.discover, func(ctx context.Context) {
-		if s := c.Snapshot(); s != nil && s.Ready && c.beginPass(!sameInputs(seen, s)) {
-			c.pass(ctx, s)
+	c.follow(ctx, apiSources(config.RouteKinds()...), []source{sourceOf(scope{kind: "Service"}, services, managedSelector)}, func() {
+		if s := c.Snapshot(); s != nil && s.Ready && (c.recheck.Swap(false) || !sameInputs(seen, s)) {
+			c.queueStale(s, gateways, classKind, config.KindAPIGateway)
+			c.queueStale(s, routes, config.RouteKinds()...)
 			seen = s
 		}
 	})
@@ -72,42 +77,53 @@ func sameInputs(a, b *world.Snapshot) bool {
 		a.Secrets.Same(b.Secrets) && a.Gateways.Same(b.Gateways)
 }
 
-// discover starts watching the kinds whose CRDs have appeared.
-func (c *Controller) discover(ctx context.Context) {
-	if c.watchGateways(ctx, config.RouteKinds()...) {
-		c.watch(ctx, scope{kind: "Service"}, services, managedSelector)
-	}
-}
-
-// pass brings every object up to date with a snapshot. It writes only what differs.
-func (c *Controller) pass(ctx context.Context, s *world.Snapshot) {
-	pending := c.written
-	c.written = map[types.UID]string{}
-	each := func(kind string, limit int, status func(*unstructured.Unstructured) any) {
-		all, _ := c.list(kind)
-		for _, u := range all {
-			if version, ok := pending[u.GetUID()]; ok && version == u.GetResourceVersion() {
-				c.written[u.GetUID()] = version
-			} else if limit == 0 {
-				c.again = true
-			} else if next := status(u); next != nil {
-				if c.writeStatus(ctx, kind, u, next) {
-					c.written[u.GetUID()], c.again = u.GetResourceVersion(), true
-				}
-				limit--
+// queueStale queues the objects whose status differs from what a snapshot implies.
+func (c *Controller) queueStale(s *world.Snapshot, queue *reconcile.Queue, kinds ...string) {
+	for _, kind := range kinds {
+		for _, u := range c.list(kind) {
+			if !c.isOutdated(u) && c.status(s, kind, u) != nil {
+				queue.Recheck(keyOf(kind, u))
 			}
 		}
 	}
-	each(classKind, -1, func(u *unstructured.Unstructured) any { return classStatus(u) })
-	each(config.KindAPIGateway, -1, func(u *unstructured.Unstructured) any { return c.gatewayStatus(s, u) })
-	for _, kind := range config.RouteKinds() {
-		each(kind, maxRouteWrites, func(u *unstructured.Unstructured) any {
-			if o := compiled(s, kind, u); o != nil {
-				return routeStatus(s, o, u)
-			}
-			return nil
-		})
+}
+
+// sync writes the status of one object, if it still differs.
+func (c *Controller) sync(ctx context.Context, key reconcile.Key) error {
+	u, _ := c.cached(key.Kind, key.Namespace, key.Name)
+	s := c.Snapshot()
+	if u == nil || s == nil {
+		return nil
 	}
+	if next := c.status(s, key.Kind, u); next != nil {
+		return c.writeStatus(ctx, key.Kind, u, next)
+	}
+	return nil
+}
+
+// status returns the status to write for an object, or nil.
+func (c *Controller) status(s *world.Snapshot, kind string, u *unstructured.Unstructured) any {
+	switch kind {
+	case classKind:
+		return classStatus(u)
+	case config.KindAPIGateway:
+		return c.gatewayStatus(s, u)
+	}
+	if o := compiled(s, kind, u); o != nil {
+		return routeStatus(s, o, u)
+	}
+	return nil
+}
+
+// provisioningReport lists the Gateways that have the provisioner's condition. The provisioner itself opens no port.
+func (c *Controller) provisioningReport() (out reconcile.Report) {
+	for _, u := range c.list(config.KindAPIGateway) {
+		if failed := provisioningFailure(u); failed != nil {
+			key := keyOf(config.KindAPIGateway, u)
+			out.Failures = append(out.Failures, reconcile.Failure{Key: key, Message: failed.Message, Since: failed.LastTransitionTime.Time})
+		}
+	}
+	return out
 }
 
 // compiled returns an object as a snapshot has it, or nil if the snapshot has another generation.

@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
 	"isthmus.dev/isthmus/mesh"
@@ -23,28 +24,38 @@ type application struct {
 }
 
 var (
-	errTaken    = errors.New("it exists and does not belong to this Gateway; delete it, or rename the Gateway")
-	errUnlisted = errors.New("the provisioner cannot list this kind; check the ClusterRole isthmus-gateways")
+	errTaken     = errors.New("it exists and does not belong to this Gateway; delete it, or rename the Gateway")
+	errUnlisted  = errors.New("the provisioner cannot list this kind; check the ClusterRole isthmus-gateways")
+	errUnmanaged = errors.New("is not in the Helm value gatewayAPI.namespaces; add it, or move the Gateway")
 )
 
-// applyAll applies one object of each kind. It returns the first rejection, and has other errors retried.
+// applyAll applies one object of each kind. It stops at a rejection, and continues after other errors.
 func (c *Provisioner) applyAll(ctx context.Context, kinds []managedKind, desired map[string]object, owner *unstructured.Unstructured) error {
+	var failure error
 	for _, p := range kinds {
 		want := &unstructured.Unstructured{Object: desired[p.kind]}
 		if err := c.apply(ctx, p.kind, want, owner); err != nil {
-			err = fmt.Errorf("apply %s %s/%s: %w", p.kind, want.GetNamespace(), want.GetName(), err)
+			failure = worse(failure, fmt.Errorf("apply %s %s/%s: %w", p.kind, want.GetNamespace(), want.GetName(), err))
 			if !transient(err) {
-				return err
+				break
 			}
-			c.fail(err) // what exists keeps running, so the status does not change
 		}
 	}
-	return nil
+	return failure
 }
 
 // transient reports whether a request failed without the API server or the controller rejecting it.
 func transient(err error) bool {
-	return !errors.Is(err, errTaken) && !errors.Is(err, errUnlisted) && !apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err)
+	return !errors.Is(err, errTaken) && !errors.Is(err, errUnlisted) && !errors.Is(err, errUnmanaged) &&
+		!apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err)
+}
+
+// worse returns the first rejection, or else the first error.
+func worse(first, second error) error {
+	if first == nil || second != nil && transient(first) && !transient(second) {
+		return second
+	}
+	return first
 }
 
 // apply creates or updates one object, unless it is unchanged since the last call.
@@ -54,13 +65,11 @@ func (c *Provisioner) apply(ctx context.Context, kind string, want, owner *unstr
 		return errUnlisted
 	}
 	sum := digest(want.Object)
-	if cached != nil {
-		if last := c.applied[cached.GetUID()]; last.digest == sum && slices.Contains(last.versions[:], cached.GetResourceVersion()) {
+	if found, ok := c.applied.Load(keyOf(kind, want)); ok && cached != nil {
+		if last := found.(application); last.digest == sum && slices.Contains(last.versions[:], cached.GetResourceVersion()) {
 			return nil
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	api := c.client.Resource(w.resource).Namespace(want.GetNamespace())
 	before, err := api.Get(ctx, want.GetName(), metav1.GetOptions{})
 	switch {
@@ -81,55 +90,31 @@ func (c *Provisioner) apply(ctx context.Context, kind string, want, owner *unstr
 	if err != nil {
 		return err
 	}
-	c.applied[after.GetUID()] = application{sum, [2]string{before.GetResourceVersion(), after.GetResourceVersion()}}
+	c.applied.Store(keyOf(kind, want), application{sum, [2]string{before.GetResourceVersion(), after.GetResourceVersion()}})
 	return nil
 }
 
-// removeUnless deletes the objects of a kind that are not to be kept.
-func (c *Provisioner) removeUnless(ctx context.Context, kind managedKind, keep func(*unstructured.Unstructured) bool) {
-	all, _ := c.list(kind.kind)
-	for _, u := range all {
-		if keep(u) || u.GetDeletionTimestamp() != nil {
-			continue
-		}
-		deleting, cancel := context.WithTimeout(ctx, requestTimeout)
-		only := metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: new(u.GetUID())}}
-		err := c.client.Resource(kind.resource).Namespace(u.GetNamespace()).Delete(deleting, u.GetName(), only)
-		cancel()
-		if err != nil && !apierrors.IsNotFound(err) {
-			c.fail(fmt.Errorf("delete %s %s/%s: %w", kind.kind, u.GetNamespace(), u.GetName(), err))
-		}
+// remove deletes an object, unless another one has taken its name.
+func (c *Provisioner) remove(ctx context.Context, resource schema.GroupVersionResource, u *unstructured.Unstructured) error {
+	if u.GetDeletionTimestamp() != nil {
+		return nil
 	}
+	err := c.client.Resource(resource).Namespace(u.GetNamespace()).Delete(ctx, u.GetName(), *metav1.NewPreconditionDeleteOptions(string(u.GetUID())))
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("delete %s %s/%s: %w", u.GetKind(), u.GetNamespace(), u.GetName(), err)
+	}
+	return nil
 }
 
-// forgetDeleted drops the record of the objects that no longer exist.
-func (c *Provisioner) forgetDeleted() {
-	applied := map[types.UID]application{}
-	for _, p := range slices.Concat(provisioned, secretAccess) {
-		all, _ := c.list(p.kind)
-		for _, u := range all {
-			applied[u.GetUID()] = c.applied[u.GetUID()]
-		}
-	}
-	c.applied = applied
-}
-
-// ensureClass creates the default GatewayClass. Helm cannot, because the CRD may appear after the installation.
-func (c *Provisioner) ensureClass(ctx context.Context) {
-	if _, ok := c.list(classKind); !ok {
-		return
-	}
-	w := c.watches[scope{kind: classKind}]
-	if _, exists, _ := w.GetStore().GetByKey(mesh.DefaultGatewayClass); exists {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+// createClass creates the default GatewayClass. Helm cannot, because the CRD may appear after the installation.
+func (c *Provisioner) createClass(ctx context.Context, resource schema.GroupVersionResource) error {
 	class := &unstructured.Unstructured{Object: object{
-		"apiVersion": w.resource.GroupVersion().String(), "kind": classKind, "metadata": object{"name": mesh.DefaultGatewayClass},
+		"apiVersion": resource.GroupVersion().String(), "kind": classKind, "metadata": object{"name": mesh.DefaultGatewayClass},
 		"spec": object{"controllerName": mesh.GatewayController, "description": "Ingress gateways of the Isthmus service mesh"},
 	}}
-	if _, err := c.client.Resource(w.resource).Create(ctx, class, metav1.CreateOptions{FieldManager: manager}); err != nil && !apierrors.IsAlreadyExists(err) {
-		c.fail(fmt.Errorf("create GatewayClass %s: %w", mesh.DefaultGatewayClass, err))
+	_, err := c.client.Resource(resource).Create(ctx, class, metav1.CreateOptions{FieldManager: manager})
+	if err != nil && !apierrors.IsAlreadyExists(err) {
+		return fmt.Errorf("create GatewayClass %s: %w", mesh.DefaultGatewayClass, err)
 	}
+	return nil
 }

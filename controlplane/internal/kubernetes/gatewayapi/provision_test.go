@@ -19,7 +19,7 @@ func TestInitialReplicaCountIsRetriedAndSetOnce(t *testing.T) {
 	gateway, _ := stored(t, config.KindAPIGateway, webGateway)
 	client := fake.NewSimpleDynamicClient(runtime.NewScheme())
 	c := NewProvisioner(client, ProvisionerConfig{Replicas: 2}, nil)
-	c.watches[scope{kind: "Deployment"}] = &watched{schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, cache.NewSharedInformer(nil, gateway, 0)}
+	(*c.watches.Load())[scope{kind: "Deployment"}] = &watched{schema.GroupVersionResource{Group: "apps", Version: "v1", Resource: "deployments"}, cache.NewSharedInformer(nil, gateway, 0)}
 	want := &unstructured.Unstructured{Object: Template{}.objects(gateway, nil)["Deployment"]}
 
 	var live *unstructured.Unstructured

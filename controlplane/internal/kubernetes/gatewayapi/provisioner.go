@@ -1,21 +1,27 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -24,6 +30,10 @@ import (
 const (
 	// provisioningFailed is the provisioner's condition on a Gateway. It exists only while it is true.
 	provisioningFailed = "isthmus.dev/ProvisioningFailed"
+	// reasonRetrying is its reason for a write that failed without being rejected.
+	reasonRetrying = "Retrying"
+	// applyTimeout limits the writes of a Gateway's objects, and leaves reportTimeout to write that condition.
+	applyTimeout, reportTimeout = 15 * time.Second, 5 * time.Second
 	// injectorPods selects the pods that serve the injection webhook.
 	injectorPods = "app.kubernetes.io/name=isthmus,app.kubernetes.io/component in (controlplane,webhook)"
 )
@@ -42,36 +52,41 @@ type ProvisionerConfig struct {
 // Provisioner creates the GatewayClass and the objects of each Gateway. It decides from the specs of Gateways, classes and
 // grants, none of which the control plane may write, so a compromised control plane cannot direct it.
 type Provisioner struct {
-	*reconciler
+	*caches
 	config ProvisionerConfig
-
-	// The rest is owned by Run.
-	applied map[types.UID]application
-	// bindings caches the provisioner's role bindings by namespace, for one pass.
-	bindings map[string]*unstructured.Unstructured
+	queue  *reconcile.Queue
+	// applied has the last application by the key of a provisioned object.
+	applied sync.Map
 }
 
 // NewProvisioner returns a provisioner. It starts nothing.
 func NewProvisioner(client dynamic.Interface, c ProvisionerConfig, log *slog.Logger) *Provisioner {
-	return &Provisioner{reconciler: newReconciler(client, log), config: c, applied: map[types.UID]application{}}
+	out := &Provisioner{caches: newCaches(client, log), config: c}
+	out.changed = out.queueChange
+	return out
 }
 
 // Run provisions until ctx ends.
 func (c *Provisioner) Run(ctx context.Context) error {
-	c.run(ctx, c.discover, func(ctx context.Context) {
-		if c.beginPass(false) && c.synced() {
-			c.pass(ctx)
-		}
+	c.queue = reconcile.New(reconcile.Config{Name: "provisioner", Sync: c.sync, Timeout: applyTimeout + reportTimeout, Log: c.log})
+	c.queue.Run(ctx, func() {
+		c.follow(ctx, apiSources(config.KindReferenceGrant), c.sources(), func() {
+			if c.synced() && c.recheck.Swap(false) {
+				c.queue.Recheck(reconcile.Key{Kind: classKind, Name: mesh.DefaultGatewayClass})
+				for _, kind := range []string{"RoleBinding", "Role", config.KindAPIGateway} {
+					for _, u := range c.list(kind) {
+						c.queue.Recheck(keyOf(kind, u))
+					}
+				}
+			}
+		})
 	})
 	return nil
 }
 
-// discover starts the watches once the cluster has the Gateway API's CRDs.
-func (c *Provisioner) discover(ctx context.Context) {
-	if !c.watchGateways(ctx, config.KindReferenceGrant) {
-		return
-	}
-	c.watch(ctx, scope{"Pod", mesh.SystemNamespace}, corev1.SchemeGroupVersion.WithResource("pods"), injectorPods)
+// sources returns what the provisioner watches outside the Gateway API.
+func (c *Provisioner) sources() []source {
+	out := []source{sourceOf(scope{"Pod", mesh.SystemNamespace}, corev1.SchemeGroupVersion.WithResource("pods"), injectorPods)}
 	kinds, namespaces := provisioned, c.config.Namespaces
 	if c.config.ShareSecrets {
 		kinds = slices.Concat(provisioned, secretAccess)
@@ -81,67 +96,141 @@ func (c *Provisioner) discover(ctx context.Context) {
 	}
 	for _, namespace := range namespaces {
 		for _, p := range kinds {
-			c.watch(ctx, scope{p.kind, namespace}, p.resource, managedSelector)
+			out = append(out, sourceOf(scope{p.kind, namespace}, p.resource, managedSelector))
 		}
 	}
+	return out
 }
 
 func (c *Provisioner) manages(namespace string) bool {
 	return len(c.config.Namespaces) == 0 || slices.Contains(c.config.Namespaces, namespace)
 }
 
-// pass brings the objects of every Gateway up to date. It writes only what differs.
-func (c *Provisioner) pass(ctx context.Context) {
-	c.ensureClass(ctx)
-	c.forgetDeleted()
-	c.bindings = map[string]*unstructured.Unstructured{}
-	gateways, _ := c.list(config.KindAPIGateway)
-	s, err := c.link(gateways)
-	if err != nil {
-		c.fail(err)
-		return
+// queueChange queues the keys that an event concerns. Only an edit of a Gateway cuts its backoff short: the provisioner's own
+// writes cause events too.
+func (c *Provisioner) queueChange(kind string, old, now *unstructured.Unstructured) {
+	u := cmp.Or(now, old)
+	if now == nil {
+		c.applied.Delete(keyOf(kind, u))
 	}
-	image := c.injectedImage()
-	foreign, roles := map[types.UID]bool{}, map[types.NamespacedName]bool{}
-	for _, u := range gateways {
-		name := mesh.ObjectName{Kind: config.KindAPIGateway, Namespace: u.GetNamespace(), Name: u.GetName()}
-		var failure error
-		if invalid(s, name, accepted).Reason != "" {
-			// The control plane serves the last valid version, so the objects stay as they are.
-			roles[types.NamespacedName{Name: roleFor(u)}] = true
-		} else if g := s.GatewayAPI.Own(name); g == nil {
-			// A class that is missing for a moment, as during a reinstallation, must not release the load balancer.
-			class := field[gatewayv1.GatewaySpec](u, "spec").GatewayClassName
-			controller := s.GatewayAPI.Classes.At(string(class))
-			foreign[u.GetUID()] = controller != nil && *controller != mesh.GatewayController
-		} else if listeners, rejected := accept(g); rejected.Reason == "" {
-			secrets := c.secretsOf(s.GatewayAPI.Listen(name))
-			for namespace := range secrets {
-				roles[types.NamespacedName{Namespace: namespace, Name: roleFor(u)}] = true
-			}
-			failure = c.provision(ctx, u, listeners, secrets, image)
+	switch kind {
+	case classKind, config.KindReferenceGrant, "Pod":
+		c.recheck.Store(true)
+	case config.KindAPIGateway:
+		if old != nil && now != nil && !edited(old, now) {
+			c.queue.Recheck(keyOf(kind, u))
+			return
 		}
-		c.report(ctx, u, failure)
+		c.queue.Add(keyOf(kind, u))
+		for _, access := range secretAccess {
+			for _, role := range c.list(access.kind) {
+				if role.GetName() == roleFor(u) {
+					c.queue.Recheck(keyOf(access.kind, role))
+				}
+			}
+		}
+	case "Role", "RoleBinding":
+		c.queue.Recheck(keyOf(kind, u))
+		if gateway := c.gatewayOfRole(u.GetName()); gateway != nil {
+			c.queue.Recheck(keyOf(config.KindAPIGateway, gateway))
+		}
+	default:
+		// The label survives the removal of the owner reference.
+		c.queue.Recheck(reconcile.Key{Kind: config.KindAPIGateway, Namespace: u.GetNamespace(), Name: u.GetLabels()[mesh.LabelGatewayName]})
 	}
-	for _, kind := range provisioned { // Kubernetes' garbage collector deletes those of deleted Gateways
-		c.removeUnless(ctx, kind, func(u *unstructured.Unstructured) bool {
-			owner := metav1.GetControllerOf(u)
-			return owner == nil || !foreign[owner.UID]
-		})
-	}
-	c.withdrawSecrets(ctx, roles)
 }
 
-// link compiles Gateways with the cached classes and grants, as the control plane does.
-func (c *Provisioner) link(gateways []*unstructured.Unstructured) (*world.Snapshot, error) {
+// edited reports whether a Gateway has changed in more than its status.
+func edited(old, now *unstructured.Unstructured) bool {
+	return old.GetUID() != now.GetUID() || old.GetGeneration() != now.GetGeneration() ||
+		!maps.Equal(old.GetLabels(), now.GetLabels()) || !maps.Equal(old.GetAnnotations(), now.GetAnnotations())
+}
+
+// sync brings the class, a Gateway or a Role up to date. Roles have keys of their own, so that a Gateway whose writes hang does
+// not delay the withdrawal of a Secret.
+func (c *Provisioner) sync(ctx context.Context, key reconcile.Key) error {
+	if !c.synced() {
+		c.recheck.Store(true)
+		return nil
+	}
+	u, w := c.cached(key.Kind, key.Namespace, key.Name)
+	switch {
+	case key.Kind == classKind && u == nil && w != nil:
+		return c.createClass(ctx, w.resource)
+	case key.Kind == classKind || u == nil: // Kubernetes' garbage collector deletes the objects of deleted Gateways
+		return nil
+	case key.Kind != config.KindAPIGateway:
+		return c.withdrawSecrets(ctx, w.resource, u)
+	}
+	applying, cancel := context.WithTimeout(ctx, applyTimeout)
+	defer cancel()
+	failure := c.syncGateway(applying, u)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return errors.Join(failure, c.report(ctx, u, failure))
+}
+
+// plan is what a Gateway's spec, its class and the grants ask for.
+type plan struct {
+	// frozen is set for an invalid Gateway. The control plane serves its last valid version, so its objects stay as they are.
+	frozen bool
+	// foreign is set if its class has another controller.
+	foreign bool
+	// listeners is empty unless it is accepted. secrets are the names to share, by namespace.
+	listeners []rule.Listener
+	secrets   map[string][]string
+}
+
+func (c *Provisioner) planFor(gateway *unstructured.Unstructured) (plan, error) {
+	s, err := c.link(gateway)
+	if err != nil {
+		return plan{}, err
+	}
+	name := keyOf(config.KindAPIGateway, gateway)
+	if invalid(s, name, accepted).Reason != "" {
+		return plan{frozen: true}, nil
+	}
+	g := s.GatewayAPI.Own(name)
+	if g == nil {
+		// A class that is missing for a moment, as during a reinstallation, must not release the load balancer.
+		controller := s.GatewayAPI.Classes.At(string(field[gatewayv1.GatewaySpec](gateway, "spec").GatewayClassName))
+		return plan{foreign: controller != nil && *controller != mesh.GatewayController}, nil
+	}
+	if listeners, rejected := accept(g); rejected.Reason == "" {
+		return plan{listeners: listeners, secrets: c.secretsOf(s.GatewayAPI.Listen(name))}, nil
+	}
+	return plan{}, nil
+}
+
+// syncGateway brings the objects of one Gateway up to date. It writes only what differs.
+func (c *Provisioner) syncGateway(ctx context.Context, gateway *unstructured.Unstructured) error {
+	p, err := c.planFor(gateway)
+	if len(p.listeners) > 0 {
+		return c.provision(ctx, gateway, p)
+	}
+	if p.foreign {
+		for _, kind := range provisioned {
+			if u, _ := c.cached(kind.kind, gateway.GetNamespace(), nameFor(gateway.GetName())); u != nil && metav1.IsControlledBy(u, gateway) {
+				err = errors.Join(err, c.remove(ctx, kind.resource, u))
+			}
+		}
+	}
+	return err
+}
+
+// link compiles a Gateway with the cached classes and the grants for its Secrets, as the control plane does.
+func (c *Provisioner) link(gateway *unstructured.Unstructured) (*world.Snapshot, error) {
 	var updates []mesh.Update
-	classes, _ := c.list(classKind)
-	for _, u := range classes {
+	for _, u := range c.list(classKind) {
 		controller := field[gatewayv1.GatewayClassSpec](u, "spec").ControllerName
 		updates = append(updates, mesh.SetGatewayClass{Name: u.GetName(), Controller: string(controller)})
 	}
-	grants, _ := c.list(config.KindReferenceGrant)
-	byKind := map[string][]*unstructured.Unstructured{config.KindAPIGateway: gateways, config.KindReferenceGrant: grants}
+	referenced := secretNamespaces(gateway)
+	grants := slices.DeleteFunc(c.list(config.KindReferenceGrant), func(u *unstructured.Unstructured) bool {
+		return !referenced[u.GetNamespace()]
+	})
+	byKind := map[string][]*unstructured.Unstructured{config.KindAPIGateway: {gateway}, config.KindReferenceGrant: grants}
 	for kind, all := range byKind {
 		for _, u := range all {
 			u = u.DeepCopy()
@@ -159,33 +248,28 @@ func (c *Provisioner) link(gateways []*unstructured.Unstructured) (*world.Snapsh
 }
 
 // provision applies the objects of an accepted Gateway, and returns why it may not.
-func (c *Provisioner) provision(
-	ctx context.Context, gateway *unstructured.Unstructured, listeners []rule.Listener, secrets map[string][]string, image string,
-) error {
+func (c *Provisioner) provision(ctx context.Context, gateway *unstructured.Unstructured, p plan) error {
 	if gateway.GetDeletionTimestamp() != nil {
 		return nil
 	}
 	if !c.manages(gateway.GetNamespace()) {
-		return fmt.Errorf("namespace %s is not in the Helm value gatewayAPI.namespaces; add it, or move the Gateway", gateway.GetNamespace())
+		return fmt.Errorf("namespace %s %w", gateway.GetNamespace(), errUnmanaged)
 	}
+	image := c.injectedImage()
 	if live, _ := c.cached("Deployment", gateway.GetNamespace(), nameFor(gateway.GetName())); live != nil && image == "" {
 		image, _, _ = unstructured.NestedString(live.Object, "spec", "template", "metadata", "annotations", annotationImage)
 	}
-	unshared := c.shareSecrets(ctx, gateway, secrets)
+	unshared := c.shareSecrets(ctx, gateway, p.secrets)
 	service, _ := c.cached("Service", gateway.GetNamespace(), nameFor(gateway.GetName()))
 	template := Template{Image: image, Balancer: c.config.Balancer.forService(service)}
-	if err := c.applyAll(ctx, provisioned, template.objects(gateway, listeners), gateway); err != nil {
-		return err
-	}
-	return unshared
+	return worse(c.applyAll(ctx, provisioned, template.objects(gateway, p.listeners), gateway), unshared)
 }
 
 // injectedImage returns the proxy image that new pods get, or "" while the injectors disagree. Gateways that rolled
 // during an upgrade of the control plane could get the old image again.
 func (c *Provisioner) injectedImage() string {
 	var images []string
-	pods, _ := c.list("Pod")
-	for _, pod := range pods {
+	for _, pod := range c.list("Pod") {
 		if field[corev1.PodStatus](pod, "status").Phase != corev1.PodRunning {
 			continue
 		}
@@ -205,17 +289,25 @@ func (c *Provisioner) injectedImage() string {
 	return images[0]
 }
 
-// report sets or removes the provisioner's condition. A rejection is retried without slowing down the other Gateways.
-func (c *Provisioner) report(ctx context.Context, gateway *unstructured.Unstructured, failure error) {
-	status := field[gatewayv1.GatewayStatus](gateway, "status")
+// report sets or removes the provisioner's condition.
+func (c *Provisioner) report(ctx context.Context, gateway *unstructured.Unstructured, failure error) error {
+	// The writes may have taken seconds, in which the control plane has changed the status.
+	latest, _ := c.cached(config.KindAPIGateway, gateway.GetNamespace(), gateway.GetName())
+	if latest == nil || edited(gateway, latest) || apierrors.IsConflict(failure) {
+		return nil
+	}
+	status := field[gatewayv1.GatewayStatus](latest, "status")
 	if failure == nil {
 		meta.RemoveStatusCondition(&status.Conditions, provisioningFailed)
 	} else {
-		c.retry = true
-		own := conditions{&status.Conditions, gateway.GetGeneration()}
-		own.set(provisioningFailed, true, string(gatewayv1.GatewayReasonNoResources), fmt.Sprintf("%.1000s", failure))
+		reason := string(gatewayv1.GatewayReasonNoResources)
+		if transient(failure) {
+			reason = reasonRetrying
+		}
+		conditions{&status.Conditions, latest.GetGeneration()}.set(provisioningFailed, true, reason, fmt.Sprintf("%.1000s", failure))
 	}
-	if ifChanged(gateway, status) != nil {
-		c.writeStatus(ctx, config.KindAPIGateway, gateway, status)
+	if ifChanged(latest, status) == nil {
+		return nil
 	}
+	return c.writeStatus(ctx, config.KindAPIGateway, latest, status)
 }

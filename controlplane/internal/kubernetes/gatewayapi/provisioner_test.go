@@ -16,7 +16,7 @@ type syncedInformer struct{ cache.SharedInformer }
 func (syncedInformer) HasSynced() bool { return true }
 
 // preload fills the cache of a kind.
-func (c *reconciler) preload(t *testing.T, kind string, objects ...*unstructured.Unstructured) {
+func (c *caches) preload(t *testing.T, kind string, objects ...*unstructured.Unstructured) {
 	t.Helper()
 	informer := syncedInformer{cache.NewSharedInformer(nil, &unstructured.Unstructured{}, 0)}
 	for _, u := range objects {
@@ -24,7 +24,7 @@ func (c *reconciler) preload(t *testing.T, kind string, objects ...*unstructured
 			t.Fatal(err)
 		}
 	}
-	c.watches[scope{kind: kind}] = &watched{schema.GroupVersionResource{}, informer}
+	(*c.watches.Load())[scope{kind: kind}] = &watched{schema.GroupVersionResource{}, informer}
 }
 
 func TestOnlyPermittedSecretsAreShared(t *testing.T) {
@@ -40,7 +40,7 @@ func TestOnlyPermittedSecretsAreShared(t *testing.T) {
 	} {
 		c := NewProvisioner(nil, ProvisionerConfig{Namespaces: namespaces, ShareSecrets: true}, nil)
 		c.preload(t, config.KindReferenceGrant, grant)
-		s, err := c.link([]*unstructured.Unstructured{gateway})
+		s, err := c.link(gateway)
 		if err != nil {
 			t.Fatal(err)
 		}

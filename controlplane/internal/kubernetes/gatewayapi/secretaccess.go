@@ -1,7 +1,6 @@
 package gatewayapi
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -12,8 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/types"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -38,6 +38,32 @@ func roleFor(gateway *unstructured.Unstructured) string {
 	return fmt.Sprintf("%s-%x", nameFor(gateway.GetName()), sum[:8])
 }
 
+// gatewayOfRole is the inverse of roleFor. It returns nil if no such Gateway exists.
+func (c *Provisioner) gatewayOfRole(name string) *unstructured.Unstructured {
+	for _, gateway := range c.list(config.KindAPIGateway) {
+		if strings.HasPrefix(name, nameFor(gateway.GetName())) && roleFor(gateway) == name {
+			return gateway
+		}
+	}
+	return nil
+}
+
+// secretNamespaces returns the namespaces that a Gateway's listeners name for their Secrets.
+func secretNamespaces(gateway *unstructured.Unstructured) map[string]bool {
+	out := map[string]bool{}
+	for _, l := range field[gatewayv1.GatewaySpec](gateway, "spec").Listeners {
+		if l.TLS == nil {
+			continue
+		}
+		for _, ref := range l.TLS.CertificateRefs {
+			if ref.Namespace != nil {
+				out[string(*ref.Namespace)] = true
+			}
+		}
+	}
+	return out
+}
+
 // secretsOf returns the Secrets to share for a Gateway's permitted listeners, by namespace. No list is empty, because a Role
 // without names would cover all Secrets.
 func (c *Provisioner) secretsOf(gateway *rule.Listen) map[string][]string {
@@ -59,19 +85,17 @@ func (c *Provisioner) secretsOf(gateway *rule.Listen) map[string][]string {
 	return secrets
 }
 
-// shareSecrets applies a Gateway's Roles and RoleBindings, and returns the first rejection.
+// shareSecrets applies a Gateway's Roles and RoleBindings.
 func (c *Provisioner) shareSecrets(ctx context.Context, gateway *unstructured.Unstructured, secrets map[string][]string) error {
-	var rejection error
+	var failure error
 	for _, namespace := range slices.Sorted(maps.Keys(secrets)) {
 		owner, err := c.binding(ctx, namespace)
-		if err != nil {
-			c.fail(err)
-			continue
+		if err == nil {
+			err = c.applyAll(ctx, secretAccess, roleObjects(namespace, roleFor(gateway), secrets[namespace], owner), owner)
 		}
-		desired := roleObjects(namespace, roleFor(gateway), secrets[namespace], owner)
-		rejection = cmp.Or(rejection, c.applyAll(ctx, secretAccess, desired, owner))
+		failure = worse(failure, err)
 	}
-	return rejection
+	return failure
 }
 
 // binding returns the binding that gives the provisioner its permissions in a namespace. It owns the Roles there, so
@@ -81,16 +105,11 @@ func (c *Provisioner) binding(ctx context.Context, namespace string) (*unstructu
 	if len(c.config.Namespaces) == 0 {
 		resource, namespace = rbac.WithResource("clusterrolebindings"), ""
 	}
-	if c.bindings[namespace] == nil {
-		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-		defer cancel()
-		found, err := c.client.Resource(resource).Namespace(namespace).Get(ctx, provisionerBinding, metav1.GetOptions{})
-		if err != nil {
-			return nil, fmt.Errorf("read the provisioner's role binding: %w", err)
-		}
-		c.bindings[namespace] = found
+	found, err := c.client.Resource(resource).Namespace(namespace).Get(ctx, provisionerBinding, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("read the provisioner's role binding: %w", err)
 	}
-	return c.bindings[namespace], nil
+	return found, nil
 }
 
 func roleObjects(namespace, name string, secrets []string, owner *unstructured.Unstructured) map[string]object {
@@ -112,16 +131,15 @@ func roleObjects(namespace, name string, secrets []string, owner *unstructured.U
 	}
 }
 
-// withdrawSecrets deletes the provisioner's Roles and RoleBindings that are not wanted. A name without a namespace is
-// wanted in all.
-func (c *Provisioner) withdrawSecrets(ctx context.Context, wanted map[types.NamespacedName]bool) {
-	for _, kind := range secretAccess {
-		c.removeUnless(ctx, kind, func(u *unstructured.Unstructured) bool {
-			if owner := metav1.GetControllerOf(u); owner == nil || owner.Name != provisionerBinding {
-				return true
-			}
-			return wanted[types.NamespacedName{Namespace: u.GetNamespace(), Name: u.GetName()}] ||
-				wanted[types.NamespacedName{Name: u.GetName()}]
-		})
+// withdrawSecrets deletes one of the provisioner's Roles or RoleBindings, unless its Gateway needs it.
+func (c *Provisioner) withdrawSecrets(ctx context.Context, resource schema.GroupVersionResource, role *unstructured.Unstructured) error {
+	if owner := metav1.GetControllerOf(role); owner == nil || owner.Name != provisionerBinding {
+		return nil
 	}
+	if gateway := c.gatewayOfRole(role.GetName()); gateway != nil {
+		if p, err := c.planFor(gateway); err != nil || p.frozen || len(p.secrets[role.GetNamespace()]) > 0 {
+			return err
+		}
+	}
+	return c.remove(ctx, resource, role)
 }

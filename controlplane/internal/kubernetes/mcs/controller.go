@@ -20,27 +20,25 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/client-go/util/workqueue"
 	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/limits"
+	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/internal/quota"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
 
 const (
-	// workers is how many imports are written at once.
-	workers = 8
 	// settle delays the reaction to a watch event, so that the caches have caught up with the writes that caused it.
 	settle = 100 * time.Millisecond
-	// retryLimit is the longest pause after a failed write, and discoverEvery that between two looks for the CRDs.
-	retryLimit, discoverEvery = 10 * time.Second, 10 * time.Second
 	// syncTimeout limits the writes for one name.
 	syncTimeout = time.Minute
 )
@@ -49,25 +47,25 @@ const (
 type Config struct {
 	Client dynamic.Interface
 	State  platform.State
-	Ports  *Ports
+	// Namespaces returns those that exist and are not terminating. It is complete when the state is ready.
+	Namespaces func() pmap.Map[string, types.UID]
+	Ports      *Ports
 	// Omitted returns the findings about exports that this cluster's catalogue omits.
 	Omitted func() []mesh.Finding
+	Monitor *reconcile.Monitor
 	Log     *slog.Logger
 }
 
 // Controller keeps the objects of one cluster current. Only the leader runs it.
 type Controller struct {
 	Config
-	queue workqueue.TypedRateLimitingInterface[mesh.ServiceName]
+	queue *reconcile.Queue
 
-	namespaces *resource[corev1.Namespace, *corev1.Namespace]
-	services   *resource[corev1.Service, *corev1.Service]
-	slices     *resource[discoveryv1.EndpointSlice, *discoveryv1.EndpointSlice]
-	imports    *resource[mcsv1.ServiceImport, *mcsv1.ServiceImport]
-	exports    *resource[mcsv1.ServiceExport, *mcsv1.ServiceExport]
+	services *resource[corev1.Service, *corev1.Service]
+	slices   *resource[discoveryv1.EndpointSlice, *discoveryv1.EndpointSlice]
+	imports  *resource[mcsv1.ServiceImport, *mcsv1.ServiceImport]
+	exports  *resource[mcsv1.ServiceExport, *mcsv1.ServiceExport]
 
-	// changedNamespaces are those that were created or deleted; follow reads them.
-	changedNamespaces chan string
 	// omitted has the messages of Config.Omitted by the findings' objects.
 	omitted atomic.Pointer[map[string]string]
 	ips     clusterIPs
@@ -81,7 +79,7 @@ type Controller struct {
 
 // New returns a Controller that has not contacted the API server.
 func New(c Config) *Controller {
-	out := &Controller{Config: c, changedNamespaces: make(chan string, 1024), problems: map[mesh.ServiceName]string{}}
+	out := &Controller{Config: c, problems: map[mesh.ServiceName]string{}}
 	out.omitted.Store(&map[string]string{})
 	out.ips.held = quota.NewTable[mesh.ServiceName](ipPool)
 	return out
@@ -89,100 +87,87 @@ func New(c Config) *Controller {
 
 // Run writes objects until ctx ends. It waits while the CRDs are not installed.
 func (c *Controller) Run(ctx context.Context) error {
-	version, ok := c.servedVersion(ctx)
+	imports, exports, ok := c.awaitCRDs(ctx)
 	if !ok {
 		return nil
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
-	c.queue = workqueue.NewTypedRateLimitingQueue(workqueue.NewTypedItemExponentialFailureRateLimiter[mesh.ServiceName](settle, retryLimit))
-	defer c.queue.ShutDown()
-	var synced []cache.InformerSynced
-	for _, informer := range c.watch(ctx, version) {
+	c.queue = reconcile.New(reconcile.Config{Name: "multicluster", Sync: c.attempt, Timeout: syncTimeout, Monitor: c.Monitor, Log: c.Log})
+	synced := []cache.InformerSynced{func() bool { return c.State.Snapshot().Ready }}
+	for _, informer := range c.watch(imports, exports) {
 		synced = append(synced, informer.HasSynced)
 		running.Go(func() { informer.RunWithContext(ctx) })
 	}
-	if !cache.WaitForCacheSync(ctx.Done(), append(synced, func() bool { return c.State.Snapshot().Ready })...) {
+	if !cache.WaitForCacheSync(ctx.Done(), synced...) {
+		c.queue.Run(ctx, nil) // ctx has ended, so this only releases the queue
 		return nil
 	}
 	c.restoreClusterIPs()
-	for range workers {
-		running.Go(func() {
-			for c.work(ctx) {
-			}
-		})
-	}
-	c.follow(ctx)
+	c.queue.Run(ctx, func() { c.follow(ctx) })
 	return nil
 }
 
-// servedVersion returns the newest version in which the API server has both CRDs; false if ctx ends first.
-func (c *Controller) servedVersion(ctx context.Context) (schema.GroupVersion, bool) {
+// awaitCRDs returns the newest versions in which the API server has the two CRDs; false if ctx ends first.
+func (c *Controller) awaitCRDs(ctx context.Context) (imports, exports schema.GroupVersion, ok bool) {
+	served := func(plural string) (schema.GroupVersion, error) {
+		resource := schema.GroupResource{Group: mcsv1.GroupName, Resource: plural}
+		found, err := reconcile.Served(ctx, c.Client, resource, metav1.NamespaceAll, "v1beta1", "v1alpha1")
+		return found.GroupVersion(), err
+	}
 	for logged := false; ; logged = true {
 		var err error
-		for _, v := range []string{"v1beta1", "v1alpha1"} {
-			version := schema.GroupVersion{Group: mcsv1.GroupName, Version: v}
-			if _, err = c.Client.Resource(version.WithResource(mcsv1.ServiceImportPluralName)).List(ctx, metav1.ListOptions{Limit: 1}); err == nil {
-				_, err = c.Client.Resource(version.WithResource(mcsv1.ServiceExportPluralName)).List(ctx, metav1.ListOptions{Limit: 1})
-			}
-			if err == nil {
-				return version, true
-			} else if !apierrors.IsNotFound(err) {
-				break
-			}
+		if imports, err = served(mcsv1.ServiceImportPluralName); err == nil {
+			exports, err = served(mcsv1.ServiceExportPluralName)
+		}
+		if err == nil {
+			return imports, exports, true
 		}
 		if !logged && ctx.Err() == nil {
 			c.Log.Warn("cannot list ServiceImports and ServiceExports, so none are written yet", "err", err, "hint", "install their CRDs with isthmus install")
 		}
-		if !backoff.Sleep(ctx, discoverEvery) {
-			return schema.GroupVersion{}, false
+		if !backoff.Sleep(ctx, reconcile.DiscoverEvery) {
+			return imports, exports, false
 		}
 	}
 }
 
 // watch creates the caches and returns their informers.
-func (c *Controller) watch(ctx context.Context, version schema.GroupVersion) []cache.SharedIndexInformer {
-	named := func(o metav1.Object, _ bool) {
-		c.queue.AddAfter(mesh.ServiceName{Namespace: o.GetNamespace(), Name: o.GetName()}, settle)
+func (c *Controller) watch(imports, exports schema.GroupVersion) []cache.SharedIndexInformer {
+	named := func(o metav1.Object) {
+		c.queue.AddAfter(keyOf(mesh.ServiceName{Namespace: o.GetNamespace(), Name: o.GetName()}), settle)
 	}
-	labelled := func(o metav1.Object, _ bool) { c.queue.AddAfter(importOf(o), settle) }
-	c.namespaces = newResource[corev1.Namespace](c.Client, corev1.SchemeGroupVersion, "Namespace", "", func(o metav1.Object, initial bool) {
-		if !initial {
-			select {
-			case c.changedNamespaces <- o.GetName():
-			case <-ctx.Done():
-			}
-		}
-	})
+	labelled := func(o metav1.Object) { c.queue.AddAfter(keyOf(importOf(o)), settle) }
 	c.services = newResource[corev1.Service](c.Client, corev1.SchemeGroupVersion, "Service", mesh.LabelImport, labelled)
 	c.slices = newResource[discoveryv1.EndpointSlice](c.Client, discoveryv1.SchemeGroupVersion, "EndpointSlice", mesh.LabelImport, labelled)
-	c.imports = newResource[mcsv1.ServiceImport](c.Client, version, mcsv1.ServiceImportKindName, "", named)
-	c.exports = newResource[mcsv1.ServiceExport](c.Client, version, mcsv1.ServiceExportKindName, "", named)
-	return []cache.SharedIndexInformer{c.namespaces.informer, c.services.informer, c.slices.informer, c.imports.informer, c.exports.informer}
+	c.imports = newResource[mcsv1.ServiceImport](c.Client, imports, mcsv1.ServiceImportKindName, "", named)
+	c.exports = newResource[mcsv1.ServiceExport](c.Client, exports, mcsv1.ServiceExportKindName, "", named)
+	return []cache.SharedIndexInformer{c.services.informer, c.slices.informer, c.imports.informer, c.exports.informer}
 }
 
-// work syncs the next name of the queue. It returns false when the queue is shut down.
-func (c *Controller) work(ctx context.Context) bool {
-	name, shutDown := c.queue.Get()
-	if shutDown || ctx.Err() != nil {
-		return false
+// keyOf returns the key that stands for all objects of a name.
+func keyOf(name mesh.ServiceName) reconcile.Key {
+	return reconcile.Key{Kind: mcsv1.ServiceImportKindName, Namespace: name.Namespace, Name: name.Name}
+}
+
+// attempt syncs one name, and records why its import does not work.
+func (c *Controller) attempt(ctx context.Context, key reconcile.Key) error {
+	name := mesh.ServiceName{Namespace: key.Namespace, Name: key.Name}
+	problem, err := c.sync(ctx, name)
+	switch {
+	case transient(err):
+		return reconcile.ErrPending
+	case err != nil:
+		c.report(name, err.Error())
+		return err
+	case problem != "":
+		if c.report(name, problem) {
+			c.Log.Warn("a ServiceImport is not ready", "service", name.String(), "err", problem)
+		}
+		return reconcile.ErrPending
 	}
-	defer c.queue.Done(name)
-	limited, cancel := context.WithTimeout(ctx, syncTimeout)
-	defer cancel()
-	problem, err := c.sync(limited, name)
-	if err == nil && problem == "" {
-		c.queue.Forget(name)
-	} else {
-		c.queue.AddRateLimited(name)
-	}
-	if transient(err) || ctx.Err() != nil {
-		return true
-	} else if err != nil {
-		problem = err.Error()
-	}
-	c.report(name, problem)
-	return true
+	c.report(name, "")
+	return nil
 }
 
 // transient reports whether an error comes from a cache that is behind, or from a namespace that is being deleted.
@@ -190,16 +175,17 @@ func transient(err error) bool {
 	return apierrors.IsConflict(err) || apierrors.IsNotFound(err) || apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
 }
 
-// report records why an import does not work, or "" if it does.
-func (c *Controller) report(name mesh.ServiceName, problem string) {
+// report records why an import does not work, or "" if it does. It reports whether that has changed.
+func (c *Controller) report(name mesh.ServiceName, problem string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	before := c.problems[name]
 	if problem == "" {
 		delete(c.problems, name)
-	} else if c.problems[name] != problem {
+	} else {
 		c.problems[name] = problem
-		c.Log.Warn("a ServiceImport is not ready", "service", name.String(), "err", problem)
 	}
+	return before != problem
 }
 
 // Checks returns warnings about imports, or nothing.

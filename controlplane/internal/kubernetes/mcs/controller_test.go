@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -24,7 +24,9 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -32,10 +34,11 @@ var web = mesh.ServiceName{Namespace: "shop", Name: "web"}
 
 // leaderLab runs the leaders of cluster east, one after the other, against one fake API server.
 type leaderLab struct {
-	t     *testing.T
-	api   *fake.FakeDynamicClient
-	files memoryFiles
-	state *world.Owner
+	t          *testing.T
+	api        *fake.FakeDynamicClient
+	files      memoryFiles
+	state      *world.Owner
+	namespaces atomic.Pointer[pmap.Map[string, types.UID]]
 	*Controller
 	stop func()
 }
@@ -43,7 +46,7 @@ type leaderLab struct {
 func newLeaderLab(t *testing.T) *leaderLab {
 	mcs := schema.GroupVersion{Group: mcsv1.GroupName, Version: "v1beta1"}
 	l := &leaderLab{t: t, stop: func() {}, api: fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), map[schema.GroupVersionResource]string{
-		{Version: "v1", Resource: "namespaces"}: "NamespaceList", {Version: "v1", Resource: "services"}: "ServiceList",
+		{Version: "v1", Resource: "services"}:                                  "ServiceList",
 		{Group: "discovery.k8s.io", Version: "v1", Resource: "endpointslices"}: "EndpointSliceList", serviceCIDRs: "ServiceCIDRList",
 		mcs.WithResource("serviceimports"): "ServiceImportList", mcs.WithResource("serviceexports"): "ServiceExportList",
 	})}
@@ -57,9 +60,19 @@ func newLeaderLab(t *testing.T) *leaderLab {
 		}
 		return false, nil, nil
 	})
-	l.create(corev1.SchemeGroupVersion.WithKind("Namespace"), mesh.ServiceName{Name: "shop"})
+	l.namespaces.Store(&pmap.Map[string, types.UID]{})
+	l.setNamespace("shop", new(types.UID("1")))
 	t.Cleanup(func() { l.stop() })
 	return l
+}
+
+// setNamespace creates a namespace, or deletes it if uid is nil.
+func (l *leaderLab) setNamespace(name string, uid *types.UID) {
+	next := l.namespaces.Load().With(nil, name)
+	if uid != nil {
+		next = next.With(map[string]*types.UID{name: uid})
+	}
+	l.namespaces.Store(&next)
 }
 
 func (l *leaderLab) must(err error) {
@@ -85,6 +98,7 @@ func (l *leaderLab) lead(updates ...mesh.Update) {
 	l.must(err)
 	l.state = world.New(world.Config{})
 	l.Controller = New(Config{Client: l.api, State: l.state, Ports: ports, Omitted: func() []mesh.Finding { return nil }, Log: slog.New(slog.DiscardHandler)})
+	l.Namespaces = func() pmap.Map[string, types.UID] { return *l.namespaces.Load() }
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	for _, run := range []func(context.Context) error{l.state.Run, l.Controller.Run} {
@@ -107,7 +121,7 @@ func (l *leaderLab) lead(updates ...mesh.Update) {
 // send applies updates and lets the controller finish.
 func (l *leaderLab) send(updates ...mesh.Update) {
 	l.must(l.state.Send(l.t.Context(), updates...))
-	time.Sleep(2 * retryLimit)
+	time.Sleep(2 * reconcile.MaxBackoff)
 	synctest.Wait()
 }
 
@@ -186,6 +200,23 @@ func TestImportOutlastsLeadersAndAMissingCatalogue(t *testing.T) {
 		l.send(mesh.SetObject{Name: export.Name}, mesh.SetRemote{Cluster: "west", Catalogue: &mesh.Catalogue{Cluster: "west"}})
 		if l.expectEndpoints(); l.imports.get(web) != nil || l.services.get(web.Derived()) != nil || l.state.Snapshot().EdgePorts.Len() > 0 {
 			t.Error("the import, its Service or its edge port outlived the last export")
+		}
+	})
+}
+
+func TestImportFollowsItsNamespace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeaderLab(t)
+		l.setNamespace("shop", nil)
+		l.lead(fromWest())
+		l.expectEndpoints()
+		l.setNamespace("shop", new(types.UID("2")))
+		l.send()
+		l.expectEndpoints("west 10.0.0.9:20000 true")
+		l.setNamespace("shop", nil)
+		l.send()
+		if l.state.Snapshot().EdgePorts.Len() > 0 {
+			t.Error("the edge port outlived the namespace")
 		}
 	})
 }

@@ -8,13 +8,15 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
+
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
 
-// pollEvery is how often omitted exports are read, and the allocation of missing edge ports is retried.
+// pollEvery is how often omitted exports and terminating namespaces are read, and the allocation of missing edge ports is retried.
 const pollEvery = time.Second
 
 type nameSet = map[mesh.ServiceName]bool
@@ -23,18 +25,13 @@ type nameSet = map[mesh.ServiceName]bool
 func (c *Controller) follow(ctx context.Context) {
 	seen, changed, poll := &world.Snapshot{}, c.State.Watch(ctx), time.NewTicker(pollEvery)
 	defer poll.Stop()
+	var namespaces pmap.Map[string, types.UID]
 	for logged := ""; ; {
 		due := nameSet{}
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case namespace := <-c.changedNamespaces:
-			for name := range c.known(c.State.Snapshot()) {
-				if name.Namespace == namespace {
-					due[name] = true
-				}
-			}
 		case <-poll.C:
 			c.readOmitted()
 			c.portWarning.Store(new(c.Ports.held.Warning()))
@@ -42,7 +39,7 @@ func (c *Controller) follow(ctx context.Context) {
 		}
 		s := c.State.Snapshot()
 		c.changes(seen, s, due)
-		seen = s
+		seen, namespaces = s, c.namespaceChanges(namespaces, s, due)
 		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]need, bool) { return c.edgePortsOf(s, name) }, time.Now())
 		if err == nil && len(ports) > 0 {
 			err = c.State.Send(ctx, mesh.SetEdgePorts{Ports: ports})
@@ -55,7 +52,7 @@ func (c *Controller) follow(ctx context.Context) {
 			due[name] = true
 		}
 		for name := range due {
-			c.queue.Add(name)
+			c.queue.Add(keyOf(name))
 		}
 	}
 }
@@ -110,9 +107,20 @@ func (c *Controller) edgePortsOf(s *world.Snapshot, name mesh.ServiceName) (port
 	return ports, complete
 }
 
-func (c *Controller) hasNamespace(name string) bool {
-	namespace := c.namespaces.get(mesh.ServiceName{Name: name})
-	return namespace != nil && namespace.DeletionTimestamp == nil
+func (c *Controller) hasNamespace(name string) bool { return c.Namespaces().At(name) != nil }
+
+// namespaceChanges adds the names in the namespaces that were created or deleted since old, and returns the current ones.
+func (c *Controller) namespaceChanges(old pmap.Map[string, types.UID], s *world.Snapshot, due nameSet) pmap.Map[string, types.UID] {
+	now := c.Namespaces()
+	if now.Same(old) {
+		return now
+	}
+	for name := range c.known(s) {
+		if old.At(name.Namespace) != now.At(name.Namespace) {
+			due[name] = true
+		}
+	}
+	return now
 }
 
 // undecided reports whether another member may export a name although the snapshot's import does not list it: its catalogue
@@ -141,7 +149,7 @@ func (c *Controller) readOmitted() {
 	before := *c.omitted.Swap(&now)
 	for _, object := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(now)) {
 		if namespace, name, _ := strings.Cut(strings.TrimPrefix(object, "Service "), "/"); before[object] != now[object] {
-			c.queue.Add(mesh.ServiceName{Namespace: namespace, Name: name})
+			c.queue.Add(keyOf(mesh.ServiceName{Namespace: namespace, Name: name}))
 		}
 	}
 }

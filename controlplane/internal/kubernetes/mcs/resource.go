@@ -12,10 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
 
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -42,38 +42,22 @@ type resource[T any, P object[T]] struct {
 }
 
 // newResource watches the objects that match a label selector, and calls changed for each change.
-func newResource[T any, P object[T]](client dynamic.Interface, version schema.GroupVersion, kind, selector string, changed func(o metav1.Object, initial bool)) *resource[T, P] {
-	r := &resource[T, P]{kind: version.WithKind(kind), api: client.Resource(version.WithResource(strings.ToLower(kind) + "s"))}
-	from := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
-			o.LabelSelector = selector
-			return r.api.List(ctx, o)
+func newResource[T any, P object[T]](
+	client dynamic.Interface, version schema.GroupVersion, kind, selector string, changed func(metav1.Object),
+) *resource[T, P] {
+	served := version.WithResource(strings.ToLower(kind) + "s")
+	r := &resource[T, P]{kind: version.WithKind(kind), api: client.Resource(served)}
+	r.informer = reconcile.NewInformer(client, reconcile.Watch{
+		Resource: served, Selector: selector,
+		Indexers: cache.Indexers{byImport: func(o any) ([]string, error) { return []string{importOf(o.(P)).String()}, nil }},
+		Convert:  func(u *unstructured.Unstructured) (any, error) { return r.typed(u, nil) },
+		Changed: func(old, now metav1.Object) {
+			for _, o := range []metav1.Object{old, now} {
+				if o != nil {
+					changed(o)
+				}
+			}
 		},
-		WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
-			o.LabelSelector = selector
-			return r.api.Watch(ctx, o)
-		},
-	}, client)
-	r.informer = cache.NewSharedIndexInformer(from, &unstructured.Unstructured{}, 0, cache.Indexers{
-		byImport: func(o any) ([]string, error) { return []string{importOf(o.(P)).String()}, nil },
-	})
-	// These two calls fail only after the informer has started.
-	_ = r.informer.SetTransform(func(o any) (any, error) {
-		if u, ok := o.(*unstructured.Unstructured); ok {
-			return r.typed(u, nil)
-		}
-		return o, nil
-	})
-	notify := func(o any, initial bool) {
-		if gone, ok := o.(cache.DeletedFinalStateUnknown); ok {
-			o = gone.Obj
-		}
-		if typed, ok := o.(P); ok {
-			changed(typed, initial)
-		}
-	}
-	_, _ = r.informer.AddEventHandler(cache.ResourceEventHandlerDetailedFuncs{
-		AddFunc: notify, UpdateFunc: func(old, o any) { notify(old, false); notify(o, false) }, DeleteFunc: func(o any) { notify(o, false) },
 	})
 	return r
 }

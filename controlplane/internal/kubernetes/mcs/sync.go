@@ -97,6 +97,9 @@ func (c *Controller) syncImport(ctx context.Context, s *world.Snapshot, name mes
 	if address != nil && len(s.Listed(name.Derived())) > 0 {
 		err = c.removeForeignEndpoints(ctx, name.Derived())
 	}
+	if failure != nil && !foreign {
+		err = failure
+	}
 	return problem, err
 }
 
