@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/unitconf"
 	"isthmus.dev/isthmus/internal/version"
 )
 
@@ -35,7 +36,11 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := command().ExecuteContext(ctx); err != nil {
+	err := unitconf.Check()
+	if err == nil {
+		err = command().ExecuteContext(ctx)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "isthmus-controlplane: error:", err)
 		if fix := hint.Of(err); fix != "" {
 			fmt.Fprintln(os.Stderr, "isthmus-controlplane: hint:", fix)

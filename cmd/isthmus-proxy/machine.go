@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -46,10 +47,11 @@ func (o *options) readConfig(flags *pflag.FlagSet) (err error) {
 	if err != nil {
 		return err
 	}
-	f, err := sidecar.Load(o.config)
+	settings, err := openSettings(o.config, levels.New(os.Stderr, o.level).Logger("agent"))
 	if err != nil {
 		return err
 	}
+	f := settings.File
 	uid, err := capture.ProxyUser()
 	if err != nil {
 		return err
@@ -72,6 +74,20 @@ func (o *options) readConfig(flags *pflag.FlagSet) (err error) {
 	a.Metrics = netip.AddrPortFrom(cmp.Or(f.MetricsAddress, netip.IPv4Unspecified()), ports.Metrics).String()
 	a.Captured = func() error { return capture.Probe(f) }
 	return nil
+}
+
+// openSettings reads a sidecar's file, or else its last valid copy.
+func openSettings(path string, log *slog.Logger) (sidecar.Settings, error) {
+	s, err := sidecar.Open(path)
+	if s.Broken != nil {
+		log.Error("the sidecar's file is broken; using its last valid settings", "err", s.Broken, "hint", hint.Of(s.Broken))
+	}
+	return s, err
+}
+
+// restartsOn reports whether a signal is the RestartKillSignal= of isthmus-sidecar@.service. systemd sets INVOCATION_ID.
+func (o *options) restartsOn(received os.Signal) bool {
+	return received == os.Interrupt && o.config != "" && os.Getenv("INVOCATION_ID") != ""
 }
 
 // followsResolvConf reports whether the proxy uses the machine's DNS servers.
@@ -108,7 +124,8 @@ func captureCommand() *cobra.Command {
 		Short: "Redirect a machine's traffic to a sidecar, and keep the nftables rules and DNS settings installed",
 		Long: `Installs the nftables rules and the systemd-resolved settings for a file of 'isthmus workload add', and
 installs them again whenever they are lost. It needs CAP_NET_ADMIN. The rules stay when the command
-exits, so that traffic fails instead of bypassing the sidecar.`,
+exits, so that traffic fails instead of bypassing the sidecar. If the file is broken or missing, it
+installs the rules of the last valid one.`,
 		Example: "  isthmus-proxy capture --config /etc/isthmus/sidecars/web.yaml",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if path == "" {
@@ -121,15 +138,31 @@ exits, so that traffic fails instead of bypassing the sidecar.`,
 				}
 				return capture.Remove(name)
 			}
-			f, err := sidecar.Load(path)
+			log := levels.New(os.Stderr, slog.LevelInfo).Logger("agent")
+			settings, err := openSettings(path, log)
 			if err != nil {
 				return err
+			}
+			if len(settings.Released) > 0 {
+				log.Warn("ports are no longer captured, and accept connections without mTLS or authorization", "ports", settings.Released)
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			return capture.Run(ctx, capture.Config{
-				File: f, Dir: filepath.Dir(path), Log: levels.New(os.Stderr, slog.LevelInfo).Logger("agent"),
-				Ready: func() { _, _ = daemon.SdNotify(false, daemon.SdNotifyReady) }, // if this fails, systemd reports a timeout
+				File: settings.File, Dir: filepath.Dir(path), Log: log,
+				Ready: func() {
+					if err := settings.Remember(); err != nil {
+						log.Error("the rules would not survive a mistake in the sidecar's file", "err", err, "hint", hint.Of(err))
+					}
+					_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // if this fails, systemd reports a timeout
+				},
+				Firewall: func(defeated error) { // for systemctl status
+					status := ""
+					if err := errors.Join(settings.Broken, defeated); err != nil {
+						status = strings.ReplaceAll(err.Error(), "\n", "; ")
+					}
+					_, _ = daemon.SdNotify(false, "STATUS="+status)
+				},
 			})
 		},
 	}

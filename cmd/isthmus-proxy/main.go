@@ -26,6 +26,7 @@ import (
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/locate"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/unitconf"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/agent"
@@ -42,7 +43,11 @@ func main() {
 		cni.RunPlugin()
 		return
 	}
-	if err := command().Execute(); err != nil {
+	err := unitconf.Check()
+	if err == nil {
+		err = command().Execute()
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "isthmus-proxy: error:", err)
 		if fix := hint.Of(err); fix != "" {
 			fmt.Fprintln(os.Stderr, "isthmus-proxy: hint:", fix)
@@ -228,17 +233,22 @@ func run(o options) error {
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	group.Go(func() error {
 		for stopping := false; ; stopping = true {
+			var received os.Signal
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-signals:
+			case received = <-signals:
 			}
 			if stopping {
 				log.Warn("exiting immediately")
 				cancel()
 				return nil
 			}
-			proxy.Stop()
+			if o.restartsOn(received) {
+				proxy.StopForRestart()
+			} else {
+				proxy.Stop()
+			}
 		}
 	})
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {

@@ -68,6 +68,7 @@ type Agent struct {
 
 	stopOnce sync.Once
 	stop     chan struct{} // closed by Stop
+	restart  bool          // set before stop is closed
 }
 
 // New checks the configuration and the folders; it starts nothing.

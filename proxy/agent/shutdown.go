@@ -22,6 +22,10 @@ const (
 	orphanSilence = 5 * time.Second
 	// outboundLimit is how long opaque connections that the application opened delay the signal that stops it.
 	outboundLimit = time.Second
+	// restartDrain is how long a proxy that restarts is withdrawn before it exits. It may be its service's only instance.
+	restartDrain = 500 * time.Millisecond
+	// restartSilence is how long opaque connections must be silent before a restart closes them.
+	restartSilence = time.Second
 	// flushTimeout limits the delivery of the last metrics.
 	flushTimeout = 2 * time.Second
 )
@@ -30,11 +34,31 @@ const (
 // Envoy. Run then returns. Stop returns at once and may be called repeatedly.
 func (a *Agent) Stop() { a.stopOnce.Do(func() { close(a.stop) }) }
 
+// StopForRestart is Stop for a proxy that starts again at once while its application keeps running. The proxy stays ready while
+// it waits up to Config.Drain for a moment without traffic in flight, and is withdrawn only briefly.
+func (a *Agent) StopForRestart() {
+	a.stopOnce.Do(func() {
+		a.restart = true
+		close(a.stop)
+	})
+}
+
+// awaitLull returns when a restart would interrupt nothing, or after Config.Drain.
+func (a *Agent) awaitLull(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, a.cfg.Drain)
+	defer cancel()
+	a.cfg.Log.Info("restarting as soon as no traffic is in flight", "limit", a.cfg.Drain)
+	_, _ = drain.Wait(ctx, a.envoy.Admin, drain.Policy{Silence: restartSilence, Serving: true}, nil) // finish reports what is left
+}
+
 // finish withdraws the proxy and waits for its traffic.
 func (a *Agent) finish(ctx context.Context) {
-	policy := drain.Policy{Minimum: min(minimumDrain, a.cfg.Drain)}
+	policy, limit := drain.Policy{Minimum: min(minimumDrain, a.cfg.Drain)}, a.cfg.Drain
 	var reconnect func()
 	switch {
+	case a.restart:
+		a.awaitLull(ctx)
+		limit = min(limit, restartDrain)
 	case a.cfg.Kind == mesh.EastWest:
 		// The gateway cannot send GOAWAY inside the TLS that it forwards, so the control plane makes clients reconnect.
 		reconnect = a.health.NextDrainRound
@@ -42,7 +66,7 @@ func (a *Agent) finish(ctx context.Context) {
 	case a.cfg.Kind == mesh.Sidecar && a.cfg.Kubelet != "":
 		policy.Silence = orphanSilence // the kubelet stops a native sidecar after the application
 	}
-	draining, cancel := context.WithTimeout(ctx, a.cfg.Drain)
+	draining, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	a.health.Drain(draining)
 	load, err := drain.Wait(draining, a.envoy.Admin, policy, reconnect)

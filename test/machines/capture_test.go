@@ -311,5 +311,5 @@ func (l captureLab) removal(t *testing.T) {
 		t.Fatalf("without the control plane: %s\nwant success and a command for the rest", result)
 	}
 	l.cp.Run(t, "systemctl start isthmus-controlplane; "+command)
-	expect(t, l.cp, "isthmus get workloadentry -n shop -o name | grep -o '[a-z]*-1'", "db-1")
+	expect(t, l.cp, "isthmus get workloadentry -n shop -o name | { grep -o '[a-z]*-1' || true; }", "")
 }

@@ -8,8 +8,8 @@ remove | 0)
 	[ ! -d /run/systemd/system ] || systemctl daemon-reload
 	;;
 purge)
-	rm -f /etc/isthmus/sidecars/*.yaml
-	rmdir /etc/isthmus/sidecars /etc/isthmus 2>/dev/null || true
+	rm -f /etc/isthmus/sidecars/*.yaml /var/lib/isthmus-capture/*.yaml
+	rmdir /var/lib/isthmus-capture /etc/isthmus/sidecars /etc/isthmus 2>/dev/null || true
 	;;
 *) exit 0 ;;
 esac

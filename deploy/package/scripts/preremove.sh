@@ -18,7 +18,7 @@ systemctl stop isthmus-controlplane.service isthmus-gateway.service isthmus-ingr
 	isthmus-dashboard.service 'isthmus-capture@*.service' 'isthmus-sidecar@*.service' || true
 
 # Without their sidecars, the rules would block the traffic that they capture.
-for file in /etc/isthmus/sidecars/*.yaml; do
+for file in /etc/isthmus/sidecars/*.yaml /var/lib/isthmus-capture/*.yaml; do
 	[ ! -e "$file" ] || /usr/bin/isthmus-proxy capture --config "$file" --remove || {
 		echo "isthmus: warning: the nftables rules of $file may still be installed" >&2
 		echo 'isthmus: hint: find their table with "nft list tables" and delete it, or reboot' >&2

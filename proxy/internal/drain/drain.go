@@ -31,6 +31,8 @@ type Policy struct {
 	Silence time.Duration
 	// OutboundLimit, if set, is how long the application's own opaque connections delay the exit.
 	OutboundLimit time.Duration
+	// Serving reports that the proxy is not withdrawn, so new traffic is expected and is no reason to wait.
+	Serving bool
 }
 
 // Tracker follows one drain. Times are measured from its start.
@@ -65,7 +67,7 @@ func (t *Tracker) Observe(now time.Duration, load Load) (finished, reconnect boo
 	if t.Silence > 0 && now-t.moved >= t.Silence {
 		opaque = 0
 	}
-	quiet := load.Arrived == 0 || now-t.arrived >= quietPeriod
+	quiet := t.Serving || load.Arrived == 0 || now-t.arrived >= quietPeriod
 	if load.Requests == 0 && load.Buffered == 0 && opaque == 0 && quiet && now >= t.Minimum {
 		return true, false
 	}

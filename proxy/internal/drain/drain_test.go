@@ -52,6 +52,10 @@ func TestDrainFinishesWhenNothingIsInFlight(t *testing.T) {
 		{"such connections while they deliver data", Policy{Silence: 5 * s}, func(now time.Duration) Load {
 			return Load{Inbound: 1, Bytes: int64(min(now, 10*s))}
 		}, 15 * s},
+		{"a restart, with idle pools and new requests", Policy{Silence: s, Serving: true}, func(now time.Duration) Load {
+			return Load{Inbound: 2, Outbound: 8, Arrived: 1 + int64(now)}
+		}, s},
+		{"a restart, with a slow request", Policy{Silence: s, Serving: true}, until(20*s, Load{Requests: 1}), 20 * s},
 		{"short requests keep arriving between readings", Policy{}, func(now time.Duration) Load {
 			return Load{Arrived: 1 + int64(min(now, 3*s))}
 		}, 3*s + quietPeriod},

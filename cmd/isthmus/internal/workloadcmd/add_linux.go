@@ -34,7 +34,7 @@ const serviceTimeout = 2 * time.Minute
 
 // serviceCommands returns the commands for services that run in the machine's own network.
 func serviceCommands(g *cli.Globals) []*cobra.Command {
-	return []*cobra.Command{newAdd(g), newRemove(g)}
+	return []*cobra.Command{newAdd(g), newRemove(g), newValidate(g)}
 }
 
 type addFlags struct {
@@ -90,7 +90,7 @@ If a step fails, the command undoes the others. If it is interrupted, run it aga
 	set.StringSliceVar(&f.excludeRanges, "exclude-outbound-range", nil, "IPv4 network in CIDR notation that is reached without the sidecar; repeatable")
 	set.StringSliceVar(&f.excludeInterfaces, "exclude-interface", nil, "network interface whose traffic bypasses the sidecar; may end in *; repeatable")
 	set.Uint16Var(&f.portOffset, "port-offset", 0, "multiple of 100 that is added to the sidecar's own ports (default: the lowest one that is free)")
-	set.BoolVar(&f.force, "force", false, "continue although the firewall or the service's listen address would break the sidecar")
+	set.BoolVar(&f.force, "force", false, "continue although the firewall or the service's listen address would break the sidecar, or the sidecar would defeat the firewall")
 	set.BoolVar(&f.dryRun, "dry-run", false, "run the checks, print the file and the nftables rules, and change nothing")
 	return c
 }
@@ -197,6 +197,9 @@ func add(ctx context.Context, g *cli.Globals, f addFlags) error {
 	if err != nil {
 		return err
 	}
+	if ports := capture.ServedPorts(a.file, a.host); len(ports) > 0 && !doc.Started { // only a running sidecar knows the mode
+		warn(g.Printer, a.plaintextWarning(ports, " once the sidecar runs, unless the mTLS mode is PERMISSIVE"))
+	}
 	return g.Printer.Print(output.View{Doc: doc, Names: []string{"workload/" + doc.Name}, Text: func(p *output.Printer) { doc.print(p, a.file) }})
 }
 
@@ -296,7 +299,9 @@ func (a *addition) check(flags addFlags, warn func(error)) error {
 	if err := cmp.Or(hostrun.CheckNotRunning(f.Name), capture.CheckConflicts(*f, a.host, others), a.chooseOffset(flags.offsetGiven, others)); err != nil {
 		return err
 	}
-	for _, err := range []error{capture.CheckApplication(*f, a.host, a.address), capture.CheckFirewall(*f, a.address)} {
+	for _, err := range []error{
+		capture.CheckApplication(*f, a.host, a.address), capture.CheckFirewall(*f, a.address), capture.CheckOutbound(*f, machine.SidecarsDir),
+	} {
 		if err != nil && !flags.force {
 			return hint.Wrap(err, strings.TrimPrefix(hint.Of(err)+"; --force skips this check", "; "))
 		} else if err != nil {

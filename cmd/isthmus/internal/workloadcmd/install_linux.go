@@ -85,7 +85,7 @@ func writeFile(f sidecar.File) error {
 func (a *addition) install(ctx context.Context, p output.Printer) error {
 	name := a.file.Name
 	completed := a.repeated && machine.Systemctl(ctx, "is-enabled", sidecarUnit(name)) == nil
-	if !a.repeated {
+	if !a.repeated || !exists(sidecar.Path(machine.SidecarsDir, name)) {
 		if err := writeFile(a.file); err != nil {
 			return err
 		}
@@ -126,6 +126,9 @@ func (a *addition) start(ctx context.Context, p output.Printer) error {
 	}
 	if err := awaitSidecar(ctx, f.Name, func() error { _, err := askAgent(ctx, f.Name, "/ready"); return err }); err != nil {
 		return unitError(ctx, sidecarUnit(f.Name), began, err)
+	}
+	if err := a.checkPlaintext(ctx); err != nil {
+		warn(p, err)
 	}
 	if err := machine.Systemctl(ctx, "start", captureUnit(f.Name)); err != nil {
 		return unitError(ctx, captureUnit(f.Name), began, err)

@@ -54,7 +54,7 @@ func remove(ctx context.Context, g *cli.Globals, name string) error {
 	}
 	path := sidecar.Path(machine.SidecarsDir, name)
 	// After someone has deleted the file, the keys show that there is more to remove.
-	if !exists(path) && !exists(stateDir(name)) {
+	if !exists(path) && !exists(stateDir(name)) && !exists(sidecar.LastValidPath(path)) {
 		return hint.Wrapf(hint.Code(fmt.Errorf("this machine has no sidecar %s", name), "not_found"), "list its sidecars with: ls %s", machine.SidecarsDir)
 	}
 	unlock, err := lockSidecars()
@@ -63,7 +63,7 @@ func remove(ctx context.Context, g *cli.Globals, name string) error {
 	}
 	defer unlock()
 	remains, err := uninstall(ctx, name, func() (machine.Enrollment, error) {
-		f, err := sidecar.Load(path)
+		f, err := sidecar.Open(path)
 		if err != nil {
 			return machine.Enrollment{}, err
 		}
@@ -115,7 +115,8 @@ func uninstall(ctx context.Context, name string, enrollment func() (machine.Enro
 		remains = hint.Wrapf(fmt.Errorf("the cluster may still list the instance, which gets no traffic: %w", remains),
 			"on the control plane, run: isthmus delete workloadentry %s -n %s", name, namespace)
 	}
-	for _, path := range []string{runDir(name), stateDir(name), sidecar.Path(machine.SidecarsDir, name)} {
+	file := sidecar.Path(machine.SidecarsDir, name)
+	for _, path := range []string{runDir(name), stateDir(name), sidecar.LastValidPath(file), file} {
 		if err := os.RemoveAll(path); err != nil {
 			return remains, fmt.Errorf("delete the sidecar's files: %w", err)
 		}
