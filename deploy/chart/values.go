@@ -18,7 +18,7 @@ import (
 func parseValues(text []byte) (map[string]any, error) {
 	var values map[string]any
 	if err := yaml.Unmarshal(text, &values); err != nil {
-		return nil, err
+		return nil, explainValues(text, err)
 	}
 	image, _ := values["image"].(map[string]any)
 	if _, numeric := image["tag"].(float64); numeric {
