@@ -202,7 +202,7 @@ func (c *comparison) destinations(s *samples) (addresses, ports []uint32) {
 	for _, network := range append(uncapturedNetworks(c.file), loopback) {
 		s.addresses.addNetwork(network)
 	}
-	routes, _ := netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{}, netlink.RT_FILTER_TABLE) // all tables; they only refine the samples
+	routes, _ := netlink.RouteListFiltered(unix.AF_INET, &netlink.Route{}, netlink.RT_FILTER_TABLE) // they only refine the samples
 	for _, r := range routes {
 		if network, err := netip.ParsePrefix(r.Dst.String()); err == nil {
 			s.addresses.addNetwork(network)
@@ -267,7 +267,8 @@ func (c *comparison) captures(address netip.Addr) (net.Interface, bool) {
 		return compare(interfaceBytes(out.Name), expr.CmpOpEq, interfaceBytes(name)) == yes
 	}
 	contains := func(network netip.Prefix) bool { return network.Contains(address) }
-	return out, !local && !slices.ContainsFunc(uncapturedNetworks(c.file), contains) && !slices.ContainsFunc(uncapturedInterfaces(c.file), excluded)
+	bypasses := slices.ContainsFunc(uncapturedNetworks(c.file), contains) || slices.ContainsFunc(uncapturedInterfaces(c.file), excluded)
+	return out, !local && !bypasses
 }
 
 // routeTo looks an address up in the routing tables. Without a route, the interface has no name.
@@ -292,7 +293,11 @@ func (c *comparison) differs(p packet, via uint16) bool {
 		toSidecar := before
 		if !c.chain.beforeCapture {
 			// In the output hook, the packet still has the interface of its original route.
-			redirected := packet{from: &o, out: c.chain.interfaceOfRedirected(p), to: netip.AddrPortFrom(localhost, via), udp: p.udp, redirected: true}
+			redirected := p
+			redirected.to, redirected.redirected = netip.AddrPortFrom(localhost, via), true
+			if c.chain.postrouting {
+				redirected.out = net.Interface{Index: loopbackIndex, Name: "lo"}
+			}
 			toSidecar = c.chain.fates(redirected)
 		}
 		if toSidecar == only(blocked) || c.chain.beforeCapture && toSidecar == only(translated) {
@@ -301,10 +306,11 @@ func (c *comparison) differs(p packet, via uint16) bool {
 		if before == after {
 			continue
 		}
-		effect := "is treated as user " + machine.User(mesh.Sidecar) + " at"
-		if before&only(blocked) != 0 && after&only(blocked) == 0 {
+		effect := "gets the rules of user " + machine.User(mesh.Sidecar) + " for"
+		switch {
+		case before == only(blocked) && after&only(blocked) == 0:
 			effect = "is no longer denied"
-		} else if after == only(blocked) {
+		case after == only(blocked):
 			effect = "can no longer reach"
 		}
 		if c.example == "" {
@@ -313,11 +319,4 @@ func (c *comparison) differs(p packet, via uint16) bool {
 		return true
 	}
 	return false
-}
-
-func (c outboundChain) interfaceOfRedirected(p packet) net.Interface {
-	if c.postrouting {
-		return net.Interface{Index: loopbackIndex, Name: "lo"}
-	}
-	return p.out
 }

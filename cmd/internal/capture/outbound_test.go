@@ -56,7 +56,7 @@ func TestOutboundCheckFindsRulesThatTheSidecarDefeats(t *testing.T) {
 		"a group":                   {web, []rule{join(group, peer, drop())}, "table ip site"},
 		"iptables":                  {web, []rule{join(peer, iptablesOwner, drop())}, "no longer denied"},
 		"the sidecar is denied too": {web, []rule{join(user(me), peer, drop()), join(user(somebody), peer, drop())}, ""},
-		"an allowlist":              {web, []rule{join(toNetwork(loopback), accept), join(user(me), drop())}, "give user isthmus-proxy the same rules"},
+		"an allowlist":              {web, []rule{join(toNetwork(loopback), accept), join(user(me), drop())}, "the same rules"},
 		"the network is excluded":   {excluding("10.8.0.0/16"), []rule{block}, ""},
 		"half of it is excluded":    {excluding("10.8.0.0/17"), []rule{block}, "--exclude-outbound-range 10.8.128.0/17,"},
 		"only a counter":            {web, []rule{join(user(me), part("", &expr.Counter{}))}, ""},

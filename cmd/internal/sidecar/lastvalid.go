@@ -74,7 +74,8 @@ func (s Settings) Remember() error {
 		return nil
 	}
 	if err := replace(path, s.text); err != nil {
-		return hint.Wrap(fmt.Errorf("store the last valid copy of %s: %w", s.path, err), "make room in "+filepath.Dir(path)+", or make it writable")
+		return hint.Wrap(fmt.Errorf("store the last valid copy of %s: %w", s.path, err),
+			"free disk space in "+filepath.Dir(path)+", or make it writable")
 	}
 	return nil
 }

@@ -96,6 +96,9 @@ func decode(n *yaml.Node, field string, v reflect.Value) error {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias
 	}
+	if v.Kind() == reflect.Uint16 && n.Kind == yaml.ScalarNode && n.Style != 0 && n.Value != "" { // a template's "80"
+		n = &yaml.Node{Kind: yaml.ScalarNode, Value: n.Value, Line: n.Line}
+	}
 	switch t := v.Type(); {
 	case n.Kind == yaml.ScalarNode && n.Style == 0 && strings.Contains(n.Value, "\u00a0"):
 		return mistake(n, yamlstream.NoBreakSpaceFix, yamlstream.NoBreakSpace)

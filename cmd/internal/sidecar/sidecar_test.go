@@ -34,6 +34,7 @@ func TestFileSurvivesFormattingAndEditors(t *testing.T) {
 		}
 		for name, saved := range map[string]string{
 			"as written": text, "BOM and CRLF": "\uFEFF" + strings.ReplaceAll(text, "\n", "\r\n"), "UTF-16": wide, "document markers": "---\n" + text + "---\n",
+			"a quoted number": strings.Replace(text, "port: 80", `port: "80"`, 1),
 		} {
 			got, err := parse("web", []byte(saved))
 			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{})); err != nil || diff != "" {

@@ -17,7 +17,7 @@ import (
 func (a *addition) plaintextWarning(ports []uint16, when string) error {
 	list := strings.ReplaceAll(strings.Trim(fmt.Sprint(ports), "[]"), " ", ", ")
 	return hint.Wrapf(fmt.Errorf("clients without a sidecar can no longer connect to port %s%s", list, when),
-		"to keep them, apply a PeerAuthentication with 'mtls: {mode: PERMISSIVE}' in namespace %s; it takes effect at once", a.enrollment.Namespace)
+		"to keep them, apply a PeerAuthentication with 'mtls: {mode: PERMISSIVE}' in namespace %s", a.enrollment.Namespace)
 }
 
 // checkPlaintext returns a warning if the running sidecar would reject the present clients of a port that is in use.
