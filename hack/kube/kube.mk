@@ -21,12 +21,12 @@ kube-down: kubelab ## take them away without a trace
 .PHONY: test-kube
 test-kube: kube-build build ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
 	cd hack/images && go test ./...
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^Test(Restrictive|Soak)$$'
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^Test(Restrictive.*|Soak)$$'
 	@$(MAKE) test-kube-restrictive
 
 .PHONY: test-kube-restrictive
 test-kube-restrictive: kube-build build
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -v -count=1 -timeout 45m -run '^TestRestrictive$$' -clusters 2 -restrictive
+	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -v -count=1 -timeout 45m -run '^TestRestrictive' -clusters 2 -restrictive
 
 SOAK ?= 1h
 

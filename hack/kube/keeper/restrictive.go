@@ -76,7 +76,8 @@ func (c *cluster) restrictObjects(ctx context.Context) error {
 	if !c.keeper.config.Options.Restrictive {
 		return nil
 	}
-	return c.apply(ctx, restrictiveObjects)
+	ranges := strings.NewReplacer("POD_RANGE", c.plan.Pods.String(), "SERVICE_RANGE", c.plan.Services.String())
+	return c.apply(ctx, []byte(ranges.Replace(string(restrictiveObjects))))
 }
 
 // restrict sets up the firewalls of restrictive mode, and gives new namespaces a quota until ctx ends.
