@@ -132,6 +132,7 @@ var portTables = []struct {
 		{"isthmus.dev/state isthmus.dev/path isthmus.dev/sha256 isthmus.dev/parts", "Secrets in `isthmus-system`", "Mark and describe the control plane's stored state."},
 		{"isthmus.dev/machine isthmus.dev/enrollment isthmus.dev/adopted", "WorkloadEntry", "The machine that registered the entry, the UID of its enrollment, and whether a user wrote the entry."},
 		{"isthmus.dev/import", "ServiceImport, Service, EndpointSlice", "Marks the objects that the control plane writes for an imported service. The value is the import's name."},
+		{"isthmus.dev/moving-endpoints", "EndpointSlice", "Set briefly while an import's endpoints move between slices."},
 		{"isthmus.dev/serves-proxies", "control plane pods", "Selects the pods of the Services `isthmus-controlplane` and `isthmus-machines`."},
 		{"isthmus.dev/injection-skipped", "Pod", "Why the webhook added no sidecar to a selected pod. A pod that opts out by a label does not reach the webhook."},
 		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},
