@@ -18,7 +18,7 @@ func TestRestrictiveOpenShift(t *testing.T) {
 	for _, ns := range []string{system, n.ns} {
 		c.apply(t, ns, openShiftNamespace)
 	}
-	t.Cleanup(func() { c.kubectl(t, "delete", "namespace", n.ns, system, "--ignore-not-found", "--wait=false") })
+	t.Cleanup(func() { c.kubectl(t, "delete", "namespace", n.ns, system, "--ignore-not-found", "--timeout=2m") })
 	c.installed(t, "--set", quickValues+",profile=openshift,cni.enabled=true,gateway.type=NodePort,gateway.replicas=1,edge.enabled=false",
 		"--set", "gatewayAPI.gateways=false,podSecurityContext.runAsUser=1000680000") // the user that OpenShift would assign
 	c.isthmus(t, "", "cluster", "list") // finds the leader by its EndpointSlice
