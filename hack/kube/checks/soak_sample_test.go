@@ -59,12 +59,36 @@ func (s *soakSampler) run(t *testing.T, begin time.Time) {
 				t.Errorf("minute %d: sample %s: %v", minute, p.name, r.errs)
 			}
 			s.readings[p] = append(s.readings[p], r)
+		}
+		s.addUpReplicas(minute - 1)
+		for _, p := range s.processes {
+			r := s.readings[p][minute-1]
 			for _, name := range slices.Sorted(maps.Keys(r.values)) {
 				fmt.Fprintf(&lines, "%d\t%s\t%s\t%.0f\n", minute, p.name, name, r.values[name])
 			}
 		}
 		if _, err := file.WriteString(lines.String()); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// addUpReplicas gives each leader the goroutines and descriptors of all replicas of its cluster. Proxies choose a replica
+// at random whenever they reconnect, so only the sum is steady. Each replica's own figures are only reported.
+func (s *soakSampler) addUpReplicas(sample int) {
+	for _, name := range []string{"goroutines", "descriptors"} {
+		sums := map[*cluster]float64{}
+		for _, p := range s.processes {
+			if values := s.readings[p][sample].values; p.program == controlPlaneProgram {
+				sums[p.cluster] += values[name]
+				values["own-"+name] = values[name]
+				delete(values, name)
+			}
+		}
+		for _, p := range s.processes {
+			if p.leader {
+				s.readings[p][sample].values[name] = sums[p.cluster]
+			}
 		}
 	}
 }
