@@ -21,6 +21,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
 
 // Client is the admin API of one control plane.
@@ -32,6 +33,7 @@ type Client struct {
 	Secrets    adminrpc.SecretsClient
 	Program    adminrpc.ProgramClient
 	Observers  adminrpc.ObserversClient
+	Inspection inspectadmin.InspectionClient
 }
 
 // With connects to the control plane that the flags name, calls fn with a context that ends after --timeout, and
@@ -50,7 +52,7 @@ func Connected(ctx context.Context, g *cli.Globals, fn func(context.Context, Cli
 	}
 	defer conn.Close()
 	then := asof.Conn(conn, g.At)
-	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then)})
+	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then), inspectadmin.NewInspectionClient(conn)})
 }
 
 // Each passes the messages of a stream to take, until the stream ends or take fails.

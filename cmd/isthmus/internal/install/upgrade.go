@@ -86,7 +86,7 @@ Pods keep their old sidecar until they restart.
 	c.Flags().StringArrayVar(&flags.set, "set", nil, "Helm value, KEY=VALUE; repeatable")
 	c.Flags().BoolVar(&flags.reset, "reset-values", false, "start from the chart's defaults instead of the installed values")
 	c.Flags().BoolVar(&flags.skipCRDs, "skip-crds", false, "do not update the CRDs")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "list the changes that concern this cluster; apply nothing")
+	cli.DryRunFlag(c, &dryRun, "list the changes that concern this cluster; apply nothing")
 	dns.addFlag(c)
 	acceptYes(c)
 	return c

@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/profile"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 	"isthmus.dev/isthmus/internal/rpc/profileadmin"
 )
 
@@ -77,7 +78,8 @@ func takeProfile(ctx context.Context, g *cli.Globals, r *profileadmin.ProfileReq
 		if err != nil {
 			return nil, err
 		}
-		if r.Namespace, r.Name, err = proxy.resolve(ctx, client.Client{Mesh: adminrpc.NewMeshClient(conn)}); err != nil {
+		cp := client.Client{Mesh: adminrpc.NewMeshClient(conn), Inspection: inspectadmin.NewInspectionClient(conn)}
+		if r.Namespace, r.Name, err = proxy.resolve(ctx, cp); err != nil {
 			return nil, err
 		}
 	}

@@ -36,7 +36,7 @@ func newProxy(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "proxy",
 		Short: "Inspect this cluster's proxies",
-		Long: `Name a proxy as NAME[.NAMESPACE], NAMESPACE/NAME or TYPE/NAME[.NAMESPACE], such as deployment/reviews.
+		Long: `Name a proxy as NAME[.NAMESPACE], NAMESPACE/NAME or TYPE/NAME[.NAMESPACE], such as deployment/reviews or svc/reviews.
 istioctl's spellings also work: proxy-status (ps), proxy-config (pc) and proxy-config log.`,
 		Example: "  isthmus --context east proxy status\n  isthmus proxy-config cluster deployment/reviews -n shop",
 	}
@@ -84,7 +84,7 @@ func newProxyStatus(g *cli.Globals, use string) *cobra.Command {
 				if use == "proxy-status" { // the older spellings ignore -n
 					namespace = g.Namespace
 				}
-				proxies, err := selectProxies(g, response.GetProxies(), args, namespace)
+				proxies, err := selectProxies(ctx, g, cp, response.GetProxies(), args, namespace)
 				if err != nil {
 					return err
 				}

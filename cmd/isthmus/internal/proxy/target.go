@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
 
 // generated matches a character of the suffixes that Kubernetes generates for names.
@@ -33,11 +34,17 @@ type target struct {
 	arg             string
 	namespace, name string
 	pods            *regexp.Regexp // matches the instances of TYPE/NAME; nil for the other forms
+	service         bool           // TYPE is Service, whose instances only the control plane knows
 }
 
 func parseTarget(g *cli.Globals, arg string) (t target, err error) {
 	t.arg = arg
 	kind, rest, typed := strings.Cut(arg, "/")
+	if typed && slices.Contains([]string{"service", "services", "svc"}, kind) {
+		t.service = true
+		t.namespace, t.name, err = client.ProxyName(g, rest)
+		return t, err
+	}
 	for _, of := range podSuffixes {
 		if typed && slices.Contains(of.kinds, kind) {
 			t.namespace, t.name, err = client.ProxyName(g, rest)
@@ -50,13 +57,18 @@ func parseTarget(g *cli.Globals, arg string) (t target, err error) {
 }
 
 // among returns the proxies that t names, the connected ones first. A namespace that is named like a kind takes precedence.
-func (t target) among(all []*admin.Proxy) ([]*admin.Proxy, error) {
+func (t target) among(ctx context.Context, cp client.Client, all []*admin.Proxy) ([]*admin.Proxy, error) {
+	if i := slices.IndexFunc(all, func(p *admin.Proxy) bool { return p.GetInstance() == t.arg }); i >= 0 {
+		return all[i : i+1], nil
+	}
+	matches, err := t.matcher(ctx, cp)
+	if err != nil {
+		return nil, err
+	}
 	var connected, others []*admin.Proxy
 	for _, p := range all {
-		switch instance := p.GetInstance(); {
-		case instance == t.arg, t.pods == nil && instance == t.namespace+"/"+t.name:
-			return []*admin.Proxy{p}, nil
-		case t.pods == nil || !t.pods.MatchString(instance):
+		switch {
+		case !matches(p.GetInstance()):
 		case p.GetConnected():
 			connected = append(connected, p)
 		default:
@@ -70,16 +82,34 @@ func (t target) among(all []*admin.Proxy) ([]*admin.Proxy, error) {
 	return append(connected, others...), nil
 }
 
+// matcher returns a function that reports whether t names an instance, NAMESPACE/NAME.
+func (t target) matcher(ctx context.Context, cp client.Client) (func(string) bool, error) {
+	if t.pods != nil {
+		return t.pods.MatchString, nil
+	}
+	if !t.service {
+		return func(instance string) bool { return instance == t.namespace+"/"+t.name }, nil
+	}
+	workloads, err := cp.Inspection.ListWorkloads(ctx, &inspectadmin.ListWorkloadsRequest{})
+	backends := map[string]bool{}
+	for _, w := range workloads.GetItems() {
+		if w.GetNamespace() == t.namespace && slices.Contains(w.GetServices(), t.name) {
+			backends[t.namespace+"/"+w.GetName()] = true
+		}
+	}
+	return func(instance string) bool { return backends[instance] }, err
+}
+
 // resolve returns one proxy of t.
 func (t target) resolve(ctx context.Context, cp client.Client) (namespace, name string, err error) {
-	if t.pods == nil {
+	if t.pods == nil && !t.service {
 		return t.namespace, t.name, nil
 	}
 	response, err := cp.Mesh.ProxyStatus(ctx, &admin.ProxyStatusRequest{})
 	if err != nil {
 		return "", "", err
 	}
-	found, err := t.among(response.GetProxies())
+	found, err := t.among(ctx, cp, response.GetProxies())
 	if err != nil {
 		return "", "", err
 	}
@@ -88,7 +118,9 @@ func (t target) resolve(ctx context.Context, cp client.Client) (namespace, name 
 }
 
 // selectProxies narrows all to the proxies that the optional argument names, or else to those of a namespace that is not empty.
-func selectProxies(g *cli.Globals, all []*admin.Proxy, args []string, namespace string) ([]*admin.Proxy, error) {
+func selectProxies(
+	ctx context.Context, g *cli.Globals, cp client.Client, all []*admin.Proxy, args []string, namespace string,
+) ([]*admin.Proxy, error) {
 	if len(args) == 0 {
 		elsewhere := func(p *admin.Proxy) bool {
 			return namespace != "" && !strings.HasPrefix(p.GetInstance(), namespace+"/")
@@ -99,5 +131,5 @@ func selectProxies(g *cli.Globals, all []*admin.Proxy, args []string, namespace 
 	if err != nil {
 		return nil, err
 	}
-	return t.among(all)
+	return t.among(ctx, cp, all)
 }

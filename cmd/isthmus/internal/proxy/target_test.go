@@ -1,12 +1,31 @@
 package proxy
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 )
+
+// backends says which Services select which pods.
+type backends struct{ inspectadmin.InspectionClient }
+
+func (backends) ListWorkloads(
+	context.Context, *inspectadmin.ListWorkloadsRequest, ...grpc.CallOption,
+) (*inspectadmin.ListWorkloadsResponse, error) {
+	return &inspectadmin.ListWorkloadsResponse{Items: []*inspectadmin.WorkloadSummary{
+		{Namespace: "default", Name: "web-5f7c9d-q4q4q", Services: []string{"web"}},
+		{Namespace: "default", Name: "web-5f7c9d-x2b4q", Services: []string{"admin", "web"}},
+		{Namespace: "shop", Name: "web-v2-6b8d-z9z9z", Services: []string{"web"}},
+		{Namespace: "shop", Name: "db-0", Services: []string{"db"}},
+	}}, nil
+}
 
 func TestSelectProxies(t *testing.T) {
 	for arg, want := range map[string]string{
@@ -18,6 +37,9 @@ func TestSelectProxies(t *testing.T) {
 		"db-0.shop":                 "shop/db-0",
 		"shop/db-0":                 "shop/db-0",
 		"jobs/night":                "jobs/night", // a namespace
+		"svc/web":                   "default/web-5f7c9d-x2b4q default/web-5f7c9d-q4q4q",
+		"service/web.shop":          "shop/web-v2-6b8d-z9z9z",
+		"svc/db":                    "",
 		"deployment/w.*.default":    "",
 		"deployment/\xff.default":   "",
 		"deployment/web/other.shop": "",
@@ -26,7 +48,7 @@ func TestSelectProxies(t *testing.T) {
 		for _, name := range []string{"default/web-5f7c9d-x2b4q", "shop/web-v2-6b8d-z9z9z", "shop/db-0", "jobs/night"} {
 			all = append(all, &admin.Proxy{Instance: name, Connected: true})
 		}
-		found, err := selectProxies(&cli.Globals{}, all, []string{arg}, "")
+		found, err := selectProxies(t.Context(), &cli.Globals{}, client.Client{Inspection: backends{}}, all, []string{arg}, "")
 		var names []string
 		for _, p := range found {
 			names = append(names, p.GetInstance())

@@ -50,7 +50,7 @@ without that field replaces the stored resource.`,
 		},
 	}
 	files.AddFlags(c)
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "validate only; change nothing")
+	cli.DryRunFlag(c, &dryRun, "validate only; change nothing")
 	cli.Must(c.MarkFlagRequired("filename"))
 	return cli.Interruptible(c)
 }

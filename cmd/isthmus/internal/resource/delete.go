@@ -28,7 +28,7 @@ type deletedDoc struct {
 func newDelete(g *cli.Globals) *cobra.Command {
 	var files cli.Files
 	c := &cobra.Command{
-		Use:   "delete (KIND NAME | -f FILE...)",
+		Use:   "delete (KIND NAME | KIND/NAME | -f FILE...)",
 		Short: "Delete a resource by name, or the resources in files",
 		Long: `Deletes one resource, or all resources in the files. Resources are deleted in the reverse of the
 order in which 'isthmus apply' creates them. Dangling references, such as a route to a deleted
@@ -38,6 +38,9 @@ resource does not stop the other deletions, but the exit code is 1.`,
   isthmus --context west delete -f canary.yaml`,
 		ValidArgsFunction: completeKinds,
 		RunE: func(c *cobra.Command, args []string) error {
+			if len(files.Paths) == 0 {
+				args = splitKindName(args)
+			}
 			switch {
 			case g.AllNamespaces:
 				return exit.Usagef("delete does not support -A; specify the namespace with -n")

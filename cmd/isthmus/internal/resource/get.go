@@ -23,7 +23,7 @@ import (
 func newGet(g *cli.Globals) *cobra.Command {
 	var watch bool
 	c := &cobra.Command{
-		Use:   "get KIND [NAME]",
+		Use:   "get (KIND [NAME] | KIND/NAME | all)",
 		Short: "Show configuration resources and their status",
 		Long: `Shows resources as they were applied, with their status. --at TIME shows the routing and policy
 resources that were in effect at TIME. It cannot show services, exports or workloads, because their
@@ -33,6 +33,13 @@ history is not stored.`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: completeKinds,
 		RunE: func(c *cobra.Command, args []string) error {
+			args = splitKindName(args)
+			if args[0] == allKinds {
+				if len(args) > 1 || watch || !g.At.IsZero() {
+					return exit.Usagef("get all cannot be used with a name, --watch or --at; specify a kind")
+				}
+				return client.With(c.Context(), g, func(ctx context.Context, cp client.Client) error { return getAll(ctx, g, cp) })
+			}
 			name := ""
 			if len(args) == 2 {
 				name = args[1]
