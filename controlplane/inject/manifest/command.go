@@ -54,7 +54,7 @@ those Helm values, and the command contacts no cluster.`,
 			if len(values)+len(set) > 0 && strings.HasPrefix(sidecar.Image, "isthmus.dev/") {
 				g.Printer.Progressf("warning: the image %s is not published; set image.registry", sidecar.Image)
 			}
-			return injectFiles(&g.Printer, files, sidecar)
+			return editFiles(&g.Printer, files, sidecar.Decide, "sidecar injected")
 		},
 	}
 	selected.AddFlags(c)
@@ -63,11 +63,11 @@ those Helm values, and the command contacts no cluster.`,
 	return cli.Interruptible(c)
 }
 
-// injectFiles prints the files with sidecars as one stream. It prints no manifest if any file has an error.
-func injectFiles(p *output.Printer, files []cli.File, sidecar inject.Config) error {
+// editFiles prints the edited files as one stream. It prints no manifest if any file has an error.
+func editFiles(p *output.Printer, files []cli.File, edit editor, outcome string) error {
 	var all []byte
 	for _, f := range files {
-		out, results, err := Inject(f.Data, sidecar)
+		out, results, err := editAll(f.Data, edit)
 		if err != nil {
 			return hint.Wrap(hint.Code(fmt.Errorf("%s: %w", f.Name, err), "invalid_file"), hint.Of(err))
 		}
@@ -75,7 +75,7 @@ func injectFiles(p *output.Printer, files []cli.File, sidecar inject.Config) err
 			if r.Left != "" {
 				p.Progressf("%s is unchanged: %s", r.Object, r.Left)
 			} else {
-				p.Progressf("%s: sidecar injected", r.Object)
+				p.Progressf("%s: %s", r.Object, outcome)
 			}
 			for warning := range strings.Lines(r.Warnings) {
 				p.Progressf("warning: %s: %s", r.Object, strings.TrimSpace(warning))

@@ -45,6 +45,14 @@ type Result struct {
 
 // Inject puts sidecars into the pods that YAML or JSON documents describe. All others are in the output as they came, in UTF-8.
 func Inject(documents []byte, c inject.Config) (out []byte, results []Result, err error) {
+	return editAll(documents, c.Decide)
+}
+
+// An editor decides how a pod changes.
+type editor func(inject.Request) (inject.Decision, error)
+
+// editAll is Inject with any editor.
+func editAll(documents []byte, edit editor) (out []byte, results []Result, err error) {
 	text, lossy, err := textfile.Decode(documents)
 	if err != nil {
 		return nil, nil, hint.Wrap(err, saveAsUTF8)
@@ -52,7 +60,7 @@ func Inject(documents []byte, c inject.Config) (out []byte, results []Result, er
 	n := 0
 	for document := range yamlstream.Split(text) {
 		n++
-		changed, of, err := one(document, lossy, c)
+		changed, of, err := one(document, lossy, edit)
 		if err != nil {
 			return nil, nil, fmt.Errorf("document %d: %w", n, err)
 		}
@@ -81,7 +89,7 @@ func appendDocument(stream, document []byte) []byte {
 }
 
 // one is Inject of one document. lossy reports that U+FFFD replaces bytes that were not UTF-8.
-func one(document yamlstream.Document, lossy bool, c inject.Config) ([]byte, []Result, error) {
+func one(document yamlstream.Document, lossy bool, edit editor) ([]byte, []Result, error) {
 	text, err := document.Text, error(nil)
 	if !document.JSON {
 		if text, err = yaml.YAMLToJSON(document.Text); err != nil {
@@ -98,7 +106,7 @@ func one(document yamlstream.Document, lossy bool, c inject.Config) ([]byte, []R
 	if err := kubejson.Unmarshal(text, &object); err != nil {
 		return nil, nil, fmt.Errorf("not a Kubernetes object: %w", err)
 	}
-	results, err := intoAll(object, c)
+	results, err := intoAll(object, edit)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -111,12 +119,12 @@ func one(document yamlstream.Document, lossy bool, c inject.Config) ([]byte, []R
 }
 
 // intoAll is into for an object or for every item of a list.
-func intoAll(object map[string]any, c inject.Config) ([]Result, error) {
+func intoAll(object map[string]any, edit editor) ([]Result, error) {
 	kind, _ := object["kind"].(string)
 	itemKind, isList := strings.CutSuffix(kind, "List")
 	items, ok := object["items"].([]any)
 	if !isList || !ok {
-		r, err := into(object, c)
+		r, err := into(object, edit)
 		if r == nil {
 			return nil, err
 		}
@@ -129,7 +137,7 @@ func intoAll(object map[string]any, c inject.Config) ([]Result, error) {
 		if _, isWorkload := templates[itemKind]; isWorkload && item != nil && item["kind"] == nil {
 			item["apiVersion"], item["kind"] = object["apiVersion"], itemKind
 		}
-		of, err := intoAll(item, c)
+		of, err := intoAll(item, edit)
 		if err != nil {
 			return nil, err
 		}
@@ -139,7 +147,7 @@ func intoAll(object map[string]any, c inject.Config) ([]Result, error) {
 }
 
 // into changes an object that describes a pod; the result is nil for any other.
-func into(object map[string]any, c inject.Config) (*Result, error) {
+func into(object map[string]any, edit editor) (*Result, error) {
 	kind, _ := object["kind"].(string)
 	path, known := templates[kind]
 	// A group with a dot belongs to another project, whose kind only shares the name, like Volcano's Job.
@@ -170,7 +178,7 @@ func into(object map[string]any, c inject.Config) (*Result, error) {
 		return nil, fmt.Errorf("%s: the pod has no containers", out.Object)
 	}
 	request.Namespace.Name = namespace
-	decision, err := c.Decide(request)
+	decision, err := edit(request)
 	if err != nil {
 		return nil, hint.Wrap(fmt.Errorf("%s: %w", out.Object, err), hint.Of(err))
 	}
