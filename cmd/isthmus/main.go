@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"isthmus.dev/isthmus/cmd/isthmus/internal/bugreport"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/kubelist"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/observe"
@@ -44,11 +45,12 @@ func cliConfig() root.Config {
 			In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Getenv, Locate: demoAdminSocket, CurrentContext: kubelist.CurrentContext,
 		},
 		Resources: resource.Config{Analyze: analyze.Alone, Kubernetes: readCluster},
+		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},
 		Platform: func(at cli.Kubernetes) (client.Platform, error) {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
 			return kubelist.Client{Client: api}, err
 		},
-		Commands: []func(*cli.Globals) *cobra.Command{dashboardCommand, manifest.Command, workloadCommand, demoCommand},
+		Commands: []func(*cli.Globals) *cobra.Command{dashboardCommand, manifest.Command, manifest.UninjectCommand, workloadCommand, demoCommand},
 	}
 }
 

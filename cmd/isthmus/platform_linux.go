@@ -6,6 +6,7 @@ import (
 	"isthmus.dev/isthmus/cmd/isthmus/internal/hostrun"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/workloadcmd"
 	"isthmus.dev/isthmus/demo"
+	"isthmus.dev/isthmus/demo/host"
 	"isthmus.dev/isthmus/demo/story"
 	"isthmus.dev/isthmus/internal/cli"
 )
@@ -14,6 +15,19 @@ import (
 func runHelper() { hostrun.Main() }
 
 func demoAdminSocket(dir, cluster string) (string, error) { return demo.AdminSocket(dir, cluster) }
+
+func demoLogs(dir, cluster string) (map[string]string, error) {
+	home, err := host.Locate(dir)
+	if err != nil {
+		return nil, err
+	}
+	files, err := home.Logs(cluster)
+	paths := map[string]string{}
+	for _, f := range files {
+		paths[f.Name] = f.Path
+	}
+	return paths, err
+}
 
 func workloadCommand(g *cli.Globals) *cobra.Command { return workloadcmd.Command(g, demo.Place) }
 

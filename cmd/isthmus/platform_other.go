@@ -13,6 +13,10 @@ func runHelper() {}
 
 func demoAdminSocket(_, cluster string) (string, error) { return "", linuxonly.DemoCluster(cluster) }
 
+func demoLogs(_, cluster string) (map[string]string, error) {
+	return nil, linuxonly.DemoCluster(cluster)
+}
+
 func workloadCommand(*cli.Globals) *cobra.Command {
 	return linuxonly.Command("workload", "Run an application with a sidecar")
 }

@@ -4,11 +4,14 @@ package root
 
 import (
 	"context"
+	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"isthmus.dev/isthmus/cmd/isthmus/internal/admincmd"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/bugreport"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/cluster"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/install"
@@ -27,6 +30,7 @@ type Config struct {
 	cli.Config // Run sets Tunnel from Platform
 	Platform   client.Opener
 	Resources  resource.Config
+	BugReport  bugreport.Config // its Run is set here
 	// Commands builds the commands other packages add to the root.
 	Commands []func(g *cli.Globals) *cobra.Command
 }
@@ -65,6 +69,7 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 		cluster.Commands(g), trust.Commands(g, config.Platform), proxy.Commands(g), route.Commands(g), observe.Commands(g), admincmd.Commands(g),
 	)...)
 	root.AddCommand(machinecmd.Command(g))
+	root.AddCommand(newBugReport(g, config))
 	for _, build := range config.Commands {
 		root.AddCommand(build(g))
 	}
@@ -72,6 +77,17 @@ Exit codes: 0 success, 1 failure, 2 differences found, 64 usage error, 69 contro
 	root.InitDefaultCompletionCmd() // now, so that cli.Run prepares it too
 	addCompletionExamples(root)
 	return root
+}
+
+// newBugReport lets bug-report run the other commands.
+func newBugReport(g *cli.Globals, config Config) *cobra.Command {
+	report := config.BugReport
+	report.Run = func(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+		inner := config
+		inner.In, inner.Out, inner.Err = strings.NewReader(""), stdout, stderr
+		return Run(ctx, inner, args)
+	}
+	return bugreport.Command(g, report)
 }
 
 // addCompletionExamples gives cobra's generated completion commands an example, as every other command has.
