@@ -147,7 +147,8 @@ func TestPlanDoesNotCaptureALocalForwardersUpstream(t *testing.T) {
 
 func TestPlanLeavesForwardedTrafficAndTrackingAlone(t *testing.T) {
 	text := NewPlan(all, asUser).String()
-	if strings.Count(text, "jump inbound") != strings.Count(text, "fib daddr type local jump inbound") || strings.Contains(text, "notrack") {
+	local := strings.Count(text, "fib daddr type local jump inbound")
+	if local == 0 || strings.Count(text, "jump inbound") != local || strings.Contains(text, "notrack") {
 		t.Errorf("want only local destinations redirected, and no notrack:\n%s", text)
 	}
 }
