@@ -202,6 +202,8 @@ func TestFindings(t *testing.T) {
 			[]string{"warning ISM0211 DestinationRule shop/a spec.trafficPolicy", "warning ISM0211 DestinationRule shop/b spec.trafficPolicy"}, "this one applies"},
 		{"a subset of labels that no pod has", object("DestinationRule", "shop", "a", "{host: reviews, subsets: [{name: v3, labels: {version: v3}}]}"),
 			[]string{"warning ISM0212 DestinationRule shop/a spec.subsets[0]"}, "endpoints have version=v1|v2"},
+		{"a subset of a misspelt cluster", object("DestinationRule", "shop", "a", "{host: ratings.shop.svc.clusterset.local, subsets: [{name: w, labels: {topology.istio.io/cluster: wset}}]}"),
+			[]string{"warning ISM0212 DestinationRule shop/a spec.subsets[0]"}, "endpoints have topology.istio.io/cluster="},
 		{"a subset of a cluster that there is", object("DestinationRule", "shop", "a", "{host: ratings.shop.svc.clusterset.local, subsets: [{name: west, labels: {topology.istio.io/cluster: west, topology.kubernetes.io/zone: us-a}}]}"), nil, ""},
 		{"a host without endpoints selects nothing, and nobody can tell", object("DestinationRule", "shop", "a", "{host: ledger, subsets: [{name: v3, labels: {version: v3}}]}"), nil, ""},
 		{"mesh-wide failover to an unknown region", "---\n{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: {localityLbSetting: {failover: [{from: eu, to: uss}]}}}\n",

@@ -116,7 +116,7 @@ func (a *analysis) selects(s *rule.Subset, hosts []*translate.Host) {
 					return
 				}
 				for key := range s.Labels {
-					if v, ok := labels[key]; ok {
+					if v, ok := labelOf(key, h.Exporters[i].Cluster, at, labels); ok {
 						if carried[key] == nil {
 							carried[key] = map[string]bool{}
 						}
@@ -141,6 +141,20 @@ func (a *analysis) selects(s *rule.Subset, hosts []*translate.Host) {
 		fix = "correct the labels: endpoints have " + strings.Join(have, ", ")
 	}
 	a.warn(mesh.CodeSelectsNothing, s.Origin, fix, "subset %q selects none of %d endpoints (%s)", s.Name, endpoints, strings.Join(want, ", "))
+}
+
+// labelOf returns the value that a subset's label is compared with. An endpoint's location takes precedence over its labels.
+func labelOf(key string, cluster mesh.ClusterName, at mesh.Locality, labels map[string]string) (string, bool) {
+	switch key {
+	case mesh.LabelCluster, mesh.LabelNetwork:
+		return string(cluster), cluster != ""
+	case mesh.LabelRegion:
+		return at.Region, at.Region != ""
+	case mesh.LabelZone:
+		return at.Zone, at.Zone != ""
+	}
+	value, ok := labels[key]
+	return value, ok
 }
 
 // placesOf are the endpoints of an exporter: where each is, and what it carries.

@@ -408,6 +408,7 @@ func TestMistakes(t *testing.T) {
 	}{
 		{"a misspelt workload", explain.Call{From: "caler-eu-a.shop", Host: "ratings"}, explain.CodeNoWorkload, "did you mean caller-eu-a.shop?"},
 		{"a misspelt host", explain.Call{From: "caller.shop", Host: "rating"}, explain.CodeNoHost, "did you mean ratings.shop.svc.cluster.local?"},
+		{"the local name of an import", explain.Call{From: "caller.shop", Host: "reviews.shop.svc.cluster.local"}, explain.CodeNoHost, "did you mean reviews.shop.svc.clusterset.local? The service is imported"},
 		{"nothing like it", explain.Call{From: "caller.shop", Host: "www.example.com"}, explain.CodeNoHost, "'isthmus service list'"},
 		{"a name of no likeness but its domain's", explain.Call{From: "caller.shop", Host: "zz.shop.svc.cluster.local"}, explain.CodeNoHost, "'isthmus service list' shows"},
 		{"a name that is none", explain.Call{From: "caller.shop", Host: strings.Repeat("a", 100_000)}, explain.CodeNoHost, "'isthmus service list' shows"},

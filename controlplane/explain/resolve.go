@@ -156,8 +156,13 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 			known = append(known, string(name.LocalHost()))
 		}
 	}
-	return netip.Addr{}, "", hint.Wrap(hint.Code(fmt.Errorf("host %s does not resolve for %s", q.call.Host, q.caller.Name), CodeNoHost),
-		similar(candidates(asked, q.caller.Name.Namespace)[0], known, "'isthmus service list' shows the hosts; a service in another cluster must be exported to this one"))
+	missing := hint.Code(fmt.Errorf("host %s does not resolve for %s", q.call.Host, q.caller.Name), CodeNoHost)
+	full := candidates(asked, q.caller.Name.Namespace)[0]
+	if imported := serviceOf(mesh.Host(full)).ClusterSetHost(); slices.Contains(known, string(imported)) {
+		return netip.Addr{}, "", hint.Wrapf(missing, "did you mean %s? The service is imported, and this cluster has no Service of that name", imported)
+	}
+	return netip.Addr{}, "", hint.Wrap(missing,
+		similar(full, known, "'isthmus service list' shows the hosts; a service in another cluster must be exported to this one"))
 }
 
 // aliased returns the clusterset name for a global name without a Service, which has that name's address; else the host itself.
