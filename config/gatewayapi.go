@@ -133,7 +133,10 @@ var referenceGrantFields = fieldTable([]field{
 
 func lowerReferenceGrant(m *maker, in *gatewayv1.ReferenceGrant) *rule.Object {
 	g := &rule.Grant{}
-	for _, from := range in.Spec.From {
+	for i, from := range in.Spec.From {
+		if from.Namespace == "" {
+			m.warning(mesh.CodeNoEffect, step{"spec", "from", i}, "the entry has no namespace, so it grants nothing")("set its namespace")
+		}
 		g.From = append(g.From, rule.Reference{Group: groupOf(from.Group), Kind: string(from.Kind), Namespace: string(from.Namespace)})
 	}
 	for i, to := range in.Spec.To {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
+	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -120,6 +121,9 @@ func (m *maker) httpRouteMatch(in gatewayv1.HTTPRouteMatch, at step) apiMatch {
 	kind := valueOr(path.Type, gatewayv1.PathMatchPathPrefix)
 	if kind != matchRegex && strings.Contains(m.newPath(value, here), "?") {
 		m.invalid(here, "a path cannot contain ?")("use queryParams")
+	} else if i := strings.IndexAny(value, "\"<>[\\]^`{|}"); i >= 0 && kind != matchRegex {
+		m.warning(mesh.CodeSuspicious, here, "%q is matched literally, and Kubernetes rejects it in a path", value[i])(
+			"percent-encode it, or use the type RegularExpression")
 	}
 	switch matcher, prefix := m.apiMatcher(kind == matchRegex, "", value, here), strings.TrimRight(value, "/"); {
 	case kind == matchExact:
@@ -144,6 +148,8 @@ func (m *maker) httpRouteMatch(in gatewayv1.HTTPRouteMatch, at step) apiMatch {
 		if !slices.ContainsFunc(out.route.QueryParameters, func(p *routev3.QueryParameterMatcher) bool { return p.Name == name }) {
 			matcher := &routev3.QueryParameterMatcher_StringMatch{StringMatch: m.apiMatcher(valueOr(q.Type, matchExact) == matchRegex, name, q.Value, here)}
 			out.route.QueryParameters = append(out.route.QueryParameters, &routev3.QueryParameterMatcher{Name: name, QueryParameterMatchSpecifier: matcher})
+		} else {
+			m.repeatedCondition(here, "parameter", name)
 		}
 	}
 	out.rank[5] = len(out.route.QueryParameters)
@@ -190,7 +196,15 @@ func (m *maker) matchHeader(r *routev3.RouteMatch, regex bool, name, value strin
 	}
 	if !slices.ContainsFunc(r.Headers, func(h *routev3.HeaderMatcher) bool { return h.Name == name }) {
 		r.Headers = append(r.Headers, headerMatcher(name, m.apiMatcher(regex, name, value, at.at("value")), false))
+	} else {
+		m.repeatedCondition(at, "header", name)
 	}
+}
+
+// repeatedCondition reports a condition that is ignored, so that the match accepts more requests than it seems to.
+func (m *maker) repeatedCondition(at step, kind, name string) {
+	m.warning(mesh.CodeNoEffect, at, "the match has an earlier condition for %s %.100q, so this one is ignored", kind, name)(
+		"remove it; to accept either value, add another match")
 }
 
 func (m *maker) apiMatcher(regex bool, name, value string, at step) *matcherv3.StringMatcher {
