@@ -242,7 +242,8 @@ func TestMachineReportHasNoSecrets(t *testing.T) {
 		"var/lib/isthmus-machine/web.json": `{"name": "<enrollmentfile>"}`,
 		"var/lib/isthmus/ca/key.pem":       "<datadirectory>",
 		"bin/journalctl":                   "#!/bin/sh\nprintf '%s' '" + strings.ReplaceAll(plantedLog, "'", `'\''`) + "<shell>'\n",
-		"bin/nft":                          "#!/bin/sh\n[ $2 = tables ] && printf 'table ip other\\ntable ip isthmus_web\\n' || echo rules of $4\n",
+		"bin/nft": "#!/bin/sh\n[ $2 = tables ] && printf 'table ip other\\ntable ip isthmus_web\\n' " +
+			"|| echo rules of $4\n",
 	} {
 		writeFile(t, root, name, p.plant(content))
 	}

@@ -108,10 +108,11 @@ func (r *Redactor) hide(value any, name string, entry bool) any {
 func (r *Redactor) annotations(all map[string]any) any {
 	for name, value := range all {
 		text, _ := value.(string)
-		if !publicAnnotation.MatchString(name) || secretName.MatchString(name) || strings.ContainsAny(text, "{\n") || strings.Contains(text, ": ") {
-			if secretName.MatchString(name) {
-				r.remember(text)
-			}
+		isSecret, isDocument := secretName.MatchString(name), strings.ContainsAny(text, "{\n") || strings.Contains(text, ": ")
+		if isSecret {
+			r.remember(text)
+		}
+		if isSecret || isDocument || !publicAnnotation.MatchString(name) {
 			all[name] = Mark
 		}
 	}

@@ -22,7 +22,8 @@ const (
 	minKnownLength, maxKnownLength = 8, 1024
 	maxKnown                       = 8192
 
-	secretWords = `token|secret|passw(?:or)?d|passphrase|credential|authorization|cookie|(?:api|access|private)[-_]?key|[-_]pin|headers|[-_]command`
+	secretWords = `token|secret|passw(?:or)?d|passphrase|credential|authorization|cookie|` +
+		`(?:api|access|private)[-_]?key|[-_]pin|headers|[-_]command`
 	// A quoted value may itself be inside a quoted string.
 	anyValue = `\\"(?:[^\\]|\\[^"])*\\"|"(?:[^"\\]|\\.)*"|'[^']*'|(?:(?:bearer|basic) +)?[^\s"']+`
 )
@@ -30,7 +31,8 @@ const (
 var (
 	secretName = regexp.MustCompile(`(?i)` + secretWords + `|key|auth|^pin$`)
 	// assignment matches NAME=VALUE, NAME: VALUE and --NAME VALUE. The groups are all before the value, and the value.
-	assignment = regexp.MustCompile(`(?i)((?:(?:` + secretWords + `|\bpin)\\?["']?(?:=|: *)|--(?:[\w-]*(?:` + secretWords + `)|pin) +))(` + anyValue + `)`)
+	assignment = regexp.MustCompile(`(?i)((?:(?:` + secretWords + `|\bpin)\\?["']?(?:=|: *)|` +
+		`--(?:[\w-]*(?:` + secretWords + `)|pin) +))(` + anyValue + `)`)
 	// prose matches an error such as "read the secret: permission denied".
 	prose = regexp.MustCompile(`^[a-z]+: [a-z]{1,12}$`)
 
@@ -88,8 +90,8 @@ func (r *Redactor) remember(value string) {
 		values = append(values, item[strings.LastIndexAny(item, " =")+1:])
 	}
 	for _, v := range values {
-		isPath := strings.HasPrefix(v, "/")
-		if len(v) < minKnownLength || len(v) > maxKnownLength || isPath || r.known[v] || strings.Contains(v, Mark) || len(r.known) >= maxKnown {
+		isName := strings.HasPrefix(v, "/") || strings.HasPrefix(v, "x-") // of a file or a header
+		if len(v) < minKnownLength || len(v) > maxKnownLength || isName || r.known[v] || strings.Contains(v, Mark) || len(r.known) >= maxKnown {
 			continue
 		}
 		if r.known == nil {
@@ -129,6 +131,10 @@ func redactForms(text string) string {
 	}
 	var out strings.Builder
 	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "#\t0x") { // a frame of a Go profile, whose function name may look random
+			out.WriteString(line)
+			continue
+		}
 		lower := strings.ToLower(line)
 		has := func(trigger string) bool { return strings.Contains(lower, trigger) }
 		for _, form := range forms {

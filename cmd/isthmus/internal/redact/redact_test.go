@@ -14,6 +14,7 @@ func TestTextKeepsWhatADiagnosisNeeds(t *testing.T) {
 		"outbound|8080|v1|reviews.shop.svc.clusterset.local isthmus-controlplane-7d9f8b6c5-x2x4z",
 		"time=2026-01-02T15:04:05.678Z sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
 		"--vault-token-file=/var/run/vault/token IsthmusIntermediateCertificateExpiring",
+		"#\t0x820931\tcrypto/tls.(*serverHandshakeStateTLS13).handshake+0x71",
 		"cannot read the token: permission denied",
 	} {
 		if got := new(Redactor).Text(text); got != text {
