@@ -159,7 +159,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	}
 	if len(out.Gateways) == 0 {
 		return nil, hint.Wrap(fmt.Errorf("create token for cluster %q: the authority %q has no gateway address", g.Cluster, authority.Name),
-			"create the federation with --gateway HOST:PORT")
+			"set one: isthmus cluster set-gateway HOST:PORT")
 	}
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,

@@ -158,6 +158,8 @@ func (g *Globals) AdminSocket() (string, error) {
 		"or --admin (a control plane's socket)"
 	if g.meansDemo() {
 		fix += "; with a demo, the current kubeconfig context is not used"
+	} else {
+		fix += "; to start a control plane on this machine: sudo systemctl start isthmus-controlplane"
 	}
 	return "", hint.Wrap(exit.Usagef("no cluster selected, and %s does not exist", g.config.DefaultSocket), fix)
 }

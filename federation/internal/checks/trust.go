@@ -110,7 +110,7 @@ func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) (c
 		// Any other may be the one that is behind; the authority is not.
 		check.Status, check.Hint = health.Warn, "wait until the authority cluster is reachable; if it also rejects this cluster, "+again
 		if helpless[authorityName] != nil {
-			check.Status, check.Hint = health.Fail, again
+			check.Status, check.Hint = health.Fail, again+"; an evicted cluster cannot rejoin, and must join under another name"
 		}
 		check.Message = "this cluster is cut off and cannot fetch the federation documents that it missed: " + strings.Join(said, "; ")
 		if c.Membership.Expired() { // earlier releases reject an expired intermediate CA
