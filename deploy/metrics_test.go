@@ -29,6 +29,11 @@ import (
 // ownPage is what a control plane tells of itself: controlplane/metric compares it with what it really says.
 const ownPage = "../controlplane/metric/testdata/busy.prom"
 
+// kubernetesPage has the metrics in alerts that only a control plane on Kubernetes reports.
+const kubernetesPage = `# TYPE isthmus_reconcile_failing_objects gauge
+isthmus_reconcile_failing_objects{cluster="east",controller="gateways"} 0
+`
+
 // metrics are those of a control plane: what it has counted of calls, and its own.
 type metrics struct {
 	now    time.Time
@@ -50,7 +55,7 @@ func newMetrics(t *testing.T) *metrics {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(string(page) + kubernetesPage) {
 		if line[0] == '#' {
 			continue
 		}

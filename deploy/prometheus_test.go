@@ -190,7 +190,7 @@ func running(t *testing.T, expressions []string) []*dto.MetricFamily {
 		if err != nil {
 			t.Fatal(err)
 		}
-		families, err := new(expfmt.NewTextParser(model.UTF8Validation)).TextToMetricFamilies(bytes.NewReader(page))
+		families, err := new(expfmt.NewTextParser(model.UTF8Validation)).TextToMetricFamilies(bytes.NewReader(append(page, kubernetesPage...)))
 		if err != nil {
 			t.Fatal(err)
 		}

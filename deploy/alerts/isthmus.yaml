@@ -221,3 +221,12 @@ groups:
       summary: "Cluster {{ $labels.cluster }} has proxies out of sync ({{ $value }})"
       description: "For 5 minutes, at least one connected proxy has not acknowledged its latest configuration."
       runbook: docs/reference/alerts.md#isthmusproxiesbehind
+
+  - alert: IsthmusKubernetesWritesFailing
+    expr: isthmus_reconcile_failing_objects > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "Controller {{ $labels.controller }} in cluster {{ $labels.cluster }} cannot write {{ $value }} Kubernetes objects"
+      description: "isthmus check names the objects and the error, under kubernetes-writes."
+      runbook: docs/reference/alerts.md#isthmuskuberneteswritesfailing

@@ -198,3 +198,13 @@ tests:
     expr: sum by (alertname, limit) (ALERTS{alertname="IsthmusLimitReached",alertstate="firing"} or ALERTS{alertstate="firing"})
     exp_samples: [{labels: '{alertname="IsthmusLimitReached",limit="external-etcd"}', value: 1}]
   - {eval_time: 55m, expr: 'ALERTS{alertstate="firing"}', exp_samples: []}
+
+- name: writes to Kubernetes fail for 5 minutes, and later for good
+  interval: 1m
+  input_series:
+  - {series: 'isthmus_reconcile_failing_objects{cluster="east",controller="gateways"}', values: 1x4 0x9 2x20}
+  promql_expr_test:
+  - {eval_time: 20m, expr: 'ALERTS{alertname="IsthmusKubernetesWritesFailing",alertstate="firing"}', exp_samples: []}
+  - eval_time: 30m
+    expr: sum by (controller) (ALERTS{alertname="IsthmusKubernetesWritesFailing",alertstate="firing"})
+    exp_samples: [{labels: '{controller="gateways"}', value: 1}]

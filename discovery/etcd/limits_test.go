@@ -114,10 +114,11 @@ func TestStartNamesTheExpiredCertificate(t *testing.T) {
 		t.Cleanup(s.Close)
 		return []string{s.URL}
 	}
+	outdated := tls.Certificate{Certificate: [][]byte{der}, PrivateKey: valid.PrivateKey}
 	for what, config := range map[string]ExternalConfig{
 		"etcd client certificate": {Endpoints: serve(valid), Cert: expired, CA: ca},
 		"etcd CA":                 {Endpoints: serve(valid), Cert: cert, CA: expired},
-		"etcd server certificate": {Endpoints: serve(tls.Certificate{Certificate: [][]byte{der}, PrivateKey: valid.PrivateKey}), Cert: cert, CA: ca},
+		"etcd server certificate": {Endpoints: serve(outdated), Cert: cert, CA: ca},
 	} {
 		config.Key, config.DialTimeout = key, time.Millisecond
 		_, err := External(t.Context(), config)
