@@ -232,29 +232,34 @@ func run(o options) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	group.Go(func() error {
-		for stopping := false; ; stopping = true {
-			var received os.Signal
-			select {
-			case <-ctx.Done():
-				return nil
-			case received = <-signals:
-			}
-			if stopping {
-				log.Warn("exiting immediately")
-				cancel()
-				return nil
-			}
-			if o.restartsOn(received) {
-				proxy.StopForRestart()
-			} else {
-				proxy.Stop()
-			}
-		}
+		o.stopOnSignal(ctx, signals, proxy, cancel)
+		return nil
 	})
 	if err := group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	return nil
+}
+
+// stopOnSignal stops the proxy gracefully at the first signal, and calls exit at the second.
+func (o *options) stopOnSignal(ctx context.Context, signals <-chan os.Signal, proxy *agent.Agent, exit func()) {
+	for stopping := false; ; stopping = true {
+		select {
+		case <-ctx.Done():
+			return
+		case received := <-signals:
+			switch {
+			case stopping:
+				o.agent.Log.Warn("exiting immediately")
+				exit()
+				return
+			case o.restartsOn(received):
+				proxy.StopForRestart()
+			default:
+				proxy.Stop()
+			}
+		}
+	}
 }
 
 // complete makes the agent's configuration of the flags, and of what is found beside them.
