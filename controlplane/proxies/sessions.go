@@ -10,8 +10,8 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// sessions are the Tracker's open sessions. A workload has at most one per replica, and the last one counts. The others are kept
-// because a replica that was frozen can repeat a stream that its agent has long left.
+// sessions are the Tracker's open sessions. The last one of a workload counts. The others are kept because a replica that
+// was frozen can repeat a stream that its agent has long left, and because a copy of a machine can connect with its certificate.
 type sessions struct {
 	mu sync.Mutex // guards of and session.last, and orders the events of sessions
 	of map[mesh.WorkloadName][]*session
@@ -46,7 +46,7 @@ func (t *Tracker) Sink(replica string) Sink {
 			t.sessions.of = map[mesh.WorkloadName][]*session{}
 		}
 		name := proxy.Workload()
-		t.sessions.of[name] = append(slices.DeleteFunc(t.sessions.of[name], func(o *session) bool { return o.replica == replica }), s)
+		t.sessions.of[name] = append(t.sessions.of[name], s)
 		s.tell(event{kind: opened})
 		return s
 	}

@@ -48,6 +48,8 @@ func TestHealthFollowsAnAgentAcrossReplicas(t *testing.T) {
 		live.Report(&workload.HealthReport{Ready: true})
 		expect("the stream with the latest report counts", 0, true)
 		stale.Close(0)
+		open("a", false).Close(0)
+		expect("a copy of its machine connected to the same replica, and left", time.Minute, true)
 		live.Close(time.Minute)
 		expect("its replica was lost", time.Minute, true)
 		expect("the agent did not return", 3*time.Second, false)
