@@ -31,6 +31,8 @@ type registration struct {
 	service          string
 	export           bool
 	ports, labels    []string
+	// kept is set for an enrolled machine.
+	kept *machine.Registration
 }
 
 // ingressLabels are those of Istio's ingress gateway, which Gateway resources select.
@@ -81,8 +83,25 @@ func (o *options) register() error {
 	if err != nil {
 		return err
 	}
-	o.agent.Register = func(ctx context.Context) ([]byte, error) { return registrar.Register(ctx, request) }
+	e, enrolled := registrar.(machine.Enrollment)
+	if !enrolled {
+		o.agent.Register = func(ctx context.Context) ([]byte, error) { return registrar.Register(ctx, request) }
+		return nil
+	}
+	if r.kept, err = machine.NewRegistration(e, request, o.agent.StateDir, o.agent.Log); err != nil {
+		return err
+	}
+	r.kept.AwaitNetwork(context.Background())
+	o.agent.Register = r.kept.Register
 	return nil
+}
+
+// follow keeps an enrolled machine's workload registered until ctx ends.
+func (r *registration) follow(ctx context.Context) error {
+	if r.kept == nil {
+		return nil
+	}
+	return r.kept.Follow(ctx)
 }
 
 // registrar returns where the proxy registers, or nil if it only has its stored identity. It completes the options that follow from that.

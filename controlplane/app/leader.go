@@ -92,7 +92,7 @@ func (r *process) lead(ctx context.Context) error {
 		Pulse: local.Pulse, WorkloadSocket: c.socket(workloadSocket), MetricsAddress: settings.MetricsAddress, PrometheusURL: c.Prometheus.URL, Log: c.Log,
 	})
 	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
-	enrollment := newEnrollment(c, settings, proxies.Machines, local, core)
+	enrollment := newEnrollment(c, settings, proxies.Machines, local, core, events)
 	port, remote := r.newAdminPort(settings, listening)
 	monitor := r.newMonitor(cluster, local, allocator, core, enrollment, remote, metrics.Observers())
 	api := admin.New(admin.Config{
@@ -116,6 +116,7 @@ func (r *process) lead(ctx context.Context) error {
 		platform.LeaderOnly(func(ctx context.Context) error { return r.serveAsLeader(ctx, proxies, settings, listening) }),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run), platform.LeaderOnly(trust.Schedule.Run),
 		r.adminAPI(api, listening), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), r.localGateway(enrollment),
+		platform.LeaderOnly(enrollment.Run),
 		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/controlplane/event"
 	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
@@ -20,7 +21,8 @@ import (
 )
 
 // newEnrollment builds the part that enrolls machines, and adds it to the server for proxies.
-func newEnrollment(c Config, settings platform.Settings, store *machines.Store, local *observability.Cluster, core *peers.Core) *machines.Service {
+func newEnrollment(c Config, settings platform.Settings, store *machines.Store, local *observability.Cluster, core *peers.Core,
+	events *event.Ring) *machines.Service {
 	now := c.Now
 	if now == nil {
 		now = time.Now
@@ -28,7 +30,7 @@ func newEnrollment(c Config, settings platform.Settings, store *machines.Store, 
 	service := machines.New(machines.Config{
 		Store: store, State: local.State, Joined: func() bool { return local.Membership.Trust() != nil },
 		Registry: settings.Machines, Address: settings.MachineAddress, CheckRole: settings.MachineRole,
-		Proxies: local.Proxies, Audit: core.OwnAudit(), Now: now, Log: levels.Of(c.Log, "identity"),
+		Proxies: local.Proxies, Audit: core.OwnAudit(), Events: events, Now: now, Log: levels.Of(c.Log, "identity"),
 	})
 	local.Proxies.ServeEnrollment(service)
 	return service

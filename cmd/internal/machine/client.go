@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -46,7 +45,14 @@ const connectTimeout = 10 * time.Second
 var errOtherKey = errors.New("it has another key than the control plane that created the token")
 
 // Register implements Registrar.
-func (e Enrollment) Register(ctx context.Context, request *admin.RegisterWorkloadRequest) (token []byte, err error) {
+func (e Enrollment) Register(ctx context.Context, request *admin.RegisterWorkloadRequest) ([]byte, error) {
+	token, _, err := e.register(ctx, request, false)
+	return token, err
+}
+
+// register also returns the host that it reported. running is admin.MachineHost.Running.
+func (e Enrollment) register(ctx context.Context, request *admin.RegisterWorkloadRequest,
+	running bool) (token []byte, host *admin.MachineHost, err error) {
 	w := proto.CloneOf(request)
 	w.Zone = cmp.Or(w.Zone, e.Zone)
 	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
@@ -55,26 +61,31 @@ func (e Enrollment) Register(ctx context.Context, request *admin.RegisterWorkloa
 				return err
 			}
 		}
-		response, err := client.Register(ctx, &admin.RegisterOnMachineRequest{Machine: e.credential(), Workload: w})
+		credential := e.credential(local)
+		if host = credential.Host; host != nil {
+			host.Running = running
+		}
+		response, err := client.Register(ctx, &admin.RegisterOnMachineRequest{Machine: credential, Workload: w})
 		token = response.GetToken()
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	// The proxy judges the token's expiry by this machine's clock, which may differ by more than the token's lifetime.
 	var t workloadpb.Token
 	if err := proto.Unmarshal(token, &t); err != nil {
-		return nil, fmt.Errorf("read the bootstrap token: %w", err)
+		return nil, nil, fmt.Errorf("read the bootstrap token: %w", err)
 	}
 	t.ExpiresUnix = time.Now().Add(identity.TokenLife).Unix()
-	return proto.Marshal(&t)
+	token, err = proto.Marshal(&t)
+	return token, host, err
 }
 
 // Deregister implements Registrar. The namespace is the enrollment's.
 func (e Enrollment) Deregister(ctx context.Context, _, name string) error {
-	return e.call(ctx, func(client adminrpc.EnrollmentClient, _ net.Addr) error {
-		_, err := client.Deregister(ctx, &admin.DeregisterOnMachineRequest{Machine: e.credential(), Name: name})
+	return e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
+		_, err := client.Deregister(ctx, &admin.DeregisterOnMachineRequest{Machine: e.credential(local), Name: name})
 		return err
 	})
 }
@@ -91,7 +102,7 @@ type Description struct {
 // Describe fails as Register would if the control plane is unreachable, the machine is revoked or its clock is wrong.
 func (e Enrollment) Describe(ctx context.Context) (d Description, err error) {
 	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
-		response, err := client.Describe(ctx, &admin.DescribeMachineRequest{Machine: e.credential()})
+		response, err := client.Describe(ctx, &admin.DescribeMachineRequest{Machine: e.credential(local)})
 		if err == nil {
 			d.Ports, d.Probe = response.GetPorts(), response.GetProbe()
 			d.Address, err = e.address(local)
@@ -101,20 +112,30 @@ func (e Enrollment) Describe(ctx context.Context) (d Description, err error) {
 	return d, err
 }
 
+// Status returns what the control plane knows of this machine's workloads. That of 0.3.0 returns nil.
+func (e Enrollment) Status(ctx context.Context) (status *admin.Machine, err error) {
+	err = e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
+		response, err := client.Describe(ctx, &admin.DescribeMachineRequest{Machine: e.credential(local), Status: true})
+		status = response.GetStatus()
+		return err
+	})
+	return status, err
+}
+
 // address returns this machine's address, given the local end of its connection to the control plane.
 func (e Enrollment) address(local net.Addr) (string, error) {
 	if e.Address != "" {
 		return e.Address, nil
 	}
-	if at, err := netip.ParseAddrPort(local.String()); err == nil && at.Addr().Is4() && at.Addr().IsGlobalUnicast() {
-		return at.Addr().String(), nil
+	if host := e.inspect; host != nil {
+		return host().GetAddress(), nil
 	}
-	ip, err := transport.PrimaryAddress()
+	ip, err := detectAddress(local)
 	return ip.String(), hint.Wrap(err, "enroll the machine with --address IP")
 }
 
-func (e Enrollment) credential() *admin.MachineCredential {
-	return &admin.MachineCredential{Name: e.Name, Secret: e.Secret, NowUnix: time.Now().Unix()}
+func (e Enrollment) credential(local net.Addr) *admin.MachineCredential {
+	return &admin.MachineCredential{Name: e.Name, Secret: e.Secret, NowUnix: time.Now().Unix(), Host: e.host(local)}
 }
 
 // call connects to the control plane, verifies its key and calls rpc.
@@ -138,7 +159,7 @@ func (e Enrollment) call(ctx context.Context, rpc func(client adminrpc.Enrollmen
 	if err != nil {
 		fix := "check that it runs, and that this machine can reach that address and port"
 		if errors.Is(err, errOtherKey) {
-			fix = "check the address; if the control plane was reinstalled, run 'isthmus machine leave --local' and enroll again with a new token"
+			fix = "check the address; if the control plane was reinstalled, run 'isthmus machine enroll --replace' with a new token"
 		}
 		return hint.Wrap(hint.Code(fmt.Errorf("connect to the control plane of cluster %s at %s: %w", e.Cluster, e.ControlPlane, err), exit.CodeUnreachable), fix)
 	}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,7 +63,7 @@ func (c *cluster) start(t *testing.T) {
 	config := c.config
 	config.Ready = func() { close(ready) }
 	go func() { done <- app.Run(ctx, config) }()
-	c.stop = func() { cancel(); <-done }
+	c.stop = sync.OnceFunc(func() { cancel(); <-done })
 	select {
 	case <-ready:
 	case err := <-done:

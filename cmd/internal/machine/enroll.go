@@ -4,6 +4,7 @@ package machine
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -37,6 +38,10 @@ type Request struct {
 	UID, GID int
 	// Check, if set, runs before anything is changed, unless the machine has already enrolled with this token.
 	Check func() error
+	// Replace allows an enrollment with this name and identity to exist. It stays until the new one is accepted.
+	Replace bool
+	// inspect becomes the enrollment's.
+	inspect func() *admin.MachineHost
 }
 
 // Enroll exchanges a token for an enrollment in dir. It stores the secret before it uses the token, and the control plane accepts the
@@ -49,18 +54,18 @@ func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
 	defer unlock()
 	t, grant := r.Token, r.Token.GetGrant()
 	final, pending := filepath.Join(dir, r.Name+extension), filepath.Join(dir, r.Name+pendingExtension)
-	if done, err := read(final); err == nil && done.Token == t.GetId() {
-		return done, nil
-	} else if err == nil {
-		return Enrollment{}, hint.Wrapf(hint.Code(fmt.Errorf("this machine already has the enrollment %s", describe([]Enrollment{done})), "already_exists"),
-			"choose another --name for a second identity, or first run: isthmus machine leave %s", r.Name)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return Enrollment{}, err
+	old, done, err := r.existing(ctx, final)
+	if err != nil || done {
+		return old, err
 	}
 	e := Enrollment{
 		Name: r.Name, Cluster: t.GetCluster(), ControlPlane: t.GetControlPlane(), Role: KindOf(grant.GetRole()), Namespace: grant.GetNamespace(),
-		ServiceAccount: grant.GetServiceAccount(), Group: grant.GetGroup(), Address: r.Address, Zone: r.Zone, Token: t.GetId(), ServerKey: t.GetServerKey(), Secret: make([]byte, 32),
-		Egress: grant.GetRole() == string(mesh.EgressRole),
+		ServiceAccount: grant.GetServiceAccount(), Group: grant.GetGroup(), Address: cmp.Or(r.Address, old.Address), Zone: cmp.Or(r.Zone, old.Zone), Token: t.GetId(), ServerKey: t.GetServerKey(), Secret: make([]byte, 32),
+		Egress: grant.GetRole() == string(mesh.EgressRole), inspect: r.inspect,
+	}
+	var replaces []byte
+	if bytes.Equal(old.ServerKey, e.ServerKey) { // no other control plane gets the secret
+		replaces = old.Secret
 	}
 	if err := checkDistinct(dir, e); err != nil {
 		return Enrollment{}, err
@@ -84,7 +89,8 @@ func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
 		sent = true
 		address, _ := e.address(local) // only a registration needs one
 		_, err := client.Enroll(ctx, &admin.EnrollRequest{
-			Machine: e.credential(), TokenId: t.GetId(), TokenSecret: t.GetSecret(), Address: address, AddressFixed: r.Address != "",
+			Machine: e.credential(local), TokenId: t.GetId(), TokenSecret: t.GetSecret(), Address: address, AddressFixed: e.Address != "",
+			Replaces: replaces,
 		})
 		return err
 	})
@@ -99,20 +105,53 @@ func Enroll(ctx context.Context, dir string, r Request) (Enrollment, error) {
 	return Enrollment{}, errors.Join(err, os.Remove(pending))
 }
 
+// existing returns the enrollment that the request replaces, if any. done is true if the request has already created it.
+func (r Request) existing(ctx context.Context, path string) (old Enrollment, done bool, err error) {
+	old, err = read(path)
+	if errors.Is(err, fs.ErrNotExist) || r.Replace && hint.CodeOf(err) == "enrollment_damaged" {
+		return Enrollment{}, false, nil
+	} else if err != nil {
+		return Enrollment{}, false, err
+	}
+	old.inspect = r.inspect
+	if old.Token == r.Token.GetId() {
+		if !r.Replace {
+			return old, true, nil
+		}
+		// A reusable token enrolls again after an expiry.
+		if _, err := old.Status(ctx); hint.CodeOf(err) != adminrpc.CodeNotEnrolled {
+			return old, true, err
+		}
+	}
+	grant := r.Token.GetGrant()
+	same := old.Role == KindOf(grant.GetRole()) && old.Namespace == grant.GetNamespace() && old.ServiceAccount == grant.GetServiceAccount()
+	if r.Replace && same {
+		return old, false, nil
+	}
+	fix := "choose another --name for a second identity, or first run: isthmus machine leave " + r.Name
+	if same {
+		fix = replaceHint
+	}
+	err = fmt.Errorf("this machine already has the enrollment %s", describe([]Enrollment{old}))
+	return Enrollment{}, false, hint.Wrap(hint.Code(err, "already_exists"), fix)
+}
+
+const replaceHint = "to enroll again and keep the sidecars, add --replace"
+
 // checkDistinct rejects an enrollment that [Find] could not tell from an existing one.
 func checkDistinct(dir string, e Enrollment) error {
 	f := Filter{Role: e.Role}
 	if e.Role == mesh.Sidecar {
 		f.Namespace, f.ServiceAccount = e.Namespace, e.ServiceAccount
 	}
-	if other, err := Find(dir, f); err == nil {
+	if other, err := Find(dir, f); err == nil && other.Name != e.Name {
 		return hint.Wrapf(hint.Code(fmt.Errorf("this machine already has an enrollment with %s: %s", f, other.Name), "already_exists"),
-			"use that enrollment, or first run: isthmus machine leave %s", other.Name)
+			"use that enrollment, or first run 'isthmus machine leave %s'; %s without --name", other.Name, replaceHint)
 	}
 	return nil
 }
 
-// Leave revokes an enrollment at the control plane, unless local is set, and then deletes its file.
+// Leave revokes an enrollment at the control plane, unless local is set or this host is a copy, and then deletes its file.
 func Leave(ctx context.Context, dir string, e Enrollment, local bool) error {
 	unlock, err := lock(dir)
 	if err != nil {
@@ -120,12 +159,13 @@ func Leave(ctx context.Context, dir string, e Enrollment, local bool) error {
 	}
 	defer unlock()
 	if !local {
-		err := e.call(ctx, func(client adminrpc.EnrollmentClient, _ net.Addr) error {
-			_, err := client.Unenroll(ctx, &admin.UnenrollRequest{Machine: e.credential()})
+		err := e.call(ctx, func(client adminrpc.EnrollmentClient, local net.Addr) error {
+			_, err := client.Unenroll(ctx, &admin.UnenrollRequest{Machine: e.credential(local)})
 			return err
 		})
 		if err != nil && hint.CodeOf(err) != adminrpc.CodeNotEnrolled {
-			return hint.Wrapf(err, "try again, or add --local and later run on the control plane: isthmus machine revoke %s", e.Name)
+			return hint.Wrapf(err, "try again, or add --local and later, unless this host is a copy, run on the control plane: "+
+				"isthmus machine revoke %s", e.Name)
 		}
 	}
 	if err := os.Remove(filepath.Join(dir, e.Name+extension)); err != nil {

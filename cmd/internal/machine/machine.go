@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -73,6 +74,8 @@ type Enrollment struct {
 	Secret    []byte `json:"secret"`
 	// Mark is the SO_MARK of connections to the control plane, for a sidecar whose own rules would redirect them.
 	Mark uint32 `json:"-"`
+	// inspect replaces the reading of this host's interfaces in tests.
+	inspect func() *admin.MachineHost
 }
 
 func read(path string) (Enrollment, error) {
@@ -83,9 +86,29 @@ func read(path string) (Enrollment, error) {
 	var e Enrollment
 	if json.Unmarshal(raw, &e) != nil || !mesh.IsLabel(e.Name) || len(e.Secret) == 0 { // the decoder's error may quote the secret
 		return Enrollment{}, hint.Wrap(hint.Code(fmt.Errorf("the enrollment in %s is damaged", path), "enrollment_damaged"),
-			"delete the file, revoke the machine with 'isthmus machine revoke', and enroll it again")
+			"revoke the machine with 'isthmus machine revoke', and enroll it again with --replace and its --name")
 	}
 	return e, nil
+}
+
+// Names lists the enrollments in dir, also those that this user may not read.
+func Names(dir string) (names []string) {
+	files, _ := os.ReadDir(dir) // without the directory there are none
+	for _, file := range files {
+		if name, ok := strings.CutSuffix(file.Name(), extension); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// Read returns the enrollment in dir that has a name.
+func Read(dir, name string) (Enrollment, error) {
+	e, err := read(filepath.Join(dir, name+extension))
+	if errors.Is(err, fs.ErrPermission) {
+		err = hint.Wrap(err, "run the command with sudo")
+	}
+	return e, err
 }
 
 // Filter selects enrollments. An empty field matches all.

@@ -17,7 +17,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// maxTTL is the longest lifetime of a token.
+// maxTTL is the longest lifetime of a single-use token.
 const maxTTL = 24 * time.Hour
 
 // maxAddress limits the list of addresses in a token, in bytes: a machine reads no token of more than 4 KiB.
@@ -32,8 +32,9 @@ func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachi
 	if err != nil {
 		return nil, err
 	}
-	if ttl := r.GetTtlSeconds(); ttl < 1 || ttl > int64(maxTTL/time.Second) {
-		return nil, reject(codes.InvalidArgument, "usage", "create each token shortly before it is used", "the token's lifetime must be between 1s and 24h")
+	limits, err := reuseOf(r)
+	if err != nil {
+		return nil, err
 	}
 	g, err := s.checkGrant(ctx, r.GetGrant())
 	if err != nil {
@@ -54,7 +55,10 @@ func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachi
 	if g.Role == mesh.EastWest {
 		made.GatewayPorts = gatewayPorts(trust)
 	}
-	t := token{grant: g, Secret: hashOf(made.Secret), Expires: time.Unix(now.Unix()+r.GetTtlSeconds(), 0).UTC()}
+	t := token{grant: g, Secret: hashOf(made.Secret), Expires: time.Unix(now.Unix()+r.GetTtlSeconds(), 0).UTC(), reuse: limits}
+	if t.MaxMachines > 0 {
+		t.Created = now.UTC().Truncate(time.Second)
+	}
 	err = s.config.Store.update(now, func(next *state) error {
 		if err := next.addToken(made.Id, t, now); err != nil {
 			return err
@@ -64,7 +68,7 @@ func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachi
 	if err != nil {
 		return nil, err
 	}
-	return &adminpb.CreateMachineTokenResponse{Token: made, ExpiresUnix: t.Expires.Unix()}, nil
+	return &adminpb.CreateMachineTokenResponse{Token: made, ExpiresUnix: t.Expires.Unix(), MaxMachines: uint32(t.MaxMachines)}, nil
 }
 
 // checkGrant fills in defaults, and rejects an identity that no proxy could have.
@@ -136,8 +140,13 @@ func gatewayPorts(t *mesh.Trust) (ports []uint32) {
 // ListMachineTokens implements adminrpc.MachinesServer.
 func (s *Service) ListMachineTokens(context.Context, *adminpb.ListMachineTokensRequest) (*adminpb.ListMachineTokensResponse, error) {
 	now, response := s.config.Now(), &adminpb.ListMachineTokensResponse{}
-	for id, t := range s.config.Store.current.Load().clone(now).Tokens {
-		response.Tokens = append(response.Tokens, &adminpb.MachineTokenInfo{Id: id, Grant: t.proto(), ExpiresUnix: t.Expires.Unix(), State: t.state(now), Machine: t.UsedBy})
+	current := s.config.Store.current.Load().clone(now)
+	used := current.machinesByToken()
+	for id, t := range current.Tokens {
+		response.Tokens = append(response.Tokens, &adminpb.MachineTokenInfo{
+			Id: id, Grant: t.proto(), ExpiresUnix: t.Expires.Unix(), State: t.state(now), Machine: t.UsedBy,
+			MaxMachines: uint32(t.MaxMachines), Machines: uint32(used[id]),
+		})
 	}
 	slices.SortFunc(response.Tokens, func(a, b *adminpb.MachineTokenInfo) int {
 		return cmp.Or(cmp.Compare(a.ExpiresUnix, b.ExpiresUnix), cmp.Compare(a.Id, b.Id))
@@ -172,17 +181,9 @@ func (s *Service) ListMachines(ctx context.Context, _ *adminpb.ListMachinesReque
 	if err != nil {
 		return nil, err
 	}
-	connected := map[string]bool{}
-	for _, p := range s.config.Proxies.Proxies() {
-		connected[p.GetInstance()] = p.GetConnected()
-	}
+	problems := s.currentProblems()
 	for _, name := range slices.Sorted(maps.Keys(machines)) {
-		m := machines[name]
-		item := &adminpb.Machine{Name: name, Grant: m.proto(), Address: m.Address, EnrolledUnix: m.Enrolled.Unix()}
-		for _, e := range entries[name] {
-			item.Workloads = append(item.Workloads, &adminpb.MachineWorkload{Name: e.Name.Name, Connected: connected[e.Name.Namespace+"/"+e.Name.Name]})
-		}
-		response.Machines = append(response.Machines, item)
+		response.Machines = append(response.Machines, s.view(name, machines[name], entries[name], problems))
 	}
 	return response, nil
 }

@@ -14,12 +14,14 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/event"
 	"isthmus.dev/isthmus/controlplane/internal/ownership"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/ca"
@@ -47,7 +49,7 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 		return nil, err
 	}
 	// Anyone can send this request, so a rejection takes no lock and copies nothing.
-	if repeated, err := s.config.Store.current.Load().admit(r, s.config.Now()); err != nil || repeated {
+	if repeated, err := s.admit(ctx, r); err != nil || repeated {
 		return &adminpb.EnrollResponse{}, err
 	}
 	name, m := r.GetMachine().GetName(), machine{UID: uidPrefix + hex.EncodeToString(random(12)), Enrolled: s.config.Now().UTC().Truncate(time.Second)}
@@ -58,6 +60,7 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 		m.Binding = fixed
 	}
 	m = m.seenAt(sourceOf(ctx))
+	m.Host = machine{}.hostAfter(senderOf(ctx, r.GetMachine(), ""))
 	err := s.config.Store.update(m.Enrolled, func(next *state) error {
 		if repeated, err := next.admit(r, m.Enrolled); err != nil || repeated {
 			return err
@@ -71,6 +74,21 @@ func (s *Service) Enroll(ctx context.Context, r *adminpb.EnrollRequest) (*adminp
 	from, _ := peer.FromContext(ctx)
 	s.config.Log.Info("machine enrolled", "machine", name, "peer", from.Addr.String())
 	return &adminpb.EnrollResponse{}, nil
+}
+
+// admit is state.admit for the current state. It also frees the name of a machine of the same autoscaling group that is
+// gone, because clouds reuse host names, and rejects a copy that would replace its original.
+func (s *Service) admit(ctx context.Context, r *adminpb.EnrollRequest) (repeated bool, err error) {
+	current, name := s.config.Store.current.Load(), r.GetMachine().GetName()
+	known, t := current.Machines[name], current.Tokens[r.GetTokenId()]
+	repeated, err = current.admit(r, s.config.Now())
+	switch {
+	case status.Code(err) == codes.AlreadyExists && t.MaxMachines > 0 && t.grant == known.grant && s.presence.isGone(known, minExpireAfter):
+		return false, s.expire(ctx, name, minExpireAfter)
+	case err == nil && !repeated && known.Secret.matches(r.GetReplaces()):
+		return false, s.checkHost(name, known, senderOf(ctx, r.GetMachine(), ""), s.allEntries(ctx, name))
+	}
+	return repeated, err
 }
 
 // caller authenticates a machine that needs certificates, and reads its WorkloadGroup.
@@ -88,11 +106,27 @@ func (s *Service) caller(ctx context.Context, c *adminpb.MachineCredential) (mac
 
 // Describe implements adminrpc.EnrollmentServer.
 func (s *Service) Describe(ctx context.Context, r *adminpb.DescribeMachineRequest) (*adminpb.DescribeMachineResponse, error) {
-	_, group, err := s.caller(ctx, r.GetMachine())
+	m, group, err := s.caller(ctx, r.GetMachine())
 	if err != nil {
 		return nil, err
 	}
-	return &adminpb.DescribeMachineResponse{Ports: group.Ports, Probe: group.Probe}, nil
+	name := r.GetMachine().GetName()
+	if err := s.checkHost(name, m, senderOf(ctx, r.GetMachine(), ""), nil); err != nil {
+		return nil, err
+	}
+	response := &adminpb.DescribeMachineResponse{Ports: group.Ports, Probe: group.Probe}
+	if !r.GetStatus() {
+		return response, nil
+	}
+	if err := s.shares.pace(name); err != nil {
+		return nil, err
+	}
+	entries, err := s.entries(ctx)
+	if err != nil {
+		return nil, err
+	}
+	response.Status = s.view(name, m, entries[name], s.currentProblems())
+	return response, nil
 }
 
 // Register implements adminrpc.EnrollmentServer.
@@ -103,11 +137,28 @@ func (s *Service) Register(ctx context.Context, r *adminpb.RegisterOnMachineRequ
 	if err != nil {
 		return nil, err
 	}
-	name := r.GetMachine().GetName()
+	name, workload := r.GetMachine().GetName(), r.GetWorkload().GetName()
+	from := senderOf(ctx, r.GetMachine(), r.GetWorkload().GetAddress())
+	// This comes first, so that copies in a restart loop do not use up the original's rate.
+	if err := s.checkHost(name, m, from, s.oneEntry(ctx, m, workload)); err != nil {
+		return nil, err
+	}
 	if err := s.shares.pace(name); err != nil {
 		return nil, err
 	}
-	w, err := granted(name, m.grant, group, r.GetWorkload())
+	response, err := s.registerFrom(ctx, from, name, m, group, r.GetWorkload())
+	s.noteRegistration(ctx, name, m, workload, err)
+	if err == nil {
+		s.presence.sawWorkload(m.UID, mesh.WorkloadName{Namespace: m.Namespace, Name: workload})
+		s.problems.solve(problem{kind: copyProblem, machine: name, uid: m.UID, subject: from.address()})
+	}
+	return response, err
+}
+
+// registerFrom registers a workload for a host that has its machine's enrollment.
+func (s *Service) registerFrom(ctx context.Context, from sender, name string, m machine, group config.WorkloadGroup,
+	request *adminpb.RegisterWorkloadRequest) (*adminpb.RegisterWorkloadResponse, error) {
+	w, err := granted(name, m.grant, group, request)
 	if err != nil {
 		return nil, err
 	}
@@ -115,8 +166,15 @@ func (s *Service) Register(ctx context.Context, r *adminpb.RegisterOnMachineRequ
 	if err != nil {
 		return nil, err
 	}
+	next.Host = m.hostAfter(from)
+	if m.Role == mesh.EastWest && m.Binding != fixed { // it registers no address
+		next.Address = cmp.Or(next.Host.Address, m.Address)
+	}
 	if err := s.remember(name, m, next); err != nil {
 		return nil, err
+	}
+	if m.Address != "" && next.Address != m.Address {
+		s.emit(event.Normal, reasonMoved, name, "its address changed from "+m.Address+" to "+next.Address)
 	}
 	return s.register(ctx, w, admin.Owner{Machine: name, Enrollment: m.UID, Ports: group.Ports, Weight: group.Weight})
 }
@@ -236,6 +294,10 @@ func (s *Service) Deregister(ctx context.Context, r *adminpb.DeregisterOnMachine
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkHost(r.GetMachine().GetName(), m, senderOf(ctx, r.GetMachine(), ""), s.oneEntry(ctx, m, r.GetName())); err != nil {
+		return nil, err
+	}
+	s.noteRegistration(ctx, r.GetMachine().GetName(), m, r.GetName(), nil)
 	next, err := s.withRole(ctx, r.GetMachine().GetName(), m) // while the entry still shows it
 	if err != nil {
 		return nil, err
@@ -256,8 +318,13 @@ func (s *Service) Deregister(ctx context.Context, r *adminpb.DeregisterOnMachine
 
 // Unenroll implements adminrpc.EnrollmentServer.
 func (s *Service) Unenroll(ctx context.Context, r *adminpb.UnenrollRequest) (*adminpb.RevokeMachineResponse, error) {
-	if _, err := s.config.Store.current.Load().authenticate(r.GetMachine()); err != nil {
+	m, err := s.config.Store.current.Load().authenticate(r.GetMachine())
+	if err != nil {
 		return nil, err
 	}
-	return s.revoke(ctx, r.GetMachine().GetName())
+	name := r.GetMachine().GetName()
+	if err := s.checkHost(name, m, senderOf(ctx, r.GetMachine(), ""), s.allEntries(ctx, name)); err != nil {
+		return nil, err
+	}
+	return s.revoke(ctx, name)
 }

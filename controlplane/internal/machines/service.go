@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/event"
 	"isthmus.dev/isthmus/controlplane/internal/ownership"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/federation/audit"
@@ -29,6 +30,7 @@ const (
 	auditTokenRevoked audit.Action = "machine_token_revoked"
 	auditEnrolled     audit.Action = "machine_enrolled"
 	auditRevoked      audit.Action = "machine_revoked"
+	auditExpired      audit.Action = "machine_expired"
 )
 
 // Proxies is the server for this cluster's proxies.
@@ -37,7 +39,8 @@ type Proxies interface {
 	BootstrapToken(identity.Record) ([]byte, error)
 	// CertificateExpiry returns when a proxy's last certificate expires; zero if it has none.
 	CertificateExpiry(mesh.ProxyID) time.Time
-	Proxies() []*adminpb.Proxy
+	// IsReporting reports whether a workload's proxy has a health stream to any replica.
+	IsReporting(mesh.WorkloadName) bool
 }
 
 // Config of a Service. All fields are required.
@@ -52,6 +55,7 @@ type Config struct {
 	CheckRole func(mesh.ProxyKind) error
 	Proxies   Proxies
 	Audit     *audit.Log
+	Events    *event.Ring
 	Now       func() time.Time
 	Log       *slog.Logger
 }
@@ -61,14 +65,19 @@ type Service struct {
 	adminrpc.UnimplementedMachinesServer
 	adminrpc.UnimplementedEnrollmentServer
 	adminrpc.UnimplementedLocalGatewayServer
-	config Config
-	shares *shares
+	config   Config
+	shares   *shares
+	presence *presence
+	problems problems
 	// registering is read-locked during a registration, so that a revocation sees every entry of its machine.
 	registering sync.RWMutex
 }
 
 // New returns a Service.
-func New(c Config) *Service { return &Service{config: c, shares: newShares(c)} }
+func New(c Config) *Service {
+	connected := func(name mesh.WorkloadName) bool { return c.Proxies.IsReporting(name) }
+	return &Service{config: c, shares: newShares(c), presence: newPresence(c.Now, connected)}
+}
 
 // trust returns this cluster's view of the federation, without which it issues no certificates. Right after a start or a join,
 // it waits until the state has it.
@@ -140,14 +149,9 @@ func (s *Service) revoke(ctx context.Context, name string) (*adminpb.RevokeMachi
 	defer s.registering.Unlock()
 	m, enrolled := s.config.Store.current.Load().Machines[name]
 	if enrolled {
-		err := s.config.Store.update(s.config.Now(), func(next *state) error {
-			delete(next.Machines, name)
-			return s.record(ctx, auditRevoked, name, m.grant)
-		})
-		if err != nil {
+		if err := s.remove(ctx, name, m, auditRevoked); err != nil {
 			return nil, err
 		}
-		s.shares.limiters.Delete(name)
 		s.config.Log.Info("machine revoked", "machine", name)
 	}
 	const again = "the machine is revoked; to remove its workloads, run: isthmus machine revoke %s"
@@ -169,6 +173,15 @@ func (s *Service) revoke(ctx context.Context, name string) (*adminpb.RevokeMachi
 		response.CertificatesExpireUnix = max(response.CertificatesExpireUnix, s.config.Proxies.CertificateExpiry(proxy).Unix())
 	}
 	return response, nil
+}
+
+// remove deletes a machine's enrollment.
+func (s *Service) remove(ctx context.Context, name string, m machine, action audit.Action) error {
+	defer s.shares.limiters.Delete(name)
+	return s.config.Store.update(s.config.Now(), func(next *state) error {
+		delete(next.Machines, name)
+		return s.record(ctx, action, name, m.grant)
+	})
 }
 
 // release deletes a machine's WorkloadEntry, or returns an adopted one to the user who wrote it.

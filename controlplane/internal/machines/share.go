@@ -151,7 +151,7 @@ func (s *shares) warning(ctx context.Context) error {
 	return s.objects.Warning()
 }
 
-// Checks warns when a machine nears its share of the registry. It returns nothing otherwise.
+// Checks reports the machines' problems, and the limits that they approach. It returns nothing otherwise.
 func (s *Service) Checks(ctx context.Context) []health.Check {
 	if len(s.config.Store.current.Load().Machines) == 0 {
 		return nil
@@ -159,11 +159,12 @@ func (s *Service) Checks(ctx context.Context) []health.Check {
 	const timeout = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	checks := append(s.problemChecks(), s.config.Store.current.Load().limitChecks(s.config.Now())...)
 	// Another check reports a registry that does not respond.
 	if err := s.shares.warning(ctx); hint.CodeOf(err) == quota.Code {
-		return []health.Check{health.Unless(err, "machine-quota", health.Warn, "")}
+		checks = append(checks, health.Unless(err, "machine-quota", health.Warn, ""))
 	}
-	return nil
+	return checks
 }
 
 // machineRegistry is the registry as one machine writes to it. The limits apply to objects of every kind.

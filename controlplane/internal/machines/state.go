@@ -64,6 +64,8 @@ func (h secretHash) matches(secret []byte) bool {
 
 type token struct {
 	grant
+	reuse
+	Created time.Time  `json:"created,omitzero"` // of a reusable token
 	Secret  secretHash `json:"secretHash"`
 	Expires time.Time  `json:"expires"`
 	Revoked bool       `json:"revoked,omitempty"`
@@ -95,6 +97,9 @@ type machine struct {
 	Previous string  `json:"previous,omitempty"`
 	// Held is set from a restore until its confirmation. The machine is rejected meanwhile.
 	Held bool `json:"held,omitempty"`
+	Host host `json:"host,omitzero"`
+	// ExpireAfter is how many seconds the machine may be disconnected before it is removed. 0 means for ever.
+	ExpireAfter int64 `json:"expireAfter,omitempty"`
 }
 
 // state is what the control plane stores. It is one value, so that using a token and enrolling a machine are one write.
@@ -160,8 +165,15 @@ func (s *state) admit(r *adminpb.EnrollRequest, now time.Time) (repeated bool, e
 	case stateExpired:
 		return false, reject(codes.Unauthenticated, "token_expired", newToken, "enrollment token %s expired at %s", id, t.Expires.UTC().Format(time.RFC3339))
 	}
+	replaces := exists && known.Secret.matches(r.GetReplaces())
 	switch {
-	case exists && !same: // with the same secret, it is an enrollment that the machine did not finish
+	case t.MaxMachines > 0 && known.Token != id && s.machinesByToken()[id] >= t.MaxMachines:
+		return false, reject(codes.ResourceExhausted, "too_many", "wait until enrollments expire, revoke machines that are gone, or "+newToken,
+			"enrollment token %s has reached its limit of %d machines", id, t.MaxMachines)
+	case replaces && (known.Role != t.Role || known.Namespace != t.Namespace || known.Account != t.Account):
+		return false, reject(codes.FailedPrecondition, "token_mismatch", "create a token for that identity",
+			"machine %s is enrolled with role %s as %s/%s, and the token is for another identity", name, known.role(), known.Namespace, known.Account)
+	case exists && !same && !replaces: // with the same secret, it is an enrollment that the machine did not finish
 		return false, reject(codes.AlreadyExists, "already_exists", "choose another --name, or remove the other one with: isthmus machine revoke "+name,
 			"a machine named %s is already enrolled", name)
 	case !exists && len(s.Machines) >= maxMachines:
@@ -173,7 +185,13 @@ func (s *state) admit(r *adminpb.EnrollRequest, now time.Time) (repeated bool, e
 // enroll uses the token of an admitted request. m has the fields that come from neither.
 func (s *state) enroll(r *adminpb.EnrollRequest, m machine) {
 	name, t := r.GetMachine().GetName(), s.Tokens[r.GetTokenId()]
-	t.UsedBy, m.grant, m.Token, m.Secret = name, t.grant, r.GetTokenId(), hashOf(r.GetMachine().GetSecret())
+	if t.MaxMachines == 0 {
+		t.UsedBy = name
+	}
+	if known, ok := s.Machines[name]; ok && known.Secret.matches(r.GetReplaces()) && known.grant == t.grant {
+		m.UID = known.UID // its workloads and their certificates stay valid
+	}
+	m.grant, m.Token, m.Secret, m.ExpireAfter = t.grant, r.GetTokenId(), hashOf(r.GetMachine().GetSecret()), t.ExpireAfter
 	s.Tokens[m.Token], s.Machines[name] = t, m
 }
 
@@ -181,8 +199,8 @@ func (s *state) enroll(r *adminpb.EnrollRequest, m machine) {
 func (s *state) authenticate(c *adminpb.MachineCredential) (machine, error) {
 	m, ok := s.Machines[c.GetName()]
 	if !ok || !m.Secret.matches(c.GetSecret()) {
-		return machine{}, reject(codes.Unauthenticated, adminrpc.CodeNotEnrolled, "on the machine, run 'isthmus machine leave' and enroll it again with a new token",
-			"machine %.80q is not enrolled, or was revoked", c.GetName())
+		return machine{}, reject(codes.Unauthenticated, adminrpc.CodeNotEnrolled, "on the machine, enroll it again with a new token: isthmus machine enroll --replace --token -",
+			"machine %.80q is not enrolled, or was revoked or has expired", c.GetName())
 	}
 	if m.Held { // Unavailable, so that the machine retries
 		return machine{}, reject(codes.Unavailable, "restore_unconfirmed", "where the control plane is administered, run: isthmus cluster confirm",

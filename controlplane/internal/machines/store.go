@@ -1,6 +1,6 @@
 // Package machines enrolls machines outside Kubernetes, and registers their workloads.
 //
-// An administrator creates a single-use token for a role, a namespace and a service account (admin.go). A machine exchanges the
+// An administrator creates a token for a role, a namespace and a service account (admin.go). A machine exchanges the
 // token for the right to register proxies with that identity (enrollment.go). From then on it authenticates with a secret that it
 // generated, and it recognizes the control plane by a key whose hash was in the token. Neither depends on the federation's CAs, so
 // a machine that was off for months, or missed a root CA rotation, returns without help.

@@ -168,5 +168,11 @@ func (l *Leader) MintToken(proxy mesh.ProxyID, account string) ([]byte, error) {
 	return l.BootstrapToken(identity.Record{ProxyID: proxy, Account: account})
 }
 
+// IsReporting implements machines.Proxies.
+func (l *Leader) IsReporting(name mesh.WorkloadName) bool {
+	_, reporting := l.Tracker.Facts(name)
+	return reporting
+}
+
 // CertificateExpiry implements machines.Proxies.
 func (l *Leader) CertificateExpiry(id mesh.ProxyID) time.Time { return l.Ledger.End(id) }

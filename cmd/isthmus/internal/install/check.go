@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/machinestatus"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
 	"isthmus.dev/isthmus/deploy/chart"
 	"isthmus.dev/isthmus/internal/cli"
@@ -41,6 +42,8 @@ whose request must pass through its sidecar, and deletes the pod again. The cana
 and at most --timeout; --no-canary omits it. What you lack the permissions for is reported as not tried.
 If the cluster has ServiceImports, a second canary pod without a sidecar resolves the name of one.
 
+On an enrolled machine where no cluster is selected, it checks the machine's enrollments and workloads.
+
 --pre checks whether a Kubernetes cluster is ready for 'isthmus install' with the values of -f and
 --set. It sends the CRDs and pods through admission control as dry runs, and changes nothing.
 
@@ -56,6 +59,12 @@ state, federation, peers, services and proxies.`,
 				return checkBefore(c.Context(), g, open, files, set)
 			case len(files)+len(set) > 0:
 				return exit.Usagef("-f and --set can be used only with --pre")
+			case g.At.IsZero() && machinestatus.Applies(g):
+				status, err := machinestatus.Read(c.Context(), g)
+				if err != nil {
+					return err
+				}
+				return printChecks(&g.Printer, checksDoc{reported(status.Checks())})
 			}
 			return check(c, g, open, !noCanary)
 		},

@@ -4,6 +4,7 @@ package machinecmd
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/machinestatus"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/output"
@@ -62,6 +64,10 @@ type machineDoc struct {
 	Address   string        `json:"address"`
 	Enrolled  time.Time     `json:"enrolled"`
 	Workloads []workloadDoc `json:"workloads"`
+	// ExpireAfterSeconds is how long the machine may be disconnected; absent if it never expires.
+	ExpireAfterSeconds int64 `json:"expireAfterSeconds,omitempty"`
+	// Copies are the addresses of copies that were rejected recently.
+	Copies []string `json:"copies,omitempty"`
 }
 
 type workloadDoc struct {
@@ -83,21 +89,46 @@ func (m machineDoc) workloads() string {
 	return strings.Join(names, ", ")
 }
 
+// withMachines gets the machines of the selected cluster. An enrolled machine that selects none sees only itself.
+func withMachines(c *cobra.Command, g *cli.Globals, use func([]*admin.Machine) error) error {
+	if !machinestatus.Applies(g) {
+		return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
+			response, err := machines.ListMachines(ctx, &admin.ListMachinesRequest{})
+			if err != nil {
+				return err
+			}
+			return use(response.GetMachines())
+		})
+	}
+	own, err := machinestatus.Read(c.Context(), g)
+	if err != nil {
+		return err
+	}
+	var machines []*admin.Machine
+	for _, e := range own.Enrollments {
+		if e.Err != nil {
+			return e.Err
+		} else if e.Machine == nil {
+			return hint.Wrap(hint.Code(errors.New("the control plane does not report a machine's state"), "not_supported"), "upgrade it")
+		}
+		machines = append(machines, e.Machine)
+	}
+	g.Printer.Progressf("no cluster selected, so only this machine is listed")
+	return use(machines)
+}
+
 func newList(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the enrolled machines and their workloads", Example: "  isthmus machine list", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
-				response, err := machines.ListMachines(ctx, &admin.ListMachinesRequest{})
-				if err != nil {
-					return err
-				}
+			return withMachines(c, g, func(machines []*admin.Machine) error {
 				doc, names := output.NewList("MachineList", []machineDoc{}), []string{}
-				for _, m := range response.GetMachines() {
+				for _, m := range machines {
 					if g.Namespace != "" && g.Namespace != m.GetGrant().GetNamespace() {
 						continue
 					}
 					item := machineDoc{Name: m.GetName(), grantDoc: grantOf(m.GetGrant()), Address: m.GetAddress(), Enrolled: time.Unix(m.GetEnrolledUnix(), 0).UTC(), Workloads: []workloadDoc{}}
+					item.ExpireAfterSeconds, item.Copies = m.GetExpireAfterSeconds(), m.GetCopies()
 					for _, w := range m.GetWorkloads() {
 						item.Workloads = append(item.Workloads, workloadDoc{Name: w.GetName(), Connected: w.GetConnected()})
 					}
@@ -106,6 +137,9 @@ func newList(g *cli.Globals) *cobra.Command {
 				return g.Printer.Print(output.View{Doc: doc, Names: names, Text: func(p *output.Printer) {
 					grid := output.NewGrid("NAME", "ROLE", "NAMESPACE", "SERVICE ACCOUNT", "ADDRESS", "WORKLOADS")
 					for _, m := range doc.Items {
+						if len(m.Copies) > 0 {
+							m.Address += " (copy at " + strings.Join(m.Copies, ", ") + ")"
+						}
 						grid.Row(m.Name, m.Role, m.Namespace, m.ServiceAccount, m.Address, m.workloads())
 					}
 					grid.Print(p, "no machines")

@@ -15,6 +15,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/internal/machine"
+	"isthmus.dev/isthmus/cmd/internal/sidecar"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -26,7 +27,10 @@ import (
 // onMachine returns the commands that run on the machine itself.
 func onMachine(g *cli.Globals) []*cobra.Command { return []*cobra.Command{newEnroll(g), newLeave(g)} }
 
-type enrollFlags struct{ token, name, role, address, zone string }
+type enrollFlags struct {
+	token, name, role, address, zone string
+	replace                          bool
+}
 
 type enrolledDoc struct {
 	Name    string `json:"name"`
@@ -41,11 +45,14 @@ func newEnroll(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "enroll --token T", Short: "Enroll this machine with a token",
 		Long: `Enrolls this machine with the control plane that created the token. Run it as root. The enrollment
-is stored in ` + machine.DefaultDir + ` and lasts until it is revoked.
+is stored in ` + machine.DefaultDir + ` and lasts until it is revoked or expires.
 
 With a token for a gateway, the command also enables and starts the gateway's systemd unit. With a
 token for sidecars, continue with 'isthmus workload add' or 'isthmus workload run'. To give a
 machine a second identity, enroll it again with another token and --name.
+
+--replace enrolls the machine again with the same identity, for example after a revocation. It keeps
+the name, --address, --zone and sidecars, and restarts the sidecars.
 
 If the command is interrupted, run it again with the same token.`,
 		Example: "  sudo isthmus machine enroll --token - < token.txt", Args: cobra.NoArgs,
@@ -58,6 +65,9 @@ If the command is interrupted, run it again with the same token.`,
 			defer cancel()
 			e, err := machine.Enroll(ctx, machine.Dir(g.Env), request)
 			if err != nil {
+				return err
+			}
+			if err := restartSidecars(c.Context(), g, e, f.replace); err != nil {
 				return err
 			}
 			doc := enrolledDoc{Name: e.Name, Cluster: e.Cluster, grantDoc: grantOf(request.Token.GetGrant()), Unit: unitOf(ctx, g, e.Role)}
@@ -76,6 +86,7 @@ If the command is interrupted, run it again with the same token.`,
 	set.StringVar(&f.role, "role", "", "fail unless the token is for this role: sidecar, gateway, ingress or egress")
 	set.StringVar(&f.address, "address", "", "IPv4 address at which the cluster's other proxies reach this machine (default: the one from which it reaches the control plane)")
 	set.StringVar(&f.zone, "zone", "", "zone of the machine's workloads")
+	set.BoolVar(&f.replace, "replace", false, "replace this machine's enrollment with the same identity, and keep its sidecars")
 	cli.Must(c.MarkFlagRequired("token"))
 	return c
 }
@@ -94,7 +105,7 @@ func (d enrolledDoc) print(p *output.Printer) {
 
 // request validates the flags and reads the token. It changes nothing.
 func (f enrollFlags) request(g *cli.Globals) (machine.Request, error) {
-	r := machine.Request{Name: f.name, Address: f.address, Zone: f.zone, UID: -1, GID: -1}
+	r := machine.Request{Name: f.name, Address: f.address, Zone: f.zone, UID: -1, GID: -1, Replace: f.replace}
 	if r.Name == "" {
 		host, _ := os.Hostname() // an empty name is rejected below
 		r.Name, _, _ = strings.Cut(strings.ToLower(host), ".")
@@ -129,8 +140,30 @@ func (f enrollFlags) request(g *cli.Globals) (machine.Request, error) {
 		r.UID, _ = strconv.Atoi(u.Uid) // always numbers on Linux
 		r.GID, _ = strconv.Atoi(u.Gid)
 	}
+	same := machine.Filter{Name: f.name, Role: machine.KindOf(grant.GetRole()), Namespace: grant.GetNamespace(), ServiceAccount: grant.GetServiceAccount()}
+	if old, err := machine.Find(machine.Dir(g.Env), same); err == nil && f.replace {
+		r.Name = old.Name // its gateway may have the ports
+		return r, nil
+	}
 	r.Check = func() error { return checkPorts(r.Token) }
 	return r, nil
+}
+
+// restartSidecars makes the running sidecars of a replaced enrollment use the new one.
+func restartSidecars(ctx context.Context, g *cli.Globals, e machine.Enrollment, replaced bool) error {
+	if !replaced || machine.Dir(g.Env) != machine.DefaultDir {
+		return nil
+	}
+	for _, name := range sidecar.Using(machine.SidecarsDir, e.Name) {
+		unit := "isthmus-sidecar@" + name + ".service"
+		if !machine.HasUnit(ctx, unit) {
+			g.Printer.Progressf("restart sidecar %s", name)
+		} else if err := machine.Systemctl(ctx, "try-restart", unit); err != nil {
+			return hint.Wrapf(fmt.Errorf("the machine is enrolled, but sidecar %s did not restart: %w", name, err),
+				"see journalctl -u %s, then run this command again", unit)
+		}
+	}
+	return nil
 }
 
 // checkPorts fails if the east-west gateway could not listen.

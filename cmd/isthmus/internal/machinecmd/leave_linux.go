@@ -25,7 +25,7 @@ func newLeave(g *cli.Globals) *cobra.Command {
 		Use: "leave [NAME]", Short: "End an enrollment of this machine",
 		Long: `Revokes an enrollment at the control plane and deletes it from this machine. Run it as root. NAME is
 needed only if the machine has several. A gateway is drained and disabled first. Sidecars must be
-removed beforehand with 'isthmus workload remove'.`,
+removed beforehand with 'isthmus workload remove'. On a copy of a machine, the original stays enrolled.`,
 		Example: "  sudo isthmus machine leave", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, cancel := context.WithTimeout(c.Context(), g.Patience(c, leaveTimeout))
@@ -54,7 +54,7 @@ removed beforehand with 'isthmus workload remove'.`,
 func stopProxies(ctx context.Context, g *cli.Globals, e machine.Enrollment) error {
 	if names := sidecar.Using(machine.SidecarsDir, e.Name); len(names) > 0 {
 		return hint.Wrapf(hint.Code(fmt.Errorf("enrollment %s is used by the sidecars %s", e.Name, strings.Join(names, ", ")), "in_use"),
-			"remove each first: isthmus workload remove %s", names[0])
+			"remove each first: isthmus workload remove %s; to enroll again and keep them, use: isthmus machine enroll --replace", names[0])
 	}
 	unit := unitOf(ctx, g, e.Role)
 	if unit == "" {

@@ -31,6 +31,7 @@ import (
 func Command(g *cli.Globals, locate func(dir string) (workload.Place, error)) *cobra.Command {
 	c := &cobra.Command{Use: "workload", Short: "Run a local process as a mesh workload, or add an existing service", Example: "  isthmus --cluster east workload run --name shell-1 -- bash"}
 	c.AddCommand(newRun(g, locate))
+	c.AddCommand(newList(g))
 	c.AddCommand(serviceCommands(g)...)
 	return c
 }

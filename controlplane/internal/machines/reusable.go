@@ -1,0 +1,103 @@
+package machines
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	adminpb "isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	// maxReusableTTL is the longest lifetime of a reusable token.
+	maxReusableTTL = 90 * 24 * time.Hour
+	// minExpireAfter is also how long a machine must be gone before another one of its group can take its name.
+	minExpireAfter, defaultExpireAfter, maxExpireAfter = time.Minute, time.Hour, 30 * 24 * time.Hour
+	// tokenWarning is how long before its expiry a reusable token that is in use causes a warning.
+	tokenWarning = 7 * 24 * time.Hour
+)
+
+// reuse holds the limits of a reusable token. It is zero for a single-use token, which is also how 0.3.0 reads either.
+type reuse struct {
+	// MaxMachines is how many machines can be enrolled with the token at a time.
+	MaxMachines int `json:"maxMachines,omitempty"`
+	// ExpireAfter becomes machine.ExpireAfter.
+	ExpireAfter int64 `json:"expireAfter,omitempty"`
+}
+
+func seconds(d time.Duration) int64 { return int64(d / time.Second) }
+
+// reuseOf validates the limits in a request for a token.
+func reuseOf(r *adminpb.CreateMachineTokenRequest) (reuse, error) {
+	invalid := func(fix, format string, args ...any) (reuse, error) {
+		return reuse{}, reject(codes.InvalidArgument, "usage", fix, format, args...)
+	}
+	const reusable = "for an autoscaling group, create a reusable token with --max-machines"
+	ttl, after := r.GetTtlSeconds(), cmp.Or(r.GetExpireAfterSeconds(), seconds(defaultExpireAfter))
+	if r.GetMaxMachines() == 0 {
+		switch {
+		case ttl < 1 || ttl > seconds(maxTTL):
+			return invalid("create each token shortly before it is used; "+reusable, "the token's lifetime must be between 1s and 24h")
+		case r.GetExpireAfterSeconds() != 0:
+			return invalid(reusable, "only the enrollments of a reusable token expire")
+		}
+		return reuse{}, nil
+	}
+	switch {
+	case r.GetGrant().GetRole() == string(mesh.EastWest):
+		return invalid("create a single-use token for each", "east-west gateways cannot enroll with a reusable token")
+	case r.GetMaxMachines() > maxMachines:
+		return invalid("lower --max-machines", "a cluster can have at most %d machines", maxMachines)
+	case ttl < 1 || ttl > seconds(maxReusableTTL):
+		return invalid("change --ttl", "a reusable token's lifetime must be between 1s and 2160h (90 days)")
+	case after < seconds(minExpireAfter) || after > seconds(maxExpireAfter):
+		return invalid("change --expire-after", "enrollments must expire after between 1m and 720h (30 days)")
+	}
+	return reuse{MaxMachines: int(r.GetMaxMachines()), ExpireAfter: after}, nil
+}
+
+// machinesByToken counts the enrolled machines of each token.
+func (s *state) machinesByToken() map[string]int {
+	n := map[string]int{}
+	for _, m := range s.Machines {
+		n[m.Token]++
+	}
+	return n
+}
+
+// limitChecks warns before the cluster is full, and before an autoscaling group can no longer enroll machines.
+func (s *state) limitChecks(now time.Time) (checks []health.Check) {
+	warn := func(id, fix, format string, args ...any) {
+		checks = append(checks, health.Check{ID: id, Status: health.Warn, Message: fmt.Sprintf(format, args...), Hint: fix})
+	}
+	nearly := func(used, limit int) bool { return used*5 >= limit*4 }
+	if nearly(len(s.Machines), maxMachines) {
+		warn("machine-limit", "revoke machines that are gone, and enroll short-lived ones with a token that has --max-machines",
+			"%d of at most %d machines are enrolled", len(s.Machines), maxMachines)
+	}
+	used := s.machinesByToken()
+	for _, id := range slices.Sorted(maps.Keys(s.Tokens)) {
+		t := s.Tokens[id]
+		if t.MaxMachines == 0 || t.Revoked || used[id] == 0 {
+			continue
+		}
+		fix := "give the group a new token, then run: isthmus machine token revoke " + id
+		if t.Expires.Sub(now) < min(tokenWarning, t.Expires.Sub(t.Created)/4) {
+			warn("machine-tokens", fix, "no machine can enroll with the reusable token %s for %s/%s after %s",
+				id, t.Namespace, t.Account, t.Expires.Format(time.RFC3339))
+			break
+		}
+		if nearly(used[id], t.MaxMachines) {
+			warn("machine-tokens", fix, "the reusable token %s for %s/%s has %d of at most %d machines",
+				id, t.Namespace, t.Account, used[id], t.MaxMachines)
+			break
+		}
+	}
+	return checks
+}
