@@ -71,16 +71,12 @@ func (s *state) machinesByToken() map[string]int {
 	return n
 }
 
-// limitChecks warns before the cluster is full, and before an autoscaling group can no longer enroll machines.
+// limitChecks warns before an autoscaling group can no longer enroll machines.
 func (s *state) limitChecks(now time.Time) (checks []health.Check) {
 	warn := func(id, fix, format string, args ...any) {
 		checks = append(checks, health.Check{ID: id, Status: health.Warn, Message: fmt.Sprintf(format, args...), Hint: fix})
 	}
 	nearly := func(used, limit int) bool { return used*5 >= limit*4 }
-	if nearly(len(s.Machines), maxMachines) {
-		warn("machine-limit", "revoke machines that are gone, and enroll short-lived ones with a token that has --max-machines",
-			"%d of at most %d machines are enrolled", len(s.Machines), maxMachines)
-	}
 	used := s.machinesByToken()
 	for _, id := range slices.Sorted(maps.Keys(s.Tokens)) {
 		t := s.Tokens[id]
