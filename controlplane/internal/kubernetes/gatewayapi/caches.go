@@ -64,7 +64,8 @@ func sourceOf(at scope, resource schema.GroupVersionResource, selector string) s
 // apiSources returns classes, Gateways and other kinds of the Gateway API.
 func apiSources(others ...string) []source {
 	of := func(kind, resource string, versions ...string) source {
-		return source{scope: scope{kind: kind}, resource: schema.GroupResource{Group: gatewayv1.GroupName, Resource: resource}, versions: versions}
+		grouped := schema.GroupResource{Group: gatewayv1.GroupName, Resource: resource}
+		return source{scope: scope{kind: kind}, resource: grouped, versions: versions}
 	}
 	out := []source{of(classKind, "gatewayclasses", "v1", "v1beta1")}
 	for _, k := range config.Kinds() {
@@ -190,7 +191,8 @@ func (c *caches) writeStatus(ctx context.Context, kind string, u *unstructured.U
 	next := u.DeepCopy()
 	next.Object["status"] = fields
 	_, w := c.cached(kind, u.GetNamespace(), u.GetName())
-	written, err := c.client.Resource(w.resource).Namespace(u.GetNamespace()).UpdateStatus(ctx, next, metav1.UpdateOptions{FieldManager: manager})
+	api := c.client.Resource(w.resource).Namespace(u.GetNamespace())
+	written, err := api.UpdateStatus(ctx, next, metav1.UpdateOptions{FieldManager: manager})
 	switch {
 	case apierrors.IsConflict(err) || apierrors.IsNotFound(err): // an event is on its way
 	case err != nil:

@@ -99,7 +99,8 @@ func (c *Provisioner) remove(ctx context.Context, resource schema.GroupVersionRe
 	if u.GetDeletionTimestamp() != nil {
 		return nil
 	}
-	err := c.client.Resource(resource).Namespace(u.GetNamespace()).Delete(ctx, u.GetName(), *metav1.NewPreconditionDeleteOptions(string(u.GetUID())))
+	only := metav1.NewPreconditionDeleteOptions(string(u.GetUID()))
+	err := c.client.Resource(resource).Namespace(u.GetNamespace()).Delete(ctx, u.GetName(), *only)
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("delete %s %s/%s: %w", u.GetKind(), u.GetNamespace(), u.GetName(), err)
 	}

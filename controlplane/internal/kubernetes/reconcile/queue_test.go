@@ -146,7 +146,8 @@ func TestFailingKeyBacksOffAndIsReported(t *testing.T) {
 		if n, repeated := l.after(time.Minute, web), l.after(0, pending); n != 8 || repeated != 12 {
 			t.Errorf("%d more attempts, want 8; %d for the pending key, want 12", n, repeated)
 		}
-		if c := l.monitor.Check(); c.Status != health.Warn || !strings.HasSuffix(c.Message, "for Gateway shop/web; Gateway shop/web: quota exceeded") {
+		const want = "for Gateway shop/web; Gateway shop/web: quota exceeded"
+		if c := l.monitor.Check(); c.Status != health.Warn || !strings.HasSuffix(c.Message, want) {
 			t.Errorf("the check is %+v", c)
 		}
 		if failures, attempts := l.metric(t, "failures_total"), l.metric(t, "duration_seconds"); failures != 12 || attempts != 24 {
