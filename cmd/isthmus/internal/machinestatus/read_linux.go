@@ -25,7 +25,9 @@ import (
 )
 
 // Applies reports whether a command is about this machine: it is enrolled, and nothing selects a cluster.
-func Applies(g *cli.Globals) bool { return len(machine.Names(machine.Dir(g.Env))) > 0 && !g.HasCluster() }
+func Applies(g *cli.Globals) bool {
+	return len(machine.Names(machine.Dir(g.Env))) > 0 && !g.HasCluster()
+}
 
 // Read queries the control plane of each enrollment, and each sidecar. It fails only without the permission to do so.
 func Read(ctx context.Context, g *cli.Globals) (s Status, err error) {
