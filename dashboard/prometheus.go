@@ -13,7 +13,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
-	"isthmus.dev/isthmus/dashboard/door"
+	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
 )
 
 // prometheusAPI is the path prefix of the Prometheus HTTP API.
@@ -56,7 +56,7 @@ func proxyPrometheus(transport http.RoundTripper, log *slog.Logger) func(http.Re
 		Transport: transport,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host = "http", "metrics"
-			for _, name := range []string{"Authorization", "Cookie", door.SecretHeader} {
+			for _, name := range []string{"Authorization", "Cookie", pagesecret.Header, pagesecret.Former} {
 				r.Out.Header.Del(name)
 			}
 		},

@@ -35,7 +35,7 @@ func TestPrometheusAPI(t *testing.T) {
 		t.Fatal(err)
 	}
 	metrics := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		secrets := r.Header.Get("Authorization") + r.Header.Get("Cookie") + r.Header.Get(door.SecretHeader)
+		secrets := r.Header.Get("Authorization") + r.Header.Get("Cookie") + r.Header.Get(door.SecretHeader) + r.Header.Get("Isthmus-Page-Secret")
 		fmt.Fprintf(w, "%s %s query=%s secrets=%q", r.Method, r.URL.Path, r.FormValue("query"), secrets)
 	})}
 	go metrics.Serve(l)
@@ -59,6 +59,7 @@ func TestPrometheusAPI(t *testing.T) {
 		r.Header.Set("Authorization", "Bearer "+tt.token)
 		r.Header.Set("Cookie", "a=b")
 		r.Header.Set(door.SecretHeader, "c")
+		r.Header.Set("Isthmus-Page-Secret", "d")
 		w := httptest.NewRecorder()
 		s.http.Handler.ServeHTTP(w, r)
 		if body, _ := io.ReadAll(w.Body); w.Code != tt.status || !strings.Contains(string(body), tt.want) {

@@ -24,6 +24,8 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
+
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/loopback"
 )
@@ -39,7 +41,7 @@ const (
 	triesPerSecond, triesAtOnce = 5, 20
 )
 
-// SecretHeader is where the page sends its own secret.
+// SecretHeader is a header in which a client can send the page's secret. Mesh proxies remove it; Isthmus-Page-Secret passes them.
 const SecretHeader = "X-Isthmus-Secret"
 
 // secret is a random value, kept as its hash alone.
@@ -158,7 +160,7 @@ func (d *Door) isPage(r *http.Request) bool {
 	if err != nil {
 		return false
 	}
-	cookie, page, now := hash(c.Value), hash(r.Header.Get(SecretHeader)), d.now()
+	cookie, page, now := hash(c.Value), hash(pagesecret.Of(r)), d.now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range d.sessions {

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"isthmus.dev/isthmus/dashboard/door"
+	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
 	"isthmus.dev/isthmus/dashboard/internal/scope"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -187,7 +187,7 @@ func sessionCookie(r *http.Request) string {
 }
 
 func (s *Service) sessionKey(r *http.Request) string {
-	return s.readCookie(r, sessionCookie(r)) + " " + r.Header.Get(door.SecretHeader)
+	return s.readCookie(r, sessionCookie(r)) + " " + pagesecret.Of(r)
 }
 
 // open starts a session, sets its cookie, and returns the page's secret.

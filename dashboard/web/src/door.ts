@@ -15,7 +15,7 @@ export const secret = () => localStorage.getItem(kept) ?? ''
 export const forget = () => localStorage.removeItem(kept)
 
 async function describe(withSecret: string): Promise<Session | null> {
-  const response = await fetch('/auth/session', { headers: { 'X-Isthmus-Secret': withSecret } }).catch(() => null)
+  const response = await fetch('/auth/session', { headers: { 'Isthmus-Page-Secret': withSecret } }).catch(() => null)
   return response?.headers.get('Content-Type') === 'application/json' ? await response.json() as Session : null
 }
 
@@ -40,7 +40,7 @@ export async function enter(tell: (inside: boolean) => void) {
 }
 
 export async function signOut() {
-  await fetch('/auth/logout', { method: 'POST', headers: { 'X-Isthmus-Secret': secret() } })
+  await fetch('/auth/logout', { method: 'POST', headers: { 'Isthmus-Page-Secret': secret() } })
   forget()
   location.reload()
 }

@@ -118,7 +118,7 @@ async function get(path: string, stop: AbortController, late: number): Promise<R
   const timer = setTimeout(() => stop.abort(silence), late)
   const had = [...followed].filter((f) => f.id && ![...followed].some((g) => g.page === f.page && !g.id)).map((f) => f.id).join(',')
   try {
-    const answer = await fetch(api + path, { signal: stop.signal, headers: { 'X-Isthmus-Secret': secret(), ...(had && { 'Last-Event-ID': had }) } })
+    const answer = await fetch(api + path, { signal: stop.signal, headers: { 'Isthmus-Page-Secret': secret(), ...(had && { 'Last-Event-ID': had }) } })
     if (answer.status === 401) {
       forget()
       locked.value = true

@@ -122,7 +122,7 @@ async function picture(page: Page, name: string) {
 /** ask sends a request as the page does. Of a stream, it returns the first event. */
 function ask(page: Page, path: string) {
   return page.evaluate(async (to) => {
-    const response = await fetch(to.startsWith('/') ? to : '/api/isthmus/v1/' + to, { headers: { 'X-Isthmus-Secret': localStorage.getItem('isthmus-secret') ?? '' } })
+    const response = await fetch(to.startsWith('/') ? to : '/api/isthmus/v1/' + to, { headers: { 'Isthmus-Page-Secret': localStorage.getItem('isthmus-secret') ?? '' } })
     if (response.headers.get('Content-Type') !== 'text/event-stream') return { status: response.status, text: await response.text() }
     const reader = response.body!.getReader()
     const text = new TextDecoder().decode((await reader.read()).value)
