@@ -9,9 +9,10 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// StateUID returns the UID of the Secret that stores a state file, or "" if there is none. Writing the file retains the UID,
+// SecretUID returns the UID of the Secret that stores a state file, or "" if there is none. Writing the file retains the UID,
 // and restoring the Secret from a backup does not.
-func (c *Client) StateUID(ctx context.Context, path string) (string, error) {
+func (s *State) SecretUID(ctx context.Context, path string) (string, error) {
+	c := s.client
 	ctx, cancel := context.WithTimeout(ctx, stateTimeout)
 	defer cancel()
 	var secret corev1.Secret

@@ -71,7 +71,8 @@ type cluster struct {
 // Open implements platform.Replica. It fences the previous leader's writes before it reads the rest of the state.
 func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 	p, state := r.Platform, r.state
-	if err := noticeRestore(ctx, p.client, p.client.State(p.dir), p.dir, p.log); err != nil {
+	restorable := p.client.State(p.dir)
+	if err := noticeRestore(ctx, clusterState{p.client, restorable}, restorable, p.dir, p.log); err != nil {
 		return nil, err
 	}
 	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}

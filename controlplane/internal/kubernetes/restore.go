@@ -6,16 +6,23 @@ import (
 	"path/filepath"
 
 	"isthmus.dev/isthmus/controlplane/internal/restored"
+	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/trust/store"
 )
 
 // originFile, in leadersDir, holds the UID of its own Secret. The API server gives a restored Secret another UID.
 const originFile = "origin"
 
-// stateReader reads single files of the state Secrets; see kube.Client.
+// stateReader reads single files of the state Secrets.
 type stateReader interface {
 	StateFile(ctx context.Context, path string) ([]byte, error)
-	StateUID(ctx context.Context, path string) (string, error)
+	SecretUID(ctx context.Context, path string) (string, error)
+}
+
+// clusterState is the stateReader of a cluster.
+type clusterState struct {
+	*kube.Client
+	*kube.State
 }
 
 // noticeRestore treats state Secrets that were restored as `isthmus cluster restore` treats a backup. It must precede the
@@ -26,7 +33,7 @@ func noticeRestore(ctx context.Context, api stateReader, keeper store.Keeper, di
 	if err != nil {
 		return err
 	}
-	uid, err := api.StateUID(ctx, path)
+	uid, err := api.SecretUID(ctx, path)
 	if err != nil || uid != "" && uid == string(recorded) {
 		return err
 	}
@@ -40,7 +47,7 @@ func noticeRestore(ctx context.Context, api stateReader, keeper store.Keeper, di
 	}
 	if err == nil && uid == "" {
 		if err = leaders.Write(originFile, []byte(originUnknown)); err == nil {
-			uid, err = api.StateUID(ctx, path)
+			uid, err = api.SecretUID(ctx, path)
 		}
 	}
 	if err != nil {

@@ -19,7 +19,7 @@ func (s *uidSecrets) StateFile(_ context.Context, path string) ([]byte, error) {
 	return s.files[filepath.Join(s.root, path)], nil
 }
 
-func (s *uidSecrets) StateUID(_ context.Context, path string) (string, error) {
+func (s *uidSecrets) SecretUID(_ context.Context, path string) (string, error) {
 	if _, ok := s.files[filepath.Join(s.root, path)]; !ok {
 		return "", nil
 	}
