@@ -239,7 +239,8 @@ func TestReference(t *testing.T) {
 	_, table, _ := strings.Cut(string(page), "|---|---|---|")
 	documented := map[string]bool{}
 	for line := range strings.Lines(table) {
-		if cells := strings.Split(line, "|"); len(cells) > 2 {
+		// Package machines emits the events of machines, and compares them with the page.
+		if cells := strings.Split(line, "|"); len(cells) > 2 && cells[2] != " Machine " {
 			for _, reason := range strings.Split(cells[1], ",") {
 				documented[strings.Trim(reason, " `")] = true
 			}
