@@ -11,9 +11,10 @@ const (
 var All = []*Limit{
 	RootCA, IntermediateCA, CorporateChain, RootKeyStore, ProxyCertificate, GatewayCertificate, GatewayCA, GatewayCRL,
 	WebhookCertificate, EtcdClientCertificate, EtcdServerCertificate, EtcdCA, Credential, CredentialCA, LinkRoot, BundleCertificate,
+	ReusableToken,
 	EmbeddedEtcd, ExternalEtcd, MachineSpace, Disk, StateSecret, AuditLog, WorkloadCertificates, StoredSecrets, Credentials,
 	Enrollments, EnrollmentTokens, MachineObjects, VirtualIPs, ClusterIPs, EdgePorts, SharedSlots, Exports, Members, ReservedNames,
-	Links, DocumentSize, MetricSeries,
+	Links, DocumentSize, MetricSeries, TokenMachines,
 }
 
 // What expires.
@@ -82,11 +83,15 @@ var (
 		ID: "bundle-certificate", What: "bundle endpoint's certificate", Kind: Expires, Margin: 30 * day,
 		Fix: "run isthmus federation serve-bundle with a renewed certificate",
 	}
+	ReusableToken = &Limit{
+		ID: "reusable-token", What: "reusable enrollment token", Kind: Expires, Margin: 7 * day, Check: "machine-tokens", Fix: replaceToken,
+	}
 )
 
 const (
 	etcdCheck     = "etcd-certificates"
 	replaceSecret = "replace the Secret under the same name"
+	replaceToken  = "give the group a new token, then revoke this one: isthmus machine token revoke"
 )
 
 // What fills.
@@ -128,6 +133,9 @@ var (
 	}
 	EnrollmentTokens = &Limit{
 		ID: "enrollment-tokens", What: "open enrollment tokens", Fix: "revoke unused tokens: isthmus machine token revoke",
+	}
+	TokenMachines = &Limit{
+		ID: "token-machines", What: "machines of a reusable token", Share: 0.8, Check: "machine-tokens", Fix: replaceToken,
 	}
 	MachineObjects = &Limit{
 		ID: "machine-objects", What: "objects that machines register", Check: "machine-quota", Worded: true, Fix: "remove unused workloads",

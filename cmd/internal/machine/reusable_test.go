@@ -37,7 +37,7 @@ func TestReusableTokenIsBoundedAndItsMachinesExpire(t *testing.T) {
 	c.serving(t, at("4", "04"), t.TempDir(), "pet", c.token(t, web))
 	fails(t, "a third machine", "third", short, "too_many")
 	fails(t, "the name of a machine that was just seen", "reused", long, "already_exists")
-	if got := c.check(t, "machine-tokens"); !strings.Contains(got, "2 of at most 2 machines") {
+	if got := c.check(t, "machine-tokens"); !strings.Contains(got, "2 of 2 in use") {
 		t.Errorf("the check of a full token is %q", got)
 	}
 

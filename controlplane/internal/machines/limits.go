@@ -6,7 +6,7 @@ import (
 	"isthmus.dev/isthmus/internal/limits"
 )
 
-// Limits returns the numbers of enrollments, open tokens and registered objects.
+// Limits returns the numbers of enrollments, open tokens and registered objects, and the limits of reusable tokens.
 func (s *Service) Limits(ctx context.Context) []limits.Reading {
 	current, now, open := s.config.Store.current.Load(), s.shares.now(), int64(0)
 	for _, t := range current.Tokens {
@@ -17,6 +17,7 @@ func (s *Service) Limits(ctx context.Context) []limits.Reading {
 	readings := []limits.Reading{
 		limits.Enrollments.Of("", int64(len(current.Machines)), maxMachines), limits.EnrollmentTokens.Of("", open, maxTokens),
 	}
+	readings = append(readings, current.tokenLimits()...)
 	if len(current.Machines) == 0 || s.shares.lock.Acquire(ctx, 1) != nil {
 		return readings
 	}

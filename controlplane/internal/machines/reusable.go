@@ -3,14 +3,12 @@ package machines
 import (
 	"cmp"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	adminpb "isthmus.dev/isthmus/api/admin"
-	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -19,8 +17,6 @@ const (
 	maxReusableTTL = 90 * 24 * time.Hour
 	// minExpireAfter is also how long a machine must be gone before another one of its group can take its name.
 	minExpireAfter, defaultExpireAfter, maxExpireAfter = time.Minute, time.Hour, 30 * 24 * time.Hour
-	// tokenWarning is how long before its expiry a reusable token that is in use causes a warning.
-	tokenWarning = 7 * 24 * time.Hour
 )
 
 // reuse holds the limits of a reusable token. It is zero for a single-use token, which is also how 0.3.0 reads either.
@@ -71,29 +67,16 @@ func (s *state) machinesByToken() map[string]int {
 	return n
 }
 
-// limitChecks warns before an autoscaling group can no longer enroll machines.
-func (s *state) limitChecks(now time.Time) (checks []health.Check) {
-	warn := func(id, fix, format string, args ...any) {
-		checks = append(checks, health.Check{ID: id, Status: health.Warn, Message: fmt.Sprintf(format, args...), Hint: fix})
-	}
-	nearly := func(used, limit int) bool { return used*5 >= limit*4 }
+// tokenLimits returns the lifetime and the machines of each reusable token that is in use.
+func (s *state) tokenLimits() (readings []limits.Reading) {
 	used := s.machinesByToken()
-	for _, id := range slices.Sorted(maps.Keys(s.Tokens)) {
-		t := s.Tokens[id]
+	for id, t := range s.Tokens {
 		if t.MaxMachines == 0 || t.Revoked || used[id] == 0 {
 			continue
 		}
-		fix := "give the group a new token, then run: isthmus machine token revoke " + id
-		if t.Expires.Sub(now) < min(tokenWarning, t.Expires.Sub(t.Created)/4) {
-			warn("machine-tokens", fix, "no machine can enroll with the reusable token %s for %s/%s after %s",
-				id, t.Namespace, t.Account, t.Expires.Format(time.RFC3339))
-			break
-		}
-		if nearly(used[id], t.MaxMachines) {
-			warn("machine-tokens", fix, "the reusable token %s for %s/%s has %d of at most %d machines",
-				id, t.Namespace, t.Account, used[id], t.MaxMachines)
-			break
-		}
+		name := fmt.Sprintf("%s for %s/%s", id, t.Namespace, t.Account)
+		readings = append(readings,
+			limits.ReusableToken.Until(name, t.Created, t.Expires), limits.TokenMachines.Of(name, int64(used[id]), int64(t.MaxMachines)))
 	}
-	return checks
+	return readings
 }

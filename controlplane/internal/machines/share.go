@@ -159,7 +159,7 @@ func (s *Service) Checks(ctx context.Context) []health.Check {
 	const timeout = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	checks := append(s.problemChecks(), s.config.Store.current.Load().limitChecks(s.config.Now())...)
+	checks := s.problemChecks()
 	// Another check reports a registry that does not respond.
 	if err := s.shares.warning(ctx); hint.CodeOf(err) == quota.Code {
 		checks = append(checks, health.Unless(err, "machine-quota", health.Warn, ""))
