@@ -17,6 +17,8 @@ import (
 const (
 	// idleLimit is how long a host stays without a DNS query or a connection.
 	idleLimit = time.Hour
+	// deletedLimit replaces idleLimit for a host that no longer exists.
+	deletedLimit = 10 * time.Minute
 	// maxHosts limits the used hosts, and maxMisses the names and addresses that have none. Beyond that the least recently used
 	// are dropped, unless they have a connection.
 	maxHosts  = 1024
@@ -38,8 +40,10 @@ type entry struct {
 	loaded bool
 	// connected is set once a connection to the key has been seen.
 	connected bool
-	used      time.Time
-	since     time.Time // when the present load began
+	// existed is set once an answer has had a host.
+	existed bool
+	used    time.Time
+	since   time.Time // when the present load began
 }
 
 // answer is a decoded workload.OnDemand.
@@ -151,6 +155,7 @@ func (s *hostSet) describe(e *entry, a *answer, now time.Time) {
 		s.forget(e)
 		return
 	}
+	e.existed = e.existed || a.host != ""
 	for _, alias := range a.aliases() {
 		s.aliases[alias] = append(s.aliases[alias], e)
 	}
@@ -242,7 +247,8 @@ func (s *hostSet) release(e *entry, now time.Time) {
 // expire releases the idle entries.
 func (s *hostSet) expire(now time.Time) {
 	for _, e := range s.entries {
-		if now.Sub(e.used) >= idleLimit {
+		deleted := e.existed && e.answer != nil && e.answer.host == ""
+		if idle := now.Sub(e.used); idle >= idleLimit || deleted && idle >= deletedLimit {
 			s.release(e, now)
 		}
 	}
