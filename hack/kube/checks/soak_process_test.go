@@ -69,6 +69,16 @@ func (r *reading) find(text, before string) float64 {
 	return value
 }
 
+// store counts the bytes of a file or Secret. The ledger of issued certificates is only reported: it is a log that is
+// compacted at the limit in docs/limitations.md, which takes about an hour here.
+func (r *reading) store(name string, size int64) {
+	if name == "leaves" || name == "isthmus-state.proxies.leaves" {
+		r.values["ledger"] += float64(size)
+	} else {
+		r.values["stored"] += float64(size)
+	}
+}
+
 func (r *reading) fail(err error) { r.errs = errors.Join(r.errs, err) }
 
 // text records the error of a read.
@@ -178,7 +188,7 @@ func (p *soakProcess) readControlPlane(t *testing.T, r *reading) {
 	}
 	for _, secret := range secrets.Items {
 		for _, data := range secret.Data {
-			r.values["stored"] += float64(len(data))
+			r.store(secret.Name, int64(len(data)))
 		}
 	}
 }
@@ -191,7 +201,7 @@ func (p *soakProcess) readFiles(r *reading) {
 			return err
 		}
 		if info, err := entry.Info(); err == nil { // a temporary file may be gone already
-			r.values["stored"] += float64(info.Size())
+			r.store(entry.Name(), info.Size())
 		}
 		return nil
 	}))
