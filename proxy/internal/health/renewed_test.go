@@ -63,7 +63,11 @@ func TestSharedStreamsMoveToTheRenewedCertificate(t *testing.T) {
 	}
 	leaf.Store(&x509.Certificate{Raw: []byte("renewed")})
 	// The first of these attempts may be the one that notices the renewal.
-	if <-attempts == first && <-attempts == first {
+	current := <-attempts
+	if current == first {
+		current = <-attempts
+	}
+	if current == first {
 		t.Fatal("the agent still uses the connection with the expired certificate")
 	}
 	<-streams.opened
