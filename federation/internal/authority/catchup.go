@@ -180,7 +180,7 @@ func (c *CatchUp) catchUp(ctx context.Context, member mesh.ClusterName) (useless
 		useless = c.config.Take(member, []*docpb.Signed{d})
 		return useless
 	}
-	for {
+	for refusedOnce := false; ; {
 		held := c.config.Document()
 		conn, err := c.config.Dialer.DialAnyone(ctx, member)
 		if err == nil {
@@ -188,6 +188,10 @@ func (c *CatchUp) catchUp(ctx context.Context, member mesh.ClusterName) (useless
 			_, err = catchup.Missed(ctx, conn, have, take)
 		}
 		if errors.Is(err, catchup.ErrRefused) {
+			if !refusedOnce { // a control plane that is stopping also closes a connection after the handshake
+				refusedOnce = true
+				continue
+			}
 			useless = err
 		}
 		now := c.config.Document()

@@ -52,3 +52,27 @@ func TestCatchUpStartsOnlyAfterRejectedCertificate(t *testing.T) {
 		})
 	}
 }
+
+// stoppingDialer reaches a control plane that closes one connection after the handshake, and is then gone.
+type stoppingDialer struct {
+	failingDialer
+	stopped bool
+}
+
+func (d *stoppingDialer) DialAnyone(context.Context, mesh.ClusterName) (net.Conn, error) {
+	if d.stopped {
+		return nil, errors.New("connection refused")
+	}
+	d.stopped = true
+	return nil, catchup.ErrRefused
+}
+
+func TestMemberThatStopsIsNotTakenForARejection(t *testing.T) {
+	c := NewCatchUp(CatchUpConfig{
+		Membership: newCluster(t).Membership, Dialer: &stoppingDialer{}, Log: slog.New(slog.DiscardHandler),
+		Document: func() streams.DocumentVersion { return streams.DocumentVersion{} },
+	})
+	if err := c.catchUp(t.Context(), "west"); err != nil {
+		t.Errorf("got the lasting failure %v, want none", err)
+	}
+}
