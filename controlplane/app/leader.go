@@ -112,11 +112,10 @@ func (r *process) lead(ctx context.Context) error {
 			Served: proxies.Served, Acknowledged: proxies.Acknowledged,
 			Membership: platform.Membership{Trust: stored.Membership().Trust, Found: federation.InitUnattended, Join: federation.Join},
 		}),
-		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(monitor.Run), platform.LeaderOnly(telemetry.Run),
+		platform.LeaderOnly(issuers.Run), platform.LeaderOnly(monitor.Run), platform.LeaderOnly(telemetry.Run), platform.LeaderOnly(enrollment.Run),
 		platform.LeaderOnly(func(ctx context.Context) error { return r.serveAsLeader(ctx, proxies, settings, listening) }),
 		platform.LeaderOnly(allocator.Run), platform.LeaderOnly(core.Run), platform.LeaderOnly(proxies.Run), platform.LeaderOnly(trust.Schedule.Run),
 		r.adminAPI(api, listening), platform.LeaderOnly(metrics.Run), platform.LeaderOnly(recorder.Run), r.localGateway(enrollment),
-		platform.LeaderOnly(enrollment.Run),
 		platform.LeaderOnly(func(ctx context.Context) error { return port.Run(ctx, api.Serve, metrics.Serve) }),
 		platform.LeaderOnly(func(ctx context.Context) error { return local.RecordEvents(ctx, core, events) }),
 	)...)
