@@ -184,6 +184,8 @@ type writeFault struct {
 func TestTransferSurvivesFaultAtEveryWrite(t *testing.T) {
 	t.Parallel()
 	var wg sync.WaitGroup
+	// Each run has two control planes with real timeouts, which too many runs at once exceed on a busy machine.
+	running := make(chan struct{}, 3)
 	for _, victim := range []string{"east", "west"} {
 		for _, fault := range []writeFault{
 			{"killed before", false, true}, {"killed after", true, true}, {"rejected", false, false}, {"unanswered", true, false},
@@ -193,6 +195,8 @@ func TestTransferSurvivesFaultAtEveryWrite(t *testing.T) {
 				for reached := true; reached; steps++ {
 					reached = false
 					t.Run(fmt.Sprintf("%s %s write %d", victim, fault.name, steps+1), func(t *testing.T) {
+						running <- struct{}{}
+						t.Cleanup(func() { <-running })
 						reached = transferWithFault(t, victim, fault, steps+1)
 					})
 				}
