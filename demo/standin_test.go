@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -112,6 +113,8 @@ func hold(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	// The workload ends with its connection, which the garbage collector closes once w is unreachable.
+	defer runtime.KeepAlive(w)
 	run, err := c.Start(cmd.Context(), control.Exec{
 		ExecRequest: control.ExecRequest{Cluster: args[0], Pod: w.Pod, Argv: []string{"sleep", "1002"}},
 		Files:       []*os.File{os.Stdin, os.Stderr, os.Stderr},
@@ -119,6 +122,7 @@ func hold(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	runtime.GC() // a holder that drops its workload then fails every time
 	fmt.Println(run.PID)
 	_, err = run.Wait()
 	return err
