@@ -1061,10 +1061,14 @@ func (x *Snapshot) GetServices() [][]byte {
 
 // Delta leads from the catalogue of version `from` to the manifest's.
 type Delta struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          *Version               `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	Manifest      *SignedManifest        `protobuf:"bytes,2,opt,name=manifest,proto3" json:"manifest,omitempty"`
-	Changed       [][]byte               `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"` // encoded Service
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	From     *Version               `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	Manifest *SignedManifest        `protobuf:"bytes,2,opt,name=manifest,proto3" json:"manifest,omitempty"`
+	Changed  [][]byte               `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"` // encoded Service
+	// If set, the manifest is partial. Its payload has only the entries that changed, those of removed services without a
+	// hash, and its chain is empty if it did not change. The receiver fills in the rest from the manifest that it holds.
+	// This is the SHA-256 of the result: the payload, followed by the certificates.
+	WholeHash     []byte `protobuf:"bytes,4,opt,name=whole_hash,json=wholeHash,proto3" json:"whole_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1120,6 +1124,13 @@ func (x *Delta) GetChanged() [][]byte {
 	return nil
 }
 
+func (x *Delta) GetWholeHash() []byte {
+	if x != nil {
+		return x.WholeHash
+	}
+	return nil
+}
+
 // Hello opens a stream: the subscriber says what it holds.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1132,9 +1143,11 @@ type Hello struct {
 	// that of the publisher part is between two of them.
 	Documents [][]byte `protobuf:"bytes,4,rep,name=documents,proto3" json:"documents,omitempty"`
 	// The newest entry of the federation's audit log that the subscriber holds. Missing: it takes none.
-	Audit         *audit.AuditMark `protobuf:"bytes,5,opt,name=audit,proto3" json:"audit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Audit *audit.AuditMark `protobuf:"bytes,5,opt,name=audit,proto3" json:"audit,omitempty"`
+	// The subscriber accepts deltas with a partial manifest.
+	PartialManifests bool `protobuf:"varint,6,opt,name=partial_manifests,json=partialManifests,proto3" json:"partial_manifests,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1200,6 +1213,13 @@ func (x *Hello) GetAudit() *audit.AuditMark {
 		return x.Audit
 	}
 	return nil
+}
+
+func (x *Hello) GetPartialManifests() bool {
+	if x != nil {
+		return x.PartialManifests
+	}
+	return false
 }
 
 type DocumentVersion struct {
@@ -2406,17 +2426,20 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x05chain\x18\x03 \x03(\fR\x05chain\"h\n" +
 	"\bSnapshot\x12@\n" +
 	"\bmanifest\x18\x01 \x01(\v2$.isthmus.catalogue.v1.SignedManifestR\bmanifest\x12\x1a\n" +
-	"\bservices\x18\x02 \x03(\fR\bservices\"\x96\x01\n" +
+	"\bservices\x18\x02 \x03(\fR\bservices\"\xb5\x01\n" +
 	"\x05Delta\x121\n" +
 	"\x04from\x18\x01 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x04from\x12@\n" +
 	"\bmanifest\x18\x02 \x01(\v2$.isthmus.catalogue.v1.SignedManifestR\bmanifest\x12\x18\n" +
-	"\achanged\x18\x03 \x03(\fR\achanged\"\xf1\x01\n" +
+	"\achanged\x18\x03 \x03(\fR\achanged\x12\x1d\n" +
+	"\n" +
+	"whole_hash\x18\x04 \x01(\fR\twholeHash\"\x9e\x02\n" +
 	"\x05Hello\x121\n" +
 	"\x04have\x18\x01 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x04have\x12A\n" +
 	"\bdocument\x18\x02 \x01(\v2%.isthmus.catalogue.v1.DocumentVersionR\bdocument\x12!\n" +
 	"\fwire_version\x18\x03 \x01(\rR\vwireVersion\x12\x1c\n" +
 	"\tdocuments\x18\x04 \x03(\fR\tdocuments\x121\n" +
-	"\x05audit\x18\x05 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\x05audit\"c\n" +
+	"\x05audit\x18\x05 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\x05audit\x12+\n" +
+	"\x11partial_manifests\x18\x06 \x01(\bR\x10partialManifests\"c\n" +
 	"\x0fDocumentVersion\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +

@@ -1,7 +1,7 @@
 // Package catalog makes, signs, verifies and merges catalogues: what one cluster exports to the others.
 //
 // It is pure. A catalogue travels as a manifest, signed by a short-lived leaf of the exporter, that holds the hash of
-// every service, and the services themselves; a delta carries the new manifest and only the services that changed.
+// every service, and the services themselves; a delta carries the services that changed, and the new manifest or its changes.
 // Because the manifest names every service by its hash, a receiver that has the right services ends at the right
 // catalogue whatever order, repetition or loss the messages before suffered; if it has not, [Apply] says [ErrMismatch]
 // and the whole catalogue is asked for.

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/federation/internal/edition"
 	"isthmus.dev/isthmus/federation/internal/testca"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -152,7 +153,7 @@ func TestVerifyRefuses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		signature, err := w.signer.Key.Sign(nil, digest(payload), crypto.SHA256)
+		signature, err := w.signer.Key.Sign(nil, edition.Digest(payload), crypto.SHA256)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/federation/internal/edition"
 )
 
 // Diff gives what leads from one catalogue of a cluster to another. From may be nil: then it is all of it.
@@ -37,8 +38,12 @@ func Apply(d *pb.Delta, from Exporter, have *Holding) (*Holding, error) {
 	if err := checkServices(d.GetChanged()); err != nil {
 		return nil, fmt.Errorf("apply delta of cluster %q: %w", from.Member.Name, err)
 	}
+	manifest, err := edition.Complete(d, have.Manifest)
+	if err != nil {
+		return nil, fmt.Errorf("apply delta of cluster %q: %w: %w", from.Member.Name, ErrMismatch, err)
+	}
 	var came map[[sha256.Size]byte][]byte // made when the signature is known to be good
-	h, err := verify(d.GetManifest(), from, have, func(_ int, want entry, work *Work) ([]byte, error) {
+	h, err := verify(manifest, from, have, func(_ int, want entry, work *Work) ([]byte, error) {
 		if came == nil {
 			came = make(map[[sha256.Size]byte][]byte, len(d.Changed))
 			for _, b := range d.Changed {

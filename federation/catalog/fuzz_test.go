@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/federation/internal/edition"
 )
 
 // FuzzBounds: a message that passes the bounds decodes into no more than they allow; one that has them is not refused.
@@ -83,7 +84,7 @@ func FuzzSigned(f *testing.F) {
 				payload = again
 			}
 		}
-		signature, err := w.signer.Key.Sign(rand.Reader, digest(payload), crypto.SHA256)
+		signature, err := w.signer.Key.Sign(rand.Reader, edition.Digest(payload), crypto.SHA256)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,11 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/federation/internal/edition"
 	"isthmus.dev/isthmus/mesh"
 )
-
-// domain separates signatures of catalogues from every other use of a key; see api/catalogue/catalogue.proto.
-const domain = "isthmus catalogue v1"
 
 // Signer is the leaf of path [mesh.PathCatalog].
 type Signer struct {
@@ -55,7 +53,7 @@ func sign(d Draft, entries []*entry, drained bool, by Signer) (*Holding, error) 
 	if err != nil {
 		return nil, fmt.Errorf("sign catalogue: %w", err)
 	}
-	signature, err := by.Key.Sign(rand.Reader, digest(payload), crypto.SHA256)
+	signature, err := by.Key.Sign(rand.Reader, edition.Digest(payload), crypto.SHA256)
 	if err != nil {
 		return nil, fmt.Errorf("sign catalogue: %w", err)
 	}
@@ -68,13 +66,4 @@ func sign(d Draft, entries []*entry, drained bool, by Signer) (*Holding, error) 
 		return nil, fmt.Errorf("sign catalogue: it has %d bytes (limit %d)", size, MaxBytes-maxFields)
 	}
 	return h, nil
-}
-
-// digest is what is signed: SHA-256 over the domain, a zero byte and the payload.
-func digest(payload []byte) []byte {
-	h := sha256.New()
-	h.Write([]byte(domain))
-	h.Write([]byte{0})
-	h.Write(payload)
-	return h.Sum(nil)
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/federation/internal/edition"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -273,7 +274,7 @@ func verifyManifest(signed *pb.SignedManifest, from Exporter) (*pb.Manifest, *ec
 	if err != nil {
 		return nil, nil, err
 	}
-	if !ecdsa.VerifyASN1(key, digest(signed.Payload), signed.Signature) {
+	if !ecdsa.VerifyASN1(key, edition.Digest(signed.Payload), signed.Signature) {
 		return nil, nil, errors.New("signature does not match")
 	}
 	var m pb.Manifest

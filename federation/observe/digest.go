@@ -29,7 +29,8 @@ type Moment struct {
 	Ago  time.Duration // since the counts were so
 	Room int           // for what viewers share, in bytes; 0: as much as they take
 
-	made map[string]*shared
+	made      map[string]*shared
+	audiences *audiences
 }
 
 // shared is the digest of all that may see the same.
@@ -44,6 +45,7 @@ type shared struct {
 // For is the digest for one viewer, and how long it would be if nothing had been left out for want of room. What the viewer may
 // not see is not in it.
 func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole int) {
+	m = m.narrow(viewer)
 	seen := make([]byte, len(m.Served))
 	for i := range m.Served {
 		seen[i] = byte(m.Exporter.sees(viewer, m.Served[i].Service))

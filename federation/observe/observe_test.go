@@ -52,7 +52,13 @@ func digest(e *Exporter, t *Tally, now time.Time, viewer mesh.ClusterName) *pb.O
 }
 
 func peerOf(e *Exporter, viewer mesh.ClusterName) *Peer {
-	return &Peer{Name: "west", Self: viewer, Catalogue: e.Catalogue, Member: func(c mesh.ClusterName) bool {
+	var held []mesh.ServiceName
+	for _, name := range e.Catalogue.list {
+		if s := e.Services.At(name); s == nil || s.Export == nil || mesh.Admits(s.Export.To, viewer) {
+			held = append(held, name)
+		}
+	}
+	return &Peer{Name: "west", Self: viewer, Catalogue: NamesOf(held), Member: func(c mesh.ClusterName) bool {
 		return c == "east" || c == "west" || c == "north"
 	}}
 }
@@ -222,8 +228,10 @@ func TestBadInput(t *testing.T) {
 	for _, test := range tests {
 		r, first := &Reader{}, base(service(1, 10))
 		first.Number = 1
-		read(t, r, start, wrap(first), peerOf(e, "east"))
-		told := read(t, r, start, wrap(test.digest), peerOf(e, "east"))
+		whole := peerOf(e, "east")
+		whole.Catalogue = e.Catalogue // as from an exporter of 0.3.0
+		read(t, r, start, wrap(first), whole)
+		told := read(t, r, start, wrap(test.digest), whole)
 		got := rows(told)
 		if !maps.Equal(got, test.want) || told.Dropped != test.dropped {
 			t.Errorf("%s: %v and %d dropped, want %v and %d", test.why, got, told.Dropped, test.want, test.dropped)

@@ -118,8 +118,10 @@ func TestBadUsed(t *testing.T) {
 		{"no name", []*pb.Service{{Place: proto.Uint32(1)}}, 0, 1},
 	} {
 		r := &Reader{}
-		read(t, r, start, wrap(1, cart(10)), peerOf(e, "east"))
-		told := read(t, r, start, wrap(2, test.used...), peerOf(e, "east"))
+		whole := peerOf(e, "east")
+		whole.Catalogue = e.Catalogue // as from an exporter of 0.3.0
+		read(t, r, start, wrap(1, cart(10)), whole)
+		told := read(t, r, start, wrap(2, test.used...), whole)
 		if got := clients(told)["east cart"]; got != test.want || told.Dropped != test.dropped {
 			t.Errorf("%s: %d attempts and %d dropped, want %d and %d", test.why, got, told.Dropped, test.want, test.dropped)
 		}

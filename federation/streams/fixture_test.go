@@ -276,7 +276,7 @@ func exporting(self mesh.ClusterName, services ...*mesh.ExportedService) catalog
 				Origin: rule.Origin{Object: mesh.ObjectName{Namespace: s.Name.Namespace, Name: fmt.Sprint(i)}}, Source: source,
 			}})
 		}
-		v.Services = v.Services.With(map[mesh.ServiceName]*mesh.Service{s.Name: {Name: s.Name, Ports: s.Ports, Export: &mesh.Export{}}})
+		v.Services = v.Services.With(map[mesh.ServiceName]*mesh.Service{s.Name: {Name: s.Name, Ports: s.Ports, Export: &mesh.Export{To: s.To}}})
 		v.Backends = v.Backends.With(map[mesh.ServiceName]*mesh.Backends{s.Name: b})
 		v.Rules = v.Rules.With(map[mesh.Host]*rule.Set{s.Name.ClusterSetHost(): rules})
 	}

@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/edition"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -26,6 +27,12 @@ const ownFile = "own"
 
 // history is how many catalogues a publisher remembers to make deltas from.
 const history = 8
+
+// publication is a published catalogue, and the form from which each subscriber gets its part.
+type publication struct {
+	holding *catalog.Holding
+	edition *edition.Edition
+}
 
 // PublisherConfig configures a Publisher.
 type PublisherConfig struct {
@@ -87,7 +94,7 @@ type Publisher struct {
 	known pmap.Map[mesh.ServiceName, catalog.Known]
 	work  catalog.Work
 	// recent are the published catalogues, the present one last.
-	recent []*catalog.Holding
+	recent []publication
 	// changed is closed and replaced when there is something new for the streams.
 	changed chan struct{}
 	streams map[mesh.ClusterName]*stream
@@ -192,8 +199,7 @@ func (p *Publisher) Publish(e catalog.Exports) error {
 	}
 	p.mu.Unlock()
 	if present.Announces(e) && present.Version() == version && version.Incarnation == self.Member.Incarnation && version.Revision >= p.config.Revision && signedBy(present, signer) {
-		p.take(present)
-		return nil
+		return p.take(present, signer)
 	}
 	next, err := catalog.Sign(p.draft(self, next(version, self.Member.Incarnation, p.config.Revision)), e, signer)
 	if err != nil {
@@ -202,8 +208,7 @@ func (p *Publisher) Publish(e catalog.Exports) error {
 	if err := p.disk.write(ownFile, next, true); err != nil {
 		return fmt.Errorf("publish catalogue: %w", err)
 	}
-	p.take(next)
-	return nil
+	return p.take(next, signer)
 }
 
 func (p *Publisher) draft(self catalog.Exporter, v mesh.CatalogueVersion) catalog.Draft {
@@ -224,23 +229,28 @@ func signedBy(h *catalog.Holding, s catalog.Signer) bool {
 	return len(chain) > 0 && len(s.Chain) > 0 && bytes.Equal(chain[0], s.Chain[0])
 }
 
-// take makes h the present catalogue and tells the streams.
-func (p *Publisher) take(h *catalog.Holding) {
+// take makes h, which signer has signed, the present catalogue and tells the streams. It needs publishing.
+func (p *Publisher) take(h *catalog.Holding, signer catalog.Signer) error {
+	if p.Published() == h {
+		return nil
+	}
+	e, err := edition.New(h.Wire(), catalog.VersionToWire(h.Version()), signer.Key)
+	if err != nil {
+		return fmt.Errorf("publish catalogue: %w", err)
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.loaded = nil
-	if p.present() == h {
-		return
-	}
 	if before := p.present(); before == nil || !sameIntermediate(before.Manifest.GetChain(), h.Manifest.GetChain()) {
 		p.vouched = h.Version()
 	}
 	p.recorded, p.work = h.Version(), p.work.Add(h.Work)
-	p.recent = append(p.recent, h)
+	p.recent = append(p.recent, publication{h, e})
 	if len(p.recent) > history {
 		p.recent = append(p.recent[:0:0], p.recent[1:]...)
 	}
 	p.wake()
+	return nil
 }
 
 // present needs mu.
@@ -248,7 +258,7 @@ func (p *Publisher) present() *catalog.Holding {
 	if len(p.recent) == 0 {
 		return nil
 	}
-	return p.recent[len(p.recent)-1]
+	return p.recent[len(p.recent)-1].holding
 }
 
 // wake needs mu.
@@ -294,12 +304,12 @@ func (p *Publisher) look() (*catalog.Holding, <-chan struct{}) {
 }
 
 // find gives a remembered catalogue; nil if there is none of that version.
-func (p *Publisher) find(v mesh.CatalogueVersion) *catalog.Holding {
+func (p *Publisher) find(v mesh.CatalogueVersion) *edition.Edition {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, h := range p.recent {
-		if h.Version() == v {
-			return h
+	for _, r := range p.recent {
+		if r.holding.Version() == v {
+			return r.edition
 		}
 	}
 	return nil
@@ -343,6 +353,5 @@ func (p *Publisher) believe(signed *pb.SignedManifest) error {
 		return err
 	}
 	p.config.Log.Warn("another member holds a newer version of this cluster's catalogue; version numbers continue from that version", "version", fmt.Sprintf("%d.%d", v.Revision, v.Sequence))
-	p.take(h)
-	return nil
+	return p.take(h, signer)
 }

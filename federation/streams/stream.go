@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/edition"
 	"isthmus.dev/isthmus/federation/report"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/mesh"
@@ -37,7 +38,9 @@ type stream struct {
 	cancel    context.CancelCauseFunc
 	whole     *rate.Limiter
 	// held is what the subscriber has or is about to have; nil if that is not known.
-	held *catalog.Holding
+	held *edition.Edition
+	// partial is set while the subscriber gets deltas with a partial manifest.
+	partial bool
 	// sent is the version it has or is about to have.
 	sent mesh.CatalogueVersion
 	// document is the newest document it has or is about to have.
@@ -213,7 +216,7 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 		s.report.WireVersion = max(hello.WireVersion, 1) // the first release does not say it
 		s.publisher.mu.Unlock()
 		s.document, s.marks, s.audit = documentFromWire(hello.Document), marksFromWire(hello), headFromWire(hello.Audit)
-		s.sent = catalog.VersionFromWire(hello.Have)
+		s.sent, s.partial = catalog.VersionFromWire(hello.Have), hello.PartialManifests
 		if s.held = s.publisher.find(s.sent); s.held != nil {
 			s.ack(s.sent)
 		}
@@ -283,28 +286,6 @@ func (s *stream) sendDocuments() error {
 		chain = chain[n:]
 	}
 	return nil
-}
-
-// sendCatalogue sends what leads to the present catalogue: a delta where it is known what the subscriber holds. A
-// subscriber that holds a newer one keeps it, and will say so (evidence).
-func (s *stream) sendCatalogue(present *catalog.Holding) error {
-	if present == nil || present == s.held || present.Version().Compare(s.sent) <= 0 {
-		return nil
-	}
-	if s.held == nil {
-		return s.sendWhole(present)
-	}
-	delta := catalog.Diff(s.held, present)
-	s.held, s.sent = present, present.Version()
-	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Delta{Delta: delta}})
-}
-
-func (s *stream) sendWhole(present *catalog.Holding) error {
-	if !s.whole.Allow() {
-		return status.Error(codes.ResourceExhausted, "too many requests for the full catalogue")
-	}
-	s.held, s.sent = present, present.Version()
-	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Snapshot{Snapshot: present.Wire()}})
 }
 
 func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error {
