@@ -1146,8 +1146,10 @@ type Hello struct {
 	Audit *audit.AuditMark `protobuf:"bytes,5,opt,name=audit,proto3" json:"audit,omitempty"`
 	// The subscriber accepts deltas with a partial manifest.
 	PartialManifests bool `protobuf:"varint,6,opt,name=partial_manifests,json=partialManifests,proto3" json:"partial_manifests,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Missing in 0.3.0, which subscribes to every member and needs a whole Heartbeat each second.
+	Interest      *Interest `protobuf:"bytes,15,opt,name=interest,proto3" json:"interest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1222,6 +1224,67 @@ func (x *Hello) GetPartialManifests() bool {
 	return false
 }
 
+func (x *Hello) GetInterest() *Interest {
+	if x != nil {
+		return x.Interest
+	}
+	return nil
+}
+
+// Interest is what a subscriber needs of a stream.
+type Interest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its traffic depends on the publisher, so it needs frequent heartbeats.
+	Imports       bool `protobuf:"varint,1,opt,name=imports,proto3" json:"imports,omitempty"`
+	Notices       bool `protobuf:"varint,2,opt,name=notices,proto3" json:"notices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Interest) Reset() {
+	*x = Interest{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Interest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Interest) ProtoMessage() {}
+
+func (x *Interest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Interest.ProtoReflect.Descriptor instead.
+func (*Interest) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Interest) GetImports() bool {
+	if x != nil {
+		return x.Imports
+	}
+	return false
+}
+
+func (x *Interest) GetNotices() bool {
+	if x != nil {
+		return x.Notices
+	}
+	return false
+}
+
 type DocumentVersion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -1237,7 +1300,7 @@ type DocumentVersion struct {
 
 func (x *DocumentVersion) Reset() {
 	*x = DocumentVersion{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1249,7 +1312,7 @@ func (x *DocumentVersion) String() string {
 func (*DocumentVersion) ProtoMessage() {}
 
 func (x *DocumentVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[14]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1262,7 +1325,7 @@ func (x *DocumentVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentVersion.ProtoReflect.Descriptor instead.
 func (*DocumentVersion) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{14}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DocumentVersion) GetTerm() uint64 {
@@ -1304,6 +1367,7 @@ type SubscribeRequest struct {
 	//	*SubscribeRequest_Report
 	//	*SubscribeRequest_Audit
 	//	*SubscribeRequest_Acceptances
+	//	*SubscribeRequest_Interest
 	Kind          isSubscribeRequest_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1311,7 +1375,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1387,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[15]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1400,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{15}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SubscribeRequest) GetKind() isSubscribeRequest_Kind {
@@ -1409,6 +1473,15 @@ func (x *SubscribeRequest) GetAcceptances() *Acceptances {
 	return nil
 }
 
+func (x *SubscribeRequest) GetInterest() *Interest {
+	if x != nil {
+		if x, ok := x.Kind.(*SubscribeRequest_Interest); ok {
+			return x.Interest
+		}
+	}
+	return nil
+}
+
 type isSubscribeRequest_Kind interface {
 	isSubscribeRequest_Kind()
 }
@@ -1448,6 +1521,11 @@ type SubscribeRequest_Acceptances struct {
 	Acceptances *Acceptances `protobuf:"bytes,7,opt,name=acceptances,proto3,oneof"`
 }
 
+type SubscribeRequest_Interest struct {
+	// Replaces the interest of the hello.
+	Interest *Interest `protobuf:"bytes,15,opt,name=interest,proto3,oneof"`
+}
+
 func (*SubscribeRequest_Hello) isSubscribeRequest_Kind() {}
 
 func (*SubscribeRequest_Ack) isSubscribeRequest_Kind() {}
@@ -1462,6 +1540,8 @@ func (*SubscribeRequest_Audit) isSubscribeRequest_Kind() {}
 
 func (*SubscribeRequest_Acceptances) isSubscribeRequest_Kind() {}
 
+func (*SubscribeRequest_Interest) isSubscribeRequest_Kind() {}
+
 // Acceptances are what became of the exporter's rules (its VirtualServices and DestinationRules) at the subscriber. A rule
 // that is not listed is in force as it was written.
 type Acceptances struct {
@@ -1475,7 +1555,7 @@ type Acceptances struct {
 
 func (x *Acceptances) Reset() {
 	*x = Acceptances{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1567,7 @@ func (x *Acceptances) String() string {
 func (*Acceptances) ProtoMessage() {}
 
 func (x *Acceptances) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[16]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1580,7 @@ func (x *Acceptances) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acceptances.ProtoReflect.Descriptor instead.
 func (*Acceptances) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{16}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Acceptances) GetQuestion() uint64 {
@@ -1537,7 +1617,7 @@ type Acceptance struct {
 
 func (x *Acceptance) Reset() {
 	*x = Acceptance{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1629,7 @@ func (x *Acceptance) String() string {
 func (*Acceptance) ProtoMessage() {}
 
 func (x *Acceptance) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[17]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1642,7 @@ func (x *Acceptance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acceptance.ProtoReflect.Descriptor instead.
 func (*Acceptance) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{17}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Acceptance) GetNamespace() string {
@@ -1614,7 +1694,7 @@ type SignedReport struct {
 
 func (x *SignedReport) Reset() {
 	*x = SignedReport{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1706,7 @@ func (x *SignedReport) String() string {
 func (*SignedReport) ProtoMessage() {}
 
 func (x *SignedReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[18]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1719,7 @@ func (x *SignedReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignedReport.ProtoReflect.Descriptor instead.
 func (*SignedReport) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{18}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SignedReport) GetPayload() []byte {
@@ -1699,7 +1779,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1711,7 +1791,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[19]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1724,7 +1804,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{19}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Report) GetCluster() string {
@@ -1859,7 +1939,7 @@ type Laggard struct {
 
 func (x *Laggard) Reset() {
 	*x = Laggard{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1951,7 @@ func (x *Laggard) String() string {
 func (*Laggard) ProtoMessage() {}
 
 func (x *Laggard) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[20]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1964,7 @@ func (x *Laggard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Laggard.ProtoReflect.Descriptor instead.
 func (*Laggard) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{20}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Laggard) GetProxy() string {
@@ -1924,7 +2004,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2016,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[21]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2029,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{21}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Mismatch) GetReason() string {
@@ -1970,6 +2050,7 @@ type SubscribeResponse struct {
 	//	*SubscribeResponse_Recovery
 	//	*SubscribeResponse_Audit
 	//	*SubscribeResponse_Question
+	//	*SubscribeResponse_Notices
 	Kind          isSubscribeResponse_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1977,7 +2058,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2070,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[22]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2083,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{22}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SubscribeResponse) GetKind() isSubscribeResponse_Kind {
@@ -2075,6 +2156,15 @@ func (x *SubscribeResponse) GetQuestion() *Question {
 	return nil
 }
 
+func (x *SubscribeResponse) GetNotices() []byte {
+	if x != nil {
+		if x, ok := x.Kind.(*SubscribeResponse_Notices); ok {
+			return x.Notices
+		}
+	}
+	return nil
+}
+
 type isSubscribeResponse_Kind interface {
 	isSubscribeResponse_Kind()
 }
@@ -2111,6 +2201,12 @@ type SubscribeResponse_Question struct {
 	Question *Question `protobuf:"bytes,7,opt,name=question,proto3,oneof"`
 }
 
+type SubscribeResponse_Notices struct {
+	// Heartbeat.listed of other members, as far as the publisher has their catalogues. Each notice is the length of the
+	// member's name, the name, and the three numbers of a Version. All numbers are varints.
+	Notices []byte `protobuf:"bytes,15,opt,name=notices,proto3,oneof"`
+}
+
 func (*SubscribeResponse_Snapshot) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Delta) isSubscribeResponse_Kind() {}
@@ -2125,6 +2221,8 @@ func (*SubscribeResponse_Audit) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Question) isSubscribeResponse_Kind() {}
 
+func (*SubscribeResponse_Notices) isSubscribeResponse_Kind() {}
+
 type Question struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -2134,7 +2232,7 @@ type Question struct {
 
 func (x *Question) Reset() {
 	*x = Question{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2244,7 @@ func (x *Question) String() string {
 func (*Question) ProtoMessage() {}
 
 func (x *Question) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[23]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2257,7 @@ func (x *Question) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Question.ProtoReflect.Descriptor instead.
 func (*Question) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{23}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Question) GetNumber() uint64 {
@@ -2179,7 +2277,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2289,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[24]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2302,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{24}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Recovery) GetFile() []byte {
@@ -2214,20 +2312,25 @@ func (x *Recovery) GetFile() []byte {
 	return nil
 }
 
-// Heartbeat says that the exporter's control plane lives.
+// Heartbeat says that the exporter's control plane lives. An empty one repeats the previous one; only subscribers that
+// have sent an Interest get those.
 type Heartbeat struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Current  *Version               `protobuf:"bytes,1,opt,name=current,proto3" json:"current,omitempty"`
 	Document *DocumentVersion       `protobuf:"bytes,2,opt,name=document,proto3" json:"document,omitempty"`
 	// The exporter's clock, milliseconds since 1970. 0: not told.
-	TimeUnixMs    int64 `protobuf:"varint,3,opt,name=time_unix_ms,json=timeUnixMs,proto3" json:"time_unix_ms,omitempty"`
+	TimeUnixMs int64 `protobuf:"varint,3,opt,name=time_unix_ms,json=timeUnixMs,proto3" json:"time_unix_ms,omitempty"`
+	// The time until the next heartbeat. 0.3.0 does not set it, and beats each second.
+	PeriodMs uint32 `protobuf:"varint,15,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
+	// Members without a stream fetch the catalogue if theirs is older than this version.
+	Listed        *Version `protobuf:"bytes,16,opt,name=listed,proto3" json:"listed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2342,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[25]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2355,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{25}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Heartbeat) GetCurrent() *Version {
@@ -2276,6 +2379,20 @@ func (x *Heartbeat) GetTimeUnixMs() int64 {
 	return 0
 }
 
+func (x *Heartbeat) GetPeriodMs() uint32 {
+	if x != nil {
+		return x.PeriodMs
+	}
+	return 0
+}
+
+func (x *Heartbeat) GetListed() *Version {
+	if x != nil {
+		return x.Listed
+	}
+	return nil
+}
+
 type Documents struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Chain         []*document.Signed     `protobuf:"bytes,1,rep,name=chain,proto3" json:"chain,omitempty"`
@@ -2285,7 +2402,7 @@ type Documents struct {
 
 func (x *Documents) Reset() {
 	*x = Documents{}
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[26]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2414,7 @@ func (x *Documents) String() string {
 func (*Documents) ProtoMessage() {}
 
 func (x *Documents) ProtoReflect() protoreflect.Message {
-	mi := &file_api_catalogue_catalogue_proto_msgTypes[26]
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2427,7 @@ func (x *Documents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Documents.ProtoReflect.Descriptor instead.
 func (*Documents) Descriptor() ([]byte, []int) {
-	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{26}
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Documents) GetChain() []*document.Signed {
@@ -2432,19 +2549,23 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\bmanifest\x18\x02 \x01(\v2$.isthmus.catalogue.v1.SignedManifestR\bmanifest\x12\x18\n" +
 	"\achanged\x18\x03 \x03(\fR\achanged\x12\x1d\n" +
 	"\n" +
-	"whole_hash\x18\x04 \x01(\fR\twholeHash\"\x9e\x02\n" +
+	"whole_hash\x18\x04 \x01(\fR\twholeHash\"\xda\x02\n" +
 	"\x05Hello\x121\n" +
 	"\x04have\x18\x01 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x04have\x12A\n" +
 	"\bdocument\x18\x02 \x01(\v2%.isthmus.catalogue.v1.DocumentVersionR\bdocument\x12!\n" +
 	"\fwire_version\x18\x03 \x01(\rR\vwireVersion\x12\x1c\n" +
 	"\tdocuments\x18\x04 \x03(\fR\tdocuments\x121\n" +
 	"\x05audit\x18\x05 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\x05audit\x12+\n" +
-	"\x11partial_manifests\x18\x06 \x01(\bR\x10partialManifests\"c\n" +
+	"\x11partial_manifests\x18\x06 \x01(\bR\x10partialManifests\x12:\n" +
+	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestR\binterest\">\n" +
+	"\bInterest\x12\x18\n" +
+	"\aimports\x18\x01 \x01(\bR\aimports\x12\x18\n" +
+	"\anotices\x18\x02 \x01(\bR\anotices\"c\n" +
 	"\x0fDocumentVersion\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x16\n" +
-	"\x06origin\x18\x04 \x01(\fR\x06origin\"\xbe\x03\n" +
+	"\x06origin\x18\x04 \x01(\fR\x06origin\"\xfc\x03\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x05hello\x18\x01 \x01(\v2\x1b.isthmus.catalogue.v1.HelloH\x00R\x05hello\x121\n" +
 	"\x03ack\x18\x02 \x01(\v2\x1d.isthmus.catalogue.v1.VersionH\x00R\x03ack\x12<\n" +
@@ -2452,7 +2573,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\bevidence\x18\x04 \x01(\v2$.isthmus.catalogue.v1.SignedManifestH\x00R\bevidence\x12<\n" +
 	"\x06report\x18\x05 \x01(\v2\".isthmus.catalogue.v1.SignedReportH\x00R\x06report\x123\n" +
 	"\x05audit\x18\x06 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkH\x00R\x05audit\x12E\n" +
-	"\vacceptances\x18\a \x01(\v2!.isthmus.catalogue.v1.AcceptancesH\x00R\vacceptancesB\x06\n" +
+	"\vacceptances\x18\a \x01(\v2!.isthmus.catalogue.v1.AcceptancesH\x00R\vacceptances\x12<\n" +
+	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestH\x00R\binterestB\x06\n" +
 	"\x04kind\"u\n" +
 	"\vAcceptances\x12\x1a\n" +
 	"\bquestion\x18\x01 \x01(\x04R\bquestion\x126\n" +
@@ -2495,7 +2617,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\n" +
 	"until_unix\x18\x04 \x01(\x03R\tuntilUnix\"\"\n" +
 	"\bMismatch\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xc4\x03\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xe0\x03\n" +
 	"\x11SubscribeResponse\x12<\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x1e.isthmus.catalogue.v1.SnapshotH\x00R\bsnapshot\x123\n" +
 	"\x05delta\x18\x02 \x01(\v2\x1b.isthmus.catalogue.v1.DeltaH\x00R\x05delta\x12?\n" +
@@ -2503,17 +2625,20 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\tdocuments\x18\x04 \x01(\v2\x1f.isthmus.catalogue.v1.DocumentsH\x00R\tdocuments\x12<\n" +
 	"\brecovery\x18\x05 \x01(\v2\x1e.isthmus.catalogue.v1.RecoveryH\x00R\brecovery\x126\n" +
 	"\x05audit\x18\x06 \x01(\v2\x1e.isthmus.audit.v1.AuditEntriesH\x00R\x05audit\x12<\n" +
-	"\bquestion\x18\a \x01(\v2\x1e.isthmus.catalogue.v1.QuestionH\x00R\bquestionB\x06\n" +
+	"\bquestion\x18\a \x01(\v2\x1e.isthmus.catalogue.v1.QuestionH\x00R\bquestion\x12\x1a\n" +
+	"\anotices\x18\x0f \x01(\fH\x00R\anoticesB\x06\n" +
 	"\x04kind\"\"\n" +
 	"\bQuestion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\"\x1e\n" +
 	"\bRecovery\x12\x12\n" +
-	"\x04file\x18\x01 \x01(\fR\x04file\"\xa9\x01\n" +
+	"\x04file\x18\x01 \x01(\fR\x04file\"\xfd\x01\n" +
 	"\tHeartbeat\x127\n" +
 	"\acurrent\x18\x01 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\acurrent\x12A\n" +
 	"\bdocument\x18\x02 \x01(\v2%.isthmus.catalogue.v1.DocumentVersionR\bdocument\x12 \n" +
 	"\ftime_unix_ms\x18\x03 \x01(\x03R\n" +
-	"timeUnixMs\">\n" +
+	"timeUnixMs\x12\x1b\n" +
+	"\tperiod_ms\x18\x0f \x01(\rR\bperiodMs\x125\n" +
+	"\x06listed\x18\x10 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x06listed\">\n" +
 	"\tDocuments\x121\n" +
 	"\x05chain\x18\x01 \x03(\v2\x1b.isthmus.document.v1.SignedR\x05chainB-Z+isthmus.dev/isthmus/api/catalogue;catalogueb\x06proto3"
 
@@ -2530,7 +2655,7 @@ func file_api_catalogue_catalogue_proto_rawDescGZIP() []byte {
 }
 
 var file_api_catalogue_catalogue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_api_catalogue_catalogue_proto_goTypes = []any{
 	(Service_Clients)(0),       // 0: isthmus.catalogue.v1.Service.Clients
 	(*Version)(nil),            // 1: isthmus.catalogue.v1.Version
@@ -2547,25 +2672,26 @@ var file_api_catalogue_catalogue_proto_goTypes = []any{
 	(*Snapshot)(nil),           // 12: isthmus.catalogue.v1.Snapshot
 	(*Delta)(nil),              // 13: isthmus.catalogue.v1.Delta
 	(*Hello)(nil),              // 14: isthmus.catalogue.v1.Hello
-	(*DocumentVersion)(nil),    // 15: isthmus.catalogue.v1.DocumentVersion
-	(*SubscribeRequest)(nil),   // 16: isthmus.catalogue.v1.SubscribeRequest
-	(*Acceptances)(nil),        // 17: isthmus.catalogue.v1.Acceptances
-	(*Acceptance)(nil),         // 18: isthmus.catalogue.v1.Acceptance
-	(*SignedReport)(nil),       // 19: isthmus.catalogue.v1.SignedReport
-	(*Report)(nil),             // 20: isthmus.catalogue.v1.Report
-	(*Laggard)(nil),            // 21: isthmus.catalogue.v1.Laggard
-	(*Mismatch)(nil),           // 22: isthmus.catalogue.v1.Mismatch
-	(*SubscribeResponse)(nil),  // 23: isthmus.catalogue.v1.SubscribeResponse
-	(*Question)(nil),           // 24: isthmus.catalogue.v1.Question
-	(*Recovery)(nil),           // 25: isthmus.catalogue.v1.Recovery
-	(*Heartbeat)(nil),          // 26: isthmus.catalogue.v1.Heartbeat
-	(*Documents)(nil),          // 27: isthmus.catalogue.v1.Documents
-	nil,                        // 28: isthmus.catalogue.v1.Traits.LabelsEntry
-	nil,                        // 29: isthmus.catalogue.v1.Traits.AnnotationsEntry
-	nil,                        // 30: isthmus.catalogue.v1.Slot.LabelsEntry
-	(*audit.AuditMark)(nil),    // 31: isthmus.audit.v1.AuditMark
-	(*audit.AuditEntries)(nil), // 32: isthmus.audit.v1.AuditEntries
-	(*document.Signed)(nil),    // 33: isthmus.document.v1.Signed
+	(*Interest)(nil),           // 15: isthmus.catalogue.v1.Interest
+	(*DocumentVersion)(nil),    // 16: isthmus.catalogue.v1.DocumentVersion
+	(*SubscribeRequest)(nil),   // 17: isthmus.catalogue.v1.SubscribeRequest
+	(*Acceptances)(nil),        // 18: isthmus.catalogue.v1.Acceptances
+	(*Acceptance)(nil),         // 19: isthmus.catalogue.v1.Acceptance
+	(*SignedReport)(nil),       // 20: isthmus.catalogue.v1.SignedReport
+	(*Report)(nil),             // 21: isthmus.catalogue.v1.Report
+	(*Laggard)(nil),            // 22: isthmus.catalogue.v1.Laggard
+	(*Mismatch)(nil),           // 23: isthmus.catalogue.v1.Mismatch
+	(*SubscribeResponse)(nil),  // 24: isthmus.catalogue.v1.SubscribeResponse
+	(*Question)(nil),           // 25: isthmus.catalogue.v1.Question
+	(*Recovery)(nil),           // 26: isthmus.catalogue.v1.Recovery
+	(*Heartbeat)(nil),          // 27: isthmus.catalogue.v1.Heartbeat
+	(*Documents)(nil),          // 28: isthmus.catalogue.v1.Documents
+	nil,                        // 29: isthmus.catalogue.v1.Traits.LabelsEntry
+	nil,                        // 30: isthmus.catalogue.v1.Traits.AnnotationsEntry
+	nil,                        // 31: isthmus.catalogue.v1.Slot.LabelsEntry
+	(*audit.AuditMark)(nil),    // 32: isthmus.audit.v1.AuditMark
+	(*audit.AuditEntries)(nil), // 33: isthmus.audit.v1.AuditEntries
+	(*document.Signed)(nil),    // 34: isthmus.document.v1.Signed
 }
 var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	6,  // 0: isthmus.catalogue.v1.Service.ports:type_name -> isthmus.catalogue.v1.Port
@@ -2575,9 +2701,9 @@ var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	7,  // 4: isthmus.catalogue.v1.Service.edge_slots:type_name -> isthmus.catalogue.v1.Slot
 	0,  // 5: isthmus.catalogue.v1.Service.clients:type_name -> isthmus.catalogue.v1.Service.Clients
 	4,  // 6: isthmus.catalogue.v1.Traits.ports:type_name -> isthmus.catalogue.v1.DeclaredPort
-	28, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
-	29, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
-	30, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
+	29, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
+	30, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
+	31, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
 	8,  // 10: isthmus.catalogue.v1.Slot.parts:type_name -> isthmus.catalogue.v1.SlotPart
 	1,  // 11: isthmus.catalogue.v1.Manifest.version:type_name -> isthmus.catalogue.v1.Version
 	10, // 12: isthmus.catalogue.v1.Manifest.entries:type_name -> isthmus.catalogue.v1.Entry
@@ -2585,33 +2711,36 @@ var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	1,  // 14: isthmus.catalogue.v1.Delta.from:type_name -> isthmus.catalogue.v1.Version
 	11, // 15: isthmus.catalogue.v1.Delta.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
 	1,  // 16: isthmus.catalogue.v1.Hello.have:type_name -> isthmus.catalogue.v1.Version
-	15, // 17: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	31, // 18: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
-	14, // 19: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
-	1,  // 20: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
-	22, // 21: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
-	11, // 22: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
-	19, // 23: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
-	31, // 24: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
-	17, // 25: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
-	18, // 26: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
-	15, // 27: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	21, // 28: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
-	12, // 29: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
-	13, // 30: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
-	26, // 31: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
-	27, // 32: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
-	25, // 33: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
-	32, // 34: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
-	24, // 35: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
-	1,  // 36: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
-	15, // 37: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	33, // 38: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	16, // 17: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	32, // 18: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
+	15, // 19: isthmus.catalogue.v1.Hello.interest:type_name -> isthmus.catalogue.v1.Interest
+	14, // 20: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
+	1,  // 21: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
+	23, // 22: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
+	11, // 23: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
+	20, // 24: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
+	32, // 25: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
+	18, // 26: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
+	15, // 27: isthmus.catalogue.v1.SubscribeRequest.interest:type_name -> isthmus.catalogue.v1.Interest
+	19, // 28: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
+	16, // 29: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	22, // 30: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
+	12, // 31: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
+	13, // 32: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
+	27, // 33: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
+	28, // 34: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
+	26, // 35: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
+	33, // 36: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
+	25, // 37: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
+	1,  // 38: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
+	16, // 39: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	1,  // 40: isthmus.catalogue.v1.Heartbeat.listed:type_name -> isthmus.catalogue.v1.Version
+	34, // 41: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_api_catalogue_catalogue_proto_init() }
@@ -2619,7 +2748,7 @@ func file_api_catalogue_catalogue_proto_init() {
 	if File_api_catalogue_catalogue_proto != nil {
 		return
 	}
-	file_api_catalogue_catalogue_proto_msgTypes[15].OneofWrappers = []any{
+	file_api_catalogue_catalogue_proto_msgTypes[16].OneofWrappers = []any{
 		(*SubscribeRequest_Hello)(nil),
 		(*SubscribeRequest_Ack)(nil),
 		(*SubscribeRequest_Mismatch)(nil),
@@ -2627,8 +2756,9 @@ func file_api_catalogue_catalogue_proto_init() {
 		(*SubscribeRequest_Report)(nil),
 		(*SubscribeRequest_Audit)(nil),
 		(*SubscribeRequest_Acceptances)(nil),
+		(*SubscribeRequest_Interest)(nil),
 	}
-	file_api_catalogue_catalogue_proto_msgTypes[22].OneofWrappers = []any{
+	file_api_catalogue_catalogue_proto_msgTypes[23].OneofWrappers = []any{
 		(*SubscribeResponse_Snapshot)(nil),
 		(*SubscribeResponse_Delta)(nil),
 		(*SubscribeResponse_Heartbeat)(nil),
@@ -2636,6 +2766,7 @@ func file_api_catalogue_catalogue_proto_init() {
 		(*SubscribeResponse_Recovery)(nil),
 		(*SubscribeResponse_Audit)(nil),
 		(*SubscribeResponse_Question)(nil),
+		(*SubscribeResponse_Notices)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2643,7 +2774,7 @@ func file_api_catalogue_catalogue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_catalogue_catalogue_proto_rawDesc), len(file_api_catalogue_catalogue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
