@@ -1235,10 +1235,12 @@ func (x *Hello) GetInterest() *Interest {
 type Interest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its traffic depends on the publisher, so it needs frequent heartbeats.
-	Imports       bool `protobuf:"varint,1,opt,name=imports,proto3" json:"imports,omitempty"`
-	Notices       bool `protobuf:"varint,2,opt,name=notices,proto3" json:"notices,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Imports bool `protobuf:"varint,1,opt,name=imports,proto3" json:"imports,omitempty"`
+	Notices bool `protobuf:"varint,2,opt,name=notices,proto3" json:"notices,omitempty"`
+	// The subscriber wants an Announcement of each new document, and sends Fetch for those that it needs.
+	FetchesDocuments bool `protobuf:"varint,10,opt,name=fetches_documents,json=fetchesDocuments,proto3" json:"fetches_documents,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Interest) Reset() {
@@ -1281,6 +1283,13 @@ func (x *Interest) GetImports() bool {
 func (x *Interest) GetNotices() bool {
 	if x != nil {
 		return x.Notices
+	}
+	return false
+}
+
+func (x *Interest) GetFetchesDocuments() bool {
+	if x != nil {
+		return x.FetchesDocuments
 	}
 	return false
 }
@@ -1368,6 +1377,7 @@ type SubscribeRequest struct {
 	//	*SubscribeRequest_Audit
 	//	*SubscribeRequest_Acceptances
 	//	*SubscribeRequest_Interest
+	//	*SubscribeRequest_Fetch
 	Kind          isSubscribeRequest_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1482,6 +1492,15 @@ func (x *SubscribeRequest) GetInterest() *Interest {
 	return nil
 }
 
+func (x *SubscribeRequest) GetFetch() *Fetch {
+	if x != nil {
+		if x, ok := x.Kind.(*SubscribeRequest_Fetch); ok {
+			return x.Fetch
+		}
+	}
+	return nil
+}
+
 type isSubscribeRequest_Kind interface {
 	isSubscribeRequest_Kind()
 }
@@ -1526,6 +1545,11 @@ type SubscribeRequest_Interest struct {
 	Interest *Interest `protobuf:"bytes,15,opt,name=interest,proto3,oneof"`
 }
 
+type SubscribeRequest_Fetch struct {
+	// Only after an Announcement, and one at a time.
+	Fetch *Fetch `protobuf:"bytes,10,opt,name=fetch,proto3,oneof"`
+}
+
 func (*SubscribeRequest_Hello) isSubscribeRequest_Kind() {}
 
 func (*SubscribeRequest_Ack) isSubscribeRequest_Kind() {}
@@ -1541,6 +1565,8 @@ func (*SubscribeRequest_Audit) isSubscribeRequest_Kind() {}
 func (*SubscribeRequest_Acceptances) isSubscribeRequest_Kind() {}
 
 func (*SubscribeRequest_Interest) isSubscribeRequest_Kind() {}
+
+func (*SubscribeRequest_Fetch) isSubscribeRequest_Kind() {}
 
 // Acceptances are what became of the exporter's rules (its VirtualServices and DestinationRules) at the subscriber. A rule
 // that is not listed is in force as it was written.
@@ -2051,6 +2077,7 @@ type SubscribeResponse struct {
 	//	*SubscribeResponse_Audit
 	//	*SubscribeResponse_Question
 	//	*SubscribeResponse_Notices
+	//	*SubscribeResponse_Announcement
 	Kind          isSubscribeResponse_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2165,6 +2192,15 @@ func (x *SubscribeResponse) GetNotices() []byte {
 	return nil
 }
 
+func (x *SubscribeResponse) GetAnnouncement() *Announcement {
+	if x != nil {
+		if x, ok := x.Kind.(*SubscribeResponse_Announcement); ok {
+			return x.Announcement
+		}
+	}
+	return nil
+}
+
 type isSubscribeResponse_Kind interface {
 	isSubscribeResponse_Kind()
 }
@@ -2207,6 +2243,11 @@ type SubscribeResponse_Notices struct {
 	Notices []byte `protobuf:"bytes,15,opt,name=notices,proto3,oneof"`
 }
 
+type SubscribeResponse_Announcement struct {
+	// Takes the place of unrequested documents if Hello sets fetches_documents.
+	Announcement *Announcement `protobuf:"bytes,10,opt,name=announcement,proto3,oneof"`
+}
+
 func (*SubscribeResponse_Snapshot) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Delta) isSubscribeResponse_Kind() {}
@@ -2222,6 +2263,8 @@ func (*SubscribeResponse_Audit) isSubscribeResponse_Kind() {}
 func (*SubscribeResponse_Question) isSubscribeResponse_Kind() {}
 
 func (*SubscribeResponse_Notices) isSubscribeResponse_Kind() {}
+
+func (*SubscribeResponse_Announcement) isSubscribeResponse_Kind() {}
 
 type Question struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2394,8 +2437,10 @@ func (x *Heartbeat) GetListed() *Version {
 }
 
 type Documents struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Chain         []*document.Signed     `protobuf:"bytes,1,rep,name=chain,proto3" json:"chain,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Chain []*document.Signed     `protobuf:"bytes,1,rep,name=chain,proto3" json:"chain,omitempty"`
+	// This message ends the response to a Fetch. Its chain may be empty.
+	Fetched       bool `protobuf:"varint,10,opt,name=fetched,proto3" json:"fetched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2433,6 +2478,121 @@ func (*Documents) Descriptor() ([]byte, []int) {
 func (x *Documents) GetChain() []*document.Signed {
 	if x != nil {
 		return x.Chain
+	}
+	return nil
+}
+
+func (x *Documents) GetFetched() bool {
+	if x != nil {
+		return x.Fetched
+	}
+	return false
+}
+
+// Announcement names the publisher's newest document. It precedes every message that depends on that document.
+type Announcement struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Document *DocumentVersion       `protobuf:"bytes,1,opt,name=document,proto3" json:"document,omitempty"`
+	// How long the subscriber should wait for another member to offer the document before it asks this publisher.
+	WaitMs        uint32 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Announcement) Reset() {
+	*x = Announcement{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Announcement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Announcement) ProtoMessage() {}
+
+func (x *Announcement) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Announcement.ProtoReflect.Descriptor instead.
+func (*Announcement) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Announcement) GetDocument() *DocumentVersion {
+	if x != nil {
+		return x.Document
+	}
+	return nil
+}
+
+func (x *Announcement) GetWaitMs() uint32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
+// Fetch requests the documents that the subscriber lacks. The response may skip documents that change only members.
+type Fetch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Have  *DocumentVersion       `protobuf:"bytes,1,opt,name=have,proto3" json:"have,omitempty"`
+	// The hashes of Hello.documents, concatenated.
+	Marks         []byte `protobuf:"bytes,2,opt,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fetch) Reset() {
+	*x = Fetch{}
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fetch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fetch) ProtoMessage() {}
+
+func (x *Fetch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_catalogue_catalogue_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
+func (*Fetch) Descriptor() ([]byte, []int) {
+	return file_api_catalogue_catalogue_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Fetch) GetHave() *DocumentVersion {
+	if x != nil {
+		return x.Have
+	}
+	return nil
+}
+
+func (x *Fetch) GetMarks() []byte {
+	if x != nil {
+		return x.Marks
 	}
 	return nil
 }
@@ -2557,15 +2717,17 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\tdocuments\x18\x04 \x03(\fR\tdocuments\x121\n" +
 	"\x05audit\x18\x05 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\x05audit\x12+\n" +
 	"\x11partial_manifests\x18\x06 \x01(\bR\x10partialManifests\x12:\n" +
-	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestR\binterest\">\n" +
+	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestR\binterest\"k\n" +
 	"\bInterest\x12\x18\n" +
 	"\aimports\x18\x01 \x01(\bR\aimports\x12\x18\n" +
-	"\anotices\x18\x02 \x01(\bR\anotices\"c\n" +
+	"\anotices\x18\x02 \x01(\bR\anotices\x12+\n" +
+	"\x11fetches_documents\x18\n" +
+	" \x01(\bR\x10fetchesDocuments\"c\n" +
 	"\x0fDocumentVersion\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x16\n" +
-	"\x06origin\x18\x04 \x01(\fR\x06origin\"\xfc\x03\n" +
+	"\x06origin\x18\x04 \x01(\fR\x06origin\"\xb1\x04\n" +
 	"\x10SubscribeRequest\x123\n" +
 	"\x05hello\x18\x01 \x01(\v2\x1b.isthmus.catalogue.v1.HelloH\x00R\x05hello\x121\n" +
 	"\x03ack\x18\x02 \x01(\v2\x1d.isthmus.catalogue.v1.VersionH\x00R\x03ack\x12<\n" +
@@ -2574,7 +2736,9 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x06report\x18\x05 \x01(\v2\".isthmus.catalogue.v1.SignedReportH\x00R\x06report\x123\n" +
 	"\x05audit\x18\x06 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkH\x00R\x05audit\x12E\n" +
 	"\vacceptances\x18\a \x01(\v2!.isthmus.catalogue.v1.AcceptancesH\x00R\vacceptances\x12<\n" +
-	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestH\x00R\binterestB\x06\n" +
+	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestH\x00R\binterest\x123\n" +
+	"\x05fetch\x18\n" +
+	" \x01(\v2\x1b.isthmus.catalogue.v1.FetchH\x00R\x05fetchB\x06\n" +
 	"\x04kind\"u\n" +
 	"\vAcceptances\x12\x1a\n" +
 	"\bquestion\x18\x01 \x01(\x04R\bquestion\x126\n" +
@@ -2617,7 +2781,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\n" +
 	"until_unix\x18\x04 \x01(\x03R\tuntilUnix\"\"\n" +
 	"\bMismatch\x12\x16\n" +
-	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xe0\x03\n" +
+	"\x06reason\x18\x01 \x01(\tR\x06reason\"\xaa\x04\n" +
 	"\x11SubscribeResponse\x12<\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x1e.isthmus.catalogue.v1.SnapshotH\x00R\bsnapshot\x123\n" +
 	"\x05delta\x18\x02 \x01(\v2\x1b.isthmus.catalogue.v1.DeltaH\x00R\x05delta\x12?\n" +
@@ -2626,7 +2790,9 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\brecovery\x18\x05 \x01(\v2\x1e.isthmus.catalogue.v1.RecoveryH\x00R\brecovery\x126\n" +
 	"\x05audit\x18\x06 \x01(\v2\x1e.isthmus.audit.v1.AuditEntriesH\x00R\x05audit\x12<\n" +
 	"\bquestion\x18\a \x01(\v2\x1e.isthmus.catalogue.v1.QuestionH\x00R\bquestion\x12\x1a\n" +
-	"\anotices\x18\x0f \x01(\fH\x00R\anoticesB\x06\n" +
+	"\anotices\x18\x0f \x01(\fH\x00R\anotices\x12H\n" +
+	"\fannouncement\x18\n" +
+	" \x01(\v2\".isthmus.catalogue.v1.AnnouncementH\x00R\fannouncementB\x06\n" +
 	"\x04kind\"\"\n" +
 	"\bQuestion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\"\x1e\n" +
@@ -2638,9 +2804,17 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\ftime_unix_ms\x18\x03 \x01(\x03R\n" +
 	"timeUnixMs\x12\x1b\n" +
 	"\tperiod_ms\x18\x0f \x01(\rR\bperiodMs\x125\n" +
-	"\x06listed\x18\x10 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x06listed\">\n" +
+	"\x06listed\x18\x10 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x06listed\"X\n" +
 	"\tDocuments\x121\n" +
-	"\x05chain\x18\x01 \x03(\v2\x1b.isthmus.document.v1.SignedR\x05chainB-Z+isthmus.dev/isthmus/api/catalogue;catalogueb\x06proto3"
+	"\x05chain\x18\x01 \x03(\v2\x1b.isthmus.document.v1.SignedR\x05chain\x12\x18\n" +
+	"\afetched\x18\n" +
+	" \x01(\bR\afetched\"j\n" +
+	"\fAnnouncement\x12A\n" +
+	"\bdocument\x18\x01 \x01(\v2%.isthmus.catalogue.v1.DocumentVersionR\bdocument\x12\x17\n" +
+	"\await_ms\x18\x02 \x01(\rR\x06waitMs\"X\n" +
+	"\x05Fetch\x129\n" +
+	"\x04have\x18\x01 \x01(\v2%.isthmus.catalogue.v1.DocumentVersionR\x04have\x12\x14\n" +
+	"\x05marks\x18\x02 \x01(\fR\x05marksB-Z+isthmus.dev/isthmus/api/catalogue;catalogueb\x06proto3"
 
 var (
 	file_api_catalogue_catalogue_proto_rawDescOnce sync.Once
@@ -2655,7 +2829,7 @@ func file_api_catalogue_catalogue_proto_rawDescGZIP() []byte {
 }
 
 var file_api_catalogue_catalogue_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_api_catalogue_catalogue_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_api_catalogue_catalogue_proto_goTypes = []any{
 	(Service_Clients)(0),       // 0: isthmus.catalogue.v1.Service.Clients
 	(*Version)(nil),            // 1: isthmus.catalogue.v1.Version
@@ -2686,12 +2860,14 @@ var file_api_catalogue_catalogue_proto_goTypes = []any{
 	(*Recovery)(nil),           // 26: isthmus.catalogue.v1.Recovery
 	(*Heartbeat)(nil),          // 27: isthmus.catalogue.v1.Heartbeat
 	(*Documents)(nil),          // 28: isthmus.catalogue.v1.Documents
-	nil,                        // 29: isthmus.catalogue.v1.Traits.LabelsEntry
-	nil,                        // 30: isthmus.catalogue.v1.Traits.AnnotationsEntry
-	nil,                        // 31: isthmus.catalogue.v1.Slot.LabelsEntry
-	(*audit.AuditMark)(nil),    // 32: isthmus.audit.v1.AuditMark
-	(*audit.AuditEntries)(nil), // 33: isthmus.audit.v1.AuditEntries
-	(*document.Signed)(nil),    // 34: isthmus.document.v1.Signed
+	(*Announcement)(nil),       // 29: isthmus.catalogue.v1.Announcement
+	(*Fetch)(nil),              // 30: isthmus.catalogue.v1.Fetch
+	nil,                        // 31: isthmus.catalogue.v1.Traits.LabelsEntry
+	nil,                        // 32: isthmus.catalogue.v1.Traits.AnnotationsEntry
+	nil,                        // 33: isthmus.catalogue.v1.Slot.LabelsEntry
+	(*audit.AuditMark)(nil),    // 34: isthmus.audit.v1.AuditMark
+	(*audit.AuditEntries)(nil), // 35: isthmus.audit.v1.AuditEntries
+	(*document.Signed)(nil),    // 36: isthmus.document.v1.Signed
 }
 var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	6,  // 0: isthmus.catalogue.v1.Service.ports:type_name -> isthmus.catalogue.v1.Port
@@ -2701,9 +2877,9 @@ var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	7,  // 4: isthmus.catalogue.v1.Service.edge_slots:type_name -> isthmus.catalogue.v1.Slot
 	0,  // 5: isthmus.catalogue.v1.Service.clients:type_name -> isthmus.catalogue.v1.Service.Clients
 	4,  // 6: isthmus.catalogue.v1.Traits.ports:type_name -> isthmus.catalogue.v1.DeclaredPort
-	29, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
-	30, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
-	31, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
+	31, // 7: isthmus.catalogue.v1.Traits.labels:type_name -> isthmus.catalogue.v1.Traits.LabelsEntry
+	32, // 8: isthmus.catalogue.v1.Traits.annotations:type_name -> isthmus.catalogue.v1.Traits.AnnotationsEntry
+	33, // 9: isthmus.catalogue.v1.Slot.labels:type_name -> isthmus.catalogue.v1.Slot.LabelsEntry
 	8,  // 10: isthmus.catalogue.v1.Slot.parts:type_name -> isthmus.catalogue.v1.SlotPart
 	1,  // 11: isthmus.catalogue.v1.Manifest.version:type_name -> isthmus.catalogue.v1.Version
 	10, // 12: isthmus.catalogue.v1.Manifest.entries:type_name -> isthmus.catalogue.v1.Entry
@@ -2712,35 +2888,39 @@ var file_api_catalogue_catalogue_proto_depIdxs = []int32{
 	11, // 15: isthmus.catalogue.v1.Delta.manifest:type_name -> isthmus.catalogue.v1.SignedManifest
 	1,  // 16: isthmus.catalogue.v1.Hello.have:type_name -> isthmus.catalogue.v1.Version
 	16, // 17: isthmus.catalogue.v1.Hello.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	32, // 18: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
+	34, // 18: isthmus.catalogue.v1.Hello.audit:type_name -> isthmus.audit.v1.AuditMark
 	15, // 19: isthmus.catalogue.v1.Hello.interest:type_name -> isthmus.catalogue.v1.Interest
 	14, // 20: isthmus.catalogue.v1.SubscribeRequest.hello:type_name -> isthmus.catalogue.v1.Hello
 	1,  // 21: isthmus.catalogue.v1.SubscribeRequest.ack:type_name -> isthmus.catalogue.v1.Version
 	23, // 22: isthmus.catalogue.v1.SubscribeRequest.mismatch:type_name -> isthmus.catalogue.v1.Mismatch
 	11, // 23: isthmus.catalogue.v1.SubscribeRequest.evidence:type_name -> isthmus.catalogue.v1.SignedManifest
 	20, // 24: isthmus.catalogue.v1.SubscribeRequest.report:type_name -> isthmus.catalogue.v1.SignedReport
-	32, // 25: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
+	34, // 25: isthmus.catalogue.v1.SubscribeRequest.audit:type_name -> isthmus.audit.v1.AuditMark
 	18, // 26: isthmus.catalogue.v1.SubscribeRequest.acceptances:type_name -> isthmus.catalogue.v1.Acceptances
 	15, // 27: isthmus.catalogue.v1.SubscribeRequest.interest:type_name -> isthmus.catalogue.v1.Interest
-	19, // 28: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
-	16, // 29: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	22, // 30: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
-	12, // 31: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
-	13, // 32: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
-	27, // 33: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
-	28, // 34: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
-	26, // 35: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
-	33, // 36: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
-	25, // 37: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
-	1,  // 38: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
-	16, // 39: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
-	1,  // 40: isthmus.catalogue.v1.Heartbeat.listed:type_name -> isthmus.catalogue.v1.Version
-	34, // 41: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	30, // 28: isthmus.catalogue.v1.SubscribeRequest.fetch:type_name -> isthmus.catalogue.v1.Fetch
+	19, // 29: isthmus.catalogue.v1.Acceptances.rules:type_name -> isthmus.catalogue.v1.Acceptance
+	16, // 30: isthmus.catalogue.v1.Report.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	22, // 31: isthmus.catalogue.v1.Report.laggards:type_name -> isthmus.catalogue.v1.Laggard
+	12, // 32: isthmus.catalogue.v1.SubscribeResponse.snapshot:type_name -> isthmus.catalogue.v1.Snapshot
+	13, // 33: isthmus.catalogue.v1.SubscribeResponse.delta:type_name -> isthmus.catalogue.v1.Delta
+	27, // 34: isthmus.catalogue.v1.SubscribeResponse.heartbeat:type_name -> isthmus.catalogue.v1.Heartbeat
+	28, // 35: isthmus.catalogue.v1.SubscribeResponse.documents:type_name -> isthmus.catalogue.v1.Documents
+	26, // 36: isthmus.catalogue.v1.SubscribeResponse.recovery:type_name -> isthmus.catalogue.v1.Recovery
+	35, // 37: isthmus.catalogue.v1.SubscribeResponse.audit:type_name -> isthmus.audit.v1.AuditEntries
+	25, // 38: isthmus.catalogue.v1.SubscribeResponse.question:type_name -> isthmus.catalogue.v1.Question
+	29, // 39: isthmus.catalogue.v1.SubscribeResponse.announcement:type_name -> isthmus.catalogue.v1.Announcement
+	1,  // 40: isthmus.catalogue.v1.Heartbeat.current:type_name -> isthmus.catalogue.v1.Version
+	16, // 41: isthmus.catalogue.v1.Heartbeat.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	1,  // 42: isthmus.catalogue.v1.Heartbeat.listed:type_name -> isthmus.catalogue.v1.Version
+	36, // 43: isthmus.catalogue.v1.Documents.chain:type_name -> isthmus.document.v1.Signed
+	16, // 44: isthmus.catalogue.v1.Announcement.document:type_name -> isthmus.catalogue.v1.DocumentVersion
+	16, // 45: isthmus.catalogue.v1.Fetch.have:type_name -> isthmus.catalogue.v1.DocumentVersion
+	46, // [46:46] is the sub-list for method output_type
+	46, // [46:46] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_api_catalogue_catalogue_proto_init() }
@@ -2757,6 +2937,7 @@ func file_api_catalogue_catalogue_proto_init() {
 		(*SubscribeRequest_Audit)(nil),
 		(*SubscribeRequest_Acceptances)(nil),
 		(*SubscribeRequest_Interest)(nil),
+		(*SubscribeRequest_Fetch)(nil),
 	}
 	file_api_catalogue_catalogue_proto_msgTypes[23].OneofWrappers = []any{
 		(*SubscribeResponse_Snapshot)(nil),
@@ -2767,6 +2948,7 @@ func file_api_catalogue_catalogue_proto_init() {
 		(*SubscribeResponse_Audit)(nil),
 		(*SubscribeResponse_Question)(nil),
 		(*SubscribeResponse_Notices)(nil),
+		(*SubscribeResponse_Announcement)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2774,7 +2956,7 @@ func file_api_catalogue_catalogue_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_catalogue_catalogue_proto_rawDesc), len(file_api_catalogue_catalogue_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -332,8 +332,11 @@ type Document struct {
 	LostKeys []*BurntName `protobuf:"bytes,20,rep,name=lost_keys,json=lostKeys,proto3" json:"lost_keys,omitempty"`
 	// Every root is to be certified by a corporate CA: a planned rotation waits for the new root's certificate.
 	CertificationRequired bool `protobuf:"varint,30,opt,name=certification_required,json=certificationRequired,proto3" json:"certification_required,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// When the term began, in nanoseconds since 1970. It distinguishes two restores that chose the same term.
+	// 0 in the first term, and in documents of an authority that runs 0.3.0.
+	TermBeganUnixNano int64 `protobuf:"varint,40,opt,name=term_began_unix_nano,json=termBeganUnixNano,proto3" json:"term_began_unix_nano,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Document) Reset() {
@@ -483,6 +486,13 @@ func (x *Document) GetCertificationRequired() bool {
 		return x.CertificationRequired
 	}
 	return false
+}
+
+func (x *Document) GetTermBeganUnixNano() int64 {
+	if x != nil {
+		return x.TermBeganUnixNano
+	}
+	return 0
 }
 
 // Link is the trust domain of somebody else, whose workloads may call some of what is exported.
@@ -1062,7 +1072,7 @@ const file_api_document_document_proto_rawDesc = "" +
 	"signatures\"B\n" +
 	"\tSignature\x12\x17\n" +
 	"\aroot_id\x18\x01 \x01(\fR\x06rootId\x12\x1c\n" +
-	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xc7\x05\n" +
+	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xf8\x05\n" +
 	"\bDocument\x12\x1e\n" +
 	"\n" +
 	"federation\x18\x01 \x01(\tR\n" +
@@ -1086,7 +1096,8 @@ const file_api_document_document_proto_rawDesc = "" +
 	"\x05links\x18\x0e \x03(\v2\x19.isthmus.document.v1.LinkR\x05links\x12!\n" +
 	"\fclosed_epoch\x18\x0f \x01(\x04R\vclosedEpoch\x12;\n" +
 	"\tlost_keys\x18\x14 \x03(\v2\x1e.isthmus.document.v1.BurntNameR\blostKeys\x125\n" +
-	"\x16certification_required\x18\x1e \x01(\bR\x15certificationRequired\"\xf5\x02\n" +
+	"\x16certification_required\x18\x1e \x01(\bR\x15certificationRequired\x12/\n" +
+	"\x14term_began_unix_nano\x18( \x01(\x03R\x11termBeganUnixNano\"\xf5\x02\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\ftrust_domain\x18\x02 \x01(\tR\vtrustDomain\x12\x14\n" +
