@@ -1146,6 +1146,8 @@ type Hello struct {
 	Audit *audit.AuditMark `protobuf:"bytes,5,opt,name=audit,proto3" json:"audit,omitempty"`
 	// The subscriber accepts deltas with a partial manifest.
 	PartialManifests bool `protobuf:"varint,6,opt,name=partial_manifests,json=partialManifests,proto3" json:"partial_manifests,omitempty"`
+	// The subscriber wants an Announcement of each new document, and sends Fetch for those that it needs.
+	FetchesDocuments bool `protobuf:"varint,10,opt,name=fetches_documents,json=fetchesDocuments,proto3" json:"fetches_documents,omitempty"`
 	// Missing in 0.3.0, which subscribes to every member and needs a whole Heartbeat each second.
 	Interest      *Interest `protobuf:"bytes,15,opt,name=interest,proto3" json:"interest,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1224,6 +1226,13 @@ func (x *Hello) GetPartialManifests() bool {
 	return false
 }
 
+func (x *Hello) GetFetchesDocuments() bool {
+	if x != nil {
+		return x.FetchesDocuments
+	}
+	return false
+}
+
 func (x *Hello) GetInterest() *Interest {
 	if x != nil {
 		return x.Interest
@@ -1235,12 +1244,10 @@ func (x *Hello) GetInterest() *Interest {
 type Interest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its traffic depends on the publisher, so it needs frequent heartbeats.
-	Imports bool `protobuf:"varint,1,opt,name=imports,proto3" json:"imports,omitempty"`
-	Notices bool `protobuf:"varint,2,opt,name=notices,proto3" json:"notices,omitempty"`
-	// The subscriber wants an Announcement of each new document, and sends Fetch for those that it needs.
-	FetchesDocuments bool `protobuf:"varint,10,opt,name=fetches_documents,json=fetchesDocuments,proto3" json:"fetches_documents,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	Imports       bool `protobuf:"varint,1,opt,name=imports,proto3" json:"imports,omitempty"`
+	Notices       bool `protobuf:"varint,2,opt,name=notices,proto3" json:"notices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Interest) Reset() {
@@ -1283,13 +1290,6 @@ func (x *Interest) GetImports() bool {
 func (x *Interest) GetNotices() bool {
 	if x != nil {
 		return x.Notices
-	}
-	return false
-}
-
-func (x *Interest) GetFetchesDocuments() bool {
-	if x != nil {
-		return x.FetchesDocuments
 	}
 	return false
 }
@@ -2709,20 +2709,20 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\bmanifest\x18\x02 \x01(\v2$.isthmus.catalogue.v1.SignedManifestR\bmanifest\x12\x18\n" +
 	"\achanged\x18\x03 \x03(\fR\achanged\x12\x1d\n" +
 	"\n" +
-	"whole_hash\x18\x04 \x01(\fR\twholeHash\"\xda\x02\n" +
+	"whole_hash\x18\x04 \x01(\fR\twholeHash\"\x87\x03\n" +
 	"\x05Hello\x121\n" +
 	"\x04have\x18\x01 \x01(\v2\x1d.isthmus.catalogue.v1.VersionR\x04have\x12A\n" +
 	"\bdocument\x18\x02 \x01(\v2%.isthmus.catalogue.v1.DocumentVersionR\bdocument\x12!\n" +
 	"\fwire_version\x18\x03 \x01(\rR\vwireVersion\x12\x1c\n" +
 	"\tdocuments\x18\x04 \x03(\fR\tdocuments\x121\n" +
 	"\x05audit\x18\x05 \x01(\v2\x1b.isthmus.audit.v1.AuditMarkR\x05audit\x12+\n" +
-	"\x11partial_manifests\x18\x06 \x01(\bR\x10partialManifests\x12:\n" +
-	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestR\binterest\"k\n" +
+	"\x11partial_manifests\x18\x06 \x01(\bR\x10partialManifests\x12+\n" +
+	"\x11fetches_documents\x18\n" +
+	" \x01(\bR\x10fetchesDocuments\x12:\n" +
+	"\binterest\x18\x0f \x01(\v2\x1e.isthmus.catalogue.v1.InterestR\binterest\">\n" +
 	"\bInterest\x12\x18\n" +
 	"\aimports\x18\x01 \x01(\bR\aimports\x12\x18\n" +
-	"\anotices\x18\x02 \x01(\bR\anotices\x12+\n" +
-	"\x11fetches_documents\x18\n" +
-	" \x01(\bR\x10fetchesDocuments\"c\n" +
+	"\anotices\x18\x02 \x01(\bR\anotices\"c\n" +
 	"\x0fDocumentVersion\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x12\n" +
