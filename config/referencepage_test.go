@@ -18,39 +18,32 @@ var policyPlaces = []string{
 	"spec.trafficPolicy", "spec.subsets.trafficPolicy", "spec.trafficPolicy.portLevelSettings", "spec.subsets.trafficPolicy.portLevelSettings",
 }
 
-const importedIntro = `
-If this object is in the namespace of an exported service, it is propagated to the clusters that import the service.
-The last column shows what those clusters do with each field:
-
-- *applies*: they use the field.
-- *ignored*: they ignore the field and use the rest of the object.
-- *whole object*: if the field is set, they ignore the whole object ([ISM0109](findings.md#ism0109)).
-`
+// describedWith names, for a kind, the kind whose page describes the fields that both have alike.
+var describedWith = map[string]string{
+	"GRPCRoute": "HTTPRoute", "TLSRoute": "HTTPRoute", "RequestAuthentication": "AuthorizationPolicy", "Telemetry": "AuthorizationPolicy",
+}
 
 // referencePage renders a kind's page: the introduction and example from source, then the kind's field table.
 func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "<!-- Generated from the field tables in config and config/testdata/reference by %q. Do not edit. -->\n", "go test ./config -run TestReference -update")
+	fmt.Fprintf(&b, "<!-- Generated: %s -->\n", "go test ./config -run TestReference -update")
 	fmt.Fprintf(&b, "# %s\n\n%s\n```yaml\n%s```\n", k.Name, source.Comment, source.Files[0].Data)
 	if len(k.Versions) > 1 {
 		fmt.Fprintf(&b, "\nAccepted API versions: `%s`.\n", strings.Join(k.Versions, "`, `"))
 	}
 	b.WriteString("\n## Supported fields\n")
-	exported := slices.ContainsFunc(k.support.table, func(f field) bool { return f.producer != quarantine })
-	if exported {
-		b.WriteString(importedIntro)
-	}
 	own, policy := splitPolicy(t, k.support.table)
 	distinct := withoutBackendFilters(own)
-	writeFields(&b, distinct, exported)
+	writeOwnFields(&b, k.Name, distinct)
 	if len(distinct) < len(own) {
 		b.WriteString("\n`spec.rules.backendRefs.filters` has the fields of `spec.rules.filters`, except those listed below.\n")
 	}
 	if len(policy) > 0 {
-		fmt.Fprintf(&b, "\n### Traffic policy fields\n\nThese fields can appear under:\n\n- `%s`\n", strings.Join(policyPlaces, "`\n- `"))
-		writeFields(&b, policy, exported)
+		fmt.Fprintf(&b, "\n### Traffic policy fields\n\nThese fields can appear under %s.\n", codeList(policyPlaces))
+		writeFields(&b, policy)
 	}
+	writeImported(&b, slices.Concat(own, policy))
 	if refusals := slices.Concat(splitPolicy(t, k.support.refusals)); len(refusals) > 0 {
 		fmt.Fprintf(&b, "\n## Rejected fields\n\nAn object with one of these fields is rejected with %s.\n\n| Field | Reason | Alternative |\n|---|---|---|\n", findingLink(mesh.CodeRefused))
 		writeRefusals(&b, refusals)
@@ -65,9 +58,7 @@ func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 			effect = "On Kubernetes, Isthmus ignores these fields. Elsewhere, a Service with one of them is rejected with "
 		}
 		fmt.Fprintf(&b, "\n## Unsupported fields\n\n%s%s.\n\n", effect, findingLink(mesh.CodeNotSupported))
-		for _, f := range later {
-			fmt.Fprintf(&b, "- `%s`\n", f.path)
-		}
+		fmt.Fprintf(&b, "%s.\n", codeList(pathsOf(later)))
 	}
 	return b.Bytes()
 }
@@ -117,48 +108,6 @@ func splitPolicy(t *testing.T, all []field) (own, policy []field) {
 		}
 	}
 	return own, policy
-}
-
-// writeFields writes a table. Adjacent fields with the same description share a row; without one, only siblings do.
-func writeFields(b *bytes.Buffer, fields []field, exported bool) {
-	heads := []string{"Field", "Default", "Description"}
-	if exported {
-		heads = append(heads, "In importing clusters")
-	}
-	var rows [][]string
-	parent := func(f field) string { return f.path[:strings.LastIndex(f.path, ".")+1] }
-	for i, f := range fields {
-		related := f.note != "" || i > 0 && parent(f) == parent(fields[i-1])
-		row := []string{"`" + f.path + "`", defaultOf(f), describeField(f)}
-		if exported {
-			row = append(row, map[producerVerdict]string{quarantine: "whole object", allow: "applies", leave: "ignored"}[f.producer])
-		}
-		if last := len(rows) - 1; last >= 0 && related && slices.Equal(rows[last][1:], row[1:]) {
-			rows[last][0] += "<br>" + row[0]
-			continue
-		}
-		rows = append(rows, row)
-	}
-	fmt.Fprintf(b, "\n| %s |\n|%s\n", strings.Join(heads, " | "), strings.Repeat("---|", len(heads)))
-	for _, row := range rows {
-		fmt.Fprintf(b, "| %s |\n", strings.Join(row, " | "))
-	}
-}
-
-// writeRefusals writes one row for all fields that have the same reason and alternative.
-func writeRefusals(b *bytes.Buffer, refusals []field) {
-	var order []string
-	paths := map[string][]string{}
-	for _, f := range refusals {
-		cells := sentence(f.refused) + " | " + sentence(f.instead)
-		if paths[cells] == nil {
-			order = append(order, cells)
-		}
-		paths[cells] = append(paths[cells], f.path)
-	}
-	for _, cells := range order {
-		fmt.Fprintf(b, "| `%s` | %s |\n", strings.Join(paths[cells], "`<br>`"), cells)
-	}
 }
 
 func defaultOf(f field) string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -36,7 +37,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	b.WriteString("# CLI reference\n\n<!-- Generated from the help texts: go test ./cmd/isthmus -run TestReferenceIsCurrent -update -->\n\n")
 	intro, _, _ := strings.Cut(root.Long, "\n\nExit codes:")
 	writeDescription(&b, intro)
-	b.WriteString("| Command | Purpose |\n|---|---|\n")
+	b.WriteString("`isthmus COMMAND --help` has more examples.\n\n| Command | Purpose |\n|---|---|\n")
 	for _, c := range root.Commands() {
 		if c.IsAvailableCommand() {
 			fmt.Fprintf(&b, "| [%s](#isthmus-%[1]s) | %s |\n", c.Name(), inline(c.Short))
@@ -51,59 +52,120 @@ func TestReferenceIsCurrent(t *testing.T) {
 		fmt.Fprintf(&b, "| %d | %s |\n", e.code, e.meaning)
 	}
 	b.WriteString("\nWith `-o json`, the last line of stderr after a failure is `{\"error\":{\"code\":…,\"message\":…,\"hint\":…}}`.\n\n")
-	for _, c := range visibleCommands(root)[1:] {
-		if c.Parent().Name() != "completion" {
-			writeCommand(&b, c, common)
+	for _, top := range root.Commands() {
+		if top.IsAvailableCommand() {
+			writeGroup(&b, top, common)
 		}
 	}
 	golden.Compare(t, "../../docs/reference/cli.md", []byte(strings.TrimSpace(b.String())+"\n"))
 }
 
-// commonFlags returns the list items of the flags that at least five commands describe alike.
+// commonFlags returns the list items of the flags that at least three commands describe alike.
 func commonFlags(root *cobra.Command) (common []string) {
-	var all strings.Builder
-	for _, c := range visibleCommands(root)[1:] {
-		writeFlags(&all, c.LocalFlags(), nil)
-	}
 	count := map[string]int{}
-	for item := range strings.Lines(all.String()) {
-		count[item]++
-		if count[item] == 5 && item != "\n" {
-			common = append(common, item)
+	for _, c := range visibleCommands(root)[1:] {
+		if c.Parent().Name() == "completion" {
+			continue
+		}
+		for _, item := range flagItems(c.LocalFlags()) {
+			// Flags that share a name but not a meaning stay with their commands.
+			taken := slices.ContainsFunc(common, func(other string) bool { return flagOf(other) == flagOf(item) })
+			if count[item]++; count[item] == 3 && !taken {
+				common = append(common, item)
+			}
 		}
 	}
 	slices.Sort(common)
 	return common
 }
 
-func writeCommand(b *strings.Builder, c *cobra.Command, common []string) {
-	level := "###"
-	if c.Parent() == c.Root() {
-		level = "##"
+// writeGroup writes a top-level command and all below it. Commands that need one sentence and no flags form a list.
+func writeGroup(b *strings.Builder, top *cobra.Command, common []string) {
+	fmt.Fprintf(b, "## %s\n\n", top.CommandPath())
+	if usageLine(top) != top.CommandPath() {
+		fmt.Fprintf(b, "`%s`\n\n", usageLine(top))
 	}
-	fmt.Fprintf(b, "%s %s\n\n", level, c.CommandPath())
-	if _, arguments, ok := strings.Cut(c.Use, " "); ok {
-		fmt.Fprintf(b, "`%s %s`\n\n", c.CommandPath(), arguments)
+	writeCommand(b, top, top.Long, common) // the table of commands has top.Short
+	if top.Name() == "completion" {
+		return
 	}
-	description := c.Long
-	if description == "" {
-		description = c.Short + "."
+	var sections strings.Builder
+	var previous *cobra.Command
+	for _, c := range visibleCommands(top)[1:] {
+		plain := c.Long == "" && len(flagItems(c.LocalFlags())) == 0
+		switch {
+		case plain && c.HasAvailableSubCommands(): // its subcommands describe it
+		case plain:
+			fmt.Fprintf(b, "- `%s`: %s.%s\n", usageLine(c), inline(c.Short), aliasesOf(c, " "))
+		default:
+			fmt.Fprintf(&sections, "### %s\n\n", c.CommandPath())
+			if usageLine(c) != c.CommandPath() {
+				fmt.Fprintf(&sections, "`%s`\n\n", usageLine(c))
+			}
+			writeCommand(&sections, c, withoutRepetition(c, previous), common)
+			previous = c
+		}
 	}
-	writeDescription(b, description)
-	if len(c.Aliases) > 0 {
-		fmt.Fprintf(b, "Aliases: `%s`.\n\n", strings.Join(c.Aliases, "`, `"))
+	if !strings.HasSuffix(b.String(), "\n\n") {
+		b.WriteString("\n")
 	}
-	hasFlags := writeFlags(b, c.LocalFlags(), common)
-	if contextFlag.ReplaceAllString(dedent(c.Example), "") == c.CommandPath() {
-		return // the example repeats the heading
+	b.WriteString(sections.String())
+}
+
+// withoutRepetition returns a command's description. A last paragraph that the previous command also has becomes a reference.
+func withoutRepetition(c, previous *cobra.Command) string {
+	i := strings.LastIndex(c.Long, "\n\n")
+	if i < 0 || previous == nil || !strings.HasSuffix(previous.Long, c.Long[i:]) {
+		return cmp.Or(c.Long, c.Short+".")
 	}
-	// The example of a mere group repeats one of its subcommands'.
-	if hasFlags || !c.HasAvailableSubCommands() || c.Name() == "completion" {
-		fmt.Fprintf(b, "```bash\n%s\n```\n\n", dedent(c.Example))
+	return fmt.Sprintf("%s The rest is as for `%s`.", c.Long[:i], firstWithEnding(c, c.Long[i:]).Name())
+}
+
+func firstWithEnding(c *cobra.Command, ending string) *cobra.Command {
+	all := visibleCommands(c.Root())
+	return all[slices.IndexFunc(all, func(other *cobra.Command) bool { return strings.HasSuffix(other.Long, ending) })]
+}
+
+func usageLine(c *cobra.Command) string {
+	return c.Parent().CommandPath() + " " + c.Use
+}
+
+func aliasesOf(c *cobra.Command, prefix string) string {
+	if len(c.Aliases) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%sAliases: `%s`.", prefix, strings.Join(c.Aliases, "`, `"))
+}
+
+func writeCommand(b *strings.Builder, c *cobra.Command, description string, common []string) {
+	writeDescription(b, description+aliasesOf(c, "\n\n"))
+	writeFlags(b, c.LocalFlags(), common)
+	if e := exampleOf(c); e != "" {
+		fmt.Fprintf(b, "```bash\n%s\n```\n\n", e)
 	}
 }
 
-var contextFlag = regexp.MustCompile(` --context \w+`)
+// exampleOf returns the first example that shows more than the usage line: an optional flag's value, a pipe or a redirection.
+func exampleOf(c *cobra.Command) string {
+	if c.HasAvailableSubCommands() && len(flagItems(c.LocalFlags())) == 0 && c.Name() != "completion" {
+		return "" // the example of a mere group repeats one of its subcommands'
+	}
+	for _, e := range exampleLine.FindAllString(dedent(c.Example), -1) {
+		optional := slices.ContainsFunc(flagWithValue.FindAllStringSubmatch(e, -1), func(m []string) bool {
+			f := c.LocalFlags().Lookup(m[1])
+			return f != nil && f.NoOptDefVal == "" && !strings.Contains(c.Use, "--"+m[1])
+		})
+		if optional || strings.ContainsAny(e, "|<>") {
+			return e
+		}
+	}
+	return ""
+}
+
+var (
+	exampleLine   = regexp.MustCompile(`(?m)^(.*\\\n)*.+$`)
+	flagWithValue = regexp.MustCompile(` --([a-z-]+) `)
+)
 
 var indented = regexp.MustCompile(`(?m)(^  .*\n?)+`)
 
@@ -122,9 +184,31 @@ func writeDescription(b *strings.Builder, text string) {
 	}
 }
 
-// writeFlags reports whether there were any flags to write.
-func writeFlags(b *strings.Builder, flags *pflag.FlagSet, common []string) bool {
-	start := b.Len()
+// writeFlags describes each flag, but only names the common ones.
+func writeFlags(b *strings.Builder, flags *pflag.FlagSet, common []string) {
+	var own, shared []string
+	for _, item := range flagItems(flags) {
+		if slices.Contains(common, item) {
+			shared = append(shared, flagOf(item))
+		} else {
+			own = append(own, item)
+		}
+	}
+	if len(shared) > 0 {
+		own = append(own, fmt.Sprintf("- [`%s`](#common-flags)\n", strings.Join(shared, "`, `")))
+	}
+	if len(own) > 0 {
+		b.WriteString(strings.Join(own, "") + "\n")
+	}
+}
+
+var longFlag = regexp.MustCompile(`--[\w-]+`)
+
+// flagOf returns the name of the flag that a list item describes.
+func flagOf(item string) string { return longFlag.FindString(item) }
+
+// flagItems returns a list item for each flag.
+func flagItems(flags *pflag.FlagSet) (items []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {
 			return
@@ -140,17 +224,9 @@ func writeFlags(b *strings.Builder, flags *pflag.FlagSet, common []string) bool 
 		if f.Annotations[cobra.BashCompOneRequiredFlag] != nil && !strings.Contains(usage, "(required)") {
 			usage += " (required)"
 		}
-		item := fmt.Sprintf("- `%s`: %s\n", strings.TrimSpace(name+" "+kind), inline(usage))
-		if slices.Contains(common, item) {
-			item = fmt.Sprintf("- [`%s`](#common-flags)\n", name)
-		}
-		b.WriteString(item)
+		items = append(items, fmt.Sprintf("- `%s`: %s\n", strings.TrimSpace(name+" "+kind), inline(usage)))
 	})
-	if b.Len() == start {
-		return false
-	}
-	b.WriteString("\n")
-	return true
+	return items
 }
 
 var (

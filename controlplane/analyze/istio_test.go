@@ -10,10 +10,10 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-const istioIntro = `<!-- Generated from mesh/code.go and controlplane/analyze/istio_test.go by "go test ./controlplane/analyze -run TestIstioCodes -update". Do not edit. -->
+const istioIntro = `<!-- Generated: go test ./controlplane/analyze -run TestIstioCodes -update -->
 # Istio analyzer messages
 
-This table lists each message of ´istioctl analyze´ with the [findings](findings.md) that ´isthmus analyze´ reports for the same problem, or with the reason why there is none.
+These are the messages of ´istioctl analyze´, with the [findings](findings.md) that ´isthmus analyze´ reports for the same problems.
 Many messages that are errors in Istio are warnings here, because a problem that depends on other objects never rejects an object.
 
 | Istio code | Problem | Finding | Notes |
@@ -23,8 +23,8 @@ Many messages that are errors in Istio are warnings here, because a problem that
 // Reasons that several messages share.
 const (
 	noEnvoyFilter = "EnvoyFilter is not supported, and every such object gets [ISM0102](findings.md#ism0102)."
-	noGatewayAPI  = "Isthmus does not check the release of the Gateway API's CRDs. It reads every served version that the reference page of a kind lists."
-	noAutoImage   = "Isthmus does not inject gateways, so it never fills in ´image: auto´."
+	noGatewayAPI  = "Isthmus reads every served version that a kind's reference page lists."
+	noAutoImage   = "´isthmus analyze´ does not check the images of pods and Deployments."
 	noExternal    = "Every cluster runs its own control plane."
 	noUpgrade     = "Concerns upgrades between Istio releases."
 	installCheck  = "´isthmus check´ covers the installation."
@@ -116,19 +116,30 @@ func TestIstioCodes(t *testing.T) {
 		}
 	}
 	page, previous := istioIntro, ""
+	var reasons []string
+	without := map[string][]string{} // messages, by the reason why they have no counterpart
 	for _, m := range istioMessages {
 		if m.code <= previous {
 			t.Errorf("%s is listed twice or out of order", m.code)
 		}
 		links := slices.Sorted(slices.Values(counterparts[m.code]))
-		if len(links) == 0 {
-			if links = []string{"none"}; m.note == "" {
-				t.Errorf("%s has neither a counterpart in mesh.Codes nor a reason", m.code)
+		switch {
+		case len(links) > 0:
+			page += fmt.Sprintf("| %s | %s | %s | %s |\n", m.code, m.problem, strings.Join(links, ", "), m.note)
+		case m.note == "":
+			t.Errorf("%s has neither a counterpart in mesh.Codes nor a reason", m.code)
+		default:
+			if without[m.note] == nil {
+				reasons = append(reasons, m.note)
 			}
+			without[m.note] = append(without[m.note], m.code+": "+m.problem)
 		}
-		page += fmt.Sprintf("| %s | %s | %s | %s |\n", m.code, m.problem, strings.Join(links, ", "), m.note)
 		previous = m.code
 		delete(counterparts, m.code)
+	}
+	page += "\n## Messages without a counterpart\n\n| Message | Reason |\n|---|---|\n"
+	for _, reason := range reasons {
+		page += fmt.Sprintf("| %s | %s |\n", strings.Join(without[reason], "<br>"), reason)
 	}
 	for code, links := range counterparts {
 		t.Errorf("%s names %s, which is not among Istio's messages", links, code)

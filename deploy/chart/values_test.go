@@ -148,11 +148,27 @@ func TestValuesReference(t *testing.T) {
 	writeGroups(t, page, groups)
 	page.WriteString("\n## Profiles\n\n`profile` selects one of these sets of defaults.\n\n| Profile | Value | Setting | Reason |\n|---|---|---|---|\n")
 	for _, profile := range profiles(t) {
-		for _, s := range profileSettings(t, root, readYAML(t, "files/profiles/"+profile+".yaml")) {
-			fmt.Fprintf(page, "| `%s` | %s |\n", profile, s)
+		for _, row := range mergeSettings(profileSettings(t, root, readYAML(t, "files/profiles/"+profile+".yaml"))) {
+			fmt.Fprintf(page, "| `%s` | %s |\n", profile, strings.Join(row, " | "))
 		}
 	}
 	golden.Compare(t, "../../docs/reference/helm-values.md", page.Bytes())
+}
+
+// mergeSettings gives one row to the values that a profile sets alike for the same reason.
+func mergeSettings(settings []string) (rows [][]string) {
+	for _, s := range settings {
+		cells := strings.SplitN(s, " | ", 3)
+		i := slices.IndexFunc(rows, func(row []string) bool {
+			return row[1] == cells[1] && (row[2] == cells[2] || cells[2] == "As for `ingress`.")
+		})
+		if i < 0 {
+			rows = append(rows, cells)
+		} else {
+			rows[i][0] += "<br>" + cells[0]
+		}
+	}
+	return rows
 }
 
 // valueRows returns the table rows for keys and everything below them.
@@ -184,22 +200,38 @@ func writeGroups(t *testing.T, page *bytes.Buffer, groups []*key) {
 			}
 		}
 	}
+	describedAt := map[string]string{}
 	for _, group := range groups {
 		fmt.Fprintf(page, "\n## %s\n\n%s\n\n| Value | Default | Description |\n|---|---|---|\n", group.name, group.description)
 		footer := ""
 		for _, row := range valueRows(t, group.children) {
 			if slices.Contains(shared, relative(group, row)) {
 				footer = "\nSee also the [shared values](#shared-values).\n"
-			} else {
-				fmt.Fprintln(page, row)
+				continue
 			}
+			cells := strings.Split(row, " | ")
+			last := len(cells) - 1
+			if first := describedAt[cells[last]]; first == "" {
+				describedAt[cells[last]] = strings.TrimPrefix(cells[0], "| ")
+			} else if len(strings.Fields(cells[last])) > 10 {
+				cells[last] = "As " + first + ". |"
+			}
+			fmt.Fprintln(page, strings.Join(cells, " | "))
 		}
 		page.WriteString(footer)
 	}
-	page.WriteString("\n## Shared values\n\nSet these for each component, as in `gateway.podLabels`.\n\n")
-	page.WriteString("| Value | Default | Description | Components |\n|---|---|---|---|\n")
+	page.WriteString("\n## Shared values\n\nSet these for each component, as in `gateway.podLabels`.\n")
+	var sets []string
+	tables := map[string]string{}
 	for _, row := range shared {
-		fmt.Fprintf(page, "%s %s |\n", row, strings.Join(owners[row], ", "))
+		set := strings.Join(owners[row], "`, `")
+		if tables[set] == "" {
+			sets = append(sets, set)
+		}
+		tables[set] += row + "\n"
+	}
+	for _, set := range sets {
+		fmt.Fprintf(page, "\nFor `%s`:\n\n| Value | Default | Description |\n|---|---|---|\n%s", set, tables[set])
 	}
 }
 
