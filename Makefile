@@ -66,7 +66,7 @@ test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter
 
 # The release gate, quickest stages first. Each is a target that builds what it needs; hack/testall records its result for the commit.
 STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-root-key test-replicas \
-	scenarios scenarios-long e2e-long soak-trust test-release test-machines test-kube soak
+	test-federation scenarios scenarios-long e2e-long soak-trust test-release test-machines test-kube soak
 
 .PHONY: test-all
 test-all: capabilities ## every test, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
@@ -172,6 +172,21 @@ test-spire: envoy ## a cluster with a real SPIRE server, which is built first (n
 bench: build ## measure the figures that the documentation quotes
 	go test ./test/bench/... ./test/replicas ./controlplane/analyze -run '^$$' -bench . -benchtime 1x -timeout 90m
 	@$(MAKE) figures-telemetry
+
+# The simulation stores its figures in FEDERATION_RESULTS, and plots all stored sizes in an SVG file beside it.
+MEMBERS ?= 100
+FAULT_MEMBERS ?= 20
+FEDERATION_RESULTS ?= docs/images/federation.json
+FIGURES = awk '{ sub(/.*figure: /, "") } !/^(=== RUN|PASS|ok )/ { print; fflush() } /^ *(FAIL|--- FAIL|panic)/ { bad = 1 } END { exit bad }'
+
+.PHONY: bench-federation
+bench-federation: ## simulate a federation of MEMBERS clusters, then measure a real hub among as many
+	@GOMEMLIMIT=8GiB go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
+		-members $(MEMBERS) -results $(abspath $(FEDERATION_RESULTS)) | $(FIGURES)
+
+.PHONY: test-federation
+test-federation: ## simulate mass joins, a partition, restarts, a long absence and a slow importer among FAULT_MEMBERS clusters
+	@go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFaults$$' -fault-members $(FAULT_MEMBERS) | $(FIGURES)
 
 # Benchmarks and tests beside the code that they are about. Each has its baseline in the same run.
 .PHONY: figures-telemetry

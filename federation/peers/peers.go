@@ -96,6 +96,8 @@ type Config struct {
 	// Calls are what clusters tell each other of calls.
 	Calls Calls
 	Log   *slog.Logger // nil: none
+
+	dial reach.Dial // replaces TCP in the simulation
 }
 
 // Validate names the field that is missing.
@@ -167,7 +169,7 @@ func New(config Config) (*Core, error) {
 	records, m := config.State.records, config.State.Membership()
 	c := &Core{config: config, log: config.Log, records: records, membership: m, gateways: config.State.gateways}
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
-	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate}
+	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate, Connect: config.dial}
 	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Log: c.log})
 	c.client = &authority.Client{Membership: m, Dial: c.relay.Dial}
 	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Log: c.log})
@@ -242,7 +244,9 @@ func (c *Core) newStreams(folder string) (err error) {
 	if err != nil {
 		return err
 	}
-	c.reach = reach.New(reach.Config{Dir: latency, Trust: c.gateways.Trust, Streams: c.Streams, Send: c.config.Send, Log: c.log})
+	c.reach = reach.New(reach.Config{
+		Dir: latency, Trust: c.gateways.Trust, Streams: c.Streams, Send: c.config.Send, Probe: c.config.dial.Probe, Log: c.log,
+	})
 	c.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
 		Document: c.document, Documents: c.takeDocuments, Report: c.reporter.ReportTo, Marks: m.Roster().Marks, Log: c.log,

@@ -16,6 +16,9 @@ import (
 	"time"
 )
 
+// backlog is how many connections may wait for Accept.
+const backlog = 1024
+
 // Network connects hosts by name.
 type Network struct {
 	mu        sync.Mutex // guards everything below
@@ -44,7 +47,7 @@ func (n *Network) Listen(host string) (net.Listener, error) {
 	if n.listeners[host] != nil {
 		return nil, fmt.Errorf("listen as %q: %w", host, syscall.EADDRINUSE)
 	}
-	l := &listener{network: n, host: host, conns: make(chan *conn, 128), closed: make(chan struct{})}
+	l := &listener{network: n, host: host, conns: make(chan *conn, backlog), closed: make(chan struct{})}
 	n.listeners[host] = l
 	return l, nil
 }
@@ -83,15 +86,19 @@ func (n *Network) Dial(ctx context.Context, from, to string) (net.Conn, error) {
 }
 
 // Cut parts two hosts in both directions.
-func (n *Network) Cut(a, b string) { n.set(a, b, true) }
+func (n *Network) Cut(a, b string) { n.set([]string{a}, []string{b}, true) }
 
 // Heal undoes Cut.
-func (n *Network) Heal(a, b string) { n.set(a, b, false) }
+func (n *Network) Heal(a, b string) { n.set([]string{a}, []string{b}, false) }
 
-func (n *Network) set(a, b string, cut bool) {
+func (n *Network) set(one, other []string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut[pair(a, b)] = cut
+	for _, a := range one {
+		for _, b := range other {
+			n.cut[pair(a, b)] = cut
+		}
+	}
 	for c := range n.conns {
 		c.in.signal()
 		c.out.signal()
@@ -100,15 +107,8 @@ func (n *Network) set(a, b string, cut bool) {
 
 // Partition parts every host of one group from every host of the other; heal undoes it.
 func (n *Network) Partition(one, other []string) (heal func()) {
-	each := func(do func(a, b string)) {
-		for _, a := range one {
-			for _, b := range other {
-				do(a, b)
-			}
-		}
-	}
-	each(n.Cut)
-	return func() { each(n.Heal) }
+	n.set(one, other, true)
+	return func() { n.set(one, other, false) }
 }
 
 // Kill closes a host's listener and resets its connections, as the kernel does for a process that died.

@@ -18,8 +18,25 @@ const serverName = "probe.invalid"
 // patience, plus a round trip, is how long a gateway must keep a silent connection open.
 const patience = 50 * time.Millisecond
 
-// probe tries all addresses at once, and returns the round trip to the first one at which a gateway responds.
+// Dial opens a connection to a gateway. The nil Dial uses TCP.
+type Dial func(ctx context.Context, gateway netip.AddrPort) (net.Conn, error)
+
+func (d Dial) connect(ctx context.Context, gateway netip.AddrPort, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if d == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", gateway.String())
+	}
+	return d(ctx, gateway)
+}
+
+// probe is [Dial.Probe] over TCP.
 func probe(ctx context.Context, gateways []netip.AddrPort, timeout time.Duration) (roundTrip time.Duration, up bool) {
+	return Dial(nil).Probe(ctx, gateways, timeout)
+}
+
+// Probe tries all addresses at once, and returns the round trip to the first one at which a gateway responds.
+func (d Dial) Probe(ctx context.Context, gateways []netip.AddrPort, timeout time.Duration) (roundTrip time.Duration, up bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
@@ -30,7 +47,7 @@ func probe(ctx context.Context, gateways []netip.AddrPort, timeout time.Duration
 	for _, address := range gateways {
 		go func() {
 			var r result
-			r.roundTrip, r.up = probeAddress(ctx, address, timeout)
+			r.roundTrip, r.up = d.probeAddress(ctx, address, timeout)
 			results <- r
 		}()
 	}
@@ -45,9 +62,9 @@ func probe(ctx context.Context, gateways []netip.AddrPort, timeout time.Duration
 
 // probeAddress reports whether a gateway runs at an address. That it accepts a connection proves nothing: so does the kernel
 // of a frozen process, and a load balancer without backends. Only a gateway waits for a ClientHello and then closes.
-func probeAddress(ctx context.Context, address netip.AddrPort, timeout time.Duration) (roundTrip time.Duration, up bool) {
+func (d Dial) probeAddress(ctx context.Context, address netip.AddrPort, timeout time.Duration) (roundTrip time.Duration, up bool) {
 	began := time.Now()
-	conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", address.String())
+	conn, err := d.connect(ctx, address, timeout)
 	if err != nil {
 		return 0, false
 	}

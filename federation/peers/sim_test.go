@@ -1,0 +1,251 @@
+package peers
+
+// The simulation runs a federation of whole Cores in fake time. Documents, streams, gossip, gRPC, TLS and the files are real.
+// The network is in memory, loses nothing, and has no limit on bandwidth. Computing takes no fake time.
+
+import (
+	"flag"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/federation/join"
+	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/roster"
+	"isthmus.dev/isthmus/internal/fedbench"
+	"isthmus.dev/isthmus/internal/simnet"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/ca"
+	"isthmus.dev/isthmus/trust/store"
+)
+
+var simLog = flag.String("simlog", "", "print the log of this simulated member, for example c0007")
+
+const (
+	simDelay = 100 * time.Millisecond // one way
+	// simPatience limits the fake time that a federation may take to converge.
+	simPatience = 10 * time.Minute
+)
+
+// simulation is owned by the test's goroutine.
+type simulation struct {
+	t       *testing.T
+	network *simnet.Network
+	dir     string
+	members []*simMember
+}
+
+// simulate runs f with a federation of that size that has converged.
+func simulate(t *testing.T, size int, f func(*simulation)) {
+	dir := simDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		s := &simulation{t: t, network: simnet.New(), dir: dir}
+		s.network.SetDelay(simDelay)
+		defer s.stop()
+		s.seed(size)
+		for _, m := range s.members {
+			m.start()
+			time.Sleep(10 * time.Millisecond)
+		}
+		s.converge("the start")
+		f(s)
+	})
+}
+
+// simDir prefers a file system in memory, where the members' fsync calls cost nothing.
+func simDir(t *testing.T) string {
+	var fs syscall.Statfs_t
+	if syscall.Statfs("/dev/shm", &fs) != nil || uint64(fs.Bsize)*fs.Bavail < 4<<30 {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp("/dev/shm", "isthmus-simulation")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+func (s *simulation) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// add makes a member that has not joined. It imports from members below size.
+func (s *simulation) add(size int) *simMember {
+	i := len(s.members)
+	m := &simMember{
+		sim: s, index: i, name: mesh.ClusterName(fedbench.Name(i)), dir: filepath.Join(s.dir, fedbench.Name(i)),
+		gateway:   netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 8), byte(i), 1}), 15443),
+		exporters: fedbench.Exporters(i, size),
+	}
+	s.check(os.Mkdir(m.dir, 0o700))
+	m.export(fedbench.Services(i))
+	s.members = append(s.members, m)
+	return m
+}
+
+// found makes member 0 the authority.
+func (s *simulation) found(size int) *membership.Membership {
+	first := s.add(size)
+	authority, err := membership.Open(membership.Config{Dir: first.dir})
+	s.check(err)
+	_, err = authority.Found(membership.FoundRequest{
+		Cluster: first.name, Federation: "mesh.test", Region: fedbench.Region(0), Gateways: []string{first.gateway.String()},
+	})
+	s.check(err)
+	return authority
+}
+
+// admit puts a member into the document, and its keys into its directory.
+func (s *simulation) admit(authority *membership.Membership, m *simMember) {
+	key, err := ca.NewKey()
+	s.check(err)
+	admitted, err := authority.Authority().Admit(s.t.Context(), join.Admission{
+		Cluster: m.name, Region: fedbench.Region(m.index), Namespaces: []string{"*"}, Gateways: []mesh.Gateway{{Address: m.gateway}},
+		Key: key.Public(),
+	})
+	s.check(err)
+	secrets, err := store.Open(filepath.Join(m.dir, "trust"))
+	s.check(err)
+	s.check(secrets.WriteKey("intermediate.key", key))
+	s.check(secrets.WriteCertificates(filepath.Base(membership.MemberFile), admitted.Chain[:1]))
+}
+
+// seed writes the state of a federation whose members all have the last document. Joining one by one would take a time that
+// grows with the cube of the size.
+func (s *simulation) seed(size int) {
+	authority := s.found(size)
+	for range size - 1 {
+		s.admit(authority, s.add(size))
+	}
+	for _, m := range s.members[1:] {
+		documents, err := roster.Open(filepath.Join(m.dir, "federation"), nil, nil)
+		s.check(err)
+		s.check(documents.Start([]*document.Sealed{authority.Roster().Current()}))
+	}
+}
+
+func (s *simulation) authority() *membership.Membership { return s.members[0].core.Membership() }
+
+func (s *simulation) running() []*simMember {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *simMember) bool { return m.halt == nil })
+}
+
+func (s *simulation) stop() {
+	var all sync.WaitGroup
+	for _, m := range s.members {
+		all.Go(m.crash)
+	}
+	all.Wait()
+	time.Sleep(time.Minute) // for the timers of the gossip library
+}
+
+// join adds members evenly over a period. It returns when all of them run.
+func (s *simulation) join(count int, period time.Duration) {
+	size, authority := len(s.members), s.authority()
+	var all sync.WaitGroup
+	for range count {
+		m := s.add(size)
+		m.open()
+		all.Go(func() {
+			if err := m.join(authority); err != nil {
+				s.t.Errorf("%s cannot join: %v", m.name, err)
+				return
+			}
+			m.start()
+		})
+		time.Sleep(period / time.Duration(count))
+	}
+	all.Wait()
+	if s.t.Failed() {
+		s.t.FailNow()
+	}
+}
+
+// await returns, in ascending order, how long each member took until problem first returned "".
+func (s *simulation) await(what string, members []*simMember, step time.Duration, problem func(*simMember) string) []time.Duration {
+	s.t.Helper()
+	var took []time.Duration
+	began, waiting := time.Now(), slices.Clone(members)
+	for {
+		synctest.Wait()
+		waiting = slices.DeleteFunc(waiting, func(m *simMember) bool { return problem(m) == "" })
+		for len(took)+len(waiting) < len(members) {
+			took = append(took, time.Since(began))
+		}
+		if len(waiting) == 0 {
+			return took
+		}
+		if first := waiting[0]; time.Since(began) > simPatience {
+			s.t.Fatalf("%v after %s, %d of %d members are behind: %s %s; -simlog %[5]s prints its log",
+				simPatience, what, len(waiting), len(members), first.name, problem(first))
+		}
+		time.Sleep(step)
+	}
+}
+
+// converge waits until no running member is behind, and returns how long that took.
+func (s *simulation) converge(after string) time.Duration {
+	s.t.Helper()
+	took := s.await(after, s.running(), time.Second, s.behind)
+	return took[len(took)-1]
+}
+
+// behind returns what a member lacks, or "". It needs the authority's document and the services of every running member, the
+// current endpoints of those that it calls, and all of them ready in `isthmus cluster list`.
+func (s *simulation) behind(m *simMember) string {
+	if problem := s.oldDocument(m); problem != "" {
+		return problem
+	}
+	running := map[mesh.ClusterName]bool{}
+	for _, other := range s.members {
+		if other == m || other.halt == nil {
+			continue
+		}
+		running[other.name] = true
+		if problem := m.lacks(other, slices.Contains(m.exporters, other.index)); problem != "" {
+			return problem
+		}
+	}
+	for _, peer := range m.core.Members() {
+		if running[peer.Name] && peer.State != gossip.Ready {
+			return fmt.Sprintf("lists %s as %s", peer.Name, peer.State)
+		}
+	}
+	return ""
+}
+
+func (s *simulation) oldDocument(m *simMember) string {
+	want := s.authority().Roster().Current().Version
+	switch t := m.trust(); {
+	case t == nil:
+		return "has no document"
+	case t.Seq != want.Seq:
+		return fmt.Sprintf("has document %d, not %d", t.Seq, want.Seq)
+	}
+	return ""
+}
+
+// importers returns the running members that call an exporter.
+func (s *simulation) importers(exporter *simMember) []*simMember {
+	return slices.DeleteFunc(s.running(), func(m *simMember) bool { return !slices.Contains(m.exporters, exporter.index) })
+}
+
+// propagate changes an endpoint of an exporter, and returns how long each of the importers took to get it.
+func (s *simulation) propagate(exporter *simMember, importers []*simMember) []time.Duration {
+	s.t.Helper()
+	exporter.change()
+	return s.await("an endpoint change", importers, 10*time.Millisecond, func(m *simMember) string { return m.lacks(exporter, true) })
+}

@@ -1,0 +1,197 @@
+package peers
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"net/netip"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"isthmus.dev/isthmus/internal/fedbench"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/rotation"
+)
+
+var (
+	simMembers = flag.Int("members", 0, "run TestSimulatedFigures at full length, in a federation of this size")
+	simResults = flag.String("results", "", "add the figures of -members to this JSON file, and plot it as an SVG file of the same name")
+)
+
+// simWindow is the time over which bytes are counted. It is a multiple of the periods of heartbeats, probes and summaries.
+const simWindow = time.Minute
+
+// TestSimulatedFigures measures a federation. It is a test because only tests have fake time. Without -members it checks that a
+// small federation gets through every step.
+func TestSimulatedFigures(t *testing.T) {
+	size, services, documents := 7, 30, 5
+	if *simMembers != 0 {
+		size, services, documents = *simMembers, 10_000, 1000
+	}
+	if size <= fedbench.Busiest+1 || size > 1000 {
+		t.Fatalf("-members is %d, expected %d to 1000", size, fedbench.Busiest+2)
+	}
+	r := fedbench.Result{Members: size, Sampled: size}
+	t.Logf("figure: %d simulated members, %v one way; bytes are received TCP payload, TLS included; times are fake time", size, simDelay)
+	r.DocumentHeapBytes = simDocumentHeap(t, size, documents)
+	t.Logf("figure: heap of a member after %d documents: %.1f MB", documents, r.DocumentHeapBytes/1e6)
+	simulate(t, min(size, 10), func(s *simulation) {
+		hub := s.members[1]
+		hub.export(services)
+		s.converge("a large export")
+		time.Sleep(simWindow)
+		bytes := s.changeBytes(hub, s.idle())
+		r.LargeChangeBytes = bytes.total()
+		t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %v", services, len(s.members), bytes)
+	})
+	// The federation has its last member only after the join, so that it can be of the largest size.
+	simulate(t, size-1, func(s *simulation) { s.measure(&r) })
+	if *simResults == "" || t.Failed() {
+		return
+	}
+	results, err := fedbench.Store(*simResults, r)
+	if err == nil {
+		err = os.WriteFile(strings.TrimSuffix(*simResults, ".json")+".svg", fedbench.Plot(results), 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// simDocumentHeap returns the heap of an authority that has written count more documents after the last admission.
+func simDocumentHeap(t *testing.T, size, count int) float64 {
+	s := &simulation{t: t, dir: simDir(t)}
+	defer func() { _ = os.RemoveAll(s.dir) }()
+	authority := s.found(size)
+	for range size - 1 {
+		s.admit(authority, s.add(1))
+	}
+	for i := range count {
+		moved := mesh.Gateway{Address: netip.AddrPortFrom(s.members[0].gateway.Addr(), uint16(20_000+i))}
+		s.check(authority.Authority().Move(t.Context(), s.members[0].name, []mesh.Gateway{moved}))
+	}
+	with := simHeap()
+	runtime.KeepAlive(authority)
+	return with - simHeap()
+}
+
+func simHeap() float64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.GC() // empties the pools
+	runtime.ReadMemStats(&stats)
+	return float64(stats.HeapAlloc)
+}
+
+func (s *simulation) measure(r *fedbench.Result) {
+	time.Sleep(simWindow) // the traffic of the start subsides
+	idle, busiest := s.idle(), s.members[fedbench.Busiest]
+	r.IdleBytesPerSecond = idle[busiest].total()
+	s.t.Logf("figure: idle bytes/s into a member with %d exporters and %d importers: %v",
+		len(busiest.exporters), len(s.importers(busiest)), idle[busiest])
+	s.t.Logf("figure: idle bytes/s into the authority: %v; into another hub: %v", idle[s.members[0]], idle[s.members[1]])
+
+	bytes := s.changeBytes(s.members[1], idle)
+	r.ChangeBytes = bytes.total()
+	s.t.Logf("figure: bytes per importer for one endpoint change among %d services: %v", fedbench.Services(1), bytes)
+	r.ChangeSeconds = s.changeTime().Seconds()
+	s.t.Logf("figure: an endpoint change reaches the importers, p99: %.2f s", r.ChangeSeconds)
+
+	var took time.Duration
+	bytes = s.cost(s.running()[fedbench.Hubs:], idle, func() {
+		s.join(1, 0)
+		took = s.converge("a join")
+	})
+	r.JoinBytes = bytes.total()
+	s.t.Logf("figure: bytes into a member for one join, mean: %v; all have its services after %v", bytes, took)
+
+	r.RotationSeconds = s.rotate().Seconds()
+	s.t.Logf("figure: a root CA rotation without soak or proxies: %.1f s", r.RotationSeconds)
+
+	evicted := s.evict(s.members[len(s.members)-1])
+	others := slices.DeleteFunc(s.running(), func(m *simMember) bool { return m == evicted })
+	r.EvictionSeconds = simP99(s.await("an eviction", others, 10*time.Millisecond, s.oldDocument)).Seconds()
+	s.t.Logf("figure: an eviction reaches the members, p99: %.2f s", r.EvictionSeconds)
+}
+
+// received runs f, waits for the end of a window, and returns what each member received per second, and for how many seconds.
+func (s *simulation) received(f func()) (rates map[*simMember]simTraffic, seconds float64) {
+	began, before := time.Now(), map[*simMember]simTraffic{}
+	for _, m := range s.running() {
+		before[m] = m.traffic()
+	}
+	f()
+	time.Sleep(simWindow - time.Since(began)%simWindow)
+	rates, seconds = map[*simMember]simTraffic{}, time.Since(began).Seconds()
+	for m, t := range before {
+		rates[m] = simTraffic{}.plus(1/seconds, m.traffic().plus(-1, t))
+	}
+	return rates, seconds
+}
+
+func (s *simulation) idle() map[*simMember]simTraffic {
+	rates, _ := s.received(func() {})
+	return rates
+}
+
+// cost returns the mean of what members receive because of f, beyond their idle traffic.
+func (s *simulation) cost(members []*simMember, idle map[*simMember]simTraffic, f func()) (mean simTraffic) {
+	rates, seconds := s.received(f)
+	for _, m := range members {
+		mean = mean.plus(seconds/float64(len(members)), rates[m].plus(-1, idle[m]))
+	}
+	return mean
+}
+
+// changeBytes returns the cost of one endpoint change per importer. Ten changes make it stand out from the idle traffic.
+func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTraffic) simTraffic {
+	const changes = 10
+	importers := s.importers(exporter)
+	return simTraffic{}.plus(1.0/changes, s.cost(importers, idle, func() {
+		for range changes {
+			s.propagate(exporter, importers)
+			time.Sleep(time.Second)
+		}
+	}))
+}
+
+// changeTime changes an endpoint in each of the first 20 members, and returns the p99 over all their importers.
+func (s *simulation) changeTime() time.Duration {
+	var took []time.Duration
+	for _, exporter := range s.members[:min(20, len(s.members))] {
+		took = append(took, s.propagate(exporter, s.importers(exporter))...)
+	}
+	return simP99(took)
+}
+
+func simP99(samples []time.Duration) time.Duration {
+	slices.Sort(samples)
+	return samples[int(math.Ceil(0.99*float64(len(samples))))-1]
+}
+
+// rotate returns the time until every member has the last document of a rotation. The federation must then converge.
+func (s *simulation) rotate() time.Duration {
+	began, core := time.Now(), s.members[0].core
+	begun, err := core.Rotate(rotation.Rotation{})
+	s.check(err)
+	s.await("the start of a rotation", s.members[:1], time.Second, func(*simMember) string {
+		if course := core.Course(); course != nil && course.ID == begun.ID && course.Over {
+			return ""
+		}
+		waiting := core.Gate(time.Now()).Waiting
+		return fmt.Sprintf("waits for %d: %+v", len(waiting), waiting[:min(3, len(waiting))])
+	})
+	s.await("the end of a rotation", s.running(), 100*time.Millisecond, s.oldDocument)
+	took := time.Since(began)
+	for _, m := range s.running() {
+		if root := m.core.Membership().Issuing().Root; root != begun.To {
+			s.t.Errorf("after the rotation %s issues under root CA %s, not %s", m.name, root, begun.To)
+		}
+	}
+	s.converge("a rotation")
+	return took
+}
