@@ -13,6 +13,7 @@ func (s *Session) next() []Response {
 	if s.updates == 0 {
 		return nil
 	}
+	s.settleExpected()
 	var out []Response
 	ready := true // every type so far has been delivered
 	for _, t := range s.types {
@@ -27,7 +28,7 @@ func (s *Session) next() []Response {
 				out = append(out, r)
 			}
 		}
-		ready = ready && (sub.delivered() || t == EndpointType && !sub.lacks())
+		ready = ready && (sub.delivered() || t == EndpointType && !sub.lacks() || s.onlyHeld(sub))
 	}
 	if s.young == 0 {
 		out = s.removals(out)
@@ -269,7 +270,7 @@ func (s *Session) sendable(sub *subscription) []string {
 		if len(old) == s.cfg.MaxResources || !crowded && len(names) == s.cfg.MaxResources {
 			break
 		}
-		if sub.composite(name) && lacksParts() {
+		if sub.composite(name) && lacksParts() || s.held(sub, name) {
 			continue
 		}
 		if crowded {

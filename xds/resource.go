@@ -21,6 +21,7 @@ type Resource struct {
 	// Composite: it consists of others of its type, as an aggregate cluster does. A client is given those first: Envoy uses
 	// the new form of such a cluster at once, whether the clusters it names have endpoints or not.
 	Composite bool
+	internal  bool   // see isInternalListener
 	wire      []byte // see Wire; nil: not encoded yet
 }
 
@@ -30,7 +31,9 @@ func New(name string, body proto.Message) (Resource, error) {
 	if err != nil {
 		return Resource{}, fmt.Errorf("encode resource %q: %w", name, err)
 	}
-	return Encoded(name, proto.MessageName(body), value), nil
+	r := Encoded(name, proto.MessageName(body), value)
+	r.internal = isInternalListener(body)
+	return r, nil
 }
 
 // Encoded packs a message of that type that is encoded already.

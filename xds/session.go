@@ -62,6 +62,8 @@ type Session struct {
 	// awaited are clusters sent whose endpoints exist but are not subscribed yet, with their age in ticks.
 	awaited map[string]int
 	young   int // ticks until removals may start
+	// expected are the internal listeners that the client lacks, with their age in ticks; see internal.go.
+	expected map[string]int
 }
 
 // subscription is what a client asked for and has, of one type.
@@ -190,9 +192,11 @@ func (s *Session) Request(req Request) []Response {
 
 // Tick tells the session that a second has passed; see Waiting. Whoever calls it must not let other events put it off.
 func (s *Session) Tick() []Response {
-	for name, age := range s.awaited {
-		if s.awaited[name] = age + 1; age+1 >= maxHeldTicks {
-			delete(s.awaited, name)
+	for _, ages := range []map[string]int{s.awaited, s.expected} {
+		for name, age := range ages {
+			if ages[name] = age + 1; age+1 >= maxHeldTicks {
+				delete(ages, name)
+			}
 		}
 	}
 	if s.young > 0 {
@@ -220,7 +224,7 @@ func (s *Session) Tick() []Response {
 
 // Waiting tells whether Tick has anything to do.
 func (s *Session) Waiting() bool {
-	if len(s.awaited) > 0 || s.young > 0 {
+	if len(s.awaited)+len(s.expected) > 0 || s.young > 0 {
 		return true
 	}
 	for _, sub := range s.subs {
@@ -410,6 +414,9 @@ func (s *Session) mark(sub *subscription, name string, since uint64) {
 			delete(sub.dirty, name)
 		} else if _, already := sub.dirty[name]; !already {
 			sub.dirty[name] = since
+			if !has {
+				s.expect(sub, r)
+			}
 		}
 		return
 	}

@@ -57,11 +57,7 @@ const HandshakeTimeout = 5 * time.Second
 
 // secrets adds what a sidecar verifies its peers by.
 func (v *view) secrets(out Resources) {
-	var members []mesh.ClusterName
-	for _, m := range v.trust.Members {
-		members = append(members, m.Name)
-	}
-	sans, linked := []*tlsv3.SubjectAltNameMatcher{uriMatcher(regex(v.identityRegex(members)))}, slices.Concat(v.trust.AnchorPEM, v.trust.LinkedPEM)
+	sans, linked := []*tlsv3.SubjectAltNameMatcher{uriMatcher(regex(v.memberRegex()))}, slices.Concat(v.trust.AnchorPEM, v.trust.LinkedPEM)
 	for _, l := range v.trust.Links {
 		sans = append(sans, uriMatcher(regex(linkRegex(l))))
 	}
@@ -81,7 +77,7 @@ func validation(out Resources, name string, anchorPEM []byte, sans ...*tlsv3.Sub
 }
 
 // identityRegex matches the workload identities of these clusters, whole; none for no cluster. Its program grows with
-// the federation, far beyond the 100 instructions Envoy allows by default: the bootstrap of every proxy raises
+// their number, far beyond the 100 instructions Envoy allows by default: the bootstrap of every proxy raises
 // re2.max_program_size.error_level to MaxRegexProgram.
 func (v *view) identityRegex(clusters []mesh.ClusterName) string {
 	var hosts []string

@@ -3,10 +3,12 @@ package xdsserver
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -18,6 +20,8 @@ const (
 	maxKeys = 1 << 15
 	// maxInherited limits the hosts that a new sidecar gets from the other replicas of its workload.
 	maxInherited = 256
+	// maxRetained limits the members that a returning sidecar reports. A federation has at most 1,000.
+	maxRetained = 1 << 10
 )
 
 // demand tracks which hosts the client of one stream has requested. It is owned by the stream.
@@ -37,6 +41,9 @@ type demand struct {
 func (d *demand) request(req xds.Request) (xds.Request, error) {
 	first := !d.started
 	d.started, d.outdated = true, d.outdated || first
+	if req.TypeURL == xds.ListenerType && d.current != nil {
+		d.retain(req.InitialVersions)
+	}
 	if req.TypeURL != xds.OnDemandType || !first && (d.current == nil || len(req.Subscribe)+len(req.Unsubscribe) == 0) {
 		return req, nil
 	}
@@ -44,7 +51,7 @@ func (d *demand) request(req xds.Request) (xds.Request, error) {
 	if first {
 		next = d.initial(req.InitialVersions)
 	} else {
-		next = build.Demand{Keys: maps.Clone(d.current.Keys), Guarded: d.current.Guarded}
+		next = build.Demand{Keys: maps.Clone(d.current.Keys), Guarded: d.current.Guarded, Retained: d.current.Retained}
 	}
 	for _, key := range req.Unsubscribe {
 		delete(next.Keys, key)
@@ -81,6 +88,20 @@ func (d *demand) initial(versions map[string]string) build.Demand {
 	return out
 }
 
+// retain notes the members that a returning client has listeners for, because these may still carry connections.
+func (d *demand) retain(listeners map[string]string) {
+	next := *d.current
+	next.Retained = nil
+	for name := range listeners {
+		if member, ok := strings.CutPrefix(name, translate.EgressName("")); ok && len(next.Retained) < maxRetained {
+			next.Retained = append(next.Retained, mesh.ClusterName(member))
+		}
+	}
+	if next.Retained != nil {
+		d.current, d.outdated = &next, true
+	}
+}
+
 func isKey(name string) bool {
 	return name != "" && name != xds.Wildcard && name != xds.OnDemandIndex && len(name) <= mesh.MaxObjectName
 }
@@ -95,7 +116,7 @@ func (d *demand) takeOutdated() bool {
 // selected notes what the client is being sent.
 func (d *demand) selected(s build.Selection) {
 	if s.OnDemand() && !d.current.Guarded {
-		d.current = &build.Demand{Keys: d.current.Keys, Guarded: true}
+		d.current = &build.Demand{Keys: d.current.Keys, Guarded: true, Retained: d.current.Retained}
 	}
 }
 

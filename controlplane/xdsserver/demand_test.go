@@ -49,6 +49,22 @@ func TestDemandFollowsRequests(t *testing.T) {
 	}
 }
 
+func TestDemandRetainsMembersOfReturningSidecar(t *testing.T) {
+	d := demand{inherit: func() []mesh.Host { return nil }}
+	for _, req := range []xds.Request{
+		hostsRequest(nil, nil, []string{"a"}),
+		{TypeURL: xds.ListenerType, InitialVersions: map[string]string{"outbound": "1", "egress_west": "1"}},
+		hostsRequest([]string{"b"}, nil, nil),
+	} {
+		if _, err := d.request(req); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := d.current.Retained; len(got) != 1 || got[0] != "west" {
+		t.Errorf("retained members: %v, want west", got)
+	}
+}
+
 func TestDemandIsLimited(t *testing.T) {
 	keys := make([]string, maxKeys+1)
 	for i := range keys {

@@ -32,11 +32,7 @@ func (c *change) swap(before, now translate.Resources) {
 func (st *step) renewEdge(services map[mesh.ServiceName]bool) {
 	c := newChange()
 	if st.old.Identity != st.new.Identity {
-		var before translate.Resources
-		if st.old.Identity != nil {
-			before = translate.Ingress(st.old.Identity)
-		}
-		c.swap(before, translate.Ingress(st.new.Identity))
+		c.swapMembers(st.old.Identity, st.new.Identity, translate.Ingress)
 	}
 	st.edgeImports(c)
 	st.edgeExports(c, services)

@@ -96,7 +96,7 @@ func TestGlobalNamesAndBackendsAreIncremental(t *testing.T) {
 			for _, id := range clients()[1:3] {
 				want, _ := fresh.Select(id, demand, Selection{})
 				got, selection := plan.Select(id, demand, had[id])
-				sameStates(t, id, want, got)
+				sameStates(t, id, want, withoutRetained(t, got, want))
 				checkSelection(t, plan, id, got, selection)
 				had[id] = selection
 			}

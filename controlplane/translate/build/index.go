@@ -35,7 +35,7 @@ type index struct {
 	external externalIndex
 	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
 	entryNames layers
-	// base is the part of the common layer that belongs to no host.
+	// base is the part of the common layer that belongs to no host and no member.
 	base xds.State
 	// catchAlls caches an xds.State for each catchAllKey.
 	catchAlls *sync.Map
@@ -58,7 +58,7 @@ func (st *step) reindex(before Plan) {
 		!maps.Equal(st.old.Owners.Dialled, st.new.Owners.Dialled)
 	if st.old.Identity != st.new.Identity || (st.old.Dialled == nil) != (st.new.Dialled == nil) {
 		c, id := newChange(), st.new.Identity
-		c.swap(nil, translate.Common(id))
+		c.putBase(id)
 		if st.new.Dialled != nil {
 			c.put(xds.ClusterType, translate.DialledCluster(mesh.TrustDomainOf(id.Self, id.Federation)))
 		}

@@ -20,6 +20,8 @@ type Demand struct {
 	// Guarded keeps sending connections without a listener to the agent, even if the sidecar is to load every host. It is for the
 	// time until the sidecar has them all.
 	Guarded bool
+	// Retained are the members whose listeners the sidecar had when it connected.
+	Retained []mesh.ClusterName
 }
 
 // Selection is what one sidecar has of a plan, with what that was made of. The zero value has nothing.
@@ -38,6 +40,7 @@ type Selection struct {
 	answers      xds.State
 	except       []netip.Addr
 	loaded, used []mesh.Host
+	members      calledMembers
 
 	catchAll struct {
 		key    catchAllKey
@@ -91,15 +94,17 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 		return xds.Union(all, p.selectCatchAll(&s, false)), s
 	}
 	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
-	if s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had) {
+	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
+	if reselected {
 		s.reselect(all, had)
 	}
+	s.selectMembers(p, reselected)
 	catchAll := p.selectCatchAll(&s, true)
 	if !s.onDemand {
 		return xds.Union(all, catchAll, p.index.state, s.answers), s
 	}
 	return xds.Union(p.addressLayers.common, p.addressLayers.namespaces[own.view], p.index.entryNames.common, p.index.entryNames.namespaces[own.view],
-		p.index.base, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceRecords.of(own.workload)), s
+		p.index.base, s.members.state, s.state, own.state, own.chosen.secrets, own.calls.state, catchAll, p.index.state, s.answers, p.serviceRecords.of(own.workload)), s
 }
 
 func (p Plan) selectCatchAll(s *Selection, load bool) xds.State {

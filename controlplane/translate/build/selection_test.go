@@ -60,6 +60,7 @@ func checkSelection(t *rapid.T, plan Plan, id mesh.ProxyID, got xds.State, s Sel
 			}
 		}
 	}
+	checkMembers(t, all, got)
 	// Whatever a selected resource refers to is selected too.
 	for _, typeURL := range []string{xds.ClusterType, xds.EndpointType, xds.RouteType, xds.SecretType} {
 		for missing := range all.All(typeURL) {
@@ -78,7 +79,7 @@ func checkSelection(t *rapid.T, plan Plan, id mesh.ProxyID, got xds.State, s Sel
 	}
 	// A connection to a listener that is missing reaches the agent, and its address loads the listener.
 	for r := range all.All(xds.ListenerType) {
-		if _, has := got.Get(xds.ListenerType, r.Name); has {
+		if _, has := got.Get(xds.ListenerType, r.Name); has || strings.HasPrefix(r.Name, translate.EgressName("")) {
 			continue
 		}
 		text, _, _ := strings.Cut(r.Name, "_")
@@ -130,7 +131,7 @@ func TestSelectionIsCompleteAndIncremental(t *testing.T) {
 				for _, id := range clients() {
 					want, _ := fresh.Select(id, demand, Selection{})
 					got, s := plan.Select(id, demand, had[id])
-					if a, b := content(want), content(got); !maps.Equal(a, b) {
+					if a, b := content(want), content(withoutRetained(t, got, want)); !maps.Equal(a, b) {
 						t.Fatalf("%s: -fresh +incremental:\n%s", id, cmp.Diff(a, b))
 					}
 					if had[id] = s; id.Kind == mesh.Sidecar {

@@ -38,21 +38,8 @@ func (st *step) membership() {
 	if st.old.Identity == st.new.Identity {
 		return
 	}
-	before := translate.Resources{}
-	if st.old.Identity != nil {
-		before = translate.Common(st.old.Identity)
-	}
-	now := translate.Common(st.new.Identity)
-	for t, resources := range now {
-		st.edits.common.put(t, resources...)
-	}
-	for t, resources := range before {
-		for _, r := range resources {
-			if !slices.ContainsFunc(now[t], func(n resource) bool { return n.Name == r.Name }) {
-				st.edits.common.remove(t, r.Name)
-			}
-		}
-	}
+	st.edits.common.swapMembers(st.old.Identity, st.new.Identity, translate.Common)
+	st.edits.common.putBundle(st.new.Identity)
 }
 
 // rest renews the listener for connections that have none of their own.
