@@ -126,6 +126,8 @@ type Document struct {
 	CrossRequired bool
 
 	lostKeys []Burnt // see LostKeys
+	// termBegan distinguishes two restores that chose the same term. It is 0 in the first term.
+	termBegan int64
 }
 
 // Order is what the document says of roots.
@@ -222,7 +224,7 @@ func (d *Document) encode() ([]byte, error) {
 	out := &pb.Document{
 		Federation: string(d.Federation), Term: d.Version.Term, Seq: d.Version.Seq, PrevHash: d.PrevHash,
 		IssuedUnix: d.Issued.Unix(), MinVersion: d.MinVersion, Epoch: d.Epoch, Rotation: encodeRotation(d.Rotation), ClosedEpoch: d.Closed,
-		CertificationRequired: d.CrossRequired,
+		CertificationRequired: d.CrossRequired, TermBeganUnixNano: d.termBegan,
 	}
 	for _, r := range d.Roots {
 		w := &pb.Root{Certificate: r.Certificate.Raw, State: r.State, CrossChain: crosscert.DER(r.Cross()), CrossSource: r.CrossSource}
@@ -276,7 +278,7 @@ func decode(payload []byte) (*Document, error) {
 	d := &Document{
 		Federation: mesh.FederationName(in.Federation), Version: Version{in.Term, in.Seq}, PrevHash: in.PrevHash,
 		Issued: time.Unix(in.IssuedUnix, 0).UTC(), MinVersion: in.MinVersion, Epoch: in.Epoch, Closed: in.ClosedEpoch,
-		CrossRequired: in.CertificationRequired,
+		CrossRequired: in.CertificationRequired, termBegan: in.TermBeganUnixNano,
 	}
 	if in.MinVersion > WireVersion {
 		err := fmt.Errorf("federation document %s requires wire version %d, but this release supports %d", d.Version, in.MinVersion, WireVersion)

@@ -17,6 +17,7 @@ func Restore(prev *Sealed, key Key, authority mesh.ClusterName, now time.Time) (
 	}
 	d := next(prev, now)
 	d.Version.Term++
+	d.termBegan = now.UnixNano()
 	for i := range d.Members {
 		d.Members[i].Authority = d.Members[i].Name == authority
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	pb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/document"
 )
 
@@ -18,17 +17,16 @@ const droppedFolder = "dropped"
 
 // Origin is the hash of the first document of the present term; zero in the first one, and where it is not kept any more.
 func (r *Roster) Origin() (hash [32]byte) {
-	chain := r.chain.Load()
-	if chain == nil {
-		return hash
+	if s := r.state.Load(); s != nil {
+		return s.origin
 	}
-	return origin(*chain)
+	return hash
 }
 
-func origin(chain []*document.Sealed) (hash [32]byte) {
-	term := chain[len(chain)-1].Version.Term
-	if i := slices.IndexFunc(chain, func(s *document.Sealed) bool { return s.Version.Term == term }); i > 0 {
-		return chain[i].Hash
+func origin(chain []entry) (hash [32]byte) {
+	term := chain[len(chain)-1].version.Term
+	if i := slices.IndexFunc(chain, func(e entry) bool { return e.version.Term == term }); i > 0 {
+		return chain[i].hash
 	}
 	return hash
 }
@@ -36,148 +34,181 @@ func origin(chain []*document.Sealed) (hash [32]byte) {
 // branch are documents that follow one held, beside those that do; the last is the one just read.
 type branch struct {
 	after     int // index of the one held
-	documents []*document.Sealed
+	documents []entry
 }
 
-// apart finds out whether a document belongs to another branch than the one held, as far as its parents are known. ok is false
-// where it does not, or where nobody knows. Callers hold r.mu.
-func (r *Roster) apart(chain []*document.Sealed, s *document.Sealed) (b branch, ok bool) {
-	b.documents = []*document.Sealed{s}
+// aside is a verified document that is not in the chain: its branch does not count, or it falls into a gap.
+type aside struct {
+	entry
+	parent [32]byte // the document against which it was verified
+}
+
+// apart finds out whether a document that is not held belongs to another branch than the one held, as far as its parents are
+// known. ok is false where it does not, or where nobody knows. Callers hold r.mu.
+func (r *Roster) apart(chain []entry, e entry, skip bool) (b branch, ok bool) {
+	b.documents = []entry{e}
+	parent := e.prev
+	if _, beside := r.beside[parent]; skip && !beside && indexOf(chain, parent) < 0 {
+		parent = r.skipBase(chain, e)
+	}
 	for len(b.documents) <= maxBeside {
-		prev := b.documents[0].PrevHash
-		at := slices.IndexFunc(chain, func(held *document.Sealed) bool { return bytes.Equal(held.Hash[:], prev) })
-		if at >= 0 {
-			b.after = at
-			return b, at < len(chain)-1 && b.documents[0].Hash != chain[at+1].Hash
+		if b.after = indexOf(chain, parent); b.after >= 0 {
+			return b, b.after < len(chain)-1
 		}
-		if len(prev) != 32 || r.beside[[32]byte(prev)] == nil {
-			return b, false
+		next, known := r.beside[parent]
+		if !known {
+			break
 		}
-		b.documents = slices.Insert(b.documents, 0, r.beside[[32]byte(prev)])
+		b.documents, parent = slices.Insert(b.documents, 0, next.entry), next.parent
 	}
 	return b, false
 }
 
+// skipBase is the hash of the newest known document before e in its era, if a skip leads from there to e. Callers hold r.mu.
+func (r *Roster) skipBase(chain []entry, e entry) (hash [32]byte) {
+	var base entry
+	consider := func(c entry) {
+		if c.era.key == e.era.key && c.version.Seq < e.version.Seq && c.version.Seq > base.version.Seq {
+			base = c
+		}
+	}
+	for _, c := range chain {
+		consider(c)
+	}
+	for _, c := range r.beside {
+		consider(c.entry)
+	}
+	if base.era == nil || !e.skipsFrom(base) {
+		return hash
+	}
+	return base.hash
+}
+
 // weigh takes a document of another branch: the branch replaces what is held after the fork if it counts for more, and is
 // remembered if not, for its next document may change that. Two branches of one authority are an alarm. Callers hold r.mu.
-func (r *Roster) weigh(chain []*document.Sealed, b branch) error {
-	n, last := len(b.documents)-1, chain[len(chain)-1]
+func (r *Roster) weigh(held *state, b branch, skip bool) error {
+	n, chain, last := len(b.documents)-1, held.chain, held.current
 	parent := chain[b.after]
 	if n > 0 {
 		parent = b.documents[n-1]
 	}
-	s, err := document.Next(parent, b.documents[n].Wire())
+	prev, err := r.decode(parent)
 	if err != nil {
 		return err
 	}
-	b.documents[n] = s
-	ours, theirs := origin(chain), origin(append(slices.Clone(chain[:b.after+1]), b.documents...))
-	switch {
-	case s.Version.Term == last.Version.Term && ours == theirs:
-		return older(chain, s.Version, s.Wire())
-	case s.Version.Term < last.Version.Term, s.Version.Term == last.Version.Term && bytes.Compare(ours[:], theirs[:]) < 0:
+	s, err := verify(prev, b.documents[n].wire, skip)
+	if err != nil {
+		return err
+	}
+	e := b.documents[n].describe(&parent, s)
+	b.documents[n] = e
+	ours, theirs := held.origin, origin(slices.Concat(chain[:b.after+1], b.documents))
+	switch sameTerm := s.Version.Term == last.Version.Term; {
+	case sameTerm && ours == theirs && !inGap(chain, s.Version):
+		return r.older(chain, e)
+	case s.Version.Term < last.Version.Term, sameTerm && bytes.Compare(ours[:], theirs[:]) <= 0:
 		if len(r.beside) >= maxBeside || r.beside == nil {
-			r.beside = map[[32]byte]*document.Sealed{}
+			r.beside = map[[32]byte]aside{}
 		}
-		r.beside[s.Hash] = s
+		r.beside[s.Hash] = aside{e, parent.hash}
 		return nil // who sent it will hear of ours
 	}
-	begins := slices.IndexFunc(b.documents, func(d *document.Sealed) bool { return d.Version.Term == s.Version.Term })
-	if begins < 0 || !document.Vouches(last, b.documents[begins]) {
+	begins, err := r.decode(b.documents[slices.IndexFunc(b.documents, func(d entry) bool { return d.version.Term == s.Version.Term })])
+	if err != nil {
+		return err
+	}
+	if !document.Vouches(last, begins) {
 		return fmt.Errorf("federation document %s has a different authority from %s, and the first document of its term is not signed by a trusted root CA", s.Version, last.Version)
 	}
-	return r.replace(chain, b)
+	if err := r.blockAllRevived(held, b, s); err != nil {
+		return err
+	}
+	return r.replace(chain, b, s)
 }
 
 // maxBeside bounds the documents that are remembered of branches that do not count.
 const maxBeside = 100
 
-// replace puts a branch in the place of what is held after the fork. Callers hold r.mu.
-func (r *Roster) replace(chain []*document.Sealed, b branch) error {
-	aside, err := r.dir.Sub(droppedFolder)
-	if err == nil {
-		err = r.blockRevived(chain[b.after], chain[len(chain)-1], b.documents[len(b.documents)-1])
+// blockAllRevived runs blockRevived for each document at which the branches may part: the one held, and the last one of
+// its term in b, which may fall into a gap. Callers hold r.mu.
+func (r *Roster) blockAllRevived(held *state, b branch, next *document.Sealed) error {
+	forks := []entry{held.chain[b.after]}
+	if i := slices.IndexFunc(b.documents, func(e entry) bool { return e.version.Term != forks[0].version.Term }); i > 0 {
+		forks = append(forks, b.documents[i-1])
 	}
-	if err != nil {
-		return err
-	}
-	// Newest first: after a crash in between, what is on disk still is a chain, and the rest is sent again.
-	for i, d := range slices.Backward(chain[b.after+1:]) {
-		data, err := r.docs.Read(fileName(d.Version))
+	for _, e := range forks {
+		fork, err := r.decode(e)
 		if err == nil {
-			err = aside.Write(fileName(d.Version), data)
-		}
-		if err == nil {
-			err = r.docs.Remove(fileName(d.Version))
+			err = r.blockRevived(fork, held.current, next)
 		}
 		if err != nil {
-			r.publish(slices.Clone(chain[:b.after+2+i]))
 			return err
 		}
 	}
-	chain = slices.Clone(chain[:b.after+1])
-	for _, d := range b.documents {
-		if err := r.write(d); err != nil {
-			r.publish(chain)
-			return err
-		}
-		chain = append(chain, d)
-	}
-	r.publish(r.compact(chain))
 	return nil
 }
 
-// Marks are hashes of documents held, newest first, each twice as far back as the one before, and the oldest one: enough for
-// a peer to find where its chain and this one part.
-func (r *Roster) Marks() (out [][32]byte) {
-	chain := r.chain.Load()
-	if chain == nil {
-		return nil
-	}
-	for back := 1; back < len(*chain); back *= 2 {
-		out = append(out, (*chain)[len(*chain)-back].Hash)
-	}
-	return append(out, (*chain)[0].Hash)
-}
-
-// Since gives the documents that a peer lacks whose present one has version v and whose marks are given, at most max bytes of
-// them and at least one: those after the newest mark that is held here, be they newer than what the peer has or others.
-func (r *Roster) Since(v document.Version, marks [][32]byte, max int) []*pb.Signed {
-	chain := r.chain.Load()
-	if chain == nil {
-		return nil
-	}
-	for _, mark := range marks {
-		if i := slices.IndexFunc(*chain, func(s *document.Sealed) bool { return s.Hash == mark }); i >= 0 {
-			return fit((*chain)[i+1:], max)
+// replace puts a branch that ends with s in the place of what is held after the fork. Callers hold r.mu.
+func (r *Roster) replace(chain []entry, b branch, s *document.Sealed) error {
+	lost, next := chain[b.after+1:], slices.Concat(chain[:b.after+1], b.documents)
+	for _, e := range lost {
+		if err := r.write(r.dropped, e); err != nil {
+			return err
 		}
 	}
-	return r.ChainAfter(v, max)
+	if chain[b.after].landmark || unbroken(next) <= len(b.documents) {
+		for _, e := range lost {
+			if !e.landmark {
+				break
+			}
+			if err := r.landmarks.Remove(fileName(e.version)); err != nil {
+				return err
+			}
+		}
+		return r.leap(next, s)
+	}
+	// Newest first: after a crash in between, what is on disk still is a chain, and the rest is sent again.
+	for i, e := range slices.Backward(lost) {
+		if err := r.docs.Remove(fileName(e.version)); err != nil {
+			return r.publishPart(chain[:b.after+2+i], err)
+		}
+	}
+	for i, e := range b.documents {
+		if err := r.write(r.docs, e); err != nil {
+			return r.publishPart(next[:b.after+1+i], err)
+		}
+	}
+	r.publish(r.compact(next), s)
+	return nil
+}
+
+// publishPart publishes what is on disk after a change of branches has failed, and returns the cause. Callers hold r.mu.
+func (r *Roster) publishPart(chain []entry, cause error) error {
+	if s, err := r.decode(chain[len(chain)-1]); err == nil {
+		r.publish(slices.Clone(chain), s)
+	}
+	return cause
 }
 
 // Dropped are the documents that another authority's have replaced, oldest first.
 func (r *Roster) Dropped() ([]*document.Sealed, error) {
-	aside, err := r.dir.Sub(droppedFolder)
-	if err != nil {
-		return nil, err
-	}
-	names, err := aside.List()
+	names, err := r.dropped.List()
 	if err != nil {
 		return nil, err
 	}
 	var out []*document.Sealed
 	for _, name := range names {
-		data, err := aside.Read(name)
+		data, err := r.dropped.Read(name)
 		if err != nil {
 			return nil, err
 		}
 		wire, err := document.Unmarshal(data)
 		if err != nil {
-			return nil, fmt.Errorf("dropped document in %s: %w", aside.Path(name), err)
+			return nil, fmt.Errorf("dropped document in %s: %w", r.dropped.Path(name), err)
 		}
 		s, err := document.Stored(wire)
 		if err != nil {
-			return nil, fmt.Errorf("dropped document in %s: %w", aside.Path(name), err)
+			return nil, fmt.Errorf("dropped document in %s: %w", r.dropped.Path(name), err)
 		}
 		out = append(out, s)
 	}

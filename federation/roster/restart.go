@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -24,6 +22,19 @@ func (r *Roster) Restart(chain []*document.Sealed) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if err := removeDocuments(r.landmarks); err != nil {
+		return err
+	}
+	if err := r.restartWith(chain); err != nil {
+		return err
+	}
+	r.beside, r.alarmed = nil, false
+	r.publish(entriesOf(chain), chain[len(chain)-1])
+	return nil
+}
+
+// restartWith replaces the files of the documents folder. Callers hold r.mu.
+func (r *Roster) restartWith(chain []*document.Sealed) error {
 	all := &catpb.Documents{}
 	for _, s := range chain {
 		all.Chain = append(all.Chain, s.Wire())
@@ -35,12 +46,7 @@ func (r *Roster) Restart(chain []*document.Sealed) error {
 	if err := r.dir.Write(restartFile, data); err != nil {
 		return err
 	}
-	if err := r.finishRestart(); err != nil {
-		return err
-	}
-	r.beside = nil
-	r.publish(slices.Clone(chain))
-	return nil
+	return r.finishRestart()
 }
 
 // finishRestart does what restartFile says, if there is one; a crash in the middle of it is made good by the next start.
@@ -56,23 +62,15 @@ func (r *Roster) finishRestart() error {
 	if err := proto.Unmarshal(data, &all); err != nil {
 		return fmt.Errorf("federation documents in %s are damaged: %w", r.dir.Path(restartFile), err)
 	}
-	names, err := r.docs.List()
-	if err != nil {
+	if err := removeDocuments(r.docs); err != nil {
 		return err
 	}
-	for _, name := range names {
-		if strings.HasSuffix(name, suffix) {
-			if err := r.docs.Remove(name); err != nil {
-				return err
-			}
-		}
-	}
 	for _, wire := range all.Chain {
-		s, err := document.Claimed(wire) // verified before it was written, and again by the next start
+		_, err := document.Claimed(wire) // verified before it was written, and again by the next start
 		if err != nil {
 			return fmt.Errorf("federation documents in %s are damaged: %w", r.dir.Path(restartFile), err)
 		}
-		if err := r.write(s); err != nil {
+		if err := r.write(r.docs, outline(wire)); err != nil {
 			return err
 		}
 	}

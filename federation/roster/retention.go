@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -23,22 +22,11 @@ func (r *Roster) Retained() int {
 // Moves returns the issue times of the retained documents that changed a member's gateways, oldest first. A rejoin,
 // which also changes the member's key, is not a move.
 func (r *Roster) Moves(c mesh.ClusterName) []time.Time {
-	chain := r.chain.Load()
-	if chain == nil {
-		return nil
-	}
 	var times []time.Time
-	var before *document.Member
-	for _, d := range *chain {
-		now, ok := d.Member(c)
-		if !ok {
-			before = nil
-			continue
+	for _, e := range r.entries() {
+		if slices.Contains(e.moved, c) {
+			times = append(times, e.issued)
 		}
-		if before != nil && before.IntermediateKey == now.IntermediateKey && !slices.Equal(before.Gateways, now.Gateways) {
-			times = append(times, d.Issued)
-		}
-		before = now
 	}
 	return times
 }

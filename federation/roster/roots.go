@@ -12,14 +12,14 @@ import (
 // since. One that was tainted in any of them says nothing, once it has ended: until then everybody takes it, and who missed the
 // keys that come with the next root has no other way to them.
 func (r *Roster) Vouching() []document.Root {
-	chain := r.chain.Load()
-	if chain == nil {
+	held := r.state.Load()
+	if held == nil {
 		return nil
 	}
 	var out []document.Root
 	tainted, seen := map[mesh.RootID]bool{}, map[mesh.RootID]bool{}
-	for _, d := range slices.Backward(*chain) {
-		for _, root := range d.Roots {
+	for _, e := range slices.Backward(held.chain) {
+		for _, root := range e.era.roots {
 			tainted[root.ID] = tainted[root.ID] || root.State == docpb.Root_TAINTED
 			if !seen[root.ID] {
 				seen[root.ID] = true
@@ -27,9 +27,8 @@ func (r *Roster) Vouching() []document.Root {
 			}
 		}
 	}
-	present := (*chain)[len(*chain)-1]
 	return slices.DeleteFunc(out, func(root document.Root) bool {
-		_, trusted := present.Root(root.ID[:])
+		_, trusted := held.current.Root(root.ID[:])
 		return tainted[root.ID] && !trusted
 	})
 }

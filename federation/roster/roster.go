@@ -1,26 +1,23 @@
 // Package roster owns the chain of federation documents on disk: what this cluster knows of who is in the federation.
 //
 // A document is verified before it is written and written before it is published, so what others see survives a crash.
-// Reading is an atomic pointer; appending is serialised.
+// Reading is an atomic pointer; appending is serialised. Only the present document stays decoded in memory.
 package roster
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/bell"
-	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 	"isthmus.dev/isthmus/trust/store"
@@ -31,22 +28,26 @@ const (
 	// sort as versions do.
 	folder, suffix = "documents", ".document"
 	anchorFile     = "anchor.pem"
-	// keep is how many documents stay: what a member may sleep through and still catch up from this one. A thousand
-	// changes of membership are years; a document of 1,000 members is about 120 kB.
+	// keep is how many documents stay: what a member of 0.3.0, which cannot skip any, may miss and still catch up from this
+	// one. A document of 1,000 members is about 105 kB.
 	keep = 1000
 	// compactAt leaves room, so that not every append deletes a file.
 	compactAt = keep + keep/4
-	// A keeper has little room: beyond the newest leastKept, documents stay there only as far as all have keptBytes together.
-	leastKept, keptBytes = 64, 4 << 20
+	// Beyond the newest leastKept, documents stay only while all fit in diskBytes, or in keptBytes with a keeper.
+	leastKept, diskBytes, keptBytes = 64, 32 << 20, 4 << 20
+	// cached is how many of the newest documents are served from memory.
+	cached = 8
 )
 
 // Roster is the owner of the chain. Its methods may be called from several goroutines.
 type Roster struct {
-	dir, docs *store.Dir
-	now       func() time.Time
-	// chain is immutable once published; the last document is the present one. Nil while the cluster is in no
-	// federation.
-	chain atomic.Pointer[[]*document.Sealed]
+	dir, docs, landmarks, dropped *store.Dir
+
+	now func() time.Time
+	// state is nil while the cluster is in no federation.
+	state atomic.Pointer[state]
+	// decoded is the older document that was last asked for.
+	decoded atomic.Pointer[document.Sealed]
 	// blocked is immutable once published; sorted.
 	blocked atomic.Pointer[[]mesh.ClusterName]
 	held    atomic.Bool // see Hold
@@ -54,7 +55,17 @@ type Roster struct {
 	mu      sync.Mutex // serialises writers
 	changed bell.Bell  // rung after each change of chain or of blocked
 	// beside are documents, by hash, of branches that do not count so far.
-	beside map[[32]byte]*document.Sealed
+	beside map[[32]byte]aside
+	// alarmed is set after two signed documents of one version. A skip could then lead to the other one's branch unnoticed.
+	alarmed bool
+}
+
+// state is immutable once published.
+type state struct {
+	// chain has the landmarks, then the recent documents. Only the recent ones are sure to have no gap.
+	chain   []entry
+	current *document.Sealed // the last of chain
+	origin  [32]byte
 }
 
 // Open opens the chain below dir (which is made if it is missing) and checks all of it: a damaged file is an error that
@@ -67,20 +78,28 @@ func Open(dir string, keeper store.Keeper, now func() time.Time) (*Roster, error
 	if err != nil {
 		return nil, err
 	}
-	docs, err := top.Sub(folder)
-	if err != nil {
-		return nil, err
+	r := &Roster{dir: top, now: now}
+	for name, sub := range map[string]**store.Dir{folder: &r.docs, landmarksFolder: &r.landmarks, droppedFolder: &r.dropped} {
+		if *sub, err = top.Sub(name); err != nil {
+			return nil, err
+		}
 	}
-	r := &Roster{dir: top, docs: docs, now: now}
 	if err := r.finishRestart(); err != nil {
 		return nil, err
 	}
 	chain, err := r.load()
+	if err == nil {
+		chain, err = r.loadLandmarks(chain)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if len(chain) > 0 {
-		r.chain.Store(&chain)
+	if last := lastOf(chain); last != nil {
+		current, err := document.Claimed(last.wire)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", r.docs.Path(fileName(last.version)), err)
+		}
+		r.publish(chain, current)
 	}
 	blocked, err := r.readBlocked()
 	if err != nil {
@@ -91,52 +110,32 @@ func Open(dir string, keeper store.Keeper, now func() time.Time) (*Roster, error
 	return r, nil
 }
 
-// load reads and verifies every document of the folder.
-func (r *Roster) load() ([]*document.Sealed, error) {
-	names, err := r.docs.List()
-	if err != nil {
-		return nil, err
+// entries are the retained documents, oldest first; nil while the cluster is in no federation.
+func (r *Roster) entries() []entry {
+	if s := r.state.Load(); s != nil {
+		return s.chain
 	}
-	var chain []*document.Sealed
-	for _, name := range names {
-		if !strings.HasSuffix(name, suffix) {
-			continue
-		}
-		data, err := r.docs.Read(name)
-		if err != nil {
-			return nil, err
-		}
-		s, err := check(chain, data)
-		if err == nil && fileName(s.Version) != name {
-			err = fmt.Errorf("it contains document %s", s.Version)
-		}
-		if err != nil {
-			err = fmt.Errorf("federation document in %s is damaged: %w", r.docs.Path(name), err)
-			return nil, hint.Wrap(err,
-				"restore the file from a backup of this cluster's data; or move the whole data directory aside and join again with a new token")
-		}
-		chain = append(chain, s)
-	}
-	return chain, nil
+	return nil
 }
 
-func check(chain []*document.Sealed, data []byte) (*document.Sealed, error) {
-	wire, err := document.Unmarshal(data)
-	if err != nil {
-		return nil, err
+// indexOf finds a hash in a chain, or returns -1. It begins with the newest document, which is the likeliest.
+func indexOf(chain []entry, hash [32]byte) int {
+	for i := len(chain) - 1; i >= 0; i-- {
+		if chain[i].hash == hash {
+			return i
+		}
 	}
-	if len(chain) == 0 {
-		return document.Stored(wire)
-	}
-	return document.Next(chain[len(chain)-1], wire)
+	return -1
 }
 
-func fileName(v document.Version) string { return fmt.Sprintf("%020d-%020d%s", v.Term, v.Seq, suffix) }
+func search(chain []entry, v document.Version) (int, bool) {
+	return slices.BinarySearchFunc(chain, v, func(e entry, v document.Version) int { return e.version.Compare(v) })
+}
 
 // Current is the present document, nil while the cluster is in no federation.
 func (r *Roster) Current() *document.Sealed {
-	if chain := r.chain.Load(); chain != nil {
-		return (*chain)[len(*chain)-1]
+	if s := r.state.Load(); s != nil {
+		return s.current
 	}
 	return nil
 }
@@ -144,18 +143,21 @@ func (r *Roster) Current() *document.Sealed {
 // Began is the document with which the present phase of the roots began, of those that are kept; nil while the cluster is in
 // no federation.
 func (r *Roster) Began() *document.Sealed {
-	chain := r.chain.Load()
-	if chain == nil {
+	held := r.state.Load()
+	if held == nil {
 		return nil
 	}
-	first := (*chain)[len(*chain)-1]
-	for _, s := range slices.Backward(*chain) {
-		if s.Epoch != first.Epoch || s.Order().Phase() != first.Order().Phase() || len(s.Roots) != len(first.Roots) {
+	first := len(held.chain) - 1
+	for now := held.chain[first].era; first > 0; first-- {
+		before := held.chain[first-1].era
+		if before.order.Epoch != now.order.Epoch || before.order.Phase() != now.order.Phase() || len(before.roots) != len(now.roots) {
 			break
 		}
-		first = s
 	}
-	return first
+	if s, err := r.decode(held.chain[first]); err == nil {
+		return s
+	}
+	return held.current // the file was dropped just now
 }
 
 // ErrMember is a second membership.
@@ -172,153 +174,128 @@ func (r *Roster) Start(chain []*document.Sealed) error {
 		return errors.New("start federation documents: the chain is empty")
 	}
 	// Newest first: after a crash in between, what is on disk still is a chain that ends with the present document.
-	for _, s := range slices.Backward(chain) {
-		if err := r.write(s); err != nil {
+	entries := entriesOf(chain)
+	for _, e := range slices.Backward(entries) {
+		if err := r.write(r.docs, e); err != nil {
 			return err
 		}
 	}
-	r.publish(slices.Clone(chain))
+	r.publish(entries, chain[len(chain)-1])
 	return nil
 }
 
 // Append adds one document. It is idempotent: a document held already is no error. One that does not follow is
 // document.ErrGap, a second truth about a version held *document.Alarm.
-func (r *Roster) Append(wire *pb.Signed) error {
+func (r *Roster) Append(wire *pb.Signed) error { return r.add(wire, false) }
+
+// Advance is Append that also accepts a document after a gap, if [document.Skip] does.
+func (r *Roster) Advance(wire *pb.Signed) error { return r.add(wire, true) }
+
+func (r *Roster) add(wire *pb.Signed, skip bool) error {
+	if indexOf(r.entries(), sha256.Sum256(wire.GetPayload())) >= 0 {
+		return nil // without decoding it, and without the lock
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	held := r.chain.Load()
+	held := r.state.Load()
 	if held == nil {
 		return errors.New("append federation document: this cluster has not joined a federation")
 	}
-	chain := *held
-	last := chain[len(chain)-1]
-	s, err := document.Claimed(wire)
+	chain, last, e := held.chain, lastOf(held.chain), outline(wire)
+	if indexOf(chain, e.hash) >= 0 {
+		return nil
+	}
+	skip = skip && !r.alarmed
+	if b, ok := r.apart(chain, e, skip); ok {
+		return r.weigh(held, b, skip)
+	}
+	if e.version.Compare(last.version) <= 0 {
+		return r.older(chain, e)
+	}
+	s, err := verify(held.current, wire, skip)
 	if err != nil {
 		return err
 	}
-	if b, ok := r.apart(chain, s); ok {
-		return r.weigh(chain, b)
+	e = e.describe(last, s)
+	chain = append(slices.Clip(chain), e)
+	if !e.follows(*last) {
+		return r.leap(chain, s)
 	}
-	if s.Version.Compare(last.Version) <= 0 {
-		return older(chain, s.Version, wire)
-	}
-	if s, err = document.Next(last, wire); err != nil {
+	if err := r.write(r.docs, e); err != nil {
 		return err
 	}
-	if err := r.write(s); err != nil {
-		return err
-	}
-	r.publish(r.compact(append(slices.Clip(chain), s)))
+	r.publish(r.compact(chain), s)
 	return nil
 }
 
-// older judges a document of a version at or below the present one.
-func older(chain []*document.Sealed, v document.Version, wire *pb.Signed) error {
-	i, found := slices.BinarySearchFunc(chain, v, func(s *document.Sealed, v document.Version) int { return s.Version.Compare(v) })
+func verify(prev *document.Sealed, wire *pb.Signed, skip bool) (*document.Sealed, error) {
+	if skip {
+		return document.Skip(prev, wire)
+	}
+	return document.Next(prev, wire)
+}
+
+// older judges a document that is not held, and does not lead on from the present one. Callers hold r.mu.
+func (r *Roster) older(chain []entry, e entry) error {
+	if _, err := document.Claimed(e.wire); err != nil {
+		return err
+	}
+	i, found := search(chain, e.version)
 	if !found {
-		if i == 0 {
-			return nil // from before what is kept: nothing to compare it with
+		if i == 0 || inGap(chain, e.version) {
+			return nil // nothing to compare it with
 		}
-		return fmt.Errorf("federation document %s is not in the chain that leads to %s", v, chain[len(chain)-1].Version)
+		return fmt.Errorf("federation document %s is not in the chain that leads to %s", e.version, lastOf(chain).version)
 	}
 	var prev *document.Sealed
-	if i > 0 {
-		prev = chain[i-1]
+	held, err := r.decode(chain[i])
+	if err == nil && i > 0 {
+		prev, err = r.decode(chain[i-1])
 	}
-	return document.Conflict(chain[i], prev, wire)
+	if err == nil {
+		err = document.Conflict(held, prev, e.wire)
+	}
+	r.alarmed = r.alarmed || errors.As(err, new(*document.Alarm))
+	return err
 }
 
-func (r *Roster) write(s *document.Sealed) error {
-	data, err := proto.Marshal(s.Wire())
-	if err != nil {
-		return fmt.Errorf("store federation document %s: %w", s.Version, err)
-	}
-	return r.docs.Write(fileName(s.Version), data)
+// inGap reports whether a version is among those that were skipped or dropped between two documents of the chain.
+func inGap(chain []entry, v document.Version) bool {
+	i, found := search(chain, v)
+	return !found && i > 0 && i < len(chain) && !chain[i].follows(chain[i-1])
 }
 
-// surplus is how many of the oldest documents are to go; kept says that a keeper has them.
-func surplus(chain []*document.Sealed, kept bool) (n int) {
-	if len(chain) >= compactAt {
-		n = len(chain) - keep
+// surplus is how many of the oldest recent documents are to go; kept says that a keeper has them.
+func surplus(recent []entry, kept bool) (n int) {
+	if len(recent) >= compactAt {
+		n = len(recent) - keep
 	}
+	room := diskBytes
 	if kept {
-		n = max(n, len(chain)-max(leastKept, len(tail(chain, keptBytes))))
+		room = keptBytes
 	}
-	return n
+	return max(n, len(recent)-max(leastKept, fitting(recent, room)))
 }
 
-// compact drops the oldest documents where there are too many. What cannot be deleted now is found by the next start
-// and deleted later.
-func (r *Roster) compact(chain []*document.Sealed) []*document.Sealed {
-	drop := surplus(chain, r.docs.Kept())
+// compact drops the oldest documents where there are too many. What cannot be deleted now is deleted later.
+func (r *Roster) compact(chain []entry) []entry {
+	first := firstRecent(chain)
+	drop := surplus(chain[first:], r.docs.Kept())
 	if drop == 0 {
 		return chain
 	}
 	// Oldest first, and stop at the first failure: a hole in the files would read as damage.
-	for i := range drop {
-		if err := r.docs.Remove(fileName(chain[i].Version)); err != nil {
-			return slices.Clone(chain[i:])
-		}
-	}
-	return slices.Clone(chain[drop:])
+	chain, _ = r.retire(chain, first+drop, func(e entry) error { return r.docs.Remove(fileName(e.version)) })
+	return chain
 }
 
-// publish makes chain the present one and wakes the watchers. Callers hold r.mu.
-func (r *Roster) publish(chain []*document.Sealed) {
-	r.chain.Store(&chain)
+// publish makes chain, which nobody else has, the present one and wakes the watchers. Callers hold r.mu.
+func (r *Roster) publish(chain []entry, current *document.Sealed) {
+	for i := range len(chain) - cached {
+		chain[i].wire = nil
+	}
+	r.state.Store(&state{chain: chain, current: current, origin: origin(chain)})
 	r.changed.Ring()
-}
-
-// ChainAfter gives the documents after version v, oldest first, at most max bytes of them and at least one: what a peer
-// that lags needs. If v is from before what is kept, it begins with the oldest document there is.
-func (r *Roster) ChainAfter(v document.Version, max int) []*pb.Signed {
-	chain := r.chain.Load()
-	if chain == nil {
-		return nil
-	}
-	from := slices.IndexFunc(*chain, func(s *document.Sealed) bool { return s.Version.Compare(v) > 0 })
-	if from < 0 {
-		return nil
-	}
-	return fit((*chain)[from:], max)
-}
-
-// fit gives the first documents that have max bytes together, and at least one if there is one.
-func fit(chain []*document.Sealed, max int) []*pb.Signed {
-	var out []*pb.Signed
-	size := 0
-	for _, s := range chain {
-		if size += proto.Size(s.Wire()); size > max && len(out) > 0 {
-			break
-		}
-		out = append(out, s.Wire())
-	}
-	return out
-}
-
-// Tail gives the newest documents, oldest first, as many as fit into max bytes and at least the present one: what a
-// joiner starts from.
-func (r *Roster) Tail(max int) []*pb.Signed {
-	chain := r.chain.Load()
-	if chain == nil {
-		return nil
-	}
-	return tail(*chain, max)
-}
-
-func tail(chain []*document.Sealed, max int) []*pb.Signed {
-	size, from := 0, len(chain)
-	for from > 0 {
-		if size += proto.Size(chain[from-1].Wire()); size > max && from < len(chain) {
-			break
-		}
-		from--
-	}
-	var out []*pb.Signed
-	for _, s := range chain[from:] {
-		out = append(out, s.Wire())
-	}
-	return out
 }
 
 // Watch returns a channel that gets a value at the start and after each change, of the document or of who is blocked,
@@ -366,12 +343,15 @@ func (r *Roster) Trust(self mesh.ClusterName) (*mesh.Trust, error) {
 func (r *Roster) Forget() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	chain := r.chain.Load()
+	chain := r.entries()
 	if chain == nil {
 		return nil
 	}
-	for _, s := range slices.Backward(*chain) {
-		if err := r.docs.Remove(fileName(s.Version)); err != nil {
+	if err := removeDocuments(r.landmarks); err != nil {
+		return err
+	}
+	for _, e := range slices.Backward(chain[firstRecent(chain):]) {
+		if err := r.docs.Remove(fileName(e.version)); err != nil {
 			return err
 		}
 	}
@@ -385,7 +365,8 @@ func (r *Roster) Forget() error {
 	}
 	r.blocked.Store(nil)
 	r.held.Store(false)
-	r.chain.Store(nil)
+	r.beside, r.alarmed = nil, false
+	r.state.Store(nil)
 	r.changed.Ring()
 	return nil
 }

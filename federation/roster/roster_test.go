@@ -238,8 +238,8 @@ func must(t testing.TB, err error) {
 type sizes map[string]int
 
 func (sizes) Files(string) (map[string][]byte, error)  { return nil, nil }
-func (s sizes) Keep(_, name string, data []byte) error { s[name] = len(data); return nil }
-func (s sizes) Forget(_, name string) error            { delete(s, name); return nil }
+func (s sizes) Keep(d, name string, data []byte) error { s[d+name] = len(data); return nil }
+func (s sizes) Forget(d, name string) error            { delete(s, d+name); return nil }
 
 // TestKept: a keeper has all documents while they are small, and of large ones the newest 64.
 func TestKept(t *testing.T) {
@@ -263,7 +263,7 @@ func TestKept(t *testing.T) {
 	for n := range 40 {
 		admit(n + 1)
 	}
-	if len(kept) != 64 {
-		t.Errorf("%d documents are kept of which 40 have 5 MB, want 64", len(kept))
+	if len(kept) != 65 {
+		t.Errorf("%d documents are kept of which 40 have 5 MB, want the newest 64 and the oldest", len(kept))
 	}
 }

@@ -1,25 +1,21 @@
 package roster
 
-import (
-	"bytes"
-
-	"isthmus.dev/isthmus/federation/document"
-)
+import "isthmus.dev/isthmus/federation/document"
 
 // Inherited tells whether the rotation that is under way was begun by another authority than the present one, or may have
 // been: where documents of its beginning are not kept any more, nobody knows.
 func (r *Roster) Inherited() bool {
-	chain := r.chain.Load()
-	if chain == nil {
+	held := r.state.Load()
+	if held == nil {
 		return false
 	}
-	last := (*chain)[len(*chain)-1]
+	last := held.current
 	if last.Rotation == nil {
 		return false
 	}
-	for _, s := range *chain {
-		if s.Rotation != nil && s.Rotation.ID == last.Rotation.ID {
-			return s.Version.Term != last.Version.Term
+	for _, e := range held.chain {
+		if rotation := e.era.order.Rotation; rotation != nil && rotation.ID == last.Rotation.ID {
+			return e.version.Term != last.Version.Term
 		}
 	}
 	return true
@@ -27,13 +23,9 @@ func (r *Roster) Inherited() bool {
 
 // Roots are all that a document held lists, those that are retired among them.
 func (r *Roster) Roots() (out []document.Root) {
-	chain := r.chain.Load()
-	if chain == nil {
-		return nil
-	}
 	seen := map[[32]byte]bool{}
-	for _, s := range *chain {
-		for _, root := range s.Roots {
+	for _, e := range r.entries() {
+		for _, root := range e.era.roots {
 			if !seen[root.ID] {
 				seen[root.ID] = true
 				out = append(out, root)
@@ -45,12 +37,14 @@ func (r *Roster) Roots() (out []document.Root) {
 
 // Held is the document of that hash; nil if it is not kept, or does not count.
 func (r *Roster) Held(hash []byte) *document.Sealed {
-	if chain := r.chain.Load(); chain != nil {
-		for _, s := range *chain {
-			if bytes.Equal(s.Hash[:], hash) {
-				return s
-			}
-		}
+	if len(hash) != 32 {
+		return nil
 	}
-	return nil
+	chain := r.entries()
+	i := indexOf(chain, [32]byte(hash))
+	if i < 0 {
+		return nil
+	}
+	s, _ := r.decode(chain[i]) // nil if the file was dropped just now
+	return s
 }
