@@ -55,7 +55,7 @@ func (c *Core) followDocument(ctx context.Context) error {
 // kept; they do not end the stream, for the member's services are still verified by what is held here.
 func (c *Core) takeDocuments(from mesh.ClusterName, chain []*docpb.Signed) error {
 	for _, signed := range chain {
-		err := c.membership.Roster().Append(signed)
+		err := c.membership.Roster().Advance(signed)
 		if err == nil {
 			continue
 		}

@@ -230,6 +230,9 @@ func (c *Core) newStreams(folder string) (err error) {
 		ChainAfter: func(v streams.DocumentVersion, marks [][32]byte) []*docpb.Signed {
 			return m.Roster().Since(document.Version{Term: v.Term, Seq: v.Seq}, marks, math.MaxInt)
 		},
+		Shortcut: func(v streams.DocumentVersion, marks [][32]byte) []*docpb.Signed {
+			return m.Roster().Shortcut(document.Version{Term: v.Term, Seq: v.Seq}, marks)
+		},
 		// A member that subscribes is alive.
 		Subscribed: func(member mesh.ClusterName) { c.subscriber.Nudge(member) },
 		Kept:       &streams.Kept{Recovery: m.SharedRecovery, Entries: c.records.EntriesAfter},

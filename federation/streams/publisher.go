@@ -53,6 +53,8 @@ type PublisherConfig struct {
 	Document func() DocumentVersion
 	// Marks are those of the peer's hello, see [SubscriberConfig].Marks.
 	ChainAfter func(v DocumentVersion, marks [][32]byte) []*document.Signed
+	// Shortcut is ChainAfter for subscribers that can skip documents. Nil: ChainAfter serves them too.
+	Shortcut func(v DocumentVersion, marks [][32]byte) []*document.Signed
 	// Subscribed, if not nil, is told when a member opens a stream: it is up, so the own stream to it may be tried at
 	// once ([Subscriber.Nudge]). It must not wait.
 	Subscribed func(mesh.ClusterName)

@@ -22,6 +22,7 @@ type session struct {
 	stream  grpc.BidiStreamingClient[pb.SubscribeRequest, pb.SubscribeResponse]
 	conn    *dialout.Conn // carries stream
 	greeted time.Time
+	fetcher *fetcher
 	// answered is set with the first message.
 	answered  bool
 	connected bool // as shown in the status
@@ -68,12 +69,17 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 	silence := time.NewTimer(Lost)
 	defer silence.Stop()
 	transit := progress{s.conn.Received(), time.Now()}
+	defer s.startFetcher()()
 	poke(s.reports) // the first one of this stream
 	for {
 		select {
 		case <-s.reports:
 			if err := s.report(); err != nil {
 				return fmt.Errorf("report to cluster %q: %w", s.name, err)
+			}
+		case <-s.fetcher.wake:
+			if err := s.followDocuments(ctx); err != nil {
+				return err
 			}
 		case m := <-messages:
 			if err := s.handle(ctx, m); err != nil {
@@ -109,15 +115,14 @@ func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
 	if err := pace(ctx, s.messages, m); err != nil {
 		return err
 	}
+	if taken, err := s.documents(ctx, m); taken {
+		return err
+	}
 	if taken, err := s.keep(m); taken {
 		return err
 	}
 	var err error
 	switch k := m.GetKind().(type) {
-	case *pb.SubscribeResponse_Documents:
-		if err := s.subscriber.config.Documents(s.name, k.Documents.GetChain()); err != nil {
-			return fmt.Errorf("documents of cluster %q: %w", s.name, err)
-		}
 	case *pb.SubscribeResponse_Snapshot:
 		err = s.catalogue(ctx, func(from catalog.Exporter) (*catalog.Holding, error) {
 			return catalog.Verify(k.Snapshot, from, s.held)

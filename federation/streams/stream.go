@@ -46,6 +46,9 @@ type stream struct {
 	// document is the newest document it has or is about to have.
 	document DocumentVersion
 	marks    [][32]byte // by which the publisher finds where their chains part
+	// fetches is set if the subscriber gets announcements instead of documents. served paces what it fetches.
+	fetches bool
+	served  *rate.Limiter
 	// recovery is the file that it was sent, audit where its audit log ends; nil: it takes none.
 	recovery []byte
 	audit    *audit.Head
@@ -215,6 +218,7 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 		s.publisher.mu.Lock()
 		s.report.WireVersion = max(hello.WireVersion, 1) // the first release does not say it
 		s.publisher.mu.Unlock()
+		s.fetches = hello.FetchesDocuments
 		s.document, s.marks, s.audit = documentFromWire(hello.Document), marksFromWire(hello), headFromWire(hello.Audit)
 		s.sent, s.partial = catalog.VersionFromWire(hello.Have), hello.PartialManifests
 		if s.held = s.publisher.find(s.sent); s.held != nil {
@@ -269,25 +273,6 @@ func (s *stream) beat(present *catalog.Holding) error {
 	}}})
 }
 
-// sendDocuments sends what the subscriber lacks, before any catalogue that may rest on it. A subscriber that is ahead
-// gets nothing: its own publisher will tell this cluster.
-func (s *stream) sendDocuments() error {
-	newest := s.publisher.config.Document()
-	if !s.document.Needs(newest) {
-		return nil
-	}
-	chain := s.publisher.config.ChainAfter(s.document, s.marks)
-	s.document, s.marks = newest, [][32]byte{newest.Hash}
-	for len(chain) > 0 {
-		n := fitting(chain)
-		if err := s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Documents{Documents: &pb.Documents{Chain: chain[:n]}}}); err != nil {
-			return err
-		}
-		chain = chain[n:]
-	}
-	return nil
-}
-
 func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error {
 	switch k := r.GetKind().(type) {
 	case *pb.SubscribeRequest_Ack:
@@ -307,6 +292,8 @@ func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error 
 		s.held = nil
 	case *pb.SubscribeRequest_Report:
 		return s.reported(k.Report)
+	case *pb.SubscribeRequest_Fetch:
+		return s.serveFetch(s.grpc.Context(), k.Fetch)
 	case *pb.SubscribeRequest_Audit:
 		return s.askedFor(k.Audit)
 	case *pb.SubscribeRequest_Acceptances:

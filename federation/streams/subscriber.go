@@ -112,6 +112,7 @@ type Subscriber struct {
 	disk   disk
 	// again tells the owner of the peers that the trust section changed.
 	again chan struct{}
+	turn  fetchTurn
 
 	mu sync.Mutex // guards peers, which Run and LoadAll change
 	// peers are the other members.

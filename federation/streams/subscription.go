@@ -157,7 +157,7 @@ func (p *subscription) session(ctx context.Context) (err error) {
 	greeted := time.Now()
 	hello := &pb.Hello{
 		Have: catalog.VersionToWire(p.held.Version()), Document: documentToWire(p.subscriber.config.Document()), WireVersion: document.WireVersion,
-		PartialManifests: true,
+		PartialManifests: true, FetchesDocuments: true,
 	}
 	if keep := p.subscriber.config.Keep; keep != nil {
 		hello.Audit = headToWire(keep.Head())

@@ -1,0 +1,97 @@
+package streams
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	pb "isthmus.dev/isthmus/api/catalogue"
+	"isthmus.dev/isthmus/api/document"
+)
+
+// A publisher with many subscribers invites about firstOffers of them to fetch a new document at once. It asks the
+// others to wait between offerWait and twice that, by which time most have the document from another member.
+const (
+	firstOffers = 16
+	offerWait   = 2 * time.Second
+)
+
+// sendDocuments announces the newest document, before any catalogue that may depend on it. A subscriber of 0.3.0 gets
+// the documents themselves. A subscriber that is ahead gets nothing.
+func (s *stream) sendDocuments() error {
+	newest := s.publisher.config.Document()
+	if !s.document.Needs(newest) {
+		return nil
+	}
+	have, marks := s.document, s.marks
+	s.document, s.marks = newest, [][32]byte{newest.Hash}
+	if !s.fetches {
+		return s.sendChain(s.publisher.config.ChainAfter(have, marks))
+	}
+	announcement := &pb.Announcement{Document: documentToWire(newest), WaitMs: uint32(s.publisher.offerDelay().Milliseconds())}
+	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Announcement{Announcement: announcement}})
+}
+
+// offerDelay draws the time that one subscriber is asked to wait.
+func (p *Publisher) offerDelay() time.Duration {
+	p.mu.Lock()
+	subscribers := len(p.streams)
+	p.mu.Unlock()
+	if subscribers <= firstOffers || rand.N(subscribers) < firstOffers {
+		return 0
+	}
+	return offerWait + rand.N(offerWait)
+}
+
+// sendChain pushes documents in as many messages as they need.
+func (s *stream) sendChain(chain []*document.Signed) error {
+	for len(chain) > 0 {
+		n := fitting(chain)
+		if err := s.grpc.Send(documentsMessage(chain[:n], false)); err != nil {
+			return err
+		}
+		chain = chain[n:]
+	}
+	return nil
+}
+
+// serveFetch responds with the documents that the subscriber lacks, no faster than a subscriber reads them.
+func (s *stream) serveFetch(ctx context.Context, fetch *pb.Fetch) error {
+	var marks [][32]byte
+	for rest := fetch.GetMarks(); len(rest) >= 32 && len(marks) < maxMarks; rest = rest[32:] {
+		marks = append(marks, [32]byte(rest))
+	}
+	missing := s.publisher.config.Shortcut
+	if missing == nil {
+		missing = s.publisher.config.ChainAfter
+	}
+	var chain []*document.Signed
+	if have := documentFromWire(fetch.GetHave()); have.Needs(s.publisher.config.Document()) {
+		if len(marks) == 0 && have.Hash != [32]byte{} {
+			marks = append(marks, have.Hash)
+		}
+		chain = missing(have, marks)
+	}
+	if s.served == nil {
+		s.served = rate.NewLimiter(tokensPerSecond, tokensAtOnce)
+	}
+	for last := false; !last; {
+		n := fitting(chain)
+		last = n == len(chain)
+		m := documentsMessage(chain[:n], last)
+		if err := pace(ctx, s.served, m); err != nil {
+			return err
+		}
+		if err := s.grpc.Send(m); err != nil {
+			return err
+		}
+		chain = chain[n:]
+	}
+	return nil
+}
+
+func documentsMessage(chain []*document.Signed, fetched bool) *pb.SubscribeResponse {
+	return &pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Documents{Documents: &pb.Documents{Chain: chain, Fetched: fetched}}}
+}
