@@ -120,7 +120,7 @@ func checkPeers(snapshot *world.Snapshot) health.Check {
 	}
 	var lost []string
 	for _, m := range snapshot.Trust.Members {
-		if catalogue := snapshot.Remote.At(m.Name); m.Name != snapshot.Trust.Self && (catalogue == nil || !catalogue.Reachable) {
+		if catalogue := snapshot.Remote.At(m.Name); m.Name != snapshot.Trust.Self && (catalogue == nil || catalogue.Lost) {
 			lost = append(lost, string(m.Name))
 		}
 	}

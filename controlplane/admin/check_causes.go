@@ -21,7 +21,7 @@ func markConsequences(checks []*admin.Check, snapshot *world.Snapshot, now time.
 		}
 		_, member := snapshot.Trust.Member(c)
 		catalogue := snapshot.Remote.At(c)
-		return member && (catalogue == nil || !catalogue.Reachable)
+		return member && (catalogue == nil || catalogue.Lost)
 	}
 	for _, c := range checks {
 		if health.Status(c.GetStatus()) != health.Warn {

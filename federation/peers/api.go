@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"google.golang.org/grpc"
@@ -176,8 +177,12 @@ func (c *Core) Reports() map[mesh.ClusterName]streams.Reported { return c.report
 // Look requests metrics from the other members more often for 30 s. It returns when they are current or ctx ends.
 func (c *Core) Look(ctx context.Context) { c.telemetry.Look(ctx) }
 
-// Telling returns the state of the metrics stream from each other member.
-func (c *Core) Telling() map[mesh.ClusterName]stream.Status { return c.telemetry.Telling() }
+// Telling returns the state of the metrics stream from each member that this cluster streams with.
+func (c *Core) Telling() map[mesh.ClusterName]stream.Status {
+	all := c.telemetry.Telling()
+	maps.DeleteFunc(all, func(member mesh.ClusterName, _ stream.Status) bool { return c.plan.Idle(member) })
+	return all
+}
 
 // Trace requests the spans of a trace from the other members. In lists those known to have some; missing did not respond.
 func (c *Core) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {

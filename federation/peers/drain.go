@@ -35,6 +35,9 @@ func (c *Core) publish(e catalog.Exports) error {
 		return err
 	}
 	drained := c.exporter.last.Load().view.Drained
+	if h := c.publisher.Published(); h != nil {
+		c.plan.Published(h.Version(), h.Manifest.GetChain()[0], drained, e.Services())
+	}
 	if mark := c.drainMark.Load(); mark == nil || mark.drained != drained {
 		c.drainMark.Store(&drainMark{drained, c.publisher.Current()})
 	}

@@ -40,7 +40,10 @@ func (c *Core) followLiveness(ctx context.Context) error {
 	for range c.gossip.Watch(ctx) {
 		c.moved.Ring()
 		for _, peer := range c.gossip.Members() {
-			if peer.State == gossip.Ready {
+			if peer.State != gossip.Suspect {
+				c.plan.Gossiped(peer.Name, peer.State == gossip.Ready)
+			}
+			if peer.State == gossip.Ready && !c.plan.Idle(peer.Name) {
 				c.subscriber.Nudge(peer.Name)
 			}
 		}

@@ -36,6 +36,7 @@ import (
 	"isthmus.dev/isthmus/federation/internal/checks"
 	"isthmus.dev/isthmus/federation/internal/reach"
 	"isthmus.dev/isthmus/federation/internal/relay"
+	"isthmus.dev/isthmus/federation/internal/streamplan"
 	"isthmus.dev/isthmus/federation/internal/telemetry"
 	"isthmus.dev/isthmus/federation/internal/transfer"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
@@ -45,6 +46,7 @@ import (
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/crosscert"
+	"isthmus.dev/isthmus/internal/peering"
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
@@ -93,6 +95,8 @@ type Config struct {
 	Progressed func(ctx context.Context) <-chan struct{}
 	// RootIssuer certifies the root CAs while this cluster is the authority. Nil: users import the certificates.
 	RootIssuer crosscert.Issuer
+	// Peering decides with which members this cluster streams in a large federation.
+	Peering peering.Options
 	// Calls are what clusters tell each other of calls.
 	Calls Calls
 	Log   *slog.Logger // nil: none
@@ -126,6 +130,7 @@ type Core struct {
 	gateways   *resolve.Book
 	addresses  *addresses.Service
 	believer   *catchup.Believer
+	plan       *streamplan.Plan
 	publisher  *streams.Publisher
 	subscriber *streams.Subscriber
 	reach      *reach.Monitor
@@ -170,7 +175,8 @@ func New(config Config) (*Core, error) {
 	c := &Core{config: config, log: config.Log, records: records, membership: m, gateways: config.State.gateways}
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
 	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate, Connect: config.dial}
-	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Log: c.log})
+	c.plan = streamplan.New(config.Peering, m.Trust)
+	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Mutual: c.plan.Mutual, Log: c.log})
 	c.client = &authority.Client{Membership: m, Dial: c.relay.Dial}
 	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Log: c.log})
 	c.inquiry = &authority.Inquiry{Membership: m, OnLoopback: c.gateways.OnLoopback, Take: c.takeDocuments, Log: c.log}
@@ -208,7 +214,7 @@ func New(config Config) (*Core, error) {
 	})
 	c.certifier = &authority.Certifier{Membership: m, Issuer: config.RootIssuer, Log: c.log}
 	c.checker = &checks.Checker{
-		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Streams: c.subscriber.Status, Metrics: c.telemetry.Telling,
+		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Streams: c.subscriber.Status, Metrics: c.Telling,
 		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,
 		Certifier: c.certifier,
 	}
@@ -226,7 +232,7 @@ func (c *Core) newStreams(folder string) (err error) {
 	m := c.membership
 	c.publisher, err = streams.NewPublisher(streams.PublisherConfig{
 		Dir: filepath.Join(folder, "own"), Revision: c.config.Revision, Advanced: c.config.Advanced, Trust: m.Trust, Verifier: m.Verifier, Signer: c.signer,
-		Document: c.document, Log: c.log,
+		Document: c.document, Plan: c.plan, Log: c.log,
 		ChainAfter: func(v streams.DocumentVersion, marks [][32]byte) []*docpb.Signed {
 			return m.Roster().Since(document.Version{Term: v.Term, Seq: v.Seq}, marks, math.MaxInt)
 		},
@@ -242,6 +248,7 @@ func (c *Core) newStreams(folder string) (err error) {
 	}
 	c.reporter = telemetry.NewReporter(telemetry.ReporterConfig{
 		Membership: m, Subscribers: c.publisher, Progress: c.config.Progress, Progressed: c.config.Progressed, Signer: c.signer, Log: c.log,
+		Plan: c.plan,
 	})
 	latency, err := store.OpenKept(filepath.Join(folder, "latency"), c.config.Keeper)
 	if err != nil {
@@ -254,7 +261,7 @@ func (c *Core) newStreams(folder string) (err error) {
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
 		Document: c.document, Documents: c.takeDocuments, Report: c.reporter.ReportTo, Marks: m.Roster().Marks, Log: c.log,
 		Keep:       &streams.Keep{Recovery: c.records.TakeRecovery, Head: c.records.Audit.Head, Entries: c.records.TakeEntries},
-		StaleAfter: staleAfter,
+		StaleAfter: staleAfter, Plan: c.plan, Idle: &streamplan.Idle{Dial: c.catchUp.DialStream, Reached: c.reachedIdle},
 		// What a stream has found out outranks gossip.
 		Reachable: func(member mesh.ClusterName, reachable bool) {
 			c.gossip.Report(member, reachable)
@@ -310,6 +317,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group.Go(func() error { return c.gossip.Run(ctx) })
 	group.Go(func() error { return c.telemetry.Run(ctx) })
 	group.Go(func() error { return c.followLiveness(ctx) })
+	group.Go(func() error { return c.holdStreams(ctx) })
 	group.Go(func() error { return c.gateways.Run(ctx) })
 	group.Go(func() error { return c.addresses.Run(ctx) })
 	group.Go(func() error { return c.followDocument(ctx) })

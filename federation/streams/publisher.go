@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/edition"
+	"isthmus.dev/isthmus/federation/internal/streamplan"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -60,6 +61,8 @@ type PublisherConfig struct {
 	Subscribed func(mesh.ClusterName)
 	// Kept is sent beside documents; nil: nothing is.
 	Kept *Kept
+	// Plan is shared with the [Subscriber]. Without one, no notices about other members are sent.
+	Plan *streamplan.Plan
 	// Peer tells who calls; nil means [tunnel.PeerCluster].
 	Peer func(context.Context) (mesh.ClusterName, bool)
 	Log  *slog.Logger // nil: none
@@ -116,6 +119,9 @@ func NewPublisher(c PublisherConfig) (*Publisher, error) {
 	}
 	if c.Peer == nil {
 		c.Peer = tunnel.PeerCluster
+	}
+	if c.Plan == nil {
+		c.Plan = fullMesh(c.Trust)
 	}
 	if c.Subscribed == nil {
 		c.Subscribed = func(mesh.ClusterName) {}

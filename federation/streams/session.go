@@ -30,6 +30,12 @@ type session struct {
 	testified bool
 	reported  *pb.SignedReport // the last one sent
 	questions *rate.Limiter    // that are answered
+
+	turn // its want is the one that the publisher was last told
+	expected
+	// once is set if the session ends as soon as it has the current catalogue.
+	once      bool
+	replanned <-chan struct{}
 }
 
 // report tells the member how far this cluster is, if it is to know and does not.
@@ -71,8 +77,19 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 	transit := progress{s.conn.Received(), time.Now()}
 	defer s.startFetcher()()
 	poke(s.reports) // the first one of this stream
-	for {
+	for replan := true; ; {
+		if replan {
+			if err := s.replan(); err != nil {
+				return fmt.Errorf("stream of cluster %q: %w", s.name, err)
+			}
+		}
+		if s.superfluous() {
+			return s.finish(ctx, messages, ended)
+		}
+		replan = false
 		select {
+		case <-s.replanned:
+			replan = true
 		case <-s.reports:
 			if err := s.report(); err != nil {
 				return fmt.Errorf("report to cluster %q: %w", s.name, err)
@@ -85,9 +102,10 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 			if err := s.handle(ctx, m); err != nil {
 				return err
 			}
-			transit = progress{s.conn.Received(), time.Now()}
+			transit, s.progressed = progress{s.conn.Received(), time.Now()}, time.Now()
 			silence.Reset(Lost)
 		case <-s.recheck:
+			replan = true
 			if had := s.held != nil; s.verifyAgain(ctx) == nil && had {
 				return fmt.Errorf("stream of cluster %q: its catalogue was withdrawn, requesting it again", s.name)
 			}
@@ -95,8 +113,14 @@ func (s *session) take(ctx context.Context, messages <-chan *pb.SubscribeRespons
 			return fmt.Errorf("stream of cluster %q: %w", s.name, err)
 		case <-silence.C:
 			if !transit.arriving(s.conn.Received(), time.Now()) {
-				return fmt.Errorf("stream of cluster %q: no message for %v", s.name, Lost)
+				left := s.patience() - time.Since(s.progressed)
+				if left <= 0 {
+					return fmt.Errorf("stream of cluster %q: no message for %v", s.name, s.patience())
+				}
+				silence.Reset(min(left, Lost))
+				continue
 			}
+			s.progressed = time.Now()
 			// The publisher's keepalive ping is queued behind the message, so it needs another sign of life.
 			if err := s.ack(s.held.Version()); err != nil {
 				return fmt.Errorf("stream of cluster %q: %w", s.name, err)
@@ -132,7 +156,9 @@ func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
 			return catalog.Apply(k.Delta, from, s.held)
 		})
 	case *pb.SubscribeResponse_Heartbeat:
-		err = s.heartbeat(k.Heartbeat)
+		err = s.heartbeat(s.complete(k.Heartbeat))
+	case *pb.SubscribeResponse_Notices:
+		err = s.subscriber.config.Plan.TakeNotices(k.Notices)
 	case *pb.SubscribeResponse_Question:
 		err = s.reply(k.Question)
 	}
@@ -147,6 +173,9 @@ func (s *session) handle(ctx context.Context, m *pb.SubscribeResponse) error {
 // An indirect stream says nothing about the member's gateway. If the member exports services to this cluster, it therefore
 // stays lost, and its catalogue grows stale, as if there were no stream.
 func (s *session) up() bool {
+	if s.once {
+		return false
+	}
 	config, reachable := &s.subscriber.config, s.conn.Via == "" || !s.exportsHere()
 	changed := reachable != s.reachable || reachable == s.lost
 	if changed {
@@ -156,10 +185,13 @@ func (s *session) up() bool {
 	if changed || !s.connected {
 		s.change(func(st *PeerStatus) {
 			st.Connected, st.Via, st.Unreachable, st.LastError, st.Failed = true, s.conn.Via, !reachable, "", time.Time{}
+			st.Idle = false
 		})
 	}
 	if !s.connected {
-		s.connected = true
+		s.connected, s.idle = true, false
+		s.done()
+		config.Plan.Connected(s.name)
 		config.Log.Info("catalogue stream of a member is up", "peer", s.name, "via", s.conn.Via)
 	}
 	return changed || !reachable && !s.stale && s.seen().UntilStale(time.Now()) <= 0

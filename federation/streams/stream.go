@@ -53,6 +53,7 @@ type stream struct {
 	recovery []byte
 	audit    *audit.Head
 	asked    uint64 // the latest question
+	beats
 
 	acked    mesh.CatalogueVersion
 	report   Reported
@@ -163,14 +164,18 @@ func (p *Publisher) Missing() []mesh.ClusterName {
 		return nil
 	}
 	signer, err := p.config.Signer()
+	fetched := p.config.Plan.Bystanders()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	present := p.present()
 	vouched := err == nil && present != nil && sameIntermediate(present.Manifest.GetChain(), signer.Chain)
 	var out []mesh.ClusterName
 	for _, m := range trust.Members {
-		s := p.streams[m.Name]
-		if m.Name != trust.Self && (!vouched || s == nil || s.acked.Incarnation != p.vouched.Incarnation || s.acked.Compare(p.vouched) < 0) {
+		acked, known := fetched[m.Name]
+		if s := p.streams[m.Name]; !known && s != nil {
+			acked, known = s.acked, true
+		}
+		if m.Name != trust.Self && (!vouched || !known || acked.Incarnation != p.vouched.Incarnation || acked.Compare(p.vouched) < 0) {
 			out = append(out, m.Name)
 		}
 	}
@@ -219,6 +224,7 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 		s.report.WireVersion = max(hello.WireVersion, 1) // the first release does not say it
 		s.publisher.mu.Unlock()
 		s.fetches = hello.FetchesDocuments
+		s.interested(hello.Interest)
 		s.document, s.marks, s.audit = documentFromWire(hello.Document), marksFromWire(hello), headFromWire(hello.Audit)
 		s.sent, s.partial = catalog.VersionFromWire(hello.Have), hello.PartialManifests
 		if s.held = s.publisher.find(s.sent); s.held != nil {
@@ -229,10 +235,10 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	beat := time.NewTicker(Heartbeat)
-	defer beat.Stop()
+	s.timer = time.NewTimer(Heartbeat)
+	defer s.timer.Stop()
 	// The first heartbeat answers the hello at once.
-	for due := true; ; due = false {
+	for due := true; ; {
 		present, changed := s.publisher.look()
 		if err := s.publisher.member(s.peer); err != nil {
 			return err
@@ -246,17 +252,18 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 		if err := s.sendQuestion(); err != nil {
 			return err
 		}
-		if due {
-			if err := s.beat(present); err != nil {
-				return err
-			}
+		if err := s.beat(present, due); err != nil {
+			return err
 		}
+		if err := s.sendNotices(ctx); err != nil {
+			return err
+		}
+		due = false
 		select {
 		case <-changed:
-		case <-beat.C:
-			if err := s.beat(present); err != nil {
-				return err
-			}
+		case <-s.notices:
+		case <-s.timer.C:
+			due = true
 		case r := <-requests:
 			if err := s.handle(r, present); err != nil {
 				return err
@@ -265,12 +272,6 @@ func (s *stream) run(ctx context.Context, requests <-chan *pb.SubscribeRequest) 
 			return context.Cause(ctx)
 		}
 	}
-}
-
-func (s *stream) beat(present *catalog.Holding) error {
-	return s.grpc.Send(&pb.SubscribeResponse{Kind: &pb.SubscribeResponse_Heartbeat{Heartbeat: &pb.Heartbeat{
-		Current: catalog.VersionToWire(present.Version()), Document: documentToWire(s.publisher.config.Document()), TimeUnixMs: time.Now().UnixMilli(),
-	}}})
 }
 
 func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error {
@@ -298,6 +299,8 @@ func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error 
 		return s.askedFor(k.Audit)
 	case *pb.SubscribeRequest_Acceptances:
 		s.answerFrom(k.Acceptances)
+	case *pb.SubscribeRequest_Interest:
+		s.interested(k.Interest)
 	}
 	// Unknown kinds are of a newer version.
 	return nil
@@ -305,6 +308,7 @@ func (s *stream) handle(r *pb.SubscribeRequest, present *catalog.Holding) error 
 
 // ack notes what the subscriber holds.
 func (s *stream) ack(v mesh.CatalogueVersion) {
+	s.publisher.config.Plan.Acknowledged(s.peer, v)
 	s.publisher.mu.Lock()
 	defer s.publisher.mu.Unlock()
 	s.acked = v

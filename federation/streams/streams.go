@@ -2,7 +2,7 @@
 //
 // Every control plane runs one [Publisher] and one [Subscriber]. The publisher serves this cluster's catalogue to the
 // other members: the whole or a delta first, then deltas, a heartbeat each second, and documents the peer lacks. The
-// subscriber keeps one stream to every other member, verifies what comes, keeps it on disk and hands it out; the
+// subscriber keeps one stream to each member that it needs (idle.go has the others), verifies what comes, keeps it on disk and hands it out; the
 // loss of heartbeats is the failure signal between control planes. What a slow peer has not taken yet is not queued:
 // it gets the newest state when it is ready.
 package streams

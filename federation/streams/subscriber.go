@@ -17,6 +17,7 @@ import (
 	catpb "isthmus.dev/isthmus/api/catalogue"
 	"isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/streamplan"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -54,6 +55,9 @@ type SubscriberConfig struct {
 	// Beside, if not nil, may make other calls over the connection to a member until ctx ends, and then returns. Catalogues
 	// do not wait for them: each call has a stream of its own.
 	Beside func(ctx context.Context, member mesh.ClusterName, conn grpc.ClientConnInterface)
+	// Plan selects the members to stream with, and Run runs it; nil selects all. Idle is required with it.
+	Plan *streamplan.Plan
+	Idle *streamplan.Idle
 	// StaleAfter is the silence after which a catalogue is marked stale; default [catalog.DefaultStaleAfter].
 	StaleAfter time.Duration
 	// BackoffMin and BackoffMax bound the pause before another attempt at a member: it doubles from one to the other,
@@ -72,6 +76,8 @@ func (c *SubscriberConfig) Validate() error {
 		return errors.New("streams.SubscriberConfig needs the fields Trust, Verifier and Document")
 	case c.Dial == nil || c.Send == nil || c.Documents == nil:
 		return errors.New("streams.SubscriberConfig needs the fields Dial, Send and Documents")
+	case c.Plan != nil && c.Idle == nil:
+		return errors.New("streams.SubscriberConfig needs the field Idle if it has a Plan")
 	}
 	return nil
 }
@@ -80,6 +86,10 @@ func (c *SubscriberConfig) Validate() error {
 type PeerStatus struct {
 	Cluster   mesh.ClusterName
 	Connected bool
+	// Idle is set if this cluster needs no stream to the member. LastError then is about the last fetch of its catalogue.
+	Idle bool
+	// Period is the time between the member's heartbeats; 0 stands for [Heartbeat].
+	Period time.Duration
 	// Via is the member whose connection carries the stream, which may be Cluster itself. It is empty for a direct stream.
 	Via mesh.ClusterName
 	// Unreachable is set if the stream is indirect and has services for this cluster, which need the member's gateway.
@@ -106,7 +116,7 @@ type PeerStatus struct {
 	Failed    time.Time
 }
 
-// Subscriber keeps a stream to every other member.
+// Subscriber keeps the catalogue of every other member, and streams to those that its plan selects.
 type Subscriber struct {
 	config SubscriberConfig
 	disk   disk
@@ -126,6 +136,9 @@ func NewSubscriber(c SubscriberConfig) (*Subscriber, error) {
 	}
 	c.StaleAfter = cmp.Or(c.StaleAfter, catalog.DefaultStaleAfter)
 	c.BackoffMin, c.BackoffMax = cmp.Or(c.BackoffMin, 200*time.Millisecond), cmp.Or(c.BackoffMax, 5*time.Second)
+	if c.Plan == nil {
+		c.Plan = fullMesh(c.Trust)
+	}
 	if c.Marks == nil {
 		c.Marks = func() [][32]byte { return nil }
 	}
@@ -220,6 +233,11 @@ func (s *Subscriber) Run(ctx context.Context) error {
 	if err := s.disk.open(); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	var planning sync.WaitGroup
+	defer planning.Wait()
+	defer cancel()
+	planning.Go(func() { s.config.Plan.Run(ctx) })
 	running := map[mesh.ClusterName]*runner{}
 	defer func() {
 		for _, r := range running {
@@ -227,6 +245,7 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		}
 	}()
 	for {
+		s.config.Plan.TrustChanged()
 		wanted := map[mesh.ClusterName]bool{}
 		if t := s.config.Trust(); t != nil {
 			for _, m := range t.Members {
@@ -326,10 +345,11 @@ func (s *Subscriber) Nudge(name mesh.ClusterName) {
 func (s *Subscriber) Status() []PeerStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var out []PeerStatus
+	out := slices.Grow([]PeerStatus(nil), len(s.peers))
 	for _, p := range s.peers {
 		out = append(out, p.snapshot())
 	}
+	vouchForIdle(out)
 	slices.SortFunc(out, func(a, b PeerStatus) int { return cmp.Compare(a.Cluster, b.Cluster) })
 	return out
 }

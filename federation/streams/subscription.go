@@ -43,6 +43,7 @@ type subscription struct {
 	held      *catalog.Holding
 	heard     time.Time // last sign of life while reachable, by this cluster's clock, restarts included; zero if none
 	reachable bool
+	idle      bool      // see PeerStatus.Idle
 	lost      bool      // see mesh.Catalogue.Lost
 	stale     bool      // as last published
 	touched   time.Time // when the file was last told that the member lives
@@ -75,32 +76,27 @@ func (p *subscription) run(ctx context.Context) {
 	p.messages = rate.NewLimiter(tokensPerSecond, tokensAtOnce)
 	c := &p.subscriber.config
 	retry := backoff.Backoff{Min: c.BackoffMin, Max: c.BackoffMax}
-	for ctx.Err() == nil {
+	for {
+		t, ok := p.awaitTurn(ctx)
+		if !ok {
+			return
+		}
 		began := p.snapshot().LastSeen
-		err := p.session(ctx)
+		c.Plan.Dialling(p.name)
+		err := p.session(ctx, t)
+		t.done()
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, errSuperseded) {
+		if errors.Is(err, errSuperseded) || errors.Is(err, errFinished) {
 			continue
 		}
 		if p.snapshot().LastSeen != began {
 			retry.Reset() // it did answer
 		}
-		p.change(func(s *PeerStatus) {
-			s.Connected, s.Via, s.Unreachable, s.Differs = false, "", false, time.Time{}
-			s.LastError, s.Failed = trim(fmt.Sprint(err)), time.Now()
-		})
-		if p.reachable {
-			c.Log.Info("lost the catalogue stream of a member", "peer", p.name, "err", err)
-			p.reachable = false
-			c.Reachable(p.name, false)
-		}
-		if !p.lost {
-			p.lost = true
-			p.hand(ctx)
-		}
-		if p.wait(ctx, retry.Next()) {
+		p.failed(ctx, t, err)
+		if c.Plan.Failed(p.name); !p.idle && p.wait(ctx, retry.Next()+c.Plan.RedialDelay()) {
+			backoff.Sleep(ctx, c.Plan.RedialDelay()) // other members have had the same hint
 			retry.Reset()
 		}
 	}
@@ -136,11 +132,15 @@ func (p *subscription) wait(ctx context.Context, d time.Duration) bool {
 
 // session is one stream, from dialling to its end. The error says why it ended: a fault in what reads a member's words
 // is one more reason.
-func (p *subscription) session(ctx context.Context) (err error) {
+func (p *subscription) session(ctx context.Context, t turn) (err error) {
 	defer foreign.Guard(p.subscriber.config.Log, "stream", string(p.name), &err)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conn, err := p.subscriber.config.Dial(ctx, p.name)
+	dial, fetch := p.subscriber.config.Dial, !t.want.Stream
+	if fetch {
+		dial = p.subscriber.config.Idle.Dial
+	}
+	conn, err := dial(ctx, p.name)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (p *subscription) session(ctx context.Context) (err error) {
 	greeted := time.Now()
 	hello := &pb.Hello{
 		Have: catalog.VersionToWire(p.held.Version()), Document: documentToWire(p.subscriber.config.Document()), WireVersion: document.WireVersion,
-		PartialManifests: true, FetchesDocuments: true,
+		PartialManifests: true, FetchesDocuments: true, Interest: interestOf(t.want),
 	}
 	if keep := p.subscriber.config.Keep; keep != nil {
 		hello.Audit = headToWire(keep.Head())
@@ -169,14 +169,14 @@ func (p *subscription) session(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("send hello to cluster %q: %w", p.name, err)
 	}
-	if beside := p.subscriber.config.Beside; beside != nil {
+	if beside := p.subscriber.config.Beside; beside != nil && !fetch {
 		var others sync.WaitGroup
 		others.Go(func() { beside(ctx, p.name, client) })
 		defer others.Wait()
 		defer cancel()
 	}
 	s := &session{subscription: p, stream: stream, greeted: greeted, questions: rate.NewLimiter(answersPerSecond, answersAtOnce)}
-	s.conn = dialout.Of(conn.RemoteAddr())
+	s.conn, s.turn, s.once = dialout.Of(conn.RemoteAddr()), t, fetch
 	if err = s.run(ctx, cancel); s.conn.Superseded() {
 		return errSuperseded
 	}
@@ -185,7 +185,10 @@ func (p *subscription) session(ctx context.Context) (err error) {
 
 // overConn makes the client of one connection: when it ends, a new one is dialled by the caller.
 func overConn(conn net.Conn, c codec) (*grpc.ClientConn, error) {
-	return tunnel.Client(conn, grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(catalog.MaxBytes), grpc.ForceCodecV2(c)))
+	// With a dynamic window, gRPC responds to each heartbeat with a ping, which triples the cost of an idle stream.
+	const window = 1 << 20
+	return tunnel.Client(conn, grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(window),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(catalog.MaxBytes), grpc.ForceCodecV2(c)))
 }
 
 // exporter is what the document says of the member now.
@@ -227,6 +230,11 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 // hold takes a verified catalogue over; nil holds nothing.
 func (p *subscription) hold(h *catalog.Holding) {
 	p.held = h
+	var c *mesh.Catalogue
+	if h != nil {
+		c = h.Catalogue
+	}
+	p.subscriber.config.Plan.Holding(p.name, c)
 	p.change(func(s *PeerStatus) {
 		p.shown = h
 		s.Version, s.Services, s.Findings = h.Version(), 0, nil
@@ -239,7 +247,7 @@ func (p *subscription) hold(h *catalog.Holding) {
 // observe gives the catalogue as it is to be seen now.
 func (p *subscription) observe() *mesh.Catalogue {
 	c := catalog.Observe(p.held, p.seen(), time.Now())
-	c.Lost = p.lost
+	c.Lost, c.Stale = p.lost, c.Stale && (p.lost || !p.idle)
 	return c
 }
 

@@ -76,11 +76,11 @@ type candidate struct {
 	fallback bool
 }
 
-// disconnected returns the members to which no stream is open.
+// disconnected returns the members whose stream is down, or whose last fetch has failed.
 func (s *Service) disconnected() map[mesh.ClusterName]bool {
 	out := map[mesh.ClusterName]bool{}
 	for _, stream := range s.config.Streams() {
-		if !stream.Connected {
+		if !stream.Connected && (!stream.Idle || stream.LastError != "") {
 			out[stream.Cluster] = true
 		}
 	}

@@ -139,7 +139,9 @@ func checkExports(e catalog.Exports) health.Check {
 func checkStreams(peers []streams.PeerStatus) health.Check {
 	var down, unreachable, leftOut []string
 	for _, peer := range peers {
-		if !peer.Connected {
+		if peer.Idle && peer.LastError != "" {
+			down = append(down, fmt.Sprintf("cannot fetch the catalogue of cluster %q: %s", peer.Cluster, peer.LastError))
+		} else if !peer.Connected && !peer.Idle {
 			down = append(down, fmt.Sprintf("no stream from cluster %q: %s", peer.Cluster, peer.LastError))
 		}
 		if peer.Unreachable {
@@ -151,6 +153,9 @@ func checkStreams(peers []streams.PeerStatus) health.Check {
 		}
 	}
 	check := health.Check{ID: "streams", Status: health.OK, Message: "every member's catalogue stream is up"}
+	if slices.ContainsFunc(peers, func(p streams.PeerStatus) bool { return p.Idle }) {
+		check.Message = "every catalogue stream that this cluster needs is up"
+	}
 	switch {
 	case len(down) > 0:
 		check.Status, check.Hint = health.Warn, "this cluster keeps using the last known services of that cluster; check that the other cluster's east-west gateway and control plane are running"

@@ -42,7 +42,7 @@ func (r *Refusals) settled(held streams.DocumentVersion, peers []streams.PeerSta
 	defer r.mu.Unlock()
 	differ := map[mesh.ClusterName]bool{}
 	for _, p := range peers {
-		differ[p.Cluster] = p.Document != held
+		differ[p.Cluster] = p.Document != held && !p.Idle
 	}
 	maps.DeleteFunc(r.by, func(c mesh.ClusterName, _ error) bool { return !differ[c] })
 }

@@ -173,7 +173,11 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 // due notes the state of the member's stream, and reports whether to probe now. remote is set for a member of another
 // region, and measured once that has a band.
 func (p *member) due(now time.Time, s streams.PeerStatus, remote, measured bool) (timeout time.Duration, due bool) {
-	recent, idle := now.Sub(s.LastSeen) < late, now.Sub(p.probed)
+	if s.Idle { // no request depends on it
+		p.silentSince, p.answered, p.down = time.Time{}, false, p.catalogue.Lost
+		return 0, false
+	}
+	recent, idle := now.Sub(s.LastSeen) < late+max(0, s.Period-streams.Heartbeat)*5/4, now.Sub(p.probed)
 	if s.Connected && recent && !s.Unreachable {
 		p.silentSince, p.answered, p.down = time.Time{}, false, false
 		return streams.Lost, !p.probing && remote && s.Via == "" && (idle >= sampleEvery || !measured && idle >= tick/2)

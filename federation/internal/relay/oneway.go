@@ -44,7 +44,9 @@ func (s *Service) OneWay(now time.Time) (out OneWay) {
 		switch {
 		case now.Sub(p.inboundChanged) < settle:
 		case p.inbound == 0 && p.outbound != nil && listed && now.Sub(p.outboundSince) >= settle:
-			out.Outbound = append(out.Outbound, m.Name)
+			if s.config.Mutual == nil || s.config.Mutual(m.Name) {
+				out.Outbound = append(out.Outbound, m.Name)
+			}
 		case p.inbound > 0 && p.outbound == nil && len(m.Gateways) > 0 && p.failure != nil && now.Sub(p.failingSince) >= settle:
 			out.Inbound = append(out.Inbound, Failure{m.Name, p.failure})
 		}

@@ -21,13 +21,15 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Config configures a Service. All fields are required.
+// Config configures a Service. All fields but Mutual are required.
 type Config struct {
 	// Direct dials the gateways of members.
 	Direct *tunnel.Dialer
 	// Trust returns the members as the federation document lists them, or nil.
 	Trust func() *mesh.Trust
-	Log   *slog.Logger
+	// Mutual, if not nil, reports whether a member should have a stream from this cluster.
+	Mutual func(mesh.ClusterName) bool
+	Log    *slog.Logger
 }
 
 // Service dials members by any route, and serves relaysync.Relay. It is safe for concurrent use.

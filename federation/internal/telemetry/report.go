@@ -11,6 +11,7 @@ import (
 	catpb "isthmus.dev/isthmus/api/catalogue"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/streamplan"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/report"
 	"isthmus.dev/isthmus/federation/streams"
@@ -43,7 +44,7 @@ type ownReport struct {
 	signed *catpb.SignedReport // nil on the authority, which has nobody to tell
 }
 
-// ReporterConfig configures a Reporter. All fields are required.
+// ReporterConfig configures a Reporter. All fields but Plan are required.
 type ReporterConfig struct {
 	Membership  *membership.Membership
 	Subscribers Subscribers
@@ -52,7 +53,9 @@ type ReporterConfig struct {
 	Progressed func(ctx context.Context) <-chan struct{}
 	// Signer returns the key that signs catalogues and reports.
 	Signer func() (catalog.Signer, error)
-	Log    *slog.Logger
+	// Plan is nil in a federation that is always a full mesh.
+	Plan *streamplan.Plan
+	Log  *slog.Logger
 }
 
 // Subscribers describes the members that subscribe to this cluster's catalogue; see [streams.Publisher].
@@ -98,20 +101,35 @@ func (r *Reporter) Run(ctx context.Context, send func()) error {
 			expired = time.After(time.Until(until))
 		}
 		r.report(missing, send)
-		if !backoff.Sleep(ctx, reportEvery) {
+		if !backoff.Sleep(ctx, r.pause()) {
 			return nil
 		}
 	}
 	return nil
 }
 
+// pause returns the time between two reports. The authority cluster gets at most 200 a second from all members.
+func (r *Reporter) pause() time.Duration {
+	if r.config.Plan == nil {
+		return reportEvery
+	}
+	return max(reportEvery, time.Duration(r.config.Plan.Size())*time.Second/200)
+}
+
 // awaited returns the members that lack this cluster's current catalogue and may still get it, and when the wait for one of
 // them ends next; zero if it does not.
 func (r *Reporter) awaited(now time.Time) (members []mesh.ClusterName, until time.Time) {
 	missing, connected := r.config.Subscribers.Missing(), r.config.Subscribers.Reports()
+	var settled time.Time // a member without a stream has until then to fetch the catalogue
+	if plan := r.config.Plan; plan != nil && plan.Size() > 0 {
+		settled = plan.Settled().Add(returnWithin)
+	}
 	for _, m := range missing {
 		if _, ok := connected[m]; !ok {
 			end := cmp.Or(r.config.Subscribers.Gone(m), r.started).Add(returnWithin)
+			if end.Before(settled) {
+				end = settled
+			}
 			if !now.Before(end) {
 				continue
 			}

@@ -1,0 +1,341 @@
+// Package streamplan decides with which members a control plane keeps a catalogue stream, and when it fetches the
+// catalogues of the others. docs/design/federation.md has the reasons.
+//
+// A [Plan] opens no connection. Package streams reports what happens, and does what the plan says.
+package streamplan
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/peering"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const (
+	// holdFor is how long a stream stays open after the last request for it.
+	holdFor = time.Minute
+	// usesEvery is the least time between two passes over all services of the federation.
+	usesEvery = 50 * time.Millisecond
+)
+
+// Want is what this cluster needs of a member. The zero value is no stream.
+type Want struct {
+	Stream bool
+	// Imports is set if traffic depends on the member, so that its failure must be noticed within seconds.
+	Imports bool
+	// Notices is set if the member is to forward notices.
+	Notices bool
+	// Paced is set if only a command needs the stream. It then waits for its turn like a fetch.
+	Paced bool
+}
+
+// Plan is safe for concurrent use. It decides only while [Plan.Run] runs.
+type Plan struct {
+	options peering.Options
+	source  func() *mesh.Trust
+	turns   chan func()
+	dirty   chan struct{} // a catalogue has changed, or a hold has begun
+	listed  chan struct{} // there are new notices
+	news    bell.Bell     // rung for listed, at most every noticesEvery
+
+	mu      sync.Mutex // guards the fields below, and the members
+	trust   *mesh.Trust
+	members map[mesh.ClusterName]*member
+	walks   [][]mesh.ClusterName // see walks
+	allHeld time.Time            // until when streams to all members are wanted
+	serial  uint64               // of the latest notice
+	own     listing
+}
+
+// member is another cluster.
+type member struct {
+	want    Want
+	changed chan struct{} // want or due is another
+
+	catalogue *mesh.Catalogue // nil: none is held
+	judged    *mesh.Catalogue // the one that used is about
+	used      bool
+	heldUntil time.Time
+	authority bool
+	// old is set for a member of 0.3.0. It sends no notices, and its rotations wait for a stream from every member.
+	old bool
+	// failed is set while the last attempt to connect has failed.
+	failed bool
+
+	schedule
+	notice
+	audience
+}
+
+// New returns a plan for the members that trust returns.
+func New(options peering.Options, trust func() *mesh.Trust) *Plan {
+	options.FullMesh, options.Rings = cmp.Or(options.FullMesh, peering.DefaultFullMesh), cmp.Or(options.Rings, 3)
+	return &Plan{
+		options: options, source: trust, members: map[mesh.ClusterName]*member{},
+		turns: make(chan func()), dirty: make(chan struct{}, 1), listed: make(chan struct{}, 1),
+	}
+}
+
+// Size returns the number of members, or 0 while all of them stream with each other. Delays grow with it.
+func (p *Plan) Size() int {
+	if t := p.source(); t != nil && len(t.Members) > p.options.FullMesh {
+		return len(t.Members)
+	}
+	return 0
+}
+
+// perMember returns d for each member of a sparse federation, and 0 in a full mesh.
+func (p *Plan) perMember(d time.Duration) time.Duration { return time.Duration(p.Size()) * d }
+
+// refresh follows the federation document. It needs mu.
+func (p *Plan) refresh() {
+	t := p.source()
+	if t == p.trust {
+		return
+	}
+	before := p.members
+	p.trust, p.members, p.walks = t, map[mesh.ClusterName]*member{}, nil
+	if t == nil {
+		return
+	}
+	for i := range t.Members {
+		entry := &t.Members[i]
+		if entry.Name == t.Self {
+			continue
+		}
+		m := before[entry.Name]
+		if m == nil {
+			m = &member{changed: make(chan struct{}, 1), schedule: p.newSchedule()}
+		}
+		m.authority, p.members[entry.Name] = entry.Authority, m
+	}
+	if p.sparse() {
+		p.walks = walks(t, p.options.Rings)
+	}
+	p.decide()
+}
+
+// sparse needs mu.
+func (p *Plan) sparse() bool { return len(p.members) >= p.options.FullMesh }
+
+// with runs f under the lock, if name is another member.
+func (p *Plan) with(name mesh.ClusterName, f func(*member)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refresh()
+	if m := p.members[name]; m != nil {
+		f(m)
+	}
+}
+
+// decide sets what is wanted of each member. It needs mu.
+func (p *Plan) decide() {
+	neighbours := map[mesh.ClusterName]bool{}
+	for _, walk := range p.walks {
+		for _, name := range walk {
+			neighbours[name] = true
+			if m := p.members[name]; !m.failed && !m.old {
+				break
+			}
+		}
+	}
+	now := time.Now()
+	for name, m := range p.members {
+		want := Want{Stream: true, Imports: true}
+		if p.sparse() {
+			want = Want{Imports: m.used, Notices: m.authority || neighbours[name]}
+			needed := want.Imports || want.Notices || m.old
+			want.Paced = !needed && (now.Before(m.heldUntil) || now.Before(p.allHeld))
+			want.Stream = needed || want.Paced
+		}
+		if want != m.want {
+			m.want = want
+			poke(m.changed)
+		}
+	}
+}
+
+// Want returns what is needed of a member, and a channel that signals when that or [Plan.Due] may have changed. The
+// channel is for one reader.
+func (p *Plan) Want(name mesh.ClusterName) (want Want, changed <-chan struct{}) {
+	p.with(name, func(m *member) { want, changed = m.want, m.changed })
+	return want, changed
+}
+
+// Idle reports whether name is a member to which no stream is wanted.
+func (p *Plan) Idle(name mesh.ClusterName) (idle bool) {
+	p.with(name, func(m *member) { idle = !m.want.Stream })
+	return idle
+}
+
+// Mutual reports whether a member must want a stream from this cluster, whatever it imports.
+func (p *Plan) Mutual(name mesh.ClusterName) (mutual bool) {
+	p.with(name, func(m *member) {
+		mutual = !p.sparse() || m.old || slices.ContainsFunc(p.walks, func(walk []mesh.ClusterName) bool { return walk[0] == name })
+	})
+	return mutual
+}
+
+// Hold asks for streams to these members for the next minute.
+func (p *Plan) Hold(names ...mesh.ClusterName) {
+	p.hold(func(until time.Time) {
+		for _, name := range names {
+			if m := p.members[name]; m != nil {
+				m.heldUntil = until
+			}
+		}
+	})
+}
+
+// HoldAll asks for streams to all members, for as long as it takes to open them and a minute more.
+func (p *Plan) HoldAll() {
+	p.hold(func(until time.Time) { p.allHeld = until.Add(p.perMember(time.Second / dialsPerSecond)) })
+}
+
+func (p *Plan) hold(set func(until time.Time)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refresh()
+	if p.sparse() {
+		set(time.Now().Add(holdFor))
+		p.decide()
+		poke(p.dirty)
+	}
+}
+
+// Holding records the catalogue that is held of a member; nil if there is none.
+func (p *Plan) Holding(name mesh.ClusterName, c *mesh.Catalogue) {
+	p.with(name, func(m *member) {
+		if m.catalogue = c; c == nil {
+			m.notice = notice{}
+			p.fetchSoon(m)
+		}
+		p.confirm(m)
+		poke(p.dirty)
+	})
+}
+
+// Release records whether a member runs 0.3.0.
+func (p *Plan) Release(name mesh.ClusterName, old bool) {
+	p.with(name, func(m *member) {
+		if m.old != old {
+			m.old = old
+			p.decide()
+		}
+	})
+}
+
+// TrustChanged must be called after each change of the federation document.
+func (p *Plan) TrustChanged() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refresh()
+	poke(p.dirty)
+}
+
+// Run follows the use of services, paces fetches and batches notices, until ctx ends.
+func (p *Plan) Run(ctx context.Context) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	work.Go(func() { p.giveTurns(ctx) })
+	work.Go(func() { p.batchNotices(ctx) })
+	var uses <-chan struct{}
+	if p.options.WatchUses != nil {
+		uses = p.options.WatchUses(ctx)
+	}
+	for all := true; ; {
+		var released <-chan time.Time
+		if next := p.judge(all); !next.IsZero() {
+			released = time.After(time.Until(next))
+		}
+		if !backoff.Sleep(ctx, usesEvery) {
+			return
+		}
+		all = false
+		select {
+		case <-uses:
+			all = true
+		case <-p.dirty:
+		case <-released:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// judge finds out which members export a service that is in use: all of them, or those with a new catalogue. It returns
+// when the next hold ends, or zero.
+func (p *Plan) judge(all bool) (next time.Time) {
+	p.mu.Lock()
+	p.refresh()
+	trust, due := p.trust, map[*member]*mesh.Catalogue{}
+	for _, m := range p.members {
+		switch {
+		case !p.sparse():
+			m.judged, m.used = nil, true // no stream closes before its use is known, when the federation grows
+		case all || m.judged != m.catalogue || m.catalogue == nil && m.used:
+			due[m] = m.catalogue
+		}
+	}
+	p.mu.Unlock()
+	used := map[*member]bool{}
+	if len(due) > 0 {
+		uses := peering.Uses(func(_, _, _ string) bool { return true })
+		if p.options.Uses != nil {
+			uses = p.options.Uses()
+		}
+		for m, c := range due {
+			used[m] = isUsed(c, trust.Self, uses)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for m, c := range due {
+		if c == nil && m.used && m.judged != nil {
+			p.fetchNow(m) // traffic needs the catalogue that was withdrawn
+		}
+		m.judged, m.used = c, used[m]
+	}
+	p.decide()
+	return p.nextRelease()
+}
+
+// nextRelease needs mu.
+func (p *Plan) nextRelease() (next time.Time) {
+	now := time.Now()
+	consider := func(until time.Time) {
+		if until.After(now) && (next.IsZero() || until.Before(next)) {
+			next = until
+		}
+	}
+	consider(p.allHeld)
+	for _, m := range p.members {
+		consider(m.heldUntil)
+	}
+	return next
+}
+
+func isUsed(c *mesh.Catalogue, self mesh.ClusterName, uses peering.Uses) bool {
+	if c == nil {
+		return false
+	}
+	for name, service := range c.Services {
+		if mesh.Admits(service.To, self) && uses(string(c.Cluster), name.Namespace, name.Name) {
+			return true
+		}
+	}
+	return false
+}
+
+func poke(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
