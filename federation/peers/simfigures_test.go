@@ -22,9 +22,6 @@ var (
 	simResults = flag.String("results", "", "add the figures of -members to this JSON file, and plot it as an SVG file of the same name")
 )
 
-// simWindow is the time over which bytes are counted. It is a multiple of the periods of heartbeats, probes and summaries.
-const simWindow = time.Minute
-
 // TestSimulatedFigures measures a federation. It is a test because only tests have fake time. Without -members it checks that a
 // small federation gets through every step.
 func TestSimulatedFigures(t *testing.T) {
@@ -43,8 +40,8 @@ func TestSimulatedFigures(t *testing.T) {
 		hub := s.members[1]
 		hub.export(services)
 		s.converge("a large export")
-		time.Sleep(simWindow)
-		bytes := s.changeBytes(hub, s.idle())
+		time.Sleep(fedbench.Window)
+		bytes, _ := s.changeBytes(hub, s.idle())
 		r.LargeChangeBytes = bytes.total()
 		t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %v", services, len(s.members), bytes)
 	})
@@ -88,21 +85,25 @@ func simHeap() float64 {
 }
 
 func (s *simulation) measure(r *fedbench.Result) {
-	time.Sleep(simWindow) // the traffic of the start subsides
+	time.Sleep(fedbench.Window) // the traffic of the start subsides
 	idle, busiest := s.idle(), s.members[fedbench.Busiest]
 	r.IdleBytesPerSecond = idle[busiest].total()
 	s.t.Logf("figure: idle bytes/s into a member with %d exporters and %d importers: %v",
 		len(busiest.exporters), len(s.importers(busiest)), idle[busiest])
 	s.t.Logf("figure: idle bytes/s into the authority: %v; into another hub: %v", idle[s.members[0]], idle[s.members[1]])
 
-	bytes := s.changeBytes(s.members[1], idle)
-	r.ChangeBytes = bytes.total()
+	for _, rate := range idle {
+		r.Total.IdlePerSecond += rate.total()
+	}
+
+	bytes, total := s.changeBytes(s.members[1], idle)
+	r.ChangeBytes, r.Total.Change = bytes.total(), total
 	s.t.Logf("figure: bytes per importer for one endpoint change among %d services: %v", fedbench.Services(1), bytes)
 	r.ChangeSeconds = s.changeTime().Seconds()
 	s.t.Logf("figure: an endpoint change reaches the importers, p99: %.2f s", r.ChangeSeconds)
 
 	var took time.Duration
-	bytes = s.cost(s.running()[fedbench.Hubs:], idle, func() {
+	bytes, r.Total.Join = s.cost(s.running()[fedbench.Hubs:], idle, func() {
 		s.join(1, 0)
 		took = s.converge("a join")
 	})
@@ -125,10 +126,10 @@ func (s *simulation) received(f func()) (rates map[*simMember]simTraffic, second
 		before[m] = m.traffic()
 	}
 	f()
-	time.Sleep(simWindow - time.Since(began)%simWindow)
+	time.Sleep(fedbench.Window - time.Since(began)%fedbench.Window)
 	rates, seconds = map[*simMember]simTraffic{}, time.Since(began).Seconds()
-	for m, t := range before {
-		rates[m] = simTraffic{}.plus(1/seconds, m.traffic().plus(-1, t))
+	for _, m := range s.running() {
+		rates[m] = simTraffic{}.plus(1/seconds, m.traffic().plus(-1, before[m]))
 	}
 	return rates, seconds
 }
@@ -138,25 +139,32 @@ func (s *simulation) idle() map[*simMember]simTraffic {
 	return rates
 }
 
-// cost returns the mean of what members receive because of f, beyond their idle traffic.
-func (s *simulation) cost(members []*simMember, idle map[*simMember]simTraffic, f func()) (mean simTraffic) {
+// cost returns what is received because of f, beyond the idle traffic: the mean of some members, and the sum of all.
+func (s *simulation) cost(members []*simMember, idle map[*simMember]simTraffic, f func()) (mean simTraffic, sum float64) {
 	rates, seconds := s.received(f)
 	for _, m := range members {
 		mean = mean.plus(seconds/float64(len(members)), rates[m].plus(-1, idle[m]))
 	}
-	return mean
+	for m, rate := range rates {
+		sum += seconds * (rate.total() - idle[m].total())
+	}
+	return mean, sum
 }
 
-// changeBytes returns the cost of one endpoint change per importer. Ten changes make it stand out from the idle traffic.
-func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTraffic) simTraffic {
-	const changes = 10
+// changeBytes returns the cost of one endpoint change. It makes many, so that they stand out from the idle traffic.
+func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTraffic) (perImporter simTraffic, sum float64) {
 	importers := s.importers(exporter)
-	return simTraffic{}.plus(1.0/changes, s.cost(importers, idle, func() {
+	changes := 10
+	if len(importers) > 10 && len(importers) < 50 { // affordable, and the sizes that real control planes confirm
+		changes = 40
+	}
+	perImporter, sum = s.cost(importers, idle, func() {
 		for range changes {
 			s.propagate(exporter, importers)
 			time.Sleep(time.Second)
 		}
-	}))
+	})
+	return simTraffic{}.plus(1/float64(changes), perImporter), sum / float64(changes)
 }
 
 // changeTime changes an endpoint in each of the first 20 members, and returns the p99 over all their importers.

@@ -28,6 +28,16 @@ type Result struct {
 	ChangeSeconds   float64 `json:"changeSeconds"`
 	EvictionSeconds float64 `json:"evictionSeconds"`
 	RotationSeconds float64 `json:"rotationSeconds"`
+	Total           Total   `json:"total"`
+}
+
+// Total is the bytes that all members receive together. Real control planes are compared by it, because a gateway cannot
+// tell who has dialled it.
+type Total struct {
+	IdlePerSecond float64 `json:"idlePerSecond"`
+	// Change and Join exclude the idle traffic. Join includes what the new member receives until the end of the Window.
+	Change float64 `json:"change"`
+	Join   float64 `json:"join"`
 }
 
 // Load reads the results in a file. A missing file has none.

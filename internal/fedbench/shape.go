@@ -5,6 +5,7 @@ package fedbench
 import (
 	"fmt"
 	"math/rand/v2"
+	"time"
 )
 
 const (
@@ -14,6 +15,8 @@ const (
 	Busiest = Hubs
 	// Namespace contains all services.
 	Namespace = "shop"
+	// Window is the time over which bytes are counted. It is a multiple of the periods of heartbeats, probes and summaries.
+	Window = time.Minute
 )
 
 // Name returns the cluster name of a member.

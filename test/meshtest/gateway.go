@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -15,22 +16,25 @@ import (
 // message, and passes the bytes on, still encrypted, to the control plane's federation socket. Any other name is closed.
 type gateway struct {
 	forwarder *forwarder
+	bytes     atomic.Int64 // of its connections, in both directions
 }
 
 func startGateway(t testing.TB, socket string, names ...string) *gateway {
 	t.Helper()
-	f := startForwarder(t, func(client net.Conn) (net.Conn, []byte, error) {
+	g := &gateway{}
+	g.forwarder = startForwarder(t, func(client net.Conn) (net.Conn, []byte, error) {
 		name, read, err := serverName(client)
 		if err != nil {
 			return nil, nil, err
 		}
 		if !slices.Contains(names, name) {
+			g.bytes.Add(int64(len(read)))
 			return nil, nil, errors.New("no such server name here")
 		}
 		server, err := net.Dial("unix", socket)
-		return server, read, err
+		return countedConn{server, &g.bytes}, read, err
 	})
-	return &gateway{forwarder: f}
+	return g
 }
 
 func (g *gateway) address() string { return g.forwarder.listener.Addr().String() }
