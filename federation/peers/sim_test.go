@@ -28,7 +28,10 @@ import (
 	"isthmus.dev/isthmus/trust/store"
 )
 
-var simLog = flag.String("simlog", "", "print the log of this simulated member, for example c0007")
+var (
+	simLog    = flag.String("simlog", "", "print the log of this simulated member, for example c0007")
+	simSample = flag.Int("sample", 0, "the number of simulated members that hold every catalogue; by default all of up to 100, else 15")
+)
 
 const (
 	simDelay = 100 * time.Millisecond // one way
@@ -42,13 +45,30 @@ type simulation struct {
 	network *simnet.Network
 	dir     string
 	members []*simMember
+	light   map[string]bool // by name; constant
+}
+
+// simLight returns the members that are not in the sample. They run the same code, but do not import from each other or fetch
+// each other's catalogues, because one process cannot hold a million of those. Everything between a member of the sample and
+// any other member is simulated. The hubs, and clusters that join, are in the sample.
+func simLight(size int) map[string]bool {
+	sample, light := size, map[string]bool{}
+	if *simSample > 0 {
+		sample = max(*simSample, fedbench.Busiest+1)
+	} else if size > 100 {
+		sample = 15
+	}
+	for i := sample; i < size; i++ {
+		light[fedbench.Name(i)] = true
+	}
+	return light
 }
 
 // simulate runs f with a federation of that size that has converged.
 func simulate(t *testing.T, size int, f func(*simulation)) {
 	dir := simDir(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := &simulation{t: t, network: simnet.New(), dir: dir}
+		s := &simulation{t: t, network: simnet.New(), dir: dir, light: simLight(size)}
 		s.network.SetDelay(simDelay)
 		defer s.stop()
 		s.seed(size)
@@ -89,6 +109,9 @@ func (s *simulation) add(size int) *simMember {
 		sim: s, index: i, name: mesh.ClusterName(fedbench.Name(i)), dir: filepath.Join(s.dir, fedbench.Name(i)),
 		gateway:   netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 8), byte(i), 1}), 15443),
 		exporters: fedbench.Exporters(i, size),
+	}
+	if m.light = s.light[string(m.name)]; m.light {
+		m.exporters = slices.DeleteFunc(m.exporters, func(exporter int) bool { return s.light[fedbench.Name(exporter)] })
 	}
 	s.check(os.Mkdir(m.dir, 0o700))
 	m.export(fedbench.Services(i))
@@ -141,6 +164,11 @@ func (s *simulation) authority() *membership.Membership { return s.members[0].co
 
 func (s *simulation) running() []*simMember {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *simMember) bool { return m.halt == nil })
+}
+
+// sampled returns the members that hold every catalogue.
+func sampled(members []*simMember) []*simMember {
+	return slices.DeleteFunc(slices.Clone(members), func(m *simMember) bool { return m.light })
 }
 
 func (s *simulation) stop() {
@@ -211,7 +239,7 @@ func (s *simulation) behind(m *simMember) string {
 	}
 	running := map[mesh.ClusterName]bool{}
 	for _, other := range s.members {
-		if other == m || other.halt == nil {
+		if other == m || other.halt == nil || m.light && other.light {
 			continue
 		}
 		running[other.name] = true

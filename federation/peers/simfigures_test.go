@@ -32,8 +32,11 @@ func TestSimulatedFigures(t *testing.T) {
 	if size <= fedbench.Busiest+1 || size > 1000 {
 		t.Fatalf("-members is %d, expected %d to 1000", size, fedbench.Busiest+2)
 	}
-	r := fedbench.Result{Members: size, Sampled: size}
+	r := fedbench.Result{Members: size, Sampled: size - len(simLight(size-1))}
 	t.Logf("figure: %d simulated members, %v one way; bytes are received TCP payload, TLS included; times are fake time", size, simDelay)
+	if r.Sampled < size {
+		t.Logf("figure: bytes are those of a sample of %d members; the others do not import or fetch catalogues from each other", r.Sampled)
+	}
 	r.DocumentHeapBytes = simDocumentHeap(t, size, documents)
 	t.Logf("figure: heap of a member after %d documents: %.1f MB", documents, r.DocumentHeapBytes/1e6)
 	simulate(t, min(size, 10), func(s *simulation) {
@@ -103,7 +106,7 @@ func (s *simulation) measure(r *fedbench.Result) {
 	s.t.Logf("figure: an endpoint change reaches the importers, p99: %.2f s", r.ChangeSeconds)
 
 	var took time.Duration
-	bytes, r.Total.Join = s.cost(s.running()[fedbench.Hubs:], idle, func() {
+	bytes, r.Total.Join = s.cost(sampled(s.members[fedbench.Hubs:]), idle, func() {
 		s.join(1, 0)
 		took = s.converge("a join")
 	})
@@ -158,7 +161,7 @@ func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTra
 	if len(importers) > 10 && len(importers) < 50 { // affordable, and the sizes that real control planes confirm
 		changes = 40
 	}
-	perImporter, sum = s.cost(importers, idle, func() {
+	perImporter, sum = s.cost(sampled(importers), idle, func() {
 		for range changes {
 			s.propagate(exporter, importers)
 			time.Sleep(time.Second)
@@ -167,10 +170,10 @@ func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTra
 	return simTraffic{}.plus(1/float64(changes), perImporter), sum / float64(changes)
 }
 
-// changeTime changes an endpoint in each of the first 20 members, and returns the p99 over all their importers.
+// changeTime changes an endpoint in each of the first 15 members, and returns the p99 over all their importers.
 func (s *simulation) changeTime() time.Duration {
 	var took []time.Duration
-	for _, exporter := range s.members[:min(20, len(s.members))] {
+	for _, exporter := range sampled(s.members[:min(15, len(s.members))]) {
 		took = append(took, s.propagate(exporter, s.importers(exporter))...)
 	}
 	return simP99(took)

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/fedbench"
+	"isthmus.dev/isthmus/internal/peering"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -32,6 +33,7 @@ type simMember struct {
 	gateway   netip.AddrPort
 	dir       string
 	exporters []int // whose services it calls
+	light     bool  // see simLight
 
 	// core and halt are nil while the member is not running. They and generation are owned by the test's goroutine.
 	core       *Core
@@ -94,6 +96,7 @@ func (m *simMember) open() {
 	m.sim.check(err)
 	m.core, err = New(Config{
 		Dir: m.dir, State: state, Listen: m.listen, dial: m.dial, View: m.currentView, Watch: m.changed.Watch, Send: m.apply, Log: log,
+		Streams:  m.peering(),
 		Accepted: func(mesh.ClusterName) []rule.Acceptance { return nil },
 		Admit:    func(mesh.ClusterName, *mesh.ExportedService) *rule.Producer { return &rule.Producer{} },
 		Progress: func() Progress { return m.progress(state.Membership()) }, Progressed: m.changed.Watch,
@@ -103,6 +106,19 @@ func (m *simMember) open() {
 		},
 	})
 	m.sim.check(err)
+}
+
+// peering makes the first service of each exporter used, as a sidecar does that calls it.
+func (m *simMember) peering() peering.Options {
+	used := map[string]bool{}
+	for _, exporter := range m.exporters {
+		used[fedbench.Service(exporter, 0)] = true
+	}
+	options := peering.Options{Uses: func() peering.Uses { return func(_, _, name string) bool { return used[name] } }}
+	if m.light {
+		options.Fetch = func(member string) bool { return !m.sim.light[member] }
+	}
+	return options
 }
 
 func (m *simMember) start() {
