@@ -96,7 +96,7 @@ func (m *simMember) open() {
 	m.sim.check(err)
 	m.core, err = New(Config{
 		Dir: m.dir, State: state, Listen: m.listen, dial: m.dial, View: m.currentView, Watch: m.changed.Watch, Send: m.apply, Log: log,
-		Streams:  m.peering(),
+		Peering:  m.peering(),
 		Accepted: func(mesh.ClusterName) []rule.Acceptance { return nil },
 		Admit:    func(mesh.ClusterName, *mesh.ExportedService) *rule.Producer { return &rule.Producer{} },
 		Progress: func() Progress { return m.progress(state.Membership()) }, Progressed: m.changed.Watch,
