@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -43,6 +44,18 @@ func (a alive) NotifyAlive(n *memberlist.Node) (err error) {
 	}
 	if len(n.Meta) > maxMeta {
 		return fmt.Errorf("cluster %q has %d bytes of metadata (limit %d)", c, len(n.Meta), maxMeta)
+	}
+	return nil
+}
+
+// onlySelf keeps the library from learning of other members, so that it neither probes nor informs any.
+type onlySelf mesh.ClusterName
+
+var errPassive = errors.New("a large federation does not use the library's list of members")
+
+func (self onlySelf) NotifyAlive(n *memberlist.Node) error {
+	if n.Name != string(self) {
+		return errPassive
 	}
 	return nil
 }

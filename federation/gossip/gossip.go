@@ -4,7 +4,7 @@
 // It is a hint and nothing more. Messages of the gossip protocol carry no proof of who they speak of, so any member can
 // forge a death or a leave of another; therefore nothing is withdrawn on its word: membership is the federation
 // document's, catalogues are their signers', failover is the data plane's. What gossip is good for: to show states and
-// round trips, to dial a member that is back at once, and to learn early of a newer document.
+// round trips, and to dial a member that is back at once. In a large federation it shows only states; see ages.go.
 //
 // Addresses in the protocol are made from names: the transport routes by name alone, through the gateways of the
 // document, so a member whose gateways move keeps its address and none can claim another's.
@@ -57,6 +57,9 @@ type Liveness interface {
 
 // sight is what is known of one member.
 type sight struct {
+	id memberID
+	// news is the latest time at which the member is known to have been alive, from ages.
+	news time.Time
 	// since is when the member was first looked for.
 	since time.Time
 	// gossip is what the protocol says.

@@ -76,8 +76,15 @@ type List struct {
 	leaving   bool
 	gateways  []netip.AddrPort // this cluster's, since moved
 	moved     time.Time
+	// large is set while verdicts come from ages instead of the library.
+	large   bool
+	listing listing
+	byID    map[memberID]*sight
+	links   map[mesh.ClusterName]int // how many work
+	skips   map[mesh.ClusterName]skip
 
-	changed bell.Bell // rung after every change of a member
+	changed  bell.Bell // rung after every change of a member
+	returned bell.Bell // rung when ages show a member alive that was not
 }
 
 var _ Liveness = (*List)(nil)
@@ -92,7 +99,8 @@ func New(c Config) (*List, error) {
 	}
 	return &List{
 		config: c, again: make(chan struct{}, 1), sights: map[mesh.ClusterName]*sight{}, seen: map[mesh.ClusterName]time.Time{},
-		trips: map[mesh.ClusterName]time.Duration{},
+		trips: map[mesh.ClusterName]time.Duration{}, byID: map[memberID]*sight{}, links: map[mesh.ClusterName]int{},
+		skips: map[mesh.ClusterName]skip{},
 	}, nil
 }
 
@@ -101,7 +109,7 @@ func New(c Config) (*List, error) {
 func (l *List) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if t := l.config.Trust(); t != nil {
-			if err := l.run(ctx, t.Self); err != nil {
+			if err := l.run(ctx, t.Self, isLarge(t)); err != nil {
 				return err
 			}
 			continue
@@ -114,11 +122,13 @@ func (l *List) Run(ctx context.Context) error {
 	return nil
 }
 
-// run is one membership: from the first trust section to the last.
-func (l *List) run(ctx context.Context, self mesh.ClusterName) error {
+// run is one membership: from the first trust section to the last, or until the federation is no longer large or small.
+func (l *List) run(ctx context.Context, self mesh.ClusterName, large bool) error {
 	l.refresh() // before anything can come in
+	l.setLarge(large, time.Now())
 	t := newTransport(self, &l.config)
-	list, err := memberlist.Create(l.library(self, t))
+	t.ages = func(peer mesh.ClusterName, c net.Conn) { l.newLink(peer, c).run(t.ctx, t) }
+	list, err := memberlist.Create(l.library(self, t, large))
 	if err != nil {
 		t.Shutdown()
 		return fmt.Errorf("start gossip: %w", err)
@@ -137,6 +147,12 @@ func (l *List) run(ctx context.Context, self mesh.ClusterName) error {
 	start, next := time.Now(), 0
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	if large {
+		timer.Stop()
+		linking, stop := context.WithCancel(ctx)
+		defer stop()
+		joining.Go(func() { l.keepLinks(linking, t) })
+	}
 	busy := make(chan struct{}, 1) // one round of joins at a time
 	for {
 		select {
@@ -144,11 +160,13 @@ func (l *List) run(ctx context.Context, self mesh.ClusterName) error {
 			l.goodbye(list)
 			return nil
 		case <-l.again:
-			if t := l.config.Trust(); t == nil || t.Self != self {
+			if t := l.config.Trust(); t == nil || t.Self != self || isLarge(t) != large {
 				return nil // Run waits, or begins anew under the other name
 			}
 			l.refresh()
-			announce(list)
+			if !large {
+				announce(list)
+			}
 		case <-timer.C:
 			l.refresh()
 			whom := l.choose(next < len(joinAt))
@@ -171,7 +189,7 @@ func (l *List) run(ctx context.Context, self mesh.ClusterName) error {
 }
 
 // library is the configuration of the gossip protocol.
-func (l *List) library(self mesh.ClusterName, t *transport) *memberlist.Config {
+func (l *List) library(self mesh.ClusterName, t *transport, large bool) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name, c.Transport, c.RequireNodeNames = string(self), t, true
 	c.ProbeInterval, c.ProbeTimeout = orDefault(l.config.ProbeInterval, 2*time.Second), orDefault(l.config.ProbeTimeout, time.Second)
@@ -180,6 +198,10 @@ func (l *List) library(self mesh.ClusterName, t *transport) *memberlist.Config {
 	c.EnableCompression = false // under TLS
 	c.Delegate, c.Events, c.Alive, c.Ping = delegate{l, self}, events{l}, alive{l}, ping{l}
 	c.Merge = merge{l}
+	if large {
+		c.Alive, c.Events = onlySelf(self), nil
+		c.ProbeInterval, c.PushPullInterval, c.GossipInterval = 0, 0, 0
+	}
 	c.Logger = log.New(&logWriter{l.config.Log}, "", 0)
 	return c
 }
@@ -226,30 +248,43 @@ func (l *List) refresh() {
 	t := l.config.Trust()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	members := map[mesh.ClusterName]bool{}
-	if t != nil {
-		for _, m := range t.Members {
-			if m.Name != t.Self {
-				members[m.Name] = true
-			}
-		}
+	if t == nil {
+		t = &mesh.Trust{}
 	}
-	for c := range l.sights {
+	next := listing{self: idOf(t.Self), ids: make([]memberID, len(t.Members)), sights: make([]*sight, len(t.Members))}
+	members := make(map[mesh.ClusterName]bool, len(t.Members))
+	for i := range t.Members {
+		c := t.Members[i].Name
+		if next.ids[i] = next.self; c == t.Self {
+			continue
+		}
+		s := l.sights[c]
+		if s == nil {
+			s = l.addSight(c)
+		}
+		next.ids[i], next.sights[i], members[c] = s.id, s, true
+	}
+	for c, s := range l.sights {
 		if !members[c] {
 			delete(l.sights, c)
+			delete(l.byID, s.id)
 			delete(l.seen, c)
 			delete(l.trips, c)
+			delete(l.skips, c)
 			if l.transport != nil {
 				l.transport.forget(c)
 			}
 		}
 	}
-	for c := range members {
-		if l.sights[c] == nil {
-			l.sights[c] = &sight{since: time.Now()}
-		}
-	}
+	l.listing = next
 	l.changed.Ring()
+}
+
+// addSight begins to look for a member. It needs mu.
+func (l *List) addSight(c mesh.ClusterName) *sight {
+	s := &sight{id: idOf(c), since: time.Now()}
+	l.sights[c], l.byID[s.id] = s, s
+	return s
 }
 
 // TrustChanged tells that the members, or what this cluster says of itself, may be others.
@@ -283,14 +318,18 @@ func (l *List) Members() []Peer {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var out []Peer
-	for _, m := range t.Members {
+	out := slices.Grow([]Peer(nil), max(len(t.Members)-1, 0))
+	for i := range t.Members {
+		m := &t.Members[i]
 		if m.Name == t.Self {
 			continue
 		}
 		p := Peer{Name: m.Name, State: Suspect}
 		if s := l.sights[m.Name]; s != nil {
 			p.State, p.Said = decide(*s, now), s.said
+			if l.large && s.gossip == unknown && p.State == Dead {
+				p.State = Suspect // news takes longer here, and judgeAges ends the wait
+			}
 			if p.State == Ready { // of who is in doubt, gossip says that it is up until that is settled
 				l.seen[m.Name] = now
 			}
@@ -329,8 +368,7 @@ func (l *List) note(c mesh.ClusterName, change func(*sight)) {
 		if _, ok := t.Member(c); !ok {
 			return
 		}
-		s = &sight{since: time.Now()}
-		l.sights[c] = s
+		s = l.addSight(c)
 	}
 	before := *s
 	change(s)

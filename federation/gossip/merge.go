@@ -35,7 +35,7 @@ func (m merge) NotifyMerge(nodes []*memberlist.Node) error {
 		c := mesh.ClusterName(n.Name)
 		m.list.mu.Lock()
 		s := m.list.sights[c]
-		unreachable := s != nil && s.stream != up
+		unreachable := s != nil && (s.stream == down || s.stream == unknown && s.gossip != up && !m.list.large)
 		m.list.mu.Unlock()
 		if !unreachable || read[c] {
 			continue

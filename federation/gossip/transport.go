@@ -21,6 +21,7 @@ import (
 const (
 	kindPackets = 1 // frames: length (2 bytes, big endian), packet
 	kindStream  = 2 // one stream of the protocol
+	kindAges    = 3 // frames of ages in both directions; 0.3.0 closes the connection
 )
 
 // Bounds of what one peer may use, and of what is kept for one.
@@ -52,6 +53,8 @@ type transport struct {
 	config *Config
 	// screen is screenPacket; tests put a broken one here.
 	screen func([]byte) (int, error)
+	// ages serves a connection of kindAges until it ends. Nil: such connections are closed.
+	ages func(mesh.ClusterName, net.Conn)
 	// told is how often frames that were not taken are told of.
 	told rate.Sometimes
 
@@ -254,7 +257,7 @@ func (t *transport) serve(peer mesh.ClusterName, c net.Conn) (handed bool) {
 	defer foreign.Guard(t.config.Log, "gossip connection", string(peer), nil)
 	kind := t.kind(peer, c)
 	key := takenKey{peer, kind}
-	if kind != kindPackets && kind != kindStream || !t.take(key, +1) {
+	if kind != kindPackets && kind != kindStream && (kind != kindAges || t.ages == nil) || !t.take(key, +1) {
 		return false
 	}
 	free := sync.OnceFunc(func() { t.take(key, -1) })
@@ -264,6 +267,8 @@ func (t *transport) serve(peer mesh.ClusterName, c net.Conn) (handed bool) {
 			return true
 		case <-t.ctx.Done():
 		}
+	} else if kind == kindAges {
+		t.ages(peer, c)
 	} else {
 		t.read(peer, c)
 	}
