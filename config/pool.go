@@ -48,7 +48,7 @@ var poolFields = []field{
 	{path: "connectionPool.http.maxConcurrentStreams", standard: "2^31-1", ours: "500", producer: allow, note: "Per connection, and at most 500; further requests open another connection. When the rule is exported, other clusters use at least 8.", test: "config TestPoolOfOne"},
 	{path: "connectionPool.http.maxRetries", standard: "2^32-1", producer: allow,
 		note: "Concurrent retries, including those of failed connections. The built-in [retry budget](virtualservice.md) also applies. When the rule is exported, other clusters use at least 8.", test: "config TestPolicyValues"},
-	{path: "connectionPool.http.idleTimeout", standard: "1h", producer: allow, note: "Also applies from the server's sidecar to its application, where the default for HTTP/1.1 is 1 s. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
+	{path: "connectionPool.http.idleTimeout", standard: "1h", ours: "30s; 1h without mesh mTLS", producer: allow, note: "`0s` disables it between sidecars. Other values also apply from the server's sidecar to its application, where the default for HTTP/1.1 is 1 s. When the rule is exported, other clusters use at least 1 s.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.http2KeepAlive.interval", standard: "none", ours: "1s", producer: leave, note: "Clamped to 1–45 s, because gateways close silent connections. It is raised if the first PING would time out before `connectTimeout`.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.http2KeepAlive.timeout", standard: "none", ours: "8s", producer: leave, note: "The default is 0.8 s with the Fast profile. A value below 0.8 s is raised to 0.8 s.", test: "config TestPolicyValues"},
 	{path: "connectionPool.http.h2UpgradePolicy", values: []string{"DEFAULT", "DO_NOT_UPGRADE", "UPGRADE"}, standard: "DEFAULT", producer: allow, note: "Affects only external services, where UPGRADE selects HTTP/2. Sidecars always use HTTP/2 with each other, and HTTP/1.1 to an application's HTTP port.",
@@ -103,7 +103,7 @@ func (m *maker) poolUnder(profile resilience.Profile, p limits, at []any) *rule.
 	}
 	options, http2 := profile.HTTP2(connect)
 	idle := m.duration(http.GetIdleTimeout(), steps("http", "idleTimeout")...)
-	if idle > 0 {
+	if http.GetIdleTimeout() != nil { // 0s disables it
 		options.CommonHttpProtocolOptions.IdleTimeout = durationpb.New(idle)
 	}
 	if n := m.count(http.GetMaxRequestsPerConnection(), steps("http", "maxRequestsPerConnection")); n.Value != resilience.Unlimited {

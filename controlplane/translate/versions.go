@@ -75,9 +75,9 @@ func applicationVersions(p mesh.Port, pool *rule.Part, gateway bool) httpVersion
 func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragment, tls rule.Fragment) {
 	switch preserve := h.Self.Protocols.PreserveHeaderCase; {
 	case bare && p.Protocol == mesh.GRPC:
-		return h.applicationPool(pool, applicationVersions(p, pool, gateway), nil), offerHTTP2
+		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerHTTP2
 	case bare:
-		return h.applicationPool(pool, applicationVersions(p, pool, gateway), nil), offerAnyHTTP
+		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerAnyHTTP
 	case p.Detect && preserve && !gateway:
 		return withVersions(pool, asClient, h.Self.Protocols, nil), offerAnyHTTP
 	case p.Detect && pool == defaultPool && !preserve:
@@ -92,11 +92,20 @@ func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragm
 
 var negotiatedPool = withVersions(defaultPool, negotiated, rule.Protocols{}, nil)
 
-// applicationPool returns the connection pool for endpoints without a sidecar. It has no HTTP/2 keepalive, which only
-// sidecars are sure to answer in time.
+// forApplications adjusts a pool that has endpoints without a sidecar. It removes the HTTP/2 keepalive, which only sidecars
+// are sure to answer in time.
+func forApplications(_ *httpv3.HttpProtocolOptions, http1 *corev3.Http1ProtocolOptions, http2 *corev3.Http2ProtocolOptions) {
+	http1.EnableTrailers, http2.ConnectionKeepalive = false, nil
+}
+
+// applicationPool returns the connection pool of a host that is called without mesh mTLS. Its idle connections send no PINGs
+// and pass no east-west gateway, so they get Envoy's idle timeout unless a rule sets one.
 func (h *Host) applicationPool(pool *rule.Part, v httpVersions, t *rule.ClientTLS) rule.Fragment {
 	return withVersions(pool, v, h.Self.Protocols, func(options *httpv3.HttpProtocolOptions, http1 *corev3.Http1ProtocolOptions, http2 *corev3.Http2ProtocolOptions) {
-		http1.EnableTrailers, http2.ConnectionKeepalive = false, nil
+		forApplications(options, http1, http2)
+		if pool.Idle == 0 {
+			options.CommonHttpProtocolOptions.IdleTimeout = nil
+		}
 		if h.Dynamic() && t.Encrypts() {
 			options.UpstreamHttpProtocolOptions = &corev3.UpstreamHttpProtocolOptions{AutoSni: t.SNI == "", AutoSanValidation: !t.Unverified && len(h.certified(t)) == 0}
 		}

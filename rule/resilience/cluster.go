@@ -45,6 +45,10 @@ const (
 	// ConnectionLife is the age at which a sidecar stops sending new requests on an HTTP connection; those in flight complete.
 	// East-west gateways of release 24c33dad reset connections after an hour.
 	ConnectionLife = 45 * time.Minute
+	// connectionIdle is how long a client keeps a connection without requests. Envoy cannot limit its PINGs to connections on
+	// which a request waits, so closing is the only way to stop them. By then they have cost about as much as a new handshake.
+	// It is well below SpeakingTimeout and the server's hour: a request can be lost only if the other end closes first.
+	connectionIdle = 30 * time.Second
 	// Unlimited is what Envoy takes for no limit; its own defaults (1024, and 3 concurrent retries) fail a fail-over.
 	Unlimited = math.MaxUint32
 	// lastResort is the panic threshold, in percent, where no rule sets one. Envoy looks at it only when all priorities
@@ -89,8 +93,11 @@ const HTTPOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
 func HTTP2(connect time.Duration) (*httpv3.HttpProtocolOptions, *corev3.Http2ProtocolOptions) {
 	http2 := flowcontrol.Mesh()
 	http2.MaxConcurrentStreams, http2.ConnectionKeepalive = u32(flowcontrol.MeshStreams), Keepalive(connect)
+	// Envoy may count the handshake as idle time, which must not shorten the connect timeout.
+	idle := max(connectionIdle, connect+keepaliveMargin)
+	common := &corev3.HttpProtocolOptions{MaxConnectionDuration: duration(ConnectionLife), IdleTimeout: duration(idle)}
 	return &httpv3.HttpProtocolOptions{
-		CommonHttpProtocolOptions: answers(&corev3.HttpProtocolOptions{MaxConnectionDuration: duration(ConnectionLife)}, PassedHeaderFields, PassedHeaderKB),
+		CommonHttpProtocolOptions: answers(common, PassedHeaderFields, PassedHeaderKB),
 		UpstreamProtocolOptions: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_{
 			ExplicitHttpConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig{
 				ProtocolConfig: &httpv3.HttpProtocolOptions_ExplicitHttpConfig_Http2ProtocolOptions{Http2ProtocolOptions: http2},
