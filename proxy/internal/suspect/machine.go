@@ -319,19 +319,22 @@ func (m *machine) probed(r result) {
 	}
 }
 
-// busy reports whether the next scan should come soon.
-func (m *machine) busy() bool {
+// need reports how soon the next scan should come.
+func (m *machine) need() need {
 	for _, w := range m.waits {
 		if !w.settled {
-			return true
+			return judging
 		}
 	}
 	for _, known := range m.watched {
 		if known.verdict != cleared {
-			return true
+			return judging
 		}
 	}
-	return m.inUse
+	if m.inUse {
+		return watching
+	}
+	return resting
 }
 
 // marks returns the verdicts if they have changed since the last call.

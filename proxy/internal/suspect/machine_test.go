@@ -172,11 +172,11 @@ func TestIdleConnectionsAreScannedRarely(t *testing.T) {
 	r := newRun(pod)
 	r.reply()
 	r.socket.sent += 39
-	if r.pass(scanInterval).busy() {
+	if r.pass(scanInterval).need() != resting {
 		t.Error("busy after one PING")
 	}
 	r.socket.sent += 500
-	if !r.pass(scanInterval).busy() {
+	if r.pass(scanInterval).need() != watching {
 		t.Error("idle after a request")
 	}
 }

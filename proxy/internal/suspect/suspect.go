@@ -21,16 +21,6 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// The kernel walks its whole connection table for each scan, so the interval depends on the need and on the cost.
-const (
-	scanInterval     = 250 * time.Millisecond
-	idleScanInterval = time.Second
-	// silentScanInterval applies while no packet leaves the network namespace.
-	silentScanInterval = 5 * time.Second
-	// scanTimePerSocket lengthens the interval beyond 2,500 sockets, which keeps scans at a few percent of a CPU.
-	scanTimePerSocket = 100 * time.Microsecond
-)
-
 // Config configures a Detector.
 type Config struct {
 	// Marked is set if probes need Envoy's packet mark to bypass the traffic redirection.
@@ -88,6 +78,7 @@ func (d *Detector) Run(ctx context.Context) error {
 	lister, peers := newLister(), &directory{slots: &d.slots}
 	defer lister.close()
 	m, results := newMachine(peers), make(chan result)
+	var pace pace
 	failures := rate.Sometimes{Interval: time.Hour}
 	timer := time.NewTimer(idleScanInterval)
 	defer timer.Stop()
@@ -114,7 +105,7 @@ func (d *Detector) Run(ctx context.Context) error {
 			}
 			start(m.refused(time.Now(), gateway))
 		case <-timer.C:
-			if sent := packetsSent(); m.busy() || sent != packets || time.Since(scanned) >= silentScanInterval {
+			if sent := packetsSent(); m.need() != resting || sent != packets || time.Since(scanned) >= silentScanInterval {
 				packets, scanned = sent, time.Now()
 			} else {
 				timer.Reset(idleScanInterval)
@@ -123,7 +114,9 @@ func (d *Detector) Run(ctx context.Context) error {
 			if state := d.config.Load(); state != nil {
 				peers.use(*state)
 			}
-			sockets, err := lister.list()
+			var sockets []socket
+			var err error
+			pace.record(cpuTime(func() { sockets, err = lister.list() }))
 			if err != nil {
 				failures.Do(func() {
 					d.cfg.Log.Warn("cannot watch connections; requests avoid an unresponsive peer only after its connections time out", "err", err)
@@ -131,11 +124,7 @@ func (d *Detector) Run(ctx context.Context) error {
 			}
 			d.slots.retain(sockets)
 			start(m.scan(time.Now(), sockets))
-			interval := idleScanInterval
-			if m.busy() {
-				interval = scanInterval
-			}
-			timer.Reset(max(interval, time.Duration(len(sockets))*scanTimePerSocket))
+			timer.Reset(pace.interval(m.need()))
 		}
 		if next, changed := m.marks(); changed {
 			d.publish(next)
