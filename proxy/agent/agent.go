@@ -25,6 +25,7 @@ import (
 	"isthmus.dev/isthmus/internal/httpserver"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/internal/profile"
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/deadport"
@@ -133,10 +134,11 @@ func (a *Agent) wire() error {
 	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
 	a.deadPorts = deadport.New(cfg.Log)
 	a.wireExternal(state)
+	link := &uplink.Link{Dial: a.identity.Dial, Leaf: a.identity.Leaf}
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		Inbound: a.deadPorts,
+		Inbound: a.deadPorts, Uplink: link,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
@@ -144,7 +146,7 @@ func (a *Agent) wire() error {
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
-		Monitor: a.health, Dial: a.identity.Dial, Leaf: a.identity.Leaf, OnAck: a.identity.Order,
+		Monitor: a.health, Uplink: link, OnAck: a.identity.Order,
 		Shared: []health.Stream{inspector.Serve, a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
 	}
 	if a.secrets != nil {

@@ -47,6 +47,7 @@ type controlPlane struct {
 	health  atomic.Pointer[workload.HealthReport]
 	speaker atomic.Pointer[string] // name and version that the newest stream gave
 	issued  atomic.Int64
+	conns   connCounter
 	// The newest stream of questions, how many were asked, and the answers of all streams.
 	inspection atomic.Pointer[workloadrpc.Inspection_InspectServer]
 	asked      atomic.Int64
@@ -83,7 +84,7 @@ func (c *controlPlane) start() {
 		Anonymous:   true,
 		Protocols:   []string{"h2"},
 	}
-	c.serving = grpc.NewServer(append(stream.ServerOptions(), grpc.Creds(credentials.NewTLS(end.Server())))...)
+	c.serving = grpc.NewServer(append(stream.ServerOptions(), grpc.Creds(credentials.NewTLS(end.Server())), grpc.StatsHandler(&c.conns))...)
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(c.serving, fakeADS{c})
 	workloadrpc.RegisterIdentityServer(c.serving, fakeIdentity{c: c})
 	workloadrpc.RegisterHealthServer(c.serving, fakeHealth{c: c})

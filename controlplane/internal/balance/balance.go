@@ -22,8 +22,8 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// streamsPerProxy are an agent's xDS stream and its health stream. Each has its own connection, possibly to another replica, so
-// load is counted in streams.
+// streamsPerProxy are an agent's xDS stream and its health stream. Agents of 0.3.0 and earlier open a connection for
+// each, possibly to another replica, so load is counted in streams.
 const streamsPerProxy = 2
 
 // Drain closes at least drainBatch proxies every drainInterval, and more if it would otherwise need more than drainSteps.

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
+	"isthmus.dev/isthmus/internal/uplink"
 )
 
 // healthStreams passes on the context of each health stream.
@@ -43,10 +44,10 @@ func TestSharedStreamsMoveToTheRenewedCertificate(t *testing.T) {
 	leaf.Store(&x509.Certificate{Raw: []byte("first")})
 	attempts := make(chan *grpc.ClientConn)
 	reporter := Reporter{
-		Monitor: &Monitor{}, Leaf: leaf.Load,
-		Dial: func() (*grpc.ClientConn, error) {
+		Monitor: &Monitor{},
+		Uplink: &uplink.Link{Leaf: leaf.Load, Dial: func() (*grpc.ClientConn, error) {
 			return grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		},
+		}},
 		Shared: []Stream{func(ctx context.Context, conn *grpc.ClientConn) error {
 			select {
 			case attempts <- conn:

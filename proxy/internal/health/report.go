@@ -2,7 +2,7 @@ package health
 
 import (
 	"context"
-	"crypto/x509"
+	"errors"
 	"sync"
 	"time"
 
@@ -14,6 +14,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/uplink"
 )
 
 // Stream runs one RPC on a connection to the control plane, until it fails or ctx ends.
@@ -22,9 +23,7 @@ type Stream = func(ctx context.Context, conn *grpc.ClientConn) error
 // Reporter sends a Monitor's reports to the control plane.
 type Reporter struct {
 	Monitor *Monitor
-	Dial    func() (*grpc.ClientConn, error)
-	// Leaf returns the certificate that a new connection presents. If it is nil, a working connection is never replaced.
-	Leaf func() *x509.Certificate
+	Uplink  *uplink.Link
 	// OnAck receives each response, from one goroutine at a time.
 	OnAck func(*workload.HealthAck)
 	// Shared streams use the connection of the health stream. Each is retried unless the control plane does not implement it.
@@ -35,48 +34,60 @@ type Reporter struct {
 // control plane it tries again for ever.
 func (h Reporter) Run(ctx context.Context) error {
 	wait := backoff.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}
+	endPrevious := func() {}
 	for {
-		_ = h.stream(ctx, &wait) // the xDS proxy has said that the control plane is away
+		open, end := context.WithCancel(ctx)
+		err := h.stream(open, &wait, endPrevious) // the xDS proxy has said that the control plane is away
+		if errors.Is(err, errMoving) {
+			endPrevious = sync.OnceFunc(func() { time.AfterFunc(overlap, end) })
+			time.AfterFunc(handOver, end)
+			continue
+		}
+		end()
 		if !wait.Wait(ctx) {
 			return ctx.Err()
 		}
 	}
 }
 
-// handOver is how long a replaced connection stays open, so that the control plane does not take the workload for gone.
-const handOver = 10 * time.Second
+// A replaced health stream stays open, so that the control plane does not take the workload for gone. It ends after handOver,
+// or overlap after the first response on its successor. By then the successor's replica has passed the report to the leader.
+const (
+	handOver = 10 * time.Second
+	overlap  = time.Second
+)
 
-// stream reports on one stream until it ends, or until its connection must be replaced.
+// errMoving is the result of a stream that still works, but whose connection must be replaced.
+var errMoving = errors.New("moving to another connection")
+
+// stream reports on one stream until it ends, or until its connection must be replaced. The stream itself stays open until the
+// context open ends. It calls answered when the control plane responds.
 //
 // The control plane verifies a connection's certificate for each new RPC. Once that certificate has expired, or its root CA
 // is retired, the health stream continues, but shared streams need a connection with the renewed certificate.
-func (h Reporter) stream(ctx context.Context, wait *backoff.Backoff) error {
+func (h Reporter) stream(open context.Context, wait *backoff.Backoff, answered func()) error {
 	var beside sync.WaitGroup
 	defer beside.Wait()
-	renewed := h.watchLeaf()
-	conn, err := h.Dial()
+	conn, err := h.Uplink.Acquire()
 	if err != nil {
 		return err
 	}
-	open, hangUp := context.WithCancel(ctx)
-	context.AfterFunc(open, func() { conn.Close() })
-	var linger time.Duration
-	defer func() { time.AfterFunc(linger, hangUp) }()
-	stream, err := workloadrpc.NewHealthClient(conn).Report(open)
+	context.AfterFunc(open, conn.Release)
+	stream, err := workloadrpc.NewHealthClient(conn.Client).Report(open)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(open)
 	defer cancel()
-	outdated := make(chan error, len(h.Shared))
+	outdated := make(chan struct{}, len(h.Shared))
 	ended := make(chan error, 1)
-	go func() { ended <- h.answers(ctx, stream) }()
+	go func() { ended <- h.answers(ctx, stream, answered) }()
 	for _, shared := range h.Shared {
 		beside.Go(func() {
 			again(ctx, func() error {
-				err := shared(ctx, conn)
-				if status.Code(err) == codes.Unauthenticated && renewed() {
-					outdated <- err
+				err := shared(ctx, conn.Client)
+				if status.Code(err) == codes.Unauthenticated && conn.Outdated() {
+					outdated <- struct{}{}
 					<-ctx.Done()
 				}
 				return err
@@ -90,30 +101,21 @@ func (h Reporter) stream(ctx context.Context, wait *backoff.Backoff) error {
 		case <-changed:
 		case err := <-ended:
 			return err
-		case err := <-outdated:
-			linger = handOver
-			return err
+		case <-outdated:
+			return errMoving
+		case <-conn.Replaced():
+			return errMoving
 		}
 		now := h.Monitor.report.Load()
 		if now == nil || proto.Equal(last, now) {
 			continue
 		}
 		if err := stream.Send(now); err != nil {
-			hangUp()
-			return <-ended
+			return <-ended // a failed Send ends the stream
 		}
 		last = now
 		wait.Reset()
 	}
-}
-
-// watchLeaf returns a function that reports whether the certificate has been renewed since.
-func (h Reporter) watchLeaf() (renewed func() bool) {
-	if h.Leaf == nil {
-		return func() bool { return false }
-	}
-	first := h.Leaf()
-	return func() bool { return !h.Leaf().Equal(first) }
 }
 
 // lasted is the age from which a shared stream has worked. One that a replica relays ends at each change of leader.
@@ -136,12 +138,13 @@ func again(ctx context.Context, tell func() error) {
 	}
 }
 
-func (h Reporter) answers(ctx context.Context, stream grpc.BidiStreamingClient[workload.HealthReport, workload.HealthAck]) error {
+func (h Reporter) answers(ctx context.Context, stream grpc.BidiStreamingClient[workload.HealthReport, workload.HealthAck], answered func()) error {
 	for {
 		ack, err := stream.Recv()
 		if err != nil {
 			return err
 		}
+		answered()
 		if ctx.Err() != nil {
 			return ctx.Err() // the next stream gets the same orders
 		}

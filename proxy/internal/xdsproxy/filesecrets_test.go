@@ -35,6 +35,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/certfile"
 	"isthmus.dev/isthmus/internal/locate"
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
@@ -200,7 +201,7 @@ func TestEnvoyUsesCertificateFiles(t *testing.T) {
 	t.Run("files appear, rotate and disappear", func(t *testing.T) {
 		dir := setUp(t)
 		plane := localPlane{identityOf(proxytest.NewCA(t)), filepath.Join(dir, "plane")}
-		agent := New(Config{Kind: mesh.Sidecar, StateDir: dir, Identity: plane, Envoy: plane, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
+		agent := New(Config{Kind: mesh.Sidecar, StateDir: dir, Identity: plane, Uplink: &uplink.Link{Dial: plane.Dial}, Envoy: plane, Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 		agent.files.root, agent.files.interval = dir, 20*time.Millisecond
 		ended := make(chan error)
 		go func() { ended <- agent.Run(t.Context()) }()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
@@ -20,7 +21,7 @@ import (
 // link is the stream of configuration from the control plane: it opens it, and opens it again when it ends. The Proxy
 // reads its events and calls its methods, from one goroutine.
 type link struct {
-	dial   func() (*grpc.ClientConn, error)
+	uplink *uplink.Link
 	log    *slog.Logger
 	live   atomic.Bool // the control plane speaks
 	events chan linkEvent
@@ -48,9 +49,9 @@ type linkEvent struct {
 	err     error
 }
 
-func newLink(dial func() (*grpc.ClientConn, error), log *slog.Logger) *link {
+func newLink(up *uplink.Link, log *slog.Logger) *link {
 	return &link{
-		dial: dial, log: log, events: make(chan linkEvent), closed: make(chan struct{}),
+		uplink: up, log: log, events: make(chan linkEvent), closed: make(chan struct{}),
 		wait: backoff.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second},
 	}
 }
@@ -139,31 +140,39 @@ func (l *link) read(ctx context.Context) {
 			return false
 		}
 	}
-	conn, err := l.dial()
-	if err != nil {
+	if err := l.follow(ctx, event); err != nil {
 		event(linkEvent{err: err})
-		return
 	}
-	defer conn.Close()
-	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn).DeltaAggregatedResources(ctx)
+}
+
+// follow passes on a stream's events. It returns why the stream ended, or nil if event returns false.
+func (l *link) follow(ctx context.Context, event func(linkEvent) bool) error {
+	conn, err := l.uplink.Acquire()
 	if err != nil {
-		event(linkEvent{err: err})
-		return
+		return err
+	}
+	defer conn.Release()
+	defer conn.Retire() // another replica may serve what this one rejects
+	stream, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn.Client).DeltaAggregatedResources(ctx)
+	if err != nil {
+		return err
 	}
 	if !event(linkEvent{stream: stream}) {
-		return
+		return nil
 	}
-	if headers, _ := stream.Header(); headers != nil && !event(linkEvent{served: true}) { // Recv reports a failure
-		return
+	if headers, _ := stream.Header(); headers != nil { // Recv reports a failure
+		conn.Confirm()
+		if !event(linkEvent{served: true}) {
+			return nil
+		}
 	}
 	for {
 		m, err := stream.Recv()
 		if err != nil {
-			event(linkEvent{err: err})
-			return
+			return err
 		}
 		if !event(linkEvent{message: m}) {
-			return
+			return nil
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/proxy/internal/proxytest"
 	"isthmus.dev/isthmus/xds/stream"
 )
@@ -34,7 +35,7 @@ func TestProxyIsConnectedWithoutAResponseUnlessRejected(t *testing.T) {
 		discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, headersOnly{serves: serves})
 		go server.Serve(proxytest.Must(net.Listen("unix", socket))(t))
 		defer server.Stop()
-		h := &Proxy{link: newLink(localPlane{socket: socket}.Dial, slog.New(slog.DiscardHandler))}
+		h := &Proxy{link: newLink(&uplink.Link{Dial: localPlane{socket: socket}.Dial}, slog.New(slog.DiscardHandler))}
 		h.link.connect(t.Context())
 		defer h.link.close()
 		if opened := <-h.link.events; opened.stream == nil {

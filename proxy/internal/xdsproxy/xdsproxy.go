@@ -16,12 +16,12 @@ import (
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/internal/xdsprobe"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/internal/identity"
@@ -39,7 +39,6 @@ const tick = 100 * time.Millisecond
 type Identity interface {
 	Current() *identity.Identity
 	Rotated() <-chan struct{}
-	Dial() (*grpc.ClientConn, error)
 	SetAnchors(anchorPEM []byte) error
 	Prefers(cachedPEM []byte) bool
 }
@@ -61,6 +60,7 @@ type Config struct {
 	Kind     mesh.ProxyKind
 	StateDir string // holds the cache
 	Identity Identity
+	Uplink   *uplink.Link
 	Envoy    Envoy
 	Overlay  Overlay // may be nil
 	Inbound  Overlay // closes the ports of a dead application; may be nil
@@ -114,7 +114,7 @@ type Stats struct {
 func New(cfg Config) *Proxy {
 	h := &Proxy{
 		publisher: publisher{cfg: cfg, files: newFileSecrets(cfg.Log), ports: newRelocator(cfg.PortOffset), padder: priority.New(), save: make(chan xds.State, 1)},
-		link:      newLink(cfg.Identity.Dial, cfg.Log),
+		link:      newLink(cfg.Uplink, cfg.Log),
 		reports:   make(chan envoyReport),
 		client:    newClient(xds.State{}, cfg.types()),
 		verdict:   newVerdict(),

@@ -17,7 +17,7 @@ import (
 	"isthmus.dev/isthmus/trust/identity"
 )
 
-// reportHealth keeps the second connection open until ctx ends.
+// reportHealth keeps a health stream open until ctx ends.
 func (s *Sidecar) reportHealth(ctx context.Context) {
 	counting := &counting{id: []byte(rand.Text()[:16])}
 	for wait := (backoff.Backoff{Min: 200 * time.Millisecond, Max: 2 * time.Second}); ctx.Err() == nil; wait.Wait(ctx) {
@@ -32,12 +32,19 @@ func (s *Sidecar) streamHealth(ctx context.Context, counting *counting, wait *ba
 	defer shared.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conn, err := s.identity.Load().dial(s.config.ControlPlane)
+	conn, err := s.uplink.Acquire()
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	reports, err := workloadrpc.NewHealthClient(conn).Report(ctx)
+	defer conn.Release()
+	shared.Go(func() {
+		select {
+		case <-conn.Replaced():
+			cancel() // the next stream opens within the control plane's grace period
+		case <-ctx.Done():
+		}
+	})
+	reports, err := workloadrpc.NewHealthClient(conn.Client).Report(ctx)
 	if err != nil {
 		return err
 	}
@@ -51,7 +58,7 @@ func (s *Sidecar) streamHealth(ctx context.Context, counting *counting, wait *ba
 	sendMetrics := func(ctx context.Context, conn *grpc.ClientConn) error { return s.sendMetrics(ctx, conn, counting) }
 	for _, run := range []func(context.Context, *grpc.ClientConn) error{awaitInspection, awaitTap, sendMetrics, s.sendSpans} {
 		shared.Go(func() {
-			for wait := (backoff.Backoff{Min: time.Second, Max: 30 * time.Second}); status.Code(run(ctx, conn)) != codes.Unimplemented && wait.Wait(ctx); {
+			for wait := (backoff.Backoff{Min: time.Second, Max: 30 * time.Second}); status.Code(run(ctx, conn.Client)) != codes.Unimplemented && wait.Wait(ctx); {
 			}
 		})
 	}

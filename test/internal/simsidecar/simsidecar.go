@@ -1,6 +1,6 @@
 // Package simsidecar simulates the agent of a sidecar, so that one process can put the load of thousands on a control plane.
 //
-// A Sidecar opens what proxy/agent opens, with the same dialer and retry delays: one connection for xDS, and one for health,
+// A Sidecar opens what proxy/agent opens, with the same dialer and retry delays: one connection for xDS, health,
 // inspection, tap, metrics and spans. It has no Envoy, so it acknowledges each response at once.
 package simsidecar
 
@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/transport"
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/trust/anchor"
@@ -72,6 +73,7 @@ type Status struct {
 type Sidecar struct {
 	config   Config
 	identity atomic.Pointer[Identity]
+	uplink   uplink.Link
 	unready  atomic.Bool
 	changed  bell.Bell                // signals a new identity or readiness
 	renewed  chan struct{}            // of capacity 1; ends the xDS stream
@@ -85,6 +87,7 @@ type Sidecar struct {
 func New(c Config) *Sidecar {
 	s := &Sidecar{config: c, renewed: make(chan struct{}, 1), orders: make(chan *workload.HealthAck, 1)}
 	s.identity.Store(c.Identity)
+	s.uplink.Dial = func() (*grpc.ClientConn, error) { return s.identity.Load().dial(c.ControlPlane) }
 	return s
 }
 

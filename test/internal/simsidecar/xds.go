@@ -39,12 +39,13 @@ func (s *Sidecar) streamXDS(ctx context.Context, client *xds.Client, wait *backo
 		case <-ctx.Done():
 		}
 	}()
-	conn, err := s.identity.Load().dial(s.config.ControlPlane)
+	conn, err := s.uplink.Acquire()
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	ads, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn).DeltaAggregatedResources(ctx)
+	defer conn.Release()
+	defer conn.Retire()
+	ads, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn.Client).DeltaAggregatedResources(ctx)
 	if err != nil {
 		return err
 	}
@@ -53,6 +54,7 @@ func (s *Sidecar) streamXDS(ctx context.Context, client *xds.Client, wait *backo
 		_ = ads.Send(m) // Recv reports a broken stream
 	}
 	if headers, _ := ads.Header(); headers != nil { // likewise
+		conn.Confirm()
 		wait.Reset()
 	}
 	for {
