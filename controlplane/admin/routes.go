@@ -87,6 +87,9 @@ func (a *acceptances) by(c mesh.ClusterName, service mesh.ServiceName, object st
 	if !answered {
 		return verdict{string(c), false, "the cluster is not responding"}
 	}
+	if answer.Unused {
+		return verdict{string(c), true, "not checked: the cluster uses no service of this cluster"}
+	}
 	for _, about := range []string{object, "Service " + service.String()} {
 		for _, r := range answer.Rules {
 			if r.Service == service && r.Object == about {

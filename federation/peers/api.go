@@ -126,6 +126,7 @@ func (c *Core) RenewRecovery(ctx context.Context, passphrase string) (*membershi
 
 // Restore makes this cluster the authority in place of a lost one. A failure changes nothing.
 func (c *Core) Restore(ctx context.Context, r RestoreRequest) (*Restored, error) {
+	defer c.plan.Hurry()() // a restore waits for a heartbeat from each connected member
 	return c.authority.Restore(ctx, r)
 }
 
@@ -175,7 +176,14 @@ func (c *Core) ServeBundle(ctx context.Context, s link.Serving) error {
 func (c *Core) Reports() map[mesh.ClusterName]streams.Reported { return c.reporter.Reports() }
 
 // Look requests metrics from the other members more often for 30 s. It returns when they are current or ctx ends.
-func (c *Core) Look(ctx context.Context) { c.telemetry.Look(ctx) }
+func (c *Core) Look(ctx context.Context) {
+	c.plan.HoldAll()
+	c.telemetry.Look(ctx)
+	if c.plan.Size() > 0 {
+		c.connect(ctx, c.others()...)
+		c.telemetry.Look(ctx)
+	}
+}
 
 // Telling returns the state of the metrics stream from each member that this cluster streams with.
 func (c *Core) Telling() map[mesh.ClusterName]stream.Status {
@@ -186,12 +194,18 @@ func (c *Core) Telling() map[mesh.ClusterName]stream.Status {
 
 // Trace requests the spans of a trace from the other members. In lists those known to have some; missing did not respond.
 func (c *Core) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {
+	c.connect(ctx, c.telemetry.Asked(in)...)
 	return c.telemetry.Trace(ctx, id, in)
 }
 
-// Connection returns the open, verified connection to a member, or nil.
+// Connection returns the open, verified connection to a member, or nil. It waits briefly if it has to open one.
 func (c *Core) Connection(member mesh.ClusterName) grpc.ClientConnInterface {
-	return c.telemetry.Connection(member)
+	c.connect(context.Background(), member)
+	conn := c.telemetry.Connection(member)
+	if conn == nil {
+		return nil
+	}
+	return heldConnection{conn, func() { c.plan.Hold(member) }}
 }
 
 // Checks returns the federation's part of `isthmus check`.

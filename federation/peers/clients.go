@@ -24,6 +24,7 @@ const (
 // time, and those of release 0.3.0.
 func (c *Core) AskClients(ctx context.Context, members []mesh.ClusterName,
 	r *clientsync.ListClientsRequest) map[mesh.ClusterName]*clientsync.ListClientsResponse {
+	c.connect(ctx, members...)
 	ctx, cancel := context.WithTimeout(ctx, clientsTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards out
@@ -31,7 +32,7 @@ func (c *Core) AskClients(ctx context.Context, members []mesh.ClusterName,
 	var group errgroup.Group
 	group.SetLimit(askAtOnce)
 	for _, member := range members {
-		conn := c.Connection(member)
+		conn := c.telemetry.Connection(member)
 		if conn == nil {
 			continue
 		}

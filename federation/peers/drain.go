@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,20 +51,28 @@ func (c *Core) DrainAcknowledged(drained bool) map[mesh.ClusterName]bool {
 	for member, acked := range c.publisher.Subscribers() {
 		out[member] = mark != nil && mark.drained == drained && acked.Compare(mark.version) >= 0
 	}
+	for member := range c.bystanders() {
+		out[member] = true // it reads the flag before its first request
+	}
 	return out
 }
 
 // PreviewDrain asks the other members where their traffic goes while this cluster is drained. The result omits those that
 // do not respond in time, and those of release 0.3.0.
 func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*drainsync.PreviewDrainResponse {
+	out := map[mesh.ClusterName]*drainsync.PreviewDrainResponse{}
+	for member := range c.bystanders() {
+		out[member] = &drainsync.PreviewDrainResponse{} // it sends no traffic here
+	}
+	asked := slices.DeleteFunc(c.others(), func(member mesh.ClusterName) bool { return out[member] != nil })
+	c.connect(ctx, asked...)
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards out
-	out := map[mesh.ClusterName]*drainsync.PreviewDrainResponse{}
 	var group errgroup.Group
 	group.SetLimit(askAtOnce)
-	for _, peer := range c.subscriber.Status() {
-		conn := c.Connection(peer.Cluster)
+	for _, member := range asked {
+		conn := c.telemetry.Connection(member)
 		if conn == nil {
 			continue
 		}
@@ -71,12 +80,12 @@ func (c *Core) PreviewDrain(ctx context.Context) map[mesh.ClusterName]*drainsync
 			limit := grpc.MaxCallRecvMsgSize(maxPreviewBytes)
 			preview, err := drainsync.NewDrainClient(conn).PreviewDrain(ctx, &drainsync.PreviewDrainRequest{}, limit)
 			if err != nil {
-				c.log.Debug("a member sent no drain preview", "peer", peer.Cluster, "err", err)
+				c.log.Debug("a member sent no drain preview", "peer", member, "err", err)
 				return nil
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			out[peer.Cluster] = preview
+			out[member] = preview
 			return nil
 		})
 	}

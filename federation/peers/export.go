@@ -8,7 +8,6 @@ import (
 
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/checks"
-	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -110,11 +109,6 @@ func (x *exporter) spent() catalog.Work {
 		return last.work
 	}
 	return catalog.Work{}
-}
-
-// AskRules asks the other members what they made of the rules of this cluster, as [streams.Publisher.AskRules].
-func (c *Core) AskRules(ctx context.Context) map[mesh.ClusterName]streams.Answer {
-	return c.publisher.AskRules(ctx)
 }
 
 // Reckon says what exporting one more service would come to; see [catalog.Exports.Reckon].

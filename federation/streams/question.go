@@ -22,6 +22,8 @@ type Answer struct {
 	Rules []rule.Acceptance
 	// More: there are others that are not in force as they were written.
 	More bool
+	// Unused is set for a member that was not asked, because it uses no service of this cluster.
+	Unused bool
 }
 
 // AskRules asks all clusters with a stream. It returns when all have answered or ctx ends; who has not answered is not in it.

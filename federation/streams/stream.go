@@ -164,7 +164,7 @@ func (p *Publisher) Missing() []mesh.ClusterName {
 		return nil
 	}
 	signer, err := p.config.Signer()
-	fetched := p.config.Plan.Bystanders()
+	fetched := p.config.Plan.Acknowledgements()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	present := p.present()

@@ -249,7 +249,7 @@ func (s *Subscriber) Run(ctx context.Context) error {
 		wanted := map[mesh.ClusterName]bool{}
 		if t := s.config.Trust(); t != nil {
 			for _, m := range t.Members {
-				wanted[m.Name] = m.Name != t.Self
+				wanted[m.Name] = m.Name != t.Self && s.config.Plan.Followed(m.Name)
 			}
 		}
 		for name, r := range running {

@@ -149,6 +149,9 @@ func (c *Controller) ask(d *document.Sealed, since time.Time) (now asked) {
 			now.alive = true
 		case p.Connected && p.Told.After(since) && !lacks(c.config.Document(), p.Document):
 			now.Heard = append(now.Heard, m.Name)
+		case p.Idle && p.LastError == "": // its documents reach this cluster through its neighbours
+		case p.Idle:
+			now.Unheard = append(now.Unheard, m.Name)
 		case p.Connected || !p.Failed.After(since):
 			now.pending = append(now.pending, m.Name)
 		default:

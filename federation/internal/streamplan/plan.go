@@ -49,6 +49,7 @@ type Plan struct {
 	members map[mesh.ClusterName]*member
 	walks   [][]mesh.ClusterName // see walks
 	allHeld time.Time            // until when streams to all members are wanted
+	hurried int                  // see Hurry
 	serial  uint64               // of the latest notice
 	own     listing
 }
@@ -153,6 +154,7 @@ func (p *Plan) decide() {
 			needed := want.Imports || want.Notices || m.old
 			want.Paced = !needed && (now.Before(m.heldUntil) || now.Before(p.allHeld))
 			want.Stream = needed || want.Paced
+			want.Imports = want.Imports || want.Stream && p.hurried > 0
 		}
 		if want != m.want {
 			m.want = want
@@ -172,6 +174,35 @@ func (p *Plan) Want(name mesh.ClusterName) (want Want, changed <-chan struct{}) 
 func (p *Plan) Idle(name mesh.ClusterName) (idle bool) {
 	p.with(name, func(m *member) { idle = !m.want.Stream })
 	return idle
+}
+
+// Expected reports whether name is a member that should respond, because the last dial to it has not failed.
+func (p *Plan) Expected(name mesh.ClusterName) (expected bool) {
+	p.with(name, func(m *member) { expected = !m.failed })
+	return expected
+}
+
+// Followed reports whether the catalogue of a member is to be held at all; see [peering.Options].Fetch.
+func (p *Plan) Followed(name mesh.ClusterName) (followed bool) {
+	if p.options.Fetch == nil || p.options.Fetch(string(name)) {
+		return true
+	}
+	p.with(name, func(m *member) {
+		followed = m.want.Stream || slices.ContainsFunc(p.walks, func(walk []mesh.ClusterName) bool { return slices.Contains(walk, name) })
+	})
+	return followed
+}
+
+// Hurry makes heartbeats frequent on all streams, until the result is called.
+func (p *Plan) Hurry() (end func()) {
+	add := func(n int) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.hurried += n
+		p.decide()
+	}
+	add(1)
+	return func() { add(-1) }
 }
 
 // Mutual reports whether a member must want a stream from this cluster, whatever it imports.

@@ -75,7 +75,7 @@ func (s *Service) Trace(ctx context.Context, id traffic.TraceID, in []mesh.Clust
 	parts = map[mesh.ClusterName]TracePart{}
 	var mu sync.Mutex // guards both results
 	var asked sync.WaitGroup
-	for _, member := range s.asked(in) {
+	for _, member := range s.Asked(in) {
 		asked.Go(func() {
 			part, err := s.traceOf(ctx, id, member)
 			mu.Lock()
@@ -91,8 +91,8 @@ func (s *Service) Trace(ctx context.Context, id traffic.TraceID, in []mesh.Clust
 	return parts, missing
 }
 
-// asked are the members that may have seen something.
-func (s *Service) asked(in []mesh.ClusterName) []mesh.ClusterName {
+// Asked are the members that may have seen something.
+func (s *Service) Asked(in []mesh.ClusterName) []mesh.ClusterName {
 	t := s.config.Trust()
 	if t == nil {
 		return nil
