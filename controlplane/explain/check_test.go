@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -69,7 +67,7 @@ func TestTokenRefused(t *testing.T) {
 		{"", `{"iss":"x"}`, true},
 	} {
 		s := east(t).Apply(applied(t, policy("p", "{action: DENY, rules: [{from: [{source: {requestPrincipals: ['*']}}]}]}")+c.rules)...).Snapshot()
-		m := explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+		m := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 		if got, err := explain.MayCall(m, checking(t, "shop/caller GET ratings-1/ claims="+c.claims)); err != nil || got.Allowed != c.allowed {
 			t.Errorf("%s: %+v (%v)", c.claims, got, err)
 		}
@@ -81,7 +79,7 @@ func TestAsked(t *testing.T) {
 	settings := "---\napiVersion: isthmus.dev/v1alpha1\nkind: MeshSettings\nmetadata: {name: default, namespace: isthmus-system}\nspec: {extensionProviders: [{name: opa, envoyExtAuthzGrpc: {service: a.shop.svc.cluster.local, port: 80}}]}\n"
 	s := east(t).Apply(applied(t, settings+policy("p", "{action: CUSTOM, provider: {name: opa}, rules: [{to: [{operation: {paths: [/a]}}]}]}")+
 		policy("q", "{action: CUSTOM, provider: {name: other}, rules: [{to: [{operation: {paths: [/b]}}]}]}"))...).Snapshot()
-	m := explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+	m := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 	for path, c := range map[string]struct {
 		allowed bool
 		says    string
@@ -137,7 +135,7 @@ func TestConditions(t *testing.T) {
 	} {
 		for _, action := range []string{"ALLOW", "DENY"} {
 			s := east(t).Apply(applied(t, policy("p", "{action: "+action+", rules: [{"+c.rule+"}]}")+tokens)...).Snapshot()
-			m := explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+			m := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 			for text, meant := range map[string]bool{c.meant: true, c.other: false} {
 				if action == "ALLOW" && strings.Contains(c.rule, "west") && strings.Contains(c.rule, "*") {
 					continue // an asterisk lets in nobody of another cluster
@@ -172,7 +170,7 @@ func TestKeptOut(t *testing.T) {
 	} {
 		for action, want := range map[string]bool{"ALLOW": false, "DENY": false} {
 			s := east(t).Apply(applied(t, policy("p", "{action: "+action+", rules: [{"+c.rule+"}]}"))...).Snapshot()
-			m := explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+			m := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 			if got, err := explain.MayCall(m, checking(t, c.call)); err != nil || got.Allowed != want {
 				t.Errorf("%s: %s, %s: %+v (%v)", c.why, action, c.call, got, err)
 			}

@@ -38,6 +38,7 @@ func drain(s *mesh.Trust, remote *mesh.Catalogue, name mesh.ClusterName) []mesh.
 // reach those endpoints. Unlike [Explain], it covers every route of every kind of client, whatever the route matches.
 func Receivers(m Mesh, cluster mesh.ClusterName) (map[mesh.Host][]mesh.ClusterName, error) {
 	out, named := map[mesh.Host][]mesh.ClusterName{}, map[string][]string{}
+	m.Plan = m.Plan.WithAllHosts(true).Step(m.Snapshot)
 	for _, id := range clientKinds(m) {
 		q := &question{Mesh: m}
 		q.state, _ = m.Plan.For(id, build.Own{})

@@ -12,8 +12,6 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -382,7 +380,7 @@ func TestRefused(t *testing.T) {
 		{"who was let in once and is not any more fails at the rules", "ratings", "no policy allows spiffe://east.demo", s.Identity, &refused},
 	} {
 		t.Run(test.why, func(t *testing.T) {
-			plan := build.From(east(t).Apply(mesh.SetTrust{Trust: test.servers}).Snapshot(), translate.Options{})
+			plan := lazyPlan(east(t).Apply(mesh.SetTrust{Trust: test.servers}).Snapshot())
 			seen := *s
 			seen.Identity = test.caller
 			a, err := explain.Explain(explain.Mesh{Snapshot: &seen, Plan: plan}, explain.Call{From: "caller-eu-a.shop", Host: test.host})
@@ -400,7 +398,7 @@ func TestRefused(t *testing.T) {
 // TestMistakes: questions that have no answer say what might have been meant.
 func TestMistakes(t *testing.T) {
 	s := east(t).Snapshot()
-	m := explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+	m := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 	for _, test := range []struct {
 		why        string
 		call       explain.Call

@@ -110,7 +110,7 @@ func enter(m Mesh, w *mesh.Workload, c caller) (ruling, error) {
 	if w.Bare {
 		return ruling{allowed: true, reason: "the server has no sidecar, so no policy applies"}, nil
 	}
-	state, _ := m.Plan.For(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: w.Name.Namespace, Instance: w.Name.Name}, build.Own{})
+	state := m.Plan.ForKeys(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: w.Name.Namespace, Instance: w.Name.Name})
 	l, ok, err := resource[*listenerv3.Listener](state, xds.ListenerType, mesh.InboundListener)
 	if err != nil {
 		return ruling{}, err

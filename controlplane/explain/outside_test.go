@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -81,7 +79,7 @@ func opened(t testing.TB, more string) explain.Mesh {
 		state = state.Apply(mesh.SetCredential{Name: id, Credential: &mesh.Credential{Name: id, CA: []byte("ca")}})
 	}
 	s := state.Apply(applied(t, outsideRules+more)...).Snapshot()
-	return explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+	return explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 }
 
 // TestFromOutside: which server, certificate, policy and route decide about callers from outside, and where they get.
@@ -138,7 +136,7 @@ func TestFromOutside(t *testing.T) {
 		}
 	}
 	s := east(t).Snapshot()
-	if _, err := explain.Explain(explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}, fromOutside(t, "outside www.example.com")); err == nil || !strings.Contains(err.Error(), "no ingress gateway") {
+	if _, err := explain.Explain(explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}, fromOutside(t, "outside www.example.com")); err == nil || !strings.Contains(err.Error(), "no ingress gateway") {
 		t.Errorf("without a gateway: %v", err)
 	}
 	if _, err := explain.Explain(opened(t, ""), fromOutside(t, "outside www.example.com/ratings")); err == nil || !strings.Contains(err.Error(), "address, which was not specified") {

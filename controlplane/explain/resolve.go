@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/workload"
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/nearest"
 	"isthmus.dev/isthmus/mesh"
@@ -22,7 +21,7 @@ const (
 	CodeAlone      = "alone"
 )
 
-// who finds the caller, what it is called, and what its proxy has.
+// who finds the caller, and what it is called.
 func (q *question) who() error {
 	trust := q.Snapshot.Identity
 	if trust == nil {
@@ -38,7 +37,6 @@ func (q *question) who() error {
 	if _, err := mesh.ParseSPIFFEID(q.identity); err != nil {
 		return hint.Wrap(hint.Code(fmt.Errorf("service account %q: %w", account, err), CodeNoWorkload), "name a service account: lower-case letters, digits, '-' and '.'")
 	}
-	q.state, _ = q.Plan.For(mesh.ProxyID{Kind: mesh.Sidecar, Namespace: w.Name.Namespace, Instance: w.Name.Name}, build.Own{})
 	reason := fmt.Sprintf("workload %s of cluster %s%s, service account %s", w.Name, trust.Self, how, account)
 	if q.call.Account != "" && q.call.Account != w.ServiceAccount {
 		reason += " instead of its own, " + w.ServiceAccount
@@ -114,6 +112,7 @@ func (q *question) where() (netip.AddrPort, error) {
 // resolve asks the name table of the caller's proxy.
 func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 	asked := q.Snapshot.Mesh.Domain().Canonical(strings.ToLower(strings.TrimSuffix(q.call.Host, ".")))
+	q.load(asked)
 	if address, err := netip.ParseAddr(asked); err == nil {
 		for r := range q.state.All(xds.NameTableType) {
 			if host, at, err := named(r); err == nil && at == address {
@@ -151,11 +150,7 @@ func (q *question) resolve() (netip.Addr, mesh.Host, error) {
 	for r := range q.state.All(xds.NameTableType) {
 		known = append(known, r.Name)
 	}
-	for name, s := range q.Snapshot.Services.All() {
-		if s.Address.IsValid() || s.Headless {
-			known = append(known, string(name.LocalHost()))
-		}
-	}
+	known = append(known, q.serviceNames()...)
 	missing := hint.Code(fmt.Errorf("host %s does not resolve for %s", q.call.Host, q.caller.Name), CodeNoHost)
 	full := candidates(asked, q.caller.Name.Namespace)[0]
 	if imported := serviceOf(mesh.Host(full)).ClusterSetHost(); slices.Contains(known, string(imported)) {

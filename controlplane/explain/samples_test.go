@@ -12,8 +12,6 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -175,7 +173,7 @@ func TestSamplePolicies(t *testing.T) {
 			`shop/sleep GET httpbin-v1/headers claims={"iss":"b","sub":"b","groups":["group1","group2"]}`, `shop/sleep GET httpbin-v1/headers; shop/sleep GET httpbin-v1/headers claims={"iss":"b","sub":"b"}`},
 	} {
 		s := samples(t, false).Apply(applied(t, c.rules)...).Snapshot()
-		m := explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}
+		m := explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}
 		for calls, allowed := range map[string]bool{c.allowed: true, c.refused: false} {
 			for call := range strings.SplitSeq(calls, "; ") {
 				if call == "" {

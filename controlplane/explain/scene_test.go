@@ -106,7 +106,7 @@ func applied(t testing.TB, yaml string) []mesh.Update {
 func ask(t testing.TB, state world.Folded, call explain.Call) *explain.Answer {
 	t.Helper()
 	s := state.Snapshot()
-	answer, err := explain.Explain(explain.Mesh{Snapshot: s, Plan: build.From(s, translate.Options{})}, call)
+	answer, err := explain.Explain(explain.Mesh{Snapshot: s, Plan: lazyPlan(s)}, call)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,4 +136,9 @@ func step(t testing.TB, a *explain.Answer, n explain.Name) explain.Step {
 		t.Fatalf("no step %s in %+v", n, a.Steps)
 	}
 	return a.Steps[i]
+}
+
+// lazyPlan is the plan of a control plane whose sidecars all load hosts on demand.
+func lazyPlan(s *world.Snapshot) build.Plan {
+	return build.New(translate.Options{}).WithAllHosts(false).Step(s)
 }

@@ -9,8 +9,6 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/explain"
-	"isthmus.dev/isthmus/controlplane/translate"
-	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -59,7 +57,7 @@ func tenants(t *testing.T, manifests ...string) explain.Mesh {
 }
 
 func meshOf(state world.Folded) explain.Mesh {
-	return explain.Mesh{Snapshot: state.Snapshot(), Plan: build.From(state.Snapshot(), translate.Options{})}
+	return explain.Mesh{Snapshot: state.Snapshot(), Plan: lazyPlan(state.Snapshot())}
 }
 
 // outcome follows "FROM HOST:PORT/PATH". It returns the endpoints that get the request, else the verdict or "unknown host".

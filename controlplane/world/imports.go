@@ -10,30 +10,17 @@ import (
 )
 
 // most is how many names of the clusterset are merged in one step once somebody is served: a millisecond. What another
-// cluster exports may be ten thousand names, and a change of the members concerns all of them; an endpoint that changes
-// meanwhile does not wait for that.
+// cluster exports may be ten thousand names, and an endpoint that changes meanwhile does not wait for them.
 const most = 64
 
-// joinImports merges the exports of names that changed; of all names when the members did. Those that are more than
+// joinImports merges the exports of names that changed, and those of members that did. Those that are more than
 // f.most stay behind; those that were merged are given.
 func (f *folding) joinImports() map[mesh.ServiceName]bool {
 	s := &f.state
 	behind := s.unmerged.Edit()
 	changed := func(name mesh.ServiceName) { behind.Put(name, present) }
 	if f.trust {
-		for name := range s.Imports.Keys() {
-			changed(name)
-		}
-		for name, service := range s.Services.All() {
-			if service.Export != nil {
-				changed(name)
-			}
-		}
-		for _, c := range s.Remote.All() {
-			for name := range c.Services {
-				changed(name)
-			}
-		}
+		s.markExports(f.old.Identity, changed)
 	}
 	for name := range f.imported {
 		changed(name)

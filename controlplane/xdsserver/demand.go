@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -33,6 +34,8 @@ type demand struct {
 	started bool
 	// current is nil for a client that cannot.
 	current *build.Demand
+	// requested are new keys that are not in current yet, with the time since when they are held; see Server.release.
+	requested map[string]time.Time
 	// outdated is set if the client's state must be selected again.
 	outdated bool
 }
@@ -55,13 +58,19 @@ func (d *demand) request(req xds.Request) (xds.Request, error) {
 	}
 	for _, key := range req.Unsubscribe {
 		delete(next.Keys, key)
+		delete(d.requested, key)
 	}
 	for _, key := range req.Subscribe {
-		if isKey(key) {
+		if _, has := next.Keys[key]; has {
 			next.Keys[key] = true
+		} else if _, waits := d.requested[key]; isKey(key) && !waits {
+			if d.requested == nil {
+				d.requested = map[string]time.Time{}
+			}
+			d.requested[key] = time.Time{}
 		}
 	}
-	if len(next.Keys) > maxKeys {
+	if len(next.Keys)+len(d.requested) > maxKeys {
 		return req, status.Errorf(codes.ResourceExhausted, "more than %d hosts requested", maxKeys)
 	}
 	d.current, d.outdated = &next, true
@@ -123,7 +132,7 @@ func (d *demand) selected(s build.Selection) {
 // observed ends the guard of a sidecar that no longer loads hosts on demand, once it has them all. Until then a connection to a
 // missing listener would pass through without mTLS.
 func (d *demand) observed(s build.Selection, types []xds.TypeStatus) {
-	if d.current == nil || !d.current.Guarded || s.OnDemand() || len(types) <= len(xds.Types) {
+	if d.current == nil || !d.current.Guarded || s.OnDemand() || s.Incomplete() || len(types) <= len(xds.Types) {
 		return
 	}
 	if !slices.ContainsFunc(types, func(t xds.TypeStatus) bool { return !t.Settled && t.TypeURL != xds.EndpointType }) {
@@ -167,17 +176,21 @@ func mostUsed(users map[mesh.Host]int) []mesh.Host {
 }
 
 // recordHosts keeps the hosts of a proxy's newest stream.
-func (s *Server) recordHosts(id mesh.ProxyID, p *proxy, stream uint64, selection build.Selection) {
+func (s *Server) recordHosts(id mesh.ProxyID, p *proxy, stream uint64, selection build.Selection, held []mesh.Host) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.latest != stream {
 		return
 	}
 	used, onDemand, hosts := selection.Used(), selection.OnDemand(), selection.Loaded()
+	if len(held) > 0 {
+		used = slices.Compact(slices.Sorted(slices.Values(slices.Concat(used, held))))
+	}
 	if s.changed != nil && (onDemand != p.record.onDemand || !slices.Equal(used, p.used) || !slices.Equal(hosts, p.record.hosts)) {
 		s.touch(id, true)
 	}
 	p.used, p.record.onDemand, p.record.hosts = used, onDemand, hosts
+	s.recount(id, p)
 }
 
 // Lacks reports whether a connected sidecar loads hosts on demand and has not loaded this one.

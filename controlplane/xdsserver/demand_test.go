@@ -43,6 +43,9 @@ func TestDemandFollowsRequests(t *testing.T) {
 				t.Errorf("%s: the session gets %+v (error: %v)", c.why, passed, err)
 			}
 		}
+		for key := range d.requested { // as Server.release does
+			d.current.Keys[key] = true
+		}
 		if (d.current == nil) != (c.want == nil) || d.current != nil && !maps.Equal(d.current.Keys, c.want) {
 			t.Errorf("%s: got %+v, want %v", c.why, d.current, c.want)
 		}

@@ -120,6 +120,7 @@ func (s *Server) importConnected(replica string, c *Change) {
 		p.remote = map[string]record{}
 	}
 	p.remote[replica] = next
+	s.recount(id, p)
 	s.stand(id, func(m *mesh.Standing) {
 		m.Connected, m.Draining = true, m.Draining && old.since.Equal(next.since)
 		if refused, known := p.current().refusal(); known {
@@ -131,7 +132,8 @@ func (s *Server) importConnected(replica string, c *Change) {
 // dropRemote needs mu.
 func (s *Server) dropRemote(replica string, id mesh.ProxyID, p *proxy) {
 	last, known := p.remote[replica]
-	if delete(p.remote, replica); !known || p.streams > 0 || len(p.remote) > 0 {
+	delete(p.remote, replica)
+	if s.recount(id, p); !known || p.streams > 0 || len(p.remote) > 0 {
 		return
 	}
 	p.record = last

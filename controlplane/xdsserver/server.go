@@ -48,6 +48,8 @@ type Config struct {
 	MaxGone  int
 	// Meter counts; nil means that nobody does.
 	Meter Meter
+	// Hold reports whether the first load of a host should wait, for at most a second, for a newer snapshot. nil means never.
+	Hold func(s *world.Snapshot, host mesh.Host) bool
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -82,10 +84,10 @@ func (c *Config) Validate() error {
 type Server struct {
 	cfg     Config
 	plan    atomic.Pointer[build.Plan]
-	planned bell.Bell // rung after each new plan
+	streams streams // woken after each new plan
 	// federation replaces Config.Options.Federation; nil: nothing does.
 	federation atomic.Pointer[string]
-	moved      bell.Bell // rung when federation changes
+	moved      bell.Bell // rung when federation changes, or whether a stream takes every host
 
 	mu      sync.Mutex // guards proxies and their records, and standings; never held while generating or sending
 	proxies map[mesh.ProxyID]*proxy
@@ -96,6 +98,10 @@ type Server struct {
 	changed map[mesh.ProxyID]bool
 	// siblings is what SetSiblings has set.
 	siblings map[string][]mesh.Host
+	// users and usersOfAll sum up the usage of proxies.
+	users        map[mesh.Host]int
+	usersOfAll   int
+	usageChanged bell.Bell
 }
 
 // proxy is one identity that is or was connected.
@@ -106,6 +112,7 @@ type proxy struct {
 	latest     uint64      // number of the stream whose reports count
 	replicaSet string      // see Server.replicaSet
 	used       []mesh.Host // what its workload uses; new replicas inherit them
+	usage      usage
 	// remote are the records of its streams to other control plane replicas, by replica.
 	remote map[string]record
 }
@@ -130,7 +137,7 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Server{cfg: cfg, proxies: map[mesh.ProxyID]*proxy{}}, nil
+	return &Server{cfg: cfg, proxies: map[mesh.ProxyID]*proxy{}, users: map[mesh.Host]int{}, streams: streams{open: map[waker]bool{}}}, nil
 }
 
 const (
@@ -149,10 +156,12 @@ const (
 func (s *Server) Run(ctx context.Context) error {
 	plan, most := build.New(s.cfg.Options), 0
 	var told time.Time
+	var release <-chan time.Time
 	for changed, moved := s.cfg.Watch(ctx), s.moved.Watch(ctx); ctx.Err() == nil; {
 		select {
 		case <-changed:
 		case <-moved:
+		case <-release:
 		case <-ctx.Done():
 		}
 		for ctx.Err() == nil {
@@ -164,12 +173,16 @@ func (s *Server) Run(ctx context.Context) error {
 			if address := s.federation.Load(); address != nil {
 				plan = plan.WithFederation(*address)
 			}
-			next := plan.Advance(snapshot, most)
+			all, again := s.streams.needAll(s.cfg.Now())
+			if release = nil; again > 0 {
+				release = time.After(again)
+			}
+			next := plan.WithAllHosts(all).Advance(snapshot, most)
 			s.plan.Store(&next)
 			plan, most = next, few
 			done := plan.Behind() == 0
 			if now := s.cfg.Now(); news || done || now.Sub(told) >= pace {
-				s.planned.Ring()
+				s.streams.wakeAll()
 				told = now
 			}
 			if done {
@@ -218,38 +231,23 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 	log := s.cfg.Log.With("proxy", id.Namespace+"/"+id.Instance)
 	nacks := map[string]string{}
 	introduce := func(version string) { s.introduce(id, p, number, version) }
-	var selection build.Selection
 	var course course
 	var rejected quarantine.Quarantine
-	var seen *build.Plan
 	// A proxy that returns with the current configuration gets no response. The headers tell it that it is served.
 	greet := sync.OnceFunc(func() { _ = client.SendHeader(nil) }) // Serve notices a broken stream
-	demand := demand{inherit: func() []mesh.Host { return s.inherit(p) }}
+	c := &connection{Server: s, id: id, proxy: p, number: number, waker: s.streams.add(), greet: greet, course: &course, rejected: &rejected}
+	c.demand.inherit = func() []mesh.Host { return s.inherit(p) }
+	defer c.close()
 	return stream.Serve(passing{client, introduce, s.cfg.Meter.Refused}, stream.Source{
-		State: func() (state xds.State, ok bool) {
-			plan := s.plan.Load()
-			if plan == nil || !plan.Serves() || !demand.started {
-				return xds.State{}, false
-			}
-			greet()
-			if seen != nil && seen != plan {
-				course.changed(s.cfg.Now())
-			}
-			seen = plan
-			state, selection = plan.Select(id, demand.current, selection)
-			state = rejected.Apply(quarantine.Source{Proxy: id, Plan: *plan, Demand: demand.current, Selection: selection}, state)
-			demand.selected(selection)
-			s.recordHosts(id, p, number, selection)
-			return state, !selection.Incomplete()
-		},
-		Rewrite: demand.request, Outdated: func() bool { return demand.takeOutdated() || rejected.TakeOutdated() },
+		State:   c.state,
+		Rewrite: c.demand.request, Outdated: func() bool { return c.demand.takeOutdated() || rejected.TakeOutdated() },
 		Allowed: func() error {
 			if err := who.Still(); err != nil {
 				return status.Errorf(codes.Unauthenticated, "%s/%s is no longer a proxy of this cluster; restart it to get a new identity: %v", id.Namespace, id.Instance, err)
 			}
 			return nil
 		},
-		Changed: s.planned.Watch(ctx),
+		Changed: c.waker,
 		// Small responses, each waiting for the one before: hundreds of proxies that come at once need little memory.
 		Session: xds.Config{Authoritative: true, MaxResources: 100},
 		Sent:    func(r xds.Response) { s.cfg.Meter.Pushed(r.TypeURL) },
@@ -264,7 +262,7 @@ func (s *Server) DeltaAggregatedResources(client stream.ServerStream) error {
 				s.cfg.Meter.Converged(took)
 				log.Debug("proxy is up to date", "took", took)
 			}
-			demand.observed(selection, types)
+			c.demand.observed(c.selection, types)
 			rejected.Observe(types)
 			s.report(id, p, number, rejected.Status(types), rejected.Rejections())
 		},

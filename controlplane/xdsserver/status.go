@@ -105,6 +105,7 @@ func (s *Server) disconnect(id mesh.ProxyID, p *proxy) {
 	if p.streams--; p.streams == 0 {
 		p.record.connected, p.record.since = false, s.cfg.Now()
 		s.touch(id, false)
+		s.recount(id, p)
 		s.stand(id, func(m *mesh.Standing) { m.Connected = len(p.remote) > 0 })
 		s.prune()
 	}
@@ -121,6 +122,7 @@ func (s *Server) report(id mesh.ProxyID, p *proxy, stream uint64, types []xds.Ty
 		s.touch(id, false)
 	}
 	p.record.types = append(p.record.types[:0], types...)
+	s.recount(id, p)
 	if !slices.Equal(p.record.rejected, rejected) {
 		p.record.rejected = rejected
 		s.touch(id, false)

@@ -141,7 +141,7 @@ func checkChange(t *testing.T, change string, before, after translated, allowed 
 
 // TestRuleChangesKeepFilterChains applies and reverts each example, and adds and removes each of its fields.
 func TestRuleChangesKeepFilterChains(t *testing.T) {
-	strict := translated{}.with(baseState(t))
+	strict := translated{plan: build.New(translate.Options{}).WithAllHosts(false)}.with(baseState(t))
 	permissive := strict.apply(decode(t, "{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: default}, spec: {mtls: {mode: PERMISSIVE}}}"))
 	for _, e := range examples(t) {
 		t.Run(e.About, func(t *testing.T) {
@@ -175,7 +175,7 @@ func denyPolicy(namespace, spec string) string {
 }
 
 func TestDenyingPolicyClosesTCPConnectionsAndSaysSo(t *testing.T) {
-	base := translated{}.with(baseState(t))
+	base := translated{plan: build.New(translate.Options{}).WithAllHosts(false)}.with(baseState(t))
 	for _, test := range []struct{ policy, want string }{
 		{denyPolicy("shop", `rules: [{to: [{operation: {ports: ["5432"]}}]}]`),
 			"30s after this change, the sidecar of shop/db closes its open inbound TCP connections to port 5432, TCP connections to port 5432 by its clusterset name"},

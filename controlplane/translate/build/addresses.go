@@ -19,7 +19,7 @@ import (
 type claimed struct {
 	hosts hostSet
 	// listeners has the names of the listeners, as for a host.
-	listeners built
+	listeners placed
 }
 
 // AddressWinner returns the host that callers with a view reach at an address and port, or nil. hosts are those whose
@@ -112,8 +112,9 @@ func (st *step) listenAtAddresses(before pmap.Map[mesh.Host, built], rebuilt map
 	changes := newEdits(nil)
 	for address, c := range stale {
 		m := st.buildAddress(address)
-		changes.replace(&c.listeners, m)
-		c.listeners = built{common: namesByType(m.common), namespaces: variants(m)}
+		changes.drop(&c.listeners)
+		changes.put(m)
+		c.listeners = placed{common: namesByType(m.common), namespaces: variants(m)}
 		if c.hosts.Len() == 0 {
 			st.addresses = st.addresses.With(nil, address)
 		}

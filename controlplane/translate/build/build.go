@@ -11,7 +11,9 @@
 //	place        endpoints that differ for that namespace, in one zone
 //	own          the server side of one workload, what it has of rules that choose callers by its labels, and how its calls are told about
 //
-// A sidecar that loads hosts on demand gets a selection of that ([Plan.Select], selection.go and index.go).
+// A sidecar that loads hosts on demand gets a selection of that ([Plan.Select], selection.go and index.go). Its hosts are
+// translated when the first proxy uses them (loaded.go), so the layers need hosts only while some sidecar takes them all
+// ([Plan.WithAllHosts], placed.go).
 //
 // The law that holds it together is that a step gives what a fresh start gives: From(b) equals From(a).Step(b).
 //
@@ -59,6 +61,10 @@ type Plan struct {
 	// labelled are those of hosts whose rules choose callers by labels.
 	labelled pmap.Map[mesh.Host, built]
 	layers   layers
+	// placed are the hosts that layers have. A lazy plan has none; any other has all but unplaced.
+	placed   pmap.Map[mesh.Host, placed]
+	unplaced hostSet
+	lazy     bool
 	// addresses are those that the ServiceEntries of hosts list; addressLayers have their listeners.
 	addresses      pmap.Map[netip.Addr, claimed]
 	addressLayers  layers
@@ -71,6 +77,7 @@ type Plan struct {
 	// behind are hosts that changed and are not built yet; later those of them whose rules name others.
 	behind, later hostSet
 	work          Work
+	loadWork      *loadWork
 	telling       *telling
 }
 
@@ -79,7 +86,7 @@ type hostSet = pmap.Map[mesh.Host, struct{}]
 var present = new(struct{})
 
 // New is a plan of nothing.
-func New(o translate.Options) Plan { return Plan{options: o} }
+func New(o translate.Options) Plan { return Plan{options: o, loadWork: &loadWork{}} }
 
 // From translates all of a snapshot.
 func From(s *world.Snapshot, o translate.Options) Plan { return New(o).Step(s) }
@@ -92,7 +99,7 @@ func (p Plan) Serves() bool { return p.seen != nil && p.seen.Identity != nil }
 func (p Plan) Step(s *world.Snapshot) Plan { return p.Advance(s, 0) }
 
 // Behind is the number of hosts that changed and are not translated yet.
-func (p Plan) Behind() int { return p.behind.Len() + p.later.Len() }
+func (p Plan) Behind() int { return p.behind.Len() + p.later.Len() + p.unplaced.Len() }
 
 // Of tells whether p was made from a snapshot, though some of its hosts may be left behind.
 func (p Plan) Of(s *world.Snapshot) bool { return p.seen == s }
@@ -101,39 +108,51 @@ func (p Plan) Of(s *world.Snapshot) bool { return p.seen == s }
 func (p Plan) Snapshot() *world.Snapshot { return p.seen }
 
 // Work is what has been computed.
-func (p Plan) Work() Work { return p.work }
+func (p Plan) Work() Work { return p.work.plus(p.loadWork.add(Work{})) }
 
 // Advance is Step that translates at most some hosts, 0 is all; the others stay behind for the next call, with the same
 // snapshot or a newer one. Endpoints of hosts that are known never wait: a peer that announces ten thousand services delays
 // nobody's endpoints. A plan is complete at first.
 func (p Plan) Advance(s *world.Snapshot, most int) Plan {
 	if s.Identity == nil {
-		return Plan{options: p.options, seen: s, work: p.work}
+		return p.emptied(s)
 	}
 	if p.seen == nil || p.seen.Identity == nil {
-		p, most = Plan{options: p.options, seen: &world.Snapshot{}, work: p.work}, 0
+		p, most = p.emptied(&world.Snapshot{}), 0
 	}
 	every := slices.Compact(slices.Sorted(slices.Values(slices.Concat(zonesOf(p.seen.Zones), zonesOf(s.Zones)))))
-	st := &step{Plan: p, old: p.seen, new: s, edits: newEdits(every), entryNames: newEdits(nil)}
+	st := &step{Plan: p, old: p.seen, new: s, edits: newEdits(every)}
 	st.seen = s
 	st.retell()
 	st.membership()
 	st.rest()
 	st.mark()
 	st.take(most)
-	st.translate()
-	st.zones()
+	st.renewHosts()
+	st.place(most)
 	st.layers = st.edits.apply(st.layers, zonesOf(s.Zones))
-	st.index.entryNames = st.entryNames.apply(st.index.entryNames, nil)
 	st.reindex(p)
 	st.renewServiceRecords()
 	st.renewEdge(st.slots())
 	return st.Plan
 }
 
+// emptied returns a plan with p's settings and counters, and no resources.
+func (p Plan) emptied(s *world.Snapshot) Plan {
+	return Plan{options: p.options, lazy: p.lazy, seen: s, work: p.work, loadWork: p.loadWork}
+}
+
 // For is what a proxy is to have. own is what it had of its own, from an earlier call for the same proxy, and is shared
-// where it is the same; the zero Own if there is none.
+// where it is the same; the zero Own if there is none. For a sidecar, a plan without all hosts translates them on each call.
 func (p Plan) For(id mesh.ProxyID, own Own) (xds.State, Own) {
+	if id.Kind == mesh.Sidecar && p.Serves() {
+		p = p.withEveryHost()
+	}
+	return p.layered(id, own)
+}
+
+// layered is For with only the hosts that the layers have.
+func (p Plan) layered(id mesh.ProxyID, own Own) (xds.State, Own) {
 	switch {
 	case p.seen == nil || p.seen.Identity == nil:
 		return xds.State{}, Own{}

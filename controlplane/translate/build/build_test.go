@@ -198,6 +198,8 @@ func anyUpdate(t *rapid.T) mesh.Update {
 		return rapid.SampledFrom([]mesh.Update{
 			trust(member("east", "*"), member("west", "*")), trust(member("west", "*"), member("east", "shop")),
 			trust(member("east"), member("west", "bank"), member("north", "*")), mesh.SetTrust{}, linked("shop"), linked("*"),
+			trust(member("east", "*"), member("west", "*"), member("north", "*")), trust(member("east", "*"), member("north", "*"), member("west", "*")),
+			trust(member("east", "*"), mesh.Member{Name: "west", Region: "r-west", Namespaces: []string{"*"}}),
 		}).Draw(t, "trust")
 	case 10:
 		return mesh.SetSlots{Service: service, Slots: mesh.Placement{Served: rapid.Bool().Draw(t, "served"), Slots: []mesh.SlotPods{

@@ -1,6 +1,10 @@
 package build
 
 import (
+	"maps"
+
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -15,9 +19,29 @@ type Comparison struct {
 
 // Compare returns the comparison of two plans that serve proxies. It is cheap if after is a step from before.
 func Compare(before, after Plan) Comparison {
+	var reshaped []mesh.Host
+	for host := range pmap.Diff(before.hosts, after.hosts) {
+		if a, b := before.hosts.At(host), after.hosts.At(host); a == nil || b == nil || a.shapes != b.shapes {
+			reshaped = append(reshaped, host)
+		}
+	}
+	before, after = before.withPlaced(reshaped), after.withPlaced(reshaped)
 	outbound := !before.layers.sameListeners(after.layers) || !before.addressLayers.sameListeners(after.addressLayers) ||
 		!before.labelled.Same(after.labelled) || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes
+	if outbound && relabels(before.seen, after.seen) { // other rules may apply to its calls of any host
+		before, after = before.withEveryHost(), after.withEveryHost()
+	}
 	return Comparison{before, after, outbound}
+}
+
+// relabels reports whether a workload of one snapshot has other labels in the next.
+func relabels(before, after *world.Snapshot) bool {
+	for name := range pmap.Diff(before.Workloads, after.Workloads) {
+		if a, b := before.Workloads.At(name), after.Workloads.At(name); a != nil && b != nil && !maps.Equal(a.Labels, b.Labels) {
+			return true
+		}
+	}
+	return false
 }
 
 func (l layers) sameListeners(o layers) bool {

@@ -65,7 +65,7 @@ func (st *step) edgeImports(c *change) {
 }
 
 func (st *step) edgeExports(c *change, services map[mesh.ServiceName]bool) {
-	if st.old.Identity != st.new.Identity || st.old.Mesh != st.new.Mesh {
+	if !sameCallers(st.old.Identity, st.new.Identity) || st.old.Mesh != st.new.Mesh {
 		services = maps.Clone(services)
 		for name := range st.edge.exports.Keys() {
 			services[name] = true

@@ -17,7 +17,7 @@ import (
 func (st *step) slots() map[mesh.ServiceName]bool {
 	c := newChange()
 	names := map[mesh.ServiceName]bool{}
-	if !sameMembers(st.old.Identity, st.new.Identity) || !reflect.DeepEqual(linksOf(st.old), linksOf(st.new)) {
+	if !sameSelf(st.old.Identity, st.new.Identity) || !reflect.DeepEqual(linksOf(st.old), linksOf(st.new)) {
 		for name := range st.new.Services.Keys() { // grants may be others
 			names[name] = true
 		}

@@ -14,16 +14,22 @@ import (
 
 type resource = xds.Resource
 
-// built is a host with the names of what was made of it, so that it can be taken away again.
+// built is a host of a plan. A change to it, or to a host that its rules name, replaces it.
 type built struct {
 	host *translate.Host
+	// shapes and endpoints have what proxies have loaded of it. A change of endpoints keeps shapes.
+	shapes, endpoints *cache
+	// chosen are what callers have alone whom a rule chooses by their labels (forSome, by choice), made when one asks; nil where none does.
+	chosen *sync.Map
+}
+
+// placed are the names of what some layers have of a host, so that it can be taken away again.
+type placed struct {
 	// common are resources for all, by type; endpoints the names of its assignments in every zone.
 	common    map[string][]string
 	endpoints []string
 	// namespaces are, for clients of a namespace with rules of its own, what covers or hides common and endpoints.
 	namespaces map[string]variant
-	// chosen are what callers have alone whom a rule chooses by their labels (forSome, by choice), made when one asks; nil where none does.
-	chosen *sync.Map
 }
 
 // variant are the names that a namespace covers or hides.
@@ -49,21 +55,22 @@ type madeVariant struct {
 }
 
 // build computes everything of a host.
-func (st *step) build(h *translate.Host) (*built, *made) {
+func (st *step) build(h *translate.Host) (*placed, *made) {
+	st.work.Hosts++
 	usual := h.In("")
-	all, alone := usual.For(""), len(h.Targets()) == 0
+	all := usual.For("")
 	m := &made{common: st.shared(usual, all, ""), endpoints: st.assignments(h, all, nil), namespaces: map[string]madeVariant{}}
 	for _, ns := range st.namespacesOf(h) {
-		seen := h.In(ns)
-		rules, alike := seen.For(ns), seen == usual && seen.Sees(ns) == usual.Sees("")
-		if rules.Same(&all) && alone && alike && (ns != mesh.SystemNamespace || !seen.DiffersAtGateways()) {
-			continue // its rules are for everybody, and name no host that may look otherwise from there
+		shapeView, endpointsView := sharedViews(h, all, ns)
+		if shapeView == "" {
+			continue
 		}
-		v := madeVariant{}
+		seen, v := h.In(ns), madeVariant{}
+		rules := seen.For(ns)
 		if mine := st.shared(seen, rules, ns); !sameResources(mine, m.common) {
 			v.common = cover(mine, m.common)
 		}
-		if !rules.SamePolicies(&all) || !alike {
+		if endpointsView != "" {
 			v.endpoints = st.covering(h, rules, m.endpoints, nil)
 			v.names = assignmentNames(h, all, rules)
 		}
@@ -71,11 +78,21 @@ func (st *step) build(h *translate.Host) (*built, *made) {
 			m.namespaces[ns] = v
 		}
 	}
-	b := &built{host: h, common: namesByType(m.common), endpoints: assignmentNames(h, all), namespaces: variants(m)}
-	if h.Labelled() || h.NodeLocal || st.selects(h.Targets()) {
-		b.chosen = &sync.Map{}
+	return &placed{common: namesByType(m.common), endpoints: assignmentNames(h, all), namespaces: variants(m)}, m
+}
+
+// sharedViews returns the view whose resources the clients with a view get: "" if they get those of most clients, or else their
+// own. all are the rules for most clients.
+func sharedViews(h *translate.Host, all rule.Effective, view string) (shape, endpoints string) {
+	usual, seen := h.In(""), h.In(view)
+	rules, alike := seen.For(view), seen == usual && seen.Sees(view) == usual.Sees("")
+	switch {
+	case rules.Same(&all) && alike && len(h.Targets()) == 0 && (view != mesh.SystemNamespace || !seen.DiffersAtGateways()):
+		return "", "" // its rules are for everybody, and name no host that may look otherwise from there
+	case rules.SamePolicies(&all) && alike:
+		return view, ""
 	}
-	return b, m
+	return view, view
 }
 
 // selects tells whether a policy for one of some hosts chooses callers by labels: those have other routes there.
@@ -89,8 +106,7 @@ func (st *step) selects(hosts map[mesh.Host]bool) bool {
 }
 
 // relist computes the endpoints of a host again, in some zones; in all if none is named.
-func (st *step) relist(b *built, zones []string) *made {
-	h := b.host
+func (st *step) relist(h *translate.Host, b *placed, zones []string) *made {
 	m := &made{endpoints: st.assignments(h, h.In("").For(""), zones), namespaces: map[string]madeVariant{}}
 	for ns, v := range b.namespaces {
 		if v.differ {
@@ -116,13 +132,13 @@ func (st *step) covering(h *translate.Host, rules rule.Effective, below map[stri
 
 // namespacesOf are those whose clients may see h differently, or views within them (rule.Scopes): they have rules for it, or for a host
 // that its rules name, or a scope.
-func (st *step) namespacesOf(h *translate.Host) []string {
+func (p Plan) namespacesOf(h *translate.Host) []string {
 	found := map[string]bool{}
 	for _, ns := range h.Views() {
 		found[ns] = true
 	}
 	for target := range h.Targets() {
-		if b := st.hosts.At(target); b != nil && b.host != nil {
+		if b := p.hosts.At(target); b != nil && b.host != nil {
 			for _, ns := range b.host.Views() {
 				found[ns] = true
 			}
@@ -158,11 +174,19 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 	for t, list := range translate.RemotePods(h, rules) {
 		out[t] = append(out[t], list...)
 	}
-	if h.Named() && len(h.Ports) > 0 {
-		out[xds.NameTableType] = []resource{translate.NamesUnder(h, rules)}
+	if table := nameTable(h, rules); table != nil {
+		out[xds.NameTableType] = table
 		st.work.Names++
 	}
 	return out
+}
+
+// nameTable returns the DNS records of a host, or nil.
+func nameTable(h *translate.Host, rules rule.Effective) []resource {
+	if !h.Named() || len(h.Ports) == 0 {
+		return nil
+	}
+	return []resource{translate.NamesUnder(h, rules)}
 }
 
 // finder finds other hosts as clients of a namespace see them, or one of those by its labels.

@@ -35,6 +35,7 @@ type index struct {
 	external externalIndex
 	// entryNames are the DNS names of all ServiceEntries. Every sidecar has them, because any name can be one.
 	entryNames layers
+	entries    pmap.Map[mesh.Host, placed]
 	// base is the part of the common layer that belongs to no host and no member.
 	base xds.State
 	// catchAlls caches an xds.State for each catchAllKey.
@@ -44,6 +45,7 @@ type index struct {
 // reindex follows the snapshot and the rebuilt hosts. before is the plan at the start of the step.
 func (st *step) reindex(before Plan) {
 	x := &st.index
+	st.trackEntryNames()
 	rangesChanged := x.trackOwners(st.new) || before.index.catchAlls == nil
 	if rangesChanged {
 		ranges := coverRanges(x.owners.VIPs.Keys())
@@ -154,20 +156,35 @@ func onDemandResource(name string, m *workload.OnDemand) resource {
 	return r
 }
 
-// dropNames removes a host's DNS names from layers that have nothing else.
-func (e *edits) dropNames(b *built) {
-	e.common.remove(xds.NameTableType, b.common[xds.NameTableType]...)
-	for ns, v := range b.namespaces {
-		at(e.namespaces, ns).remove(xds.NameTableType, v.common[xds.NameTableType]...)
+// trackEntryNames translates the DNS names of the rebuilt hosts of ServiceEntries.
+func (st *step) trackEntryNames() {
+	x, changes := &st.index, newEdits(nil)
+	entries := x.entries.Edit()
+	for name := range st.rebuilt {
+		if old := x.entries.At(name); old != nil {
+			changes.drop(old)
+			entries.Drop(name)
+		}
+		b := st.hosts.At(name)
+		if b == nil || b.host.Outside == nil {
+			continue
+		}
+		seenFrom := func(view string) map[string][]resource {
+			if h := b.host.In(view); h.Sees(view) {
+				return map[string][]resource{xds.NameTableType: nameTable(h, h.For(view))}
+			}
+			return nil
+		}
+		m := &made{common: seenFrom(""), namespaces: map[string]madeVariant{}}
+		for _, view := range st.namespacesOf(b.host) {
+			if differs := cover(seenFrom(view), m.common); len(differs) > 0 {
+				m.namespaces[view] = madeVariant{common: differs}
+			}
+		}
+		changes.put(m)
+		entries.Put(name, &placed{common: namesByType(m.common), namespaces: variants(m)})
 	}
-}
-
-// putNames is the reverse of dropNames.
-func (e *edits) putNames(m *made) {
-	e.common.put(xds.NameTableType, m.common[xds.NameTableType]...)
-	for ns, v := range m.namespaces {
-		at(e.namespaces, ns).put(xds.NameTableType, v.common[xds.NameTableType]...)
-	}
+	x.entries, x.entryNames = entries.Map(), changes.apply(x.entryNames, nil)
 }
 
 // catchAllKey is what the catch-all listener of a sidecar depends on, apart from the index.

@@ -41,6 +41,8 @@ type ingress struct {
 	targets map[mesh.Host]map[string][]string
 	// selected are the targets for which a DestinationRule selects the gateway.
 	selected map[mesh.Host]*forSome
+	// loaded are the targets that it shares with other proxies.
+	loaded map[mesh.Host]loaded
 }
 
 type site struct {
@@ -104,23 +106,26 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.secrets, next.originating = p.seen.SecretsOf(w.SecretReader), p.seen.Originating
 	next.listeners = p.seen.SecretsOf(mesh.ControlPlaneReader())
 	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets) || !next.listeners.Same(had.listeners)
-	anew := next.trust != had.trust || !sameLocation(w, had.workload) || !maps.Equal(w.Labels, had.workload.Labels)
+	anew := !sameCallers(next.trust, had.trust) || !sameLocation(w, had.workload) || !maps.Equal(w.Labels, had.workload.Labels)
 	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
 	if rewired || !next.originating.Same(had.originating) {
 		next.awaitsSecrets = awaitsSecrets(p.seen, w)
 	}
 	moved, reshaped := p.moved(had)
-	if !rewired && len(moved) == 0 {
+	if !rewired && len(moved) == 0 && next.trust == had.trust {
 		next.state = had.state
 		return &next
 	}
 	c := newChange()
-	next.targets, next.selected = maps.Clone(next.targets), maps.Clone(next.selected)
+	next.targets, next.selected, next.loaded = maps.Clone(next.targets), maps.Clone(next.selected), maps.Clone(next.loaded)
 	if anew {
+		next.loaded = map[mesh.Host]loaded{}
 		next.routing, next.sites, next.targets, next.selected, had = xds.State{}, nil, nil, map[mesh.Host]*forSome{}, &ingress{}
 		for t, list := range translate.Ingress(next.trust) {
 			c.put(t, list...)
 		}
+	} else if next.trust != had.trust {
+		c.swapMembers(had.trust, next.trust, translate.Ingress)
 	}
 	if rewired {
 		next.show(c, had, p.wire(&next))
@@ -270,6 +275,7 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 	for host, of := range known {
 		if !targets[host] {
 			delete(next.selected, host)
+			delete(next.loaded, host)
 			for t, list := range of {
 				c.remove(t, list...)
 			}
@@ -316,7 +322,9 @@ func (p Plan) pick(next *ingress, c *change, host mesh.Host) {
 	if _, named := next.targets[host]; !named {
 		return // no route leads there any more
 	}
+	had := next.loaded[host]
 	delete(next.selected, host)
+	delete(next.loaded, host)
 	if selected := p.selectedFor(next.workload, host); selected != nil {
 		next.selected[host] = selected
 		for _, t := range []string{xds.ClusterType, xds.EndpointType} {
@@ -330,20 +338,10 @@ func (p Plan) pick(next *ingress, c *change, host mesh.Host) {
 		}
 		after = namesByType(own)
 	} else if b != nil {
-		seen := xds.Union(p.layers.common, p.layers.zone(next.workload.Zone), p.layers.namespaces[mesh.SystemNamespace], p.layers.places[place{mesh.SystemNamespace, next.workload.Zone}])
-		own := b.namespaces[mesh.SystemNamespace]
-		for t, names := range map[string][]string{
-			xds.ClusterType:  slices.Concat(b.common[xds.ClusterType], own.common[xds.ClusterType]),
-			xds.EndpointType: slices.Concat(b.endpoints, own.endpoints),
-		} {
-			slices.Sort(names)
-			for _, name := range slices.Compact(names) {
-				if r, ok := seen.Get(t, name); ok {
-					c.put(t, r)
-					after[t] = append(after[t], name)
-				}
-			}
-		}
+		next.loaded[host] = p.load(b, mesh.SystemNamespace, next.workload.Zone, had)
+		shared := next.loaded[host].all(false)
+		c.swap(nil, shared)
+		after = namesByType(shared)
 	}
 	for t, names := range before {
 		c.remove(t, names...) // what is put as well stays

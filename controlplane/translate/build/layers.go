@@ -79,9 +79,8 @@ func at[K comparable](of map[K]*change, k K) *change {
 	return of[k]
 }
 
-// replace takes what a host had and puts what was made of it.
-func (e *edits) replace(old *built, m *made) {
-	e.drop(old)
+// put adds what was made of a host.
+func (e *edits) put(m *made) {
 	for t, list := range m.common {
 		e.common.put(t, list...)
 	}
@@ -106,7 +105,7 @@ func (e *edits) putEndpoints(m *made) {
 }
 
 // relist takes the assignments that cover others in some zones, and puts what was computed for them again.
-func (e *edits) relist(b *built, m *made, zones []string) {
+func (e *edits) relist(b *placed, m *made, zones []string) {
 	for ns, v := range b.namespaces {
 		for _, zone := range zones {
 			if v.differ {
@@ -118,7 +117,7 @@ func (e *edits) relist(b *built, m *made, zones []string) {
 }
 
 // drop takes away everything of a host.
-func (e *edits) drop(b *built) {
+func (e *edits) drop(b *placed) {
 	for t, list := range b.common {
 		e.common.remove(t, list...)
 	}

@@ -73,7 +73,7 @@ func (p Plan) clientSide(next *Own, namespace string, had Own) {
 
 // sameServerSide reports whether two sidecars' inbound resources have the same inputs.
 func (o *Own) sameServerSide(had Own) bool {
-	return slices.Equal(o.listeners, had.listeners) && maps.Equal(o.idle, had.idle) && o.trust == had.trust && o.serving == had.serving && o.guard.Same(had.guard) && sameServer(o.workload, had.workload)
+	return slices.Equal(o.listeners, had.listeners) && maps.Equal(o.idle, had.idle) && sameCallers(o.trust, had.trust) && o.serving == had.serving && o.guard.Same(had.guard) && sameServer(o.workload, had.workload)
 }
 
 // serverSide translates a sidecar's inbound resources, unless those of had are current.

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"isthmus.dev/isthmus/api/workload"
+	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -29,6 +30,8 @@ type Selection struct {
 	own Own
 	// onDemand is false if the sidecar gets every host.
 	onDemand bool
+	// takesAll is set if the sidecar is to get every host, and waits if it gets nothing until the plan has them all.
+	takesAll, waits bool
 
 	from   selectedFrom
 	hosts  pmap.Map[mesh.Host, built]
@@ -62,14 +65,17 @@ type selected struct {
 	built  *built
 	chosen *forSome
 	// whole is false for a host that is only the target of routes or policies. It has clusters and endpoints.
-	whole bool
-	names map[string][]string // of its resources, by type
+	whole  bool
+	loaded loaded
 	// answer describes a whole host to the agent; nil if the sidecar does not see it.
 	answer *resource
 }
 
-// Incomplete is [Own.Incomplete].
-func (s Selection) Incomplete() bool { return s.own.Incomplete() }
+// Incomplete is [Own.Incomplete]. It is also true while the proxy waits for a plan with all hosts.
+func (s Selection) Incomplete() bool { return s.waits || s.own.Incomplete() }
+
+// TakesAll reports whether the proxy needs a plan with all hosts; see [Plan.WithAllHosts].
+func (s Selection) TakesAll() bool { return s.takesAll }
 
 // OnDemand reports whether the sidecar gets only some hosts.
 func (s Selection) OnDemand() bool { return s.onDemand }
@@ -83,20 +89,28 @@ func (s Selection) Used() []mesh.Host { return s.used }
 // Select is [Plan.For] for a proxy whose agent may load hosts on demand; demand is nil if it cannot. had is the result of the
 // previous call for the same proxy. A change to a host that the sidecar does not have costs time in proportion to the change.
 func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State, Selection) {
-	all, own := p.For(id, had.own)
-	if demand == nil || id.Kind != mesh.Sidecar || !p.Serves() {
+	all, own := p.layered(id, had.own)
+	if id.Kind != mesh.Sidecar || !p.Serves() {
 		return all, Selection{own: own}
 	}
 	s, scope := had, p.self.Scope(own.view)
-	s.own, s.onDemand = own, !scope.PreloadsAll() && (p.seen.Mesh == nil || !p.seen.Mesh.LoadAllHosts)
-	if !s.onDemand && !demand.Guarded {
-		s = Selection{own: own, catchAll: had.catchAll}
+	s.takesAll = demand == nil || scope.PreloadsAll() || p.seen.Mesh != nil && p.seen.Mesh.LoadAllHosts
+	// A sidecar that switches to every host goes on loading on demand until the plan has them.
+	s.own, s.waits, s.onDemand = own, false, !s.takesAll || had.onDemand && demand != nil && !p.hasAllHosts()
+	switch {
+	case s.onDemand:
+	case !p.hasAllHosts():
+		return xds.State{}, Selection{own: own, takesAll: true, waits: true}
+	case demand == nil:
+		return all, Selection{own: own, takesAll: true}
+	case !demand.Guarded:
+		s = Selection{own: own, takesAll: true, catchAll: had.catchAll}
 		return xds.Union(all, p.selectCatchAll(&s, false)), s
 	}
 	s.from, s.hosts, s.index = selectedFrom{demand, scope, own.view, own.zone}, p.hosts, p.index
 	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
 	if reselected {
-		s.reselect(all, had)
+		s.reselect(p, had)
 	}
 	s.selectMembers(p, reselected)
 	catchAll := p.selectCatchAll(&s, true)
@@ -213,71 +227,69 @@ func (s *Selection) wanted() map[mesh.Host]bool {
 	return all
 }
 
-// reselect copies the wanted hosts' resources from all, which is everything that the sidecar may see.
-func (s *Selection) reselect(all xds.State, had Selection) {
+// reselect loads the wanted hosts.
+func (s *Selection) reselect(p Plan, had Selection) {
 	samePlace := s.from.view == had.from.view && s.from.zone == had.from.zone
 	c := newChange()
 	s.parts = map[mesh.Host]*selected{}
 	for name, whole := range s.wanted() {
 		b, chosen := s.hosts.At(name), s.own.chosen.hosts[name]
-		part := had.parts[name]
-		if part == nil || !samePlace || part.built != b || part.chosen != chosen || part.whole != whole {
-			part = &selected{built: b, chosen: chosen, whole: whole}
-			part.take(all, s.from.view, c)
+		old := had.parts[name]
+		if old == nil || !samePlace {
+			old = &selected{}
+		} else if old.built == b && old.chosen == chosen && old.whole == whole {
+			s.parts[name] = old
+			continue
 		}
-		s.parts[name] = part
+		part := &selected{built: b, chosen: chosen, whole: whole}
+		if s.parts[name] = part; b == nil {
+			continue
+		}
+		part.loaded = p.load(b, s.from.view, s.from.zone, old.loaded)
+		resources := part.resources()
+		if part.loaded.shape == old.loaded.shape && chosen == old.chosen && whole == old.whole {
+			part.answer = old.answer
+		} else if whole && b.host.In(s.from.view).Sees(s.from.view) {
+			part.answer = answerFor(b.host, resources)
+		}
+		delete(resources, xds.NameTableType)
+		c.swap(nil, resources)
 	}
 	for name, part := range had.parts {
 		if s.parts[name] != part {
-			for t, names := range part.names {
-				c.remove(t, names...)
-			}
+			c.swap(part.resources(), nil)
 		}
 	}
 	s.state = c.apply(s.state)
 	s.answer()
 }
 
-// take finds the part's resources and adds them to c.
-func (part *selected) take(all xds.State, view string, c *change) {
-	b := part.built
-	if b == nil {
-		return
+// resources returns the part's resources. Of two with one name, the later takes precedence.
+func (part *selected) resources() map[string][]resource {
+	out := part.loaded.all(part.whole)
+	if part.chosen == nil {
+		return out
 	}
-	candidates := []map[string][]string{b.common, b.namespaces[view].common, {xds.EndpointType: slices.Concat(b.endpoints, b.namespaces[view].endpoints)}}
-	if part.chosen != nil {
-		candidates = append(candidates, part.chosen.names)
-	}
-	types := []string{xds.ClusterType, xds.EndpointType}
-	if part.whole {
-		types = append(types, xds.ListenerType, xds.RouteType)
-	}
-	part.names = make(map[string][]string, len(types))
-	for _, t := range types {
-		var names []string
-		for _, of := range candidates {
-			names = append(names, of[t]...)
-		}
-		slices.Sort(names)
-		for _, name := range slices.Compact(names) {
-			if r, ok := all.Get(t, name); ok {
-				c.put(t, r)
-				part.names[t] = append(part.names[t], name)
-			}
+	for t, list := range part.chosen.resources {
+		if part.whole || t == xds.ClusterType || t == xds.EndpointType {
+			out[t] = append(out[t], list...)
 		}
 	}
-	if !part.whole || !b.host.In(view).Sees(view) {
-		return
-	}
-	answer := &workload.OnDemand{Host: string(b.host.Name), Listeners: part.names[xds.ListenerType], Routes: part.names[xds.RouteType]}
-	if table, ok := all.Get(xds.NameTableType, answer.Host); ok && b.host.Outside == nil {
+	return out
+}
+
+// answerFor describes a host with these resources to the agent.
+func answerFor(h *translate.Host, resources map[string][]resource) *resource {
+	sorted := func(t string) []string { return slices.Compact(slices.Sorted(slices.Values(names(resources[t])))) }
+	answer := &workload.OnDemand{Host: string(h.Name), Listeners: sorted(xds.ListenerType), Routes: sorted(xds.RouteType)}
+	if tables := resources[xds.NameTableType]; len(tables) > 0 && h.Outside == nil {
 		answer.Names = &workload.NameTable{}
-		if err := table.Body.UnmarshalTo(answer.Names); err != nil {
+		if err := tables[0].Body.UnmarshalTo(answer.Names); err != nil {
 			panic(err) // translate.Names has encoded it
 		}
 	}
 	r := onDemandResource(answer.Host, answer)
-	part.answer = &r
+	return &r
 }
 
 // noHost answers a key for which the sidecar sees no host.

@@ -3,13 +3,11 @@ package build
 import (
 	"maps"
 	"reflect"
-	"runtime"
 	"slices"
 	"sync"
 
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
-	"isthmus.dev/isthmus/internal/parallel"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -21,12 +19,11 @@ type step struct {
 	Plan
 	old, new *world.Snapshot
 	edits    *edits
-	// entryNames are the changes of index.entryNames.
-	entryNames *edits
 	// endpoints are hosts of which nothing but endpoints changed; whole those to be translated, some of them new or gone.
 	endpoints map[mesh.Host]bool
 	whole     map[mesh.Host]bool
-	done      map[mesh.Host]bool // those whose endpoints were computed for all zones
+	// done are the hosts that the step has replaced or removed; rebuilt are those that changed in more than their endpoints.
+	done, rebuilt map[mesh.Host]bool
 }
 
 // membership renews what follows from the federation document, and from what counts for the whole mesh.
@@ -69,10 +66,10 @@ func (st *step) mark() {
 		}
 	}
 	if failureDetection(st.old) != failureDetection(st.new) ||
-		!sameMembers(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
+		!sameSelf(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
 		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
-		!slices.Equal(st.old.Mesh.Defaults().Services, st.new.Mesh.Defaults().Services) { // regions, gateways and grants are everywhere
+		!slices.Equal(st.old.Mesh.Defaults().Services, st.new.Mesh.Defaults().Services) {
 		for name := range st.new.Services.Keys() {
 			changed(name.LocalHost())
 		}
@@ -123,6 +120,7 @@ func (st *step) mark() {
 		}
 	}
 	st.markSplits(changed)
+	st.markReachability(changed)
 	st.behind = behind.Map()
 }
 
@@ -134,14 +132,6 @@ func (st *step) withGlobalName(host mesh.Host) []mesh.Host {
 		}
 	}
 	return []mesh.Host{host}
-}
-
-// sameMembers tells whether hosts see the federation alike: a rotation of its root, some six documents, is in none of them.
-func sameMembers(a, b *mesh.Trust) bool {
-	if a == nil || b == nil || a == b {
-		return a == b
-	}
-	return a.Federation == b.Federation && a.Self == b.Self && reflect.DeepEqual(a.Members, b.Members) && slices.Equal(a.Refused, b.Refused)
 }
 
 // take chooses which hosts are translated now, at most so many, or all for 0: those first whose rules name no other, which
@@ -180,9 +170,9 @@ func (st *step) take(most int) {
 // looks is how many hosts are looked at for one that is translated. To look takes a thirtieth of the time.
 const looks = 16
 
-// translate computes what has changed of the hosts that were taken, of those whose endpoints changed, and of those whose
-// rules name a host that has changed.
-func (st *step) translate() {
+// renewHosts replaces the hosts that were taken, those whose endpoints changed, and those whose rules name a host that has
+// changed. It translates none of them.
+func (st *step) renewHosts() {
 	before, hosts, referrers := st.hosts, st.hosts.Edit(), st.referrers.Edit()
 	rebuild, relist := map[mesh.Host]bool{}, map[mesh.Host]bool{}
 	for host := range st.endpoints {
@@ -202,35 +192,19 @@ func (st *step) translate() {
 		}
 	}
 	done, labelled := st.hosts.Edit(), st.labelled.Edit()
-	var changed []*built
 	for host := range rebuild {
 		b := st.hosts.At(host)
-		if b == nil {
-			continue
-		}
-		if was := before.At(host); was != nil && was.host.Outside != nil {
-			st.entryNames.dropNames(was)
-		}
-		if b.host == nil {
-			st.edits.drop(b)
+		labelled.Drop(host)
+		if b == nil || b.host == nil {
 			done.Drop(host)
-			labelled.Drop(host)
 			continue
 		}
-		changed = append(changed, b)
-	}
-	for i, next := range st.buildAll(changed) {
-		st.edits.replace(changed[i], next.made)
-		if next.built.host.Outside != nil {
-			st.entryNames.putNames(next.made)
+		next := &built{host: b.host, shapes: &cache{}, endpoints: &cache{}}
+		if h := b.host; h.Labelled() || h.NodeLocal || st.selects(h.Targets()) {
+			next.chosen = &sync.Map{}
+			labelled.Put(host, next)
 		}
-		done.Put(next.built.host.Name, next.built)
-		if next.built.chosen != nil {
-			labelled.Put(next.built.host.Name, next.built)
-		} else {
-			labelled.Drop(next.built.host.Name)
-		}
-		st.work.Hosts++
+		done.Put(host, next)
 	}
 	for host := range relist {
 		if b := st.hosts.At(host); !rebuild[host] && b.chosen != nil && (b.host.Selects() || b.host.NodeLocal) { // some callers have its endpoints alone
@@ -241,57 +215,9 @@ func (st *step) translate() {
 		}
 	}
 	st.hosts, st.labelled = done.Map(), labelled.Map()
-	all := zonesOf(st.new.Zones)
-	for host := range relist {
-		if !rebuild[host] {
-			b := st.hosts.At(host)
-			st.edits.relist(b, st.relist(b, all), all)
-		}
-	}
 	st.listenAtAddresses(before, rebuild)
-	st.done = rebuild
-	maps.Copy(st.done, relist)
-}
-
-// hostBuilt is one host's part of a step.
-type hostBuilt struct {
-	built *built
-	made  *made
-}
-
-// share is how many hosts are worth a processor of their own: of a few, the other processors are left to those who are
-// served meanwhile.
-const share = 16
-
-// buildAll builds hosts, on all processors where there are many.
-func (st *step) buildAll(hosts []*built) []hostBuilt {
-	out := make([]hostBuilt, len(hosts))
-	parts := make([]step, max(1, min(runtime.GOMAXPROCS(0), len(hosts)/share)))
-	for i := range parts {
-		parts[i] = *st
-		parts[i].work = Work{}
-	}
-	parallel.For(len(parts), len(hosts), func(worker, i int) {
-		out[i].built, out[i].made = parts[worker].build(hosts[i].host)
-	})
-	for i := range parts {
-		st.work = st.work.plus(parts[i].work)
-	}
-	return out
-}
-
-// zones computes the endpoints of every host for zones that are new.
-func (st *step) zones() {
-	before := zonesOf(st.old.Zones)
-	fresh := slices.DeleteFunc(slices.Clone(zonesOf(st.new.Zones)), func(z string) bool { return slices.Contains(before, z) })
-	if len(fresh) == 0 {
-		return
-	}
-	for host, b := range st.hosts.All() {
-		if !st.done[host] {
-			st.edits.relist(b, st.relist(b, fresh), fresh)
-		}
-	}
+	st.rebuilt, st.done = rebuild, relist
+	maps.Copy(st.done, rebuild)
 }
 
 // replace puts the present form of a host in the place of the one that was built, and notes what follows: all of it is to
@@ -312,7 +238,7 @@ func (st *step) replace(hosts *pmap.Edit[mesh.Host, built], referrers *pmap.Edit
 	if known {
 		next = *old
 	}
-	next.host = h
+	next.host, next.endpoints = h, &cache{}
 	hosts.Put(name, &next)
 	var before, after map[mesh.Host]bool
 	if known && old.host != nil {

@@ -1,0 +1,71 @@
+package xdsserver
+
+import (
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/internal/quarantine"
+	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/xds"
+)
+
+// connection selects the configuration of one stream. It is owned by that stream.
+type connection struct {
+	*Server
+	id     mesh.ProxyID
+	proxy  *proxy
+	number uint64 // see proxy.latest
+	waker  waker
+	greet  func()
+
+	demand    demand
+	selection build.Selection
+	seen      *build.Plan
+	takesAll  bool
+	poll      *time.Timer // runs while a host is held
+	course    *course
+	rejected  *quarantine.Quarantine
+}
+
+// state is stream.Source.State.
+func (c *connection) state() (state xds.State, ok bool) {
+	plan := c.plan.Load()
+	if plan == nil || !plan.Serves() || !c.demand.started {
+		return xds.State{}, false
+	}
+	c.greet()
+	if c.seen != nil && c.seen != plan {
+		c.course.changed(c.cfg.Now())
+	}
+	c.seen = plan
+	held := c.release(&c.demand, plan)
+	if c.stopPolling(); len(held) > 0 {
+		c.poll = time.AfterFunc(holdPoll, c.waker.wake)
+	}
+	state, c.selection = plan.Select(c.id, c.demand.current, c.selection)
+	if all := c.selection.TakesAll(); all != c.takesAll {
+		c.takesAll = all
+		c.setTakesAll(c.waker, all)
+	}
+	if c.takesAll && c.selection.Incomplete() {
+		c.seen = nil // the plans that it waits for are no changes
+		return xds.State{}, false
+	}
+	state = c.rejected.Apply(quarantine.Source{Proxy: c.id, Plan: *plan, Demand: c.demand.current, Selection: c.selection}, state)
+	c.demand.selected(c.selection)
+	c.recordHosts(c.id, c.proxy, c.number, c.selection, held)
+	return state, !c.selection.Incomplete()
+}
+
+func (c *connection) stopPolling() {
+	if c.poll != nil {
+		c.poll.Stop()
+		c.poll = nil
+	}
+}
+
+func (c *connection) close() {
+	c.stopPolling()
+	c.setTakesAll(c.waker, false)
+	c.streams.remove(c.waker)
+}

@@ -1,0 +1,81 @@
+package xdsserver
+
+import (
+	"sync"
+	"time"
+)
+
+// keepAllFor is how long the plan keeps every host translated after the last stream that needed it. Proxies reconnect sooner.
+const keepAllFor = time.Minute
+
+// waker makes one stream read the plan again.
+type waker chan struct{}
+
+func (w waker) wake() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
+// streams are the open streams of a Server.
+type streams struct {
+	mu sync.Mutex
+	// open is true for the streams whose proxies take every host; takers counts those.
+	open   map[waker]bool
+	takers int
+	// lastTaker is when the last of them closed or began to load on demand.
+	lastTaker time.Time
+}
+
+func (s *streams) add() waker {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := make(waker, 1)
+	s.open[w] = false
+	return w
+}
+
+func (s *streams) remove(w waker) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.open, w)
+}
+
+func (s *streams) wakeAll() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for w := range s.open {
+		w.wake()
+	}
+}
+
+// setTakesAll records whether a stream needs every host, and tells Run if the plan must change, now or later.
+func (s *Server) setTakesAll(w waker, all bool) {
+	open := &s.streams
+	open.mu.Lock()
+	defer open.mu.Unlock()
+	if open.open[w] == all {
+		return
+	}
+	if open.open[w] = all; all {
+		open.takers++
+	} else {
+		open.takers--
+		open.lastTaker = s.cfg.Now()
+	}
+	if open.takers == 0 || all && open.takers == 1 {
+		s.moved.Ring()
+	}
+}
+
+// needAll reports whether the plan must keep every host. again is when that ends by itself, or 0.
+func (s *streams) needAll(now time.Time) (all bool, again time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.takers > 0 || s.lastTaker.IsZero() {
+		return s.takers > 0, 0
+	}
+	again = max(0, keepAllFor-now.Sub(s.lastTaker))
+	return again > 0, again
+}
