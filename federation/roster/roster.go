@@ -237,7 +237,8 @@ func verify(prev *document.Sealed, wire *pb.Signed, skip bool) (*document.Sealed
 
 // older judges a document that is not held, and does not lead on from the present one. Callers hold r.mu.
 func (r *Roster) older(chain []entry, e entry) error {
-	if _, err := document.Claimed(e.wire); err != nil {
+	offered, err := document.Claimed(e.wire)
+	if err != nil {
 		return err
 	}
 	i, found := search(chain, e.version)
@@ -255,7 +256,9 @@ func (r *Roster) older(chain []entry, e entry) error {
 	if err == nil {
 		err = document.Conflict(held, prev, e.wire)
 	}
-	r.alarmed = r.alarmed || errors.As(err, new(*document.Alarm))
+	if errors.As(err, new(*document.Alarm)) && document.Vouches(r.Current(), offered) { // a retired key cannot sign a skip
+		r.alarmed = true
+	}
 	return err
 }
 

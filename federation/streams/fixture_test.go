@@ -29,8 +29,9 @@ import (
 )
 
 const (
-	east mesh.ClusterName = "east"
-	west mesh.ClusterName = "west"
+	east  mesh.ClusterName = "east"
+	west  mesh.ClusterName = "west"
+	third mesh.ClusterName = "third"
 )
 
 // federation is what the clusters of one test share.
@@ -53,6 +54,7 @@ func newFederation(t *testing.T) *federation {
 // gateways maps a cluster to a gateway address and back: in simnet a host's name is its cluster's.
 var gateways = map[mesh.ClusterName]netip.AddrPort{
 	east: netip.MustParseAddrPort("192.0.2.1:15443"), west: netip.MustParseAddrPort("192.0.2.2:15443"),
+	third: netip.MustParseAddrPort("192.0.2.3:15443"),
 }
 
 func member(c mesh.ClusterName, incarnation uint64, namespaces ...string) mesh.Member {
@@ -95,6 +97,7 @@ type node struct {
 	stop       func()
 	kept       *Kept
 	keeper     *Keep
+	shortcut   func(DocumentVersion, [][32]byte) []*document.Signed
 
 	mu        sync.Mutex // guards everything below
 	remote    map[mesh.ClusterName]*mesh.Catalogue
@@ -138,7 +141,7 @@ func (n *node) start() {
 	n.publisher, err = NewPublisher(PublisherConfig{
 		Dir: filepath.Join(n.dir, "own"), Trust: n.trust(n.name), Verifier: n.verifier,
 		Signer:   func() (catalog.Signer, error) { return n.signer, nil },
-		Document: newest, ChainAfter: n.chainAfter, Kept: n.kept,
+		Document: newest, ChainAfter: n.chainAfter, Kept: n.kept, Shortcut: n.shortcut,
 		Subscribed: func(c mesh.ClusterName) { n.subscriber.Nudge(c) },
 	})
 	if err != nil {
