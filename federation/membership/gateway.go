@@ -35,13 +35,17 @@ func (a *Authority) onOneMachine(d *document.Sealed) bool {
 	return slices.ContainsFunc(d.Authority().Gateways, mesh.Gateway.IsLoopback) || a.m.onLoopback != nil && a.m.onLoopback()
 }
 
+// leastBudgeted keeps the budget for moves from shrinking further beyond about 150 members, which is more than 0.3.0 can
+// serve. It allows 16 moves at once, then one every 19 hours. If all of 1,000 members do that, each receives 1.5 kB/s.
+const leastBudgeted = 256
+
 // checkMoveBudget rejects a move by a member that has moved too often.
 //
-// Every move is a document, and an offline member needs all documents since its own. It can return for as long as its
-// intermediate lives, so within that time one member may write at most half of the retained documents. The budget is a
+// Every move is a document, and an offline member of 0.3.0 needs all documents since its own. It can return for as long as
+// its intermediate lives, so within that time one member may write at most half of the retained documents. The budget is a
 // token bucket replayed from the documents, so it survives restarts and a change of authority.
 func (a *Authority) checkMoveBudget(c mesh.ClusterName) error {
-	retained := a.m.roster.Retained()
+	retained := max(a.m.roster.Retained(), leastBudgeted)
 	burst := retained / 16
 	interval := ca.IntermediateLife / time.Duration(retained/2-burst)
 	var refilled time.Time // when the bucket is full again
