@@ -270,7 +270,7 @@ func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest)
 	if trust == nil {
 		return &adminpb.ListClustersResponse{}, nil
 	}
-	heard := o.heard()
+	heard := o.withStreams(o.heard())
 	out, told, now := o.clusters(trust, heard), o.Peers.Telling(), time.Now()
 	catalogues := o.catalogues(now)
 	for _, c := range out.Clusters {

@@ -1,6 +1,7 @@
 package observability
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -95,7 +96,7 @@ func members(federation Federation) []metric.Member {
 			Told: calls.Told, Rest: calls.Rest, Dropped: calls.Dropped,
 		}
 		if stream.Connected {
-			m.Ahead = stream.Ahead
+			m.Ahead, m.RoundTrip = stream.Ahead, cmp.Or(p.RoundTrip, stream.RoundTrip)
 		}
 		out = append(out, m)
 	}
