@@ -16,7 +16,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -87,9 +86,10 @@ type Membership struct {
 	// standing is nil while the cluster is alone; replaced as a whole.
 	standing atomic.Pointer[standing]
 	// derived is what the present document comes to; made when asked for.
-	derived atomic.Pointer[derived]
-	renewed bell.Bell // rung when the intermediate is another
-	journal Journal   // nil: none
+	derived  atomic.Pointer[derived]
+	deriveMu sync.Mutex
+	renewed  bell.Bell // rung when the intermediate is another
+	journal  Journal   // nil: none
 	// unconfirmed is true while unconfirmedFile exists; see restored.go.
 	unconfirmed atomic.Bool
 	transfers   transfers
@@ -283,16 +283,13 @@ func (m *Membership) Issuing() Issuing {
 // Renewed gives a value at the start and whenever the intermediate is another, until ctx ends.
 func (m *Membership) Renewed(ctx context.Context) <-chan struct{} { return m.renewed.Watch(ctx) }
 
-// present is what the present document comes to; nil while alone.
-func (m *Membership) present() (*derived, error) {
+// derive does the work of present. Callers hold m.deriveMu.
+func (m *Membership) derive() (*derived, error) {
 	s, doc, blocked := m.standing.Load(), m.roster.Current(), m.roster.Blocked()
 	if s == nil || doc == nil {
 		return nil, nil
 	}
 	held := m.roster.OnHold()
-	if d := m.derived.Load(); d != nil && d.document == doc && d.standing == s && d.held == held && slices.Equal(d.blocked, blocked) {
-		return d, nil
-	}
 	trust, err := m.roster.Trust(s.self)
 	if err != nil || trust == nil {
 		return nil, err

@@ -19,6 +19,14 @@ func (c *Core) document() streams.DocumentVersion {
 	return streams.DocumentVersion{}
 }
 
+// keys are the hashes of the members' intermediate CA keys.
+func (c *Core) keys() map[mesh.TrustDomain][][32]byte {
+	if current := c.membership.Roster().Current(); current != nil {
+		return current.Keys()
+	}
+	return nil
+}
+
 // followDocument tells everybody when the federation document has changed, or an address of a gateway in it. The new anchors go out before catalogues of a
 // new member can come in.
 func (c *Core) followDocument(ctx context.Context) error {

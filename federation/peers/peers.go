@@ -259,6 +259,7 @@ func (c *Core) newStreams(folder string) (err error) {
 	})
 	c.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
+		Keys:     c.keys,
 		Document: c.document, Documents: c.takeDocuments, Report: c.reporter.ReportTo, Marks: m.Roster().Marks, Log: c.log,
 		Keep:       &streams.Keep{Recovery: c.records.TakeRecovery, Head: c.records.Audit.Head, Entries: c.records.TakeEntries},
 		StaleAfter: staleAfter, Plan: c.plan, Idle: &streamplan.Idle{Dial: c.catchUp.DialStream, Reached: c.reachedIdle},

@@ -114,23 +114,30 @@ func (b *Book) Failed() map[string]error {
 
 // Run looks names up until ctx ends; its error is then nil.
 func (b *Book) Run(ctx context.Context) error {
+	var last time.Time // when all names were last looked up
+	var loopback bool  // whether loopback addresses were usable then
 	for documents := b.config.Watch(ctx); ctx.Err() == nil; {
 		select {
 		case <-documents:
-		case <-time.After(every):
+		case <-time.After(time.Until(last.Add(every))):
 		}
+		all := time.Since(last) >= every
 		if t := b.config.Trust(); t != nil {
-			loopback := b.OnLoopback()
-			b.round(ctx, t, loopback)
-			if b.OnLoopback() != loopback { // this cluster's own name has changed which answers are usable
-				b.round(ctx, t, !loopback)
+			now := b.OnLoopback()
+			b.round(ctx, t, now, all || now != loopback)
+			if loopback = b.OnLoopback(); loopback != now { // this cluster's own name has changed which answers are usable
+				b.round(ctx, t, loopback, true)
 			}
+		}
+		if all {
+			last = time.Now()
 		}
 	}
 	return nil
 }
 
-func (b *Book) round(ctx context.Context, t *mesh.Trust, allowLoopback bool) {
+// round looks up all names, or only those that have no address yet.
+func (b *Book) round(ctx context.Context, t *mesh.Trust, allowLoopback, all bool) {
 	var asking errgroup.Group
 	asking.SetLimit(atOnce)
 	wanted := map[string]bool{}
@@ -141,7 +148,7 @@ func (b *Book) round(ctx context.Context, t *mesh.Trust, allowLoopback bool) {
 				names, wanted[g.Name] = append(names, g.Name), true
 			}
 		}
-		if len(names) > 0 {
+		if len(names) > 0 && (all || slices.ContainsFunc(names, b.unknown)) {
 			asking.Go(func() error { b.ask(ctx, names, m.Name == t.Self, allowLoopback); return nil })
 		}
 	}
@@ -149,6 +156,12 @@ func (b *Book) round(ctx context.Context, t *mesh.Trust, allowLoopback bool) {
 	if err := b.keep(wanted); err != nil {
 		b.config.Log.Warn("cannot cache gateway addresses for the next start", "err", err)
 	}
+}
+
+func (b *Book) unknown(name string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.found[name] == nil
 }
 
 // ask looks up the names of one member. This cluster's own are only needed for [Book.OnLoopback], and may fail.

@@ -15,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/edition"
+	"isthmus.dev/isthmus/federation/internal/memberindex"
 	"isthmus.dev/isthmus/federation/internal/streamplan"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/bell"
@@ -86,6 +87,8 @@ type Publisher struct {
 	syncrpc.UnimplementedSyncServer
 	config PublisherConfig
 	disk   disk
+
+	members memberindex.Index
 
 	publishing sync.Mutex // one publication at a time; taken before mu
 

@@ -96,7 +96,7 @@ func (p *Publisher) member(peer mesh.ClusterName) error {
 	if t == nil {
 		return status.Error(codes.FailedPrecondition, "this cluster has not joined a federation")
 	}
-	if _, ok := t.Member(peer); !ok || peer == t.Self {
+	if _, ok := p.members.Member(t, peer); !ok || peer == t.Self {
 		return status.Errorf(codes.PermissionDenied, "cluster %q is not another member of %s", peer, t.Federation)
 	}
 	return nil

@@ -32,6 +32,8 @@ type SubscriberConfig struct {
 	Trust    func() *mesh.Trust
 	Verifier func() *anchor.Verifier
 	Document func() DocumentVersion
+	// Keys, if not nil, returns the keys that Verifier believes. Without it, each TrustChanged verifies every catalogue.
+	Keys func() map[mesh.TrustDomain][][32]byte
 	// Marks, if not nil, are hashes of documents held, newest first, ever further back: where another authority's chain
 	// has parted from the one held, the publisher begins there.
 	Marks func() [][32]byte
@@ -124,6 +126,8 @@ type Subscriber struct {
 	again chan struct{}
 	turn  fetchTurn
 
+	directory directory
+
 	mu sync.Mutex // guards peers, which Run and LoadAll change
 	// peers are the other members.
 	peers map[mesh.ClusterName]*subscription
@@ -178,7 +182,7 @@ func (s *Subscriber) load(ctx context.Context, name mesh.ClusterName) error {
 	if s.config.Trust() == nil {
 		return nil
 	}
-	from, ok := s.exporter(name)
+	from, verified, ok := s.exporter(name)
 	if !ok {
 		return s.disk.remove(string(name))
 	}
@@ -188,6 +192,7 @@ func (s *Subscriber) load(ctx context.Context, name mesh.ClusterName) error {
 		return s.disk.remove(string(name))
 	}
 	p := s.subscription(name)
+	p.verdict.pending = verified
 	p.hold(held)
 	p.heard = s.disk.touched(string(name))
 	return p.publish(ctx)
@@ -201,16 +206,6 @@ func (s *Subscriber) stored(name mesh.ClusterName, from catalog.Exporter) (held 
 		return nil, err
 	}
 	return catalog.Verify(wire, from, nil)
-}
-
-// exporter is what the document says of another member.
-func (s *Subscriber) exporter(name mesh.ClusterName) (catalog.Exporter, bool) {
-	t := s.config.Trust()
-	if t == nil || name == t.Self {
-		return catalog.Exporter{}, false
-	}
-	m, ok := t.Member(name)
-	return catalog.Exporter{Federation: t.Federation, Member: m, Verifier: s.config.Verifier(), Producer: s.config.Producer}, ok
 }
 
 // subscription gives the peer of that name, made if it is missing.
@@ -320,7 +315,7 @@ func (r *runner) stop() {
 	<-r.ended
 }
 
-// TrustChanged tells that members, grants or anchors may be others. What is held is verified again.
+// TrustChanged tells that members, grants or anchors may be others. What that affects is verified again.
 func (s *Subscriber) TrustChanged() { poke(s.again) }
 
 // Reported tells that Report gives another one.

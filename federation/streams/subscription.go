@@ -41,6 +41,7 @@ type subscription struct {
 	reports    chan struct{} // there may be another report for it
 
 	held      *catalog.Holding
+	verdict   verdict
 	heard     time.Time // last sign of life while reachable, by this cluster's clock, restarts included; zero if none
 	reachable bool
 	idle      bool      // see PeerStatus.Idle
@@ -193,7 +194,8 @@ func overConn(conn net.Conn, c codec) (*grpc.ClientConn, error) {
 
 // exporter is what the document says of the member now.
 func (p *subscription) exporter() (catalog.Exporter, error) {
-	from, ok := p.subscriber.exporter(p.name)
+	from, pending, ok := p.subscriber.exporter(p.name)
+	p.verdict.pending = pending
 	if !ok {
 		return from, fmt.Errorf("cluster %q is not a member any more", p.name)
 	}
@@ -207,6 +209,9 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 		return nil
 	}
 	from, err := p.exporter()
+	if err == nil && p.verdict.stands(p.held) {
+		return p.held
+	}
 	var again *catalog.Holding
 	if err == nil {
 		again, err = catalog.Again(p.held, from)
@@ -220,6 +225,7 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 		p.hand(ctx)
 		return nil
 	}
+	p.verdict.accept()
 	if !maps.Equal(again.Catalogue.Services, p.held.Catalogue.Services) {
 		p.hold(again)
 		p.hand(ctx)
@@ -230,6 +236,7 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 // hold takes a verified catalogue over; nil holds nothing.
 func (p *subscription) hold(h *catalog.Holding) {
 	p.held = h
+	p.verdict.accept()
 	var c *mesh.Catalogue
 	if h != nil {
 		c = h.Catalogue

@@ -35,7 +35,7 @@ func (s *Server) unwelcome(state tls.ConnectionState) error {
 	if !ok || t == nil {
 		return errors.New("this cluster has not joined a federation")
 	}
-	if _, member := t.Member(peer); !member {
+	if _, member := s.index.Member(t, peer); !member {
 		return fmt.Errorf("cluster %q is not a member of %s, or is blocked by this cluster", peer, t.Federation)
 	}
 	return nil

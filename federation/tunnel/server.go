@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"isthmus.dev/isthmus/federation/internal/memberindex"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
@@ -80,6 +81,7 @@ type Server struct {
 	sync   *handout
 	join   *handout
 	late   *handout
+	index  memberindex.Index
 	// clocks is how often wrong clocks are told of.
 	clocks rate.Sometimes
 	// silent, joiners, sleepers and members are handshakes under way: before the server name is known, for joining, for

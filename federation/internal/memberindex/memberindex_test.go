@@ -1,0 +1,24 @@
+package memberindex
+
+import (
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/mesh"
+)
+
+func TestIndexFollowsChangesOfMembers(t *testing.T) {
+	var index Index
+	for _, members := range []string{"a b c", "a b c d", "a c d", "d", "", "c b a"} {
+		trust := &mesh.Trust{}
+		for name := range strings.FieldsSeq(members) {
+			trust.Members = append(trust.Members, mesh.Member{Name: mesh.ClusterName(name)})
+		}
+		for _, name := range []mesh.ClusterName{"b", "d", "a", "c", "x"} {
+			want, member := trust.Member(name)
+			if got, ok := index.Member(trust, name); got != want || ok != member {
+				t.Errorf("%s among %q: got %v, %v; want %v, %v", name, members, got, ok, want, member)
+			}
+		}
+	}
+}
