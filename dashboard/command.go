@@ -31,15 +31,13 @@ func Command(g *cli.Globals) *cobra.Command {
 		Use:   "dashboard",
 		Short: "Serve the web dashboard",
 		Long: `Serves a web dashboard with the services, traffic, routes and health of all clusters, as seen by one control plane.
-The command prints a login URL that works once, within 10 minutes, and runs until interrupted.
-All tabs of that browser then stay logged in. To log in another browser, press Enter for a new URL.
-The dashboard is read-only unless you pass --allow-writes, which lets users change route weights and roll back a VirtualService.
+The command prints a login URL that works once, within 10 minutes, and runs until interrupted. Press Enter for a new
+URL. The dashboard is read-only without --allow-writes.
 
 With --api-token-file, API clients can read the dashboard's data as JSON under /api/isthmus/v1/ and
-use the Prometheus API under /api/v1/. Clients send the content of that file as a bearer token.
+use the Prometheus API under /api/v1/.
 
-The dashboard listens on 127.0.0.1 only. Behind a reverse proxy, set --external-url to the proxy's URL.
-To share the dashboard with a team, use 'isthmus dashboard serve'.
+The dashboard listens on 127.0.0.1 only. To share it with a team, use 'isthmus dashboard serve'.
 
 The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admin interface.`,
 		Example: "  isthmus --context east dashboard --show browser\n  isthmus --cluster east dashboard --allow-writes",

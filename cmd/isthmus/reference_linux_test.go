@@ -37,14 +37,15 @@ func TestReferenceIsCurrent(t *testing.T) {
 	b.WriteString("# CLI reference\n\n<!-- Generated from the help texts: go test ./cmd/isthmus -run TestReferenceIsCurrent -update -->\n\n")
 	intro, _, _ := strings.Cut(root.Long, "\n\nExit codes:")
 	writeDescription(&b, intro)
-	b.WriteString("`isthmus COMMAND --help` has more examples.\n\n| Command | Purpose |\n|---|---|\n")
+	var links []string
 	for _, c := range root.Commands() {
 		if c.IsAvailableCommand() {
-			fmt.Fprintf(&b, "| [%s](#isthmus-%[1]s) | %s |\n", c.Name(), inline(c.Short))
+			links = append(links, fmt.Sprintf("[%s](#isthmus-%[1]s)", c.Name()))
 		}
 	}
+	fmt.Fprintf(&b, "The commands are %s. `isthmus COMMAND --help` has more examples.\n", strings.Join(links, ", "))
 	b.WriteString("\n## Global flags\n\n")
-	writeFlags(&b, root.PersistentFlags(), nil)
+	b.WriteString(strings.Join(flagItems(root.PersistentFlags()), "") + "\n")
 	common := commonFlags(root)
 	fmt.Fprintf(&b, "## Common flags\n\nThese apply to the commands that list them.\n\n%s\n", strings.Join(common, ""))
 	b.WriteString("## Exit codes\n\n| Code | Meaning |\n|---|---|\n")
@@ -85,12 +86,11 @@ func writeGroup(b *strings.Builder, top *cobra.Command, common []string) {
 	if usageLine(top) != top.CommandPath() {
 		fmt.Fprintf(b, "`%s`\n\n", usageLine(top))
 	}
-	writeCommand(b, top, top.Long, common) // the table of commands has top.Short
+	writeCommand(b, top, common)
 	if top.Name() == "completion" {
 		return
 	}
 	var sections strings.Builder
-	var previous *cobra.Command
 	for _, c := range visibleCommands(top)[1:] {
 		plain := c.Long == "" && len(flagItems(c.LocalFlags())) == 0
 		switch {
@@ -102,8 +102,7 @@ func writeGroup(b *strings.Builder, top *cobra.Command, common []string) {
 			if usageLine(c) != c.CommandPath() {
 				fmt.Fprintf(&sections, "`%s`\n\n", usageLine(c))
 			}
-			writeCommand(&sections, c, withoutRepetition(c, previous), common)
-			previous = c
+			writeCommand(&sections, c, common)
 		}
 	}
 	if !strings.HasSuffix(b.String(), "\n\n") {
@@ -112,18 +111,24 @@ func writeGroup(b *strings.Builder, top *cobra.Command, common []string) {
 	b.WriteString(sections.String())
 }
 
-// withoutRepetition returns a command's description. A last paragraph that the previous command also has becomes a reference.
-func withoutRepetition(c, previous *cobra.Command) string {
-	i := strings.LastIndex(c.Long, "\n\n")
-	if i < 0 || previous == nil || !strings.HasSuffix(previous.Long, c.Long[i:]) {
-		return cmp.Or(c.Long, c.Short+".")
-	}
-	return fmt.Sprintf("%s The rest is as for `%s`.", c.Long[:i], firstWithEnding(c, c.Long[i:]).Name())
+// firstWith returns the first command of the page that has something, which c has too.
+func firstWith(c *cobra.Command, has func(*cobra.Command) bool) *cobra.Command {
+	all := visibleCommands(c.Root())[1:]
+	return all[slices.IndexFunc(all, has)]
 }
 
-func firstWithEnding(c *cobra.Command, ending string) *cobra.Command {
-	all := visibleCommands(c.Root())
-	return all[slices.IndexFunc(all, func(other *cobra.Command) bool { return strings.HasSuffix(other.Long, ending) })]
+// withoutRepetition returns a command's description. A last paragraph that an earlier command has too becomes a reference.
+func withoutRepetition(c *cobra.Command) string {
+	description := cmp.Or(c.Long, c.Short+".")
+	i := strings.LastIndex(description, "\n\n")
+	if i < 0 {
+		return description
+	}
+	first := firstWith(c, func(other *cobra.Command) bool { return strings.HasSuffix(other.Long, description[i:]) })
+	if first == c {
+		return description
+	}
+	return fmt.Sprintf("%s See also `%s`.", description[:i], first.CommandPath())
 }
 
 func usageLine(c *cobra.Command) string {
@@ -137,9 +142,9 @@ func aliasesOf(c *cobra.Command, prefix string) string {
 	return fmt.Sprintf("%sAliases: `%s`.", prefix, strings.Join(c.Aliases, "`, `"))
 }
 
-func writeCommand(b *strings.Builder, c *cobra.Command, description string, common []string) {
-	writeDescription(b, description+aliasesOf(c, "\n\n"))
-	writeFlags(b, c.LocalFlags(), common)
+func writeCommand(b *strings.Builder, c *cobra.Command, common []string) {
+	writeDescription(b, withoutRepetition(c)+aliasesOf(c, "\n\n"))
+	writeFlags(b, c, common)
 	if e := exampleOf(c); e != "" {
 		fmt.Fprintf(b, "```bash\n%s\n```\n\n", e)
 	}
@@ -184,21 +189,30 @@ func writeDescription(b *strings.Builder, text string) {
 	}
 }
 
-// writeFlags describes each flag, but only names the common ones.
-func writeFlags(b *strings.Builder, flags *pflag.FlagSet, common []string) {
-	var own, shared []string
-	for _, item := range flagItems(flags) {
+// writeFlags describes a command's flags, but only names the common ones and those that an earlier command has too.
+func writeFlags(b *strings.Builder, c *cobra.Command, common []string) {
+	items := flagItems(c.LocalFlags())
+	var places []string
+	names := map[string][]string{}
+	for _, item := range items {
+		first := firstWith(c, func(other *cobra.Command) bool { return slices.Contains(flagItems(other.LocalFlags()), item) })
+		place := "- `%s`: as for `" + first.CommandPath() + "`\n"
 		if slices.Contains(common, item) {
-			shared = append(shared, flagOf(item))
-		} else {
-			own = append(own, item)
+			place = "- [`%s`](#common-flags)\n"
+		} else if first == c || len(strings.Fields(item)) < 10 {
+			b.WriteString(item)
+			continue
 		}
+		if names[place] == nil {
+			places = append(places, place)
+		}
+		names[place] = append(names[place], flagOf(item))
 	}
-	if len(shared) > 0 {
-		own = append(own, fmt.Sprintf("- [`%s`](#common-flags)\n", strings.Join(shared, "`, `")))
+	for _, place := range places {
+		fmt.Fprintf(b, place, strings.Join(names[place], "`, `"))
 	}
-	if len(own) > 0 {
-		b.WriteString(strings.Join(own, "") + "\n")
+	if len(items) > 0 {
+		b.WriteString("\n")
 	}
 }
 

@@ -49,8 +49,8 @@ func newCreate(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME --out FILE",
 		Short: "Create a credential file for the CLI and the dashboard on another machine",
-		Long: `Generates a private key, has the control plane certify it, and writes both to one file, with the
-control plane's address. On another machine, pass the file as --credential or set ISTHMUS_CREDENTIAL.
+		Long: `Writes a new private key, its certificate and the control plane's address to one file. On another
+machine, pass the file as --credential or set ISTHMUS_CREDENTIAL.
 
 The control plane must run with --admin-listen HOST:PORT. Give each person or program its own
 credential, because the audit log records the name. To renew a credential, create another with the

@@ -58,9 +58,8 @@ func newClusterBackup(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup --out FILE --passphrase-file F",
 		Short: "Save the state of a control plane on a plain machine to an encrypted file",
-		Long: `Copies the registry, the keys, the federation documents, the secrets and the audit logs of a running
-control plane to one file, and encrypts it with age. The passphrase does not leave this machine.
-An existing file is replaced only when the new one is complete.
+		Long: `Saves a running control plane's whole state to one file, encrypted with age. The passphrase does not
+leave this machine. An existing file is replaced only when the new one is complete.
 
 The file contains the cluster's CA key, and on the authority cluster the root CA key. On Kubernetes,
 back up the state Secrets instead.`,
@@ -147,14 +146,13 @@ func newClusterRestore(g *cli.Globals) *cobra.Command {
 plane must be stopped, and the directory must be empty. The files get the owner of the directory.
 If the command fails, it changes nothing.
 
-At its next start the control plane loads the backup and catches up with the federation. It revokes
-the backup's join and enrollment tokens, and its admin and observer credentials, because the backup
-lacks later revocations. Never run the old control plane and the restored one at the same time.
+At its next start the control plane catches up with the federation, and revokes the backup's tokens
+and credentials. Never run the old control plane and the restored one at the same time.
 
-The backup also lacks later evictions and revoked machines. For the authority cluster, and for a
-cluster with enrolled machines, the command lists whom the backup trusts and asks. Without a terminal
-or --yes, the cluster rejects them until 'isthmus cluster confirm'. Any other cluster trusts the
-members when it has reached the authority cluster.`,
+The backup lacks later evictions and revoked machines. For the authority cluster, and for a cluster
+with enrolled machines, the command lists whom the backup trusts and asks. Without a terminal or
+--yes, the cluster rejects them until 'isthmus cluster confirm'. Any other cluster trusts the members
+when it has reached the authority cluster.`,
 		Example: "  isthmus cluster restore --from west.backup --passphrase-file passphrase",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -26,13 +26,11 @@ func newClusterBlock(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "block NAME",
 		Short: "Block traffic from and to another cluster, in this cluster only",
-		Long: `Blocks another member in this cluster only. This cluster rejects the blocked member's certificates
-and requests, and closes its open connections within seconds. This cluster also removes the services
-imported from that member and stops contacting its control plane. The blocked cluster remains a
-member, and other clusters are not affected.
+		Long: `Blocks another member in this cluster only. This cluster rejects its certificates and requests,
+closes its open connections, removes its services and stops contacting it.
 
-The block lasts until 'isthmus cluster unblock'. To remove a cluster from the federation, run
-'isthmus cluster evict' on the authority cluster.`,
+The block lasts until 'isthmus cluster unblock'. To remove the member everywhere, use
+'isthmus cluster evict'.`,
 		Example: "  isthmus --context east cluster block west",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

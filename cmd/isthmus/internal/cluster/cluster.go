@@ -73,8 +73,7 @@ func newClusterInit(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init NAME --federation F",
 		Short: "Create a federation with this cluster as its authority",
-		Long: `Creates a federation. This cluster becomes the authority cluster: it generates and holds the root CA
-key, issues join tokens and admits members.
+		Long: `Creates a federation and its root CA, with this cluster as the authority cluster.
 
 The command also writes an encrypted recovery file: on Kubernetes to the current directory, elsewhere
 to the control plane's data directory. With the file and its passphrase, another member can replace a
@@ -83,9 +82,8 @@ lost authority cluster. A generated passphrase is shown only once.
 On Kubernetes, the command waits for the address of the east-west gateway's load balancer (10 minutes
 unless --timeout is set).
 
-With --ca spire, a SPIRE server issues this cluster's workload certificates under the cluster's
-intermediate CA. If the SPIRE server is not running, the command fails without creating the
-federation, and prints the configuration that the server needs.`,
+With --ca spire, the command fails until the SPIRE server runs, and prints the configuration
+that the server needs.`,
 		Example: "  isthmus --context east cluster init east --federation mesh.example.com --region eu",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -169,16 +167,13 @@ func newClusterJoin(g *cli.Globals) *cobra.Command {
 		Long: `Joins the federation that issued the token. The token sets this cluster's name. In the demo, that
 name must match --cluster.
 
-On a cluster that is already a member, the command fails and changes nothing, unless the token was
-created with --rejoin. A rejoining member keeps its name and data and gets a new intermediate CA
-certificate. With such a token, a cluster that is in no federation takes the member's place.
+A member needs a token that was created with --rejoin. It keeps its name and data, and gets a new
+intermediate CA. With such a token, a cluster that is in no federation takes the member's place.
 
 The command waits until this cluster's east-west gateway has an address and the authority's gateway
 responds: on Kubernetes for 10 minutes, unless --timeout is set. Waiting does not use up the token.
-A token that is rejected fails at once.
 
-With --ca spire, a SPIRE server issues this cluster's workload certificates. The join token stays
-unused until the SPIRE server is ready.`,
+With --ca spire, the join token stays unused until the SPIRE server is ready.`,
 		Example: "  isthmus --context east cluster token create west --namespaces shop | isthmus --context west cluster join --token -",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -47,14 +47,12 @@ func newClusterEvict(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "evict NAME",
 		Short: "Permanently remove a cluster from the federation",
-		Long: `Removes a cluster from the federation without that cluster's consent. Run this command on the
-authority cluster. All other members then reject the cluster's certificates and requests, close its
-connections within seconds, and remove its services. Other connections are not affected. No cluster
-can join under the evicted cluster's name until the evicted cluster's certificates expire.
+		Long: `Removes a cluster from the federation. Run this command on the authority cluster. All members then
+reject the cluster's certificates and requests, close its connections and remove its services. Its
+name is reserved until its certificates expire.
 
-The command waits until no member or proxy trusts the cluster. If the command cannot confirm this
-for some members or proxies, it lists them and exits with code 75. The eviction still applies, and
-an unreachable member enforces it when it reconnects.`,
+The command waits until no member or proxy trusts the cluster. Otherwise it lists those that have
+not confirmed, and exits with code 75. They enforce the eviction when they reconnect.`,
 		Example: "  isthmus --context east cluster evict west --reason \"keys were leaked\"",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -23,8 +23,7 @@ func newClusterGrant(g *cli.Globals) *cobra.Command {
 		Use:   "grant NAME NAMESPACE...",
 		Short: "Allow a cluster to export from more namespaces",
 		Long: `Allows a member to export services from namespaces that its join token did not list; "*" means all.
-Run this command on the authority cluster. The change reaches all members within seconds. To revoke
-a grant, use 'isthmus cluster ungrant'.`,
+Run this command on the authority cluster.`,
 		Example: "  isthmus --context east cluster grant west bank",
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -28,13 +28,11 @@ func newClusterLeave(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "leave",
 		Short: "Leave the federation",
-		Long: `Removes this cluster from the federation. The command first lists what will stop working and how
-long the cluster's name stays reserved. It then asks for confirmation, but only when it runs in a
-terminal.
+		Long: `Removes this cluster from the federation. The command lists what will stop working, and asks for
+confirmation in a terminal.
 
-If the authority cluster is unreachable, the command fails and this cluster stays a member. With
---local, this cluster leaves anyway, and the other members treat it as an unreachable member until
-it is evicted.`,
+The command needs the authority cluster. With --local, this cluster leaves anyway, and counts as
+an unreachable member until it is evicted.`,
 		Example: "  isthmus --context west cluster leave",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

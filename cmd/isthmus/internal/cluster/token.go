@@ -41,15 +41,13 @@ func newTokenCreate(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a single-use join token for a cluster",
-		Long: `Creates a join token. Run this command on the authority cluster. The token sets the joining
-cluster's name and the namespaces that the cluster may export from. The token works once and expires
-after --ttl. Only the token is printed to stdout; treat it as a password.
+		Long: `Prints a single-use join token, which sets the joining cluster's name and the namespaces that it may
+export from. Run this command on the authority cluster, and treat the token as a password.
 
 --rejoin creates a token for an existing member that has lost its state, or whose certificate is no
 longer accepted. The member keeps its name and namespaces, and gets a new CA key. Proxies accept the
-previous key until the root CA is rotated. With --rotate, this cluster starts that rotation when the
-token is used. On a terminal, the command offers this for a member that is not ready. If the member's
-keys may be compromised, evict the member instead.`,
+previous key until the root CA is rotated. On a terminal, the command offers --rotate for a member
+that is not ready. If the member's keys may be compromised, evict the member instead.`,
 		Example: `  isthmus --context east cluster token create west --namespaces shop
   isthmus --context east cluster token create west --rejoin | isthmus --context west cluster join --token -`,
 		Args: cobra.ExactArgs(1),

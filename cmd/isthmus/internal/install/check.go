@@ -35,20 +35,17 @@ func newCheck(g *cli.Globals, open client.Opener) *cobra.Command {
 		Long: `Checks the control plane, its proxies, its certificates and its connections to other clusters. The
 exit code is 1 if a check fails or the control plane is unreachable.
 
-On Kubernetes the command also tries three things. It makes a TLS handshake from the control plane
-with every gateway address of every other member. It creates a pod as a server-side dry run in each
-injected namespace (the first 20, or the one that -n names). In one of them it runs a canary pod,
-whose request must pass through its sidecar, and deletes the pod again. The canary takes a few seconds,
-and at most --timeout; --no-canary omits it. What you lack the permissions for is reported as not tried.
-If the cluster has ServiceImports, a second canary pod without a sidecar resolves the name of one.
+On Kubernetes it also makes a TLS handshake with every other member's gateways, and creates a pod as a
+dry run in each injected namespace (the first 20, or the one that -n names). It briefly runs a canary
+pod, whose request must pass through its sidecar, and one without a sidecar that resolves a
+ServiceImport. What you may not do is reported as not tried.
 
 On an enrolled machine where no cluster is selected, it checks the machine's enrollments and workloads.
 
 --pre checks whether a Kubernetes cluster is ready for 'isthmus install' with the values of -f and
 --set. It sends the CRDs and pods through admission control as dry runs, and changes nothing.
 
---at checks a time in the past. It runs only the checks for which the control plane stores history:
-state, federation, peers, services and proxies.`,
+--at runs only the checks that have a history: state, federation, peers, services and proxies.`,
 		Example: `  isthmus --context east check
   isthmus --context east check --no-canary
   isthmus --context east check --pre -f values.yaml`,

@@ -65,11 +65,9 @@ You must name the images: with the values image.registry and image.tag, or with 
 ISTHMUS_REGISTRY and ISTHMUS_TAG. --set profile=demo installs a one-cluster federation with an ingress
 gateway and the dashboard, and needs no load balancer.
 
-With --cluster and --federation, the command also creates a federation with this cluster as the
-authority cluster. The command then writes an encrypted recovery file to this machine and shows the
-file's passphrase once. You need the file and the passphrase to replace a lost authority cluster.
-The Helm values federation.name and federation.cluster have the same effect. With
-federation.joinTokenSecret, the command waits for the join if that Secret exists.
+With --cluster and --federation, or the Helm values federation.cluster and federation.name, it also
+creates a federation, as 'isthmus cluster init' does. With federation.joinTokenSecret, the command
+waits for the join if that Secret exists.
 
 ` + dnsHelp
 

@@ -21,9 +21,9 @@ func newUninstall(g *cli.Globals, open client.Opener) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "uninstall [--context NAME]",
 		Short: "Remove Isthmus from a Kubernetes cluster",
-		Long: `Deletes the resources that 'isthmus install' created. The command keeps the CRDs and your custom
-resources. It also keeps the Secrets in isthmus-system that hold the cluster's keys and federation
-state, so the cluster is still a member after you reinstall Isthmus.
+		Long: `Deletes the resources that 'isthmus install' created. It keeps the CRDs, your custom resources and
+the Secrets with the keys and federation state, so the cluster is still a member after a
+reinstall.
 
 The command removes what --dns patch added to CoreDNS. It keeps the ServiceImports and their derived
 Services, but these are no longer updated and no longer lead to other clusters.

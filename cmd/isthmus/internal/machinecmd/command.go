@@ -161,8 +161,8 @@ func newRevoke(g *cli.Globals) *cobra.Command {
 		Long: `Revokes a machine's enrollment and removes its workloads from their services. Its proxies get no more
 configuration and no new certificates.
 
-Certificates that were already issued stay valid until they expire, at most 12 hours later. To deny
-them at once, apply a DENY AuthorizationPolicy for the machine's service account.`,
+Their certificates stay valid for up to 12 hours. To deny them at once, apply a DENY
+AuthorizationPolicy for the machine's service account.`,
 		Example: "  isthmus machine revoke web-1", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {

@@ -42,9 +42,8 @@ func newTokenCreate(g *cli.Globals) *cobra.Command {
 	var ttl, expireAfter time.Duration
 	c := &cobra.Command{
 		Use: "create", Short: "Create an enrollment token for a machine or an autoscaling group",
-		Long: `Creates a token with which one machine can enroll. The machine can then run proxies with the token's
-role, namespace and service account, and no others. The token works once and expires after --ttl.
-Only the token is printed to stdout; treat it as a password.
+		Long: `Creates a token with which one machine can enroll. The machine can then run proxies only with the
+token's role, namespace and service account. The token works once; treat it as a password.
 
 With --max-machines, the token is reusable, for an autoscaling group: that many machines can be enrolled
 with it at a time. Each is removed with its workloads once it has been disconnected for --expire-after.

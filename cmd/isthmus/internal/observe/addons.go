@@ -40,17 +40,14 @@ func newDashboardAddon(g *cli.Globals, a addon) *cobra.Command {
 	var address string
 	variable, configured := "ISTHMUS_"+strings.ToUpper(a.name)+"_URL", ""
 	if a.name == "prometheus" {
-		configured = "\n  - the control plane's --prometheus-url, unless only pods can resolve it"
+		configured = ",\nor else the control plane's --prometheus-url, unless only pods can resolve it"
 	}
 	c := &cobra.Command{
 		Use:   a.name,
 		Short: "Open " + a.title + ", or the matching page of the built-in dashboard",
-		Long: fmt.Sprintf(`Prints the URL of the first of these that exists, and serves the last two until interrupted:
-
-  - --url, or %s%s
-  - on Kubernetes, a ready pod with port %d and the label app or app.kubernetes.io/name=%s;
-    -n selects its namespace
-  - the page /%s of the built-in dashboard`, variable, configured, a.port, a.name, a.page),
+		Long: fmt.Sprintf(`Prints the URL in --url or %s%s.
+Without one, it forwards to port %d of a ready pod with the label app or app.kubernetes.io/name=%s
+(-n selects the namespace), or else serves /%s of the built-in dashboard.`, variable, configured, a.port, a.name, a.page),
 		Example: "  isthmus dashboard " + a.name + " --show browser",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

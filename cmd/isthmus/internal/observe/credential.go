@@ -51,14 +51,11 @@ func newCredential(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "credential NAME --out DIR",
 		Short: "Create a client certificate for reading metrics remotely",
-		Long: `Creates a key and a client certificate with which a remote client can read the APIs of
-'isthmus observe serve'. The command writes both to a new directory, with the server's CA
-certificate and a Prometheus scrape configuration. The client certificate grants only read access
-and is not a mesh identity.
+		Long: `Writes a key and a read-only client certificate for the APIs of 'isthmus observe serve' to a new
+directory, with the server's CA certificate and a Prometheus scrape configuration.
 
-The control plane must run with --observe-listen HOST:PORT. Give each client its own credential, so
-that you can revoke it separately. To renew a credential, create another with the same name. The old
-credential stays valid alongside the new one.`,
+The control plane must run with --observe-listen HOST:PORT. To renew a credential, create another
+with the same name; the old one stays valid.`,
 		Example: "  isthmus --context east observe credential grafana --out grafana-credential",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

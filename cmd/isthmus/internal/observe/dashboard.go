@@ -92,8 +92,7 @@ func newDashboardEnvoy(g *cli.Globals) *cobra.Command {
 		Use:   "envoy NAME.NAMESPACE",
 		Short: "Serve a proxy's Envoy admin pages, read-only",
 		Long: `Serves the admin pages of one Envoy on localhost until interrupted. Requests go through the control
-plane, so you need no direct network access to the proxy. The pages are read-only and omit private
-keys.`,
+plane. The pages are read-only and omit private keys.`,
 		Example: "  isthmus --context east dashboard envoy reviews-v1-1.shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -65,9 +65,7 @@ each request:
 
 RECEIVED can exceed ATTEMPTS if a client's sidecar was killed before it reported its last two
 seconds of traffic. "-" means unknown: other clusters report totals per service, not per workload.
-Use --by-cluster to see losses between clusters.
-
-In a large mesh, reduce the output with --by-pair, --in, --hops or --busiest.`,
+--by-cluster shows losses between clusters.`,
 		Example: `  isthmus --context east edges reviews -n shop
   isthmus --context east edges reviews -n shop --by-service --hops 2`,
 		Args: cobra.MaximumNArgs(1),

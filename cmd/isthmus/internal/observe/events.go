@@ -34,12 +34,10 @@ func newEvents(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "events [NAME]",
 		Short: "List recent events in the mesh",
-		Long: `Lists events, oldest first: membership changes, unreachable clusters, services without endpoints,
-exports, proxies that rejected configuration, applied resources, root CA rotations and expiring
-certificates. NAME selects the events of one object.
+		Long: `Lists the mesh's events, oldest first. NAME selects the events of one object.
 
 An event that repeats is listed once, with a count and the time of its latest occurrence. The
-control plane keeps about 1,000 events in memory and loses them on restart.`,
+control plane keeps up to 2,000 events in memory and loses them on restart.`,
 		Example: `  isthmus --context east events --since 10m --type Warning
   isthmus --context east events reviews -n shop -w`,
 		Args: cobra.MaximumNArgs(1),

@@ -59,13 +59,10 @@ workload, application or service, and -n selects one namespace. --from and --to 
 NAME.NAMESPACE. The control plane must run with --allow-tap. Proxies report requests only while this
 command runs.
 
-A request within a cluster is reported by the client's sidecar. For a cross-cluster request, the
-server's cluster may also report the client, server, time and result. The server's cluster reports
-further details, such as the path, only if an ObserverGrant in that cluster grants "traces" to this
-cluster.
+The client's sidecar reports a request. Another cluster that serves it may also report the client,
+server, time and result, and more only with an ObserverGrant for "traces".
 
-Above --max-rps, the command shows a sample of the requests and reports how many it omitted. Headers
-are never shown. Query strings can contain secrets and are shown only with --query.`,
+Above --max-rps, the command shows a sample. It never shows headers.`,
 		Example: `  isthmus --cluster east tap reviews -n shop
   isthmus --cluster east tap --to reviews --status 5xx --count 10 -o json`,
 		Args: cobra.MaximumNArgs(1),

@@ -44,13 +44,12 @@ func newProxyConfig(g *cli.Globals, use string) *cobra.Command {
 	c := &cobra.Command{
 		Use:   use,
 		Short: "Show a proxy's current Envoy configuration",
-		Long: `Shows the live configuration of one sidecar or gateway. Name the proxy as NAME.NAMESPACE (as in
-'isthmus proxy status'), NAMESPACE/NAME or TYPE/NAME. A sidecar has only the hosts that it has loaded on demand.
+		Long: `Shows the live configuration of one sidecar or gateway. A sidecar has only the hosts that it has loaded on
+demand.
 
 -o json prints Envoy's /config_dump format, without private keys and session ticket keys. For the
 subcommands "endpoint" and "all", the output also includes "cluster_statuses" from Envoy's
-/clusters. The command reaches the proxy through the control plane. If the proxy is disconnected or
-hangs, the command fails with the error code proxy_away.`,
+/clusters. If the proxy is disconnected or hangs, the command fails with the error code proxy_away.`,
 		Example: "  isthmus --context east proxy config cluster reviews-v1-1.shop",
 	}
 	for _, kind := range append(slices.Clone(configKinds), configAll) {

@@ -22,9 +22,8 @@ func newLog(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "log",
 		Short: "Show or set the control plane's log levels",
-		Long: `Shows the log level of each control plane subsystem. --level sets one level for all subsystems,
-levels for individual subsystems, or both. The levels are debug, info, warning, error and off. A
-changed level lasts until the control plane restarts.
+		Long: `Shows or sets the log level of each control plane subsystem. The levels are debug, info,
+warning, error and off. A changed level lasts until the control plane restarts.
 
 For a proxy, use 'isthmus proxy log'.`,
 		Example: "  isthmus --context east log --level warning,xds=debug",

@@ -34,10 +34,8 @@ func newProxyLog(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "log NAME.NAMESPACE",
 		Short: "Show or set a proxy's log levels",
-		Long: `Shows the log levels of one proxy. --level sets one level for all loggers, levels for individual
-loggers, or both. Loggers whose names start with "agent" belong to the Isthmus agent that runs next
-to Envoy. All other loggers belong to Envoy.
-The levels are ` + strings.Join(logLevels, ", ") + `.
+		Long: `Shows or sets the log levels of one proxy. Loggers whose names start with "agent" are the agent's,
+and all others Envoy's. The levels are` + strings.Join(logLevels, ", ") + `.
 A changed level lasts until the proxy restarts.`,
 		Example: "  isthmus --context east proxy log reviews-v1-1.shop --level warning,http:debug",
 		Args:    cobra.ExactArgs(1),

@@ -24,16 +24,12 @@ func newAnalyze(g *cli.Globals, offline Config) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "analyze [FILE...]",
 		Short: "Check configuration for problems without applying it",
-		Long: `Validates configuration files in the same way as 'isthmus apply', but changes nothing. If a cluster
-is selected, the files are checked together with that cluster's configuration. Without files, the
-command checks the cluster's configuration and the resources imported from other clusters.
-If no cluster is selected, or the current kubeconfig context cannot be read, the files are checked
-alone, and Services as for Kubernetes.
+		Long: `Validates files as 'isthmus apply' does, together with the selected cluster's configuration.
+Without files, it checks that configuration and the imported resources. Without a readable cluster,
+it checks the files alone, and Services as for Kubernetes.
 
-On Kubernetes, the command reads Services, Istio resources, pods and EndpointSlices
-from the API server. Isthmus need not be installed, and you need only RBAC permission to
-list those resources. Without permission for pods or for other namespaces, it skips the checks that
-need them.
+On Kubernetes, Isthmus need not be installed. The command lists Services, Istio resources, pods and
+EndpointSlices, and skips the checks that your RBAC permissions do not allow.
 
 The exit code is 79 if any finding is an error. docs/reference/findings.md explains each code.`,
 		Example: `  isthmus analyze canary.yaml

@@ -19,19 +19,16 @@ func newApply(g *cli.Globals) *cobra.Command {
 		Use:   "apply -f FILE...",
 		Short: "Apply configuration from files",
 		Long: `Applies the YAML or JSON documents of all files as one change. If any document has an error, nothing
-is applied (exit code 79). Warnings are printed and do not block the change. FILE may be a directory
-(*.yaml, *.yml, *.json), a glob pattern or - for stdin. A change that is too large for one etcd
-transaction is validated as a whole and written in several.
+is applied (exit code 79). Warnings do not block it. A change that is too large for one etcd
+transaction is written in several.
 
-Most changes leave open connections alone. If a change closes some, warning ISM0228 names them. Use
---dry-run to see that warning first.
+Warning ISM0228 names the open connections that a change closes; --dry-run shows it first.
 
-Output from kubectl and Helm is accepted. Lists are expanded and server-set fields are dropped.
-Kinds that do not configure the mesh, such as Deployments, are skipped with a warning.
+Output from kubectl and Helm is accepted. Kinds that do not configure the mesh, such as
+Deployments, are skipped with a warning.
 
-If a document sets metadata.resourceVersion, it is applied only if the stored resource still has
-that version. Otherwise the command fails with exit code 1 and the error code "conflict". A document
-without that field replaces the stored resource.`,
+A document replaces the stored resource. If it sets metadata.resourceVersion and the stored version
+differs, the command fails with the error code "conflict".`,
 		Example: `  isthmus --context west apply -f canary.yaml
   isthmus --context west apply -R -f manifests
   cat canary.yaml | isthmus --context west apply --dry-run -f -`,

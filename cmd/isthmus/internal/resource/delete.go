@@ -30,10 +30,9 @@ func newDelete(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "delete (KIND NAME | KIND/NAME | -f FILE...)",
 		Short: "Delete a resource by name, or the resources in files",
-		Long: `Deletes one resource, or all resources in the files. Resources are deleted in the reverse of the
-order in which 'isthmus apply' creates them. Dangling references, such as a route to a deleted
-subset, are reported as warnings, and so are the open connections that a deletion closes. A missing
-resource does not stop the other deletions, but the exit code is 1.`,
+		Long: `Deletes one resource, or all resources in the files. It deletes in the reverse of the order of
+'isthmus apply', and warns of dangling references and of connections that close. A missing resource
+does not stop the other deletions, but the exit code is 1.`,
 		Example: `  isthmus --context west delete virtualservice reviews -n shop
   isthmus --context west delete -f canary.yaml`,
 		ValidArgsFunction: completeKinds,

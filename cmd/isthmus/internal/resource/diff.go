@@ -43,8 +43,8 @@ func newDiff(g *cli.Globals) *cobra.Command {
 and proxies at two times.
 
 The control plane keeps one hour of history in memory, at one-second resolution, and loses it on
-restart. A change that was reverted between the two times is not shown; use 'isthmus events' to see
-such changes. The exit code is 2 if there are differences, otherwise 0.`,
+restart. Only 'isthmus events' shows a change that was reverted in between. The exit code is 2 if
+there are differences.`,
 		Example: `  isthmus --context east diff
   isthmus --context east diff --from 30m --to 10m -o json`,
 		Args: cobra.NoArgs,

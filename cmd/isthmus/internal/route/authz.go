@@ -40,16 +40,14 @@ func newAuthzCheck(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check --from NS/ACCOUNT[@CLUSTER] --to WORKLOAD[.NS][:PORT][/PATH]",
 		Short: "Show whether a request is allowed, and which policy decides",
-		Long: `Checks whether a workload in this cluster would accept a request. The command evaluates the export's
-list of allowed clusters and the workload's authorization policies. No request is sent. To see how
-the request is routed, use 'isthmus explain route'.
+		Long: `Checks whether a workload in this cluster would accept a request, by the export's list of clusters
+and the authorization policies. No request is sent.
 
---from is a service account in this or another cluster, or - for a plaintext client without an
-identity. WORKLOAD is the name of a workload instance (a pod). You can also give a service account,
-an "app" label value or a service name; the command then uses the first instance that matches.
+WORKLOAD is a pod's name, or a service account, "app" label or service, which selects the first
+instance that matches.
 
-With --from outside or --from IP, the command checks a request from an external client to an ingress
-gateway of this cluster. --to is then the requested HOST[:PORT][/PATH].
+With --from outside or an IP address, the request comes to an ingress gateway, and --to is
+HOST[:PORT][/PATH].
 
 The exit code is 0 if the request is allowed and 77 if it is denied.`,
 		Example: `  isthmus --context west authz check --from shop/storefront --to reviews.shop:8080/

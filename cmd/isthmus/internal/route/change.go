@@ -196,9 +196,8 @@ func newRouteUndo(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "undo [KIND/]NAME",
 		Short: "Revert the last change to a VirtualService or another resource",
-		Long: `Applies the previous version as a new change, so a second undo reverts the first. The restored
-version is validated in the same way as with 'isthmus apply'. On Kubernetes, no earlier version is
-stored, so this command is not available.`,
+		Long: `Applies the previous version as a new change, so a second undo reverts the first. It is not
+available on Kubernetes, which stores no earlier version.`,
 		Example: "  isthmus --cluster west route undo reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -93,17 +93,16 @@ endpoint health. MEASURED is the actual share of the workload's requests on the 
 last minute. If the two differ, the command queries the sidecar for the endpoints that outlier
 detection has ejected.
 
-WORKLOAD is the name of a workload instance (a pod). You can also give a service account, an "app"
-label value or a service name; the command then uses the first instance that matches. With --from
-outside or --from IP, the command traces a request from an external client to an ingress gateway.
-The output then includes the Gateway server, its certificate and its policies.
+WORKLOAD is a pod's name, or a service account, "app" label or service, which selects the first
+instance that matches. With --from outside or an IP address, the request comes to an ingress
+gateway.
 
 --if simulates a change without applying it, and is repeatable:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone
   link:A-B=cut            evict:NAME               file:PATH                weight:NS/ROUTE:SUBSET=W
   cluster:NAME=drained
-The "file:" change simulates applying the resources in PATH. The "weight:" change sends W percent of
-the traffic of the VirtualService ROUTE to SUBSET, and the other subsets share the rest.
+"file:" applies the resources in PATH. "weight:" sends W percent of the VirtualService ROUTE's
+traffic to SUBSET, and the other subsets share the rest.
 
 The exit code is 0 whether the request would succeed or fail. It is 1 if the workload or host does
 not exist.`,

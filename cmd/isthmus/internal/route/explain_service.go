@@ -30,9 +30,8 @@ func newExplainService(g *cli.Globals) *cobra.Command {
 endpoint that gets no traffic. The output covers each local workload that called the service in the
 last minute. For a workload with several instances, the first instance is shown.
 
-The command reports a finding if a measured share differs from the expected share by more than two
-percentage points. It ignores differences that random variation or a recent change explains.
-'isthmus analyze' lists these findings for all services.`,
+Finding ISM0319 reports a difference of over two percentage points that neither chance nor a
+recent change explains.`,
 		Example: "  isthmus --context east explain service reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -15,8 +15,7 @@ func newRateLimit(g *cli.Globals) *cobra.Command {
 		Use:   "config",
 		Short: "Print the configuration for envoyproxy/ratelimit",
 		Long: `Prints the configuration that envoyproxy/ratelimit needs to serve RateLimit resources that set
-shared.server. You need not update this configuration when limits change, because proxies send the
-limit with each request to the rate limit server.`,
+shared.server. It never changes, because proxies send the limit with each request.`,
 		Example: `  isthmus ratelimit config > /srv/ratelimit/config/isthmus.yaml`,
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

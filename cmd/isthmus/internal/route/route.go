@@ -51,10 +51,8 @@ func newRouteList(g *cli.Globals) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List routing rules and the clusters that accept them",
 		Long: `Lists the VirtualServices, Gateway API routes and DestinationRules that apply in this cluster, including
-those imported from other clusters. An export carries the service's routes and DestinationRule to other
-clusters. The command queries each importing cluster to show whether that cluster accepted them.
-This acceptance status is available only for the present, not with --at. -n limits the list to one
-namespace.`,
+those imported from other clusters. It shows whether each importing cluster has accepted them, except
+with --at. -n limits the list to one namespace.`,
 		Example: "  isthmus --context west route list -n shop",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -79,9 +79,9 @@ func newServiceList(g *cli.Globals) *cobra.Command {
 		Short:   "List services and their endpoints in each cluster",
 		Long: `Lists local and imported services. -n limits the list to one namespace.
 
-A cluster whose control plane is unreachable is marked suspect or dead, as in cluster list. Its entry
-shows the time since the last contact, and whether its endpoints are still served, are demoted behind
-all others, or are withdrawn. -o wide adds the owner: the exporting cluster whose routes apply.`,
+An unreachable cluster is marked suspect or dead, with the time since the last contact, and with
+whether its endpoints are served, demoted or withdrawn. -o wide adds the owner: the exporting cluster
+whose routes apply.`,
 		Example: "  isthmus --context east service list -n shop",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -177,10 +177,8 @@ func newServiceExport(g *cli.Globals) *cobra.Command {
 		Long: `Exports a service to all members, or to those in --to. They can then call it as
 SERVICE.NAMESPACE.svc.clusterset.local.
 
-Other clusters balance load across a service's slots. A service has one slot per pod, up to 32
-slots. All of a cluster's exports together may have 100,000 combinations of port, subset and slot.
-Above that limit, the largest services are reduced to one slot for each port and subset, and a
-warning lists those services.`,
+A cluster's exports may have 100,000 combinations of port, subset and slot (one per pod, up to
+32). Above that, the largest services get one slot per port and subset, with a warning.`,
 		Example: "  isthmus --context west service export reviews -n shop --to east,north",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -197,9 +195,8 @@ func newServiceUnexport(g *cli.Globals) *cobra.Command {
 		Use:   "unexport NAME",
 		Short: "Stop exporting a service",
 		Long: `Withdraws the export from all clusters, or only from the clusters in --to. Requests from those
-clusters are then denied. If you use --to on a service that was exported to all clusters, the export
-changes to an explicit list of the remaining members. Clusters that join later then cannot call the
-service.`,
+clusters are then denied. With --to, an export to all clusters becomes a list of the remaining
+members, which excludes clusters that join later.`,
 		Example: "  isthmus --context west service unexport reviews -n shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

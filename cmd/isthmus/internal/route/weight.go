@@ -19,18 +19,17 @@ func newSetWeight(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set-weight [KIND/]NAME SUBSET=W[,SUBSET=W...]",
 		Short: "Shift traffic between the subsets or backends of a route",
-		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. If you name a subset
-that is not yet a destination of the catch-all route, the command adds it to that route. Use this to
-start a canary. A route with match conditions and a single destination is not changed. Name a
-destination without a subset by its Service.
+		Long: `Sets the subset weights of a VirtualService. The weights must add up to 100. A subset that is not
+yet a destination is added to the catch-all route, which starts a canary. A route with match
+conditions and a single destination is not changed. Name a destination without a subset by its
+Service.
 
 For an HTTPRoute, GRPCRoute or TLSRoute, name its backends instead of subsets: SERVICE,
 SERVICE.NAMESPACE or serviceimport/NAME. The route must list them already. A name without KIND/ means
 a VirtualService if there is one.
 
---preview changes nothing and shows one client's traffic share for each cluster, zone and subset,
-before and after the change. The client is the first workload in the namespace, unless --from names
-one.`,
+--preview shows the traffic shares of the first workload in the namespace, or of --from, before and
+after the change.`,
 		Example: `  isthmus --context west route set-weight reviews -n shop v1=90,v2=10
   isthmus --context west route set-weight reviews -n shop v1=50,v2=50 --preview
   isthmus --context west route set-weight httproute/reviews -n shop reviews=90,serviceimport/reviews=10`,

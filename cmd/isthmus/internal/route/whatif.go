@@ -53,13 +53,11 @@ func newWhatIf(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "whatif --if CHANGE",
 		Short: "Predict how a change or failure would shift current traffic",
-		Long: `Predicts where this cluster's current requests would go after a change: which clusters would get
-more load, which hosts would have no endpoints, and which requests would be denied. Nothing is
-changed. The prediction combines the proxies' routing logic with measured request rates.
+		Long: `Predicts from measured request rates which clusters would get more load after a change, which
+hosts would have no endpoints, and which requests would be denied.
 
-FACTOR is a cluster's total load after the change, divided by its load before. The prediction
-assumes that traffic from other clusters does not change. To see how their traffic would shift, run
-the command against those clusters too.
+FACTOR is a cluster's total load after the change, divided by its load before. The prediction moves
+only this cluster's requests; run it in other clusters for theirs.
 
 --if is repeatable and accepts:
   cluster:NAME=gone       gateway:CLUSTER=gone     zone:CLUSTER/ZONE=gone   workload:NS/NAME=gone

@@ -35,8 +35,8 @@ func newTrustAudit(g *cli.Globals) *cobra.Command {
 		Use:   "audit",
 		Short: "Show the federation's audit log",
 		Long: `Lists join tokens, joins, evictions, links, rotations, restores and alarms, oldest first. Every
-member holds the same log. If a user requested the action, the entry names that user in the detail
-"user". The detail "userVerified" is true if the kernel, rather than the CLI, reported the name.
+member holds the same log. The detail "user" names who requested an action, and "userVerified" is
+false if only the CLI vouches for that name.
 
 --verify fails if an entry was changed or removed. If entries were lost when another member took
 over as the authority cluster, the log shows a "gap" in their place.`,

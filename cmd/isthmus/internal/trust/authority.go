@@ -49,8 +49,8 @@ func newAuthorityBackup(g *cli.Globals) *cobra.Command {
 		Use:   "backup --out FILE|-",
 		Short: "Write an encrypted backup of the root CA keys",
 		Long: `Writes a recovery file with the federation's root CA keys. The file is encrypted with the passphrase
-from 'isthmus cluster init' or the last 'isthmus trust authority recovery'. The file also includes
-the root CA that the next rotation will use, so the file stays usable after one rotation.
+from 'isthmus cluster init' or the last 'isthmus trust authority recovery'. It includes the next
+root CA, so it stays usable after one rotation.
 
 If the federation was created from Helm values, the first backup also generates the passphrase and
 prints it once. With --out -, the passphrase goes to stderr.
@@ -106,9 +106,8 @@ func newAuthorityRecovery(g *cli.Globals) *cobra.Command {
 		Use:   "recovery",
 		Short: "Change the passphrase of the recovery file",
 		Long: `Generates a new passphrase, prints it once to stdout, and encrypts the recovery file with it.
-Members receive the new file. If you supply your own passphrase, members do not receive the file,
-because such a passphrase could be guessed. In that case, make a backup with
-'isthmus trust authority backup'.
+Members receive the file, unless you supply your own passphrase, which could be guessed. In that
+case, run 'isthmus trust authority backup'.
 
 Older recovery files still open with the old passphrase. If an old file and its passphrase may both
 be compromised, also rotate the root CA.`,
@@ -166,9 +165,8 @@ func newAuthorityRestore(g *cli.Globals) *cobra.Command {
 		Use:   "restore --passphrase-file F",
 		Short: "Make this cluster the authority after the authority cluster is lost",
 		Long: `Decrypts this cluster's copy of the recovery file, or the file in --from, and makes this cluster the
-authority cluster. This cluster continues from the newest federation document that any member has. A
-root CA rotation in progress also continues. If the old authority cluster returns, it becomes an
-ordinary member.
+authority cluster. It continues from the newest federation document of any member, also during a
+rotation. If the old authority cluster returns, it becomes an ordinary member.
 
 The command fails while the current authority cluster is reachable. It also fails if no other member
 is reachable, unless you pass --forward-only.

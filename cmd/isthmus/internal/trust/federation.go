@@ -82,11 +82,9 @@ func newLink(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "link NAME",
 		Short: "Allow workloads of an external SPIFFE trust domain to call services",
-		Long: `Creates a trust-domain link to a SPIRE server or to a cluster of another federation. Workloads of
-the linked trust domain may call the services in --namespaces that are exported to all clusters.
-They may also call services that you export to the link by name
-('isthmus service export SERVICE --to NAME'). The linked trust domain's root CAs are trusted only
-for identities in that trust domain.
+		Long: `Creates a trust-domain link to a SPIRE server or to a cluster of another federation. Its
+workloads may call the services in --namespaces that are exported to all clusters, and those that
+you export with --to NAME. Its root CAs are trusted only for its own identities.
 
 Get the initial SPIFFE bundle (--bundle) from the operator of that trust domain. The authority
 cluster then polls the bundle endpoint for new roots. Until the endpoint responds, the link is
@@ -171,10 +169,8 @@ func newLinkAccept(g *cli.Globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "accept NAME",
 		Short: "Trust a link's unverified root CAs",
-		Long: `Trusts root CAs of a linked trust domain that Isthmus cannot verify by itself. If the link's bundle
-endpoint serves only root CAs that Isthmus does not know, the command trusts those root CAs. If the
-endpoint has never responded, the command trusts the link's initial bundle. Before you run the
-command, confirm the root CAs with the operator of that trust domain.`,
+		Long: `Trusts the unknown root CAs that a link's bundle endpoint serves, or the initial bundle if the
+endpoint has never responded. First confirm them with the operator of that trust domain.`,
 		Example: "  isthmus --context east federation link accept partner",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

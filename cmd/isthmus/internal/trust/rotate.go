@@ -70,10 +70,9 @@ old root and destroys its key. Each phase waits until every Envoy has acknowledg
 phase, so no connection fails. Run this command on the authority cluster. The control plane drives
 the rotation; interrupting this command does not stop it.
 
-An unreachable cluster or proxy does not delay the switch to the new root CA, but it does delay
-retiring the old root CA. The rotation waits until that cluster or proxy reconnects or is evicted,
-until its certificates expire, or until --deadline passes. If it is still unreachable at the
-deadline, the rotation continues, and the mesh stops trusting its old certificates.
+An unreachable cluster or proxy delays only retiring the old root CA: until it reconnects or is
+evicted, its certificates expire, or --deadline passes. Its old certificates are then no longer
+trusted.
 
 Use --force if the old root may be compromised. Once the new root CA is active, no new certificate
 chains to the old root CA, and every cluster's intermediate CA key is replaced. A cluster that is

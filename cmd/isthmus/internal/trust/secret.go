@@ -60,8 +60,8 @@ Elsewhere, the control plane stores the secret in a file that only its Unix user
 there can use a secret too: store it in the workloads' namespace (-n) and name it in a
 DestinationRule with a workloadSelector. Only the selected sidecars receive the key.
 
---ca adds the CA certificates that verify the peer. For a Gateway in MUTUAL or OPTIONAL_MUTUAL mode,
-the peer is the client. For a DestinationRule, it is the server.`,
+The CAs of --ca verify the clients of a Gateway in MUTUAL or OPTIONAL_MUTUAL mode, or a
+DestinationRule's server.`,
 		Example: `  isthmus --cluster east secret create tls myapp-tls --cert myapp.crt --key myapp.key
   isthmus --cluster east secret create tls partner --cert client.crt --key client.key --ca partner-ca.crt -n shop`,
 		Args: cobra.ExactArgs(1),

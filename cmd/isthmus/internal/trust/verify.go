@@ -33,9 +33,8 @@ func newTrustVerify(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify",
 		Short: "Verify certificates and test a TLS handshake with every member",
-		Long: `Performs a TLS handshake from this cluster to every other member. The command also verifies every
-certificate chain that this cluster uses against every local trust anchor. The exit code is 1 if any
-check fails.`,
+		Long: `Performs a TLS handshake with every other member, and verifies each of this cluster's certificate
+chains against every local trust anchor. The exit code is 1 if any check fails.`,
 		Example: "  isthmus --context east trust verify",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -52,9 +52,8 @@ Outside the demo, run it with sudo. The workload's ports are published at the ma
 CMD runs as --user. Without sudo it works only with a control plane that you started yourself.
 
 CMD keeps your working directory, environment and files. It can call every imported
-SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can call CMD. An
-application that handles mTLS itself can get its certificate from the SPIFFE Workload API at
-SPIFFE_ENDPOINT_SOCKET.
+SERVICE.NAMESPACE.svc.clusterset.local, and with --service other workloads can call CMD. The
+SPIFFE Workload API is at SPIFFE_ENDPOINT_SOCKET.
 
 The command exits with the exit code of CMD, or with 128 + n if signal n killed CMD. SIGINT, SIGHUP,
 SIGQUIT and SIGWINCH are forwarded to CMD. SIGTERM withdraws the instance, waits up to --drain for
