@@ -45,13 +45,13 @@ func compareBetween(t *testing.T, path, begin, end, want string) {
 
 func TestLimitsGenerateTheRulesAndTheTable(t *testing.T) {
 	var own []string
-	table := "| ID | What | Warns | Check | Alert |\n|---|---|---|---|---|\n"
+	table := "| ID | What | Warns | Check and alert |\n|---|---|---|---|\n"
 	for _, l := range limits.All {
 		var alert string
 		if l.Alert != "" {
-			own, alert = append(own, l.ID), fmt.Sprintf("[%s](alerts.md#%s)", l.Alert, strings.ToLower(l.Alert))
+			own, alert = append(own, l.ID), fmt.Sprintf(", [%s](alerts.md#%s)", l.Alert, strings.ToLower(l.Alert))
 		}
-		table += fmt.Sprintf("| `%s` | %s | %s | `%s` | %s |\n", l.ID, l.What, threshold(l), l.CheckID(), alert)
+		table += fmt.Sprintf("| `%s` | %s | %s | `%s`%s |\n", l.ID, l.What, threshold(l), l.CheckID(), alert)
 	}
 	except := strings.Join(own, "|")
 	rules := fmt.Sprintf(limitRule, "IsthmusLimitNear", except, 1, "5m", "warning", "needs attention",

@@ -6,10 +6,10 @@
 #   @schema {...}   JSON Schema keywords, in addition to those that follow from the default and the key's name.
 #   @optional       null removes the value. For other keys, null means the default.
 
-# The platform, or `demo`, whose settings replace the chart's defaults; see [Profiles](#profiles). Your own values take precedence.
+# The [profile](#profiles) of a platform, or `demo`. Your own values take precedence.
 profile: ""
 
-# The DNS domain of the cluster's Services, as the kubelet's `clusterDomain` sets it. See [Cluster domain](../operations/platforms.md#cluster-domain).
+# The [DNS domain](../operations/platforms.md#cluster-domain) of the cluster's Services.
 # @schema {pattern: "^[a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?([.][a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?)*[.]?$"}
 clusterDomain: cluster.local
 
@@ -17,7 +17,7 @@ clusterDomain: cluster.local
 # @schema {items: {type: [string, object], minLength: 1, required: [name]}}
 imagePullSecrets: []
 
-# The security context of the control plane, gateway and edge proxy pods. Your keys are merged into the default; set a key to null to remove it.
+# The security context of the control plane, gateway and edge proxy pods. Your keys are merged in, and null removes one.
 # @default {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
 podSecurityContext: {}
 
@@ -31,7 +31,7 @@ image:
   # @schema {enum: ["", Always, IfNotPresent, Never]}
   pullPolicy: ""
 
-# The CRDs. One that something else installed is left unchanged, and none is ever deleted by Helm. See [Platforms and GitOps](../operations/platforms.md#crds).
+# The [CRDs](../operations/platforms.md#crds). One that something else installed is left unchanged.
 crds:
   # Install the CRDs of `isthmus.dev`.
   isthmus: true
@@ -44,7 +44,8 @@ crds:
   # Render the selected CRDs even if the cluster has them from another owner. Argo CD needs this to upgrade them. `isthmus install` ignores it.
   adopt: false
 
-# Creates or joins a federation without the CLI; see [Declare the membership](../tasks/clusters.md#declare-the-membership-in-helm-values). These values never change an existing membership.
+# [Creates or joins](../tasks/clusters.md#declare-the-membership-in-helm-values) a federation without the CLI. These values never change an
+# existing membership.
 federation:
   # The DNS name of the federation to create, such as `mesh.example.com`. With `joinTokenSecret` it creates none, and the token must match it.
   # @schema {pattern: "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+)?$"}
@@ -56,7 +57,7 @@ federation:
   cluster:
   # The region of this cluster, which determines the failover order.
   region: ""
-  # The name of a Secret in isthmus-system whose key `token` holds a join token. You can create or replace the Secret after the installation.
+  # A Secret in isthmus-system whose key `token` holds a join token. It can be created later.
   joinTokenSecret: ""
   # Keep this cluster [drained](../tasks/drain.md). Changing it restarts the control plane. False does not end a drain that the CLI started.
   drain: false
@@ -68,10 +69,10 @@ vault:
   address: ""
   # The Vault Enterprise namespace.
   namespace: ""
-  # The name of a Secret in isthmus-system whose key `ca.crt` verifies Vault. Empty means the public CAs.
+  # A Secret in isthmus-system whose key `ca.crt` verifies Vault. Empty means the public CAs.
   # @schema {pattern: "^[-a-z0-9.]*$"}
   caSecret: ""
-  # The name of a Secret in isthmus-system whose key `token` holds a Vault token. Use it instead of `kubernetes.role`.
+  # A Secret in isthmus-system whose key `token` holds a Vault token. Use it instead of `kubernetes.role`.
   # @schema {pattern: "^[-a-z0-9.]*$"}
   tokenSecret: ""
   # Vault's Kubernetes auth method.
@@ -139,12 +140,12 @@ controlPlane:
   # The number of replicas. All serve proxies, and one is elected leader. With `autoscaling.enabled` it applies only to the Deployment of `hostNetwork`.
   # @optional
   replicas: 2
-  # How long a terminating pod goes on serving, so that kube-proxy and load balancers stop sending connections to it first.
+  # How long a terminating pod keeps serving while load balancers drop it.
   deregistrationDelay: 3s
   # The initial log level: debug, info, warn or error. `isthmus log` changes the leader's at run time.
   logLevel: info
-  # Require the Role isthmus-admin for commands that change membership, trust or credentials.
-  # If false, permission to port-forward to the control plane is enough. If true, CLI releases that predate this setting cannot run these commands.
+  # Require the [admin permission](../security.md#admin-permission) for commands that change membership, trust or credentials. If false,
+  # port forwarding is enough.
   # Unset means true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters).
   # @schema {type: boolean}
   requireAdminPermission:
@@ -152,18 +153,18 @@ controlPlane:
   admissionPolicy: true
   # The admission webhooks, which the API server calls.
   webhook:
-    # The pod port. Unset means 10250, which the firewalls of private GKE clusters and of common EKS setups allow. With `hostNetwork` it means 9443, because the kubelet has 10250.
+    # The pod port. Unset means 10250, or 9443 with `hostNetwork`.
     # @schema {type: integer, minimum: 1024, maximum: 65535}
     port:
-  # Serve the webhooks from the nodes' network, in the extra Deployment isthmus-webhook. Set it if the API server cannot reach pod addresses.
-  # See [Webhook connectivity](../operations/platforms.md#webhook-connectivity).
+  # [Serve the webhooks](../operations/platforms.md#webhook-connectivity) from the nodes' network, if the API server cannot reach pod
+  # addresses.
   hostNetwork: false
   # Extra arguments for isthmus-controlplane, such as `--otlp-endpoint=HOST:PORT`.
   # @schema {items: {type: string}}
   args: []
   # Extra environment variables, as in a container's `env`.
   env: []
-  # The container's resource requests and limits.
+  # The container's resources.
   # @optional
   resources:
     requests: {cpu: 250m, memory: 128Mi}
@@ -215,8 +216,7 @@ injection:
   # labelled `isthmus.dev/inject=enabled`.
   # @optional
   istioLabel: true
-  # How long a sidecar waits for requests in flight at shutdown, such as `45s`. Empty means 30s. A pod's `proxy.istio.io/config` annotation takes precedence.
-  # The pod's `terminationGracePeriodSeconds` limits it.
+  # How long a sidecar [waits for requests in flight](../operations/production.md#sidecars) at shutdown. Empty means 30s.
   terminationDrainDuration: ""
 
 # Defaults for injected sidecars. A pod's annotations take precedence. Changes apply to new pods.
@@ -224,7 +224,9 @@ proxy:
   # The resource requests and limits of the sidecar and its init container. Unset requests are 20m and 64Mi.
   # Unset limits stay unset, unless the namespace's ResourceQuota requires them.
   resources: {}
-  # The number of Envoy worker threads in sidecars, injected gateways and the east-west gateway. If it is unset, each proxy [derives it from its CPU limit](../operations/production.md#envoy-workers). 0 derives it from an injected proxy's CPU limit, and means 1 without a limit and in the east-west gateway.
+  # The number of Envoy worker threads in sidecars, injected gateways and the east-west gateway. Unset [follows the CPU
+  # limit](../operations/production.md#envoy-workers). So does 0 in injected proxies; without a limit and in the east-west gateway, it means
+  # 1.
   # @schema {type: integer, minimum: 0, maximum: 256}
   concurrency:
   # Envoy's initial log level in sidecars: trace, debug, info, warning, error, critical or off. `isthmus proxy log` changes it at run time.
@@ -248,7 +250,7 @@ proxy:
   # Inbound ports whose traffic bypasses the sidecar. No policy applies to them.
   # @schema {type: [array, string, integer], items: {type: [integer, string]}}
   excludeInboundPorts: []
-  # Point each pod's `prometheus.io` annotations at the sidecar, which then serves the application's metrics with its own.
+  # [Merge](metrics.md#merging-application-metrics) the application's metrics into the sidecar's.
   mergeMetrics: true
 
 # The [CNI plugin](../tasks/cni.md), which lets namespaces at the Pod Security levels `baseline` and `restricted` have sidecars.
@@ -274,7 +276,7 @@ cni:
   netnsDir: /var/run/netns
   # How many nodes replace their agent at a time, as a number or a percentage.
   maxUnavailable: 10%
-  # The container's resource requests and limits.
+  # The container's resources.
   # @optional
   resources:
     requests: {cpu: 10m, memory: 32Mi}
@@ -311,10 +313,11 @@ gateway:
   # Turn off the connection limit per source address. Set it if the load balancer hides client addresses.
   # @default false
   noSourceLimit:
-  # How long a terminating gateway pod keeps serving before it drains. Set it to the time that your load balancer needs to stop sending it new connections.
+  # How long a terminating pod keeps serving before it drains. Set it to the time that your load balancer needs to stop sending it new
+  # connections.
   # @default 10s
   deregistrationDelay:
-  # How long the pod then waits for other clusters to move their connections. The pods' grace period is the sum of both durations plus 10 s.
+  # How long the pod then waits for other clusters to move their connections. The grace period is both durations plus 10 s.
   terminationDrainDuration: 30s
   # Annotations for the Service, for example to configure a cloud load balancer.
   annotations: {}
@@ -331,7 +334,7 @@ gateway:
   # How many seconds a new pod must be ready before a rollout stops an old one. Set it to the time that your load balancer needs to start using a pod.
   # @default 10
   minReadySeconds:
-  # The container's resource requests and limits.
+  # The container's resources.
   # @optional
   resources:
     requests: {cpu: 100m, memory: 64Mi}
@@ -390,9 +393,9 @@ edge:
   concurrency:
   # How long a terminating pod keeps serving before it drains, while the control plane removes it from the EndpointSlices of all imports. Raise it if you have thousands of imports.
   deregistrationDelay: 10s
-  # How long the pod then waits for open connections. The pods' grace period is the sum of both durations plus 10 s.
+  # How long the pod then waits for open connections. The grace period is both durations plus 10 s.
   terminationDrainDuration: 30s
-  # The container's resource requests and limits.
+  # The container's resources.
   resources:
     requests: {cpu: 50m, memory: 96Mi}
   # The pods' node selector.
@@ -466,12 +469,12 @@ ingress:
   # How long a terminating pod keeps serving before it drains. Set it to the time that your load balancer needs to stop sending it new connections.
   # @default 10s
   deregistrationDelay:
-  # How long the pod then waits for requests in flight. The pods' grace period is the sum of both durations plus 10 s.
+  # How long the pod then waits for requests in flight. The grace period is both durations plus 10 s.
   terminationDrainDuration: 30s
   # How many seconds a new pod must be ready before a rollout stops an old one. Set it to the time that your load balancer needs to start using a pod.
   # @default 10
   minReadySeconds:
-  # The container's resource requests and limits.
+  # The container's resources.
   # @optional
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -518,7 +521,7 @@ ingress:
 
 # Gateways of the [Gateway API](../tasks/gateway-api.md). Routes that attach to Services need none of these values. `crds.gatewayAPI` installs the CRDs.
 gatewayAPI:
-  # Run the Deployment isthmus-provisioner, which creates the GatewayClass `isthmus`, and a Deployment and a Service for each of its Gateways.
+  # Run the Deployment isthmus-provisioner, which [provisions Gateways](gateway-api.md#gateways).
   # Its pod has the control plane's node selection, priority class, extra labels and annotations.
   gateways: true
   # The namespaces in which the provisioner may manage Deployments and read Secrets. List those of your Gateways and of their certificates; they must exist. Empty means all.
@@ -555,9 +558,9 @@ egress:
   annotations: {}
   # How long a terminating pod keeps serving before it drains, while sidecars learn of its withdrawal.
   deregistrationDelay: 5s
-  # How long the pod then waits for requests in flight. The pods' grace period is the sum of both durations plus 10 s.
+  # How long the pod then waits for requests in flight. The grace period is both durations plus 10 s.
   terminationDrainDuration: 30s
-  # The container's resource requests and limits.
+  # The container's resources.
   # @optional
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -632,7 +635,7 @@ dashboard:
   # Extra arguments of `isthmus dashboard serve`.
   # @schema {items: {type: string}}
   args: []
-  # The container's resource requests and limits.
+  # The container's resources.
   # @optional
   resources:
     requests: {cpu: 20m, memory: 64Mi}
@@ -641,7 +644,7 @@ dashboard:
   # The pod's tolerations.
   tolerations: []
 
-# Machines outside the cluster that join its mesh. Machines and pods must be able to route to each other's addresses.
+# [Machines](../tasks/machines-kubernetes.md) outside the cluster that join its mesh.
 machines:
   # Let machines enroll. This creates the Service isthmus-machines, which exposes the control plane's port 15012, and allows the control plane to write WorkloadEntries.
   enabled: false
@@ -684,7 +687,7 @@ podMonitor:
   # @schema {pattern: "^([0-9]+(ms|s|m|h))*$"}
   interval: ""
 
-# The ResourceQuota isthmus-critical-pods. GKE admits pods of the priority classes `system-cluster-critical` and `system-node-critical` only in a namespace that has one.
+# The ResourceQuota isthmus-critical-pods. GKE admits pods of the critical priority classes only with one.
 resourceQuota:
   # Create it. It sets no practical limit.
   enabled: true
