@@ -33,6 +33,8 @@ var guarantees = []guarantee{
 	{"enforces a ServiceExport's list of clusters",
 		"controlplane/translate.TestLive controlplane/translate.TestEdgeProxyEnforcesTheExportsClusters"},
 	{"treats an unexported service like a nonexistent one", "test/e2e.TestHostile"},
+	{"is not told of the service", "federation/streams.TestSubscriberGetsOnlyServicesThatItMayCall federation/observe.TestSight"},
+	{"sees only that the catalogue's version advances", "federation/internal/edition.TestSubscribersFollowRandomChanges"},
 	{"Importers ignore services outside the namespaces", "federation/catalog.TestVerifyLeavesOutOneBadService"},
 	{"grants no namespaces on Kubernetes",
 		"controlplane/internal/kubernetes.TestJoinTokenGrantsNoNamespacesByDefault"},
