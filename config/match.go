@@ -32,7 +32,7 @@ var matchFields = []field{
 	{path: "spec.http.match.gateways", standard: "`spec.gateways`", producer: allow, test: "config TestMatchOfGateway"},
 	{path: "spec.http.match.sourceNamespace", standard: "any", note: "Each client gets only the matches whose source fields select it. If that leaves a client with no route, its traffic goes to the host as if there were no VirtualService.", test: "translate/build TestSources"},
 	{path: "spec.http.match.sourceLabels", standard: "any", note: "Labels of the client's pod or WorkloadEntry.", test: "translate/build TestSources"},
-	{path: "spec.http.match.statPrefix", producer: leave, note: "Letters, digits, `-` and `_`. Envoy emits `vhost.….route.PREFIX.upstream_rq_…`.", test: "test/e2e TestHTTPFields"},
+	{path: "spec.http.match.statPrefix", producer: leave, note: "Letters, digits, `-` and `_`. Envoy emits `vhost.….route.PREFIX.upstream_rq_…`; [lean proxies](metrics.md#lean-proxies) omit codes and times.", test: "test/e2e TestHTTPFields"},
 }
 
 // pseudoHeaders can be matched like other headers. Unlike uri, :path includes the query.

@@ -73,6 +73,7 @@ const maxDetectionTimeout = time.Minute
 
 // protocolFields are the fields of MeshSettings about protocols.
 var protocolFields = []field{
+	tracingField,
 	{path: "spec.protocolDetectionTimeout", standard: "no timeout", ours: "200ms", test: "config TestProtocolSettings",
 		note: "How long a client may stay silent before its connection is [treated as TCP](protocols.md#silent-clients). At most 1m; `0s` means the default. " +
 			"To switch detection off, annotate the MeshSettings with `" + annotationDetection + ": disabled`."},
@@ -95,5 +96,6 @@ func (m *maker) protocolSettings(spec *meshconfig.MeshConfig) rule.Protocols {
 	default:
 		m.invalid([]any{"metadata", "annotations"}, "%s: unknown value %q", annotationDetection, value)("use enabled or disabled")
 	}
+	m.lean(spec, &out)
 	return out
 }

@@ -8,7 +8,7 @@ import (
 // DefaultDetectionTimeout is how long a proxy waits for a client's first bytes before it treats the connection as TCP.
 const DefaultDetectionTimeout = 200 * time.Millisecond
 
-// Protocols are the mesh's settings for protocol detection and HTTP/1.1. The zero value is the default.
+// Protocols are the mesh's settings for protocol detection and for how proxies handle HTTP. The zero value is the default.
 type Protocols struct {
 	// NoDetection makes this cluster's proxies treat ports without a declared protocol as TCP.
 	NoDetection bool
@@ -16,6 +16,10 @@ type Protocols struct {
 	Timeout time.Duration
 	// PreserveHeaderCase keeps the case of HTTP/1.1 header names, at the price of HTTP/1.1 between sidecars.
 	PreserveHeaderCase bool
+	// NoTracing removes the tracer. Proxies then create no spans, and pass trace headers on unchanged.
+	NoTracing bool
+	// NoCodeStats turns off Envoy's own statistics of response codes and times. Istio's request metrics do not use them.
+	NoCodeStats bool
 }
 
 // DetectionTimeout is how long a client may stay silent before its connection is treated as TCP.

@@ -44,7 +44,7 @@ func (s *meshServer) ListTraces(_ context.Context, r *admin.ListTracesRequest) (
 	if ms := r.GetSinceMs(); ms > 0 {
 		q.After = now.Add(-time.Duration(ms) * time.Millisecond)
 	}
-	out := &admin.ListTracesResponse{}
+	out := &admin.ListTracesResponse{TracingOff: s.config.Snapshot().Mesh.ProtocolSettings().NoTracing}
 	for _, t := range s.config.Traces.Search(q) {
 		view := &admin.Trace{Id: t.ID.String(), Root: newSpan(&t.Root), TookNs: int64(t.Took), Spans: uint32(t.Spans), Failed: uint32(t.Failed)}
 		for _, c := range t.Clusters {

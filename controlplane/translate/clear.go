@@ -85,10 +85,10 @@ func (in *inbound) plaintextTCP(g rule.Guard, stat, cluster string, calls side) 
 func (in *inbound) plaintextManager(p *appPort, calls side, routes string) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.InboundStatName(p.number), routes, in.guard.Paths, in.guard.Protocols)
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
-	m.EarlyHeaderMutationExtensions = sanitize(append(fromApplication(), p.keepVersion(versionFromClient)...))
+	m.EarlyHeaderMutationExtensions = sanitize(append(fromApplication(in.guard.Protocols), p.keepVersion(versionFromClient)...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE
-	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(true)), calls.traced()
+	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(true)), ifTracing(in.guard.Protocols, calls.traced())
 	m.AccessLog = append(m.AccessLog, calls.deniedRequests())
-	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())})...)
+	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router(in.guard.Protocols))})...)
 	return m
 }

@@ -134,7 +134,7 @@ func (in *inbound) inspectPort(p *appPort, c callers) {
 	guard, host := httpGuardAt(in.guard, at), mesh.Host(ofDetectedService)
 	m := in.plaintextManager(p, inspected(askedFor(mesh.HTTP, host)), InsideName(p.number))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_ALWAYS_FORWARD_ONLY
-	m.EarlyHeaderMutationExtensions = sanitize(slices.Concat(fromApplication(), setHeader(keptVersionHeader, versionFromClient),
+	m.EarlyHeaderMutationExtensions = sanitize(slices.Concat(fromApplication(in.guard.Protocols), setHeader(keptVersionHeader, versionFromClient),
 		setHeader("x-forwarded-client-cert", "%FILTER_STATE("+xfccKey+":PLAIN)%")))
 	in.out.add(xds.RouteType, InsideName(p.number), in.appRoutes(p, InsideName(p.number), in.accessOfRoute(in.guard, p.http(), false)))
 

@@ -164,12 +164,13 @@ func (v *view) edgeTCP(service *mesh.Service, c callers) []*listenerv3.Filter {
 }
 
 func edgeHTTP(routes string, service *mesh.Service, p mesh.Port, settings *rule.Mesh) []*listenerv3.Filter {
-	m := connectionManager(mesh.InboundStatName(mesh.EdgePort), routes, settings.PathNormalization(), settings.ProtocolSettings())
+	protocols := settings.ProtocolSettings()
+	m := connectionManager(mesh.InboundStatName(mesh.EdgePort), routes, settings.PathNormalization(), protocols)
 	calls := atServer(askedFor(p.ForRequests().Protocol, service.Name.ClusterSetHost()))
-	serveSidecars(m, calls, p.Detect || p.Protocol == mesh.GRPC, slices.Concat(
+	serveSidecars(m, protocols, calls, p.Detect || p.Protocol == mesh.GRPC, slices.Concat(
 		setHeader(keptVersionHeader, versionFromSidecar), setHeader(http1ClusterHeader, ofHandshake), setHeader(http2ClusterHeader, ofHandshake+http2Suffix)))
 	m.HttpFilters = []*hcmv3.HttpFilter{
-		httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())}), denyByDefault(), httpFilter(routerFilter, router()),
+		httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())}), denyByDefault(), httpFilter(routerFilter, router(protocols)),
 	}
 	return managed(m)
 }

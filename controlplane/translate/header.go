@@ -9,6 +9,7 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/rule"
 )
 
 // Our own header fields, which only sidecars set, begin with ownHeaders. Those of Envoy begin with envoyHeaders: by some of
@@ -33,14 +34,15 @@ var steering = []string{
 
 // fromApplication removes all of them: the application's own sidecar counts the attempts. Named one by one they would cost
 // each listener 4 kB of Envoy's memory, and there is one for each virtual address and port.
-func fromApplication() []*mutationv3.HeaderMutation {
-	return []*mutationv3.HeaderMutation{withPrefix(ownHeaders), withPrefix(envoyHeaders), follow}
+func fromApplication(settings rule.Protocols) []*mutationv3.HeaderMutation {
+	return following(settings, withPrefix(ownHeaders), withPrefix(envoyHeaders))
 }
 
 // fromOutside also removes the trace context, by which a client could force tracing, unless keepTrace is set.
-func fromOutside(keepTrace bool) []*mutationv3.HeaderMutation {
+func fromOutside(settings rule.Protocols, keepTrace bool) []*mutationv3.HeaderMutation {
 	if keepTrace {
-		return []*mutationv3.HeaderMutation{withPrefix(ownHeaders), withPrefix(envoyHeaders), {Action: &mutationv3.HeaderMutation_Remove{Remove: forcing}}, follow}
+		unforced := &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Remove{Remove: forcing}}
+		return following(settings, withPrefix(ownHeaders), withPrefix(envoyHeaders), unforced)
 	}
 	return []*mutationv3.HeaderMutation{withPrefix(ownHeaders), withPrefix(envoyHeaders), matching(regex("traceparent|tracestate|" + forcing))}
 }

@@ -112,9 +112,10 @@ func (w *Way) context() *tlsv3.DownstreamTlsContext {
 func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.IngressStatName(w.Port), w.Name, guard.Paths, guard.Protocols)
 	limitClients(m, guard, client)
-	last, calls := router(), gatewayCalls[mesh.HTTP]
+	last, calls := router(guard.Protocols), gatewayCalls[mesh.HTTP]
 	last.UpstreamHttpFilters = budgetFilters
-	m.AccessLog, last.UpstreamLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests), calls.attempts, calls.traced
+	m.AccessLog, last.UpstreamLog = slices.Concat(requestPolicyLogs, calls.requests), calls.attempts
+	m.Tracing = ifTracing(guard.Protocols, calls.traced)
 	m.AccessLog = append(m.AccessLog, deniedAtGateway)
 	m.HttpFilters = chain(slices.Concat(accessFilters(), routeFilters, []rule.Filter{gatewayGRPCWeb})...)
 	// A JWT or an external authorizer can select another route than the CORS filter saw, so the filter runs again after them.

@@ -48,11 +48,11 @@ func limitClients(m *hcmv3.HttpConnectionManager, guard rule.Guard, client clien
 	m.UpgradeConfigs = []*hcmv3.HttpConnectionManager_UpgradeConfig{{UpgradeType: "websocket"}}
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostOfHTTP10
 	if client == meshClient {
-		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromApplication()), true
+		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromApplication(guard.Protocols)), true
 		m.Http2ProtocolOptions = http2FromProxies()
 		m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	} else {
-		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromOutside(s.KeepTrace)), s.KeepRequestID
+		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromOutside(guard.Protocols, s.KeepTrace)), s.KeepRequestID
 		m.Http2ProtocolOptions, m.CommonHttpProtocolOptions = resilience.StrangerHTTP2(), resilience.Stranger()
 		setSize(&m.CommonHttpProtocolOptions.MaxHeadersCount, s.MaxHeaders)
 		m.MaxRequestHeadersKb, m.RequestHeadersTimeout = u32(s.MaxHeadersKB.Or(resilience.StrangerHeaderKB)), duration(resilience.StrangerHeaderTimeout)

@@ -183,23 +183,24 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 	guard := in.guard
 	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths, guard.Protocols)
-	serveSidecars(m, atServer(p.asked(p.httpProtocol())), true, p.keepVersion(versionFromSidecar), requestPolicyLogs...)
+	serveSidecars(m, guard.Protocols, atServer(p.asked(p.httpProtocol())), true, p.keepVersion(versionFromSidecar), requestPolicyLogs...)
 	m.HttpFilters = chain(append([]rule.Filter{
 		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())})},
 		{Place: rule.AuthorizationPlace, HTTP: denyByDefault()},
-		{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router())},
+		{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router(guard.Protocols))},
 	}, p.httpFilters()...)...)
 	return managed(m)
 }
 
 // serveSidecars prepares a connection manager for requests that arrive over mTLS. keep copies headers before they are sanitized.
-func serveSidecars(m *hcmv3.HttpConnectionManager, calls side, grpc bool, keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
+func serveSidecars(m *hcmv3.HttpConnectionManager, settings rule.Protocols, calls side, grpc bool,
+	keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
 	m.Http2ProtocolOptions = http2FromProxies()
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(append(keep, fromSidecar()...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET
 	reportHTTP(m)
-	m.AccessLog, m.Tracing = slices.Concat(m.AccessLog, logs, calls.requests(grpc)), calls.traced()
+	m.AccessLog, m.Tracing = slices.Concat(m.AccessLog, logs, calls.requests(grpc)), ifTracing(settings, calls.traced())
 	m.AccessLog = append(m.AccessLog, calls.deniedRequests(exportVerdict))
 	m.SetCurrentClientCertDetails = &hcmv3.HttpConnectionManager_SetCurrentClientCertDetails{Uri: true}
 	m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{

@@ -100,14 +100,14 @@ func Listener(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resou
 func outboundHTTP(h *Host, p mesh.Port) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.StatName(p.Number, "", h.Name), RouteName(h.Name, p.Number), h.Self.Paths, h.Self.Protocols)
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostHeader(h.Name, p.Number)
-	m.EarlyHeaderMutationExtensions = sanitize(fromApplication())
-	last := router()
+	m.EarlyHeaderMutationExtensions = sanitize(fromApplication(h.Self.Protocols))
+	last := router(h.Self.Protocols)
 	last.UpstreamHttpFilters = budgetFilters
 	calls := hostCalls[p.Protocol]
 	if p.Detect {
 		calls = detectedCalls
 	}
-	m.AccessLog, last.UpstreamLog, m.Tracing = calls.requests, calls.attempts, calls.traced
+	m.AccessLog, last.UpstreamLog, m.Tracing = calls.requests, calls.attempts, ifTracing(h.Self.Protocols, calls.traced)
 	filters := append(slices.Clone(routeFilters), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, last)})
 	if h.Dynamic() {
 		filters = append(filters, dynamicHTTP(m, p)...)
@@ -166,7 +166,13 @@ func connectionManager(stat, routes string, paths rule.Paths, protocols rule.Pro
 
 const routerFilter = "envoy.filters.http.router"
 
-func router() *routerv3.Router { return &routerv3.Router{SuppressEnvoyHeaders: true} }
+func router(settings rule.Protocols) *routerv3.Router {
+	r := &routerv3.Router{SuppressEnvoyHeaders: true}
+	if settings.NoCodeStats {
+		r.DynamicStats = no()
+	}
+	return r
+}
 
 // tcpTo has no idle timeout, whereas Envoy's default is an hour. TCP keepalive finds the peers that are gone.
 func tcpTo(stat, cluster string) *tcpproxyv3.TcpProxy {

@@ -86,6 +86,6 @@ func mirrorManager() *hcmv3.HttpConnectionManager {
 		StreamIdleTimeout:         duration(mirrorIdle),
 		GenerateRequestId:         no(),
 		ForwardClientCertDetails:  hcmv3.HttpConnectionManager_ALWAYS_FORWARD_ONLY,
-		HttpFilters:               []*hcmv3.HttpFilter{httpFilter(routerFilter, router())},
+		HttpFilters:               []*hcmv3.HttpFilter{httpFilter(routerFilter, router(rule.Protocols{}))},
 	}
 }

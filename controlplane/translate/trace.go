@@ -10,10 +10,11 @@ import (
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
+	"isthmus.dev/isthmus/rule"
 )
 
-// Spans of calls, which Envoy sends to its agent. Tracers are the same in all listeners, so that Envoy has one, and nothing in them is
-// ever changed: how many traces are begun is a key of Envoy's runtime, tracing.random_sampling, in hundredths of a percent.
+// Spans of calls, which Envoy sends to its agent. Tracers are the same in all listeners, so that Envoy has one. Only turning tracing
+// off changes a listener: how many traces are begun is a key of Envoy's runtime, tracing.random_sampling, in hundredths of a percent.
 
 // tracedPercent is how many traces are begun where the runtime says nothing.
 const tracedPercent = 1
@@ -37,6 +38,22 @@ var follow = &mutationv3.HeaderMutation{Action: &mutationv3.HeaderMutation_Appen
 	Header:       &corev3.HeaderValue{Key: forcing, Value: "%REQ(traceparent):2%"},
 	AppendAction: corev3.HeaderValueOption_ADD_IF_ABSENT,
 }}}
+
+// following appends follow to a connection manager's header mutations, if it has a tracer.
+func following(settings rule.Protocols, mutations ...*mutationv3.HeaderMutation) []*mutationv3.HeaderMutation {
+	if settings.NoTracing {
+		return mutations
+	}
+	return append(mutations, follow)
+}
+
+// ifTracing returns t, or nil if tracing is off. A tracer builds a span for every request, even at a sampling rate of 0.
+func ifTracing(settings rule.Protocols, t *hcmv3.HttpConnectionManager_Tracing) *hcmv3.HttpConnectionManager_Tracing {
+	if settings.NoTracing {
+		return nil
+	}
+	return t
+}
 
 // traced are the spans of one side of calls. All that is ours is one tag, which package mesh/traffic reads again.
 func (s side) traced() *hcmv3.HttpConnectionManager_Tracing {

@@ -10,6 +10,8 @@ import (
 // Traces are requests that were followed from proxy to proxy.
 type Traces struct {
 	Items []Trace `json:"items"`
+	// Off is set if MeshSettings turns tracing off.
+	Off bool `json:"off,omitempty"`
 }
 
 // Trace is one of them.
@@ -26,7 +28,7 @@ type Trace struct {
 
 // TracesOf has the newest first.
 func TracesOf(r *admin.ListTracesResponse) Traces {
-	out := Traces{[]Trace{}}
+	out := Traces{Items: []Trace{}, Off: r.GetTracingOff()}
 	for _, t := range r.GetTraces() {
 		root := t.GetRoot()
 		out.Items = append(out.Items, Trace{

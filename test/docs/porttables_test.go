@@ -99,6 +99,8 @@ var portTables = []struct {
 			"`false` pins each share of a [split between clusters](../tasks/global-traffic.md#split-traffic-between-clusters)."},
 		{"isthmus.dev/trust-edge", "[MeshSettings](meshsettings.md)", "`true` lets edge proxies pass STRICT and match wildcard principals. The default is `false`, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)."},
 		{"isthmus.dev/load-hosts", "[MeshSettings](meshsettings.md)", "`OnDemand` (default) or `All`: whether a sidecar [loads a host](../operations/load-on-demand.md) at its first use, or has every host."},
+		{"isthmus.dev/lean", "[MeshSettings](meshsettings.md)", "`true` makes proxies [lean](metrics.md#lean-proxies)."},
+		{"isthmus.dev/envoy-code-stats", "[MeshSettings](meshsettings.md)", "`false` turns off Envoy's statistics by response code."},
 		{"isthmus.dev/unreachable-exporters", "[MeshSettings](meshsettings.md)", "`Demote`, `Serve` or `Withdraw`: what happens to the endpoints of an [unreachable exporter](../tasks/traffic.md#unreachable-exporters). By default they are demoted only if its gateway is down too."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "`Auto` makes clients prefer their zone."},

@@ -277,7 +277,7 @@ export interface Pages extends InspectionPages {
   whatif: Forecast
   losses: Losses
   events: { items: Happened[] }
-  traces: { items: Trace[] }
+  traces: { items: Trace[]; off?: boolean }
   trace: Path
   charts: Charts
   query: Charts

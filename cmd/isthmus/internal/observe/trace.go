@@ -78,7 +78,7 @@ request starts a new trace.`,
 				if err != nil {
 					return err
 				}
-				return printTraces(&g.Printer, r.GetTraces())
+				return printTraces(&g.Printer, r)
 			})
 		},
 	}
@@ -90,10 +90,10 @@ request starts a new trace.`,
 	return g.Dated(c)
 }
 
-func printTraces(p *output.Printer, traces []*admin.Trace) error {
+func printTraces(p *output.Printer, r *admin.ListTracesResponse) error {
 	docs := []traceDoc{}
 	var names []string
-	for _, t := range traces {
+	for _, t := range r.GetTraces() {
 		root := t.GetRoot()
 		docs = append(docs, traceDoc{
 			TraceID: t.GetId(), Name: root.GetName(), Cluster: root.GetCluster(), Workload: root.GetWorkload(), StartTime: time.Unix(0, root.GetStartNs()).UTC(),
@@ -112,7 +112,11 @@ func printTraces(p *output.Printer, traces []*admin.Trace) error {
 				output.Cell{Text: fmt.Sprint(d.Spans)}, output.Cell{Text: fmt.Sprint(d.Errors), Color: failed}, output.Cell{Text: path(output.Optional(d.Cluster), output.Optional(d.Workload))},
 				output.Cell{Text: d.Name}, output.Cell{Text: strings.Join(d.Clusters, ",")})
 		}
-		grid.Print(p, "no traces")
+		empty := "no traces"
+		if r.GetTracingOff() {
+			empty += ": MeshSettings turns tracing off in this cluster; set enableTracing: true there"
+		}
+		grid.Print(p, empty)
 	}})
 }
 

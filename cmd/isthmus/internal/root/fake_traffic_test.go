@@ -85,8 +85,8 @@ func traced() []*admin.Span {
 }
 
 func (f *fake) ListTraces(_ context.Context, request *admin.ListTracesRequest) (*admin.ListTracesResponse, error) {
-	if request.GetService() == "nobody" {
-		return &admin.ListTracesResponse{}, nil
+	if name := request.GetService(); name == "nobody" || name == "untraced" {
+		return &admin.ListTracesResponse{TracingOff: name == "untraced"}, nil
 	}
 	return &admin.ListTracesResponse{Traces: []*admin.Trace{{
 		Id: "4bf92f3577b34da6a3ce929d0e0e4736", Root: traced()[0], TookNs: 100_000_000, Spans: 3, Failed: 1, Clusters: []string{"east", "west"},

@@ -454,6 +454,12 @@
   changes: .*
   kind: MeshSettings
   spec: {protocolDetectionTimeout: 1s, pathNormalization: {normalization: MERGE_SLASHES}, defaultConfig: {proxyHeaders: {preserveHttp1HeaderCase: true}}}
+- about: lean proxies
+  adds: .*
+  changes: .*
+  kind: MeshSettings
+  annotations: {isthmus.dev/lean: "true"}
+  spec: {enableTracing: false}
 
 - about: an HTTPRoute
   kind: HTTPRoute

@@ -38,7 +38,7 @@ export function Traces({ data }: { data: Pages['traces'] }) {
   return (
     <>
       <Table name="traces" rows={data.items} columns={columns} id={(r) => r.id} order="-began"
-        text={(r) => [r.id, r.request, r.from, ...r.clusters].join(' ')} empty={<Empty text={t('noTraces')} />} />
+        text={(r) => [r.id, r.request, r.from, ...r.clusters].join(' ')} empty={<Empty text={t(data.off ? 'tracingOff' : 'noTraces')} />} />
       <Command text="isthmus trace list" />
     </>
   )
