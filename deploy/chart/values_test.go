@@ -23,7 +23,7 @@ const valuesIntro = "<!-- " + regenerate + ` -->
 # Helm values
 
 These are the values of the chart in ` + "`deploy/chart`. `isthmus install` and Helm both accept them as `--set KEY=VALUE` or `-f FILE`.\n" +
-	"Both reject unknown keys and values of the wrong type. See [Install](../install.md) for the steps.\n"
+	"Both reject unknown keys and values of the wrong type. Most components also have the [shared values](#shared-values).\n"
 
 // A key of values.yaml is either a group of keys or a value.
 type key struct {
@@ -203,10 +203,8 @@ func writeGroups(t *testing.T, page *bytes.Buffer, groups []*key) {
 	describedAt := map[string]string{}
 	for _, group := range groups {
 		fmt.Fprintf(page, "\n## %s\n\n%s\n\n| Value | Default | Description |\n|---|---|---|\n", group.name, group.description)
-		footer := ""
 		for _, row := range valueRows(t, group.children) {
 			if slices.Contains(shared, relative(group, row)) {
-				footer = "\nSee also the [shared values](#shared-values).\n"
 				continue
 			}
 			cells := strings.Split(row, " | ")
@@ -218,7 +216,6 @@ func writeGroups(t *testing.T, page *bytes.Buffer, groups []*key) {
 			}
 			fmt.Fprintln(page, strings.Join(cells, " | "))
 		}
-		page.WriteString(footer)
 	}
 	page.WriteString("\n## Shared values\n\nSet these for each component, as in `gateway.podLabels`.\n")
 	var sets []string

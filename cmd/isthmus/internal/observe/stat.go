@@ -118,8 +118,8 @@ cluster. Requests that match no route are omitted.
 
 'isthmus stat gateway' shows connections from other clusters through the east-west gateways. REFUSED
 counts connections that found no endpoint. The row without a name counts connections with an unknown
-SNI name. Bytes are counted only when a connection closes. A connection can stay open for an hour,
-so use --window 1h to see byte counts.`,
+SNI name. Bytes are counted only when a connection closes. Connections are long-lived, so use
+--window 1h to see them.`,
 		Example: `  isthmus --context east stat cluster
   isthmus --context east stat service reviews -n shop --window 5m`,
 		Args: cobra.RangeArgs(1, 2),
