@@ -113,6 +113,14 @@ func (h *half) finish() {
 	h.signal()
 }
 
+// endIsUnderWay reports whether the writer has finished, and the reader cannot know that yet.
+func (h *half) endIsUnderWay() bool {
+	parted := h.network.parted(h.from, h.to)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.ended && h.broken == nil && (parted || len(h.queue) > 0)
+}
+
 // end breaks the direction at once.
 func (h *half) end(err error) {
 	h.mu.Lock()

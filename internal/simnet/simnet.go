@@ -197,10 +197,18 @@ type conn struct {
 	once          sync.Once
 }
 
-func (c *conn) Read(b []byte) (int, error)  { return c.in.read(b) }
-func (c *conn) Write(b []byte) (int, error) { return c.out.write(b) }
-func (c *conn) LocalAddr() net.Addr         { return Addr(c.local) }
-func (c *conn) RemoteAddr() net.Addr        { return Addr(c.remote) }
+func (c *conn) Read(b []byte) (int, error) { return c.in.read(b) }
+func (c *conn) LocalAddr() net.Addr        { return Addr(c.local) }
+func (c *conn) RemoteAddr() net.Addr       { return Addr(c.remote) }
+
+// Write fails only once a Read would fail too, as with TCP. gRPC spins on a connection that fails in one direction.
+func (c *conn) Write(b []byte) (int, error) {
+	n, err := c.out.write(b)
+	if errors.Is(err, net.ErrClosed) && c.in.endIsUnderWay() {
+		return len(b), nil
+	}
+	return n, err
+}
 
 // Close lets the other end read what was sent before it sees the end.
 func (c *conn) Close() error {
