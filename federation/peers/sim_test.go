@@ -9,8 +9,10 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -21,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/roster"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/fedbench"
 	"isthmus.dev/isthmus/internal/simnet"
 	"isthmus.dev/isthmus/mesh"
@@ -30,6 +33,7 @@ import (
 
 var (
 	simLog    = flag.String("simlog", "", "print the log of this simulated member, for example c0007")
+	simTrace  = flag.Bool("simtrace", false, "print what the simulation has cost, every 10 s of fake time")
 	simSample = flag.Int("sample", 0, "the number of simulated members that hold every catalogue; by default all of up to 100, else 15")
 )
 
@@ -45,6 +49,7 @@ type simulation struct {
 	network *simnet.Network
 	dir     string
 	members []*simMember
+	dials   atomic.Int64
 	light   map[string]bool // by name; constant
 }
 
@@ -71,6 +76,9 @@ func simulate(t *testing.T, size int, f func(*simulation)) {
 		s := &simulation{t: t, network: simnet.New(), dir: dir, light: simLight(size)}
 		s.network.SetDelay(simDelay)
 		defer s.stop()
+		if *simTrace {
+			go s.trace()
+		}
 		s.seed(size)
 		for _, m := range s.members {
 			m.start()
@@ -79,6 +87,15 @@ func simulate(t *testing.T, size int, f func(*simulation)) {
 		s.converge("the start")
 		f(s)
 	})
+}
+
+func (s *simulation) trace() {
+	for began := time.Now(); backoff.Sleep(s.t.Context(), 10*time.Second); {
+		var usage syscall.Rusage
+		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // it fails only for invalid arguments
+		fmt.Printf("at %v: %d s of CPU, %d MiB at most, %d goroutines, %d connections made\n",
+			time.Since(began), usage.Utime.Sec+usage.Stime.Sec, usage.Maxrss>>10, runtime.NumGoroutine(), s.dials.Load())
+	}
 }
 
 // simDir prefers a file system in memory, where the members' fsync calls cost nothing.

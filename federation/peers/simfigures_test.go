@@ -37,19 +37,16 @@ func TestSimulatedFigures(t *testing.T) {
 	if r.Sampled < size {
 		t.Logf("figure: bytes are those of a sample of %d members; the others do not import or fetch catalogues from each other", r.Sampled)
 	}
-	r.DocumentHeapBytes = simDocumentHeap(t, size, documents)
-	t.Logf("figure: heap of a member after %d documents: %.1f MB", documents, r.DocumentHeapBytes/1e6)
-	simulate(t, min(size, 10), func(s *simulation) {
-		hub := s.members[1]
-		hub.export(services)
-		s.converge("a large export")
-		time.Sleep(fedbench.Window)
-		bytes, _ := s.changeBytes(hub, s.idle())
-		r.LargeChangeBytes = bytes.total()
-		t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %v", services, len(s.members), bytes)
+	t.Run("documents", func(t *testing.T) {
+		r.DocumentHeapBytes = simDocumentHeap(t, size, documents)
+		t.Logf("figure: heap of a member after %d documents: %.1f MB", documents, r.DocumentHeapBytes/1e6)
 	})
-	// The federation has its last member only after the join, so that it can be of the largest size.
-	simulate(t, size-1, func(s *simulation) { s.measure(&r) })
+	t.Run("large catalogue", func(t *testing.T) {
+		simulate(t, min(size, 10), func(s *simulation) { r.LargeChangeBytes = s.largeChangeBytes(services) })
+	})
+	t.Run("federation", func(t *testing.T) {
+		simulate(t, size-1, func(s *simulation) { s.measure(&r) }) // the join that is measured adds the last member
+	})
 	if *simResults == "" || t.Failed() {
 		return
 	}
@@ -85,6 +82,16 @@ func simHeap() float64 {
 	runtime.GC() // empties the pools
 	runtime.ReadMemStats(&stats)
 	return float64(stats.HeapAlloc)
+}
+
+func (s *simulation) largeChangeBytes(services int) float64 {
+	hub := s.members[1]
+	hub.export(services)
+	s.converge("a large export")
+	time.Sleep(fedbench.Window)
+	bytes, _ := s.changeBytes(hub, s.idle())
+	s.t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %v", services, len(s.members), bytes)
+	return bytes.total()
 }
 
 func (s *simulation) measure(r *fedbench.Result) {

@@ -41,7 +41,6 @@ type simMember struct {
 	generation uint32 // counts the endpoint changes
 
 	received [simKinds]atomic.Int64
-	dials    atomic.Int64
 	slow     atomic.Bool // it reads one byte a second
 	changed  bell.Bell   // rung when view or synced changes
 

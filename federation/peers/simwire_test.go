@@ -95,7 +95,7 @@ func (m *simMember) dial(ctx context.Context, gateway netip.AddrPort) (net.Conn,
 	if err != nil {
 		return nil, err
 	}
-	m.dials.Add(1)
+	m.sim.dials.Add(1)
 	return &simConn{Conn: conn, member: m}, nil
 }
 
