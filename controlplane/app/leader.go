@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/internal/forward"
 	"isthmus.dev/isthmus/controlplane/internal/inspection"
+	"isthmus.dev/isthmus/controlplane/internal/inuse"
 	"isthmus.dev/isthmus/controlplane/internal/limitwatch"
 	"isthmus.dev/isthmus/controlplane/internal/machines"
 	"isthmus.dev/isthmus/controlplane/internal/observability"
@@ -212,6 +213,9 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 				Strict: s.StrictExports, Drained: s.Drained,
 			}, s.Ready
 		},
+		Peering: inuse.Options(inuse.Config{
+			Snapshot: state.Snapshot, Watch: state.Watch, Loaded: local.Proxies.XDS.InUse, WatchLoaded: local.Proxies.XDS.WatchInUse,
+		}),
 		WatchGateways: local.Proxies.Tracker.WatchGateways,
 		Accepted:      func(of mesh.ClusterName) []rule.Acceptance { return analyze.Accepted(state.Snapshot(), of) },
 		Progress:      local.Proxies.Progress, Progressed: local.Proxies.Follower.Watch,

@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/controlplane/internal/balance"
+	"isthmus.dev/isthmus/controlplane/internal/inuse"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/proxies"
@@ -121,6 +122,7 @@ func New(c Config) (*Server, error) {
 	var err error
 	s.XDS, err = xdsserver.New(xdsserver.Config{
 		Snapshot: state.Snapshot, Watch: state.Watch, Log: levels.Of(c.Log, "xds"), Meter: s.Meter, Options: c.Serving.Gateway,
+		Hold: inuse.Unconfirmed,
 		Identify: func(ctx context.Context) (xdsserver.Client, error) {
 			client, err := xdsClient(ctx)
 			if err == nil {
