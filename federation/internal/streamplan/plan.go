@@ -20,6 +20,8 @@ import (
 const (
 	// holdFor is how long a stream stays open after the last request for it.
 	holdFor = time.Minute
+	// linger is how long an exporter counts as used after its last use, which a sidecar that reconnects interrupts.
+	linger = 30 * time.Second
 	// usesEvery is the least time between two passes over all services of the federation.
 	usesEvery = 50 * time.Millisecond
 )
@@ -62,6 +64,7 @@ type member struct {
 	catalogue *mesh.Catalogue // nil: none is held
 	judged    *mesh.Catalogue // the one that used is about
 	used      bool
+	usedUntil time.Time
 	heldUntil time.Time
 	authority bool
 	// old is set for a member of 0.3.0. It sends no notices, and its rotations wait for a stream from every member.
@@ -150,7 +153,7 @@ func (p *Plan) decide() {
 	for name, m := range p.members {
 		want := Want{Stream: true, Imports: true}
 		if p.sparse() {
-			want = Want{Imports: m.used, Notices: m.authority || neighbours[name]}
+			want = Want{Imports: m.used || now.Before(m.usedUntil), Notices: m.authority || neighbours[name]}
 			needed := want.Imports || want.Notices || m.old
 			want.Paced = !needed && (now.Before(m.heldUntil) || now.Before(p.allHeld))
 			want.Stream = needed || want.Paced
@@ -301,7 +304,7 @@ func (p *Plan) Run(ctx context.Context) {
 }
 
 // judge finds out which members export a service that is in use: all of them, or those with a new catalogue. It returns
-// when the next hold ends, or zero.
+// when the next hold or linger ends, or zero.
 func (p *Plan) judge(all bool) (next time.Time) {
 	p.mu.Lock()
 	p.refresh()
@@ -328,8 +331,8 @@ func (p *Plan) judge(all bool) (next time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for m, c := range due {
-		if c == nil && m.used && m.judged != nil {
-			p.fetchNow(m) // traffic needs the catalogue that was withdrawn
+		if m.used && !used[m] {
+			m.usedUntil = time.Now().Add(linger)
 		}
 		m.judged, m.used = c, used[m]
 	}
@@ -348,6 +351,7 @@ func (p *Plan) nextRelease() (next time.Time) {
 	consider(p.allHeld)
 	for _, m := range p.members {
 		consider(m.heldUntil)
+		consider(m.usedUntil)
 	}
 	return next
 }

@@ -139,7 +139,9 @@ func TestStreamsFollowUse(t *testing.T) {
 		for _, use := range []bool{false, true, false} {
 			used.Store(use)
 			changed.Ring()
-			settle()
+			if settle(); !use {
+				time.Sleep(linger)
+			}
 			if want, _ := p.Want(exporter); want != (Want{Stream: use, Imports: use}) || !p.Idle(private) || p.Idle(old) {
 				t.Errorf("in use %t: exporter %+v, exporter to others idle %t, member of 0.3.0 idle %t", use, want, p.Idle(private), p.Idle(old))
 			}

@@ -66,12 +66,6 @@ func (p *Plan) fetchSoon(m *member) {
 	}
 }
 
-// fetchNow needs mu.
-func (p *Plan) fetchNow(m *member) {
-	m.due, m.notBefore = time.Now(), time.Time{}
-	poke(m.changed)
-}
-
 // Due returns when to dial a member that has no stream, or a paced one. It is false if the member is not to be dialled.
 func (p *Plan) Due(name mesh.ClusterName) (due time.Time, ever bool) {
 	p.with(name, func(m *member) {
