@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	members  = flag.Int("members", 999, "other clusters that the dashboard shows")
+	members  = flag.Int("members", 999, "other clusters that the dashboard shows; all clusters in BenchmarkFederationHub")
 	pictures = flag.String("pictures", "", "folder for pictures of the dashboard at that size")
 )
 

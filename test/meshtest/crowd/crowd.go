@@ -2,7 +2,8 @@
 // its services over real streams, with certificates of its own, and has nothing else. They are in this process, behind one port.
 //
 // The control plane under test finds them in its federation document, as it finds any other member: it connects to each, verifies what
-// that has signed, and asks it for counts (federation/streams, federation/observe).
+// that has signed, and asks it for counts (federation/streams, federation/observe). With [Config].Importing they also
+// subscribe to it, and some of them gossip. They never stream with each other.
 package crowd
 
 import (
@@ -19,23 +20,18 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/time/rate"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
 
-	catpb "isthmus.dev/isthmus/api/catalogue"
 	docpb "isthmus.dev/isthmus/api/document"
-	obspb "isthmus.dev/isthmus/api/observe"
-	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/observe"
@@ -50,6 +46,9 @@ import (
 
 // Namespace has all services of a crowd.
 const Namespace = "shop"
+
+// Shared is the service that several members export.
+var Shared = mesh.ServiceName{Namespace: Namespace, Name: "shared"}
 
 // regions are those of the members, in turn.
 var regions = []string{
@@ -67,27 +66,45 @@ type Config struct {
 	Callers int
 	// Failing is one in how many pairs of clusters between which calls fail; 0: none.
 	Failing int
+	// Importing makes every member import from the authority.
+	Importing bool
+	// Sharing is how many members also export the service Shared.
+	Sharing int
 }
 
-// Crowd is the members.
+// Crowd is the members. Its methods must not be called concurrently.
 type Crowd struct {
-	config  Config
-	members []*member
-	of      map[string]*member // by the server name under which it is reached
-	trust   *mesh.Trust
-	chooses *rand.Rand
+	config    Config
+	members   []*member
+	trust     *mesh.Trust
+	verifier  *anchor.Verifier
+	chooses   *rand.Rand
+	address   netip.AddrPort // of the port
+	dir       string
+	dials     *rate.Limiter
+	documents documents
+	// group runs the members until ctx ends.
+	group *errgroup.Group
+	ctx   context.Context
+
+	mu        sync.Mutex         // guards the maps
+	of        map[string]*member // by the server name under which it is reached
+	gossipers map[mesh.ClusterName]*gossip.List
 }
 
 // member is one of them.
 type member struct {
-	name      mesh.ClusterName
-	trust     *mesh.Trust
-	key       crypto.Signer
-	issuer    *ca.Issuer
-	served    *observe.Tally
-	publisher *streams.Publisher
-	exporter  *stream.Exporter
-	view      catalog.View
+	name        mesh.ClusterName
+	trust       *mesh.Trust // as of its start
+	held        atomic.Pointer[document.Sealed]
+	issuer      *ca.Issuer
+	certificate *tls.Certificate
+	signer      catalog.Signer
+	served      *observe.Tally
+	publisher   *streams.Publisher
+	subscriber  *streams.Subscriber // nil unless it imports
+	exporter    *stream.Exporter
+	view        catalog.View
 }
 
 // handshakes are begun each second. Members have machines of their own; here a thousand at once would take so long that all are given up.
@@ -100,48 +117,84 @@ func New(t testing.TB, config Config) *Crowd {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &Crowd{config: config, of: map[string]*member{}, chooses: rand.New(rand.NewPCG(1, 2))} // the same crowd each time
-	if err := c.join(t.Context(), netip.MustParseAddrPort(listener.Addr().String())); err != nil {
-		t.Fatal(err)
+	c := &Crowd{
+		config: config, address: netip.MustParseAddrPort(listener.Addr().String()), dir: t.TempDir(),
+		of: map[string]*member{}, gossipers: map[mesh.ClusterName]*gossip.List{}, dials: rate.NewLimiter(handshakes, 1),
+		chooses: rand.New(rand.NewPCG(1, 2)), // the same crowd each time
 	}
-	if err := c.run(t, listener); err != nil {
-		t.Fatal(err)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
+	c.group, c.ctx = errgroup.WithContext(ctx)
+	server := c.newServer()
+	t.Cleanup(func() {
+		cancel()
+		server.Stop()
+		if err := c.group.Wait(); err != nil && !errors.Is(err, context.Canceled) {
+			t.Errorf("the crowd ended: %v", err)
+		}
+	})
+	if err := c.admit(t.Context()); err != nil {
+		t.Fatal(err, listener.Close())
 	}
+	c.group.Go(func() error { return server.Serve(listener) })
 	return c
 }
 
-// join has the authority admit all of them, as it does when they ask for it.
-func (c *Crowd) join(ctx context.Context, gateway netip.AddrPort) error {
+func nameOf(i int) mesh.ClusterName { return mesh.ClusterName(fmt.Sprintf("c%03d", i+1)) }
+
+// admit has the authority admit all of them, as it does when they ask for it, and starts them.
+func (c *Crowd) admit(ctx context.Context) error {
 	authority, err := membership.Open(membership.Config{Dir: c.config.Dir})
 	if err != nil {
 		return err
 	}
+	var issuers []*ca.Issuer
 	for i := range c.config.Members {
 		key, err := ca.NewKey()
 		if err != nil {
 			return err
 		}
-		m := &member{name: mesh.ClusterName(fmt.Sprintf("c%03d", i+1)), key: key}
 		admitted, err := authority.Authority().Admit(ctx, join.Admission{
-			Cluster: m.name, Region: regions[i%len(regions)], Namespaces: []string{Namespace}, Gateways: []mesh.Gateway{{Address: gateway}}, Key: key.Public(),
+			Cluster: nameOf(i), Region: regions[i%len(regions)], Namespaces: []string{Namespace},
+			Gateways: []mesh.Gateway{{Address: c.address}}, Key: key.Public(),
 		})
 		if err != nil {
 			return err
 		}
-		m.issuer = &ca.Issuer{Certificate: admitted.Chain[0], Chain: admitted.Chain[:1], Signer: key}
-		c.members = append(c.members, m)
+		issuers = append(issuers, &ca.Issuer{Certificate: admitted.Chain[0], Chain: admitted.Chain[:1], Signer: key})
 	}
-	if err := c.forget(authority.Roster().Current().Version); err != nil {
+	current := authority.Roster().Current()
+	if err := c.forget(current.Version); err != nil {
 		return err
 	}
 	c.trust = authority.Trust()
-	for _, m := range c.members {
-		c.of[mesh.FederationSNI(m.name, c.trust.Federation)] = m
-		own := *c.trust
-		own.Self = m.name
-		m.trust = &own
+	if c.verifier, err = anchor.NewVerifier(c.trust.AnchorPEM, nil); err != nil {
+		return err
+	}
+	for _, issuer := range issuers {
+		if err := c.add(issuer, *c.trust, current); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// Join adds one member through the running authority. token returns a join token for a name.
+func (c *Crowd) Join(ctx context.Context, token func(mesh.ClusterName) string) error {
+	key, err := ca.NewKey()
+	if err != nil {
+		return err
+	}
+	name := nameOf(len(c.members))
+	joined, err := join.Join(ctx, join.Config{
+		Token: token(name), Region: regions[0], Gateways: []string{c.address.String()},
+		Key: func() (crypto.Signer, error) { return key, nil },
+	})
+	if err != nil {
+		return err
+	}
+	current := joined.Documents[len(joined.Documents)-1]
+	issuer := &ca.Issuer{Certificate: joined.Chain[0], Chain: joined.Chain[:1], Signer: key}
+	return c.add(issuer, *current.Trust(name, c.trust.AnchorPEM), current)
 }
 
 // forget leaves the authority with its last document alone, as it is after years: a start verifies all of them.
@@ -158,52 +211,36 @@ func (c *Crowd) forget(last document.Version) error {
 	return err
 }
 
-// run starts what each member has, and the port.
-func (c *Crowd) run(t testing.TB, listener net.Listener) error {
-	verifier, err := anchor.NewVerifier(c.trust.AnchorPEM, nil)
-	if err != nil {
+// add starts the next member.
+func (c *Crowd) add(issuer *ca.Issuer, trust mesh.Trust, current *document.Sealed) (err error) {
+	m := &member{name: nameOf(len(c.members)), issuer: issuer, trust: &trust}
+	trust.Self = m.name
+	m.held.Store(current)
+	if m.certificate, err = m.leaf(mesh.PathFederation, ca.UsageBoth); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	group, ctx := errgroup.WithContext(ctx)
-	dir, hellos := t.TempDir(), map[string]*tls.Config{}
-	for name, m := range c.of {
-		leaf, err := m.leaf(mesh.PathFederation, ca.UsageBoth)
+	verifier := c.verifier
+	if _, known := c.trust.Member(m.name); !known { // a publisher verifies its own catalogue
+		pem, err := anchor.Make(current.Trusted(), current.Hosts(), time.Now())
 		if err != nil {
-			cancel()
 			return err
 		}
-		hellos[name] = anchor.TLS{
-			Verifier: func() *anchor.Verifier { return verifier }, Certificate: func() (*tls.Certificate, error) { return leaf, nil },
-			Allow: anchor.Path(mesh.PathFederation), Protocols: []string{mesh.ALPNSync},
-		}.Server()
-		if err := m.start(filepath.Join(dir, string(m.name)), c, verifier); err != nil {
-			cancel()
+		if verifier, err = anchor.NewVerifier(pem, nil); err != nil {
 			return err
 		}
-		group.Go(func() error { return m.exporter.Run(ctx) })
 	}
-	base, pace := anchor.Base(), rate.NewLimiter(handshakes, handshakes)
-	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if !pace.Allow() {
-			return nil, errors.New("busy: try again")
-		}
-		if config := hellos[hello.ServerName]; config != nil {
-			return config, nil
-		}
-		return nil, fmt.Errorf("there is no member %q here", hello.ServerName)
+	if err := m.start(filepath.Join(c.dir, string(m.name)), c, verifier); err != nil {
+		return err
 	}
-	server := grpc.NewServer(append(streams.ServerOptions(nil), grpc.Creds(credentials.NewTLS(base)))...)
-	syncrpc.RegisterSyncServer(server, port{of: c.of})
-	group.Go(func() error { return server.Serve(listener) })
-	t.Cleanup(func() {
-		cancel()
-		server.Stop()
-		if err := group.Wait(); err != nil && ctx.Err() == nil {
-			t.Errorf("the crowd ended: %v", err)
-		}
-	})
-	return nil
+	c.group.Go(func() error { return m.exporter.Run(c.ctx) })
+	c.members = append(c.members, m)
+	c.mu.Lock()
+	c.of[mesh.FederationSNI(m.name, trust.Federation)] = m
+	c.mu.Unlock()
+	if !c.config.Importing {
+		return nil
+	}
+	return c.subscribe(m)
 }
 
 // leaf is a new certificate of a member, with what is above it.
@@ -225,12 +262,11 @@ func (m *member) start(dir string, c *Crowd, verifier *anchor.Verifier) (err err
 	if err != nil {
 		return err
 	}
+	m.signer = catalog.Signer{Key: signer.PrivateKey.(crypto.Signer), Chain: signer.Certificate}
 	m.publisher, err = streams.NewPublisher(streams.PublisherConfig{
 		Dir: dir, Trust: func() *mesh.Trust { return m.trust }, Verifier: func() *anchor.Verifier { return verifier },
-		Signer: func() (catalog.Signer, error) {
-			return catalog.Signer{Key: signer.PrivateKey.(crypto.Signer), Chain: signer.Certificate}, nil
-		},
-		Document:   func() streams.DocumentVersion { return streams.DocumentVersion{Term: m.trust.Term, Seq: m.trust.Seq} },
+		Signer:     func() (catalog.Signer, error) { return m.signer, nil },
+		Document:   m.document,
 		ChainAfter: func(streams.DocumentVersion, [][32]byte) []*docpb.Signed { return nil },
 	})
 	if err != nil {
@@ -263,8 +299,14 @@ func (m *member) start(dir string, c *Crowd, verifier *anchor.Verifier) (err err
 func (c *Crowd) services(m *member) catalog.View {
 	v := catalog.View{Trust: m.trust}
 	services, standing := map[mesh.ServiceName]*mesh.Service{}, map[mesh.ServiceName]*mesh.Backends{}
+	var names []mesh.ServiceName
 	for i := range c.config.Services {
-		name := ServiceOf(m.name, i)
+		names = append(names, ServiceOf(m.name, i))
+	}
+	if len(c.members) < c.config.Sharing {
+		names = append(names, Shared)
+	}
+	for _, name := range names {
 		services[name] = &mesh.Service{Name: name, Ports: []mesh.Port{{Name: "http", Number: 80, TargetPort: 8080, Protocol: mesh.HTTP}}, Export: &mesh.Export{}}
 		healthy := uint32(1)
 		if c.chooses.IntN(50) == 0 {
@@ -322,37 +364,4 @@ func (c *Crowd) Members() (names []mesh.ClusterName) {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// port answers for all of them: the server name says whom somebody wants.
-type port struct {
-	syncrpc.UnimplementedSyncServer
-	of map[string]*member
-}
-
-func (p port) member(ctx context.Context) (*member, error) {
-	if from, ok := peer.FromContext(ctx); ok {
-		if info, ok := from.AuthInfo.(credentials.TLSInfo); ok && p.of[info.State.ServerName] != nil {
-			return p.of[info.State.ServerName], nil
-		}
-	}
-	return nil, status.Error(codes.Unauthenticated, "no server name")
-}
-
-// Subscribe implements syncrpc.SyncServer.
-func (p port) Subscribe(g grpc.BidiStreamingServer[catpb.SubscribeRequest, catpb.SubscribeResponse]) error {
-	m, err := p.member(g.Context())
-	if err != nil {
-		return err
-	}
-	return m.publisher.Subscribe(g)
-}
-
-// Observe implements syncrpc.SyncServer.
-func (p port) Observe(g grpc.BidiStreamingServer[obspb.ObserveRequest, obspb.ObserveResponse]) error {
-	m, err := p.member(g.Context())
-	if err != nil {
-		return err
-	}
-	return m.exporter.Observe(g)
 }

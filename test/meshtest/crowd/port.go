@@ -1,0 +1,152 @@
+package crowd
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+
+	catpb "isthmus.dev/isthmus/api/catalogue"
+	obspb "isthmus.dev/isthmus/api/observe"
+	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/federation/tunnel"
+	"isthmus.dev/isthmus/internal/rpc/relaysync"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/anchor"
+)
+
+// maxGossipers limits the members that gossip. Each has a table of the whole federation.
+const maxGossipers = 24
+
+// port serves all members. The SNI selects one.
+type port struct {
+	syncrpc.UnimplementedSyncServer
+	relaysync.UnimplementedRelayServer
+	crowd *Crowd
+}
+
+func (c *Crowd) newServer() *grpc.Server {
+	base, pace := anchor.Base(), rate.NewLimiter(handshakes, handshakes)
+	base.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		m := c.named(hello.ServerName)
+		if m == nil { // a gateway closes without an alert, which probes rely on
+			return nil, errors.Join(fmt.Errorf("there is no member %q here", hello.ServerName), hello.Conn.Close())
+		}
+		if !pace.Allow() {
+			return nil, errors.New("busy: try again")
+		}
+		return anchor.TLS{
+			Verifier: c.anchors, Certificate: func() (*tls.Certificate, error) { return m.certificate, nil },
+			Allow: anchor.Path(mesh.PathFederation), Protocols: []string{mesh.ALPNSync, mesh.ALPNGossip},
+		}.Server(), nil
+	}
+	server := grpc.NewServer(append(streams.ServerOptions(nil), grpc.Creds(dispatcher{credentials.NewTLS(base), c}))...)
+	syncrpc.RegisterSyncServer(server, port{crowd: c})
+	relaysync.RegisterRelayServer(server, port{crowd: c})
+	return server
+}
+
+// dispatcher takes gossip connections away from gRPC.
+type dispatcher struct {
+	credentials.TransportCredentials
+	crowd *Crowd
+}
+
+func (d dispatcher) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := d.TransportCredentials.ServerHandshake(raw)
+	secured, ok := info.(credentials.TLSInfo)
+	if err != nil || !ok || secured.State.NegotiatedProtocol != mesh.ALPNGossip {
+		return conn, info, err
+	}
+	list, err := d.crowd.gossiper(d.crowd.named(secured.State.ServerName))
+	if err = errors.Join(err, conn.SetDeadline(time.Time{})); err != nil {
+		return nil, nil, err
+	}
+	from, _ := tunnel.PeerOf(secured.State)
+	list.Accept(from, conn)
+	return nil, nil, credentials.ErrConnDispatched
+}
+
+// gossiper returns a member's gossip, which starts when the member is first dialled for it. Gossipers reach only each other and
+// the control plane under test.
+func (c *Crowd) gossiper(m *member) (*gossip.List, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if list := c.gossipers[m.name]; list != nil {
+		return list, nil
+	}
+	if !c.config.Importing || len(c.gossipers) == maxGossipers || c.ctx.Err() != nil {
+		return nil, errors.New("this member does not gossip")
+	}
+	list, err := gossip.New(gossip.Config{
+		Trust:  func() *mesh.Trust { return m.trust },
+		Sign:   func(message []byte) ([]byte, error) { return gossip.Sign(m.signer.Key, message) },
+		Verify: func(mesh.ClusterName, []byte, []byte) error { return nil },
+		Dial: func(ctx context.Context, other mesh.ClusterName) (net.Conn, error) {
+			c.mu.Lock()
+			gossips := c.gossipers[other] != nil
+			c.mu.Unlock()
+			if !gossips && other != c.trust.Self {
+				return nil, errors.New("that member does not gossip")
+			}
+			return c.dialer(m).Dial(ctx, other, mesh.ALPNGossip)
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.gossipers[m.name] = list
+	c.group.Go(func() error { return list.Run(c.ctx) })
+	return list, nil
+}
+
+// named returns the member with an SNI name, or nil.
+func (c *Crowd) named(serverName string) *member {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.of[serverName]
+}
+
+func (p port) member(ctx context.Context) (*member, error) {
+	if from, ok := peer.FromContext(ctx); ok {
+		if info, ok := from.AuthInfo.(credentials.TLSInfo); ok {
+			return p.crowd.named(info.State.ServerName), nil // the handshake has found it
+		}
+	}
+	return nil, status.Error(codes.Unauthenticated, "no server name")
+}
+
+// Subscribe implements syncrpc.SyncServer.
+func (p port) Subscribe(g grpc.BidiStreamingServer[catpb.SubscribeRequest, catpb.SubscribeResponse]) error {
+	m, err := p.member(g.Context())
+	if err != nil {
+		return err
+	}
+	return m.publisher.Subscribe(g)
+}
+
+// Observe implements syncrpc.SyncServer.
+func (p port) Observe(g grpc.BidiStreamingServer[obspb.ObserveRequest, obspb.ObserveResponse]) error {
+	m, err := p.member(g.Context())
+	if err != nil {
+		return err
+	}
+	return m.exporter.Observe(g)
+}
+
+// Listen implements relaysync.RelayServer. It keeps the stream open, and never requests a call back.
+func (port) Listen(_ *relaysync.ListenRequest, g grpc.ServerStreamingServer[relaysync.CallBack]) error {
+	<-g.Context().Done()
+	return nil
+}
