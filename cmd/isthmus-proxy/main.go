@@ -191,6 +191,10 @@ func run(o options) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error {
+		saveMemory(ctx)
+		return nil
+	})
 	servers, err := o.nameServers()
 	if err != nil {
 		return err
