@@ -13,20 +13,24 @@ import (
 )
 
 // memory asks the kernel how much each process of an idle demo holds: RSS counts every page it has, PSS divides shared
-// pages among those that share them, so that PSS adds up. The baseline is an Envoy without configuration.
+// pages among those that share them, so that PSS adds up. Private pages are what one more such process costs.
+// The baseline is an Envoy without configuration.
 func memory(b *testing.B, d *demo) {
+	time.Sleep(time.Minute) // heaps need that long to reach their idle size
 	before, kinds, total := load(), map[string]figures{}, 0.0
-	started := children(b)
-	note := func(kind string, pid int) {
+	started, sidecars := children(b), figures{}
+	note := func(kind string, pid int) float64 {
 		if kinds[kind] == nil {
 			kinds[kind] = figures{}
 		}
-		rss, pss := held(b, pid)
+		rss, pss, private := held(b, pid)
+		kinds[kind].add("private MiB", private)
 		kinds[kind].add("RSS MiB", rss)
 		kinds[kind].add("PSS MiB", pss)
 		if kind != "empty envoy" {
 			total += pss
 		}
+		return private
 	}
 	for _, c := range d.doc.Clusters {
 		for _, co := range c.Components {
@@ -34,9 +38,12 @@ func memory(b *testing.B, d *demo) {
 			if name == "sidecar" || name == "gateway" {
 				name += " agent"
 			}
-			note(name, co.PID)
+			private := note(name, co.PID)
 			for _, envoy := range started[co.PID] {
-				note(co.Kind+" envoy", envoy)
+				private += note(co.Kind+" envoy", envoy)
+			}
+			if co.Kind == "sidecar" {
+				sidecars.add("private MiB", private)
 			}
 		}
 	}
@@ -48,7 +55,7 @@ func memory(b *testing.B, d *demo) {
 	last := 0.0
 	eventually(b, func() string { // until it has started: what it holds grows no more
 		time.Sleep(500 * time.Millisecond)
-		rss, _ := held(b, cmd.Process.Pid)
+		rss, _, _ := held(b, cmd.Process.Pid)
 		grown := rss - last
 		last = rss
 		if grown == 0 {
@@ -63,6 +70,7 @@ func memory(b *testing.B, d *demo) {
 			kinds[kind].report(b, before)
 		})
 	}
+	b.Run("sidecar", func(b *testing.B) { sidecars.report(b, before) })
 	b.Run("sum", func(b *testing.B) { figures{"PSS MiB": {total}}.report(b, before) })
 }
 
@@ -79,7 +87,7 @@ func envoyPath(b *testing.B) string {
 }
 
 // held is the memory of a process in MiB (proc_pid_smaps(5)).
-func held(b *testing.B, pid int) (rss, pss float64) {
+func held(b *testing.B, pid int) (rss, pss, private float64) {
 	b.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps_rollup", pid))
 	if err != nil {
@@ -96,9 +104,11 @@ func held(b *testing.B, pid int) (rss, pss float64) {
 			rss = kB / 1024
 		case "Pss:":
 			pss = kB / 1024
+		case "Private_Clean:", "Private_Dirty:":
+			private += kB / 1024
 		}
 	}
-	return rss, pss
+	return rss, pss, private
 }
 
 // children are the processes that each process has started and that still run.
