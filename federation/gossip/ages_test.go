@@ -3,6 +3,7 @@ package gossip
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +18,8 @@ import (
 	"isthmus.dev/isthmus/internal/simnet"
 	"isthmus.dev/isthmus/mesh"
 )
+
+var largeMembers = flag.Int("members", 48, "size of the federation in TestLargeFederationConvergesOverFewLinks")
 
 // crowd is a federation of many lists without signatures. It counts their traffic.
 type crowd struct {
@@ -221,7 +224,9 @@ func largeFederation(t testing.TB, n int) float64 {
 }
 
 func TestLargeFederationConvergesOverFewLinks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { largeFederation(t, 48) })
+	synctest.Test(t, func(t *testing.T) {
+		t.Logf("figure: an idle member sends %.0f B/s (simulated, without TLS)", largeFederation(t, *largeMembers))
+	})
 }
 
 func TestFederationGrowsLargeAndShrinks(t *testing.T) {

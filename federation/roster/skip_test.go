@@ -298,13 +298,7 @@ func TestStaleLandmarksAreRemoved(t *testing.T) {
 func TestOldDocumentsTakeLittleMemoryAndLimitedDisk(t *testing.T) {
 	h := newHistory(t).inflate(55)
 	r := h.hold(false)
-	heap := func() int64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
-	}
-	before := heap()
+	before := liveHeap()
 	for i := range 90 {
 		next, err := document.Admit(r.Current(), h.key, member(mesh.ClusterName(fmt.Sprint("m", i))), time.Now())
 		must(t, err)
@@ -312,7 +306,7 @@ func TestOldDocumentsTakeLittleMemoryAndLimitedDisk(t *testing.T) {
 	}
 	again := open(t, r.dir)
 	size, files := proto.Size(r.Current().Wire()), len(again.Tail(1<<30))
-	if grown := heap() - before; grown > 20*int64(size) || files*size > 33<<20 || files < 64 {
+	if grown := liveHeap() - before; grown > 20*int64(size) || files*size > 33<<20 || files < 64 {
 		t.Errorf("with documents of %d bytes, two rosters have grown by %d bytes, and there are %d files", size, grown, files)
 	}
 	runtime.KeepAlive([]any{r, again, h})
