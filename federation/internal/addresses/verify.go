@@ -94,19 +94,24 @@ func (s *Service) verify(ctx context.Context) {
 	tick := time.NewTicker(fastRetry)
 	defer tick.Stop()
 	news, changes := s.news.Watch(ctx), s.table.Watch(ctx)
+	var lastDoc *mesh.Trust
+	var lastEntries *entries
 	for ctx.Err() == nil {
 		select {
 		case <-tick.C:
 		case <-news:
 		case <-changes:
 		}
-		if doc := s.table.document(); doc != nil {
-			s.startAttempts(ctx, doc, &attempts)
+		doc, entries := s.table.document(), s.table.entries.Load()
+		if doc != nil {
+			s.startAttempts(ctx, doc, doc != lastDoc || entries != lastEntries, &attempts)
 		}
+		lastDoc, lastEntries = doc, entries
 	}
 }
 
-func (s *Service) startAttempts(ctx context.Context, doc *mesh.Trust, attempts *sync.WaitGroup) {
+// startAttempts skips the members that can have no candidate, unless the document or the table has changed.
+func (s *Service) startAttempts(ctx context.Context, doc *mesh.Trust, changed bool, attempts *sync.WaitGroup) {
 	down, gossiped := s.disconnected(), map[mesh.ClusterName]gossip.Meta{}
 	if len(down) > 0 {
 		for _, p := range s.config.Gossip() {
@@ -121,9 +126,13 @@ func (s *Service) startAttempts(ctx context.Context, doc *mesh.Trust, attempts *
 		if m.Name == doc.Self {
 			continue
 		}
-		members[m.Name] = true
-		p, inUse := s.peer(m.Name), s.table.inUse(doc, m)
-		if inUse != p.inUse {
+		p := s.peer(m.Name)
+		if changed {
+			members[m.Name] = true
+		} else if p.announced == nil && !down[m.Name] {
+			continue
+		}
+		if inUse := s.table.inUse(doc, m); inUse != p.inUse {
 			p.inUse = inUse
 			s.config.Redial(m.Name)
 		}
@@ -148,7 +157,9 @@ func (s *Service) startAttempts(ctx context.Context, doc *mesh.Trust, attempts *
 			}
 		})
 	}
-	maps.DeleteFunc(s.peers, func(name mesh.ClusterName, _ *peer) bool { return !members[name] })
+	if changed {
+		maps.DeleteFunc(s.peers, func(name mesh.ClusterName, _ *peer) bool { return !members[name] })
+	}
 }
 
 // candidates returns the lists of gateways to try for a member, most trusted first. s.mu is held.
