@@ -177,12 +177,22 @@ bench: build ## measure the figures that the documentation quotes
 MEMBERS ?= 100
 FAULT_MEMBERS ?= 20
 FEDERATION_RESULTS ?= docs/images/federation.json
-FIGURES = awk '{ sub(/.*figure: /, "") } !/^(=== RUN|PASS|ok )/ { print; fflush() } /^ *(FAIL|--- FAIL|panic)/ { bad = 1 } END { exit bad }'
+FIGURES = awk '{ sub(/.*figure: /, "") } !/^(=== RUN| *--- PASS|PASS|ok )/ { print; fflush() } /^ *(FAIL|--- FAIL|panic)/ { bad = 1 } END { exit bad }'
 
 .PHONY: bench-federation
-bench-federation: ## simulate a federation of MEMBERS clusters, then measure a real hub among as many
-	@GOMEMLIMIT=8GiB go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
+bench-federation: build simulate-federation ## simulate a federation of MEMBERS clusters, then measure a real hub among as many
+	go test ./test/bench -vet=off -run '^$$' -bench '^BenchmarkFederationHub$$' -benchtime 1x -timeout 30m -members $(MEMBERS)
+
+.PHONY: simulate-federation
+simulate-federation:
+	@GOGC=400 GOMEMLIMIT=9GiB go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
 		-members $(MEMBERS) -results $(abspath $(FEDERATION_RESULTS)) | $(FIGURES)
+
+.PHONY: confirm-federation
+confirm-federation: ## compare the simulation's bytes with those of 30 real control planes
+	@$(MAKE) --no-print-directory simulate-federation MEMBERS=30
+	go test ./test/meshtest -vet=off -run '^$$' -bench '^BenchmarkThirtyControlPlanes$$' -benchtime 1x -timeout 30m \
+		-simulated $(abspath $(FEDERATION_RESULTS))
 
 .PHONY: test-federation
 test-federation: ## simulate mass joins, a partition, restarts, a long absence and a slow importer among FAULT_MEMBERS clusters

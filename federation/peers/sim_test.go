@@ -34,7 +34,7 @@ import (
 var (
 	simLog    = flag.String("simlog", "", "print the log of this simulated member, for example c0007")
 	simTrace  = flag.Bool("simtrace", false, "print what the simulation has cost, every 10 s of fake time")
-	simSample = flag.Int("sample", 0, "the number of simulated members that hold every catalogue; by default all of up to 100, else 15")
+	simSample = flag.Int("sample", 0, "the number of simulated members that hold every catalogue; by default all of up to 100, else 5")
 )
 
 const (
@@ -53,18 +53,19 @@ type simulation struct {
 	light   map[string]bool // by name; constant
 }
 
-// simLight returns the members that are not in the sample. They run the same code, but do not import from each other or fetch
-// each other's catalogues, because one process cannot hold a million of those. Everything between a member of the sample and
-// any other member is simulated. The hubs, and clusters that join, are in the sample.
+// simLight returns the members that are not in the sample, which consists of two hubs, the first members after the hubs, and
+// clusters that join. Light members run the same code, but they fetch and import only from the sample, and have two neighbours
+// instead of six: one process cannot hold a million catalogues and 27,000 streams. A member of the sample has all its usual
+// exporters and importers, and exchanges catalogues with every member.
 func simLight(size int) map[string]bool {
-	sample, light := size, map[string]bool{}
-	if *simSample > 0 {
-		sample = max(*simSample, fedbench.Busiest+1)
-	} else if size > 100 {
-		sample = 15
+	light, sample := map[string]bool{}, *simSample
+	if sample == 0 && size > 100 {
+		sample = 5
 	}
-	for i := sample; i < size; i++ {
-		light[fedbench.Name(i)] = true
+	for i := 2; sample > 0 && i < size; i++ {
+		if i < fedbench.Hubs || i >= fedbench.Hubs+max(1, sample-2) {
+			light[fedbench.Name(i)] = true
+		}
 	}
 	return light
 }

@@ -35,7 +35,8 @@ func TestSimulatedFigures(t *testing.T) {
 	r := fedbench.Result{Members: size, Sampled: size - len(simLight(size-1))}
 	t.Logf("figure: %d simulated members, %v one way; bytes are received TCP payload, TLS included; times are fake time", size, simDelay)
 	if r.Sampled < size {
-		t.Logf("figure: bytes are those of a sample of %d members; the others do not import or fetch catalogues from each other", r.Sampled)
+		t.Logf("figure: bytes are those of a sample of %d members; the others fetch and import only from it, and have fewer neighbours", r.Sampled)
+		t.Logf("figure: the rotation includes the longest wait for catalogues, because the others never fetch each other's")
 	}
 	t.Run("documents", func(t *testing.T) {
 		r.DocumentHeapBytes = simDocumentHeap(t, size, documents)
@@ -88,7 +89,7 @@ func (s *simulation) largeChangeBytes(services int) float64 {
 	hub := s.members[1]
 	hub.export(services)
 	s.converge("a large export")
-	time.Sleep(fedbench.Window)
+	time.Sleep(fedbench.Window) // the traffic of the start subsides
 	bytes, _ := s.changeBytes(hub, s.idle())
 	s.t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %v", services, len(s.members), bytes)
 	return bytes.total()
@@ -165,7 +166,7 @@ func (s *simulation) cost(members []*simMember, idle map[*simMember]simTraffic, 
 func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTraffic) (perImporter simTraffic, sum float64) {
 	importers := s.importers(exporter)
 	changes := 10
-	if len(importers) > 10 && len(importers) < 50 { // affordable, and the sizes that real control planes confirm
+	if len(importers) > 10 && len(s.members) < 50 { // affordable, and the sizes that real control planes confirm
 		changes = 40
 	}
 	perImporter, sum = s.cost(sampled(importers), idle, func() {
