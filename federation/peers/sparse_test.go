@@ -23,6 +23,7 @@ func TestSparseFederation(t *testing.T) {
 		s.listingTravels(a, b)
 		s.commandsReach(a, b)
 		s.outageIsNoticed(a, b)
+		s.fetchIsRelayed(a, b)
 		s.rotationKeepsCatalogues()
 		s.authorityIsReplaced(a)
 	})
@@ -123,6 +124,19 @@ func (s *simulation) outageIsNoticed(a, b *simMember) {
 	s.converge("the restart")
 	time.Sleep(15 * time.Second)
 	s.wantHealthy("the restart of a member")
+}
+
+// fetchIsRelayed checks that a lists the services of b although the two cannot connect, and does not count on them.
+func (s *simulation) fetchIsRelayed(a, b *simMember) {
+	heal := s.network.Partition([]string{a.gateway.String()}, []string{b.gateway.String()})
+	count := fedbench.Services(b.index) + 2
+	b.export(count)
+	s.within(time.Minute, "a relayed fetch", func() bool {
+		c := a.catalogueOf(b)
+		return len(c.Services) == count && c.Lost && a.streamOf(b).Unreachable
+	})
+	heal()
+	s.within(time.Minute, "a direct fetch", func() bool { return !a.catalogueOf(b).Lost })
 }
 
 // rotationKeepsCatalogues checks that the old root CA stays until the idle members' catalogues are signed under the new one.
