@@ -43,6 +43,7 @@ func main() {
 		cni.RunPlugin()
 		return
 	}
+	replaceBufferPool()
 	err := unitconf.Check()
 	if err == nil {
 		err = command().Execute()

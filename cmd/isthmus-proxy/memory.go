@@ -23,9 +23,9 @@ const (
 	growthInterval = 5 * time.Second
 )
 
-// gRPC's default pool has no size between 32 KiB and 1 MiB, so a message of 33 KiB occupies a whole MiB. The pool can only be
-// replaced during initialization.
-func init() {
+// replaceBufferPool must run before any use of gRPC. Its default pool has no size between 32 KiB and 1 MiB, so a message of
+// 33 KiB would occupy a whole MiB.
+func replaceBufferPool() {
 	pool, err := mem.NewBinaryTieredBufferPool(8, 10, 12, 14, 15, 16, 17, 18, 19, 20) // powers of two
 	if err == nil {
 		experimental.SetDefaultBufferPool(pool)
