@@ -102,3 +102,28 @@ func TestMovesCannotFlushRetainedDocuments(t *testing.T) {
 		t.Errorf("west used up north's budget: %v", err)
 	}
 }
+
+func TestLargeDocumentsStillAllowSixteenMoves(t *testing.T) {
+	f := &federation{t: t, clock: new(atomic.Int64)}
+	f.east = f.open(t.TempDir())
+	_, err := f.east.Found(membership.FoundRequest{Cluster: "east", Federation: "fed.test", Gateways: []string{"192.0.2.1:15443"}})
+	must(t, err)
+	key, err := ca.NewKey()
+	must(t, err)
+	_, err = f.east.Authority().Admit(t.Context(), join.Admission{Cluster: "west", Key: key.Public()})
+	must(t, err)
+	var namespaces []string
+	for i := range 1000 {
+		namespaces = append(namespaces, fmt.Sprintf("n%062d", i))
+	}
+	_, err = f.east.Grant("west", namespaces, false)
+	must(t, err)
+	moves := -1
+	for ; err == nil && moves < 100; moves++ {
+		address := netip.MustParseAddrPort(fmt.Sprint("192.0.2.2:", 100+moves))
+		err = f.east.Authority().Move(t.Context(), "west", []mesh.Gateway{{Address: address}})
+	}
+	if moves != 16 || status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("%d moves, then %v; want 16, then ResourceExhausted", moves, err)
+	}
+}

@@ -77,7 +77,7 @@ func (r *Roster) retire(chain []entry, end int, gone func(entry) error) ([]entry
 			return append(out, chain[i:]...), err
 		}
 		if stays {
-			e.landmark = true
+			e.landmark, e.moved = true, nil
 			out = append(out, e)
 		}
 	}

@@ -28,7 +28,7 @@ func (r *Roster) Restart(chain []*document.Sealed) error {
 	if err := r.restartWith(chain); err != nil {
 		return err
 	}
-	r.beside, r.alarmed = nil, false
+	r.beside, r.alarmed, r.droppedMoves = nil, false, nil
 	r.publish(entriesOf(chain), chain[len(chain)-1])
 	return nil
 }

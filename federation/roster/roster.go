@@ -58,6 +58,8 @@ type Roster struct {
 	beside map[[32]byte]aside
 	// alarmed is set after two signed documents of one version. A skip could then lead to the other one's branch unnoticed.
 	alarmed bool
+	// droppedMoves are the times of moves whose documents are no longer recent ones.
+	droppedMoves map[mesh.ClusterName][]time.Time
 }
 
 // state is immutable once published.
@@ -288,7 +290,13 @@ func (r *Roster) compact(chain []entry) []entry {
 		return chain
 	}
 	// Oldest first, and stop at the first failure: a hole in the files would read as damage.
-	chain, _ = r.retire(chain, first+drop, func(e entry) error { return r.docs.Remove(fileName(e.version)) })
+	chain, _ = r.retire(chain, first+drop, func(e entry) error {
+		err := r.docs.Remove(fileName(e.version))
+		if err == nil {
+			r.rememberMoves(e)
+		}
+		return err
+	})
 	return chain
 }
 
@@ -368,7 +376,7 @@ func (r *Roster) Forget() error {
 	}
 	r.blocked.Store(nil)
 	r.held.Store(false)
-	r.beside, r.alarmed = nil, false
+	r.beside, r.alarmed, r.droppedMoves = nil, false, nil
 	r.state.Store(nil)
 	r.changed.Ring()
 	return nil

@@ -152,6 +152,7 @@ func (r holder) wantAt(t *testing.T, h *history) {
 func TestOfflineMemberSkipsToThePresent(t *testing.T) {
 	h := newHistory(t).inflate(9)
 	before, compromised := h.fork(), h.key.Root.ID
+	h.add(document.Move(h.last(), h.key, "c2", nil, time.Now()))
 	h.join("a", 4).rotate(true).join("b", 4).restore("c1").evict("c0").join("d", 70)
 	kept := sizes{}
 	dir := filepath.Join(t.TempDir(), "federation")
@@ -163,6 +164,9 @@ func TestOfflineMemberSkipsToThePresent(t *testing.T) {
 	}
 	if len(kept) > 64+16 || len(r.Tail(1<<30)) != 64 {
 		t.Errorf("the keeper has %d documents, and a joiner gets %d; want the newest 64 and the landmarks", len(kept), len(r.Tail(1<<30)))
+	}
+	if got := r.Moves("c2"); len(got) != 1 {
+		t.Errorf("%d moves are known after their document was dropped, want 1", len(got))
 	}
 	peer := holder{r, dir}
 	peer.wantAt(t, h)
