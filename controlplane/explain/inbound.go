@@ -232,7 +232,7 @@ func httpFilters(state xds.State, m *hcmv3.HttpConnectionManager, c caller, out 
 	}
 	authority, _ := c.request.header(":authority")
 	host := virtualHost(config, authority)
-	found, _, err := firstMatch(host, c.request)
+	found, _, err := firstMatch(withoutShortcuts(host), c.request)
 	if err != nil || len(found) == 0 {
 		return ruling{reason: "the server's sidecar has no route for the request"}, err
 	}
@@ -266,6 +266,13 @@ func httpFilters(state xds.State, m *hcmv3.HttpConnectionManager, c caller, out 
 		}
 	}
 	return out, nil
+}
+
+// withoutShortcuts omits the routes that skip the check of the client's cluster. They match only clients that the check allows,
+// and the check gives a reason.
+func withoutShortcuts(host *routev3.VirtualHost) *routev3.VirtualHost {
+	shortcut := func(r *routev3.Route) bool { return r.GetMatch().GetFilterState() != nil }
+	return &routev3.VirtualHost{Matcher: host.GetMatcher(), Routes: slices.DeleteFunc(slices.Clone(host.GetRoutes()), shortcut)}
 }
 
 // routeRBAC is what is in force of a filter for a route: the most specific that is set.

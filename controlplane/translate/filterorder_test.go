@@ -32,7 +32,7 @@ func TestInboundFiltersHaveIstiosOrder(t *testing.T) {
 	for _, r := range ResourcesOf(west, mesh.ProxyID{Kind: mesh.Sidecar, Namespace: "shop", Instance: "west-0"}, testOptions)[xds.ListenerType] {
 		for _, chain := range r.Message.(*listenerv3.Listener).FilterChains {
 			manager := &hcmv3.HttpConnectionManager{}
-			if !strings.HasPrefix(chain.Name, translate.InboundName(httpPort)) || chain.Filters[0].GetTypedConfig().UnmarshalTo(manager) != nil {
+			if !strings.HasPrefix(chain.Name, translate.InboundName(httpPort)) || chain.Filters[len(chain.Filters)-1].GetTypedConfig().UnmarshalTo(manager) != nil {
 				continue
 			}
 			var names []string

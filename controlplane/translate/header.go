@@ -54,7 +54,7 @@ func fromSidecar() []*mutationv3.HeaderMutation {
 	return []*mutationv3.HeaderMutation{matching(regex(own + "|" + envoyHeaders + "(" + strings.Join(steering, "|") + ")"))}
 }
 
-// anythingBut returns a regular expression for all strings except one word of letters. RE2 has no negative lookahead.
+// anythingBut returns a regular expression for all strings except one word of letters, hyphens and slashes. RE2 has no negative lookahead.
 func anythingBut(word string) string {
 	if word == "" {
 		return ".+"

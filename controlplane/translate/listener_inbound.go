@@ -11,9 +11,11 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	rbacconfigv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
+	statevaluev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/common/set_filter_state/v3"
 	httprbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/rbac/v3"
 	httpstatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/set_filter_state/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
+	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -185,11 +187,13 @@ func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 	m := connectionManager(mesh.InboundStatName(p.number), InboundName(p.number), guard.Paths, guard.Protocols)
 	serveSidecars(m, guard.Protocols, atServer(p.asked(p.httpProtocol())), true, p.keepVersion(versionFromSidecar), requestPolicyLogs...)
 	m.HttpFilters = chain(append([]rule.Filter{
-		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: append(setPeer(), setSaid())})},
+		{Place: rule.PeerPlace, HTTP: httpFilter(setStateFilter, &httpstatev3.Config{OnRequestHeaders: []*statevaluev3.FilterStateValue{setSaid()}})},
 		{Place: rule.AuthorizationPlace, HTTP: denyByDefault()},
 		{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router(guard.Protocols))},
 	}, p.httpFilters()...)...)
-	return managed(m)
+	// Routes match the client's identity, so it is stored before the first request.
+	identify := filter("envoy.filters.network.set_filter_state", &statev3.Config{OnDownstreamTlsHandshake: setPeer()})
+	return append([]*listenerv3.Filter{identify}, managed(m)...)
 }
 
 // serveSidecars prepares a connection manager for requests that arrive over mTLS. keep copies headers before they are sanitized.
@@ -266,8 +270,13 @@ func refused() *accesslogv3.AccessLogFilter {
 func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
 	asks := in.accessOfRoute(in.guard, p.http(), false)
 	allowed := in.callersAt(edgeproxy.Denied(in.guard, p.number), p.http(), in.trust.Refused)
+	hasPolicies := len(asks) > 0
 	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: in.rbac(allowed)}})
-	return in.appRoutes(p, InboundName(p.number), asks)
+	config := in.appRoutes(p, InboundName(p.number), asks)
+	if host := config.VirtualHosts[0]; !hasPolicies {
+		host.Routes = in.withShortcuts(allowed, host.Routes)
+	}
+	return config
 }
 
 // appRoutes returns a route configuration that leads to the application, with per-filter configuration for policies.

@@ -130,10 +130,11 @@ func (v *view) rbac(c callers) *rbacv3.RBAC {
 
 // peer matches the whole of the client's URI SANs.
 func peer(re string) *rbacv3.Principal {
-	return &rbacv3.Principal{Identifier: &rbacv3.Principal_FilterState{FilterState: &matcherv3.FilterStateMatcher{
-		Key:     peerKey,
-		Matcher: &matcherv3.FilterStateMatcher_StringMatch{StringMatch: regex(re)},
-	}}}
+	return &rbacv3.Principal{Identifier: &rbacv3.Principal_FilterState{FilterState: peerMatch(re)}}
+}
+
+func peerMatch(re string) *matcherv3.FilterStateMatcher {
+	return &matcherv3.FilterStateMatcher{Key: peerKey, Matcher: &matcherv3.FilterStateMatcher_StringMatch{StringMatch: regex(re)}}
 }
 
 // setPeer stores the client's URI SANs, all of them.
