@@ -54,7 +54,10 @@ func TestStreamOpensWithTheFirstUseOfAService(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Wait("the routes of the host", func(s xds.State) bool { return s.Len(xds.RouteType) == 1 })
-	await("one more stream, to the exporter", func() bool { now := streamed(); return slices.Contains(now, exporter) && len(now) <= neighbours+1 })
+	await("one more stream, to the exporter", func() bool {
+		now := streamed()
+		return slices.Contains(now, exporter) && len(now) <= neighbours+1
+	})
 
 	east.Register(meshtest.Instance{Namespace: "shop", Name: "older-1"})
 	east.Proxy("shop", "older-1")

@@ -81,7 +81,9 @@ func TestServicesInUse(t *testing.T) {
 			update: export("cart", func(c *mesh.Catalogue) { c.Services[cart].Traits = &mesh.Traits{Headless: true} }), want: []string{"cart"},
 		},
 		"an edge port without an edge proxy": {edit: func(s *world.Snapshot) { s.EdgePorts = edgePorts }},
-		"an edge port":                       {want: []string{"cart"}, edit: func(s *world.Snapshot) { s.EdgePorts, s.Edges = edgePorts, []*mesh.Workload{{}} }},
+		"an edge port": {want: []string{"cart"}, edit: func(s *world.Snapshot) {
+			s.EdgePorts, s.Edges = edgePorts, []*mesh.Workload{{}}
+		}},
 	} {
 		t.Run(what, func(t *testing.T) {
 			folded, loaded, all := large(), map[mesh.Host]bool{}, false

@@ -71,7 +71,8 @@ func service(to ...mesh.ClusterName) *mesh.ExportedService {
 // fetch does what a successful fetch does.
 func fetch(p *Plan, name mesh.ClusterName, sequence uint64, s *mesh.ExportedService) {
 	p.Dialling(name)
-	p.Holding(name, &mesh.Catalogue{Cluster: name, Version: version(sequence), Services: map[mesh.ServiceName]*mesh.ExportedService{s.Name: s}})
+	services := map[mesh.ServiceName]*mesh.ExportedService{s.Name: s}
+	p.Holding(name, &mesh.Catalogue{Cluster: name, Version: version(sequence), Services: services})
 	p.Notice(name, version(sequence))
 	p.Connected(name)
 	p.Current(name, false)
