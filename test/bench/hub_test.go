@@ -45,6 +45,7 @@ func BenchmarkFederationHub(b *testing.B) {
 	if *members < 3 || *members > 1000 {
 		b.Fatalf("-members is %d, want 3 to 1000", *members)
 	}
+	b.Setenv("GOGC", "") // the programs choose their own
 	before, h := load(), &hubBench{plane: newPlane(b, "hub"), figures: figures{"members": {float64(*members)}}}
 	ctx, cancel := context.WithTimeout(b.Context(), 3*wait)
 	defer cancel()

@@ -3,7 +3,7 @@
 //
 // The control plane under test finds them in its federation document, as it finds any other member: it connects to each, verifies what
 // that has signed, and asks it for counts (federation/streams, federation/observe). With [Config].Importing they also
-// subscribe to it, and some of them gossip. They never stream with each other.
+// subscribe to it and gossip with it. They never stream with each other.
 package crowd
 
 import (
@@ -26,7 +26,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/time/rate"
+	"golang.org/x/sync/semaphore"
 
 	docpb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/catalog"
@@ -81,7 +81,7 @@ type Crowd struct {
 	chooses   *rand.Rand
 	address   netip.AddrPort // of the port
 	dir       string
-	dials     *rate.Limiter
+	dials     *semaphore.Weighted
 	documents documents
 	// group runs the members until ctx ends.
 	group *errgroup.Group
@@ -110,6 +110,9 @@ type member struct {
 // handshakes are begun each second. Members have machines of their own; here a thousand at once would take so long that all are given up.
 const handshakes = 60
 
+// dialsAtOnce limits the handshakes in the other direction.
+const dialsAtOnce = 4
+
 // New admits the members and runs them until the test ends. The control plane may be started then.
 func New(t testing.TB, config Config) *Crowd {
 	t.Helper()
@@ -119,7 +122,7 @@ func New(t testing.TB, config Config) *Crowd {
 	}
 	c := &Crowd{
 		config: config, address: netip.MustParseAddrPort(listener.Addr().String()), dir: t.TempDir(),
-		of: map[string]*member{}, gossipers: map[mesh.ClusterName]*gossip.List{}, dials: rate.NewLimiter(handshakes, 1),
+		of: map[string]*member{}, gossipers: map[mesh.ClusterName]*gossip.List{}, dials: semaphore.NewWeighted(dialsAtOnce),
 		chooses: rand.New(rand.NewPCG(1, 2)), // the same crowd each time
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))

@@ -35,9 +35,10 @@ func (c *Crowd) subscribe(m *member) (err error) {
 		Dir: filepath.Join(c.dir, string(m.name), "peers"), Trust: trust, Verifier: c.anchors, Document: m.document,
 		Send: func(context.Context, ...mesh.Update) error { return nil },
 		Dial: func(ctx context.Context, hub mesh.ClusterName) (net.Conn, error) {
-			if err := c.dials.Wait(ctx); err != nil {
+			if err := c.dials.Acquire(ctx, 1); err != nil {
 				return nil, err
 			}
+			defer c.dials.Release(1)
 			return c.dialer(m).Dial(ctx, hub, mesh.ALPNSync)
 		},
 		Documents: func(_ mesh.ClusterName, chain []*docpb.Signed) error {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"time"
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
@@ -18,16 +17,12 @@ import (
 	catpb "isthmus.dev/isthmus/api/catalogue"
 	obspb "isthmus.dev/isthmus/api/observe"
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
-	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/anchor"
 )
-
-// maxGossipers limits the members that gossip. Each has a table of the whole federation.
-const maxGossipers = 24
 
 // port serves all members. The SNI selects one.
 type port struct {
@@ -69,46 +64,11 @@ func (d dispatcher) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	if err != nil || !ok || secured.State.NegotiatedProtocol != mesh.ALPNGossip {
 		return conn, info, err
 	}
-	list, err := d.crowd.gossiper(d.crowd.named(secured.State.ServerName))
-	if err = errors.Join(err, conn.SetDeadline(time.Time{})); err != nil {
+	from, _ := tunnel.PeerOf(secured.State)
+	if err := d.crowd.acceptGossip(d.crowd.named(secured.State.ServerName), from, conn); err != nil {
 		return nil, nil, err
 	}
-	from, _ := tunnel.PeerOf(secured.State)
-	list.Accept(from, conn)
 	return nil, nil, credentials.ErrConnDispatched
-}
-
-// gossiper returns a member's gossip, which starts when the member is first dialled for it. Gossipers reach only each other and
-// the control plane under test.
-func (c *Crowd) gossiper(m *member) (*gossip.List, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if list := c.gossipers[m.name]; list != nil {
-		return list, nil
-	}
-	if !c.config.Importing || len(c.gossipers) == maxGossipers || c.ctx.Err() != nil {
-		return nil, errors.New("this member does not gossip")
-	}
-	list, err := gossip.New(gossip.Config{
-		Trust:  func() *mesh.Trust { return m.trust },
-		Sign:   func(message []byte) ([]byte, error) { return gossip.Sign(m.signer.Key, message) },
-		Verify: func(mesh.ClusterName, []byte, []byte) error { return nil },
-		Dial: func(ctx context.Context, other mesh.ClusterName) (net.Conn, error) {
-			c.mu.Lock()
-			gossips := c.gossipers[other] != nil
-			c.mu.Unlock()
-			if !gossips && other != c.trust.Self {
-				return nil, errors.New("that member does not gossip")
-			}
-			return c.dialer(m).Dial(ctx, other, mesh.ALPNGossip)
-		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	c.gossipers[m.name] = list
-	c.group.Go(func() error { return list.Run(c.ctx) })
-	return list, nil
 }
 
 // named returns the member with an SNI name, or nil.
