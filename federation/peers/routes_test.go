@@ -220,7 +220,7 @@ func TestOneWayFederation(t *testing.T) {
 // The catalogue takes longer than the publisher's keepalive interval and timeout together.
 func TestCatalogueOverSlowLink(t *testing.T) {
 	f, hub := newFirewall(t)
-	f.bytesPerSecond = 8000
+	f.bytesPerSecond = 5000
 	v, services := exporting(), map[mesh.ServiceName]*mesh.Service{}
 	for i := range 900 {
 		service := *v.Services.At(reviews)
@@ -230,14 +230,17 @@ func TestCatalogueOverSlowLink(t *testing.T) {
 	v.Services = pmap.From(services)
 	hub.export(v)
 	west := f.join("west", true)
-	west.until("the catalogue", func() bool {
+	arrived := func() bool {
 		for _, s := range west.core.Streams() {
 			if s.LastError != "" {
 				t.Fatalf("the stream ended: %s", s.LastError)
 			}
 		}
 		return west.remote["hub"] != nil && len(west.remote["hub"].Services) == len(services)
-	})
+	}
+	keepaliveOver := time.Now().Add(20 * time.Second)
+	west.until("the end of the keepalive", func() bool { return arrived() || time.Now().After(keepaliveOver) })
+	west.until("the catalogue", arrived)
 }
 
 func TestRelayRefuses(t *testing.T) {

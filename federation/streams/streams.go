@@ -97,6 +97,9 @@ func documentFromWire(w *pb.DocumentVersion) DocumentVersion {
 	return v
 }
 
+// serverWindow is how much a peer may send before it has been read. With a dynamic window, gRPC pings after each acknowledgement.
+const serverWindow = 1 << 20
+
 // ServerOptions are those of the gRPC server behind the tunnel: the peer's identity, bounds, and a keepalive that
 // frees the streams of peers that vanished. A nil log is none.
 func ServerOptions(log *slog.Logger) []grpc.ServerOption {
@@ -104,11 +107,14 @@ func ServerOptions(log *slog.Logger) []grpc.ServerOption {
 		grpc.Creds(tunnel.Credentials()),
 		grpc.ForceServerCodecV2(codec{CodecV2: encoding.GetCodecV2("proto"), log: log}),
 		grpc.ReadBufferSize(transport.ReadBuffer),
-		grpc.MaxRecvMsgSize(4 << 20), // evidence: one manifest
+		grpc.WriteBufferSize(transport.ReadBuffer), // buffers are pooled, but all streams beat at once
+		grpc.MaxRecvMsgSize(4 << 20),               // evidence: one manifest
 		grpc.MaxSendMsgSize(catalog.MaxBytes),
 		grpc.MaxConcurrentStreams(80), // 64 of them for connections relayed from and to the member
 		grpc.ConnectionTimeout(helloWithin),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 5 * time.Second, Timeout: 5 * time.Second}),
+		grpc.StaticStreamWindowSize(serverWindow), grpc.StaticConnWindowSize(serverWindow),
+		// Subscribers are silent, so a hub pings each of them this often.
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 15 * time.Second, Timeout: 5 * time.Second}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -131,6 +132,8 @@ type Subscriber struct {
 	mu sync.Mutex // guards peers, which Run and LoadAll change
 	// peers are the other members.
 	peers map[mesh.ClusterName]*subscription
+	// sorted are the same by name, or nil after a change.
+	sorted []*subscription
 }
 
 // NewSubscriber makes a subscriber. [Subscriber.LoadAll], then [Subscriber.Run] come next.
@@ -218,7 +221,7 @@ func (s *Subscriber) subscription(name mesh.ClusterName) *subscription {
 			subscriber: s, name: name, nudged: make(chan struct{}, 1), recheck: make(chan struct{}, 1), reports: make(chan struct{}, 1),
 			status: PeerStatus{Cluster: name},
 		}
-		s.peers[name] = p
+		s.peers[name], s.sorted = p, nil
 	}
 	return p
 }
@@ -279,6 +282,7 @@ func (s *Subscriber) forget(ctx context.Context, wanted map[mesh.ClusterName]boo
 		if !wanted[name] {
 			gone = append(gone, name)
 			delete(s.peers, name)
+			s.sorted = nil
 		}
 	}
 	s.mu.Unlock()
@@ -341,11 +345,13 @@ func (s *Subscriber) Status() []PeerStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := slices.Grow([]PeerStatus(nil), len(s.peers))
-	for _, p := range s.peers {
+	if s.sorted == nil {
+		s.sorted = slices.SortedFunc(maps.Values(s.peers), func(a, b *subscription) int { return cmp.Compare(a.name, b.name) })
+	}
+	for _, p := range s.sorted {
 		out = append(out, p.snapshot())
 	}
 	vouchForIdle(out)
-	slices.SortFunc(out, func(a, b PeerStatus) int { return cmp.Compare(a.Cluster, b.Cluster) })
 	return out
 }
 

@@ -6,6 +6,7 @@
 package reach
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -64,6 +65,9 @@ type member struct {
 	// silentSince is zero while the stream is healthy. The last probe since then has set either answered or down.
 	silentSince    time.Time
 	answered, down bool
+	// place is the result of that function for placedBy.
+	place    string
+	placedBy *mesh.Trust
 }
 
 // New returns a Monitor with the stored bands.
@@ -136,25 +140,32 @@ func (m *Monitor) Run(ctx context.Context) error {
 
 // step sends the catalogues whose results have changed, and starts the probes that are due.
 func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
-	trust, status := m.config.Trust(), map[mesh.ClusterName]streams.PeerStatus{}
+	trust := m.config.Trust()
 	if trust == nil {
 		return nil
 	}
-	for _, s := range m.config.Streams() {
-		status[s.Cluster] = s
+	all := m.config.Streams()
+	status := make(map[mesh.ClusterName]*streams.PeerStatus, len(all))
+	for i := range all {
+		status[all[i].Cluster] = &all[i]
 	}
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	self, _ := trust.Member(trust.Self)
 	var updates []mesh.Update
+	var none streams.PeerStatus
 	for i := range trust.Members {
 		peer := &trust.Members[i]
-		p, at := m.members[peer.Name], place(self, peer)
+		p := m.members[peer.Name]
 		if p == nil {
 			continue
 		}
-		timeout, due := p.due(now, status[peer.Name], at != "", m.bands[at].number != 0)
+		if p.placedBy != trust {
+			p.placedBy, p.place = trust, place(self, peer)
+		}
+		at := p.place
+		timeout, due := p.due(now, *cmp.Or(status[peer.Name], &none), at != "", m.bands[at].number != 0)
 		if due {
 			p.probing, p.probed = true, now
 			work.Go(func() { m.probe(ctx, p, peer, at, timeout) })

@@ -59,6 +59,7 @@ type Service struct {
 	exporter    *stream.Exporter
 	viewer      *stream.Viewer
 	names       atomic.Pointer[ownNames]
+	members     atomic.Pointer[memberSet]
 	taps        taps
 	tracers     tracers
 	connections connections
@@ -102,8 +103,21 @@ func (s *Service) isOther(member mesh.ClusterName) bool {
 	if t == nil || member == t.Self {
 		return false
 	}
-	_, ok := t.Member(member)
-	return ok
+	set := s.members.Load()
+	if set == nil || set.of != t {
+		set = &memberSet{of: t, has: make(map[mesh.ClusterName]bool, len(t.Members))}
+		for i := range t.Members {
+			set.has[t.Members[i].Name] = true
+		}
+		s.members.Store(set)
+	}
+	return set.has[member]
+}
+
+// memberSet indexes the members of a trust section, because the exporter checks every viewer each second.
+type memberSet struct {
+	of  *mesh.Trust
+	has map[mesh.ClusterName]bool
 }
 
 // observed is what says now who may see what of this cluster; nil while it is in no federation.
