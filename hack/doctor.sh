@@ -84,6 +84,11 @@ tests() {
 	else
 		warn "no C compiler; make race needs one for Go's race detector" "install gcc"
 	fi
+	if command -v valgrind >/dev/null; then
+		ok "Valgrind (make bench)"
+	else
+		warn "no Valgrind; make bench counts instructions with it" "install valgrind"
+	fi
 	if [ -x "$root/.tools/redis/redis-server" ] || command -v redis-server >/dev/null; then
 		ok "Redis (global rate limit tests)"
 	elif command -v apt-get >/dev/null; then

@@ -93,6 +93,7 @@ func captureReplay(b *testing.B, d *demo) replay {
 	dump := func(cluster, pod string) (o object) {
 		out, _ := isthmus(b, "", "--dir", d.dir, "--cluster", cluster, "proxy", "config", "all", pod+".shop", "-o", "json")
 		decode(b, out, &o)
+		walk(o, func(o object) { delete(o, "draining_state"); delete(o, "warming_state") })
 		return o
 	}
 	client, server := dump("east", caller), dump("north", reviewsPod)
@@ -115,6 +116,7 @@ func captureReplay(b *testing.B, d *demo) replay {
 	})
 	// Nothing redirects connections here.
 	r.Server.Listener = object{"traffic_direction": r.Server.Listener["traffic_direction"], "filter_chains": []any{r.Server.chain()}}
+	delete(r.Server.chain(), "transport_socket_connect_timeout") // a handshake under callgrind takes seconds
 	delete(r.Server.Cluster, "upstream_bind_config")
 	walk(r.Server.Cluster, func(o object) {
 		if _, ok := o["idle_timeout"]; ok {
@@ -122,6 +124,14 @@ func captureReplay(b *testing.B, d *demo) replay {
 		}
 	})
 	for _, s := range []replaySide{r.Client, r.Server} {
+		walk(s.Cluster, func(o object) {
+			if _, ok := o["connect_timeout"]; ok {
+				o["connect_timeout"] = "600s"
+			}
+			if _, ok := o["connection_keepalive"]; ok { // PINGs follow the clock, not the requests
+				o["connection_keepalive"] = object{"interval": "600s", "timeout": "600s", "connection_idle_interval": "600s"}
+			}
+		})
 		for _, field := range []string{"admin", "dynamic_resources", "cluster_manager", "stats_sinks"} {
 			delete(s.Bootstrap, field)
 		}
@@ -178,8 +188,9 @@ func (r replay) install(b *testing.B, client, server object, ports chainPorts) {
 }
 
 // startReplays returns a chain for each replay, and the static chain last. Replays with equal bootstraps share their
-// processes, so that the differences between processes do not hide those between configurations.
-func startReplays(b *testing.B, replays []replay) []proxyChain {
+// processes, so that the differences between processes do not hide those between configurations. wrap changes the
+// sidecars' commands.
+func startReplays(b *testing.B, replays []replay, wrap func([]string) []string) []proxyChain {
 	type sidecars struct {
 		client, server object
 		chains         []int
@@ -195,6 +206,12 @@ func startReplays(b *testing.B, replays []replay) []proxyChain {
 		chains[i] = proxyChain{host: "127.0.0.1", port: uint16(ports.client), replicas: 1}
 		if i == len(replays) {
 			client, server := staticSidecars(b, certs, ports)
+			for _, field := range []string{"watchdogs", "stats_flush_on_admin"} { // by default, timers wake the worker ten times a second
+				client[field], server[field] = replays[0].Client.Bootstrap[field], replays[0].Server.Bootstrap[field]
+			}
+			for _, s := range []object{client, server} {
+				at(s, "static_resources", "clusters", 0).(object)["connect_timeout"] = "600s"
+			}
 			pairs["static"] = &sidecars{client, server, []int{i}}
 			break
 		}
@@ -209,7 +226,7 @@ func startReplays(b *testing.B, replays []replay) []proxyChain {
 	startProcess(b, reviewsCommand(b, app))
 	gateway := startProcess(b, envoyCommand(b, staticBootstrap(nil, listeners, clusters)))
 	for _, p := range pairs {
-		client, server := startProcess(b, envoyCommand(b, p.client)), startProcess(b, envoyCommand(b, p.server))
+		client, server := startProcess(b, wrap(envoyCommand(b, p.client))), startProcess(b, wrap(envoyCommand(b, p.server)))
 		for _, i := range p.chains {
 			chains[i].client, chains[i].gateway, chains[i].servers = client, gateway, server
 		}
