@@ -111,6 +111,8 @@ func (p Plan) Select(id mesh.ProxyID, demand *Demand, had Selection) (xds.State,
 	reselected := s.preload(id.Namespace, had) || s.affected(had) || s.shortNamesChanged(had)
 	if reselected {
 		s.reselect(p, had)
+	} else {
+		s.renewEndpoints(p, had)
 	}
 	s.selectMembers(p, reselected)
 	catchAll := p.selectCatchAll(&s, true)
@@ -168,14 +170,18 @@ func (s *Selection) preload(namespace string, had Selection) (changed bool) {
 	return changed || next != nil
 }
 
-// affected reports whether anything has changed that the selected hosts depend on.
+// affected reports whether anything but endpoints has changed that the selected hosts depend on.
 func (s *Selection) affected(had Selection) bool {
 	if s.from != had.from || s.own.workload != had.own.workload || !s.own.guard.Same(had.own.guard) || !s.index.eager.Same(had.index.eager) ||
 		!s.own.chosen.credentials.Same(had.own.chosen.credentials) {
 		return true
 	}
 	for name := range pmap.Diff(had.hosts, s.hosts) {
-		if s.parts[name] != nil {
+		part := s.parts[name]
+		if part == nil {
+			continue
+		}
+		if b := s.hosts.At(name); b == nil || b.shapes != part.loaded.from || s.own.chosen.hosts[name] != part.chosen {
 			return true
 		}
 	}
@@ -262,6 +268,29 @@ func (s *Selection) reselect(p Plan, had Selection) {
 	}
 	s.state = c.apply(s.state)
 	s.answer()
+}
+
+// renewEndpoints loads the selected hosts that have changed only in their endpoints.
+func (s *Selection) renewEndpoints(p Plan, had Selection) {
+	cloned := false
+	for name := range pmap.Diff(had.hosts, s.hosts) {
+		old := s.parts[name]
+		if old == nil {
+			continue
+		}
+		if !cloned {
+			s.parts, cloned = maps.Clone(s.parts), true
+		}
+		part := *old
+		part.built = s.hosts.At(name)
+		part.loaded = p.load(part.built, s.from.view, s.from.zone, old.loaded)
+		s.parts[name] = &part
+		endpoints := part.loaded.endpoints.resources // their names belong to the shape
+		if part.chosen != nil {
+			endpoints = slices.Concat(endpoints, part.chosen.resources[xds.EndpointType])
+		}
+		s.state = s.state.Apply(xds.EndpointType, endpoints, nil)
+	}
 }
 
 // resources returns the part's resources. Of two with one name, the later takes precedence.
