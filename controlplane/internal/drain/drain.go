@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/translate/build"
-	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -50,15 +49,16 @@ type Report struct {
 	Unchecked int
 }
 
-// Forecast compares the proxies of a snapshot's workloads under two plans. before must be the plan of that snapshot.
-func Forecast(s *world.Snapshot, before, after build.Plan) Report {
+// Forecast compares the proxies of the first plan's workloads under two plans.
+func Forecast(before, after build.Plan) Report {
 	if !before.Serves() || !after.Serves() {
 		return Report{}
 	}
 	plans := build.Compare(before, after)
 	f := forecast{listeners: map[versions][]string{}, states: map[versions][]string{}, losses: map[string]*Loss{}}
 	var servers, clients, gateways []*mesh.Workload
-	for name, w := range s.Workloads.All() {
+	for _, w := range plans.Candidates() {
+		name := w.Name
 		if w.Ingress && plans.GatewayDiffers(name) {
 			gateways = append(gateways, w)
 		}

@@ -120,7 +120,7 @@ func keepsChains(t *testing.T, before, after xds.State) bool {
 // exactly the proxies that lose a filter chain. It returns the forecast.
 func checkChange(t *testing.T, change string, before, after translated, allowed string) drain.Report {
 	t.Helper()
-	report, named := drain.Forecast(before.state.Snapshot(), before.plan, after.plan), map[mesh.WorkloadName]bool{}
+	report, named := drain.Forecast(before.plan, after.plan), map[mesh.WorkloadName]bool{}
 	for _, l := range report.Losses {
 		for _, w := range l.Workloads {
 			named[w] = true
@@ -221,10 +221,25 @@ func largeMesh(t testing.TB, services int) (world.Folded, build.Plan) {
 func TestReplicasShareOneFinding(t *testing.T) {
 	state, plan := largeMesh(t, 20)
 	policy := decode(t, denyPolicy(mesh.SystemNamespace, `rules: [{from: [{source: {namespaces: [other]}}]}]`))
-	report := drain.Forecast(state.Snapshot(), plan, plan.Step(analyze.Applied(state, policy).Snapshot()))
+	report := drain.Forecast(plan, plan.Step(analyze.Applied(state, policy).Snapshot()))
 	const want = "the sidecars of shop/db, team-0/s0-0, team-0/s0-1, team-0/s0-2, team-0/s0-3 and 96 more close their open inbound TCP connections to port 5432"
 	if !slices.ContainsFunc(report.Findings(), func(f mesh.Finding) bool { return strings.Contains(f.Message, want) }) {
 		t.Errorf("got %+v, want a finding with %q", report.Findings(), want)
+	}
+}
+
+func TestOneEntryIsComparedAlone(t *testing.T) {
+	state, plan := largeMesh(t, 200)
+	entry := decode(t, `{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: s1-0, namespace: team-1},
+spec: {address: 10.9.0.1, labels: {app: s1}, serviceAccount: default}}`)
+	var names []string
+	for _, w := range build.Compare(plan, plan.Step(analyze.Applied(state, entry).Snapshot())).Candidates() {
+		if !w.Ingress {
+			names = append(names, w.Name.String())
+		}
+	}
+	if !slices.Equal(names, []string{"team-1/s1-0"}) {
+		t.Errorf("the forecast compares %d sidecars, want only the changed one: %.200s", len(names), strings.Join(names, " "))
 	}
 }
 
@@ -240,7 +255,7 @@ func BenchmarkForecast(b *testing.B) {
 		after := plan.Step(analyze.Applied(state, decode(b, change)).Snapshot())
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				drain.Forecast(state.Snapshot(), plan, after)
+				drain.Forecast(plan, after)
 			}
 		})
 	}

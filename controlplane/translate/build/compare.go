@@ -1,6 +1,7 @@
 package build
 
 import (
+	"iter"
 	"maps"
 
 	"isthmus.dev/isthmus/controlplane/world"
@@ -20,14 +21,20 @@ type Comparison struct {
 // Compare returns the comparison of two plans that serve proxies. It is cheap if after is a step from before.
 func Compare(before, after Plan) Comparison {
 	var reshaped []mesh.Host
+	chosenDiffers := false
 	for host := range pmap.Diff(before.hosts, after.hosts) {
-		if a, b := before.hosts.At(host), after.hosts.At(host); a == nil || b == nil || a.shapes != b.shapes {
+		a, b := before.hosts.At(host), after.hosts.At(host)
+		sameShape := a != nil && b != nil && a.shapes == b.shapes
+		if !sameShape {
 			reshaped = append(reshaped, host)
+		}
+		if before.labelled.At(host) != after.labelled.At(host) && (!sameShape || len(a.host.Addresses()) > 0) {
+			chosenDiffers = true // endpoints alone change no listener, but an address may have another owner
 		}
 	}
 	before, after = before.withPlaced(reshaped), after.withPlaced(reshaped)
 	outbound := !before.layers.sameListeners(after.layers) || !before.addressLayers.sameListeners(after.addressLayers) ||
-		!before.labelled.Same(after.labelled) || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes
+		chosenDiffers || before.ranged != after.ranged || before.seen.Scopes != after.seen.Scopes
 	if outbound && relabels(before.seen, after.seen) { // other rules may apply to its calls of any host
 		before, after = before.withEveryHost(), after.withEveryHost()
 	}
@@ -61,6 +68,36 @@ func (l layers) sameListeners(o layers) bool {
 
 // OutboundDiffers reports whether the outbound listeners of any sidecar can differ.
 func (c Comparison) OutboundDiffers() bool { return c.outbound }
+
+// Candidates returns the workloads of the first plan whose listeners can differ, in no order.
+func (c Comparison) Candidates() []*mesh.Workload {
+	a, b := c.before.seen, c.after.seen
+	all := c.outbound || a.Mesh != b.Mesh || a.Scopes != b.Scopes || a.Principals() != b.Principals() || a.Identity != b.Identity
+	found := map[mesh.WorkloadName]bool{}
+	if all || !a.Access.Same(b.Access) {
+		guarded := map[string]bool{} // whether other policies apply to a namespace
+		for name := range a.Workloads.Keys() {
+			if _, known := guarded[name.Namespace]; !known {
+				guarded[name.Namespace] = gates(a, name.Namespace) != gates(b, name.Namespace)
+			}
+			if all || guarded[name.Namespace] {
+				found[name] = true
+			}
+		}
+	}
+	for _, names := range []iter.Seq[mesh.WorkloadName]{a.Gateways.Keys(), pmap.Diff(a.Workloads, b.Workloads), pmap.Diff(a.Serving, b.Serving)} {
+		for name := range names {
+			found[name] = true
+		}
+	}
+	var out []*mesh.Workload
+	for name := range found {
+		if w := a.Workloads.At(name); w != nil {
+			out = append(out, w)
+		}
+	}
+	return out
+}
 
 // Outbound returns two states with the outbound listeners of a sidecar.
 func (c Comparison) Outbound(name mesh.WorkloadName) (before, after xds.State) {
