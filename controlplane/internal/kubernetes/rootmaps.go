@@ -3,7 +3,9 @@ package kubernetes
 import (
 	"bytes"
 	"context"
+	"encoding/pem"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -77,14 +79,35 @@ func hasSidecars(s *world.Snapshot, namespace string) bool {
 	return false
 }
 
-// rootsDue are the namespaces to be looked at after a change: all where the anchors are others, else those with a new sidecar, for a namespace
+// onlyAdmits reports whether two sets of anchors differ only in new members. A pod uses the ConfigMap to verify its own control
+// plane, which then gives it the current anchors, so the older set serves it as well.
+func onlyAdmits(old, now *mesh.Trust) bool {
+	if old == nil || now == nil || old.Self != now.Self || old.Federation != now.Federation || !slices.Equal(old.Roots, now.Roots) {
+		return false
+	}
+	own := func(t *mesh.Trust) []byte { // the anchors of this cluster's intermediate CAs follow those of the roots
+		rest := t.AnchorPEM
+		for range t.Roots {
+			_, rest = pem.Decode(rest)
+		}
+		return rest
+	}
+	sameName := func(a, b mesh.Member) bool { return a.Name == b.Name }
+	n := len(old.Members) // members are in the order of admission
+	return len(now.Members) > n && slices.EqualFunc(old.Members, now.Members[:n], sameName) && bytes.Equal(own(old), own(now))
+}
+
+// rootsDue are the namespaces to be looked at after a change: all where the anchors are others, unless by a join, else those with a new sidecar, for a namespace
 // may have been made anew. A state that is not complete says nothing: it looks like that of a cluster that is alone, whose pods get no sidecars.
 func rootsDue(old, now *world.Snapshot) (namespaces []string) {
 	if !now.Ready {
 		return nil
 	}
 	if !old.Ready || (old.Trust == nil) != (now.Trust == nil) || old.Trust != now.Trust && !bytes.Equal(old.Trust.AnchorPEM, now.Trust.AnchorPEM) {
-		old, namespaces = &world.Snapshot{}, []string{mesh.SystemNamespace}
+		namespaces = []string{mesh.SystemNamespace}
+		if !old.Ready || !onlyAdmits(old.Trust, now.Trust) {
+			old = &world.Snapshot{}
+		}
 	}
 	if now.Trust == nil {
 		return namespaces

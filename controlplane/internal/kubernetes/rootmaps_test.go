@@ -2,6 +2,8 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/pem"
+	"fmt"
 	"log/slog"
 	"slices"
 	"testing"
@@ -23,6 +25,16 @@ func TestRootsDue(t *testing.T) {
 		}
 		return s
 	}
+	federation := func(root byte, own string, members ...mesh.ClusterName) *world.Snapshot {
+		anchor := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: fmt.Append(nil, root, members)})
+		s := state(string(anchor)+own, "1")
+		s.Trust.Roots = []mesh.RootID{{root}}
+		for _, name := range members {
+			s.Trust.Members = append(s.Trust.Members, mesh.Member{Name: name})
+		}
+		return s
+	}
+	two := federation(1, "own", "east", "west")
 	all := []string{mesh.SystemNamespace, "shop"}
 	for _, test := range []struct {
 		why      string
@@ -34,6 +46,11 @@ func TestRootsDue(t *testing.T) {
 		{"nothing that matters", state("a", "1"), state("a", "1"), nil},
 		{"a pod is made anew, and perhaps its namespace", state("a", "1"), state("a", "2"), all[1:]},
 		{"other anchors", state("a", "1"), state("b", "1"), all},
+		{"a member joins", two, federation(1, "own", "east", "west", "north"), all[:1]},
+		{"a member is evicted", two, federation(1, "own", "east"), all},
+		{"one is evicted and two join", two, federation(1, "own", "east", "north", "south"), all},
+		{"a join and another root CA", two, federation(2, "own", "east", "west", "north"), all},
+		{"a join and another intermediate CA", two, federation(1, "other", "east", "west", "north"), all},
 		{"the cluster has left", state("a", "1"), state("", "1"), all[:1]},
 		{"it stays alone", state("", "1"), state("", "2"), nil},
 	} {

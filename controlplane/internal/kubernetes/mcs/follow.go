@@ -26,6 +26,7 @@ func (c *Controller) follow(ctx context.Context) {
 	seen, changed, poll := &world.Snapshot{}, c.State.Watch(ctx), time.NewTicker(pollEvery)
 	defer poll.Stop()
 	var namespaces pmap.Map[string, types.UID]
+	unsettled := nameSet{} // the names that some member is undecided about
 	for logged := ""; ; {
 		due := nameSet{}
 		select {
@@ -38,9 +39,15 @@ func (c *Controller) follow(ctx context.Context) {
 			c.portReading.Store(new(c.Ports.held.Reading(limits.EdgePorts)))
 		}
 		s := c.State.Snapshot()
-		c.changes(seen, s, due)
+		c.changes(seen, s, unsettled, due)
 		seen, namespaces = s, c.namespaceChanges(namespaces, s, due)
-		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]need, bool) { return c.edgePortsOf(s, name) }, time.Now())
+		ports, err := c.Ports.assign(due, func(name mesh.ServiceName) ([]need, bool) {
+			needs, complete := c.edgePortsOf(s, name)
+			if unsettled[name] = true; complete {
+				delete(unsettled, name)
+			}
+			return needs, complete
+		}, time.Now())
 		if err == nil && len(ports) > 0 {
 			err = c.State.Send(ctx, mesh.SetEdgePorts{Ports: ports})
 		}
@@ -63,11 +70,13 @@ func (c *Controller) known(s *world.Snapshot) iter.Seq[mesh.ServiceName] {
 }
 
 // changes adds the names whose objects can differ between two snapshots.
-func (c *Controller) changes(old, s *world.Snapshot, due nameSet) {
-	if old.Identity != s.Identity || old.Trust != s.Trust || old.Remote.Len() != s.Remote.Len() || !slices.Equal(old.Edges, s.Edges) {
+func (c *Controller) changes(old, s *world.Snapshot, unsettled, due nameSet) {
+	if !sameMembership(old.Identity, s.Identity) || !sameMembership(old.Trust, s.Trust) || !slices.Equal(old.Edges, s.Edges) {
 		for name := range c.known(s) {
 			due[name] = true
 		}
+	} else if old.Identity != s.Identity || old.Remote.Len() != s.Remote.Len() {
+		maps.Copy(due, unsettled) // other members affect the rest only through their imports
 	}
 	for name := range pmap.Diff(old.Imports, s.Imports) {
 		due[name] = true
@@ -93,12 +102,22 @@ func (c *Controller) changes(old, s *world.Snapshot, due nameSet) {
 	}
 }
 
+// sameMembership reports whether this cluster has the same name and grants in two versions of the federation.
+func sameMembership(a, b *mesh.Trust) bool {
+	if a == nil || b == nil || a == b {
+		return a == b
+	}
+	x, inA := a.Member(a.Self)
+	y, inB := b.Member(b.Self)
+	return a.Self == b.Self && inA == inB && (!inA || slices.Equal(x.Namespaces, y.Namespaces))
+}
+
 // edgePortsOf returns the ports of an import that need an edge port. complete is false if it may turn out to have more.
 func (c *Controller) edgePortsOf(s *world.Snapshot, name mesh.ServiceName) (ports []need, complete bool) {
 	if !c.hasNamespace(name.Namespace) {
 		return nil, true
 	}
-	complete = s.Identity != nil && !slices.ContainsFunc(s.Identity.Members, func(m mesh.Member) bool { return undecided(s, name, m.Name) })
+	complete = s.Identity != nil && !slices.ContainsFunc(s.Identity.Members, func(m mesh.Member) bool { return memberUndecided(s, name, &m) })
 	if i := s.Imports.At(name); i != nil {
 		for _, number := range remotePorts(i) {
 			ports = append(ports, need{number: number, parties: exportersOf(i, number)})
@@ -127,7 +146,12 @@ func (c *Controller) namespaceChanges(old pmap.Map[string, types.UID], s *world.
 // has not arrived, or is not merged yet.
 func undecided(s *world.Snapshot, name mesh.ServiceName, cluster mesh.ClusterName) bool {
 	member, ok := s.Identity.Member(cluster)
-	if !ok || cluster == s.Identity.Self || !member.Grants(name.Namespace) {
+	return ok && memberUndecided(s, name, member)
+}
+
+func memberUndecided(s *world.Snapshot, name mesh.ServiceName, member *mesh.Member) bool {
+	cluster := member.Name
+	if cluster == s.Identity.Self || !member.Grants(name.Namespace) {
 		return false
 	}
 	catalogue, i := s.Remote.At(cluster), s.Imports.At(name)
