@@ -18,6 +18,7 @@ import (
 var (
 	largeMesh  = flag.Int("large", 10_000, "services in the benchmarks of load on demand")
 	largeFleet = flag.Int("fleet", 1000, "sidecars that connect there")
+	largeUsed  = flag.Int("large-used", 10_000, "how many of those services the sidecars choose their hosts from")
 	largePods  = flag.Int("large-pods", 1, "instances of each of those services")
 )
 
@@ -95,11 +96,12 @@ func BenchmarkOnDemandScale(b *testing.B) {
 	idle, _ := resident(b, p.cmd.Process.Pid)
 	figures.add("control-plane idle-RSS-MiB", idle)
 
+	inUse := size{services: min(*largeUsed, s.services)}
 	cpu, start, proxies := p.used(), time.Now(), make([]*meshtest.Proxy, len(ids))
 	group, connecting := errgroup.WithContext(ctx)
 	for i, id := range ids {
 		group.Go(func() (err error) {
-			config := meshtest.ProxyConfig{Identity: id, OnDemand: hostsFrom(i*usedHosts, usedHosts, s), Keep: func(string, string) bool { return false }}
+			config := meshtest.ProxyConfig{Identity: id, OnDemand: hostsFrom(i*usedHosts, usedHosts, inUse), Keep: func(string, string) bool { return false }}
 			proxies[i], err = connectOnDemand(connecting, p, config)
 			return err
 		})
@@ -113,6 +115,8 @@ func BenchmarkOnDemandScale(b *testing.B) {
 	rss, peak := resident(b, p.cmd.Process.Pid)
 	figures.add("control-plane RSS-MiB", rss)
 	figures.add("control-plane RSS-peak-MiB", peak)
+	p.profile("heap", "heap", 0)
+	p.profile("goroutines", "goroutine.txt", 0)
 	for _, proxy := range proxies {
 		proxy.Close()
 	}

@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/uplink"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
 )
@@ -46,6 +47,7 @@ type Proxy struct {
 	cluster             *Cluster
 	config              ProxyConfig
 	identity            *identity
+	uplink              uplink.Link // xDS and health share a connection, as an agent's do
 
 	cancel context.CancelFunc
 	group  sync.WaitGroup
@@ -98,6 +100,7 @@ func (c *Cluster) Connect(ctx context.Context, config ProxyConfig) (*Proxy, erro
 		Namespace: config.Identity.namespace, Instance: config.Identity.instance, cluster: c, config: config, identity: config.Identity.identity,
 		health: make(chan bool, 1),
 	}
+	p.uplink.Dial = func() (*grpc.ClientConn, error) { return p.identity.dial(filepath.Join(c.run, workloadSocket)) }
 	// The test's own context has ended when its cleanups run.
 	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p.cancel = cancel
@@ -134,15 +137,15 @@ func (p *Proxy) note(change func()) {
 
 // once serves one stream until it ends.
 func (p *Proxy) once(ctx context.Context, client *xds.Client) error {
-	// A connection of its own for each stream, as an agent makes it.
-	conn, err := p.identity.dial(filepath.Join(p.cluster.run, workloadSocket))
+	conn, err := p.uplink.Acquire()
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }()
+	defer conn.Release()
+	defer conn.Retire()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ads, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn).DeltaAggregatedResources(ctx, grpc.ForceCodecV2(newCodec(p.config.Keep)))
+	ads, err := discoveryv3.NewAggregatedDiscoveryServiceClient(conn.Client).DeltaAggregatedResources(ctx, grpc.ForceCodecV2(newCodec(p.config.Keep)))
 	if err != nil {
 		return err
 	}
@@ -338,12 +341,12 @@ func (p *Proxy) reportHealth(ctx context.Context) {
 func (p *Proxy) reportOnce(ctx context.Context, ready bool) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conn, err := p.identity.dial(filepath.Join(p.cluster.run, workloadSocket))
+	conn, err := p.uplink.Acquire()
 	if err != nil {
 		return ready
 	}
-	defer func() { _ = conn.Close() }()
-	reports, err := workloadrpc.NewHealthClient(conn).Report(ctx)
+	defer conn.Release()
+	reports, err := workloadrpc.NewHealthClient(conn.Client).Report(ctx)
 	if err != nil {
 		return ready
 	}
