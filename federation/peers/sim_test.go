@@ -6,7 +6,6 @@ package peers
 import (
 	"flag"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -125,7 +124,7 @@ func (s *simulation) add(size int) *simMember {
 	i := len(s.members)
 	m := &simMember{
 		sim: s, index: i, name: mesh.ClusterName(fedbench.Name(i)), dir: filepath.Join(s.dir, fedbench.Name(i)),
-		gateway:   netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 8), byte(i), 1}), 15443),
+		gateway:   simAddress(i),
 		exporters: fedbench.Exporters(i, size),
 	}
 	if m.light = s.light[string(m.name)]; m.light {

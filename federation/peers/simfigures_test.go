@@ -22,10 +22,10 @@ var (
 	simResults = flag.String("results", "", "add the figures of -members to this JSON file, and plot it as an SVG file of the same name")
 )
 
-// TestSimulatedFigures measures a federation. It is a test because only tests have fake time. Without -members it checks that a
-// small federation gets through every step.
+// TestSimulatedFigures measures a federation, and fails if it misses a goal. It is a test because only tests have fake time.
+// Without -members the federation is small.
 func TestSimulatedFigures(t *testing.T) {
-	size, services, documents := 7, 30, 5
+	size, services, documents := 7, 200, 5
 	if *simMembers != 0 {
 		size, services, documents = *simMembers, 10_000, 1000
 	}
@@ -48,7 +48,11 @@ func TestSimulatedFigures(t *testing.T) {
 	t.Run("federation", func(t *testing.T) {
 		simulate(t, size-1, func(s *simulation) { s.measure(&r) }) // the join that is measured adds the last member
 	})
-	if *simResults == "" || t.Failed() {
+	if t.Failed() {
+		return
+	}
+	simCheckGoals(t, r)
+	if *simResults == "" {
 		return
 	}
 	results, err := fedbench.Store(*simResults, r)
@@ -57,6 +61,25 @@ func TestSimulatedFigures(t *testing.T) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+func simCheckGoals(t *testing.T, r fedbench.Result) {
+	for _, goal := range []struct {
+		name       string
+		got, limit float64
+	}{
+		{"bytes for a join", r.JoinBytes, 200e3},
+		{"bytes for a change in a large catalogue", r.LargeChangeBytes, 4e3},
+		{"idle bytes/s", r.IdleBytesPerSecond, 5e3},
+		{"heap for documents", r.DocumentHeapBytes, 30e6},
+		{"seconds for an endpoint change", r.ChangeSeconds, 1},
+		{"seconds for an eviction", r.EvictionSeconds, 10},
+		{"seconds for a rotation", r.RotationSeconds, 300},
+	} {
+		if goal.got > goal.limit {
+			t.Errorf("%s: %.1f, want at most %.0f", goal.name, goal.got, goal.limit)
+		}
 	}
 }
 
@@ -86,13 +109,12 @@ func simHeap() float64 {
 }
 
 func (s *simulation) largeChangeBytes(services int) float64 {
-	hub := s.members[1]
-	hub.export(services)
+	s.members[simHub].export(services)
 	s.converge("a large export")
 	time.Sleep(fedbench.Window) // the traffic of the start subsides
-	bytes, _ := s.changeBytes(hub, s.idle())
-	s.t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %v", services, len(s.members), bytes)
-	return bytes.total()
+	bytes, _ := s.changeBytes(s.idle())
+	s.t.Logf("figure: bytes per importer for one endpoint change among %d services, with %d members: %.0f", services, len(s.members), bytes)
+	return bytes
 }
 
 func (s *simulation) measure(r *fedbench.Result) {
@@ -107,13 +129,13 @@ func (s *simulation) measure(r *fedbench.Result) {
 		r.Total.IdlePerSecond += rate.total()
 	}
 
-	bytes, total := s.changeBytes(s.members[1], idle)
-	r.ChangeBytes, r.Total.Change = bytes.total(), total
-	s.t.Logf("figure: bytes per importer for one endpoint change among %d services: %v", fedbench.Services(1), bytes)
+	r.ChangeBytes, r.Total.Change = s.changeBytes(idle)
+	s.t.Logf("figure: bytes per importer for one endpoint change among %d services: %.0f", fedbench.Services(simHub), r.ChangeBytes)
 	r.ChangeSeconds = s.changeTime().Seconds()
 	s.t.Logf("figure: an endpoint change reaches the importers, p99: %.2f s", r.ChangeSeconds)
 
 	var took time.Duration
+	var bytes simTraffic
 	bytes, r.Total.Join = s.cost(sampled(s.members[fedbench.Hubs:]), idle, func() {
 		s.join(1, 0)
 		took = s.converge("a join")
@@ -156,26 +178,31 @@ func (s *simulation) cost(members []*simMember, idle map[*simMember]simTraffic, 
 	for _, m := range members {
 		mean = mean.plus(seconds/float64(len(members)), rates[m].plus(-1, idle[m]))
 	}
+	for kind := range mean {
+		mean[kind] = max(0, mean[kind]) // a quiet minute of one kind must not hide the cost of another
+	}
 	for m, rate := range rates {
 		sum += seconds * (rate.total() - idle[m].total())
 	}
 	return mean, sum
 }
 
-// changeBytes returns the cost of one endpoint change. It makes many, so that they stand out from the idle traffic.
-func (s *simulation) changeBytes(exporter *simMember, idle map[*simMember]simTraffic) (perImporter simTraffic, sum float64) {
+// changeBytes returns the cost of one endpoint change: on an importer's connection to the exporter, and in the whole federation.
+// It makes many, so that they stand out from the idle traffic.
+func (s *simulation) changeBytes(idle map[*simMember]simTraffic) (perImporter, sum float64) {
+	exporter := s.members[simHub]
 	importers := s.importers(exporter)
 	changes := 10
 	if len(importers) > 10 && len(s.members) < 50 { // affordable, and the sizes that real control planes confirm
 		changes = 40
 	}
-	perImporter, sum = s.cost(sampled(importers), idle, func() {
+	mean, sum := s.cost(sampled(importers), idle, func() {
 		for range changes {
 			s.propagate(exporter, importers)
 			time.Sleep(time.Second)
 		}
 	})
-	return simTraffic{}.plus(1/float64(changes), perImporter), sum / float64(changes)
+	return mean[simHubStream] / float64(changes), sum / float64(changes)
 }
 
 // changeTime changes an endpoint in each of the first 15 members, and returns the p99 over all their importers.

@@ -12,11 +12,15 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
+// simHub is the member whose endpoint changes are counted.
+const simHub = 1
+
 // simKind is the purpose of a connection, which its ClientHello shows.
 type simKind int
 
 const (
-	simStreams simKind = iota // and every other RPC
+	simStreams   simKind = iota // and every other RPC
+	simHubStream                // the one to simHub, apart from the others so that their noise does not hide a small change
 	simGossip
 	simProbes
 	simKinds
@@ -43,10 +47,12 @@ func (t simTraffic) plus(factor float64, other simTraffic) simTraffic {
 	return t
 }
 
-func (t simTraffic) total() float64 { return t[simStreams] + t[simGossip] + t[simProbes] }
+func (t simTraffic) total() float64 {
+	return t[simStreams] + t[simHubStream] + t[simGossip] + t[simProbes]
+}
 
 func (t simTraffic) String() string {
-	return fmt.Sprintf("%.0f (streams %.0f, gossip %.0f, probes %.0f)", t.total(), t[simStreams], t[simGossip], t[simProbes])
+	return fmt.Sprintf("%.0f (streams %.0f, gossip %.0f, probes %.0f)", t.total(), t[simStreams]+t[simHubStream], t[simGossip], t[simProbes])
 }
 
 func (m *simMember) traffic() (t simTraffic) {
@@ -68,7 +74,11 @@ type simConn struct {
 func (c *simConn) Write(b []byte) (int, error) {
 	if !c.known {
 		c.known = true
-		c.kind.Store(int32(simKindOf(b)))
+		kind := simKindOf(b)
+		if kind == simStreams && c.RemoteAddr().String() == simAddress(simHub).String() {
+			kind = simHubStream
+		}
+		c.kind.Store(int32(kind))
 	}
 	return c.Conn.Write(b)
 }
@@ -87,6 +97,10 @@ func (c *simConn) Read(b []byte) (n int, err error) {
 	}
 	c.member.received[c.kind.Load()].Add(int64(n))
 	return n, err
+}
+
+func simAddress(member int) netip.AddrPort {
+	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(member >> 8), byte(member), 1}), 15443)
 }
 
 // dial connects to the gateway of another member.

@@ -18,7 +18,7 @@ type Result struct {
 	IdleBytesPerSecond float64 `json:"idleBytesPerSecond"`
 	// JoinBytes is the mean per member, less the idle traffic.
 	JoinBytes float64 `json:"joinBytes"`
-	// ChangeBytes is the mean per importer for one endpoint change in a hub, less the idle traffic.
+	// ChangeBytes is the mean per importer for one endpoint change, on its connection to the hub, less the idle traffic.
 	ChangeBytes float64 `json:"changeBytes"`
 	// LargeChangeBytes is ChangeBytes for a catalogue of 10,000 services, in a federation of at most 10 members.
 	LargeChangeBytes float64 `json:"largeChangeBytes"`

@@ -33,7 +33,9 @@ func BenchmarkThirtyControlPlanes(b *testing.B) {
 	for i := range size - 1 {
 		f.call(i, size-1)
 	}
-	pod := f.clusters[1].Run(meshtest.Instance{Namespace: fedbench.Namespace, Name: "changing", Service: fedbench.Service(1, 0), Export: true})
+	labels := map[string]string{"app": fedbench.Service(1, 0)}
+	f.clusters[1].Run(meshtest.Instance{Namespace: fedbench.Namespace, Name: "steady", Labels: labels})
+	pod := f.clusters[1].Run(meshtest.Instance{Namespace: fedbench.Namespace, Name: "changing", Labels: labels})
 	time.Sleep(2 * fedbench.Window) // the traffic of the joins subsides
 
 	var measured fedbench.Total
@@ -59,6 +61,17 @@ func BenchmarkThirtyControlPlanes(b *testing.B) {
 	compare("bytes for one join", measured.Join, results[at].Total.Join)
 }
 
+const exportedService = `
+apiVersion: v1
+kind: Service
+metadata: {name: %[1]s, namespace: %[2]s}
+spec: {selector: {app: %[1]s}, ports: [{name: http, port: 8080}]}
+---
+apiVersion: multicluster.x-k8s.io/v1alpha1
+kind: ServiceExport
+metadata: {name: %[1]s, namespace: %[2]s}
+`
+
 // shaped is control planes in the shape of package fedbench.
 type shaped struct {
 	b        *testing.B
@@ -81,8 +94,7 @@ func startShaped(b *testing.B, size int) *shaped {
 func (f *shaped) admit(i int) {
 	c, ctx := f.clusters[i], f.b.Context()
 	for number := range fedbench.Services(i) {
-		name := fedbench.Service(i, number)
-		c.Register(meshtest.Instance{Namespace: fedbench.Namespace, Name: name, Service: name, Zone: "a", Export: true})
+		c.Apply(fmt.Sprintf(exportedService, fedbench.Service(i, number), fedbench.Namespace))
 	}
 	var err error
 	if gateways := []string{c.Gateway()}; i == 0 {
@@ -98,19 +110,16 @@ func (f *shaped) admit(i int) {
 	c.Ready()
 }
 
-// call runs the sidecar of a member's first service, and has it load one service of each exporter.
+// call runs a sidecar that loads one service of each of the member's exporters.
 func (f *shaped) call(i, size int) {
 	var hosts []string
 	for _, exporter := range fedbench.Exporters(i, size) {
 		hosts = append(hosts, string(mesh.ServiceName{Namespace: fedbench.Namespace, Name: fedbench.Service(exporter, 0)}.ClusterSetHost()))
 	}
-	p, err := f.clusters[i].Connect(f.b.Context(), meshtest.ProxyConfig{
-		Namespace: fedbench.Namespace, Instance: fedbench.Service(i, 0), OnDemand: hosts,
-	})
+	p, err := f.clusters[i].Connect(f.b.Context(), meshtest.ProxyConfig{Namespace: fedbench.Namespace, Instance: "caller", OnDemand: hosts})
 	if err != nil {
 		f.b.Fatal(err)
 	}
-	p.Report(true)
 	p.Wait("the imported services", func(s xds.State) bool {
 		names := meshtest.Names(s)
 		return !slices.ContainsFunc(hosts, func(host string) bool { return names[host] == "" })
