@@ -19,12 +19,14 @@ const hostA, hostB = "a.shop.svc.cluster.local", "b.shop.svc.cluster.local"
 
 // publishServices makes a snapshot with hostA and hostB.
 func (p *plane) publishServices() {
-	updates := []mesh.Update{mesh.SetTrust{Trust: &mesh.Trust{Self: "east", Federation: "demo.isthmus.internal", AnchorPEM: []byte("1 ")}}}
+	trust := &mesh.Trust{Self: "east", Federation: "demo.isthmus.internal", AnchorPEM: []byte("1 ")}
+	updates := []mesh.Update{mesh.SetTrust{Trust: trust}}
 	for _, source := range mesh.Sources {
 		updates = append(updates, mesh.Synced{Source: source})
 	}
 	for i, name := range []string{"a", "b"} {
-		updates = append(updates, mesh.SetObject{Name: mesh.ObjectName{Kind: "Service", Namespace: "shop", Name: name}, Value: &mesh.Service{
+		object := mesh.ObjectName{Kind: "Service", Namespace: "shop", Name: name}
+		updates = append(updates, mesh.SetObject{Name: object, Value: &mesh.Service{
 			Name: mesh.ServiceName{Namespace: "shop", Name: name}, Selector: map[string]string{"app": name},
 			Address: netip.AddrFrom4([4]byte{10, 96, 0, byte(i + 1)}), Ports: []mesh.Port{{Number: 80, TargetPort: 80, Protocol: mesh.HTTP}},
 		}})

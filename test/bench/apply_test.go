@@ -103,7 +103,8 @@ func connectToTarget(ctx context.Context, p *plane, s size, ids []*meshtest.Iden
 	f := &fleet{b: p.b, news: newNews(len(ids))}
 	for i, id := range ids {
 		hosts := append(hostsFrom(1+i, usedHosts-1, s), string(target()))
-		proxy, err := connectOnDemand(ctx, p, meshtest.ProxyConfig{Identity: id, OnDemand: hosts, Keep: isTarget, Observe: f.news.observer(i)})
+		sidecar := meshtest.ProxyConfig{Identity: id, OnDemand: hosts, Keep: isTarget, Observe: f.news.observer(i)}
+		proxy, err := connectOnDemand(ctx, p, sidecar)
 		if err != nil {
 			p.b.Fatal(err)
 		}

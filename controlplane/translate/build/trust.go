@@ -14,7 +14,8 @@ func sameSelf(a, b *mesh.Trust) bool {
 	}
 	x, inA := a.Member(a.Self)
 	y, inB := b.Member(b.Self)
-	return a.Federation == b.Federation && a.Self == b.Self && inA == inB && (!inA || x.Region == y.Region && slices.Equal(x.Namespaces, y.Namespaces))
+	return a.Federation == b.Federation && a.Self == b.Self && inA == inB &&
+		(!inA || x.Region == y.Region && slices.Equal(x.Namespaces, y.Namespaces))
 }
 
 // sameCallers reports whether two versions of the federation give the same inbound listeners and routes. Those name no other
