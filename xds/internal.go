@@ -84,7 +84,10 @@ func (s *Session) hasInternalListener() bool {
 
 // onlyHeld reports whether the client has all clusters except those that wait for an internal listener.
 func (s *Session) onlyHeld(sub *subscription) bool {
-	if len(s.expected) == 0 || sub.typeURL != ClusterType || sub.inFlight != nil || len(sub.retry)+len(sub.absent) > 0 || sub.known.loading() {
+	if len(s.expected) == 0 || sub.typeURL != ClusterType {
+		return false
+	}
+	if sub.inFlight != nil || len(sub.retry)+len(sub.absent) > 0 || sub.known.loading() {
 		return false
 	}
 	for name := range sub.dirty {

@@ -20,6 +20,7 @@ import (
 // north's one, north being in east's region.
 func TestLive(t *testing.T) {
 	l := newLab(t)
+	l.trustOnlyMembers()
 	west, north := l.cluster("west", podIP(1), podIP(2)), l.cluster("north", podIP(3))
 	east := l.cluster("east")
 	east.Remote["west"], east.Remote["north"] = exported(west), exported(north)

@@ -173,7 +173,8 @@ func (h *hubBench) profile(ctx context.Context, phase string, names ...string) {
 }
 
 func (h *hubBench) writeProfile(ctx context.Context, name, path string) error {
-	response, err := profileadmin.NewProfilerClient(h.cluster.Admin()).Profile(ctx, &profileadmin.ProfileRequest{Profile: name, Seconds: 20})
+	request := &profileadmin.ProfileRequest{Profile: name, Seconds: 20}
+	response, err := profileadmin.NewProfilerClient(h.cluster.Admin()).Profile(ctx, request)
 	if err != nil {
 		return err
 	}

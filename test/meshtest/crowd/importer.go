@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"net"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -27,8 +26,9 @@ import (
 // real member's does: the catalogue, telemetry, and the offer to call back.
 func (c *Crowd) subscribe(m *member) (err error) {
 	two := *m.trust
-	two.Members = slices.DeleteFunc(slices.Clone(two.Members), func(o mesh.Member) bool { return o.Name != m.name && o.Name != c.trust.Self })
-	two.Members = slices.Clone(two.Members) // frees the rest
+	first, _ := two.Member(c.trust.Self)
+	self, _ := two.Member(m.name)
+	two.Members = []mesh.Member{*first, *self}
 	trust := func() *mesh.Trust { return &two }
 	var viewer *stream.Viewer
 	m.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
