@@ -35,7 +35,7 @@ func TestSimulatedFigures(t *testing.T) {
 	r := fedbench.Result{Members: size, Sampled: size - len(simLight(size-1))}
 	t.Logf("figure: %d simulated members, %v one way; bytes are received TCP payload, TLS included; times are fake time", size, simDelay)
 	if r.Sampled < size {
-		t.Logf("figure: bytes are those of a sample of %d members; the others fetch and import only from it, and have fewer neighbours", r.Sampled)
+		t.Logf("figure: bytes are those of a sample of %d members; the others fetch and import only from it, with fewer neighbours", r.Sampled)
 		t.Logf("figure: the rotation includes the longest wait for catalogues, because the others never fetch each other's")
 	}
 	t.Run("documents", func(t *testing.T) {

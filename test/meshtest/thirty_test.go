@@ -102,7 +102,8 @@ func (f *shaped) admit(i int) {
 			Cluster: string(c.Name), Federation: string(meshtest.Federation), Region: fedbench.Region(i), Gateways: gateways,
 		})
 	} else {
-		_, err = c.Federation().Join(ctx, &adminpb.JoinRequest{Token: f.clusters[0].Token(c.Name), Region: fedbench.Region(i), Gateways: gateways})
+		token := f.clusters[0].Token(c.Name)
+		_, err = c.Federation().Join(ctx, &adminpb.JoinRequest{Token: token, Region: fedbench.Region(i), Gateways: gateways})
 	}
 	if err != nil {
 		f.b.Fatalf("%s: %v", c.Name, err)
