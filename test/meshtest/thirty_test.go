@@ -121,10 +121,7 @@ func (f *shaped) call(i, size int) {
 	if err != nil {
 		f.b.Fatal(err)
 	}
-	p.Wait("the imported services", func(s xds.State) bool {
-		names := meshtest.Names(s)
-		return !slices.ContainsFunc(hosts, func(host string) bool { return names[host] == "" })
-	})
+	p.Wait("the routes of the imported services", func(s xds.State) bool { return s.Len(xds.RouteType) == len(hosts) })
 }
 
 // bytes runs do, waits for the end of a window, and returns what passed all gateways beyond an idle rate.
