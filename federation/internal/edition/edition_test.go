@@ -67,7 +67,8 @@ func (x *exporter) publish(exports map[string]export) *edition.Edition {
 	}
 	x.sequence++
 	version := mesh.CatalogueVersion{Incarnation: 1, Revision: 1, Sequence: x.sequence}
-	h := must(catalog.Sign(catalog.Draft{Cluster: "west", Federation: testca.Federation, Version: version}, catalog.From(view), x.signer))(x.tb)
+	draft := catalog.Draft{Cluster: "west", Federation: testca.Federation, Version: version}
+	h := must(catalog.Sign(draft, catalog.From(view), x.signer))(x.tb)
 	return must(edition.New(h.Wire(), catalog.VersionToWire(version), x.signer.Key))(x.tb)
 }
 
