@@ -92,14 +92,14 @@ func TestUpgrade(t *testing.T) {
 		"isthmus-proxy":        {"west", "north"},
 	}
 	for _, release := range regexp.MustCompile(`(?m)^[0-9a-f]{8,}`).FindAllString(string(listed), -1) {
-		build := exec.Command("../../hack/compat/build.sh", release)
-		build.Stderr = os.Stderr
-		built, err := build.Output()
-		if err != nil {
-			t.Fatalf("build %s: %v", release, err)
-		}
 		for _, order := range [][]string{{"isthmus-controlplane", "isthmus-proxy"}, {"isthmus-proxy", "isthmus-controlplane"}} {
 			t.Run(release+"/"+order[0]+" first", func(t *testing.T) {
+				build := exec.Command("../../hack/compat/build.sh", release) // keeps its result
+				build.Stderr = os.Stderr
+				built, err := build.Output()
+				if err != nil {
+					t.Fatalf("build %s: %v", release, err)
+				}
 				d := oldDemo{bin: t.TempDir(), dir: filepath.Join(t.TempDir(), "demo")}
 				d.install(t, strings.TrimSpace(string(built)), "isthmus", "isthmus-controlplane", "isthmus-proxy", "isthmus-shop")
 				defer d.isthmus(t, "demo", "down")
