@@ -155,10 +155,11 @@ func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 	if r.Phase == Soak || r.Phase == Canary {
 		g.Look = since.Add(r.Soak)
 	}
-	released := func(c mesh.ClusterName) bool {
-		i := slices.IndexFunc(members, func(m Member) bool { return m.Name == c })
-		return i < 0 || !members[i].Connected // who is absent is waited for as such
+	connected := make(map[mesh.ClusterName]bool, len(members))
+	for _, m := range members {
+		connected[m.Name] = connected[m.Name] || m.Connected
 	}
+	released := func(c mesh.ClusterName) bool { return !connected[c] } // who is absent is waited for as such
 	for _, m := range members {
 		if !m.Follows.IsZero() {
 			// The bridge helps those who have not seen the new root, as long as the old one is there.
@@ -269,12 +270,22 @@ func (o Order) judge(g *Gate, m Member, released func(mesh.ClusterName) bool) {
 	if !o.ends() {
 		return
 	}
+	listed := 0
 	for _, c := range m.Report.CatalogueMissing {
-		if !released(c) {
-			g.wait(m.Name, Laggard{Reason: OldCatalogue, Message: fmt.Sprintf("cluster %q has not accepted this cluster's latest catalogue", c)})
+		if released(c) {
+			continue
 		}
+		if listed++; listed > maxOldCatalogues {
+			g.wait(m.Name, Laggard{Reason: OldCatalogue, Message: "more clusters have not accepted this cluster's latest catalogue"})
+			return
+		}
+		g.wait(m.Name, Laggard{Reason: OldCatalogue, Message: fmt.Sprintf("cluster %q has not accepted this cluster's latest catalogue", c)})
 	}
 }
+
+// maxOldCatalogues is how many clusters a gate names as lacking one member's catalogue. Just after the switch, every member
+// of a large federation reports nearly all others.
+const maxOldCatalogues = 10
 
 // counts tells whether the present phase waits for a laggard of that kind.
 func (o Order) counts(l Laggard) bool {
