@@ -185,7 +185,7 @@ bench-federation: build simulate-federation ## simulate a federation of MEMBERS 
 
 .PHONY: simulate-federation
 simulate-federation:
-	@GOGC=400 GOMEMLIMIT=9GiB go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
+	@GOGC=400 GOMEMLIMIT=14GiB go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFigures$$' \
 		-members $(MEMBERS) -results $(abspath $(FEDERATION_RESULTS)) | $(FIGURES)
 
 .PHONY: confirm-federation
