@@ -19,7 +19,7 @@ func TestSparseFederation(t *testing.T) {
 	simulate(t, 18, func(s *simulation) {
 		time.Sleep(time.Minute + 10*time.Second) // longer than any check waits before it warns
 		s.wantHealthy("the start")
-		a, b := s.strangers()
+		a, b := s.unconnected()
 		s.listingTravels(a, b)
 		s.commandsReach(a, b)
 		s.outageIsNoticed(a, b)
@@ -40,8 +40,8 @@ func (m *simMember) catalogueOf(other *simMember) *mesh.Catalogue {
 	return m.remote[other.name]
 }
 
-// strangers returns two members without a stream in either direction.
-func (s *simulation) strangers() (a, b *simMember) {
+// unconnected returns two members without a stream in either direction.
+func (s *simulation) unconnected() (a, b *simMember) {
 	for _, a := range s.members[fedbench.Hubs:] {
 		for _, b := range s.members[fedbench.Hubs:] {
 			if a != b && a.streamOf(b).Idle && b.streamOf(a).Idle {

@@ -205,7 +205,7 @@ func TestSkipsThatAreRejected(t *testing.T) {
 		{"over a rotation", func(h *history) *pb.Signed { return h.fork().rotate(false).join("a", 2).last().Wire() }},
 		{"over the start of a term", func(h *history) *pb.Signed { return h.fork().restore("east").join("a", 2).last().Wire() }},
 		{"to the start of a term", func(h *history) *pb.Signed { return h.fork().join("a", 2).restore("c0").last().Wire() }},
-		{"signed by a stranger", func(h *history) *pb.Signed {
+		{"signed by an unknown key", func(h *history) *pb.Signed {
 			forged := h.fork()
 			forged.key.Signer = newRoot(t).Signer
 			return forged.join("a", 3).last().Wire()

@@ -34,10 +34,10 @@ func TestOnlyAffectedCataloguesAreVerifiedAgain(t *testing.T) {
 		t.Run(test.change, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				f := newFederation(t)
-				trust, verifier, believed := f.trust(east)(), f.verifier(), keys{}
+				trust, verifier, trusted := f.trust(east)(), f.verifier(), keys{}
 				s, err := NewSubscriber(SubscriberConfig{
 					Dir: t.TempDir(), Trust: func() *mesh.Trust { return trust }, Verifier: func() *anchor.Verifier { return verifier },
-					Keys: func() keys { return believed }, Document: func() DocumentVersion { return DocumentVersion{} },
+					Keys: func() keys { return trusted }, Document: func() DocumentVersion { return DocumentVersion{} },
 					Dial:      func(context.Context, mesh.ClusterName) (net.Conn, error) { return nil, net.ErrClosed },
 					Send:      func(context.Context, ...mesh.Update) error { return nil },
 					Documents: func(mesh.ClusterName, []*document.Signed) error { return nil },
@@ -58,8 +58,8 @@ func TestOnlyAffectedCataloguesAreVerifiedAgain(t *testing.T) {
 				if err != nil || s.Held(west) == nil {
 					t.Fatalf("no catalogue was loaded: %v", err)
 				}
-				trust, verifier, believed = f.trust(east)(), f.ca.Verifier(east), keys{}
-				test.apply(trust, believed)
+				trust, verifier, trusted = f.trust(east)(), f.ca.Verifier(east), keys{}
+				test.apply(trust, trusted)
 				if again := s.subscription(west).verifyAgain(t.Context()) == nil; again != test.again {
 					t.Errorf("verified again: %v, want %v", again, test.again)
 				}
