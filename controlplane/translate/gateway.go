@@ -72,6 +72,7 @@ func (v *view) gatewayListener(m *mesh.Member, ports []uint32, tcp, http1 bool) 
 				Filters:          []*listenerv3.Filter{filter("envoy.filters.network.tcp_proxy", speaking(tcpTo(federation, federation)))},
 			},
 			slotsChain("slots", []string{alpnHTTP}, speaking(slotProxy())),
+			slotsChain("slots_quiet", []string{alpnAnyHTTP}, slotProxy()), // from a pool without PINGs
 		},
 	}
 	if tcp {

@@ -164,6 +164,8 @@ var (
 	offerHTTP2      = rule.Encode(commonContext(alpnMesh, alpnHTTP))
 	offerHTTP1First = rule.Encode(commonContext(alpnMesh, alpnHTTP1, alpnHTTP))
 	offerAnyHTTP    = rule.Encode(commonContext(alpnAnyHTTP))
+	// offerQuietHTTP2 is for a pool without PINGs. A gateway goes by the first protocol that it has a filter chain for.
+	offerQuietHTTP2 = rule.Encode(commonContext(alpnAnyHTTP, alpnHTTP))
 )
 
 // upstreamSocket appends a transport socket that is mTLS to a sidecar with one of the identities. It asks for the server

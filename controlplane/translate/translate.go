@@ -93,8 +93,8 @@ func InboundWith(t *mesh.Trust, w *mesh.Workload, services []*mesh.Service, list
 	return out
 }
 
-// Gateway are the resources that an east-west gateway has, whatever services there are; see [SlotCluster]. tcp says that
-// one of those exported accepts opaque connections, which may be silent for long.
+// Gateway are the resources that an east-west gateway has, whatever services there are; see [SlotCluster]. With tcp it
+// also passes opaque connections, which may be silent for long. The control plane always sets it.
 func Gateway(t *mesh.Trust, tcp bool, o Options) Resources {
 	out := Resources{}
 	newView(t).gateway(out, tcp, o)

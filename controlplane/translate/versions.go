@@ -75,7 +75,7 @@ func applicationVersions(p mesh.Port, pool *rule.Part, gateway bool) httpVersion
 func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragment, tls rule.Fragment) {
 	switch preserve := h.Self.Protocols.PreserveHeaderCase; {
 	case bare && p.Protocol == mesh.GRPC:
-		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerHTTP2
+		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerQuietHTTP2
 	case bare:
 		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerAnyHTTP
 	case p.Detect && preserve && !gateway:

@@ -70,7 +70,6 @@ type Plan struct {
 	addressLayers  layers
 	ranged         *ranged
 	gateway        xds.State
-	tcp            int // exported services that accept opaque connections
 	edge           edge
 	index          index
 	serviceRecords serviceRecords

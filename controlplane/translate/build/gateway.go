@@ -33,18 +33,11 @@ func (st *step) slots() map[mesh.ServiceName]bool {
 			names[name] = true
 		}
 	}
-	tcp := st.tcp
 	for name := range names {
 		st.slotsOf(c, name)
-		if exportsTCP(st.old, name) {
-			st.tcp--
-		}
-		if exportsTCP(st.new, name) {
-			st.tcp++
-		}
 	}
-	if st.old.Identity != st.new.Identity || (tcp > 0) != (st.tcp > 0) || st.gatewayOptions(st.old) != st.gatewayOptions(st.new) {
-		st.entrance(c, tcp > 0)
+	if st.old.Identity != st.new.Identity || st.gatewayOptions(st.old) != st.gatewayOptions(st.new) {
+		st.entrance(c)
 	}
 	st.gateway = c.apply(st.gateway)
 	return names
@@ -63,16 +56,16 @@ func linksOf(s *world.Snapshot) []mesh.Link {
 	return s.Identity.Links
 }
 
-// entrance renews what does not depend on single services; hadTCP is how it was made before.
-func (st *step) entrance(c *change, hadTCP bool) {
-	now := translate.Gateway(st.new.Identity, st.tcp > 0, st.gatewayOptions(st.new))
+// entrance renews what does not depend on single services.
+func (st *step) entrance(c *change) {
+	now := translate.Gateway(st.new.Identity, true, st.gatewayOptions(st.new))
 	for t, list := range now {
 		c.put(t, list...)
 	}
 	if st.old.Identity == nil {
 		return
 	}
-	for t, list := range translate.Gateway(st.old.Identity, hadTCP, st.gatewayOptions(st.old)) {
+	for t, list := range translate.Gateway(st.old.Identity, true, st.gatewayOptions(st.old)) {
 		for _, r := range list {
 			if !slices.ContainsFunc(now[t], func(n resource) bool { return n.Name == r.Name }) {
 				c.remove(t, r.Name)
@@ -91,12 +84,6 @@ func exported(s *world.Snapshot, name mesh.ServiceName) *mesh.Service {
 		return nil
 	}
 	return service
-}
-
-// exportsTCP reports whether a service gets opaque connections: at a TCP port, from edge proxies, or to its headless pods.
-func exportsTCP(s *world.Snapshot, name mesh.ServiceName) bool {
-	service := exported(s, name)
-	return service != nil && (!service.Export.RequireSidecar || service.Headless || slices.ContainsFunc(service.Ports, mesh.Port.CarriesTCP))
 }
 
 func (st *step) slotsOf(c *change, name mesh.ServiceName) {
@@ -168,7 +155,7 @@ func (p Plan) WithFederation(address string) Plan {
 		return p
 	}
 	st, c := &step{Plan: p, old: p.seen, new: p.seen}, newChange()
-	st.entrance(c, st.tcp > 0)
+	st.entrance(c)
 	st.gateway = c.apply(st.gateway)
 	return st.Plan
 }
