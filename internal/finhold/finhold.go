@@ -57,7 +57,7 @@ func Add(conn *nftables.Conn, table *nftables.Table, port uint16) error {
 		c := &nftables.Chain{Table: table, Name: name, Type: nftables.ChainTypeFilter, Hooknum: hook, Priority: &priority}
 		conn.AddChain(c)
 		for _, rule := range rules {
-			conn.AddRule(&nftables.Rule{Table: table, Chain: c, Exprs: rule})
+			conn.AddRule(&nftables.Rule{Table: table, Chain: c, Exprs: append(onlyIPv4(table), rule...)})
 		}
 	}
 	sender, receiver := loadKey(sourceIP, sourcePort), loadKey(destinationIP, destinationPort)
@@ -78,11 +78,20 @@ func clients(table *nftables.Table, name string) *nftables.Set {
 	}
 }
 
-// segment matches TCP over IPv4 with a port at an offset, and with any of some flags.
-func segment(offset uint32, port uint16, anyOf byte) []expr.Any {
+// onlyIPv4 matches IPv4 in a table of both families. In an IPv4 table, nft 1.0.6 aborts when it lists a rule with that match.
+func onlyIPv4(table *nftables.Table) []expr.Any {
+	if table.Family == nftables.TableFamilyIPv4 {
+		return nil
+	}
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: key},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: []byte{unix.NFPROTO_IPV4}},
+	}
+}
+
+// segment matches TCP with a port at an offset, and with any of some flags.
+func segment(offset uint32, port uint16, anyOf byte) []expr.Any {
+	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: key},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: key, Data: []byte{unix.IPPROTO_TCP}},
 		&expr.Payload{DestRegister: key, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2},
