@@ -45,7 +45,7 @@ var telemetryFields = fieldTable(targetFields, []field{
 	{path: "spec.metrics.overrides.tagOverrides.operation", values: []string{"REMOVE"}, standard: "UPSERT", test: "proxy/metrics TestOverrides"},
 	{path: "spec.metrics.overrides.tagOverrides.value", refused: countsByTags, instead: "add the value to the access log (accessLogFormat in MeshSettings)"},
 	{path: "spec.metrics.overrides.match.customMetric", refused: countsByTags, instead: "use one of Istio's standard metrics"},
-	{path: "spec.metrics.reportingInterval", refused: "connection metrics are reported when a connection opens and when it closes", instead: "remove it"},
+	{path: "spec.metrics.reportingInterval", refused: "the bytes of an open connection are counted at a fixed interval", instead: "remove it"},
 
 	{path: "spec.accessLogging.match.mode", standard: "CLIENT_AND_SERVER", note: "CLIENT selects outbound traffic, and SERVER inbound traffic. An ingress gateway counts as CLIENT.", test: "rule TestLogs"},
 	{path: "spec.accessLogging.providers.name", standard: "`defaultProviders` of MeshSettings", note: "The built-in provider `envoy` writes to the proxy's output.", test: "rule TestLogs"},

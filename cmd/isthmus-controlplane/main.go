@@ -27,7 +27,7 @@ import (
 )
 
 // growth is by how much the heap may grow from one collection to the next, in percent of what is in use. A control plane
-// holds much and changes little: with 1,000 clusters it takes 440 MiB, and 475 with 75, for hardly more of a processor.
+// holds much and changes little, so a value below the default of 100 saves memory for little CPU.
 const growth = 50
 
 func main() {
