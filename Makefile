@@ -65,8 +65,8 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
 # The release gate, quickest stages first. Each is a target that builds what it needs; hack/testall records its result for the commit.
-STAGES := compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-root-key test-replicas \
-	test-federation scenarios scenarios-long e2e-long soak-trust test-release test-machines test-kube soak
+STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-root-key test-replicas \
+	test-federation scenarios scenarios-long e2e-long soak-trust test-release test-machines $(KUBE_STAGES) soak
 
 .PHONY: test-all
 test-all: capabilities ## every test, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm

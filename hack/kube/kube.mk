@@ -18,33 +18,65 @@ kube-up: kubelab ## three real Kubernetes clusters on this machine (root; a firs
 kube-down: kubelab ## take them away without a trace
 	@bin/kubelab down
 
-.PHONY: test-kube
-test-kube: kube-build build ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
-	cd hack/images && go test ./...
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./... -p 1 -v -count=1 -timeout 4h -skip '^Test(Restrictive.*|Soak)$$'
-	@$(MAKE) test-kube-restrictive
+IN_LAB = cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus
+KUBE_CHECKS = $(IN_LAB) go test ./checks -vet=off -v -count=1 -timeout 90m
 
-.PHONY: test-kube-restrictive
-test-kube-restrictive: kube-build build
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -v -count=1 -timeout 45m -run '^TestRestrictive' -clusters 2 -restrictive
+# test-kube takes hours. Each of its parts starts its own lab, and is a stage that test-all can repeat.
+KUBE_STAGES := test-kube-lab test-kube-install test-kube-guides test-kube-mesh test-kube-gateways test-kube-faults test-kube-upgrade \
+	test-kube-restrictive conformance-mcs conformance-gateway-api
+# The names of each part's tests. test-kube-mesh runs those that are not listed.
+TESTS_lab := Webhooks|CustomResourceServerSideApply|ClusterSetName|OverlapAndLink|NodeKilled|APIServerStopped|SecondLabKilledAndReaped
+TESTS_lab := $(TESTS_lab)|ThreeClustersTwice|UpInterrupted|SmallDisk|Refuses|Services|ExecLogsPortForward|Probes|InitContainerRedirects
+TESTS_lab := $(TESTS_lab)|StatefulSetAndMemoryLimit|ProxyImage
+TESTS_install := Install|ChartOptions|CNI|DeclaredJoin|FirstCommands|DNSPatchAddsAndRemovesClustersetZone
+TESTS_guides := Guide|Readme|Operate|Analyze
+TESTS_gateways := GatewayAPI|Ingress|Provisioner|DashboardBehindGateway|SharedDashboard
+TESTS_faults := Replicas|NothingIsLost|ReplaceEveryCluster
+TESTS_upgrade := UpgradeAndRollback
+TESTS_listed := $(TESTS_lab)|$(TESTS_install)|$(TESTS_guides)|$(TESTS_gateways)|$(TESTS_faults)|$(TESTS_upgrade)
+
+.PHONY: test-kube $(KUBE_STAGES)
+test-kube: $(KUBE_STAGES) ## the checks of the clusters, and of isthmus in them, on labs of their own (root)
+
+$(KUBE_STAGES): kube-build build
+
+test-kube-lab:
+	cd hack/images && go test ./...
+	cd hack/kube && go test -count=1 $$(go list ./... | grep -v '/checks$$')
+	$(KUBE_CHECKS) -run '^Test($(TESTS_lab))$$'
+
+test-kube-install test-kube-guides test-kube-gateways test-kube-faults test-kube-upgrade:
+	$(KUBE_CHECKS) -run '^Test($(TESTS_$(@:test-kube-%=%)))$$'
+
+test-kube-mesh:
+	$(KUBE_CHECKS) -skip '^Test($(TESTS_listed)|Restrictive.*|.*Conformance|Soak)$$'
+
+test-kube-restrictive:
+	$(KUBE_CHECKS) -run '^TestRestrictive' -clusters 2 -restrictive
+
+conformance-mcs:
+	$(KUBE_CHECKS) -run '^TestMCSConformance$$' -clusters 2 -nodes 1
+
+conformance-gateway-api:
+	$(KUBE_CHECKS) -run '^TestGatewayAPIConformance$$' -clusters 1
 
 SOAK ?= 1h
 
 .PHONY: soak
 soak: kube-build build ## an hour (SOAK) of changing pods, Services, rules and certificates under load, on Kubernetes (root)
 	rm -rf .cache/soak
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus KUBELAB_NAME=soak go test -vet=off ./checks -short -v -count=1 -timeout 0 \
+	$(IN_LAB) KUBELAB_NAME=soak go test -vet=off ./checks -short -v -count=1 -timeout 0 \
 		-run '^TestSoak$$' -clusters 2 -nodes 1 -soak $(SOAK) -soak-dir $(CURDIR)/.cache/soak
 
 # The part of test-kube that continuous integration runs: install, join, requests across clusters, ordinary workloads.
 .PHONY: test-kube-short
 test-kube-short: kube-build build
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test -vet=off ./checks -short -v -count=1 -timeout 30m \
+	$(IN_LAB) go test -vet=off ./checks -short -v -count=1 -timeout 30m \
 		-run '^TestInstall$$/^(captured|any_service|service_after_pods|loaded_on_demand|undeclared_ports|balanced|closed|without_sidecars|unusual|validated|as_from_Istio|strict|checked)$$'
 
 .PHONY: bench-kube
 bench-kube: kubelab build ## figures of the clusters: build, start, memory, end, twenty rounds; and of isthmus in one (root)
-	cd hack/kube && KUBELAB=$(CURDIR)/bin/kubelab ISTHMUS=$(CURDIR)/bin/isthmus go test ./checks -run '^$$' -bench . -benchtime 1x -v -timeout 90m
+	$(IN_LAB) go test ./checks -run '^$$' -bench . -benchtime 1x -v -timeout 90m
 
 .PHONY: test-kube-vm
 test-kube-vm: kubelab ## a lab inside a virtual Debian machine with cgroup v2 (root; needs qemu, mmdebstrap)
