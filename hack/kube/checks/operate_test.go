@@ -37,10 +37,10 @@ func TestOperate(t *testing.T) {
 	})
 	t.Run("control plane port blocked", func(t *testing.T) { canaryWithoutControlPlane(t, c, ns) })
 	t.Run("quota rejects pods", func(t *testing.T) {
-		c.kubectl(t, "-n", system, "create", "quota", "full", "--hard=pods=2")
+		c.kubectl(t, "-n", system, "create", "quota", "full", "--hard=pods=3") // the control plane, the gateway and the provisioner
 		defer c.kubectl(t, "-n", system, "delete", "quota", "full")
 		eventually(t, "the quota counts", func() error {
-			return wants(c.kubectl(t, "-n", system, "get", "quota", "full", "-o", "jsonpath=used={.status.used.pods}"), nil, "used=2")
+			return wants(c.kubectl(t, "-n", system, "get", "quota", "full", "-o", "jsonpath=used={.status.used.pods}"), nil, "used=3")
 		})
 		c.prints(t, false, "upgrade --timeout 15s --set gateway.replicas=2", "waiting for Deployment isthmus-system/isthmus-gateway: its pods are rejected", "exceeded quota: full", "fix: raise the ResourceQuota")
 		c.prints(t, true, "check --no-canary", "warn workloads", "exceeded quota: full")
