@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+	"time"
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/hint"
@@ -78,7 +79,14 @@ func TestServerFullOfObjectsRecoversAfterDeletions(t *testing.T) {
 		noError(t, s.Store().Delete(t.Context(), object(fmt.Sprint("s", i)), config.AnyVersion))
 	}
 	noError(t, putLarge(t, s.Store(), "new"))
-	if r := s.Limits()[0]; r.Ratio() >= r.Limit.WarnShare() {
-		t.Errorf("a half-empty server reports %d of %d bytes", r.Used, r.Size)
+	// If a pass cleared the alarm between two deletions, the space of the later ones returns with the next timed pass.
+	for deadline := time.Now().Add(upkeepTimeout); ; time.Sleep(upkeepEvery / 100) {
+		r := s.Limits()[0]
+		if r.Ratio() < r.Limit.WarnShare() {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("a half-empty server reports %d of %d bytes", r.Used, r.Size)
+		}
 	}
 }
