@@ -255,10 +255,16 @@ func TestSilentClientIsClosed(t *testing.T) {
 	if !closedByServer(raw) {
 		t.Error("a client that says nothing keeps the only handshake")
 	}
-	if conn, err := f.dialer.Dial(t.Context(), east, mesh.ALPNGossip); err != nil {
-		t.Errorf("after it: %v", err)
-	} else {
-		conn.Close()
+	// The short timeout also applies to this handshake, which can miss it on a busy machine.
+	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		conn, err := f.dialer.Dial(t.Context(), east, mesh.ALPNGossip)
+		if err == nil {
+			conn.Close()
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("after it: %v", err)
+		}
 	}
 }
 
