@@ -158,6 +158,11 @@ func (d *deadline) set(t time.Time) {
 		d.ch = nil // it has fired: whoever waits on the old channel is already told
 	}
 	d.timer = nil
+	select {
+	case <-d.ch:
+		d.ch = nil
+	default:
+	}
 	if d.ch == nil {
 		d.ch = make(chan struct{})
 	}
@@ -165,9 +170,12 @@ func (d *deadline) set(t time.Time) {
 		return
 	}
 	ch := d.ch
-	var once sync.Once
-	// Also for a time that has passed, so that there is one way only.
-	d.timer = time.AfterFunc(time.Until(t), func() { once.Do(func() { close(ch) }) })
+	if wait := time.Until(t); wait > 0 {
+		d.timer = time.AfterFunc(wait, func() { close(ch) })
+		return
+	}
+	// In a synctest bubble, Go 1.26 runs a timer that is already due on the system stack, which can crash the race detector.
+	close(ch)
 }
 
 // passed gives the channel to wait on.
