@@ -255,7 +255,7 @@ func TestSilentClientIsClosed(t *testing.T) {
 	if !closedByServer(raw) {
 		t.Error("a client that says nothing keeps the only handshake")
 	}
-	// The short timeout also applies to this handshake, which can miss it on a busy machine.
+	// The server frees the slot just after it closes that connection, and the short timeout also applies to this handshake.
 	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		conn, err := f.dialer.Dial(t.Context(), east, mesh.ALPNGossip)
 		if err == nil {
