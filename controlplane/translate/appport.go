@@ -242,13 +242,15 @@ func appCluster(w *mesh.Workload, p *appPort, protocol mesh.Protocol, settings r
 		c.UpstreamBindConfig.SourceAddress.Address = address.String()
 	}
 	if protocol.IsHTTP() {
-		v := http1Only
+		v, idle := http1Only, p.idle
 		if protocol == mesh.GRPC {
 			v = http2Only
 			// The application's connection window may be small. As without a mesh, a client then stalls only its own requests.
 			c.ConnectionPoolPerDownstreamConnection = true
+			// Envoy keeps such a connection after its client's has closed, until the idle timeout. No rule may raise that.
+			idle = min(cmp.Or(idle, resilience.ApplicationIdle), resilience.ApplicationIdle)
 		}
-		c.TypedExtensionProtocolOptions = appOptions(v, settings, p.idle)
+		c.TypedExtensionProtocolOptions = appOptions(v, settings, idle)
 	}
 	return c
 }

@@ -71,10 +71,11 @@ func TestIdleTimeoutReachesTheApplication(t *testing.T) {
 		want      time.Duration
 	}{
 		{"HTTP/1.1 by default", "", httpPort, resilience.ApplicationIdle},
-		{"HTTP/2 has Envoy's default", "", grpcPort, 0},
+		{"HTTP/2 by default", "", grpcPort, resilience.ApplicationIdle},
+		{"HTTP/2 cannot be raised", "trafficPolicy: {" + idle("1h") + "}", grpcPort, resilience.ApplicationIdle},
 		{"the host's", "trafficPolicy: {" + idle("50ms") + "}", httpPort, 50 * time.Millisecond},
 		{"not for another Service's port", "trafficPolicy: {" + idle("50ms") + "}", bossPort, resilience.ApplicationIdle},
-		{"a port's", "trafficPolicy: {portLevelSettings: [{port: {number: 9090}, " + idle("30s") + "}]}", grpcPort, 30 * time.Second},
+		{"a port's", "trafficPolicy: {portLevelSettings: [{port: {number: 9090}, " + idle("300ms") + "}]}", grpcPort, 300 * time.Millisecond},
 		{"the pod's subset", "subsets: [{name: a, labels: {app: reviews}, trafficPolicy: {" + idle("3s") + "}}]", httpPort, 3 * time.Second},
 		{"not another subset", "subsets: [{name: a, labels: {app: other}, trafficPolicy: {" + idle("3s") + "}}]", httpPort, resilience.ApplicationIdle},
 	} {
@@ -85,6 +86,37 @@ func TestIdleTimeoutReachesTheApplication(t *testing.T) {
 		_, options := clusterUnder(t, reviewsRule("", c.rule), translate.AppName(c.port, protocol))
 		if got := options.CommonHttpProtocolOptions.IdleTimeout.AsDuration(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.why, got, c.want)
+		}
+	}
+}
+
+// Each client connection has its own HTTP/2 connection to the application, and Envoy does not close the two together.
+func TestClosedClientsLeaveNoConnectionToTheApplication(t *testing.T) {
+	const clients = 20
+	l, closed := newLab(t), make(chan struct{}, clients)
+	app := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), Protocols: new(http.Protocols)}
+	app.Protocols.SetUnencryptedHTTP2(true)
+	app.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateClosed {
+			closed <- struct{}{}
+		}
+	}
+	l.apps = map[uint32]string{grpcPort: serveHTTP(t, app)}
+	east := l.cluster("east", podIP(1))
+	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.LocalHost()})
+	east.Config.Rules = compiled(t, reviewsRule("", "trafficPolicy: {connectionPool: {http: {maxRequestsPerConnection: 1}}}"))
+	l.server(east, 0)
+	sidecar := l.client(east)[translate.RouteName(reviews.LocalHost(), 9090)]
+	for range clients {
+		if err := transfer(http.DefaultClient, sidecar, 0, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for n := range clients {
+		select {
+		case <-closed:
+		case <-time.After(30 * time.Second):
+			t.Fatalf("%d of %d connections to the application are still open", clients-n, clients)
 		}
 	}
 }

@@ -30,7 +30,7 @@ const (
 	GatewayAddressTimeout = 2500 * time.Millisecond
 	// PingInterval is how often a quiet HTTP/2 connection between sidecars is tested under the Patient profile.
 	PingInterval = time.Second
-	// ApplicationIdle is how long a sidecar keeps an idle HTTP/1.1 connection to its application. Servers close such
+	// ApplicationIdle is how long a sidecar keeps an idle connection to its application. Servers close HTTP/1.1
 	// connections after as little as 2 s (Gunicorn), and a request that is sent at that instant fails.
 	ApplicationIdle = time.Second
 )

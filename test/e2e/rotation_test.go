@@ -121,6 +121,7 @@ func TestRotation(t *testing.T) {
 	t.Logf("figure: calls meanwhile, a handshake each: %s", stop())
 	talk.says(t, "cut after") // it was made under a root that may be in other hands
 	d.noTLSErrorsSince(t, before)
+	d.noConnectionsLeft(t)
 }
 
 // TestRotationUnderLoad is the short form of TestRotation: one planned rotation, with handshakes before, during and after it.
@@ -172,6 +173,28 @@ func (d *demo) noTLSErrorsSince(t *testing.T, before map[string]int) {
 			t.Errorf("Envoys count %d more ssl.%s", count-before[name], name)
 		}
 	}
+}
+
+// noConnectionsLeft waits until no sidecar holds a number of connections that grows with the requests it has served.
+func (d *demo) noConnectionsLeft(t *testing.T) {
+	t.Helper()
+	const limit = 30 // a few to its agent, and one to each endpoint
+	eventually(t, deadline, func() string {
+		for _, c := range d.doc.Clusters {
+			for _, co := range c.Components {
+				instance, kind, _ := strings.Cut(co.Name, "/")
+				if kind != "sidecar" {
+					continue
+				}
+				for name, open := range d.envoyCounters(t, c, instance, `stream_cx_active$`) {
+					if open > limit {
+						return fmt.Sprintf("%s in %s: %s is %d, want at most %d", instance, c.Name, name, open, limit)
+					}
+				}
+			}
+		}
+		return ""
+	})
 }
 
 // handshakes sums the TLS counters of every sidecar, for both ends of its connections.
