@@ -86,8 +86,8 @@ type History struct {
 }
 
 const (
-	// grace is how long after its command an event may still be on its way to proxies that no call has verified.
-	grace = 8 * time.Second
+	// Grace is how long after its command an event may still be on its way to proxies that no call has verified.
+	Grace = 8 * time.Second
 	// hesitation is a delay after which an agent may suspect a healthy peer, as happens on a busy machine.
 	hesitation = 700 * time.Millisecond
 )
@@ -95,7 +95,7 @@ const (
 // span returns the first and the last step whose state may have been in force between two times.
 func (h History) span(from, to time.Time) (first, last int) {
 	for i, s := range h.Steps {
-		if !s.Settled.IsZero() && s.Settled.Before(from) && s.Done.Add(grace).Before(from) {
+		if !s.Settled.IsZero() && s.Settled.Before(from) && s.Done.Add(Grace).Before(from) {
 			first = i
 		}
 		if s.Began.Before(to) {
@@ -240,7 +240,7 @@ func (h History) move(before, c Call) string {
 		return ""
 	}
 	for _, o := range h.Calls {
-		near := o.End.After(before.Start.Add(-grace)) && o.Start.Before(c.End)
+		near := o.End.After(before.Start.Add(-Grace)) && o.Start.Before(c.End)
 		if near && o.Flow.From == c.Flow.From && o.Err == "" && !o.Stalled && o.End.Sub(o.Start) > hesitation+o.Flow.Pauses() {
 			return ""
 		}

@@ -24,6 +24,8 @@ const (
 	// stalledBytes is more than all buffers between a server and a client hold.
 	stalledBytes   = 24 << 20
 	stalledClients = 4
+	// resumePatience is how long resumed calls may take. Another fault can hold them until a later event.
+	resumePatience = time.Minute
 )
 
 // caller is a traffic.Caller, here or in a pod.
@@ -38,6 +40,7 @@ type source struct {
 	caller        caller
 	address, host string
 	stalled       sync.WaitGroup
+	abandon       func() // ends the stalled calls; nil before the first stall
 	// verified is the last series that met an expectation, and sticky the Sticky of that. settleFlow owns them.
 	verified []oracle.Call
 	sticky   string
@@ -108,7 +111,7 @@ func (l *load) schedule(s *source) {
 		case <-l.scheduled.Done():
 			return
 		case <-tick.C:
-			l.running.Go(func() { l.call(s, false) })
+			l.running.Go(func() { l.call(s) })
 		}
 	}
 }
@@ -124,19 +127,28 @@ func (l *load) stop() {
 
 func (l *load) stall(flow string) {
 	s := l.sources[flow]
+	ctx, abandon := context.WithCancel(context.Background())
+	s.abandon = abandon
 	for range stalledClients {
-		s.stalled.Go(func() { l.call(s, true) })
+		s.stalled.Go(func() { l.send(ctx, s, true) })
 	}
 	time.Sleep(2 * time.Second) // for the buffers to fill; if they have not, the event only tests less
 }
 
 func (l *load) resume(flow string) {
-	l.sources[flow].caller.Resume()
-	l.sources[flow].stalled.Wait()
+	s := l.sources[flow]
+	if s.abandon == nil {
+		return
+	}
+	s.caller.Resume()
+	defer time.AfterFunc(resumePatience, s.abandon).Stop()
+	s.stalled.Wait()
 }
 
-// call makes and records one call.
-func (l *load) call(s *source, stall bool) oracle.Call {
+// call makes and records one call that reads its response.
+func (l *load) call(s *source) oracle.Call { return l.send(context.Background(), s, false) }
+
+func (l *load) send(ctx context.Context, s *source, stall bool) oracle.Call {
 	f := s.flow
 	l.mu.Lock()
 	l.lastID++
@@ -164,7 +176,7 @@ func (l *load) call(s *source, stall bool) oracle.Call {
 		call.Stall, call.Down, call.Patience = true, stalledBytes, time.Hour
 	}
 	c := oracle.Call{Flow: f, User: user, Stalled: stall, Start: time.Now()}
-	c.Outcome = s.caller.Do(context.Background(), call)
+	c.Outcome = s.caller.Do(ctx, call)
 	if f.Kind == traffic.CallSend && c.Err == "" {
 		c.Answer, c.Err = l.arrival(id)
 	}

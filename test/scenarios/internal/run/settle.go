@@ -44,11 +44,16 @@ func (r *runner) newOutage(f scenario.Flow) bool {
 // apart, so that a flow of which a part fails does not pass by luck.
 func (r *runner) settleFlow(f scenario.Flow) bool {
 	e := oracle.Expect(r.state, f)
-	if e.Verdict != oracle.Served || r.steps[len(r.steps)-1].Event.Rule != nil {
-		r.load.sources[f.Name].verified = nil // a rule may change the hash table
+	source, step := r.load.sources[f.Name], r.steps[len(r.steps)-1]
+	if e.Verdict != oracle.Served || e.Sticky != source.sticky || step.Event.Rule != nil { // a rule may change the hash table
+		source.sticky, source.verified = e.Sticky, nil
 	}
 	if e.Verdict == oracle.Open {
 		return true
+	}
+	if e.Sticky != "" && source.verified == nil {
+		// A series also passes while the hash table still lacks a pod, and later series must agree with the first.
+		time.Sleep(time.Until(step.Done.Add(oracle.Grace)))
 	}
 	end := time.Now().Add(r.Deadline)
 	for n, pause := 1, 200*time.Millisecond; ; n, pause = n+1, min(2*pause, r.Deadline/6) {
@@ -80,7 +85,7 @@ func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (orac
 		time.Sleep(pause * time.Duration(min(i, 1)))
 		var all sync.WaitGroup
 		for i := range round {
-			all.Go(func() { round[i] = r.load.call(r.load.sources[f.Name], false) })
+			all.Go(func() { round[i] = r.load.call(r.load.sources[f.Name]) })
 		}
 		all.Wait()
 		for _, c := range round {
@@ -90,9 +95,6 @@ func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (orac
 		}
 	}
 	source := r.load.sources[f.Name]
-	if source.sticky != e.Sticky {
-		source.sticky, source.verified = e.Sticky, nil
-	}
 	law, detail := e.CheckSpread(source.verified, calls)
 	if law == "" {
 		source.verified = calls
@@ -112,7 +114,7 @@ func (r *runner) awaitReport(f scenario.Flow) {
 				return ""
 			}
 		}
-		c := r.load.call(r.load.sources[f.Name], false)
+		c := r.load.call(r.load.sources[f.Name])
 		if c.Err == "" {
 			return ""
 		}
