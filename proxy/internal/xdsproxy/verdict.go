@@ -3,7 +3,6 @@ package xdsproxy
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/xds"
@@ -35,18 +34,18 @@ func forEnvoy(typeURL string) bool {
 // Doubt is what acknowledgements cannot express: after a start of Envoy or a new stream to the control plane, that one
 // believes that the proxy has what the agent had. It is told of the types in doubt beside the stream.
 type verdict struct {
-	envoy   *envoyReport      // the latest; nil: Envoy is not connected
-	ready   bool              // there is a publication
-	applied map[string]uint64 // publication that has the newest response of a type
-	told    map[string]string // refused resources of a type that the control plane knows of
-	doubt   map[string]bool   // types of which Envoy may have less than was acknowledged
+	envoy   *envoyReport        // the latest; nil: Envoy is not connected
+	ready   bool                // there is a publication
+	applied map[string]uint64   // publication that has the newest response of a type
+	told    map[string][]string // rejected resources of a type that were reported to the control plane, or requested again for that
+	doubt   map[string]bool     // types of which Envoy may have less than was acknowledged
 	// away is how long Envoy has not been connected since it last had everything. It outlives connections that end before
 	// that: an Envoy that dies of its configuration connects again and again.
 	away time.Duration
 }
 
 func newVerdict() *verdict {
-	v := &verdict{applied: map[string]uint64{}, told: map[string]string{}}
+	v := &verdict{applied: map[string]uint64{}, told: map[string][]string{}}
 	v.doubtAll()
 	return v
 }
@@ -169,7 +168,7 @@ func (v *verdict) afterthought(typeURL string) (refused []string, why string) {
 	if len(s.Refused) == 0 {
 		delete(v.told, typeURL)
 	}
-	if strings.Join(s.Refused, " ") == v.told[typeURL] {
+	if slices.Equal(s.Refused, v.told[typeURL]) {
 		return nil, ""
 	}
 	return s.Refused, s.Nack
@@ -177,7 +176,7 @@ func (v *verdict) afterthought(typeURL string) (refused []string, why string) {
 
 // note takes that the control plane was told of refused resources.
 func (v *verdict) note(typeURL string, refused []string) {
-	v.told[typeURL] = strings.Join(refused, " ")
+	v.told[typeURL] = refused
 }
 
 // envoyReport is how far an Envoy is with a publication.

@@ -352,6 +352,10 @@ func (h *Proxy) answers() []xds.Request {
 		}
 		atFault := h.client.Touched(t, refused)
 		if len(atFault) == 0 {
+			// Acknowledging a resource withdraws its rejection. If Envoy has restarted and rejects it later, that is news again.
+			if len(h.client.Touched(t, h.verdict.told[t])) > 0 {
+				h.verdict.note(t, nil)
+			}
 			if req, ok := h.client.Ack(t); ok {
 				out = append(out, req)
 			}

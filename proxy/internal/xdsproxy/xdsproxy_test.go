@@ -333,3 +333,40 @@ func TestOlderControlPlane(t *testing.T) {
 		t.Error("not served without telemetry")
 	}
 }
+
+// TestLateRejectionSurvivesEnvoyRestart restarts Envoy while the agent requests a rejected route again. The new Envoy has not
+// requested routes when the response arrives, so the agent acknowledges it, and must report the rejection once more.
+func TestLateRejectionSurvivesEnvoyRestart(t *testing.T) {
+	key, err := ca.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := &identity.Identity{Key: key, Chain: []*x509.Certificate{{Raw: []byte("leaf")}}}
+	rapid.Check(t, func(t *rapid.T) {
+		c := newChain(t, id)
+		bad := xds.Resource{Name: "route", Version: "v-bad", Body: &anypb.Any{TypeUrl: xds.RouteType, Value: []byte("bad")}}
+		c.state = c.state.Apply(xds.RouteType, []xds.Resource{bad}, nil)
+		c.connect()
+		c.start()
+		for c.step(false) {
+		}
+		for range rapid.IntRange(1, 3).Draw(t, "restarts") {
+			for len(c.down) == 0 && c.step(true) {
+			}
+			if len(c.down) == 0 {
+				t.Fatal("the agent did not request the rejected route again")
+			}
+			c.kill()
+			c.start()
+			for c.step(false) {
+			}
+		}
+		for c.step(true) {
+		}
+		status := c.up.Status(nil)
+		routes := status[slices.IndexFunc(status, func(s xds.TypeStatus) bool { return s.TypeURL == xds.RouteType })]
+		if !slices.Equal(routes.Refused, []string{"route"}) {
+			t.Fatalf("the control plane has these routes as rejected: %v", routes.Refused)
+		}
+	})
+}
