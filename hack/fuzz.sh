@@ -12,10 +12,10 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 
-# fuzz TARGET runs one.
+# fuzz TARGET runs one. By default Go minimizes each new input for up to a minute, and counts those runs as inputs.
 fuzz() {
 	(cd "$folder" && timeout 900 "$work/test" -test.run '^$' -test.fuzz "^$1\$" -test.fuzztime "${inputs}x" \
-		-test.fuzzcachedir "$work/corpus" -test.parallel 2) >"$work/log" 2>&1 </dev/null
+		-test.fuzzminimizetime 10x -test.fuzzcachedir "$work/corpus" -test.parallel 2) >"$work/log" 2>&1 </dev/null
 }
 
 # hung TARGET tells whether it failed only because an input had no answer in 10 s, as on a machine that has other things to do: by itself it
