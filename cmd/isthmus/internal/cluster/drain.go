@@ -169,7 +169,7 @@ func (d *drainer) await(parent context.Context, patience time.Duration) (last *d
 			if last, waitsFor = s, drainWaitsFor(s); waitsFor == "" {
 				return last, "", nil
 			}
-		case ctx.Err() != nil:
+		case backoff.ContextErr(ctx) != nil:
 		case hint.CodeOf(err) == exit.CodeUnreachable || status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded:
 			waitsFor = "the control plane"
 			d.disconnect()

@@ -157,7 +157,7 @@ func untilReachable(ctx context.Context, call func() error) error {
 	var last error
 	for {
 		err := call()
-		if err != nil && last != nil && ctx.Err() != nil {
+		if err != nil && last != nil && backoff.ContextErr(ctx) != nil {
 			break
 		}
 		if hint.CodeOf(err) != exit.CodeUnreachable && status.Code(err) != codes.Unavailable {

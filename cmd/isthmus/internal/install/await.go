@@ -44,7 +44,7 @@ func (r *rollout) await(ctx context.Context, parts ...installation.Part) error {
 		if err == nil {
 			r.pending = pending
 		}
-		if ctx.Err() == nil {
+		if backoff.ContextErr(ctx) == nil {
 			failure = err
 		}
 		blocking := slices.DeleteFunc(slices.Clone(r.pending), func(p installation.Pending) bool { return p.Overdue || !slices.Contains(parts, p.Part) })

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/hint"
@@ -222,7 +223,7 @@ func (w *rotating) watch(ctx context.Context, cp client.Client, id string, patie
 		return doc.State != "running" || w.detach, nil
 	})
 	doc.TotalMs = float64(time.Since(started).Microseconds()) / 1000
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+	if errors.Is(backoff.ContextErr(ctx), context.DeadlineExceeded) {
 		return w.late(id, phase, waiting)
 	}
 	if err != nil {
