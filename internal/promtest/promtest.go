@@ -34,7 +34,7 @@ func Tool(t testing.TB, name string) string {
 	return path
 }
 
-// Start runs one by the prometheus.yml in a folder until the test ends, and gives its address.
+// Start runs one by the prometheus.yml in a folder until the test ends, and returns its address once it is ready.
 func Start(t testing.TB, folder string) (address string) {
 	t.Helper()
 	address = testport.Reserve(t).String()
@@ -45,7 +45,22 @@ func Start(t testing.TB, folder string) (address string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cancel(); _ = command.Wait() })
-	return "http://" + address
+	address = "http://" + address
+	for deadline := time.Now().Add(2 * time.Minute); !ready(address); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("Prometheus at %s is not ready", address)
+		}
+	}
+	return address
+}
+
+func ready(address string) bool {
+	response, err := http.Get(address + "/-/ready")
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	return response.StatusCode == http.StatusOK
 }
 
 // Vector evaluates an expression at a time, and gives the values by their labels.

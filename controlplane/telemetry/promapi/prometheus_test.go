@@ -5,6 +5,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net/http"
@@ -28,36 +29,16 @@ import (
 )
 
 // A real Prometheus that federates from here gives the answers that we give, within 2 %. A control plane that begins anew has it asked
-// about what was before. Ten seconds pass with each scrape.
+// about what was before. Ten seconds pass after each scrape that Prometheus has stored, so a scrape that times out leaves no gap.
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
 	const scrapes, restart = 40, 20
 	var mu sync.Mutex
-	now, count := time.Now().Truncate(time.Minute).Add(-15*time.Minute+4*time.Second), 0
+	now := time.Now().Truncate(time.Minute).Add(-15*time.Minute + 4*time.Second)
 	clock := func() time.Time { mu.Lock(); defer mu.Unlock(); return now }
 	east, log, random := func() mesh.ClusterName { return "east" }, slog.New(slog.DiscardHandler), rand.New(rand.NewPCG(1, 1))
-	store, anew, done := telemetry.New(east), telemetry.New(east), make(chan struct{})
-	api := HandlerAt(telemetry.NewQueries(store, log), prometheus.NewRegistry(), log, clock)
-	ours := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/federate" {
-			mu.Lock()
-			for range 5 * max(0, min(1, scrapes-count)) {
-				now = now.Add(2 * time.Second)
-				for service := range 5 {
-					c := busy(random, 20*service)
-					store.Add(now, "east", series(service), c)
-					if count >= restart {
-						anew.Add(now, "east", series(service), c)
-					}
-				}
-			}
-			if count++; count == scrapes+2 { // it has taken the last
-				close(done)
-			}
-			mu.Unlock()
-		}
-		api.ServeHTTP(w, r)
-	}))
+	store, anew := telemetry.New(east), telemetry.New(east)
+	ours := httptest.NewServer(HandlerAt(telemetry.NewQueries(store, log), prometheus.NewRegistry(), log, clock))
 	defer ours.Close()
 	folder := t.TempDir()
 	config := fmt.Sprintf(`scrape_configs:
@@ -73,10 +54,20 @@ func TestPrometheus(t *testing.T) {
 		t.Fatal(err)
 	}
 	theirs := real.Start(t, folder)
-	select {
-	case <-done:
-	case <-time.After(2 * time.Minute):
-		t.Fatal("Prometheus does not scrape")
+	for scrape := range scrapes {
+		mu.Lock()
+		for range 5 {
+			now = now.Add(2 * time.Second)
+			for service := range 5 {
+				c := busy(random, 20*service)
+				store.Add(now, "east", series(service), c)
+				if scrape >= restart {
+					anew.Add(now, "east", series(service), c)
+				}
+			}
+		}
+		mu.Unlock()
+		awaitScrape(t, ours.URL, theirs, clock())
 	}
 	for _, expression := range []string{
 		`sum(istio_requests_total)`,
@@ -89,6 +80,22 @@ func TestPrometheus(t *testing.T) {
 		real.Same(t, expression, real.Vector(t, ours.URL, expression, clock()), real.Vector(t, theirs, expression, clock()))
 	}
 	askOlder(t, theirs, clock(), ours.URL, anew)
+}
+
+// awaitScrape waits until Prometheus has stored the current request counts.
+func awaitScrape(t *testing.T, ours, theirs string, now time.Time) {
+	t.Helper()
+	const total = `sum(istio_requests_total)`
+	want := real.Vector(t, ours, total, now)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		got := real.Vector(t, theirs, total, now)
+		if maps.Equal(got, want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("Prometheus has %v, want %v", got, want)
+		}
+	}
 }
 
 // askOlder compares what a control plane answers that has begun five minutes ago with one that has not, and sees what becomes of
