@@ -93,6 +93,9 @@ func peerGateways(t *testing.T, east, west *cluster) {
 	west.kubectl(t, "-n", system, "create", "secret", "generic", "join", "--from-literal=token="+east.isthmus(t, "", "cluster", "token", "create", "west"))
 	west.prints(t, true, install, "cluster west is a member of federation mesh.example.com")
 	eventually(t, "the handshake succeeds", func() error { return east.says(t, "ok   peer-gateways: 1 TLS handshake") })
+	// Without an open connection, the firewall would make west unreachable, and check would list the handshake as an effect of that.
+	eventually(t, "the stream is up", func() error { return east.says(t, "ok   streams: every member's catalogue stream is up") })
+	eventually(t, "west is reachable", func() error { return east.says(t, "ok   peers: 1 reachable") })
 	west.firewall(t, "tcp dport 15443 ct state new drop")
 	east.prints(t, true, "check --no-canary", "warn peer-gateways: 1 of 1 TLS handshakes failed", ":15443")
 }
