@@ -40,7 +40,8 @@ func keep(all []*cluster) {
 }
 
 func (c *cluster) restore(r RestoreRequest) (*Restored, error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
+	// The time includes scrypt for a user's passphrase, which is slow with the race detector.
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
 	defer cancel()
 	return c.core.Restore(ctx, r)
 }
