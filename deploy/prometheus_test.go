@@ -35,7 +35,7 @@ import (
 
 // Every expression of the dashboards and the alerts has the same answer here and in a real Prometheus that reads us as isthmus observe
 // prometheus says: not an empty one. The pages are those of a control plane that runs, in a federation whose root is being replaced; ten
-// seconds of calls pass each time that they are read.
+// seconds of calls pass each time that Prometheus has stored them.
 func TestSameAnswers(t *testing.T) {
 	t.Parallel()
 	expressions := everyExpression(t)
@@ -43,35 +43,25 @@ func TestSameAnswers(t *testing.T) {
 
 	const reads = 40
 	var mu sync.Mutex
-	now, count, done := time.Now().Truncate(time.Minute).Add(-15*time.Minute), 0, make(chan struct{})
+	now, count := time.Now().Truncate(time.Minute).Add(-15*time.Minute), 0
 	clock := func() time.Time { mu.Lock(); defer mu.Unlock(); return now }
 	store, log := telemetry.New(func() mesh.ClusterName { return "east" }), slog.New(slog.DiscardHandler)
 	store.Note(now, at(pages, now, 0))
 	own := client.GathererFunc(func() ([]*dto.MetricFamily, error) { mu.Lock(); defer mu.Unlock(); return at(pages, now, count), nil })
-	api := promapi.HandlerAt(telemetry.NewQueries(store, log), own, log, clock)
-	seen := map[string]bool{}
-	ours := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		api.ServeHTTP(w, r)
-		mu.Lock()
-		defer mu.Unlock()
-		if seen[r.URL.Path] = true; !seen["/federate"] || !seen["/metrics"] {
-			return // the other one has not read this time
-		}
-		clear(seen)
-		if count++; count < reads {
-			now = now.Add(telemetry.Interval)
-			store.Note(now, at(pages, now, count))
-			called(store, now)
-		} else if count == reads+2 { // it has taken the last
-			close(done)
-		}
-	}))
+	ours := httptest.NewServer(promapi.HandlerAt(telemetry.NewQueries(store, log), own, log, clock))
 	defer ours.Close()
 	theirs := real.Start(t, told(t, ours.URL))
-	select {
-	case <-done:
-	case <-time.After(2 * time.Minute):
-		t.Fatal("Prometheus does not read")
+	for {
+		real.AwaitScrape(t, ours.URL, theirs, `sum(isthmus_xds_nacks_total)`, clock()) // from /metrics
+		real.AwaitScrape(t, ours.URL, theirs, `sum(istio_requests_total)`, clock())    // from /federate
+		if count == reads-1 {
+			break
+		}
+		mu.Lock()
+		now, count = now.Add(telemetry.Interval), count+1
+		store.Note(now, at(pages, now, count))
+		called(store, now)
+		mu.Unlock()
 	}
 	for _, expression := range expressions {
 		real.Same(t, expression, real.Vector(t, ours.URL, expression, clock()), real.Vector(t, theirs, expression, clock()))

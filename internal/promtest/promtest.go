@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"net/http"
 	"net/url"
@@ -92,6 +93,22 @@ func Vector(t testing.TB, address, expression string, at time.Time) map[string]f
 		out[fmt.Sprint(r.Metric)] = value
 	}
 	return out
+}
+
+// AwaitScrape waits until the Prometheus at theirs has the same result as the server that it scrapes. A test with a fake clock
+// calls it before each step, because a scrape can time out and would leave a gap.
+func AwaitScrape(t testing.TB, ours, theirs, expression string, at time.Time) {
+	t.Helper()
+	want := Vector(t, ours, expression, at)
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		got := Vector(t, theirs, expression, at)
+		if maps.Equal(got, want) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s: Prometheus has %v, want %v", expression, got, want)
+		}
+	}
 }
 
 // Same fails the test if two answers differ by more than 2 %, or if there is nothing in them.

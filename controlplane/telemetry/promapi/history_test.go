@@ -3,7 +3,6 @@ package promapi
 import (
 	"fmt"
 	"log/slog"
-	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -22,23 +21,13 @@ import (
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
-// scrapeSteps has a real Prometheus federate from a store. Before each scrape, 30 s pass and count adds to the store.
+// scrapeSteps has a real Prometheus federate from a store. In each step, 30 s pass and count adds requests to the store.
 func scrapeSteps(t *testing.T, store *telemetry.Store, begin time.Time, steps int, count func(step int, now time.Time)) string {
 	t.Helper()
 	var step atomic.Int64
-	clock := func() time.Time { return begin.Add(time.Duration(min(int(step.Load()), steps)) * 30 * time.Second) }
-	log, done := slog.New(slog.DiscardHandler), make(chan struct{})
-	api := HandlerAt(telemetry.NewQueries(store, log), prometheus.NewRegistry(), log, clock)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch n := int(step.Add(1)); {
-		case n <= steps:
-			count(n, clock().Add(-15*time.Second))
-			store.Heard(clock(), "east")
-		case n == steps+2:
-			close(done)
-		}
-		api.ServeHTTP(w, r)
-	}))
+	clock := func() time.Time { return begin.Add(time.Duration(step.Load()) * 30 * time.Second) }
+	log := slog.New(slog.DiscardHandler)
+	server := httptest.NewServer(HandlerAt(telemetry.NewQueries(store, log), prometheus.NewRegistry(), log, clock))
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
 	config := fmt.Sprintf(`scrape_configs: [{job_name: isthmus, scrape_interval: 500ms, scrape_timeout: 500ms, metrics_path: /federate,
@@ -48,10 +37,12 @@ func scrapeSteps(t *testing.T, store *telemetry.Store, begin time.Time, steps in
 		t.Fatal(err)
 	}
 	address := promtest.Start(t, dir)
-	select {
-	case <-done:
-	case <-time.After(2 * time.Minute):
-		t.Fatal("Prometheus does not scrape")
+	for n := 1; n <= steps; n++ {
+		now := clock().Add(30 * time.Second)
+		count(n, now.Add(-15*time.Second))
+		store.Heard(now, "east")
+		step.Add(1)
+		promtest.AwaitScrape(t, server.URL, address, `sum(istio_requests_total)`, now)
 	}
 	return address
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math"
 	"math/rand/v2"
 	"net/http"
@@ -67,7 +66,7 @@ func TestPrometheus(t *testing.T) {
 			}
 		}
 		mu.Unlock()
-		awaitScrape(t, ours.URL, theirs, clock())
+		real.AwaitScrape(t, ours.URL, theirs, `sum(istio_requests_total)`, clock())
 	}
 	for _, expression := range []string{
 		`sum(istio_requests_total)`,
@@ -80,22 +79,6 @@ func TestPrometheus(t *testing.T) {
 		real.Same(t, expression, real.Vector(t, ours.URL, expression, clock()), real.Vector(t, theirs, expression, clock()))
 	}
 	askOlder(t, theirs, clock(), ours.URL, anew)
-}
-
-// awaitScrape waits until Prometheus has stored the current request counts.
-func awaitScrape(t *testing.T, ours, theirs string, now time.Time) {
-	t.Helper()
-	const total = `sum(istio_requests_total)`
-	want := real.Vector(t, ours, total, now)
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		got := real.Vector(t, theirs, total, now)
-		if maps.Equal(got, want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("Prometheus has %v, want %v", got, want)
-		}
-	}
 }
 
 // askOlder compares what a control plane answers that has begun five minutes ago with one that has not, and sees what becomes of
