@@ -161,17 +161,10 @@ var inlineChain = regexp.MustCompile(`"certificate_chain":\s*\{\s*"inline_bytes"
 // chain returns what the Envoy of a sidecar presents.
 func (d corporateDemo) chain(t *testing.T, cluster string) []byte {
 	t.Helper()
-	var dump result
-	eventually(t, 10*time.Second, func() string { // a sidecar reconnects when its certificate is renewed
-		dump = d.try(t, cluster, "", "proxy", "config", "secret", "storefront-1.shop", "-o", "json")
-		if strings.Contains(dump.stderr, "is not connected") {
-			return dump.stderr
-		}
-		return ""
-	})
-	found := inlineChain.FindStringSubmatch(dump.stdout)
-	if dump.code != 0 || found == nil {
-		t.Fatalf("no certificate in (exit %d):\n%s%s", dump.code, dump.stdout, dump.stderr)
+	dump := d.isthmus(t, cluster, "proxy", "config", "secret", "storefront-1.shop", "-o", "json")
+	found := inlineChain.FindStringSubmatch(dump)
+	if found == nil {
+		t.Fatalf("no certificate in:\n%s", dump)
 	}
 	chain, err := base64.StdEncoding.DecodeString(found[1])
 	if err != nil {
