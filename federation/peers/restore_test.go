@@ -40,8 +40,7 @@ func keep(all []*cluster) {
 }
 
 func (c *cluster) restore(r RestoreRequest) (*Restored, error) {
-	// The time includes scrypt for a user's passphrase, which is slow with the race detector.
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), 20*time.Second)
 	defer cancel()
 	return c.core.Restore(ctx, r)
 }
@@ -327,7 +326,10 @@ func TestNotHeld(t *testing.T) {
 			t.Error("a member was given a file that can be guessed")
 		}
 		all[0].stop()
-		if _, err := all[1].restore(RestoreRequest{File: backup.File, Passphrase: "correct horse"}); err != nil {
+		// The time includes scrypt for a user's passphrase, which is slow with the race detector.
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		if _, err := all[1].core.Restore(ctx, RestoreRequest{File: backup.File, Passphrase: "correct horse"}); err != nil {
 			t.Errorf("the backup from before the rotation does not restore what came of it: %v", err)
 		}
 	})
