@@ -146,8 +146,8 @@ func (a *Agent) wire() error {
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
-		Monitor: a.health, Uplink: link, OnAck: a.identity.Order,
-		Shared: []health.Stream{inspector.Serve, a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
+		Monitor: a.health, Uplink: link, OnAck: a.identity.Order, Inspect: inspector.Serve,
+		Shared: []health.Stream{a.telemetry.SendMetrics, a.telemetry.SendSignals, a.telemetry.Tap},
 	}
 	if a.secrets != nil {
 		a.reporter.Shared = append(a.reporter.Shared, a.secrets.Report)

@@ -14,7 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/workloadrpc"
+	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/uplink"
+	"isthmus.dev/isthmus/proxy/internal/proxytest"
 )
 
 // healthStreams passes on the context of each health stream.
@@ -74,5 +76,45 @@ func TestSharedStreamsMoveToTheRenewedCertificate(t *testing.T) {
 	<-streams.opened
 	if firstStream.Err() != nil {
 		t.Error("the first health stream ended before the second began")
+	}
+}
+
+func TestInspectionStaysOpenUntilItsSuccessorIs(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "s")
+	listener := proxytest.Must(net.Listen("unix", socket))(t)
+	server := grpc.NewServer()
+	workloadrpc.RegisterHealthServer(server, floodingPlane{})
+	go func() { _ = server.Serve(listener) }()
+	defer server.Stop()
+
+	inspections, monitor := make(chan context.Context), &Monitor{}
+	link := &uplink.Link{Dial: func() (*grpc.ClientConn, error) {
+		return grpc.NewClient("unix:"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	}}
+	reporter := Reporter{Monitor: monitor, Uplink: link, OnAck: func(*workload.HealthAck) {}}
+	reporter.Inspect = func(ctx context.Context, _ *grpc.ClientConn) error {
+		inspections <- ctx
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	go func() { _ = reporter.Run(t.Context()) }()
+	first := <-inspections
+
+	// The xDS stream moves to another connection, as it does after a renewal.
+	old := proxytest.Must(link.Acquire())(t)
+	old.Retire()
+	old.Release()
+	next := proxytest.Must(link.Acquire())(t)
+	defer next.Release()
+	next.Confirm()
+	second := <-inspections
+	if first.Err() != nil {
+		t.Fatal("the first inspection stream ended before the second began")
+	}
+	monitor.report.Store(&workload.HealthReport{Ready: true})
+	monitor.changed.Ring()
+	<-first.Done()
+	if second.Err() != nil {
+		t.Error("the second inspection stream ended with the first")
 	}
 }

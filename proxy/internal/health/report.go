@@ -28,6 +28,9 @@ type Reporter struct {
 	OnAck func(*workload.HealthAck)
 	// Shared streams use the connection of the health stream. Each is retried unless the control plane does not implement it.
 	Shared []Stream
+	// Inspect, if set, is a shared stream that stays open on a replaced connection for as long as the health stream does, so that
+	// the control plane can always reach the proxy. It may therefore run on two connections at once.
+	Inspect Stream
 }
 
 // Run tells the control plane what the Monitor finds: when the stream is new and after every change. Without a
@@ -79,20 +82,24 @@ func (h Reporter) stream(open context.Context, wait *backoff.Backoff, answered f
 	}
 	ctx, cancel := context.WithCancel(open)
 	defer cancel()
-	outdated := make(chan struct{}, len(h.Shared))
+	outdated := make(chan struct{}, len(h.Shared)+1)
 	ended := make(chan error, 1)
 	go func() { ended <- h.answers(ctx, stream, answered) }()
-	for _, shared := range h.Shared {
-		beside.Go(func() {
-			again(ctx, func() error {
-				err := shared(ctx, conn.Client)
-				if status.Code(err) == codes.Unauthenticated && conn.Outdated() {
-					outdated <- struct{}{}
-					<-ctx.Done()
-				}
-				return err
-			})
+	share := func(until context.Context, shared Stream) {
+		again(ctx, func() error {
+			err := shared(until, conn.Client)
+			if status.Code(err) == codes.Unauthenticated && conn.Outdated() {
+				outdated <- struct{}{}
+				<-ctx.Done()
+			}
+			return err
 		})
+	}
+	for _, shared := range h.Shared {
+		beside.Go(func() { share(ctx, shared) })
+	}
+	if h.Inspect != nil {
+		go share(open, h.Inspect)
 	}
 	changed := h.Monitor.changed.Watch(ctx)
 	var last *workload.HealthReport
