@@ -234,7 +234,7 @@ func run(o options) error {
 		defer cancel()
 		return proxy.Run(ctx)
 	})
-	group.Go(func() error { return o.registration.follow(ctx) })
+	group.Go(func() error { return o.registration.follow(ctx, proxy.Reconnect) })
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	group.Go(func() error {

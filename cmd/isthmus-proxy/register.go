@@ -96,12 +96,12 @@ func (o *options) register() error {
 	return nil
 }
 
-// follow keeps an enrolled machine's workload registered until ctx ends.
-func (r *registration) follow(ctx context.Context) error {
+// follow keeps an enrolled machine's workload registered until ctx ends. It calls moved when the machine has a new address.
+func (r *registration) follow(ctx context.Context, moved func()) error {
 	if r.kept == nil {
 		return nil
 	}
-	return r.kept.Follow(ctx)
+	return r.kept.Follow(ctx, moved)
 }
 
 // registrar returns where the proxy registers, or nil if it only has its stored identity. It completes the options that follow from that.

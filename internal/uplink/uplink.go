@@ -53,6 +53,17 @@ func (l *Link) Acquire() (*Conn, error) {
 	return l.current, nil
 }
 
+// Reset closes the connections, which fails their streams. The next user gets a new one.
+func (l *Link) Reset() {
+	l.mu.Lock()
+	open := l.open
+	l.open, l.current = nil, nil
+	l.mu.Unlock()
+	for _, c := range open {
+		_ = c.Client.Close() // it fails only if it is closed already
+	}
+}
+
 func (l *Link) leaf() *x509.Certificate {
 	if l.Leaf == nil {
 		return nil

@@ -81,3 +81,21 @@ func TestUsersMoveOnlyToAConfirmedConnection(t *testing.T) {
 		}
 	}
 }
+
+func TestResetClosesConnectionsInUse(t *testing.T) {
+	l, acquire := deadLink(t)
+	retired := acquire()
+	retired.Retire()
+	current := acquire()
+	l.Reset()
+	next := acquire()
+	for _, c := range []*Conn{retired, current} {
+		if got := c.Client.GetState(); got != connectivity.Shutdown {
+			t.Errorf("a connection is %v after the reset, want it closed", got)
+		}
+		c.Release()
+	}
+	if next.Client.GetState() == connectivity.Shutdown || acquire() != next {
+		t.Error("users do not share a new connection after the reset")
+	}
+}

@@ -308,5 +308,9 @@ func (a *Agent) obtain(ctx context.Context) error {
 	return err
 }
 
+// Reconnect replaces the connection to the control plane. Call it when the host has a new IP address: a connection from the old
+// one stays silent until TCP times out.
+func (a *Agent) Reconnect() { a.reporter.Uplink.Reset() }
+
 // Ready tells why the proxy does not serve; nil when it does.
 func (a *Agent) Ready(ctx context.Context) error { return a.health.Ready(ctx) }

@@ -150,10 +150,10 @@ func TestUnprovenMoveWaitsUntilTheWorkloadIsDisconnected(t *testing.T) {
 }
 
 // follow runs a Registration until the test ends.
-func follow(t *testing.T, r *machine.Registration) <-chan error {
+func follow(t *testing.T, r *machine.Registration, moved func()) <-chan error {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended, done := make(chan error, 1), make(chan struct{})
-	go func() { ended <- r.Follow(ctx); close(done) }()
+	go func() { ended <- r.Follow(ctx, moved); close(done) }()
 	t.Cleanup(func() { cancel(); <-done })
 	return ended
 }
@@ -172,9 +172,11 @@ func TestRunningProxyFollowsItsAddress(t *testing.T) {
 	}
 	r, err := start(func() *admin.MachineHost { return proto.CloneOf(current.Load()) })
 	must(t, err)
-	ended := follow(t, r)
+	var moves atomic.Int32
+	ended := follow(t, r, func() { moves.Add(1) })
 	current.Store(at("2", "01")())
 	await(t, "the entry has the new address", func() bool { return strings.Contains(c.entry(t, "vm"), "192.0.2.2") })
+	await(t, "the proxy is told of the move", func() bool { return moves.Load() == 1 })
 	if got := c.listed(t, "vm").GetAddress(); got != "192.0.2.2" {
 		t.Errorf("the machine is listed at %s", got)
 	}

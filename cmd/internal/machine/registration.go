@@ -121,8 +121,8 @@ func (r *Registration) onAnotherHost() bool {
 }
 
 // Follow registers again when the host has lost its address, and repeats a registration that was rejected, until ctx
-// ends. It returns an error if this host turns out to be a copy.
-func (r *Registration) Follow(ctx context.Context) error {
+// ends. It calls moved once a new address is registered, and returns an error if this host turns out to be a copy.
+func (r *Registration) Follow(ctx context.Context, moved func()) error {
 	for logged := ""; backoff.Sleep(ctx, followEvery); {
 		due, err := r.due()
 		if err != nil {
@@ -131,18 +131,29 @@ func (r *Registration) Follow(ctx context.Context) error {
 		if !due {
 			continue
 		}
+		before := r.address()
 		attempt, cancel := context.WithTimeout(ctx, 2*connectTimeout)
 		_, err = r.Register(attempt)
 		cancel()
 		if err == nil {
 			logged = ""
-			r.log.Info("registered the workload again", "address", r.enrollment.host(nil).GetAddress())
+			r.log.Info("registered the workload again", "address", r.address())
+			if r.address() != before {
+				moved()
+			}
 		} else if ctx.Err() == nil && err.Error() != logged {
 			logged = err.Error()
 			r.log.Warn("cannot update the workload's registration", "err", err, "hint", hint.Of(err))
 		}
 	}
 	return nil
+}
+
+// address returns the host's address at the last accepted registration.
+func (r *Registration) address() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.known.Address
 }
 
 // due reports whether to register now. The agent itself repeats a first registration that got no response.
