@@ -33,7 +33,9 @@ const sentFilter, sentHeader = "isthmus.sent", ownHeaders + "sent"
 
 var (
 	budgetScript = resilience.Budget().GetDefaultSourceCode().GetInlineString()
-	budgetHost   = rule.Encode(&routev3.VirtualHost{Metadata: metadata(resilience.BudgetName, map[string]string{"script": budgetScript})})
+	budgetHost   = rule.Encode(&routev3.VirtualHost{
+		Metadata: metadata(resilience.BudgetName, map[string]string{"script": budgetScript}), IncludeIsTimeoutRetryHeader: true,
+	})
 	// budgetFilters are a router's upstream filters, which see every attempt of a request.
 	budgetFilters = []*hcmv3.HttpFilter{bytesSentFilter(), budgetFilter(), httpFilter("envoy.filters.http.upstream_codec", &codecv3.UpstreamCodec{})}
 )

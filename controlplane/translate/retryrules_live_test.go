@@ -117,3 +117,23 @@ func TestAttemptsLimitRequestsThatArrive(t *testing.T) {
 		t.Errorf("Envoy logged errors:\n%s", log)
 	}
 }
+
+// TestLastTimeoutIsReportedAsOne: Envoy's timers can fire a little early, so the time between attempts does not identify a timeout.
+func TestLastTimeoutIsReportedAsOne(t *testing.T) {
+	l := newRetryLab(t, "ab", "{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: r}, "+
+		"spec: {hosts: [reviews.shop.svc.clusterset.local], http: [{route: [{destination: {host: reviews.shop.svc.clusterset.local}}], "+
+		"retries: {attempts: 1, retryOn: gateway-error, perTryTimeout: 30ms, backoff: 1ms}}]}}")
+	hang := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if got := r.Header.Get("x-envoy-is-timeout-retry"); got != "" {
+			t.Errorf("the server received x-envoy-is-timeout-retry: %s", got)
+		}
+		<-r.Context().Done()
+	})
+	for _, s := range []*standIn{l.pods[0], l.pods[1], l.west} {
+		s.instead.Store(&hang)
+	}
+	const requests = 500
+	if got := l.rush(l.web, always("/"), requests, 500, nothing); got["504 Gateway Timeout"] != requests {
+		t.Errorf("requests by status: %v, want %d with 504", got, requests)
+	}
+}

@@ -59,7 +59,8 @@ const BudgetName = "isthmus.retries"
 // budget whatever routes lead to it.
 //
 // An earlier upstream filter must set the request header x-isthmus-sent to %UPSTREAM_HEADER_BYTES_SENT%. Without it, tries
-// that end in a reset or a timeout are not counted.
+// that end in a reset or a timeout are not counted. The virtual host must set include_is_timeout_retry_header, or a
+// request whose last try timed out gets 503 instead of 504.
 func Budget() *luav3.Lua {
 	settings := fmt.Sprintf("local SECONDS, PERCENT, LEAST = %d, %d, %d\nlocal UNREACHED, CUT, REFUSED = %q, %q, %q\n",
 		BudgetInterval/time.Second, BudgetPercent, BudgetLeast, UnreachedHeader, CutHeader, RefusedHeader)
@@ -84,9 +85,6 @@ func BudgetContext(r *Retries) *structpb.Struct {
 	_, other := Policies(r)
 	for _, code := range other.RetriableStatusCodes {
 		out.Fields[fmt.Sprint(code)] = structpb.NewBoolValue(true)
-	}
-	if r.PerTry > 0 {
-		out.Fields["timeout"] = structpb.NewNumberValue(float64(r.PerTry.Milliseconds()))
 	}
 	out.Fields["attempts"] = structpb.NewNumberValue(float64(r.Attempts))
 	return out

@@ -30,24 +30,26 @@ end
 -- Notes of a request, which last through all its tries. A request that succeeds at once writes none.
 --   granted:  how often it was repeated after it had reached an application
 --   sent:     the value of SENT when the last try began
---   began:    the time of that, in milliseconds
 --   answered: the last try got a response
-local NOTES, SENT = "isthmus.retries", "x-isthmus-sent"
+local NOTES, SENT, TIMED_OUT = "isthmus.retries", "x-isthmus-sent", "x-envoy-is-timeout-retry"
 
 -- A try that ended in a reset or a timeout has no response that could forbid the retry, so the next try is stopped instead.
 -- SENT counts the header bytes of all earlier tries. It stays the same after one that could not connect.
+-- TIMED_OUT tells a timeout from a reset. The time since the last try does not, because Envoy's timers can fire early.
 function envoy_on_request(handle)
   local headers = handle:headers()
   local sent = headers:get(SENT)
   if sent == nil then return end
   headers:remove(SENT)
+  local timedOut = headers:get(TIMED_OUT)
+  if timedOut then headers:remove(TIMED_OUT) end
   if sent == "0" then return end
-  local context, notes, now = handle:filterContext(), handle:streamInfo():dynamicMetadata(), handle:timestamp()
+  local notes = handle:streamInfo():dynamicMetadata()
   local note = notes:get(NOTES) or {}
   if sent ~= note.sent and not note.answered then
-    local granted, timeout = note.granted or 0, context:get("timeout")
-    if granted >= context:get("attempts") then
-      if timeout and now - (note.began or 0) >= timeout then
+    local granted = note.granted or 0
+    if granted >= handle:filterContext():get("attempts") then
+      if timedOut == "true" then
         handle:respond({[":status"] = "504"}, "upstream request timeout")
       end
       handle:respond({[":status"] = "503"}, "upstream reset before headers, and no retry is left")
@@ -55,7 +57,6 @@ function envoy_on_request(handle)
     notes:set(NOTES, "granted", granted + 1)
   end
   notes:set(NOTES, "sent", sent)
-  notes:set(NOTES, "began", now)
   notes:set(NOTES, "answered", false)
 end
 

@@ -115,7 +115,7 @@ func TestBudgetContext(t *testing.T) {
 		{"status codes", &Retries{Attempts: 2, On: "gateway-error,retriable-4xx,reset,418"}, []string{"409", "418", "502", "503", "504", "attempts"}},
 		{"status codes without a code", &Retries{Attempts: 2, On: "retriable-status-codes"}, []string{"503", "attempts"}},
 		{"connections alone", &Retries{Attempts: 2, On: "connect-failure,refused-stream,reset"}, []string{"attempts"}},
-		{"a timeout of each try", &Retries{Attempts: 2, On: "reset", PerTry: time.Second}, []string{"attempts", "timeout"}},
+		{"a timeout of each try", &Retries{Attempts: 2, On: "reset", PerTry: time.Second}, []string{"attempts"}},
 		{"what a server limited", &Retries{Attempts: 2, On: "envoy-ratelimited"}, []string{"attempts", "limited"}},
 	} {
 		got := BudgetContext(c.rule)
