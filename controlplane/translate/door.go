@@ -79,8 +79,11 @@ func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Gua
 	inspect(l, encrypted)
 	if len(d.Services) > 0 {
 		strangers.route(sidecarNames(d.Services), strangers.add(v.fromMesh(d, guard)))
-		if inspect(l, true); !encrypted && d.Ways[0].Whole && !d.Ways[0].Mesh {
-			l.ContinueOnListenerFiltersTimeout, l.ListenerFiltersTimeout = true, duration(silence)
+		inspect(l, true)
+		// A silent client is no sidecar. It waits for a server that speaks first, or keeps a spare HTTP connection for later.
+		l.ContinueOnListenerFiltersTimeout = !encrypted && !d.Ways[0].Mesh
+		if l.ContinueOnListenerFiltersTimeout && d.Ways[0].Whole {
+			l.ListenerFiltersTimeout = duration(silence)
 		}
 		inside := &listenerv3.Listener{
 			Name: InsideName(d.Port), TrafficDirection: corev3.TrafficDirection_INBOUND,

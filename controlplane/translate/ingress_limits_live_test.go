@@ -324,3 +324,40 @@ func TestDestinationRuleSelectsGateway(t *testing.T) {
 		t.Errorf("the external server saw %s, want the gateway's client certificate", got)
 	}
 }
+
+// Browsers, load balancers and Go's HTTP client keep spare connections, on which they have sent nothing yet.
+func TestGatewayKeepsUnusedPlaintextConnection(t *testing.T) {
+	l, port, tlsPort := newLab(t), freePort(t), freePort(t)
+	east, name := l.cluster("east", podIP(1)), mesh.ServiceName{Namespace: mesh.SystemNamespace, Name: "ingress"}
+	east.Config.Services[name] = &mesh.Service{ // with a Service, the port also inspects for the TLS handshake of a sidecar
+		Name: name, Selector: map[string]string{"istio": "ingressgateway"},
+		Ports: []mesh.Port{{Number: 80, TargetPort: uint32(port), Protocol: mesh.HTTP}},
+	}
+	passthrough := fmt.Sprintf("{servers: [{port: {number: %d, name: tls, protocol: TLS}, hosts: ['*'], tls: {mode: PASSTHROUGH}}]}", tlsPort)
+	l.gatewayFor(east, plainSite(port, "{"+toReviews+"}")+shopObject("Gateway", "tls", passthrough), echoHeaders)
+	dial := func(port int) net.Conn {
+		conn, err := net.Dial("tcp", loopback(port))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		return conn
+	}
+	spare := dial(port)
+	// This connection is younger, so the handshake timeout has passed for both when it closes.
+	if _, err := io.ReadAll(dial(tlsPort)); err != nil {
+		t.Fatalf("a silent client of a TLS port: %v, want a closed connection", err)
+	}
+	if _, err := io.WriteString(spare, requestText("POST /", "www.example.com", "Content-Length: 0")); err != nil {
+		t.Fatal(err)
+	}
+	response, err := http.ReadResponse(bufio.NewReader(spare), nil)
+	if err != nil {
+		t.Fatalf("the first request on a spare connection: %v", err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		t.Errorf("the first request on a spare connection: %s, want 200", response.Status)
+	}
+}
