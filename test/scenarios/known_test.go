@@ -3,7 +3,6 @@ package scenarios
 import (
 	"slices"
 
-	"isthmus.dev/isthmus/test/internal/traffic"
 	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
 	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
 )
@@ -26,18 +25,6 @@ var knownFailures = []known{
 	{"with outlierDetection, they eject the last server too", lost, func(v oracle.Violation, e oracle.Expectation) bool {
 		return besideAbruptFlow(v, e) && slices.ContainsFunc(v.State.Rules, func(r scenario.Rule) bool { return r.Destination.Outliers })
 	}},
-	{"a request that exceeds the retry buffer fails at a dead pod that is still ready", []oracle.Law{oracle.Available}, tooLargeToRetry},
-}
-
-// retryBuffer is the largest request body that Envoy keeps for a retry (docs/reference/http.md).
-const retryBuffer = 1 << 20
-
-func tooLargeToRetry(v oracle.Violation, e oracle.Expectation) bool {
-	uploads := v.Flow.Kind == traffic.CallPost || v.Flow.Kind == traffic.CallGRPC
-	return uploads && v.Flow.Bytes > retryBuffer && e.Degraded && slices.ContainsFunc(v.State.Pods, func(p scenario.Pod) bool {
-		dead := func(part string) bool { return p.Service != "" && v.State.Faults[p.Part(part)] == scenario.Kill }
-		return dead(scenario.App) && p.NoProbe || (dead(scenario.App) || dead(scenario.Sidecar)) && v.State.ControlFault()
-	})
 }
 
 func besideAbruptFlow(v oracle.Violation, _ oracle.Expectation) bool {
