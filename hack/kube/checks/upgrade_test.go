@@ -15,14 +15,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// released is the release that TestUpgradeAndRollback starts from, and the tag of its images.
-const released = "24c33dad"
+// The releases that the upgrade tests start from. Each is also the tag of its images.
+const release020, release030 = "24c33dad", "7f4d5442"
 
 // release is an earlier release, built from the git history.
 type release struct{ cli, chart string }
 
 // buildRelease builds the release and loads its images into the clusters.
-func buildRelease(t *testing.T, into ...*cluster) release {
+func buildRelease(t *testing.T, released string, into ...*cluster) release {
 	t.Helper()
 	bin, work := output(t, exec.Command(inRepository(t, "hack/compat/build.sh"), released)), t.TempDir()
 	// hack/images packs the binaries of the checkout that it is in.
@@ -95,11 +95,16 @@ metadata: {name: default, namespace: shop}
 spec: {mtls: {mode: STRICT}}
 `
 
-// TestUpgradeAndRollback upgrades one cluster with the CLI and one with Helm, restarts their servers, and rolls all of it
-// back. Each cluster sends 100 requests a second to a service that only the other one has.
 func TestUpgradeAndRollback(t *testing.T) {
+	t.Run("0.3.0", func(t *testing.T) { upgradeAndRollBack(t, release030, "changes since 0.3.0") })
+	t.Run("0.2.0", func(t *testing.T) { upgradeAndRollBack(t, release020, "check: ServiceExport shop/CLUSTERNAME") })
+}
+
+// upgradeAndRollBack upgrades one cluster with the CLI and one with Helm, restarts their servers, and rolls all of it
+// back. Each cluster sends 100 requests a second to a service that only the other one has. The dry run must print note.
+func upgradeAndRollBack(t *testing.T, released, note string) {
 	east, west := clusters[0], clusters[1]
-	both, old := []*cluster{east, west}, buildRelease(t, east, west)
+	both, old := []*cluster{east, west}, buildRelease(t, released, east, west)
 	for _, c := range both {
 		t.Cleanup(func() {
 			c.kubectl(t, "delete", "namespace", "shop", "--ignore-not-found")
@@ -126,14 +131,14 @@ func TestUpgradeAndRollback(t *testing.T) {
 
 	for _, c := range both {
 		notes := c.isthmus(t, "", "upgrade", "--dry-run")
-		if !strings.Contains(notes, "check: ServiceExport shop/"+c.Name) || strings.Contains(notes, "not checked: ") {
-			t.Errorf("upgrade --dry-run in %s did not list every resource, or missed the export:\n%s", c.Name, notes)
+		if !strings.Contains(notes, strings.ReplaceAll(note, "CLUSTERNAME", c.Name)) || strings.Contains(notes, "not checked: ") {
+			t.Errorf("upgrade --dry-run in %s did not list every resource, or lacks %q:\n%s", c.Name, note, notes)
 		}
 	}
 	east.isthmus(t, "", "upgrade", "--set", "image.tag=1", "--timeout", "5m")
 	east.runs(t, "1", os.Getenv("ISTHMUS"))
 	east.components(t, "edge", 2)
-	west.coexisting(t, east, func() {
+	west.coexisting(t, east, released, func() {
 		west.helm(t, "upgrade", "isthmus", inRepository(t, "deploy/chart"), "--reuse-values", "--set", "image.tag=1")
 	})
 	west.runs(t, "1", os.Getenv("ISTHMUS"))
@@ -141,12 +146,14 @@ func TestUpgradeAndRollback(t *testing.T) {
 		c.green(t)
 		c.routesToReplicas(t)
 	}
-	// These connections go to the derived Service's IP, which the release does not know as the import's.
+	// These connections go to the derived Service's IP, which 0.2.0 does not know as the import's.
 	late := west.load(t, "client", "GET", "http://"+east.Name+".shop.svc.clusterset.local/", rps/10)
 
 	west.helm(t, "rollback", "isthmus", "--wait", "--timeout", "5m")
 	west.runs(t, released, old.cli)
-	east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false,gatewayAPI.gateways=false", "--timeout", "5m") // the release's CLI deletes nothing
+	if released == release020 { // its CLI deletes nothing
+		east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false,gatewayAPI.gateways=false", "--timeout", "5m")
+	}
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
 	east.runs(t, released, old.cli)
 	if result := late(); result.Failed > 0 {
@@ -158,12 +165,16 @@ func TestUpgradeAndRollback(t *testing.T) {
 			t.Errorf("%d of %d requests from %s failed", result.Failed, result.Sent, both[i].Name)
 		}
 		old.isthmus(t, both[i], "", "check")
-		both[i].routesTo(t, func() []core.Pod { return []core.Pod{*both[i].leader(t)} }) // and to no replica that is gone
+		if released == release020 { // only its leader serves
+			both[i].routesTo(t, func() []core.Pod { return []core.Pod{*both[i].leader(t)} }) // and to no replica that is gone
+		} else {
+			both[i].routesToReplicas(t)
+		}
 	}
 }
 
 // coexisting holds an upgrade's rollout while the release leads, until a pod has started and reached the other cluster through the first new replica.
-func (c *cluster) coexisting(t *testing.T, other *cluster, upgrade func()) {
+func (c *cluster) coexisting(t *testing.T, other *cluster, released string, upgrade func()) {
 	t.Helper()
 	first := c.leader(t)
 	hold := func(seconds int) {
