@@ -249,7 +249,7 @@ func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 		enforcer.WithoutPacketFilter("Envoy closes them when it has drained; to close them at once, delete this pod")
 	}
 	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
-		revocation.LogName: enforcer.Check, suspect.LogName: a.suspects.Connected,
+		revocation.LogName: enforcer.Check, suspect.LogName: a.suspects.Connected, suspect.AttemptLogName: a.suspects.Attempted,
 	})
 	context.AfterFunc(ctx, server.Stop)
 	if err := server.Serve(l); ctx.Err() == nil {

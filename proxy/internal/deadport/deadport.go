@@ -1,8 +1,9 @@
-// Package deadport makes a sidecar close new connections to a TCP port on which its application has stopped listening.
+// Package deadport makes a sidecar close new connections to a port on which its application has stopped listening.
 //
 // The sidecar completes the TLS handshake before it connects to the application, so a client would take the connection for a
 // success and never try another endpoint. A connection that is closed before the handshake is retried, without the help of a
-// control plane. HTTP ports need none of this: there the sidecar's response asks for the retry.
+// control plane. On an HTTP port the sidecar's response asks for a retry too, but a large request cannot be retried. There the
+// closed connection tells the client's agent to avoid the endpoint; see package suspect.
 package deadport
 
 import (
@@ -28,7 +29,7 @@ const (
 // Guard watches the application of one sidecar, which must run in the agent's network namespace.
 type Guard struct {
 	log     *slog.Logger
-	ports   atomic.Pointer[ports] // those that accept TCP connections
+	ports   atomic.Pointer[ports]
 	closed  atomic.Pointer[ports]
 	changed bell.Bell
 	updated bell.Bell // rung when ports changes
@@ -90,7 +91,7 @@ func (g *Guard) check(kernel *listeners) {
 		switch listens, err := kernel.has(address); {
 		case err != nil:
 			g.failures.Do(func() {
-				g.log.Warn("cannot watch the application's TCP ports; clients avoid a dead application only once it is unready", "err", err)
+				g.log.Warn("cannot watch the application's ports; clients avoid a dead application only once it is unready", "err", err)
 			})
 		case listens:
 			seen[port] = address

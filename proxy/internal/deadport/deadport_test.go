@@ -118,8 +118,8 @@ func TestPortIsClosedWhileItsListenerIsGone(t *testing.T) {
 	for _, stop := range stops {
 		stop()
 	}
-	step("it has died", "tcp", "undeclared")
-	step("it stays dead", "tcp", "undeclared")
+	step("it has died", "http", "tcp", "undeclared")
+	step("it stays dead", "http", "tcp", "undeclared")
 
 	start()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -35,7 +35,7 @@ type overlay struct {
 	listener        []xds.Resource // empty if the control plane's stays
 }
 
-// ports returns those whose Envoy cluster carries opaque bytes.
+// ports returns those that have an Envoy cluster.
 func (o *overlay) ports(state xds.State) (_ ports, changed bool) {
 	version := state.Version(xds.ClusterType)
 	if version == o.clusterVersion {
@@ -48,7 +48,7 @@ func (o *overlay) ports(state xds.State) (_ ports, changed bool) {
 			continue
 		}
 		c := &clusterv3.Cluster{}
-		if r.Body.UnmarshalTo(c) != nil || len(c.TypedExtensionProtocolOptions) > 0 {
+		if r.Body.UnmarshalTo(c) != nil {
 			continue
 		}
 		port, _, _ := strings.Cut(name, "|")

@@ -25,6 +25,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/redirect"
+	"isthmus.dev/isthmus/rule/resilience"
 	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
@@ -46,6 +47,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"detect replaces the HTTP inspector", replacesInspector},
 		{"external and ondemand copy a wildcard's listeners", copiesWildcard},
 		{"suspect knows how to probe", knowsHowToProbe},
+		{"suspect hears of failed attempts", hearsOfFailedAttempts},
 		{"suspect steers away", steersAway},
 		{"priority pads", padsPriorities},
 	} {
@@ -266,6 +268,28 @@ func knowsHowToProbe(t *testing.T, s *sidecar) {
 		if !slices.ContainsFunc(logs, func(c *grpclogv3.CommonGrpcAccessLogConfig) bool { return c.LogName == LogName }) {
 			t.Errorf("the listener %s does not report its slots", egress.Name)
 		}
+	}
+}
+
+func hearsOfFailedAttempts(t *testing.T, s *sidecar) {
+	if unreachedHeader != resilience.UnreachedHeader {
+		t.Errorf("the agent looks for %s, and sidecars send %s", unreachedHeader, resilience.UnreachedHeader)
+	}
+	clients := 0
+	for r := range s.served.All(xds.ListenerType) {
+		reports := slices.ContainsFunc(within[*grpclogv3.CommonGrpcAccessLogConfig](r), func(c *grpclogv3.CommonGrpcAccessLogConfig) bool {
+			return c.LogName == AttemptLogName
+		})
+		if slices.ContainsFunc(within[*hcmv3.Rds](r), func(m *hcmv3.Rds) bool { return strings.Contains(m.RouteConfigName, reviewsHost) }) {
+			if clients++; !reports {
+				t.Errorf("the listener %s does not report failed attempts", r.Name)
+			}
+		} else if r.Name == mesh.InboundListener && reports {
+			t.Errorf("the inbound listener reports failed attempts")
+		}
+	}
+	if clients == 0 {
+		t.Errorf("no HTTP listener for %s", reviewsHost)
 	}
 }
 

@@ -16,13 +16,15 @@ const (
 	// abandonAfter is how long a peer is suspected before requests fail at once instead of using it as a last resort. Each of
 	// their retries would wait for the connect timeout. Requests that were in flight have been given up by then.
 	abandonAfter = 15 * time.Second
-	// probeSpacing is the least time between the starts of two probes of a peer.
+	// probeSpacing is the least time between the starts of two probes of a peer, unless its application seems dead.
 	probeSpacing = time.Second
 	// trustFor is how long established connections cause no probe of a peer that answered one while they stayed silent.
 	// They probably carry a slow TCP protocol.
 	trustFor = 10 * time.Second
 	// reconnectFor is how long a slot keeps the ID that made Envoy reconnect. Going back to its own reconnects once more.
 	reconnectFor = 10 * time.Minute
+	// reconnectSpacing is the least time between reconnects of a slot that accepts probes and fails requests.
+	reconnectSpacing = 5 * time.Second
 	// quietBeforeSend is Envoy's connection_idle_interval. After that silence it sends a PING ahead of a request, and a live
 	// sidecar answers at once however slow its application is.
 	quietBeforeSend = 100 * time.Millisecond
@@ -100,8 +102,10 @@ type watch struct {
 	since    time.Time // when it became a suspect
 	trusted  time.Time // see trustFor
 	rtt      time.Duration
-	// refusing is set from a refused connection until a probe is answered or has to wait.
+	// refusing is set from a failure until a probe is accepted or has to wait.
 	refusing bool
+	// misconnected is set from a failure on an established connection until a probe is accepted.
+	misconnected bool
 }
 
 type move struct {
@@ -203,23 +207,28 @@ func (m *machine) question(now time.Time, at ends, w *wait) (probes []probe) {
 	return probes
 }
 
-// refused probes a gateway that did not accept a connection. Outlier detection would have to eject its slots one by one, and
-// a request can run out of retries before it has passed them all.
-func (m *machine) refused(now time.Time, gateway netip.AddrPort) []probe {
-	targets := m.peers.behind(ends{remote: gateway})
-	if len(targets) == 0 || !targets[0].peer.isGateway() {
+// failed probes a peer at which a connection or a request reached no application. Outlier detection is not enough: it tests a
+// peer with requests, and one with a large body cannot be retried. It also ejects a gateway's slots one by one, and a request
+// can run out of retries before it has passed them all.
+func (m *machine) failed(now time.Time, f failure) []probe {
+	t, ok := m.peers.find(f.peer)
+	if !ok {
 		return nil
 	}
-	known := m.watched[targets[0].peer]
+	known := m.watched[t.peer]
 	if known == nil {
 		known = &watch{}
-		m.watched[targets[0].peer] = known
+		m.watched[t.peer] = known
 	}
-	if known.verdict != cleared || known.probing || now.Sub(known.probed) < probeSpacing {
+	spacing := probeSpacing
+	if f.connected { // the server's agent needs a moment to close a dead application's port
+		spacing = scanInterval
+	}
+	if known.verdict != cleared || known.probing || now.Sub(known.probed) < spacing {
 		return nil
 	}
-	known.refusing = true
-	return []probe{known.start(now, targets[0])}
+	known.refusing, known.misconnected = true, f.connected
+	return []probe{known.start(now, t)}
 }
 
 func (w *watch) start(now time.Time, t target) probe {
@@ -282,8 +291,10 @@ func (m *machine) revisit(now time.Time) (probes []probe) {
 		if known.verdict == suspected && !known.refusing && now.Sub(known.since) >= abandonAfter {
 			known.verdict, m.unchanged = abandoned, false
 		}
+		// The next pod of a service may restart as soon as this one is back.
+		restarting := known.refusing && !p.isGateway() && now.Sub(known.since) < abandonAfter
 		switch {
-		case known.probing || now.Sub(known.probed) < probeSpacing:
+		case known.probing || !restarting && now.Sub(known.probed) < probeSpacing:
 		case known.verdict == cleared:
 			if now.Sub(known.probed) > 2*trustFor {
 				delete(m.watched, p)
@@ -310,12 +321,20 @@ func (m *machine) revisit(now time.Time) (probes []probe) {
 func (m *machine) probed(r result) {
 	known := m.watched[r.peer]
 	known.probing, known.answered = false, r.answered
-	if known.verdict != cleared && r.answered {
-		known.verdict, m.unchanged = cleared, false
-	}
-	known.refusing = known.refusing && !r.answered
-	if known.refusing && known.verdict == cleared {
-		known.verdict, known.since, m.unchanged = suspected, known.probed, false
+	switch {
+	case known.refusing && (r.refused || !r.answered && r.peer.isGateway()):
+		if known.verdict == cleared {
+			known.verdict, known.since, m.unchanged = suspected, known.probed, false
+		}
+	case r.answered:
+		m.unchanged = m.unchanged && known.verdict == cleared
+		// A slot can have several pods, and its connection stays with the dead one.
+		if t, ok := m.peers.find(r.peer); ok && known.misconnected && known.probed.Sub(m.moves[r.peer].at) >= reconnectSpacing {
+			m.reconnect(known.probed, t)
+		}
+		known.verdict, known.refusing, known.misconnected = cleared, false, false
+	case known.verdict == cleared: // a silent peer is judged by its connections
+		known.refusing = false
 	}
 }
 

@@ -24,7 +24,7 @@ func (p *path) behind(ends) []target { return *p }
 func (*path) stranded(ends) (target, bool) { return target{}, false }
 
 func (p *path) find(of peer) (target, bool) {
-	i := slices.IndexFunc(*p, func(t target) bool { return t.peer == of })
+	i := slices.IndexFunc(*p, func(t target) bool { return t.peer == of || of.cluster == "" && t.peer.address == of.address })
 	if i < 0 {
 		return target{}, false
 	}
@@ -65,7 +65,7 @@ func (r *run) pass(d time.Duration) *run {
 		for p, deadline := range r.pending {
 			if r.alive[p] || !r.now.Before(deadline) {
 				delete(r.pending, p)
-				r.probed(result{p, r.alive[p]})
+				r.probed(result{peer: p, answered: r.alive[p]})
 			}
 		}
 		if next, changed := r.marks(); changed {

@@ -18,6 +18,8 @@ import (
 type overlay struct {
 	listenerVersion string
 	listeners       []xds.Resource
+	// logged are the same listeners, by the version of the original.
+	logged map[string]xds.Resource
 
 	marks *marks
 	// unreachable are the clusters whose gateway addresses are all suspected, with the mildest of their verdicts.
@@ -28,17 +30,32 @@ type overlay struct {
 
 func (o *overlay) apply(state xds.State, m *marks) xds.State {
 	if version := state.Version(xds.ListenerType); version != o.listenerVersion {
-		o.listenerVersion, o.listeners = version, nil
-		for r := range state.All(xds.ListenerType) {
-			if !strings.HasPrefix(r.Name, egressPrefix) {
-				continue
-			}
-			if logged, err := withSlotLog(r); err == nil { // Envoy reports an invalid listener
-				o.listeners = append(o.listeners, logged)
-			}
-		}
+		o.listenerVersion = version
+		o.addLogs(state)
 	}
 	return state.Apply(xds.ListenerType, o.listeners, nil).Apply(xds.EndpointType, o.marked(state, m), nil)
+}
+
+// addLogs prepares the listeners that report to the agent.
+func (o *overlay) addLogs(state xds.State) {
+	before := o.logged
+	o.listeners, o.logged = nil, make(map[string]xds.Resource, len(before))
+	for r := range state.All(xds.ListenerType) {
+		logged, known := before[r.Version]
+		var err error
+		switch {
+		case known:
+		case strings.HasPrefix(r.Name, egressPrefix):
+			logged, err = withSlotLog(r)
+		case hasRetries(r):
+			logged, err = withAttemptLog(r)
+		default:
+			continue
+		}
+		if err == nil { // Envoy reports an invalid listener
+			o.listeners, o.logged[r.Version] = append(o.listeners, logged), logged
+		}
+	}
 }
 
 // marked returns the load assignments that the marks change.

@@ -31,42 +31,46 @@ type probe struct {
 type result struct {
 	peer     peer
 	answered bool
+	// refused is set if an endpoint or a slot turns connections away: its sidecar or its application is dead.
+	refused bool
 }
 
 // gatewayServerName matches no filter chain, so a gateway closes the connection at once.
 const gatewayServerName = "probe.invalid"
 
-func (p probe) run(ctx context.Context, marked bool) (answered bool) {
+func (p probe) run(ctx context.Context, marked bool) result {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	answers := make(chan bool)
+	results, all := make(chan result), result{peer: p.peer}
 	for _, address := range p.addresses {
-		go func() { answers <- p.try(ctx, address, marked) }()
+		go func() { results <- p.try(ctx, address, marked) }()
 	}
 	for range p.addresses {
-		if <-answers {
-			answered = true
+		if r := <-results; r.answered {
+			all.answered, all.refused = true, r.refused
 			cancel()
+		} else if !all.answered {
+			all.refused = all.refused || r.refused
 		}
 	}
-	return answered
+	return all
 }
 
-func (p probe) try(ctx context.Context, address netip.AddrPort, marked bool) bool {
+func (p probe) try(ctx context.Context, address netip.AddrPort, marked bool) result {
 	at, err := transport.Parse(address.String())
 	if err != nil {
-		return false
+		return result{}
 	}
 	if marked {
 		at = at.Marked(bootstrap.Mark)
 	}
 	conn, err := at.Dial(ctx)
 	if err != nil {
-		return false
+		return result{refused: errors.Is(err, syscall.ECONNREFUSED) && p.peer.slot == ""} // a slot's address is its gateway's
 	}
 	defer conn.Close()
 	if p.serverName == "" {
-		return true
+		return result{answered: true}
 	}
 	server := &replyWatcher{Conn: conn}
 	// The protocols make the server treat this as a sidecar's connection, and choose the HTTP filter chain if it has one.
@@ -75,7 +79,7 @@ func (p probe) try(ctx context.Context, address netip.AddrPort, marked bool) boo
 	err = tls.Client(server, config).HandshakeContext(ctx)
 	// A close shows that the process at the address runs. For a slot that is the gateway, which has not reached the pod.
 	closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
-	return server.replied || closed && p.peer.slot == ""
+	return result{answered: server.replied || closed && p.peer.slot == "", refused: closed && !server.replied && !p.peer.isGateway()}
 }
 
 // replyWatcher ends the handshake when the server has sent anything, and notes that.

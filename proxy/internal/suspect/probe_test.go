@@ -43,7 +43,7 @@ static_resources:
 func TestProbeIsAnsweredWithoutATLSError(t *testing.T) {
 	admin := startTLSServer(t)
 	address := netip.MustParseAddrPort(admin("/listeners", `inbound::(\S+)`))
-	if !(probe{addresses: []netip.AddrPort{address}, serverName: "web", timeout: time.Minute, peer: peer{slot: "s0"}}).run(t.Context(), false) {
+	if !(probe{addresses: []netip.AddrPort{address}, serverName: "web", timeout: time.Minute, peer: peer{slot: "s0"}}).run(t.Context(), false).answered {
 		t.Fatal("the probe got no reply")
 	}
 	admin("/stats", `listener.inbound.downstream_cx_destroy: (1)`)

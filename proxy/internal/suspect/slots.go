@@ -3,7 +3,6 @@ package suspect
 import (
 	"strings"
 	"sync"
-	"time"
 
 	accesslogconfigv3 "github.com/envoyproxy/go-control-plane/envoy/config/accesslog/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -13,10 +12,7 @@ import (
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 	"google.golang.org/protobuf/types/known/anypb"
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -45,11 +41,15 @@ func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
 		if isFailure(c) {
 			continue
 		}
-		internal := c.GetDownstreamLocalAddress().GetEnvoyInternalAddress()
-		id, _, _ := strings.Cut(internal.GetEndpointId(), reconnectMark)
-		slot := peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: id}
+		slot := slotAt(c.GetDownstreamLocalAddress().GetEnvoyInternalAddress())
 		t.recent[ends{addressOf(c.GetUpstreamLocalAddress()), addressOf(c.GetUpstreamRemoteAddress())}] = slot
 	}
+}
+
+// slotAt returns the slot that has an address in Envoy's configuration.
+func slotAt(internal *corev3.EnvoyInternalAddress) peer {
+	id, _, _ := strings.Cut(internal.GetEndpointId(), reconnectMark)
+	return peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: id}
 }
 
 // isFailure reports whether an entry of [LogName] is for a connection that a gateway did not accept.
@@ -89,13 +89,7 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 	if err := r.Body.UnmarshalTo(l); err != nil {
 		return r, err
 	}
-	config, err := anypb.New(&grpclogv3.TcpGrpcAccessLogConfig{CommonConfig: &grpclogv3.CommonGrpcAccessLogConfig{
-		LogName: LogName, TransportApiVersion: corev3.ApiVersion_V3,
-		GrpcService: &corev3.GrpcService{TargetSpecifier: &corev3.GrpcService_EnvoyGrpc_{
-			EnvoyGrpc: &corev3.GrpcService_EnvoyGrpc{ClusterName: mesh.AgentCluster},
-		}},
-		BufferSizeBytes: wrapperspb.UInt32(0), BufferFlushInterval: durationpb.New(time.Minute), // each entry is sent at once
-	}})
+	config, err := anypb.New(&grpclogv3.TcpGrpcAccessLogConfig{CommonConfig: toAgent(LogName)})
 	if err != nil {
 		return r, err
 	}
@@ -108,7 +102,7 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 			proxy.AccessLogOptions = &tcpproxyv3.TcpProxy_TcpAccessLogOptions{FlushAccessLogOnConnected: true}
 			proxy.AccessLog = append(proxy.AccessLog, &accesslogconfigv3.AccessLog{
 				Name: "isthmus.slots", ConfigType: &accesslogconfigv3.AccessLog_TypedConfig{TypedConfig: config},
-				Filter: connectedOrFailed(),
+				Filter: orFailed(connected()),
 			})
 			if err := f.GetTypedConfig().MarshalFrom(proxy); err != nil {
 				return r, err
@@ -118,13 +112,9 @@ func withSlotLog(r xds.Resource) (xds.Resource, error) {
 	return xds.New(r.Name, l)
 }
 
-func connectedOrFailed() *accesslogconfigv3.AccessLogFilter {
-	connected := &accesslogconfigv3.LogTypeFilter{Types: []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_TcpUpstreamConnected}}
-	failed := &accesslogconfigv3.ResponseFlagFilter{Flags: []string{"UF"}}
-	return &accesslogconfigv3.AccessLogFilter{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_OrFilter{
-		OrFilter: &accesslogconfigv3.OrFilter{Filters: []*accesslogconfigv3.AccessLogFilter{
-			{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_LogTypeFilter{LogTypeFilter: connected}},
-			{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_ResponseFlagFilter{ResponseFlagFilter: failed}},
-		}},
+func connected() *accesslogconfigv3.AccessLogFilter {
+	types := []dataaccesslogv3.AccessLogType{dataaccesslogv3.AccessLogType_TcpUpstreamConnected}
+	return &accesslogconfigv3.AccessLogFilter{FilterSpecifier: &accesslogconfigv3.AccessLogFilter_LogTypeFilter{
+		LogTypeFilter: &accesslogconfigv3.LogTypeFilter{Types: types},
 	}}
 }

@@ -1,7 +1,8 @@
-// Package suspect steers a proxy's new requests away from peers that have gone silent, without ending those in flight.
+// Package suspect steers a proxy's new requests away from peers that are silent or dead, without ending those in flight.
 //
 // A [Detector] asks the kernel which of Envoy's connections wait for a reply (sockets.go), and probes their peers on
 // connections of its own (probe.go). A peer that answers neither is a suspect until a later probe succeeds (machine.go).
+// So is a peer that fails a request (attempts.go) and then refuses the probe.
 // Envoy learns of suspects through the endpoints that the agent serves to it (overlay.go), so no control plane is involved.
 // docs/design/routing.md#failure-detection gives the reasons.
 package suspect
@@ -21,6 +22,9 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
+// maxFailures is how many reports may wait for Run.
+const maxFailures = 64
+
 // Config configures a Detector.
 type Config struct {
 	// Marked is set if probes need Envoy's packet mark to bypass the traffic redirection.
@@ -35,13 +39,13 @@ type Detector struct {
 	marks   atomic.Pointer[marks]
 	changed bell.Bell
 	slots   slotTable
-	refused chan netip.AddrPort // gateways that did not accept a connection
-	overlay overlay             // owned by the caller of Apply
+	failed  chan failure
+	overlay overlay // owned by the caller of Apply
 }
 
 // New returns a Detector that suspects no peer.
 func New(cfg Config) *Detector {
-	d := &Detector{cfg: cfg, refused: make(chan netip.AddrPort, maxProbedGateways)}
+	d := &Detector{cfg: cfg, failed: make(chan failure, maxFailures)}
 	d.marks.Store(&marks{})
 	return d
 }
@@ -63,11 +67,24 @@ func (d *Detector) Connected(message *accesslogv3.StreamAccessLogsMessage) {
 	d.slots.add(message)
 	for _, entry := range message.GetTcpLogs().GetLogEntry() {
 		if c := entry.GetCommonProperties(); isFailure(c) {
-			select {
-			case d.refused <- addressOf(c.GetUpstreamRemoteAddress()):
-			default: // the next failure reports it again
-			}
+			d.report(failure{peer: peer{address: addressOf(c.GetUpstreamRemoteAddress())}})
 		}
+	}
+}
+
+// Attempted takes a message of the access log [AttemptLogName].
+func (d *Detector) Attempted(message *accesslogv3.StreamAccessLogsMessage) {
+	for _, entry := range message.GetHttpLogs().GetLogEntry() {
+		if f, ok := failureOf(entry); ok {
+			d.report(f)
+		}
+	}
+}
+
+func (d *Detector) report(f failure) {
+	select {
+	case d.failed <- f:
+	default: // the next failure reports it again
 	}
 }
 
@@ -87,7 +104,7 @@ func (d *Detector) Run(ctx context.Context) error {
 		for _, p := range all {
 			probes.Go(func() {
 				select {
-				case results <- result{p.peer, p.run(ctx, d.cfg.Marked)}:
+				case results <- p.run(ctx, d.cfg.Marked):
 				case <-ctx.Done():
 				}
 			})
@@ -99,11 +116,11 @@ func (d *Detector) Run(ctx context.Context) error {
 			return ctx.Err()
 		case r := <-results:
 			m.probed(r)
-		case gateway := <-d.refused:
+		case f := <-d.failed:
 			if state := d.config.Load(); state != nil {
 				peers.use(*state)
 			}
-			start(m.refused(time.Now(), gateway))
+			start(m.failed(time.Now(), f))
 		case <-timer.C:
 			if sent := packetsSent(); m.need() != resting || sent != packets || time.Since(scanned) >= silentScanInterval {
 				packets, scanned = sent, time.Now()

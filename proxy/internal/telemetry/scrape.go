@@ -106,7 +106,7 @@ func (s *MetricsServer) families() []*dto.MetricFamily {
 	out := append(s.Traffic(),
 		metrics.Gauge("isthmus_agent_start_time_seconds", "Start time of the agent, in Unix seconds. Counters start from this time.", seconds(s.Started)),
 		metrics.Gauge("isthmus_agent_connected", "1 if the agent is connected to the control plane, otherwise 0.", connected),
-		metrics.Gauge("isthmus_agent_suspected_peers", "Number of unresponsive endpoints and east-west gateway addresses that the proxy avoids.", float64(s.Suspects())),
+		metrics.Gauge("isthmus_agent_suspected_peers", "Number of unresponsive or dead endpoints and east-west gateway addresses that the proxy avoids.", float64(s.Suspects())),
 		metrics.Gauge("isthmus_agent_loaded_hosts", "Number of hosts that the sidecar has loaded on demand.", float64(hosts)),
 		metrics.Counter("isthmus_agent_host_load_failures_total", "DNS queries and connections that failed because their host could not be loaded.", float64(failures)),
 		metrics.Gauge("isthmus_agent_certificate_expiry_time_seconds", "Expiry time of the proxy's certificate, in Unix seconds.", seconds(s.Expiry())),
