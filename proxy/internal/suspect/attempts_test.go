@@ -57,6 +57,17 @@ func TestDeadPeerIsAvoidedUntilItAcceptsAProbe(t *testing.T) {
 	}
 }
 
+// Outlier detection may eject the peer meanwhile, and the next failure would cost a request after the ejection.
+func TestFailureJustAfterAProbeIsNotForgotten(t *testing.T) {
+	r := newRun(pod)
+	r.end(r.failed(r.now, failure{peer: pod.peer}), result{answered: true})
+	if r.end(r.failed(r.now, failure{peer: pod.peer}), result{answered: true}) != 0 || r.need() != judging {
+		t.Fatal("the second failure must wait for the next scan")
+	}
+	r.end(r.scanAfter(scanInterval), result{refused: true})
+	r.want(t, "suspect endpoint")
+}
+
 func TestSlotIsNotBlamedForItsGateway(t *testing.T) {
 	r := newRun(gateway, slot)
 	if r.end(r.failed(r.now, failure{peer: slot.peer}), result{}) != 1 {

@@ -16,7 +16,7 @@ const (
 	// abandonAfter is how long a peer is suspected before requests fail at once instead of using it as a last resort. Each of
 	// their retries would wait for the connect timeout. Requests that were in flight have been given up by then.
 	abandonAfter = 15 * time.Second
-	// probeSpacing is the least time between the starts of two probes of a peer, unless its application seems dead.
+	// probeSpacing is the least time between the starts of two probes of a peer, unless it has just failed.
 	probeSpacing = time.Second
 	// trustFor is how long established connections cause no probe of a peer that answered one while they stayed silent.
 	// They probably carry a slow TCP protocol.
@@ -102,7 +102,9 @@ type watch struct {
 	since    time.Time // when it became a suspect
 	trusted  time.Time // see trustFor
 	rtt      time.Duration
-	// refusing is set from a failure until a probe is accepted or has to wait.
+	// failed is set from a failure until the next probe starts.
+	failed bool
+	// refusing is set from then until a probe is accepted or has to wait.
 	refusing bool
 	// misconnected is set from a failure on an established connection until a probe is accepted.
 	misconnected bool
@@ -220,19 +222,29 @@ func (m *machine) failed(now time.Time, f failure) []probe {
 		known = &watch{}
 		m.watched[t.peer] = known
 	}
-	spacing := probeSpacing
-	if f.connected { // the server's agent needs a moment to close a dead application's port
-		spacing = scanInterval
-	}
-	if known.verdict != cleared || known.probing || now.Sub(known.probed) < spacing {
+	if known.verdict != cleared {
 		return nil
 	}
-	known.refusing, known.misconnected = true, f.connected
+	known.failed, known.misconnected = true, f.connected
+	if !known.due(now, t.peer) {
+		return nil // a later scan probes it
+	}
 	return []probe{known.start(now, t)}
+}
+
+// due reports whether a peer may be probed again. An endpoint or a slot that has just failed may at each scan: its agent needs
+// a moment to close a dead application's port, and the next pod of a service may restart as soon as this one is back.
+func (w *watch) due(now time.Time, p peer) bool {
+	spacing := probeSpacing
+	if !p.isGateway() && (w.failed || w.refusing && now.Sub(w.since) < abandonAfter) {
+		spacing = probeAfter
+	}
+	return !w.probing && now.Sub(w.probed) >= spacing
 }
 
 func (w *watch) start(now time.Time, t target) probe {
 	w.probed, w.probing, w.answered = now, true, false
+	w.refusing, w.failed = w.refusing || w.failed, false
 	return probe{peer: t.peer, addresses: t.addresses, serverName: t.serverName, timeout: probeTimeout + 3*w.rtt}
 }
 
@@ -281,7 +293,7 @@ func (m *machine) reconnect(now time.Time, t target) {
 	}
 }
 
-// revisit probes the suspects again, and forgets what is out of date.
+// revisit probes the suspects and the peers that have failed, and forgets what is out of date.
 func (m *machine) revisit(now time.Time) (probes []probe) {
 	for p, known := range m.watched {
 		if known.probing && now.Sub(known.probed) >= probeSpacing+3*known.rtt && known.verdict != cleared {
@@ -291,11 +303,9 @@ func (m *machine) revisit(now time.Time) (probes []probe) {
 		if known.verdict == suspected && !known.refusing && now.Sub(known.since) >= abandonAfter {
 			known.verdict, m.unchanged = abandoned, false
 		}
-		// The next pod of a service may restart as soon as this one is back.
-		restarting := known.refusing && !p.isGateway() && now.Sub(known.since) < abandonAfter
 		switch {
-		case known.probing || !restarting && now.Sub(known.probed) < probeSpacing:
-		case known.verdict == cleared:
+		case !known.due(now, p):
+		case known.verdict == cleared && !known.failed:
 			if now.Sub(known.probed) > 2*trustFor {
 				delete(m.watched, p)
 			}
@@ -346,7 +356,7 @@ func (m *machine) need() need {
 		}
 	}
 	for _, known := range m.watched {
-		if known.verdict != cleared {
+		if known.verdict != cleared || known.failed {
 			return judging
 		}
 	}
