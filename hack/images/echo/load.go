@@ -45,7 +45,9 @@ func load(args []string) error {
 	if flags.NArg() != 1 || *rps <= 0 || *lasting <= 0 || *body < 0 {
 		return errors.New("want: echo load [--rps N] [--for D] URL")
 	}
-	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: *rps}}
+	// Slow responses add connections. If those stayed open, the soak test would report them as a leak in the sidecar.
+	transport := &http.Transport{MaxIdleConnsPerHost: *rps, IdleConnTimeout: 30 * time.Second}
+	client := http.Client{Timeout: 10 * time.Second, Transport: transport}
 	out, took := result{Why: map[string]int{}, Clusters: map[string]int{}}, []float64{}
 	var mu sync.Mutex
 	var sent sync.WaitGroup
