@@ -81,7 +81,7 @@ spec:
       - name: echo
         image: isthmus.local/echo:1
         env: [{name: CLUSTER, value: CLUSTERNAME}]
-        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 2, timeoutSeconds: 5}
+        readinessProbe: {httpGet: {path: /, port: 8080}, periodSeconds: 2}
         lifecycle: {preStop: {sleep: {seconds: 5}}}
 ---
 apiVersion: v1
