@@ -184,13 +184,17 @@ func (c *caches) writeStatus(ctx context.Context, kind string, u *unstructured.U
 	if c.isOutdated(u) {
 		return nil
 	}
+	// The informer stores a new version before its event ends isOutdated, so this check must come second.
+	latest, w := c.cached(kind, u.GetNamespace(), u.GetName())
+	if latest == nil || latest.GetResourceVersion() != u.GetResourceVersion() {
+		return nil // the write would conflict
+	}
 	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(status)
 	if err != nil {
 		return fmt.Errorf("encode the status: %w", err)
 	}
 	next := u.DeepCopy()
 	next.Object["status"] = fields
-	_, w := c.cached(kind, u.GetNamespace(), u.GetName())
 	api := c.client.Resource(w.resource).Namespace(u.GetNamespace())
 	written, err := api.UpdateStatus(ctx, next, metav1.UpdateOptions{FieldManager: manager})
 	switch {

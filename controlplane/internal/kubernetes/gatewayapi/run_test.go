@@ -189,6 +189,28 @@ func TestEachRouteCostsOneWrite(t *testing.T) {
 	})
 }
 
+// A worker may read an object before the event of the last write arrives, and reach its own write after it.
+func TestStatusOfAReplacedVersionIsNotWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := startCluster(t)
+		c.stop()
+		c.put(config.KindHTTPRoute, "shop", "route", plainRoute)
+		writer := New(Config{Client: c.apiServer, Log: slog.New(slog.DiscardHandler)})
+		go writer.follow(t.Context(), apiSources(config.KindHTTPRoute), nil, func() {})
+		c.pass(time.Second)
+		read, _ := writer.cached(config.KindHTTPRoute, "shop", "route")
+		for range 2 {
+			if err := writer.writeStatus(t.Context(), config.KindHTTPRoute, read, &gatewayv1.RouteStatus{}); err != nil {
+				t.Fatal(err)
+			}
+			c.pass(time.Second)
+		}
+		if got := c.takeWrites()["httproutes"]; got != 1 {
+			t.Errorf("%d writes from one version, want 1", got)
+		}
+	})
+}
+
 func TestWritesStopWithLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t)
