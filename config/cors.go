@@ -21,17 +21,16 @@ const (
 	maxCORSAge = 365 * 24 * time.Hour
 )
 
-// corsFields are those of a VirtualService's corsPolicy. A producer has none of them: which pages may read what a cluster's
-// callers are answered is that cluster's to say.
+// corsFields are those of a VirtualService's corsPolicy.
 var corsFields = []field{
-	{path: "spec.http.corsPolicy.allowOrigins", matches: true, note: "`exact: \"*\"` allows any origin.", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.allowOrigin", note: "Exact values. `allowOrigins` takes precedence.", test: "config TestHTTPMistakes"},
-	{path: "spec.http.corsPolicy.allowMethods", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.allowHeaders", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.exposeHeaders", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.maxAge", note: "Whole seconds.", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.allowCredentials", standard: "false", test: "translate TestHTTPFields"},
-	{path: "spec.http.corsPolicy.unmatchedPreflights", standard: "FORWARD", test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.allowOrigins", producer: allow, matches: true, note: "`exact: \"*\"` allows any origin.", test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.allowOrigin", producer: allow, note: "Exact values. `allowOrigins` takes precedence.", test: "config TestHTTPMistakes"},
+	{path: "spec.http.corsPolicy.allowMethods", producer: allow, test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.allowHeaders", producer: allow, test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.exposeHeaders", producer: allow, test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.maxAge", producer: allow, note: "Whole seconds.", test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.allowCredentials", producer: allow, standard: "false", test: "translate TestHTTPFields"},
+	{path: "spec.http.corsPolicy.unmatchedPreflights", producer: allow, standard: "FORWARD", test: "translate TestHTTPFields"},
 }
 
 // cors is what browsers are told; nil where the rule says nothing of it.

@@ -163,9 +163,6 @@ func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *i
 	}
 	m.advise()
 	it.JSON, it.Value = written, value
-	if by != nil {
-		by.patterns += m.patterns
-	}
 	return it
 }
 

@@ -14,8 +14,8 @@ import (
 
 // delegateFields name another VirtualService, whose http rules stand in the place of one.
 var delegateFields = []field{
-	{path: "spec.http.delegate.name", note: "A VirtualService without hosts that is exported to this VirtualService's namespace. Its routes apply wherever this route does: at gateways, in sidecars or both. It cannot delegate further, and its matches must be a subset of this route's.", test: "config TestDelegated"},
-	{path: "spec.http.delegate.namespace", standard: "the VirtualService's namespace", test: "config TestDelegated"},
+	{path: "spec.http.delegate.name", producer: skipMatch, note: "A VirtualService without hosts that is exported to this VirtualService's namespace. Its routes apply wherever this route does: at gateways, in sidecars or both. It cannot delegate further, and its matches must be a subset of this route's.", test: "config TestDelegated"},
+	{path: "spec.http.delegate.namespace", producer: skipMatch, standard: "the VirtualService's namespace", test: "config TestDelegated"},
 }
 
 // delegate checks a route that delegates, and returns the delegate's name. The route's other fields are defaults for the

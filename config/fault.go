@@ -14,15 +14,14 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// faultFields are the fields of a VirtualService's fault injection. A producer has none of them: no cluster fails another's
-// calls on purpose.
+// faultFields are the fields of a VirtualService's fault injection.
 var faultFields = []field{
-	{path: "spec.http.fault.delay.fixedDelay", test: "translate TestFault"},
-	{path: "spec.http.fault.delay.percentage.value", standard: "0", test: "config TestFaults"},
-	{path: "spec.http.fault.delay.percent", standard: "0", note: "`percentage` takes precedence.", test: "config TestFaults"},
-	{path: "spec.http.fault.abort.httpStatus", test: "translate TestFault"},
-	{path: "spec.http.fault.abort.grpcStatus", note: "A `google.rpc.Code` name, such as UNAVAILABLE.", test: "config TestFaults"},
-	{path: "spec.http.fault.abort.percentage.value", standard: "0", test: "config TestFaults"},
+	{path: "spec.http.fault.delay.fixedDelay", producer: allow, note: "Importing clusters clamp it to 10 s.", test: "translate TestFault"},
+	{path: "spec.http.fault.delay.percentage.value", producer: allow, standard: "0", test: "config TestFaults"},
+	{path: "spec.http.fault.delay.percent", producer: allow, standard: "0", note: "`percentage` takes precedence.", test: "config TestFaults"},
+	{path: "spec.http.fault.abort.httpStatus", producer: allow, test: "translate TestFault"},
+	{path: "spec.http.fault.abort.grpcStatus", producer: allow, note: "A `google.rpc.Code` name, such as UNAVAILABLE.", test: "config TestFaults"},
+	{path: "spec.http.fault.abort.percentage.value", producer: allow, standard: "0", test: "config TestFaults"},
 	{path: "spec.http.fault.delay.exponentialDelay", refused: "Istio rejects it too", instead: "use fixedDelay"},
 	{path: "spec.http.fault.abort.http2Error", refused: "Istio rejects it too", instead: "use httpStatus or grpcStatus"},
 }

@@ -32,6 +32,8 @@ const (
 	quarantine producerVerdict = iota // the rule is not used: without the field it would mean another thing
 	allow                             // it counts, within bounds
 	leave                             // the field is left out: where a consumer sends its requests is its own affair
+	skipMatch                         // the match or route that has it is skipped
+	ifAgreed                          // it changes requests, so every cluster that can receive them must export the same change
 )
 
 // verdict is what is done with a field the API has.

@@ -76,9 +76,9 @@ func TestExportedRoutesApplyTogetherOrNotAtAll(t *testing.T) {
 	}{
 		{"matches and a clamped timeout", service, "matches: [{path: {value: /a}}], timeouts: {request: 1ms}, " + own, 1, 2},
 		{"a mirror", service, "filters: [{type: RequestMirror, requestMirror: {backendRef: {name: payroll, port: 80}}}], " + own, 1, 2},
-		{"another namespace", service, "backendRefs: [{name: reviews, namespace: bank, port: 80}]", 1, 0},
-		{"a filter", service, "filters: [{type: URLRewrite, urlRewrite: {hostname: a.test}}], " + own, 1, 0},
-		{"a long match", service, "matches: [{path: {value: /" + strings.Repeat("a", maxProducerMatch) + "}}], " + own, 1, 0},
+		{"another namespace", service, "backendRefs: [{name: reviews, namespace: bank, port: 80}]", 1, 2},
+		{"an identity header", service, "filters: [{type: RequestHeaderModifier, requestHeaderModifier: {remove: [authorization]}}], " + own, 1, 2},
+		{"a long match", service, "matches: [{path: {value: /" + strings.Repeat("a", maxProducerMatch) + "}}], " + own, 1, 2},
 		{"the exporter's own pods", imported, own, 1, 0},
 		{"too many", service, own, maxProducerRules, 0},
 	} {

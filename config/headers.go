@@ -20,16 +20,14 @@ const (
 	maxHeaderValue   = 8 << 10
 )
 
-// headerFields are those by which a rule changes header fields, of every request or of those that one destination gets. A
-// producer has none of them: what is in a request of another cluster is not its to say, and values may have operators that
-// tell what only the caller's sidecar knows.
+// headerFields are those by which a rule changes header fields, of every request or of those that one destination gets.
 var headerFields = beneath([]string{"spec.http.headers", "spec.http.route.headers"}, []field{
-	{path: "request.set", note: "`host` and `:authority` rewrite the host. Values can use `%REQ(name)%` and other Envoy command operators. Hop-by-hop headers and `x-envoy-…` request headers are ignored with a warning.", test: "translate TestHTTPFields"},
-	{path: "request.add", test: "translate TestHTTPFields"},
-	{path: "request.remove", test: "translate TestHTTPFields"},
-	{path: "response.set", test: "translate TestHTTPFields"},
-	{path: "response.add", test: "translate TestHTTPFields"},
-	{path: "response.remove", test: "translate TestHTTPFields"},
+	{path: "request.set", producer: ifAgreed, note: "`host` and `:authority` rewrite the host. Values can use `%REQ(name)%` and other Envoy command operators. Hop-by-hop headers and `x-envoy-…` request headers are ignored with a warning.", test: "translate TestHTTPFields"},
+	{path: "request.add", producer: ifAgreed, test: "translate TestHTTPFields"},
+	{path: "request.remove", producer: ifAgreed, test: "translate TestHTTPFields"},
+	{path: "response.set", producer: allow, test: "translate TestHTTPFields"},
+	{path: "response.add", producer: allow, test: "translate TestHTTPFields"},
+	{path: "response.remove", producer: allow, test: "translate TestHTTPFields"},
 })
 
 // operators are what a value may have between percent signs: those whose value is the request's, the answer's or the
@@ -92,7 +90,8 @@ func (m *maker) alter(h *istio.Headers, at []any) (out *routev3.Route, host stri
 				host = m.authority(value, here)
 				continue
 			}
-			if m.managed(name, toRequest, here) || !m.settable(name, toRequest, here) || !m.headerValue(value, here) {
+			if m.managed(name, toRequest, here) || !m.settable(name, toRequest, here) || !m.headerValue(value, here) ||
+				m.producer.skipsHeader(m, name, value, toRequest, here) {
 				continue
 			}
 			*c.into = append(*c.into, &corev3.HeaderValueOption{
@@ -100,8 +99,8 @@ func (m *maker) alter(h *istio.Headers, at []any) (out *routev3.Route, host stri
 			})
 		}
 	}
-	out.RequestHeadersToRemove = m.removed(request.GetRemove(), steps("request", "remove"))
-	out.ResponseHeadersToRemove = m.removed(response.GetRemove(), steps("response", "remove"))
+	out.RequestHeadersToRemove = m.removed(request.GetRemove(), true, steps("request", "remove"))
+	out.ResponseHeadersToRemove = m.removed(response.GetRemove(), false, steps("response", "remove"))
 	return out, host
 }
 
@@ -148,14 +147,15 @@ func (m *maker) changeable(lower string, at []any) bool {
 	return true
 }
 
-func (m *maker) removed(names []string, at []any) []string {
+func (m *maker) removed(names []string, toRequest bool, at []any) []string {
 	if len(names) > maxHeaderChanges {
 		m.invalid(at, "%d headers exceed the limit of %d", len(names), maxHeaderChanges)
 		return nil
 	}
 	var out []string
 	for i, name := range names {
-		if lower := strings.ToLower(name); m.changeable(lower, append(slices.Clone(at), i)) {
+		lower, here := strings.ToLower(name), append(slices.Clone(at), i)
+		if m.changeable(lower, here) && !m.producer.skipsHeader(m, name, "", toRequest, here) {
 			out = append(out, lower)
 		}
 	}

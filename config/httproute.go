@@ -211,8 +211,6 @@ func (m *maker) apiMatcher(regex bool, name, value string, at step) *matcherv3.S
 	switch {
 	case value == "" || len(value) > maxPattern || !printable(value):
 		m.invalid(at, "a match must have 1 to %d characters and no control characters", maxPattern)
-	case m.producer != nil && (len(name)+len(value) > maxProducerMatch || regex && patternSize(value) > maxProducerProgram):
-		m.invalid(at, "the match exceeds the limits for exported routes: %d bytes, and %d instructions of a regular expression", maxProducerMatch, maxProducerProgram)
 	case regex:
 		m.pattern(value, at)
 	}

@@ -35,17 +35,24 @@ const (
 	maxProducerMatch     = 256 // bytes of a pattern, with the name of its header
 	maxProducerProgram   = 512 // of one regular expression, see programSize
 	maxProducerRuleBytes = 64 << 10
+	maxProducerDelay     = 10 * time.Second // of a fault
+
+	// The actions of one service's routes, counted once for each match.
+	maxProducerActionBytes    = 256 << 10
+	maxProducerActionPrograms = 4096
 )
 
 // Producer compiles the rules that cluster c sends along with an export and restricts them to what a producer may
 // decide: the routes of the host that is exported, to services of its namespace and their subsets, with bounded retries,
-// time-outs, pools and outlier detection. A rule that goes further is quarantined alone: it is left out with a finding.
+// time-outs, pools and outlier detection. A field or a match that goes further is skipped with a finding.
+// Whether a route may change requests depends on the other exporters, and is decided when the route is linked.
 // Whether another service may be a destination here is decided when the route is linked.
 //
 // Subsets may select clusters. They take effect only where the cluster's routes do, see [rule.Host.For].
 func Producer(c mesh.ClusterName, svc *mesh.ExportedService) *rule.Producer {
 	out := &rule.Producer{Cluster: c}
 	p := &producer{cluster: c, service: svc.Name, r: &report{}}
+	p.actions = allowance{bytes: maxProducerActionBytes, instructions: maxProducerActionPrograms}
 	for i, raw := range svc.DestinationRules {
 		if o := p.compile(raw, i); o != nil && o.Policy != nil {
 			out.Policies = append(out.Policies, o.Policy)
@@ -53,7 +60,13 @@ func Producer(c mesh.ClusterName, svc *mesh.ExportedService) *rule.Producer {
 	}
 	for i, raw := range p.attachedRoutes(svc.VirtualServices, out) {
 		if o := p.compile(raw, i); o != nil && o.Traffic != nil {
-			out.Traffic = append(out.Traffic, o.Traffic)
+			t := o.Traffic
+			if p.restrictRoutes(t) && len(t.HTTP) > 0 {
+				p.closeGap(t)
+			}
+			if len(t.HTTP)+len(t.TLS)+len(t.TCP) > 0 {
+				out.Traffic = append(out.Traffic, t)
+			}
 		}
 	}
 	out.Patterns, out.Found = p.patterns, p.r.findings
@@ -65,7 +78,8 @@ type producer struct {
 	cluster  mesh.ClusterName
 	service  mesh.ServiceName
 	r        *report
-	patterns int // what the regular expressions of all its rules come to
+	patterns int       // what the regular expressions of all its rules come to
+	actions  allowance // what its routes may still use
 }
 
 func (p *producer) file() string { return "exported by " + string(p.cluster) }
@@ -76,11 +90,11 @@ func (p *producer) compile(raw []byte, index int) *rule.Object {
 	switch {
 	case index >= maxProducerRules:
 		if index == maxProducerRules {
-			p.quarantine(about, "", "the export carries more than %d resources of one kind", maxProducerRules)
+			p.quarantine(about, "", "the export carries more than %d resources of one kind, so importing clusters ignore some", maxProducerRules)
 		}
 		return nil
 	case len(raw) > maxProducerRuleBytes:
-		p.quarantine(about, "", "an exported resource is %d bytes, the limit is %d", len(raw), maxProducerRuleBytes)
+		p.quarantine(about, "", "an exported resource is %d bytes, the limit is %d, so importing clusters ignore it", len(raw), maxProducerRuleBytes)
 		return nil
 	}
 	r := &report{}
@@ -105,9 +119,6 @@ func (p *producer) compile(raw []byte, index int) *rule.Object {
 	if o == nil || o.Name.Namespace != p.service.Namespace {
 		return nil
 	}
-	for _, t := range o.InMesh() {
-		p.dropMirrors(t)
-	}
 	return o
 }
 
@@ -123,14 +134,14 @@ func (p *producer) quarantine(o mesh.ObjectName, path, format string, args ...an
 // clamped says that a value counts as another.
 func (p *producer) clamped(m *maker, path string, was, is any) {
 	p.r.file = p.file()
-	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%v is clamped to %v in this cluster", was, is)(
+	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%v is clamped to %v in importing clusters", was, is)(
 		"no change is needed; docs/reference/%s.md lists the limits for exported resources", strings.ToLower(m.item.Kind))
 }
 
 // left says that a field is left out, and why.
 func (p *producer) left(m *maker, path, why string) {
 	p.r.file = p.file()
-	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%s, so this cluster ignores the field", why)("to use the field, set it in a resource in this cluster")
+	place{r: p.r, object: m.item.ID().String()}.level(mesh.LevelInfo, mesh.CodeProducer, "", path, "%s, so importing clusters ignore the field", why)("to use the field, set it in a resource in this cluster")
 }
 
 // restrict bounds a rule before it is lowered; false quarantines it. Nobody restricts an own rule: the nil producer.
@@ -159,16 +170,9 @@ func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 		p.quarantine(m.item.ID(), "spec.hosts", "the resource was exported with service %s, but its host is another one", p.service)
 		return false
 	}
-	home := !slices.ContainsFunc(vs.Hosts, func(h string) bool { return p.covers(h, p.service.LocalHost()) })
 	for i, r := range vs.Http {
-		for j, d := range r.Route {
-			if !p.destination(m, d.GetDestination(), home, m.path("spec", "http", i, "route", j)) {
-				return false
-			}
-		}
-		if !p.matches(m, r, i) {
-			return false
-		}
+		p.matches(m, r, i)
+		p.duration(m, r.GetFault().GetDelay().GetFixedDelay(), 0, maxProducerDelay, "spec", "http", i, "fault", "delay", "fixedDelay")
 		p.duration(m, r.Timeout, minProducerTimeout, maxProducerTimeout, "spec", "http", i, "timeout")
 		if r.Retries != nil {
 			p.duration(m, r.Retries.PerTryTimeout, minProducerPerTry, maxProducerPerTry, "spec", "http", i, "retries", "perTryTimeout")
@@ -183,65 +187,16 @@ func (p *producer) virtualService(m *maker, vs *istio.VirtualService) bool {
 			}
 		}
 	}
-	connections := func(kind string, i int, route []*istio.RouteDestination) bool {
-		for j, d := range route {
-			if !p.destination(m, d.GetDestination(), home, m.path("spec", kind, i, "route", j)) {
-				return false
-			}
-		}
-		return true
-	}
-	for i, r := range vs.Tls {
-		if !connections("tls", i, r.Route) {
-			return false
-		}
-	}
-	for i, r := range vs.Tcp {
-		if !connections("tcp", i, r.Route) {
-			return false
-		}
-	}
 	return true
 }
 
-// destination tells whether a producer may send requests there. Home says that the rule was written for the clusterset
-// name alone: its local name then means the pods of the cluster that wrote it, which is for that cluster's callers.
-func (p *producer) destination(m *maker, d *istio.Destination, home bool, path string) bool {
-	if d == nil {
-		return true // found when it is lowered
-	}
-	return p.mayRouteTo(m.item.ID(), path, qualified(d.Host, p.service.Namespace), home)
-}
-
-func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) bool {
+func (p *producer) matches(m *maker, r *istio.HTTPRoute, route int) {
 	for i, match := range r.Match {
 		if match.GetStatPrefix() != "" {
 			match.StatPrefix = ""
 			p.left(m, m.path("spec", "http", route, "match", i, "statPrefix"), "an exporting cluster cannot add statistics to other clusters' proxies")
 		}
-		all := map[string]*istio.StringMatch{"uri": match.GetUri(), "method": match.GetMethod(), "authority": match.GetAuthority(), "scheme": match.GetScheme()}
-		for name, s := range match.GetHeaders() {
-			all["headers."+name] = s
-		}
-		for name, s := range match.GetWithoutHeaders() {
-			all["withoutHeaders."+name] = s
-		}
-		for name, s := range match.GetQueryParams() {
-			all["queryParams."+name] = s
-		}
-		for name, s := range all {
-			path := m.path("spec", "http", route, "match", i) + "." + name
-			if n := len(name) + len(s.GetExact()) + len(s.GetPrefix()) + len(s.GetRegex()); n > maxProducerMatch {
-				p.quarantine(m.item.ID(), path, "the match is %d bytes; the limit for exported routes is %d", n, maxProducerMatch)
-				return false
-			}
-			if size := patternSize(s.GetRegex()); size > maxProducerProgram {
-				p.quarantine(m.item.ID(), path, "the regular expression compiles to %d instructions; the limit for exported routes is %d", size, maxProducerProgram)
-				return false
-			}
-		}
 	}
-	return true
 }
 
 func (p *producer) destinationRule(m *maker, dr *istio.DestinationRule) bool {

@@ -26,7 +26,7 @@ func (p *producer) attachedRoutes(all [][]byte, out *rule.Producer) (others [][]
 		complete = complete && o != nil
 		for _, t := range o.InMesh() {
 			if host := t.Hosts[0]; host == local || host == set {
-				byHost[host], complete = append(byHost[host], t), p.staysInNamespace(t) && complete
+				byHost[host] = append(byHost[host], t)
 			}
 		}
 	}
@@ -35,45 +35,29 @@ func (p *producer) attachedRoutes(all [][]byte, out *rule.Producer) (others [][]
 		parts = byHost[local]
 	}
 	if complete && len(parts) > 0 {
-		out.Traffic, out.Merged = slices.Clone(parts), rule.Merge(parts)
+		gap := false
+		for _, t := range parts {
+			gap = p.restrictRoutes(t) || gap
+		}
+		if merged := rule.Merge(parts); len(merged.HTTP) > 0 {
+			out.Traffic, out.Merged = slices.Clone(parts), merged
+			if gap {
+				p.closeGap(merged)
+			}
+		}
 		return others
 	}
 	for _, t := range parts {
-		p.quarantine(t.Object, "", "the routes of an exported service apply only together, and this cluster ignores one of them")
+		p.quarantine(t.Object, "", "the routes of an exported service apply only together, and importing clusters ignore one of them")
 	}
 	return others
-}
-
-// staysInNamespace reports whether an exporter may route to every backend of an attached route.
-func (p *producer) staysInNamespace(t *rule.Traffic) bool {
-	for i := range t.HTTP {
-		for _, to := range t.HTTP[i].Targets {
-			if !p.mayRouteTo(t.Object, to.Path, to.Host, t.Hosts[0] != p.service.LocalHost()) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// mayRouteTo reports whether an exporter's route may name a host. home is as in [producer.destination].
-func (p *producer) mayRouteTo(route mesh.ObjectName, path string, host mesh.Host, home bool) bool {
-	switch to, set, ok := mesh.ParseHost(host); {
-	case !ok || to.Namespace != p.service.Namespace:
-		p.quarantine(route, path, "an exporting cluster may route only to services in namespace %s, not to %.253q", p.service.Namespace, host)
-		return false
-	case home && !set:
-		p.quarantine(route, path, "the route keeps requests in the exporting cluster, so it does not apply in other clusters")
-		return false
-	}
-	return true
 }
 
 // dropMirrors removes the mirrors of an exporter's routes. Clients see no difference, so the rest of the route still applies.
 func (p *producer) dropMirrors(t *rule.Traffic) {
 	for i := range t.HTTP {
 		for _, m := range t.HTTP[i].Mirrors {
-			const message = "an exporting cluster cannot mirror other clusters' requests, so this cluster ignores the field"
+			const message = "an exporting cluster cannot mirror other clusters' requests, so importing clusters ignore the field"
 			found := mesh.Finding{
 				Code: mesh.CodeProducer, Level: mesh.LevelInfo, Object: t.Object.String(), Path: m.Path, File: p.file(),
 				Message: message, Fix: "to use the field, set it in a resource in this cluster",

@@ -80,6 +80,15 @@ func writeImported(b *bytes.Buffer, fields []field) {
 	if ignored, others := partitionFields(fields, func(f field) bool { return f.producer == leave }); len(ignored) > 0 {
 		fmt.Fprintf(b, "\nThey ignore these fields: %s.\n", codeList(covering(ignored, others)))
 	}
+	if changes, others := partitionFields(fields, func(f field) bool { return f.producer == ifAgreed }); len(changes) > 0 {
+		fmt.Fprintf(b, "\nThey apply these only if every cluster that can receive the request exports the same change: %s. "+
+			"[Exported rules](../design/routing.md#exported-rules) has the limits, and the headers that they skip.\n",
+			codeList(covering(changes, others)))
+	}
+	if skipped, others := partitionFields(fields, func(f field) bool { return f.producer == skipMatch }); len(skipped) > 0 {
+		fmt.Fprintf(b, "\nThey skip the match or route (%s) that sets one of these: %s.\n",
+			findingLink(mesh.CodeProducer), codeList(covering(skipped, others)))
+	}
 	if len(rejected) > 0 {
 		fmt.Fprintf(b, "\nThey ignore the whole object (%s) if it sets one of these: %s.\n",
 			findingLink(mesh.CodeProducer), codeList(covering(rejected, rest)))

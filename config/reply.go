@@ -13,19 +13,18 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// replyFields are those by which the caller's sidecar answers by itself. A producer has none of them: who answers another
-// cluster's calls is a pod of the service, and where a client is sent is not the exporter's to say.
+// replyFields are those by which the caller's sidecar answers by itself.
 var replyFields = []field{
-	{path: "spec.http.redirect.uri", note: "Replaces the whole path.", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.prefixRewrite", note: "Replaces the matched prefix.", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.authority", standard: "the requested host", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.port", standard: "the port of the host", note: "Replaces a port in `authority`. See [redirects](http.md#redirects) for the ports that gateways choose.", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.derivePort", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.scheme", values: []string{"http", "https"}, standard: "unchanged", test: "translate TestHTTPFields"},
-	{path: "spec.http.redirect.redirectCode", values: []string{"301", "302", "303", "307", "308"}, standard: "301", test: "translate TestHTTPFields"},
-	{path: "spec.http.directResponse.status", note: "200 to 599.", test: "translate TestHTTPFields"},
-	{path: "spec.http.directResponse.body.string", standard: "none", note: "The content type is `text/plain`, unless `headers.response` sets another.", test: "translate TestHTTPFields"},
-	{path: "spec.http.directResponse.body.bytes", standard: "none", note: "Base64-encoded.", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.uri", producer: allow, note: "Replaces the whole path.", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.prefixRewrite", producer: allow, note: "Replaces the matched prefix.", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.authority", producer: allow, standard: "the requested host", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.port", producer: allow, standard: "the port of the host", note: "Replaces a port in `authority`. See [redirects](http.md#redirects) for the ports that gateways choose.", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.derivePort", producer: allow, test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.scheme", producer: allow, values: []string{"http", "https"}, standard: "unchanged", test: "translate TestHTTPFields"},
+	{path: "spec.http.redirect.redirectCode", producer: allow, values: []string{"301", "302", "303", "307", "308"}, standard: "301", test: "translate TestHTTPFields"},
+	{path: "spec.http.directResponse.status", producer: allow, note: "200 to 599.", test: "translate TestHTTPFields"},
+	{path: "spec.http.directResponse.body.string", producer: allow, standard: "none", note: "The content type is `text/plain`, unless `headers.response` sets another.", test: "translate TestHTTPFields"},
+	{path: "spec.http.directResponse.body.bytes", producer: allow, standard: "none", note: "Base64-encoded.", test: "translate TestHTTPFields"},
 }
 
 // reply is what the sidecar answers by itself, into out; ok is false where the rule sends requests on.

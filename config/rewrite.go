@@ -11,13 +11,12 @@ import (
 	istio "istio.io/api/networking/v1alpha3"
 )
 
-// rewriteFields are those by which a rule changes what is asked for. A producer has none of them: what is in a request of
-// another cluster is not its to say.
+// rewriteFields are those by which a rule changes what is asked for.
 var rewriteFields = []field{
-	{path: "spec.http.rewrite.uri", note: "With a prefix match, replaces the matched prefix. With other match types, replaces the whole path. A single space removes the matched prefix.", test: "translate TestHTTPFields"},
-	{path: "spec.http.rewrite.authority", test: "translate TestHTTPFields"},
-	{path: "spec.http.rewrite.uriRegexRewrite.match", note: "Every match is replaced.", test: "translate TestHTTPFields"},
-	{path: "spec.http.rewrite.uriRegexRewrite.rewrite", note: "`\\1` is the first capture group. If the result does not start with `/`, the response is 502.", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uri", producer: ifAgreed, note: "With a prefix match, replaces the matched prefix. With other match types, replaces the whole path. A single space removes the matched prefix.", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.authority", producer: ifAgreed, test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uriRegexRewrite.match", producer: ifAgreed, note: "Every match is replaced.", test: "translate TestHTTPFields"},
+	{path: "spec.http.rewrite.uriRegexRewrite.rewrite", producer: ifAgreed, note: "`\\1` is the first capture group. If the result does not start with `/`, the response is 502.", test: "translate TestHTTPFields"},
 }
 
 // rewrite sets what a route makes of path and host. The host is what changes of header fields made of it; empty: nothing.

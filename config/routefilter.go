@@ -19,8 +19,7 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// filterFields are those of an HTTPRoute's filters, or of a GRPCRoute's. An exported route may have none but a mirror, which
-// importers ignore: it may not change requests in other clusters.
+// filterFields are those of an HTTPRoute's filters, or of a GRPCRoute's.
 func filterFields(http bool) []field {
 	headers := beneath([]string{"requestHeaderModifier", "responseHeaderModifier"}, []field{
 		{path: "set.name", test: routeTest}, {path: "set.value", note: "Literal text.", test: routeTest},
@@ -52,12 +51,12 @@ func filterFields(http bool) []field {
 	all := slices.Concat(beneath([]string{"spec.rules.filters"}, ofRule), beneath([]string{"spec.rules.backendRefs.filters"}, ofBackend))
 	for i := range all {
 		switch f := &all[i]; {
-		case f.path == "spec.rules.filters.type":
-			f.producer = allow
+		case strings.Contains(f.path, ".requestHeaderModifier.") || strings.Contains(f.path, ".urlRewrite."):
+			f.producer = ifAgreed
 		case strings.HasPrefix(f.path, "spec.rules.filters.requestMirror."):
 			f.producer, f.note = leave, strings.TrimPrefix(f.note, siblingsNote)
 		default:
-			f.producer = quarantine
+			f.producer = allow
 		}
 	}
 	return all
@@ -119,14 +118,15 @@ func (m *maker) modifyHeaders(f *routeFilters, in *gatewayv1.HTTPHeaderFilter, t
 			name, value, here := strings.ToLower(string(h.Name)), strings.ReplaceAll(h.Value, "%", "%%"), list.at(i)
 			if toRequest && name == "host" {
 				f.host = m.authority(h.Value, here)
-			} else if !m.managed(name, toRequest, here) && m.settable(name, toRequest, here) && m.headerValue(value, here) {
+			} else if !m.managed(name, toRequest, here) && m.settable(name, toRequest, here) && m.headerValue(value, here) &&
+				!m.producer.skipsHeader(m, name, value, toRequest, here) {
 				add = append(add, &corev3.HeaderValueOption{Header: &corev3.HeaderValue{Key: name, Value: value}, AppendAction: action, KeepEmptyValue: value == ""})
 			}
 		}
 	}
 	each(in.Set, corev3.HeaderValueOption_OVERWRITE_IF_EXISTS_OR_ADD, at.at("set"))
 	each(in.Add, corev3.HeaderValueOption_APPEND_IF_EXISTS_OR_ADD, at.at("add"))
-	return add, m.removed(in.Remove, at.at("remove"))
+	return add, m.removed(in.Remove, toRequest, at.at("remove"))
 }
 
 func (m *maker) requestMirror(in *gatewayv1.HTTPRequestMirrorFilter, at step) rule.Mirror {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -74,7 +75,7 @@ func accepted(s *world.Snapshot, service mesh.ServiceName, p *rule.Producer) []r
 		return f.rules
 	}
 	f.against(h, p)
-	for _, found := range replacedBackends(s, h) {
+	for _, found := range slices.Concat(replacedBackends(s, h), exportcheck.Disagreements(s, h)) {
 		if found.File == exportedBy(p.Cluster) {
 			f.note(found.Object, false, found.Message)
 		}

@@ -95,6 +95,7 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Route != nil {
 		a.apiRoute(o.Route)
 	}
+	a.skippedByImporters(o)
 	if o.Gateway != nil {
 		a.apiGateway(o.Gateway)
 	}

@@ -21,6 +21,7 @@ type Analyzer struct {
 	authn       cache[string, *selectorIndex[*rule.Access]] // by namespace
 	edgeGuards  cache[string, *selectorIndex[*rule.Access]] // by namespace
 	guards      cache[*mesh.Workload, rule.Guard]
+	exports     cache[mesh.ServiceName, []mesh.Finding]
 	telemetries cache[string, rule.Said] // by namespace
 }
 

@@ -3,6 +3,7 @@ package analyze
 import (
 	"fmt"
 
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -31,11 +32,23 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 		}
 		out = append(out, differing(h)...)
 		out = append(out, replacedBackends(s, h)...)
+		out = append(out, exportcheck.Disagreements(s, h)...)
 	}
 	for name := range s.Rejected.Keys() {
 		out = append(out, rejected(s, name, true)...)
 	}
 	return sorted(out)
+}
+
+// skippedByImporters reports what other clusters omit from an object's routes.
+func (a *analysis) skippedByImporters(o *rule.Object) {
+	for _, name := range exportcheck.Services(a.snapshot, o) {
+		for _, f := range a.exports.get(name, func() []mesh.Finding { return exportcheck.Skipped(a.snapshot, name) }) {
+			if f.Object == a.object.String() && f.Code == mesh.CodeProducer { // the ServiceExport reports unexported backends
+				a.out = append(a.out, f)
+			}
+		}
+	}
 }
 
 // differing says what a producer says of connections that does not count here: not all clusters that serve the host say it,

@@ -175,7 +175,7 @@ func quarantined(s *mesh.ExportedService) string {
 	}
 	for _, f := range s.Producer.Findings() {
 		if f.Level != mesh.LevelInfo {
-			return f.Object + " is ignored: " + f.Message
+			return f.Object + " does not apply as written: " + f.Message
 		}
 	}
 	return ""

@@ -134,7 +134,7 @@ var happenings = []happening{
 	{"another cluster exports a service", updates(exporting(2, nil)),
 		"Normal Exported Service shop/web (west): exported", "Normal Unexported Service shop/web (west): no longer exported"},
 	{"with rules that are refused", updates(exporting(2, &rule.Producer{Found: []mesh.Finding{{Level: mesh.LevelWarning, Object: "VirtualService shop/web", Message: "too much"}}})),
-		"Normal Exported Service shop/web (west): exported\nWarning RulesRefused Service shop/web (west): VirtualService shop/web is ignored: too much",
+		"Normal Exported Service shop/web (west): exported\nWarning RulesRefused Service shop/web (west): VirtualService shop/web does not apply as written: too much",
 		"Normal Unexported Service shop/web (west): no longer exported"},
 	{"this one exports a service", updates(mesh.SetObject{Name: object("ServiceExport"), Value: &mesh.Export{}}),
 		"Normal Exported Service shop/web (east): exported\nNormal Applied ServiceExport shop/web (east): created and applied",

@@ -71,7 +71,7 @@ func (q *question) route(f *flow) ([]target, error) {
 	if err != nil {
 		return nil, err
 	}
-	linked, lost := q.linked(), slices.Concat(q.otherCallers(), q.lostRoutes())
+	linked, lost := q.linked(), slices.Concat(q.otherCallers(), q.lostRoutes(), q.skippedParts())
 	var rejected []Rejected
 	for _, o := range refused {
 		rejected = append(rejected, Rejected{subject(routeOrigin(linked, o.index), o.route), o.why})
@@ -93,6 +93,9 @@ func (q *question) route(f *flow) ([]target, error) {
 		}
 		if fault != "" {
 			decision = strings.TrimPrefix(decision+"; "+fault, "; ")
+		}
+		if m.index >= 0 && m.index < len(linked) && linked[m.index].Skipped != "" {
+			rejected = append(rejected, Rejected{subject(originOf(linked[m.index].Rule.Origin), ""), linked[m.index].Skipped})
 		}
 		q.step(Rule, routeOrigin(linked, m.index), slices.Concat(rejected, lost), "route "+m.route.GetName(), reasonOf(m, decision))
 		rejected, lost = nil, nil

@@ -102,6 +102,22 @@ func (q *question) otherCallers() []Rejected {
 	return out
 }
 
+// skippedParts are the fields and matches that this cluster omits from the owner's routes, unless its own routes or pods decide.
+func (q *question) skippedParts() (out []Rejected) {
+	h, rules := q.governed(q.out.Host)
+	if h == nil || q.door != nil || h.OwnPods || rules.Traffic != nil && rules.Producer == "" {
+		return nil
+	}
+	for _, p := range h.Producers {
+		for _, f := range p.Found {
+			if p.Cluster == h.Owner && f.Level == mesh.LevelWarning {
+				out = append(out, Rejected{subject(Origin{Object: f.Object, Path: f.Path}, ""), f.Message})
+			}
+		}
+	}
+	return out
+}
+
 // routeOrigin says where one of the linked routes was written.
 func routeOrigin(linked []translate.Linked, index int) Origin {
 	if index < 0 || index >= len(linked) {

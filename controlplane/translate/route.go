@@ -103,6 +103,8 @@ type Linked struct {
 	Problem string
 	// Mirrors get copies; one that there is not gets none.
 	Mirrors []Resolved
+	// Skipped says why Rule and Targets lack the request changes that another cluster's route has; empty if they do not.
+	Skipped string
 	// introduces has its requests say who calls, where not all of the virtual host do.
 	introduces rule.Fragment
 	// pathless says that its requests have no path.
@@ -114,7 +116,7 @@ type Linked struct {
 func Link(h *Host, p mesh.Port, rules rule.Effective, find Lookup) []Linked {
 	p = p.ForRequests()
 	if out := linkRules(h, p, rules, find); len(out) > 0 {
-		return out
+		return withAgreedChanges(h, p, rules, out)
 	}
 	return linkRule(byDefault, p, rules.Caller, itself(h, p, rules), nil)
 }

@@ -105,6 +105,16 @@ func rulesOf(name mesh.ServiceName, v View) (traffic []*rule.Traffic, policies [
 	if rules == nil {
 		return nil, nil
 	}
+	for _, w := range rules.Policies {
+		if w.Rule.Object.Namespace == name.Namespace && w.Rule.Travels() && len(w.Rule.Source) > 0 {
+			policies = append(policies, w.Rule)
+		}
+	}
+	return Routes(name, rules), policies
+}
+
+// Routes returns the routes that a service's export carries, out of the rules for its clusterset name.
+func Routes(name mesh.ServiceName, rules *rule.Set) (traffic []*rule.Traffic) {
 	for _, w := range rules.Traffic {
 		// One that names both hosts travels once.
 		listed := slices.ContainsFunc(traffic, func(t *rule.Traffic) bool { return t.Object == w.Rule.Object })
@@ -116,12 +126,7 @@ func rulesOf(name mesh.ServiceName, v View) (traffic []*rule.Traffic, policies [
 	if attached := slices.DeleteFunc(slices.Clone(traffic), func(t *rule.Traffic) bool { return !t.Attached }); len(attached) > 0 {
 		traffic = attached[:min(len(attached), maxRoutes)]
 	}
-	for _, w := range rules.Policies {
-		if w.Rule.Object.Namespace == name.Namespace && w.Rule.Travels() && len(w.Rule.Source) > 0 {
-			policies = append(policies, w.Rule)
-		}
-	}
-	return traffic, policies
+	return traffic
 }
 
 // Reckon says what exporting one more service would come to, before it is done: what would be found then that is not

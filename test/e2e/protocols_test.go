@@ -227,7 +227,7 @@ func TestProtocols(t *testing.T) {
 }
 
 // routesUndeclaredPort first applies a route that is propagated with the export. It then applies a rewrite in each client's own
-// cluster, because importing clusters ignore rewrites.
+// cluster.
 func routesUndeclaredPort(t *testing.T, d *demo, clients map[string]clientPod) {
 	route := func(host, action string) string {
 		return istio("VirtualService", "routed", fmt.Sprintf(

@@ -75,10 +75,10 @@ spec:
 		return strings.Join(slices.Compact(out), "\n")
 	}
 	caller.Wait("the rule", timeOut(15*time.Minute))
-	if got, want := said(west), "VirtualService shop/reviews  east yes spec.http[0].timeout: 20m0s is clamped to 15m0s in this cluster"; got != want {
+	if got, want := said(west), "VirtualService shop/reviews  east yes spec.http[0].timeout: 20m0s is clamped to 15m0s in importing clusters"; got != want {
 		t.Errorf("west shows %q, want %q", got, want)
 	}
-	if got, want := said(east), "VirtualService shop/reviews west east yes spec.http[0].timeout: 20m0s is clamped to 15m0s in this cluster"; got != want {
+	if got, want := said(east), "VirtualService shop/reviews west east yes spec.http[0].timeout: 20m0s is clamped to 15m0s in importing clusters"; got != want {
 		t.Errorf("east shows %q, want %q", got, want)
 	}
 	east.Apply(rule("1s"))

@@ -82,7 +82,10 @@ func (c Config) check(raw []byte, namespace string) (*unstructured.Unstructured,
 	if err != nil {
 		return nil, nil
 	}
-	_, findings := config.Compile(config.Object{Kind: object.GetKind(), Namespace: namespace, Name: object.GetName(), JSON: text, ClusterDomain: c.ClusterDomain})
+	value, findings := config.Compile(config.Object{Kind: object.GetKind(), Namespace: namespace, Name: object.GetName(), JSON: text, ClusterDomain: c.ClusterDomain})
+	if c.Advise != nil && !config.HasError(findings) {
+		findings = append(findings, c.Advise(mesh.ObjectName{Kind: object.GetKind(), Namespace: namespace, Name: object.GetName()}, value)...)
+	}
 	return object, slices.DeleteFunc(findings, func(f mesh.Finding) bool { return f.Code == mesh.CodeClosed })
 }
 

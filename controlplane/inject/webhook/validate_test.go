@@ -25,6 +25,12 @@ func TestValidate(t *testing.T) {
 	export := func(to string) string {
 		return object("multicluster.x-k8s.io/v1alpha1", "ServiceExport", "annotations: {isthmus.dev/export-to: "+to+"}", "{}")
 	}
+	advise := func(name mesh.ObjectName, value any) []mesh.Finding {
+		if _, ok := value.(*mesh.Export); !ok {
+			return nil
+		}
+		return []mesh.Finding{{Level: mesh.LevelWarning, Message: "advice for " + name.String()}}
+	}
 	const (
 		good, bad, worse = "{rules: [{}]}", "{rules: [{when: [{key: a, values: [x]}]}]}", "{rules: [{when: [{key: b, values: [x]}]}]}"
 		create, update   = admissionv1.Create, admissionv1.Update
@@ -38,6 +44,7 @@ func TestValidate(t *testing.T) {
 	}{
 		{why: "a valid object", operation: create, new: policy("", good)},
 		{why: "an info is not shown", operation: create, new: policy("", "{action: DENY}")},
+		{why: "advice", operation: create, new: export("west"), warned: "advice for ServiceExport shop/web"},
 		{why: "an error", operation: create, new: policy("", bad), rejected: "AuthorizationPolicy shop/web is invalid: ISM0104 spec.rules[0].when[0].key"},
 		{why: "a warning", operation: create, new: policy("", "{targetRefs: [{kind: Service, name: web}]}"), warned: mesh.CodeNoTarget + " spec.targetRefs"},
 		{why: "a Service in the cluster's domain", operation: create, new: object("security.istio.io/v1", "RequestAuthentication", "", "{jwtRules: [{issuer: 'http://dex.auth.svc.k8s.example.com'}]}")},
@@ -73,7 +80,7 @@ func TestValidate(t *testing.T) {
 			c.path = ValidatePath
 		}
 		recorder := httptest.NewRecorder()
-		Config{ClusterDomain: "k8s.example.com"}.routes().ServeHTTP(recorder, httptest.NewRequest(http.MethodPost, c.path, bytes.NewReader(body)))
+		Config{ClusterDomain: "k8s.example.com", Advise: advise}.routes().ServeHTTP(recorder, httptest.NewRequest(http.MethodPost, c.path, bytes.NewReader(body)))
 		var review admissionv1.AdmissionReview
 		if err := json.Unmarshal(recorder.Body.Bytes(), &review); err != nil || review.Response == nil || review.Response.UID != "7" {
 			t.Fatalf("%s: %v: %s", c.why, err, recorder.Body)

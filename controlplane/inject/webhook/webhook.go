@@ -42,7 +42,9 @@ type Config struct {
 	Level func(ctx context.Context, namespace string) (string, error)
 	// Namespace returns the labels and resource policies of a namespace. It may be nil.
 	Namespace func(ctx context.Context, name string) inject.Namespace
-	Log       *slog.Logger
+	// Advise returns warnings about a valid, compiled object that depend on other objects. It may be nil.
+	Advise func(name mesh.ObjectName, value any) []mesh.Finding
+	Log    *slog.Logger
 }
 
 // Serve answers the API server until ctx ends; its error is then nil.

@@ -51,6 +51,8 @@ type Platform struct {
 	probes probes
 	// renewal is set once the webhook serves.
 	renewal atomic.Pointer[webhook.Renewal]
+	// connected is set once the registry is connected; never on a replica that serves only the webhooks.
+	connected atomic.Pointer[platform.State]
 }
 
 // New connects to the API server with the pod's service account. dir is the data directory.

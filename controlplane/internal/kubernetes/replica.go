@@ -33,6 +33,7 @@ func (p *Platform) Connect(ctx context.Context, state platform.State) (platform.
 	if err != nil {
 		return nil, err
 	}
+	p.connected.Store(&state)
 	objects := &observed{}
 	source := p.client.NewSource(kube.SourceConfig{
 		ClusterDomain: p.config.ClusterDomain, Logger: levels.Of(p.log, "registry"), Send: state.Send, Observe: objects.observe,

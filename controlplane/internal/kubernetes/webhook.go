@@ -12,6 +12,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/backoff"
@@ -54,6 +55,12 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	return webhook.Serve(ctx, listener, webhook.Config{
 		Certificate: renewal.Shown.Load, Sidecar: p.config.Sidecar, ClusterDomain: p.config.ClusterDomain, Log: log, Level: namespaces.Level,
 		Alone: p.unlessDeclared(func(ctx context.Context) bool { return namespaces.Alone(ctx, membership.MemberFile) }),
+		Advise: func(name mesh.ObjectName, value any) []mesh.Finding {
+			if state := p.connected.Load(); state != nil {
+				return exportcheck.Planned((*state).Snapshot(), name, value)
+			}
+			return nil
+		},
 		Namespace: func(ctx context.Context, name string) inject.Namespace {
 			meta := namespaces.Metadata(ctx, name)
 			return inject.Namespace{Name: name, Labels: meta.Labels, Annotations: meta.Annotations, LimitRanges: namespaces.LimitRanges(name), Quotas: namespaces.Quotas(name)}

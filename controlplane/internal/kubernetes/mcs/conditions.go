@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -47,7 +48,7 @@ func importCondition(s *world.Snapshot, i *mesh.Import) (ready metav1.Condition,
 }
 
 // exportConditions returns Valid, Ready and Conflict, or nothing if the snapshot does not have the ServiceExport yet. failure is
-// why a valid export does not work, as far as the snapshot does not show it.
+// why a valid export does not work, as far as the snapshot does not show it. RoutesSkipped follows only if it is true.
 func exportConditions(s *world.Snapshot, name mesh.ServiceName, failure string) []metav1.Condition {
 	object := mesh.ObjectName{Kind: config.KindServiceExport, Namespace: name.Namespace, Name: name.Name}
 	invalid := func(reason, message string) []metav1.Condition {
@@ -67,7 +68,11 @@ func exportConditions(s *world.Snapshot, name mesh.ServiceName, failure string) 
 	if i != nil && i.Exporter(s.Identity.Self) == nil {
 		i = nil
 	}
-	return []metav1.Condition{condition("Valid", true, "Valid", ""), exportReady(s, name, failure), conflict(i)}
+	out := []metav1.Condition{condition("Valid", true, "Valid", ""), exportReady(s, name, failure), conflict(i)}
+	if message := exportcheck.Summary(s, name); message != "" {
+		out = append(out, condition(exportcheck.Condition, true, exportcheck.Reason, message))
+	}
+	return out
 }
 
 func exportReady(s *world.Snapshot, name mesh.ServiceName, failure string) metav1.Condition {

@@ -10,6 +10,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -86,6 +87,7 @@ func (c *Controller) changes(old, s *world.Snapshot, unsettled, due nameSet) {
 			due[name] = true
 		}
 	}
+	exportcheck.Changed(old, s, exported)
 	for name := range pmap.Diff(old.Backends, s.Backends) {
 		exported(name)
 	}

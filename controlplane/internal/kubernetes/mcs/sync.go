@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	mcsv1 "sigs.k8s.io/mcs-api/pkg/apis/v1beta1"
 
+	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -32,7 +33,11 @@ func (c *Controller) sync(ctx context.Context, name mesh.ServiceName) (problem s
 	}
 	if export := c.exports.get(name); export != nil {
 		_, failed := c.exports.update(ctx, export, func(e *mcsv1.ServiceExport) {
-			for _, condition := range exportConditions(s, name, failure) {
+			conditions := exportConditions(s, name, failure)
+			if len(conditions) > 0 && meta.FindStatusCondition(conditions, exportcheck.Condition) == nil {
+				meta.RemoveStatusCondition(&e.Status.Conditions, exportcheck.Condition)
+			}
+			for _, condition := range conditions {
 				condition.ObservedGeneration = e.Generation
 				meta.SetStatusCondition(&e.Status.Conditions, condition)
 			}

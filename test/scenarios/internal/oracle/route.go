@@ -75,7 +75,7 @@ func (m model) route(v scenario.Service) (rule scenario.Rule, found, certain boo
 func (m model) exportedRoute(v scenario.Service, rules []scenario.Rule) (rule scenario.Rule, found, certain bool) {
 	rule = rules[0]
 	r := rule.Route
-	simple := r.Mirror == "" && r.Reply == 0 && r.DelayMs == 0 && !r.Rewrite && !r.Tag && !r.CORS && r.Port != traffic.TLSPort &&
+	simple := r.Mirror == "" && r.Port != traffic.TLSPort &&
 		!slices.ContainsFunc(r.Backends, func(b scenario.Backend) bool { return b.Service != v.Name })
 	return rule, true, len(rules) == 1 && simple && !m.ControlFault() && slices.Equal(v.Clusters, []string{rule.Cluster})
 }
