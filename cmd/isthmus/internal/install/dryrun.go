@@ -41,7 +41,7 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	if err != nil {
 		return err
 	}
-	notes := append([]upgradenotes.Note{}, upgradenotes.Select(ctx, platform, all)...) // never null in JSON
+	notes := append([]upgradenotes.Note{}, upgradenotes.Select(ctx, routeLister{platform, g}, all)...) // never null in JSON
 	preview := upgradePreview{From: installed.String(), Notes: notes, Omitted: len(all) - len(notes)}
 	if err := g.Printer.Print(output.View{Doc: preview, Text: preview.print}); err != nil {
 		return err
