@@ -16,7 +16,7 @@ import (
 	"isthmus.dev/isthmus/rule/resilience"
 )
 
-// Every listener that routes requests has the retry budget's filters, disabled, and routes that set retries enable them.
+// Every listener that routes requests has the retry budget's filters, disabled, and routes that need them enable them.
 // Envoy keeps several copies of a listener's script, so listeners have only a loader. The script is in the virtual hosts that use it.
 
 // budgetLoader runs the script once per worker thread. Envoy keeps calling the loader's functions after the script has
@@ -59,9 +59,9 @@ func budgetFilter() *hcmv3.HttpFilter {
 	return f
 }
 
-// writeBudgetScript appends the script to a virtual host if one of its routes sets retries.
+// writeBudgetScript appends the script to a virtual host if one of its routes uses it.
 func writeBudgetScript(l *linker, routes []Linked) {
-	if slices.ContainsFunc(routes, func(r Linked) bool { return r.Rule.Answers != nil }) {
+	if slices.ContainsFunc(routes, func(r Linked) bool { return r.budgetContext(true) != nil }) {
 		l.fragment(budgetHost)
 	}
 }

@@ -208,6 +208,7 @@ func serveSidecars(m *hcmv3.HttpConnectionManager, settings rule.Protocols, call
 	m.AccessLog = append(m.AccessLog, calls.deniedRequests(exportVerdict))
 	m.SetCurrentClientCertDetails = &hcmv3.HttpConnectionManager_SetCurrentClientCertDetails{Uri: true}
 	m.LocalReplyConfig = &hcmv3.LocalReplyConfig{Mappers: []*hcmv3.ResponseMapper{
+		cutRetry(), // the first mapper that matches applies
 		marked(flagged("UF"), resilience.UnreachedHeader), // could not connect
 		marked(flagged("UC"), resilience.CutHeader),       // the connection ended under the request
 		marked(refused(), resilience.UnreachedHeader),     // the caller does not know yet what is exported to it: others may serve it

@@ -193,6 +193,8 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	l.message(route.match, r.Match.Route)
 	inside := l.open(route.action)
 	l.fragment(does)
+	r.writeRetries(l)
+	budget := r.budgetContext(repeat)
 	if r.pathless {
 		l.fragment(noPrefix)
 		l.fragment(connectEnabled)
@@ -207,7 +209,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 			l.text(share.name, r.Targets[i].Cluster)
 			l.count(share.weight, r.Targets[i].Weight)
 			l.fragment(r.Targets[i].Target.Share)
-			r.writeBudget(l, share.filters, &r.Targets[i])
+			writeBudget(l, share.filters, budget, &r.Targets[i])
 			l.close(one)
 		}
 		l.close(among)
@@ -223,9 +225,9 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	}
 	l.close(inside)
 	if single {
-		r.writeBudget(l, route.filters, &r.Targets[0])
+		writeBudget(l, route.filters, budget, &r.Targets[0])
 	}
-	if r.Rule.Answers != nil {
+	if budget != nil {
 		l.fragment(answersRetried)
 	}
 	l.fragment(r.introduces)
@@ -253,9 +255,9 @@ func (r *Linked) writeReply(l *linker, port uint32) {
 	}
 }
 
-// writeBudget appends what the budget for retries of answers has to know of a target, if the rule asks for such retries.
-func (r *Linked) writeBudget(l *linker, filters fieldNumber, to *Resolved) {
-	if r.Rule.Answers == nil {
+// writeBudget appends what the budget for retries of answers has to know of a target, if the route has a budget.
+func writeBudget(l *linker, filters fieldNumber, budget rule.Fragment, to *Resolved) {
+	if budget == nil {
 		return
 	}
 	entry := l.open(filters)
@@ -264,7 +266,7 @@ func (r *Linked) writeBudget(l *linker, filters fieldNumber, to *Resolved) {
 	l.text(anyFields.url, luaPerRoute)
 	inside := l.open(anyFields.value)
 	context := l.open(filterContext)
-	l.fragment(r.Rule.Answers)
+	l.fragment(budget)
 	l.textEntry(structFields, "cluster", to.Cluster)
 	l.close(context)
 	l.close(inside)

@@ -10,6 +10,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	previoushostsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/retry/host/previous_hosts/v3"
 	previousprioritiesv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/retry/priority/previous_priorities/v3"
+	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 )
 
 // UnreachedHeader marks an answer that a server sidecar made because it could not reach its application, or did not admit
@@ -18,7 +19,7 @@ import (
 const UnreachedHeader = "x-isthmus-unreached"
 
 // CutHeader marks one that it made because the application went away under the request: one of a method that may be
-// repeated is repeated elsewhere.
+// repeated is repeated elsewhere. Its value is "1" only for a first attempt, and the default policy retries no other.
 const CutHeader = "x-isthmus-cut"
 
 // Conditions of the default retry policy. What an application answers is its own affair: its 503 is not retried unless a
@@ -91,8 +92,12 @@ func (r *Retries) conditions() []string {
 // counter for both. A route must therefore also pass [BudgetContext] to the filter [Budget], which enforces r.Attempts for
 // requests that reached an application.
 func Policies(r *Retries) (idempotent, other *routev3.RetryPolicy) {
+	cut := present(CutHeader)
 	switch {
 	case r == nil:
+		cut.HeaderMatchSpecifier = &routev3.HeaderMatcher_StringMatch{
+			StringMatch: &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Exact{Exact: "1"}},
+		}
 		unasked := &Retries{Attempts: defaultAttempts}
 		idempotent, other = unasked.policy(safeRetryOn, defaultAttempts), unasked.policy(unsentRetryOn, defaultAttempts)
 		idempotent.RetryBackOff.MaxInterval, other.RetryBackOff.MaxInterval = duration(longDefaultPause), duration(longDefaultPause)
@@ -102,7 +107,7 @@ func Policies(r *Retries) (idempotent, other *routev3.RetryPolicy) {
 		on, retries := cmp.Or(r.On, askedRetryOn), r.Attempts+r.failoverAttempts()
 		idempotent, other = r.policy(safeRetryOn+","+on, retries), r.policy(unsentRetryOn+","+on, retries)
 	}
-	idempotent.RetriableHeaders = append(idempotent.RetriableHeaders, present(CutHeader))
+	idempotent.RetriableHeaders = append(idempotent.RetriableHeaders, cut)
 	return idempotent, other
 }
 

@@ -1,0 +1,111 @@
+package translate_test
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"testing"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/allocate"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// closing is an application that counts each request and then closes its connection.
+func closing(arrivals *atomic.Int32) *http.Server {
+	return &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		arrivals.Add(1)
+		panic(http.ErrAbortHandler)
+	})}
+}
+
+func serveAt(t *testing.T, ip string, server *http.Server) {
+	listener, err := net.Listen("tcp", fmt.Sprintf("%s:%d", ip, httpPort))
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(func() { _ = server.Close() })
+}
+
+// retriesAtRule is a VirtualService that sets retries for the path /rule only.
+func retriesAtRule(host mesh.Host, attempts int) string {
+	return fmt.Sprintf(`{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {name: r}, spec: {hosts: [%s], http: [
+  {match: [{uri: {exact: /rule}}], retries: {attempts: %d}, route: [{destination: {host: %[1]s}}]},
+  {route: [{destination: {host: %[1]s}}]}]}}`, host, attempts)
+}
+
+func TestDeliveredRequestIsRepeatedOnceWithoutRule(t *testing.T) {
+	for _, bare := range []bool{false, true} {
+		t.Run(fmt.Sprint("no sidecar=", bare), func(t *testing.T) {
+			var arrivals atomic.Int32
+			l, host := newLab(t), reviews.ClusterSetHost()
+			l.apps = map[uint32]string{httpPort: serveHTTP(t, closing(&arrivals))}
+			east := l.cluster("east", podIP(1), podIP(2))
+			east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{host})
+			east.Config.Rules = compiled(t, retriesAtRule(host, 3))
+			for pod := range 2 {
+				if bare {
+					east.Workloads[mesh.WorkloadName{Namespace: "shop", Name: fmt.Sprint("east-", pod)}].Bare = true
+					serveAt(t, podIP(pod+1), closing(&arrivals))
+				} else {
+					l.server(east, pod)
+				}
+			}
+			web := l.client(east)[translate.RouteName(host, 8080)]
+			for _, c := range []struct {
+				method, path string
+				want         int32
+			}{{"GET", "/", 2}, {"POST", "/", 1}, {"GET", "/rule", 4}} {
+				code, _ := l.once(web, c.method, c.path)
+				if got := arrivals.Swap(0); got != c.want || code != http.StatusServiceUnavailable {
+					t.Errorf("%s %s: status %d after %d arrivals, want 503 after %d", c.method, c.path, code, got, c.want)
+				}
+			}
+		})
+	}
+}
+
+func TestExternalHostGetsNoAttemptsBeyondItsEndpoints(t *testing.T) {
+	const host = "pay.example"
+	for _, c := range []struct {
+		endpoints int
+		listening bool
+		attempts  int
+	}{{1, false, 2}, {4, false, 4}, {1, true, 2}, {4, true, 2}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			l := newLab(t)
+			objects, findings := config.Decode([]config.File{{Data: fmt.Appendf(nil, `{apiVersion: networking.istio.io/v1, kind: ServiceEntry,
+  metadata: {name: pay}, spec: {hosts: [%s], resolution: STATIC, ports: [{name: http, number: %d, protocol: HTTP}],
+  endpoints: [{address: 192.0.2.1}]}}`, host, httpPort)}}, "shop")
+			if config.HasError(findings) {
+				t.Fatal(findings)
+			}
+			entry := objects[0].Value.([]*mesh.Service)[0]
+			entry.Outside.Endpoints = nil // a ServiceEntry may not list loopback addresses
+			for i := range c.endpoints {
+				entry.Outside.Endpoints = append(entry.Outside.Endpoints, mesh.Endpoint{Address: podIP(i + 1), Weight: 1})
+				if c.listening {
+					serveAt(t, podIP(i+1), closing(new(atomic.Int32)))
+				}
+			}
+			east := l.cluster("east")
+			east.Config.Entries = []mesh.SetObject{{Name: objects[0].ID(), Value: objects[0].Value}}
+			east.Config.Rules = compiled(t, retriesAtRule(host, 1))
+			east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{host})
+			web := l.client(east)[translate.RouteName(host, httpPort)]
+			attempts := func() int {
+				return l.proxies["client"].stat(t, "upstream_cx_connect_fail") + l.proxies["client"].stat(t, "upstream_rq_total")
+			}
+			for _, path := range []string{"/", "/rule"} {
+				before := attempts()
+				code, _ := l.once(web, "GET", path)
+				if got := attempts() - before; got != c.attempts || code != http.StatusServiceUnavailable {
+					t.Errorf("GET %s: status %d after %d attempts, want 503 after %d", path, code, got, c.attempts)
+				}
+			}
+		})
+	}
+}
