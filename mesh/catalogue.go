@@ -75,6 +75,9 @@ type ExportedService struct {
 	// Pods are those of a headless Service, by hostname.
 	Pods    []PodRecord
 	Clients Clients
+	// Admission is an opaque summary of the service's AuthorizationPolicies. It is nil if there are none,
+	// or if the exporter's release is 0.4.0 or older.
+	Admission []byte `json:",omitempty"`
 }
 
 // Producer is what an importer made of the rules that came along with an export. Package rule has the one
@@ -104,6 +107,8 @@ type Slot struct {
 	Healthy, Total uint32
 	// Failed counts the pods of which [Workload.Failed] is set. Exporters of earlier releases report none.
 	Failed uint32 `json:",omitempty"`
+	// Starting counts the pods that have not been ready yet. Exporters of 0.4.0 and earlier report none.
+	Starting uint32 `json:",omitempty"`
 	// Down are the ports of the service, by number and sorted, on which no pod behind the slot answers though it is
 	// healthy: clients of that port leave the slot out.
 	Down []uint32

@@ -37,6 +37,8 @@ type Exporter struct {
 	Drained bool `json:",omitempty"`
 	// LatencyBand orders other regions by round trip, lower first. 0 means not measured, and ranks after the others.
 	LatencyBand uint8 `json:",omitempty"`
+	// Admission is that of [ExportedService], for this cluster's export too.
+	Admission []byte `json:",omitempty"`
 }
 
 // Conflict is a port of which a cluster and the owner say different protocols.

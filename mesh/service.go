@@ -177,6 +177,8 @@ type Workload struct {
 	Down []uint32
 	// Failed is set if the instance has been ready, is not now, and is not being deleted. Not stored either.
 	Failed bool `json:",omitempty"`
+	// Terminating is set for a pod that is being deleted.
+	Terminating bool `json:",omitempty"`
 }
 
 // Serves tells whether the application answers on that port, as far as is known; never on port 0, see TargetPort.

@@ -159,8 +159,10 @@ type Service struct {
 	// The endpoints of a headless Service, sorted by hostname; 256 at most.
 	Pods []*Pod `protobuf:"bytes,13,rep,name=pods,proto3" json:"pods,omitempty"`
 	// Slots that the exporter's edge proxy serves. They are not in slots, because earlier releases reject the edge's identity.
-	EdgeSlots     []*Slot         `protobuf:"bytes,14,rep,name=edge_slots,json=edgeSlots,proto3" json:"edge_slots,omitempty"`
-	Clients       Service_Clients `protobuf:"varint,15,opt,name=clients,proto3,enum=isthmus.catalogue.v1.Service_Clients" json:"clients,omitempty"`
+	EdgeSlots []*Slot         `protobuf:"bytes,14,rep,name=edge_slots,json=edgeSlots,proto3" json:"edge_slots,omitempty"`
+	Clients   Service_Clients `protobuf:"varint,15,opt,name=clients,proto3,enum=isthmus.catalogue.v1.Service_Clients" json:"clients,omitempty"`
+	// Which clients of other clusters the AuthorizationPolicies allow, as JSON; 16 KiB at most. Empty if they allow all.
+	Admission     []byte `protobuf:"bytes,16,opt,name=admission,proto3" json:"admission,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -298,6 +300,13 @@ func (x *Service) GetClients() Service_Clients {
 		return x.Clients
 	}
 	return Service_CLIENTS_UNSPECIFIED
+}
+
+func (x *Service) GetAdmission() []byte {
+	if x != nil {
+		return x.Admission
+	}
+	return nil
 }
 
 // Traits are what a ServiceImport carries (KEP-1645).
@@ -638,7 +647,9 @@ type Slot struct {
 	// Pods that have been ready, are not now, and are not being deleted. Unlike total - healthy, it omits starting pods.
 	Failed uint32 `protobuf:"varint,9,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The healthy pods of a slot that has several pods. Earlier releases neither send nor read them.
-	Parts         []*SlotPart `protobuf:"bytes,10,rep,name=parts,proto3" json:"parts,omitempty"`
+	Parts []*SlotPart `protobuf:"bytes,10,rep,name=parts,proto3" json:"parts,omitempty"`
+	// Pods that have not been ready yet, and are not being deleted.
+	Starting      uint32 `protobuf:"varint,11,opt,name=starting,proto3" json:"starting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -741,6 +752,13 @@ func (x *Slot) GetParts() []*SlotPart {
 		return x.Parts
 	}
 	return nil
+}
+
+func (x *Slot) GetStarting() uint32 {
+	if x != nil {
+		return x.Starting
+	}
+	return 0
 }
 
 // SlotPart is one pod of a shared slot. It has an SNI name of its own, as if it were a slot with this index.
@@ -2605,7 +2623,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\aVersion\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x1a\n" +
-	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\x91\x05\n" +
+	"\bsequence\x18\x03 \x01(\x04R\bsequence\"\xaf\x05\n" +
 	"\aService\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x120\n" +
@@ -2625,7 +2643,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x04pods\x18\r \x03(\v2\x19.isthmus.catalogue.v1.PodR\x04pods\x129\n" +
 	"\n" +
 	"edge_slots\x18\x0e \x03(\v2\x1a.isthmus.catalogue.v1.SlotR\tedgeSlots\x12?\n" +
-	"\aclients\x18\x0f \x01(\x0e2%.isthmus.catalogue.v1.Service.ClientsR\aclients\"9\n" +
+	"\aclients\x18\x0f \x01(\x0e2%.isthmus.catalogue.v1.Service.ClientsR\aclients\x12\x1c\n" +
+	"\tadmission\x18\x10 \x01(\fR\tadmission\"9\n" +
 	"\aClients\x12\x17\n" +
 	"\x13CLIENTS_UNSPECIFIED\x10\x00\x12\a\n" +
 	"\x03ALL\x10\x01\x12\f\n" +
@@ -2662,7 +2681,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x16\n" +
 	"\x06detect\x18\x04 \x01(\bR\x06detect\x12\x10\n" +
-	"\x03tls\x18\x05 \x01(\bR\x03tls\"\xf9\x02\n" +
+	"\x03tls\x18\x05 \x01(\bR\x03tls\"\x95\x03\n" +
 	"\x04Slot\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x1e\n" +
 	"\n" +
@@ -2676,7 +2695,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\bworkload\x18\b \x01(\tR\bworkload\x12\x16\n" +
 	"\x06failed\x18\t \x01(\rR\x06failed\x124\n" +
 	"\x05parts\x18\n" +
-	" \x03(\v2\x1e.isthmus.catalogue.v1.SlotPartR\x05parts\x1a9\n" +
+	" \x03(\v2\x1e.isthmus.catalogue.v1.SlotPartR\x05parts\x12\x1a\n" +
+	"\bstarting\x18\v \x01(\rR\bstarting\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +

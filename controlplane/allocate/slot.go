@@ -361,6 +361,8 @@ func render(index uint32, members []*pod, ports []mesh.Port) mesh.SlotPods {
 			s.Slot.Healthy++
 		} else if p.Failed {
 			s.Slot.Failed++
+		} else if !p.Ready && !p.Terminating {
+			s.Slot.Starting++
 		}
 		s.Slot.Edge = s.Slot.Edge || p.Bare
 		if p.Zone != s.Slot.Zone {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/controlplane/internal/policysummary"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -292,26 +293,5 @@ func (v *view) identities(c *rule.Callers) []string {
 }
 
 func (v *view) identity(c *rule.Identity, wide bool) []string {
-	own := string(mesh.TrustDomainOf(v.self, v.trust.Federation))
-	switch {
-	case c.Domain == string(v.trust.Federation):
-		return []string{"+." + c.Domain + c.Path}
-	case c.Domain != "":
-		return []string{c.Domain + c.Path}
-	case c.Ends != "" && wide:
-		return []string{"**" + c.Ends}
-	case c.Ends != "":
-		out := []string{own + "/**" + c.Ends}
-		if domain, path, ok := strings.Cut(c.Ends, "/"); ok && strings.HasSuffix(own, domain) {
-			out = append(out, own+"/"+path)
-		}
-		return out
-	case wide && c.Like != "":
-		return []string{c.Like + c.Path}
-	case wide:
-		return []string{"*" + c.Path}
-	case c.Like == "" || rule.Like(c.Like, own):
-		return []string{own + c.Path}
-	}
-	return nil
+	return policysummary.Patterns(v.trust.Federation, mesh.TrustDomainOf(v.self, v.trust.Federation), c, wide)
 }

@@ -35,6 +35,7 @@ func (f *folding) joinImports() map[mesh.ServiceName]bool {
 		i := clusterset.Merge(name, s.exporters(name))
 		if i != nil {
 			i.Resolution = clusterset.Resolve(i, s.Identity)
+			s.addAdmissions(i)
 		}
 		old, had := imports.Get(name)
 		switch {

@@ -35,6 +35,7 @@ func (f *folding) finish() (state, bool) {
 	f.joinServing()
 	f.joinStrictExports()
 	f.joinGatewayAccounts()
+	f.joinAdmissions()
 	f.joinLingering(f.touched, f.joinImports())
 	f.joinImportRules()
 	f.joinGlobal()

@@ -5,6 +5,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/controlplane/internal/owners"
+	"isthmus.dev/isthmus/internal/admission"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -38,6 +39,8 @@ type Snapshot struct {
 	Edges []*mesh.Workload
 	// StrictExports are the exported Services that deny edge proxies because all their ports are STRICT.
 	StrictExports pmap.Map[mesh.ServiceName, struct{}]
+	// Admissions summarize the AuthorizationPolicies of the exported Services that have any.
+	Admissions pmap.Map[mesh.ServiceName, admission.Summary]
 	// Upgraded is that of [mesh.SetUpgraded].
 	Upgraded bool
 	// Drained is set while this cluster is drained.

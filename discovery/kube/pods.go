@@ -26,7 +26,7 @@ func workloadOf(p *corev1.Pod, zone string) *mesh.Workload {
 	w := &mesh.Workload{
 		Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, UID: string(p.UID), Bare: !hasSidecar(p), PreserveSource: preservesSource(p),
 		ServiceAccount: p.Spec.ServiceAccountName, Zone: zone, Labels: maps.Clone(p.Labels), Ports: portsOf(p), Ready: ready(p),
-		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Failed: failed(p),
+		Node: p.Spec.NodeName, HostNetwork: p.Spec.HostNetwork, Failed: failed(p), Terminating: p.DeletionTimestamp != nil,
 	}
 	if isEdge(p) {
 		w.Bare, w.Edge = false, true

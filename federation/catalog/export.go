@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/internal/admission"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -20,6 +21,8 @@ type View struct {
 	Rules    pmap.Map[mesh.Host, rule.Set]
 	// Strict are the services whose mTLS mode denies edge proxies, which then use other exporters.
 	Strict pmap.Map[mesh.ServiceName, struct{}]
+	// Admissions summarize the services' AuthorizationPolicies.
+	Admissions pmap.Map[mesh.ServiceName, admission.Summary]
 	// Known is what was announced before; see [Exports.Known].
 	Known pmap.Map[mesh.ServiceName, Known]
 	// Reconnects is added to the generation of every slot, so a change makes all clients replace their connections.
@@ -187,6 +190,9 @@ func changes(old, new View, offers []*offer) map[mesh.ServiceName]bool {
 		changed[name] = true
 	}
 	for name := range pmap.Diff(old.Strict, new.Strict) {
+		changed[name] = true
+	}
+	for name := range pmap.Diff(old.Admissions, new.Admissions) {
 		changed[name] = true
 	}
 	for name := range pmap.Diff(old.Known, new.Known) {

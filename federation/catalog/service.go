@@ -22,14 +22,14 @@ func encode(s *mesh.ExportedService) ([]byte, error) {
 	m := &pb.Service{
 		Namespace: s.Name.Namespace, Name: s.Name.Name, Identities: s.Identities,
 		VirtualServices: s.VirtualServices, DestinationRules: s.DestinationRules, Served: s.Served, Reduced: s.Reduced, Draining: s.Draining,
-		Traits: encodeTraits(s.Traits), Pods: encodePods(s.Pods), Clients: pb.Service_Clients(s.Clients),
+		Traits: encodeTraits(s.Traits), Pods: encodePods(s.Pods), Clients: pb.Service_Clients(s.Clients), Admission: s.Admission,
 	}
 	for _, p := range s.Ports {
 		m.Ports = append(m.Ports, &pb.Port{Name: p.Name, Number: p.Number, Protocol: string(p.Protocol), Detect: p.Detect, Tls: p.TLS})
 	}
 	for _, k := range s.Slots {
 		slot := &pb.Slot{Index: k.Index, Generation: k.Generation, Zone: k.Zone, Labels: k.Labels, Healthy: k.Healthy, Total: k.Total, Down: k.Down, Workload: k.Workload}
-		slot.Failed, slot.Parts = k.Failed, encodeParts(k.Parts)
+		slot.Failed, slot.Starting, slot.Parts = k.Failed, k.Starting, encodeParts(k.Parts)
 		if k.Edge {
 			m.EdgeSlots = append(m.EdgeSlots, slot)
 		} else {
@@ -62,7 +62,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 	s := &mesh.ExportedService{
 		Name:       mesh.ServiceName{Namespace: m.Namespace, Name: m.Name},
 		Identities: m.Identities, VirtualServices: m.VirtualServices, DestinationRules: m.DestinationRules,
-		Served: m.Served, Reduced: m.Reduced, Draining: m.Draining,
+		Served: m.Served, Reduced: m.Reduced, Draining: m.Draining, Admission: m.Admission,
 		Traits: decodeTraits(m.Traits), Pods: decodePods(m.Pods), Clients: mesh.Clients(min(uint32(m.Clients), uint32(mesh.SidecarClients))),
 	}
 	for _, p := range m.Ports {
@@ -72,7 +72,7 @@ func decode(b []byte) (*mesh.ExportedService, error) {
 		s.Slots = append(s.Slots, mesh.Slot{
 			Index: k.GetIndex(), Generation: k.GetGeneration(), Zone: k.GetZone(),
 			Labels: k.GetLabels(), Healthy: k.GetHealthy(), Total: k.GetTotal(), Down: k.GetDown(), Workload: k.GetWorkload(),
-			Edge: i >= len(m.Slots), Failed: k.GetFailed(), Parts: decodeParts(k.GetParts()),
+			Edge: i >= len(m.Slots), Failed: k.GetFailed(), Starting: k.GetStarting(), Parts: decodeParts(k.GetParts()),
 		})
 	}
 	if len(m.EdgeSlots) > 0 {
@@ -180,6 +180,8 @@ func validateSlots(s *mesh.ExportedService) error {
 			return fmt.Errorf("slot %d reports %d healthy of %d pods", k.Index, k.Healthy, k.Total)
 		case k.Failed > k.Total-k.Healthy:
 			return fmt.Errorf("slot %d reports %d failed and %d healthy of %d pods", k.Index, k.Failed, k.Healthy, k.Total)
+		case k.Starting > k.Total-k.Healthy:
+			return fmt.Errorf("slot %d reports %d starting and %d healthy of %d pods", k.Index, k.Starting, k.Healthy, k.Total)
 		case !plain(k.Zone, maxZone):
 			return fmt.Errorf("slot %d: zone is longer than %d bytes or is not plain text", k.Index, maxZone)
 		case !plain(k.Workload, traffic.MaxPartyName):
