@@ -39,7 +39,9 @@ func closed(o Object, r *report) any {
 	case KindSidecar:
 		out, effect = s.sidecar(), "only its valid egress hosts and, if it sets one, its REGISTRY_ONLY policy are enforced"
 	case KindMeshSettings:
-		out, effect = s.meshSettings(), "only its valid fields apply"
+		out, effect = s.withBoundary(s.meshSettings(), stored), "only its valid fields apply"
+	case KindDestinationRule:
+		out, effect = s.withBoundary(nil, stored), "only its valid fields and the valid entries of its boundary apply"
 	}
 	if out == nil {
 		return nil

@@ -24,7 +24,7 @@ func serviceReferences(kind string) []string {
 	case KindRateLimit:
 		return []string{"shared.server"}
 	case KindMeshSettings:
-		return []string{"extensionProviders.envoyExtAuthzHttp.service", "extensionProviders.envoyExtAuthzGrpc.service"}
+		return []string{"extensionProviders.envoyExtAuthzHttp.service", "extensionProviders.envoyExtAuthzGrpc.service", "serviceSettings.hosts"}
 	}
 	return nil
 }

@@ -67,6 +67,7 @@ func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
 		p.Audience = rule.Audience{m.item.Namespace}
 	}
 	p.Settings, p.Spill = m.policy(spec.TrafficPolicy, nil, []any{"spec", "trafficPolicy"}), m.spill()
+	p.Boundary = m.boundary()
 	m.checkSpillOnLoad(p)
 	if len(spec.Subsets) > maxSubsets {
 		m.invalid([]any{"spec", "subsets"}, "more than %d subsets: every client's proxy holds an Envoy cluster for each subset and port", maxSubsets)("remove unused subsets, or split the service")

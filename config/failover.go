@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -72,7 +73,10 @@ func (m *maker) misplacedFailover() {
 	for _, a := range []struct {
 		name  string
 		kinds []string
-	}{{annotationThreshold, policies}, {annotationSpillOnLoad, policies}, {annotationFailover, []string{KindVirtualService}}} {
+	}{
+		{annotationThreshold, policies}, {annotationSpillOnLoad, policies}, {boundary.Annotation, policies},
+		{annotationFailover, []string{KindVirtualService}},
+	} {
 		if _, set := m.meta.Annotations[a.name]; set && !slices.Contains(a.kinds, m.item.Kind) {
 			m.warning(mesh.CodeAnnotation, []any{"metadata", "annotations", a.name}, "%s has no effect on a %s", a.name, m.item.Kind)(
 				"move it to a %s", strings.Join(a.kinds, " or "))

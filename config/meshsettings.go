@@ -28,7 +28,7 @@ const MeshSettingsName = "default"
 const patterns = "Header names. `x*` matches a prefix and `*x` a suffix."
 
 // meshSettingsFields says what is done with each field of isthmus.dev MeshSettings, which are those of Istio's MeshConfig.
-var meshSettingsFields = fieldTable(sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, []field{
+var meshSettingsFields = fieldTable(sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, serviceSettingsFields, []field{
 	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. If you set this field, that namespace replaces both default root namespaces.", test: "explain TestIstioSystemIsARootNamespace"},
 	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. Adding an alias does not make proxies trust another CA.", test: "explain TestTrustDomainAliases"},
 	{path: "spec.defaultServiceExportTo", standard: "*", note: "Applies to imported services, ServiceEntries without `exportTo`, and Services without the annotation " + annotationNamespaces + ". Accepts " + exportNote, test: "explain TestDefaultExportTo"},
@@ -78,7 +78,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	}
 	m.tenancy(spec, out)
 	out.Protocols, out.FailureDetection = m.protocolSettings(spec), m.failureDetection()
-	out.Localities.Spill = m.spill()
+	out.Localities.Spill, out.Localities.Boundaries = m.spill(), m.meshBoundaries(spec)
 	out.LoadAllHosts = m.loadsAllHosts()
 	out.TrustEdge = m.trustsEdge()
 	out.Global = valueOr(m.global(), false)

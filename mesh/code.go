@@ -117,6 +117,7 @@ const (
 	CodeListener         = "ISM0321"
 	CodeTwoAPIs          = "ISM0322"
 	CodeBackendLocal     = "ISM0330"
+	CodeExporterUnused   = "ISM0338"
 	CodeProxyRejected    = "ISM0291"
 	CodeResourceRejected = "ISM0292"
 )
@@ -276,6 +277,12 @@ func analyzerCodes() []Code {
 				"An importing cluster does the same if it has its own endpoints for the backend.",
 			"Create a ServiceExport for each backend. In an importing cluster with endpoints, create the route there too, " +
 				"or annotate the ServiceExport with `isthmus.dev/accept-routes-from: CLUSTER`.",
+		},
+		{
+			CodeExporterUnused, "Name or route cannot use an exporter", "",
+			"A cluster exports the service, but this cluster's clients do not fail over to it. Its port has another number or protocol, " +
+				"or a route leads only to backends that it does not export and cannot fall back on the service there.",
+			"Give the port the same number and protocol in every cluster, and export the route's backends from each.",
 		},
 		{CodeTwoAPIs, "VirtualService and Gateway API route for one host", "", "A VirtualService and an HTTPRoute or GRPCRoute route the same service. For the clients that both apply to, the VirtualService has no effect on that host, on any port.", "Keep the host's routes in one of the two APIs."},
 		{CodeEdgeEvadesDeny, "DENY rule can be evaded through an edge proxy", "", "A DENY rule names clients by identity, and an export of a selected workload accepts edge proxies. An edge proxy hides its client's identity, so a denied pod in another Kubernetes cluster can connect through it.", "Annotate the ServiceExport with `isthmus.dev/require-sidecar: \"true\"`, or list the permitted clients in an ALLOW policy."},

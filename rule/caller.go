@@ -127,7 +127,7 @@ func (e *Effective) Chosen() string {
 // Selected names the policies that select the caller; empty if none does.
 func (e *Effective) Selected() string {
 	out := ""
-	for _, p := range e.own {
+	for _, p := range slices.Concat(e.own, e.bounding) {
 		if p.Selector != nil {
 			out += p.Object.Name + " "
 		}

@@ -19,6 +19,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -265,6 +266,8 @@ type Policy struct {
 	FailureDetection resilience.Profile
 	// Spill applies to every port and subset.
 	Spill spill.Settings `json:",omitzero"`
+	// Boundary applies to every port and subset, and to the targets of the host's routes. It may be nil.
+	Boundary *boundary.Boundary `json:",omitempty"`
 	// Settings of all endpoints; subsets override them part by part.
 	Settings
 	Subsets []Subset

@@ -100,6 +100,8 @@ type Effective struct {
 	own []*Policy
 	// shadowed are policies that lost to a wildcard and contribute only the labels of their subsets.
 	shadowed []*Policy
+	// bounding are the policies whose boundaries apply.
+	bounding []*Policy
 	// produced are the policies of each producer; routed is the one whose subsets exist here, because its routes may name
 	// them; nil if none's do.
 	produced []produced
@@ -134,6 +136,7 @@ func (h *Host) ForCaller(c Caller) Effective {
 	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference, affinity: h.Affinity}, c.Namespace
 	names := h.names()
 	e.own, e.shadowed = h.policies(c, names)
+	e.bounding = h.bounding(c)
 	exported := names // the order in which an exporter's rules apply
 	if h.Global {
 		exported = NamesOf(h.Service.ClusterSetHost())
@@ -288,7 +291,7 @@ func settings(policies []*Policy, port uint32, subset string) Settings {
 
 // SamePolicies tells whether two give the same subsets and settings, because they are the same objects.
 func (e *Effective) SamePolicies(o *Effective) bool {
-	return slices.Equal(e.own, o.own) && slices.Equal(e.shadowed, o.shadowed) && e.routed.same(o.routed) &&
+	return slices.Equal(e.own, o.own) && slices.Equal(e.shadowed, o.shadowed) && slices.Equal(e.bounding, o.bounding) && e.routed.same(o.routed) &&
 		slices.EqualFunc(e.produced, o.produced, func(a, b produced) bool { return a.same(&b) })
 }
 

@@ -1,6 +1,9 @@
 package rule
 
-import "isthmus.dev/isthmus/internal/spill"
+import (
+	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/internal/spill"
+)
 
 // LocalityDefaults order the endpoints of hosts whose DestinationRule has no localityLbSetting.
 type LocalityDefaults struct {
@@ -10,6 +13,8 @@ type LocalityDefaults struct {
 	SpreadZones bool
 	// Spill applies to every host, unless its DestinationRule overrides it.
 	Spill spill.Settings `json:",omitzero"`
+	// Boundaries is nil if MeshSettings sets none.
+	Boundaries *boundary.Mesh `json:",omitempty"`
 }
 
 // LocalityDefaults returns the mesh's defaults. m may be nil.

@@ -101,9 +101,13 @@ func (a *analysis) rules(o *rule.Object) {
 	}
 	if o.Policy != nil {
 		a.policy(o.Policy)
+		a.boundaryEntries(o.Policy.Boundary)
 	}
 	if o.Mesh != nil {
 		a.unknownRegions(rule.Settings{Locality: o.Mesh.Localities.Setting})
+		if b := o.Mesh.Localities.Boundaries; b != nil {
+			a.boundaryEntries(b.All)
+		}
 	}
 	if o.Access != nil {
 		a.access(o.Access)

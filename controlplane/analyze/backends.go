@@ -54,42 +54,49 @@ func replacedBackends(s *world.Snapshot, h *translate.Host) []mesh.Finding {
 	if rules.Producer == "" {
 		return nil
 	}
+	found := map[mesh.Finding]bool{}
+	for _, r := range resolvedTargets(h, rules, targetLookup(s, h)) {
+		if r.Replaced != "" {
+			f := producer(rules.Producer, r.Target.Origin, mesh.CodeBackendLocal,
+				fmt.Sprintf("%s, so its share goes to the endpoints of %s", r.Replaced, h.Service.Name),
+				fmt.Sprintf("export every backend from cluster %s, and accept its routes; or create the route in this cluster", rules.Producer))
+			f.Level = mesh.LevelWarning
+			found[f] = true
+		}
+	}
+	return sorted(slices.Collect(maps.Keys(found)))
+}
+
+// targetLookup finds the targets of a host's routes, for clients without rules of their own.
+func targetLookup(s *world.Snapshot, h *translate.Host) translate.Lookup {
 	hosts := map[mesh.Host]*translate.Host{}
 	for target := range h.Targets() {
 		hosts[target] = build.Host(s, target)
 	}
-	find := func(host mesh.Host) (*translate.Host, rule.Effective) {
+	return func(host mesh.Host) (*translate.Host, rule.Effective) {
 		if to := hosts[host]; to != nil {
 			return to, to.For("")
 		}
 		return nil, rule.Effective{}
 	}
-	found := map[mesh.Finding]bool{}
-	report := func(all []translate.Resolved) {
-		for _, r := range all {
-			if r.Replaced != "" {
-				f := producer(rules.Producer, r.Target.Origin, mesh.CodeBackendLocal,
-					fmt.Sprintf("%s, so its share goes to the endpoints of %s", r.Replaced, h.Service.Name),
-					fmt.Sprintf("export every backend from cluster %s, and accept its routes; or create the route in this cluster", rules.Producer))
-				f.Level = mesh.LevelWarning
-				found[f] = true
-			}
-		}
-	}
+}
+
+// resolvedTargets returns the destinations of a host's routes on all its ports.
+func resolvedTargets(h *translate.Host, rules rule.Effective, find translate.Lookup) (out []translate.Resolved) {
 	rules.Caller.Anybody = true
 	for _, p := range h.Ports {
 		if p.CarriesHTTP() {
 			for _, l := range translate.Link(h, p, rules, find) {
-				report(l.Targets)
+				out = append(out, l.Targets...)
 			}
 		}
 		for _, r := range slices.Concat(rules.Traffic.TLS, rules.Traffic.TCP) {
 			if p.CarriesTCP() && r.For(rules.Caller, h.VIP, p.Number) {
-				report(translate.ResolveAll(h, p, r.Targets, rules, find))
+				out = append(out, translate.ResolveAll(h, p, r.Targets, rules, find)...)
 			}
 		}
 	}
-	return sorted(slices.Collect(maps.Keys(found)))
+	return out
 }
 
 // globalWithoutEffect reports a Service that asks for a global name and cannot have one.

@@ -30,6 +30,7 @@ func Producers(s *world.Snapshot) []mesh.Finding {
 				}
 			}
 		}
+		out = append(out, unusedExporters(s, h)...)
 		out = append(out, differing(h)...)
 		out = append(out, replacedBackends(s, h)...)
 		out = append(out, exportcheck.Disagreements(s, h)...)

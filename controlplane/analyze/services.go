@@ -33,6 +33,7 @@ func (a *analysis) service(s *mesh.Service) {
 	a.forgeableHeaders(s)
 	a.plaintextEndpoints(s)
 	a.globalWithoutEffect(s)
+	a.globalPorts(s)
 }
 
 // plaintextEndpoints reports the first pod of another namespace that gets plaintext although it has a sidecar.

@@ -132,7 +132,7 @@ func TestImporterFollowsCanaryOfServices(t *testing.T) {
 			"the service stands in for an unexported backend", route, payServices[:2], nil,
 			map[string]int{"west pay-primary": 80, "west pay": 20}, true,
 		},
-		{"and for one that a Sidecar hides", route, payServices, scope, apex, false},
+		{"a Sidecar need not list the backends", route, payServices, scope, split, false},
 		{
 			"another namespace is out of reach", payRoutes("{route: [{destination: {host: pay.bank.svc.cluster.local}}]}"),
 			payServices, nil, apex, false,

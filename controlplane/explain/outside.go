@@ -12,6 +12,7 @@ import (
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 
+	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/internal/hint"
@@ -35,7 +36,8 @@ type door struct {
 	server   *rule.Server // that takes it
 	fronts   []*rule.Front
 	// routes are those of the host that is asked for, with what they were made of.
-	routes []translate.Linked
+	routes   []translate.Linked
+	variants []translate.Destination
 	// client is from where the request comes by what the gateway is told, and caller who connects to it; invalid: not known.
 	client, caller netip.Addr
 	// claims are those of a token that the gateway has verified, and kept says that it passes the token on.
@@ -271,7 +273,8 @@ func (q *question) site(m *hcmv3.HttpConnectionManager) (*routev3.VirtualHost, e
 		for i := range way.Sites {
 			if s := &way.Sites[i]; way.Name == config.GetName() && translate.RouteName(s.Host, way.Port) == host.GetName() {
 				way.Namespace = q.door.workload.Name.Namespace
-				q.door.routes = translate.LinkSite(way, s, q.door.workload.Labels, q.governed)
+				q.door.routes = translate.LinkSite(way, s, topology.Of(q.Snapshot.Identity, q.door.workload), q.governed)
+				q.door.variants = way.Destinations(s, q.governed)
 			}
 		}
 	}
@@ -280,14 +283,14 @@ func (q *question) site(m *hcmv3.HttpConnectionManager) (*routev3.VirtualHost, e
 
 // passedBy says where the rule is written by which connections for a host pass the gateway: by the server name that TLS asks for, or the
 // first for all.
-func (d *door) passedBy(host mesh.Host) Origin {
+func (d *door) passedBy(trust *mesh.Trust, host mesh.Host) Origin {
 	ways, _ := translate.Ways(d.fronts)
 	for _, way := range ways {
 		if way.Port != d.server.Port || way.Encrypted() && way.Server != d.server {
 			continue
 		}
 		way.Namespace = d.workload.Name.Namespace
-		if r := way.ConnectionRule(d.workload.Labels, host); r != nil {
+		if r := way.ConnectionRule(topology.Of(trust, d.workload), host); r != nil {
 			return originOf(r.Origin)
 		}
 	}

@@ -3,6 +3,7 @@ package explain
 import (
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
@@ -44,11 +45,14 @@ func rejectedOf(lost []rule.Lost) []Rejected {
 // governed is a host with what governs it for the caller: what package translate makes the resources of. It is nil for a
 // name that is no service's.
 func (q *question) governed(host mesh.Host) (*translate.Host, rule.Effective) {
-	h := build.Host(q.Snapshot, host).In(q.view())
+	return q.withRules(build.Host(q.Snapshot, host).In(q.view()))
+}
+
+func (q *question) withRules(h *translate.Host) (*translate.Host, rule.Effective) {
 	if h == nil {
 		return nil, rule.Effective{}
 	}
-	return h, h.ForWorkload(q.caller.Name.Namespace, q.caller.Labels)
+	return h.ForClient(q.caller), h.ForWorkload(q.view(), topology.Of(q.Snapshot.Identity, q.caller))
 }
 
 // view is the caller's, see rule.Scopes.
@@ -82,7 +86,7 @@ func (q *question) linked() []translate.Linked {
 	if !ok {
 		return nil
 	}
-	return translate.Link(h, p, rules, q.governed)
+	return translate.Link(h, p, rules, q.backend)
 }
 
 // otherCallers are the matches of the rule in force that are for others than the caller.
@@ -132,7 +136,7 @@ func routeOrigin(linked []translate.Linked, index int) Origin {
 // tcpOrigin says where the rule for connections to the port that is called was written.
 func (q *question) tcpOrigin() Origin {
 	if q.door != nil {
-		return q.door.passedBy(q.out.Host)
+		return q.door.passedBy(q.Snapshot.Identity, q.out.Host)
 	}
 	h, rules := q.governed(q.out.Host)
 	if h == nil {

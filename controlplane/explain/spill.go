@@ -21,20 +21,11 @@ func (q *question) movedBy(t target, all []picked) []string {
 		}
 		out = append(out, fmt.Sprintf(reason, all[i].server.cluster))
 	}
-	_, subset, host, _ := t.parts()
+	_, subset, _, _ := t.parts()
 	if slices.ContainsFunc(all, q.isFallback(t)) {
 		out = append(out, "subset "+subset+" fails over to the route's destinations in other locations")
 	}
-	h, _ := q.governed(host)
-	if h == nil {
-		return out
-	}
-	for i := range h.Exporters {
-		if e := &h.Exporters[i]; e.Drained {
-			out = append(out, fmt.Sprintf("cluster %s is drained", e.Cluster))
-		}
-	}
-	return out
+	return append(out, q.restrictions(t)...)
 }
 
 // isFallback returns a function that reports whether an endpoint of a target is outside the location of the target's subset.

@@ -69,14 +69,15 @@ func (h *Host) hasPods() bool {
 }
 
 // acrossClusters returns the clusterset name in the place of a backend's local name, unless that would lose something: pods
-// that are not exported, a TLS mode, a port or a subset.
+// that are not exported, a TLS mode, a port or a subset. A Service that opts out of global names stays local too.
 func acrossClusters(h *Host, p mesh.Port, written Resolved, backend mesh.ServiceName, find Lookup) Resolved {
 	to, of := find(backend.ClusterSetHost())
 	if to == nil {
 		return written
 	}
 	if local := written.Host; local != nil {
-		if local.Global || local.SkipsMTLS(written.Said) || local.hasPods() && to.ownExport() == nil {
+		optsOut := local.NotGlobal || local.NamespaceNotGlobal && h.Global
+		if optsOut || local.Global || local.SkipsMTLS(written.Said) || local.hasPods() && to.ownExport() == nil {
 			return written
 		}
 	}

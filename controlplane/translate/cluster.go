@@ -27,7 +27,7 @@ const passthroughTimeout = 10 * time.Second
 // subset may be any of [Host.Destinations]. One with fallbacks has the settings and the statistics of its subset.
 func Clusters(h *Host, p mesh.Port, subset string, rules rule.Effective) []xds.Resource {
 	p = p.ForRequests()
-	name, parts := ClusterName(p.Number, subset, h.Name), h.parts(rules, p, subset)
+	name, parts := h.clusterName(p.Number, subset), h.parts(rules, p, subset)
 	destination, subset := subset, subsetOf(subset)
 	stat, said := mesh.StatName(p.Number, subset, h.Name), h.Settings(rules, p, subset)
 	if h.SkipsMTLS(said) {

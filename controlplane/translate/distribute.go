@@ -25,7 +25,7 @@ func distributed(all []candidate, to []rule.Share) []candidate {
 		}
 		for _, c := range all {
 			if place.Has(c.locality) {
-				c.rank, c.share = rank{lost: c.rank.lost, drained: c.rank.drained, fallback: c.fallback}, uint32(max(1, uint64(place.Percent)*percent*weights[group{c.locality, c.cluster}]/sum))
+				c.rank, c.share = rank{lost: c.rank.lost, denies: c.rank.denies, drained: c.rank.drained, fallback: c.fallback}, uint32(max(1, uint64(place.Percent)*percent*weights[group{c.locality, c.cluster}]/sum))
 				out = append(out, c)
 			}
 		}

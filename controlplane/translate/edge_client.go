@@ -8,6 +8,7 @@ import (
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -18,7 +19,7 @@ import (
 // clusters that export a host. It proxies bytes on every port: an HTTP listener would cost several times the memory, and
 // kube-proxy's clients expect no HTTP processing.
 func EdgeImport(h *Host, ports mesh.EdgePorts) Resources {
-	remote := *h
+	remote := *h.ForClient(edgeproxy.Client())
 	remote.Host = rule.Host{Name: h.Name, Service: h.Service, Localities: h.Localities, Affinity: h.Affinity}
 	remote.Exporters = slices.DeleteFunc(slices.Clone(h.Exporters), func(e Exporter) bool { return e.Remote == nil || !e.Remote.AcceptsEdge() })
 	servers := slices.DeleteFunc(remote.servers(), func(c mesh.ClusterName) bool { return c == h.Self.Cluster })
@@ -28,6 +29,7 @@ func EdgeImport(h *Host, ports mesh.EdgePorts) Resources {
 		if at == 0 || len(remote.Exporters) == 0 {
 			continue
 		}
+		remote.inherited = h.EdgeBoundaries(p.Number)
 		opaque := mesh.Port{Number: p.Number, Protocol: mesh.TCP}
 		to := itself(&remote, opaque, rules)
 		name, stat := to[0].Cluster, mesh.StatName(p.Number, "", h.Name)

@@ -30,12 +30,12 @@ type candidate struct {
 	part     mesh.ClusterName // that holds it; empty if the Envoy cluster has no parts
 	name     string           // of the instance, or the slot
 	fallback bool             // see rank
-	// ready and failed count its pods. Without a ready one it only counts for spill-over, and has no weight and no endpoint.
-	ready, failed uint32
-	weight        uint32
-	share         uint32  // of its place, where places have shares
-	position      float64 // in its priority, see interleave
-	endpoint      *endpointv3.LbEndpoint
+	// ready, failed and starting count its pods. Without a ready one it only counts for spill-over, and has no weight and no endpoint.
+	ready, failed, starting uint32
+	weight                  uint32
+	share                   uint32  // of its place, where places have shares
+	position                float64 // in its priority, see interleave
+	endpoint                *endpointv3.LbEndpoint
 }
 
 // Endpoints are the load assignments of one port and subset of a host, for clients in each of zones. Endpoints that are
@@ -48,7 +48,7 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 		return out // they are in the Envoy cluster
 	}
 	p = p.ForRequests()
-	name, r := ClusterName(p.Number, subset, h.Name), h.ranking(rules, p, subsetOf(subset))
+	name, r := h.clusterName(p.Number, subset), h.ranking(rules, p, subset)
 	if r.hashed && h.spansClusters() {
 		h = h.withSlotPerPod()
 	}
@@ -67,7 +67,7 @@ func Endpoints(h *Host, p mesh.Port, subset string, rules rule.Effective, zones 
 	}
 	layouts := make([]layout, 0, len(zones))
 	for i, zone := range zones {
-		l := layout{ranked: r.ranked(all, zone)}
+		l := layout{ranked: r.ranked(inside(all, Destination{h, p, subset, rules}.Boundaries(zone)), zone)}
 		l.keepsZone = zone != "" && r.lb.PrefersZone() && h.failsOver()
 		if same := slices.IndexFunc(layouts, l.same); same >= 0 {
 			out[i] = out[same]
@@ -146,10 +146,17 @@ func candidates(h *Host, p mesh.Port, subset string, rules rule.Effective) []can
 		if !slices.Contains(e.Ports, p.Number) {
 			continue
 		}
+		of, port, first := h, p, len(all)
+		if e.standIn != nil {
+			of, port = e.standIn.Host, e.standIn.Port
+		}
 		if e.Local != nil {
-			all = append(all, localEndpoints(h, e, p, part)...)
+			all = append(all, localEndpoints(of, e, port, part)...)
 		} else if e.Reachable && !e.Withdrawn && !h.staysLocal(rules, p, subset) {
-			all = append(all, slotEndpoints(h, e, p, part)...)
+			all = append(all, slotEndpoints(of, e, port, part)...)
+		}
+		for k := first; k < len(all) && e.standIn != nil; k++ {
+			all[k].fallback = true
 		}
 	}
 	return all
@@ -179,6 +186,9 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidat
 		c := candidate{from: e, locality: at, cluster: e.Cluster, name: w.Name.Name, fallback: fallback}
 		if !w.Serves(port) {
 			if c.failed = 1; w.Ready || w.Failed {
+				out = append(out, c)
+			} else if !w.Terminating {
+				c.failed, c.starting = 0, 1
 				out = append(out, c)
 			}
 			continue
@@ -215,7 +225,7 @@ func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate
 		if !selected {
 			continue
 		}
-		c := candidate{from: e, locality: at, cluster: e.Cluster, name: slotKey(slot.Index), fallback: fallback, failed: slot.Failed}
+		c := candidate{from: e, locality: at, cluster: e.Cluster, name: slotKey(slot.Index), fallback: fallback, failed: slot.Failed, starting: slot.Starting}
 		if slices.Contains(slot.Down, p.Number) {
 			c.failed += slot.Healthy
 		} else if slot.Healthy > 0 {

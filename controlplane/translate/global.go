@@ -3,7 +3,6 @@ package translate
 import (
 	"cmp"
 	"net/netip"
-	"slices"
 
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -30,20 +29,23 @@ func GlobalHost(local, set *Host, vip netip.Addr) *Host {
 	} else {
 		h.OwnPods = local.hasPods()
 	}
-	differs := func(number uint32) bool {
-		here, ok := local.Port(number)
-		there, _ := set.Port(number)
-		return !ok || here.Protocol != there.Protocol
-	}
 	h.Exporters = []Exporter{own}
 	for _, e := range set.Exporters {
 		if e.Remote != nil {
-			e.Ports = slices.DeleteFunc(slices.Clone(e.Ports), differs)
+			e.Ports = nil
+			for _, there := range h.Self.ports(e.Remote.Ports) {
+				if here, ok := local.Port(there.Number); ok && compatible(here, there) {
+					e.Ports = append(e.Ports, there.Number)
+				}
+			}
 			h.Exporters = append(h.Exporters, e)
 		}
 	}
 	return &h
 }
+
+// compatible reports whether the traffic for one port can go to another. A port without a declared protocol accepts requests too.
+func compatible(a, b mesh.Port) bool { return a.Protocol == b.Protocol || a.Detect || b.Detect }
 
 // staysLocal reports whether a DestinationRule keeps a global name from other clusters, whose gateways accept only mTLS.
 func (h *Host) staysLocal(rules rule.Effective, p mesh.Port, destination string) bool {

@@ -98,6 +98,9 @@ func (h *Host) podsCluster(name string, p mesh.Port, of mesh.ClusterName, rules 
 	gateways := &endpointv3.ClusterLoadAssignment{ClusterName: name, Endpoints: []*endpointv3.LocalityLbEndpoints{{
 		LbEndpoints: []*endpointv3.LbEndpoint{lbEndpoint(internalAddress(EgressName(of), name), "", nil, 1)},
 	}}}
+	if h.podOutside(of, rules) {
+		gateways.Endpoints = nil
+	}
 	return link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
 		l.text(cluster.name, name)
 		l.text(cluster.stat, mesh.PartStatName(mesh.StatName(p.Number, "", h.Name), of))

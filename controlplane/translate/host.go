@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/topology"
+	"isthmus.dev/isthmus/internal/admission"
+	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -84,6 +87,14 @@ type Host struct {
 	// Credential finds what its callers may show to servers outside: set where they are a workload that a rule selects. Without it no
 	// rule that names a credential leads anywhere.
 	Credential func(name string) *mesh.Credential
+	// NotGlobal is set if this cluster's Service sets [mesh.AnnotationGlobal] to false, and NamespaceNotGlobal if its Namespace does.
+	NotGlobal, NamespaceNotGlobal bool
+
+	// client is the path of the client's identity; see [Host.ForClient].
+	client string
+	// variant follows the subset in the Envoy cluster name of a backend's variant. inherited are the boundaries that it adds.
+	variant   string
+	inherited boundary.List
 }
 
 // Exporter is one cluster's part of a host.
@@ -93,6 +104,10 @@ type Exporter struct {
 	Backends *mesh.Backends
 	// Reachable is false for a cluster without a gateway.
 	Reachable bool
+	// policies is the decoded Admission.
+	policies *admission.Summary
+	// standIn is set if the exporter is that of another host.
+	standIn *standIn
 }
 
 // LocalHost is the local name of a service of this cluster.
@@ -133,7 +148,7 @@ func SetHost(self Self, i *mesh.Import, backends *mesh.Backends, lingering *mesh
 		h.Lingering = *lingering
 	}
 	for _, from := range i.Exporters {
-		e := Exporter{Exporter: from}
+		e := Exporter{Exporter: from, policies: admission.Decode(from.Admission)}
 		if from.Local != nil {
 			e.Backends, e.Reachable, h.ZonePreference = backends, true, zonePreference(from.Local)
 			h.NodeLocal = isNodeLocal(from.Local)
@@ -174,6 +189,9 @@ func (h *Host) For(view string) rule.Effective { return h.ForWorkload(view, nil)
 // ForWorkload is For one of those callers, by its labels.
 func (h *Host) ForWorkload(view string, labels map[string]string) rule.Effective {
 	namespace, _, _ := strings.Cut(view, "/")
+	if h.Labelled() {
+		labels = topology.Labels(labels, h.Self.Cluster, mesh.Locality{Region: h.Self.Region})
+	}
 	return h.Host.ForCaller(rule.Caller{Namespace: namespace, Labels: labels, View: view})
 }
 

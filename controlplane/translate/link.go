@@ -27,6 +27,8 @@ type Resolved struct {
 	Replaced string
 	// detected is set if the target's port declares no protocol.
 	detected bool
+	// variant is set if Cluster is not one of Host.
+	variant *Destination
 }
 
 // Missing is what a target names and there is not.
@@ -60,6 +62,9 @@ func ResolveAll(h *Host, p mesh.Port, targets []rule.Target, rules rule.Effectiv
 		}
 	}
 	failOver(h, out, rules, find)
+	for i := range out {
+		out[i].useVariant(h, p, standInFor(h, p, &out[i], out, rules, find), rules, find)
+	}
 	return out
 }
 
@@ -75,6 +80,7 @@ func Resolve(h *Host, p mesh.Port, t *rule.Target, rules rule.Effective, find Lo
 	if h.isItself(t, rules) {
 		return resolveAt(h, p, t, h, rules)
 	}
+	find = h.backends(rules, find)
 	backend, sibling := h.sibling(t.Host)
 	if sibling && rules.Producer != "" {
 		return resolveForExporter(h, p, t, backend, rules, find)

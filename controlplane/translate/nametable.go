@@ -21,7 +21,7 @@ func NamesUnder(h *Host, rules rule.Effective) xds.Resource {
 		all := &workload.AddressRecord{Name: string(h.Name)}
 		table.Records = append(table.Records, all)
 		for _, pod := range h.Pods {
-			if !pod.Ready {
+			if !pod.Ready || h.podOutside(pod.Cluster, rules) {
 				continue
 			}
 			name := h.Service.PodHost(pod.Cluster, pod.Hostname)

@@ -38,7 +38,7 @@ func (h *Host) parts(rules rule.Effective, p mesh.Port, destination string) []pa
 		return nil
 	}
 	subset := subsetOf(destination)
-	r := h.ranking(rules, p, subset)
+	r := h.ranking(rules, p, destination)
 	if r.lb.Mixes() || !h.policiesDiffer(rules, p, subset) && (!p.Protocol.IsHTTP() || !h.Bare()) {
 		return nil
 	}

@@ -15,6 +15,8 @@ import (
 type rank struct {
 	// Lost and drained clusters are a last resort, and not withdrawn: their endpoints may still serve.
 	lost, drained bool
+	// denies is set for a cluster that must stay behind a drained one, because its policies may deny the client.
+	denies bool
 	// fallback is set for the endpoints of a split's other destinations.
 	fallback bool
 	distance int
@@ -37,8 +39,8 @@ const (
 const unmeasured = math.MaxUint8 + 1
 
 func (r rank) compare(o rank) int {
-	return cmp.Or(falseFirst(r.lost, o.lost), falseFirst(r.drained, o.drained), falseFirst(r.fallback, o.fallback),
-		cmp.Compare(r.distance, o.distance), cmp.Compare(r.band, o.band), falseFirst(r.spare, o.spare))
+	return cmp.Or(falseFirst(r.lost, o.lost), falseFirst(r.denies, o.denies), falseFirst(r.drained, o.drained),
+		falseFirst(r.fallback, o.fallback), cmp.Compare(r.distance, o.distance), cmp.Compare(r.band, o.band), falseFirst(r.spare, o.spare))
 }
 
 func falseFirst(a, b bool) int {
@@ -51,27 +53,31 @@ func falseFirst(a, b bool) int {
 	return -1
 }
 
-func (r rank) lastResort() bool { return r.lost || r.drained }
+func (r rank) lastResort() bool { return r.lost || r.denies || r.drained }
 
 // ranking is what decides the order and the weights of the endpoints of one port and subset.
 type ranking struct {
-	self Self
+	host *Host
 	lb   *rule.Locality // nil is the default order
 	// hashed is set if a key selects the endpoint.
 	hashed bool
 	// spill has only the settings that apply to this port.
 	spill spill.Settings
+	// denies are the clusters for which the field of rank is set.
+	denies []mesh.ClusterName
 }
 
-// ranking returns the ranking of a port that requests use, and a subset.
-func (h *Host) ranking(rules rule.Effective, p mesh.Port, subset string) ranking {
-	said, http := rules.Settings(p.Number, subset, h.Self.Cluster), p.Protocol.IsHTTP()
-	r := ranking{self: h.Self, lb: said.Order(http), hashed: said.Hashed(http)}
+// ranking returns the ranking of a port that requests use, and a destination.
+func (h *Host) ranking(rules rule.Effective, p mesh.Port, destination string) ranking {
+	said, http := rules.Settings(p.Number, subsetOf(destination), h.Self.Cluster), p.Protocol.IsHTTP()
+	r := ranking{host: h, lb: said.Order(http), hashed: said.Hashed(http)}
 	for _, policy := range rules.Own() { // an exporter cannot decide where other clusters send their traffic
 		r.spill = r.spill.Over(policy.Spill)
 	}
 	r.spill = r.spill.Over(h.Localities.Spill)
-	if !r.spill.HasThreshold && !r.hashed { // a key stays on its healthy pod unless the user prefers spilling
+	// Unless the user prefers spilling, a key stays on its healthy pod. So does what may be a TCP connection: the unready pods of
+	// a database are often its standbys, and another cluster has other data.
+	if !r.spill.HasThreshold && !r.hashed && http && !p.Detect {
 		r.spill.Threshold = spill.DefaultThreshold
 	}
 	// Open connections are no measure of load.
@@ -81,13 +87,16 @@ func (h *Host) ranking(rules rule.Effective, p mesh.Port, subset string) ranking
 		spread.SpreadZones = true
 		r.lb = &spread
 	}
+	if slices.ContainsFunc(h.Exporters, func(e Exporter) bool { return e.Drained }) {
+		r.denies = r.denying(selectorOf(rules, destination))
+	}
 	return r
 }
 
 // rankOf ranks an endpoint of e in zone, for a client in zone from.
 func (r ranking) rankOf(e *Exporter, zone, from string) rank {
-	out := rank{lost: e.Lost, drained: e.Drained}
-	switch self, lb := r.self, r.lb; {
+	out := rank{lost: e.Lost, denies: slices.Contains(r.denies, e.Cluster), drained: e.Drained}
+	switch self, lb := &r.host.Self, r.lb; {
 	case lb != nil && lb.Disabled:
 	case lb != nil && len(lb.Priority) > 0:
 		client, server := mesh.Locality{Region: self.Region, Zone: from}, mesh.Locality{Region: e.Region, Zone: zone}
@@ -117,9 +126,13 @@ func (r ranking) ranked(all []candidate, zone string) []candidate {
 		c.rank = r.rankOf(c.from, c.locality.Zone, zone)
 		c.rank.fallback = c.fallback
 	}
-	if to := r.lb.Shares(mesh.Locality{Region: r.self.Region, Zone: zone}); to != nil {
+	if to := r.lb.Shares(mesh.Locality{Region: r.host.Self.Region, Zone: zone}); to != nil {
 		// A mesh-wide distribution also covers hosts that have no endpoint in its localities. They keep the default order.
-		if shared := distributed(onlyReady(slices.Clone(out)), to); len(shared) > 0 || !r.lb.Inherited {
+		failedThere := func(c candidate) bool {
+			return c.failed > 0 && slices.ContainsFunc(to, func(s rule.Share) bool { return s.Has(c.locality) })
+		}
+		shared := distributed(onlyReady(slices.Clone(out)), to)
+		if len(shared) > 0 || !r.lb.Inherited || slices.ContainsFunc(out, failedThere) {
 			order(shared)
 			return shared
 		}

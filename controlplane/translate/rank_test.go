@@ -21,7 +21,8 @@ import (
 // site is one exporter of reviews. The client is in zone a of east, in region eu.
 type site struct {
 	name, region string
-	// pods has one letter for each pod: r is ready, f has failed and s is starting. In east, capitals are in zone b.
+	// pods has one letter for each pod: r is ready, f has failed, s is starting and t is terminating.
+	// In east, capitals are in zone b.
 	pods          string
 	band          uint8
 	lost, drained bool
@@ -43,6 +44,7 @@ func (s site) exporter(t *testing.T, h *translate.Host) translate.Exporter {
 			e.Backends.Instances = append(e.Backends.Instances, &mesh.Workload{
 				Name: mesh.WorkloadName{Namespace: "shop", Name: fmt.Sprint("pod-", i)}, Address: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}),
 				Zone: zone, Ready: state == 'r' || state == 'R', Failed: state == 'f' || state == 'F', Labels: map[string]string{"version": "v1"},
+				Terminating: state == 't',
 			})
 		}
 		return e
@@ -51,6 +53,7 @@ func (s site) exporter(t *testing.T, h *translate.Host) translate.Exporter {
 	for i, state := range s.pods {
 		slot := mesh.Slot{Index: uint32(i), Total: 1, Labels: map[string]string{"version": "v1"}}
 		slot.Healthy, slot.Failed = map[rune]uint32{'r': 1}[state], map[rune]uint32{'f': 1}[state]
+		slot.Starting = map[rune]uint32{'s': 1}[state]
 		e.Remote.Slots = append(e.Remote.Slots, slot)
 	}
 	if s.policy != "" {
@@ -83,7 +86,7 @@ func assignmentsOf(t *testing.T, h *translate.Host, destination string) []*endpo
 	t.Helper()
 	rules, sockets := h.For("shop"), map[string][]string{}
 	order := []string{translate.ClusterName(8080, destination, h.Name)}
-	for _, r := range translate.Clusters(h, webPort, destination, rules) {
+	for _, r := range translate.Clusters(h, h.Ports[0], destination, rules) {
 		c, parts := &clusterv3.Cluster{}, &aggregatev3.ClusterConfig{}
 		if err := r.Body.UnmarshalTo(c); err != nil {
 			t.Fatal(err)
@@ -96,7 +99,7 @@ func assignmentsOf(t *testing.T, h *translate.Host, destination string) []*endpo
 		}
 	}
 	out := make([]*endpointv3.ClusterLoadAssignment, len(order))
-	for _, r := range translate.Endpoints(h, webPort, destination, rules, []string{"a"})[0] {
+	for _, r := range translate.Endpoints(h, h.Ports[0], destination, rules, []string{"a"})[0] {
 		a, unmatched := &endpointv3.ClusterLoadAssignment{}, map[string]bool{}
 		if err := r.Body.UnmarshalTo(a); err != nil {
 			t.Fatal(err)
@@ -153,6 +156,7 @@ func sharesOf(t *testing.T, h *translate.Host, destination string) string {
 func TestRankingOfClusters(t *testing.T) {
 	const (
 		half, onLoad = `isthmus.dev/failover-threshold: "50"`, `isthmus.dev/spill-on-load: "true"`
+		all          = `isthmus.dev/failover-threshold: "100"`
 		hash         = "trafficPolicy: {loadBalancer: {consistentHash: {httpHeaderName: user}%s}}"
 		pool         = "{connectionPool: {http: {http2MaxRequests: 100}}}"
 	)
@@ -183,6 +187,9 @@ func TestRankingOfClusters(t *testing.T) {
 		{"fewer spill within the region", "", "", []site{east("rffff"), north("r"), west("r")}, "east=50 north=50 > north > west"},
 		{"only the missing capacity is borrowed", "", "", []site{east("rrrrffffff"), north("rrrrrrrr")}, "east=80 north=20 > north"},
 		{"starting pods do not spill", "", "", []site{east("rssss"), north("r")}, "east > north"},
+		{"under a threshold, the first pod of a scale-up shares", all, "", []site{east("rss"), west("rr")}, "east=33 west=67 > west"},
+		{"also in another cluster", all, "", []site{north("rss"), west("rr")}, "north=33 west=67 > west"},
+		{"a rolling update does not", all, "", []site{east("rstt"), west("rr")}, "east > west"},
 		{"the default stays in the region", "", "", []site{east("rffff"), west("r")}, "east > west"},
 		{"clusters without a region may be anywhere", "", "", []site{{name: "east", pods: "rffff"}, {name: "west", pods: "r"}}, "east > west"},
 		{"a threshold crosses regions", half, "", []site{east("rffff"), west("r")}, "east=50 west=50 > west"},
@@ -247,6 +254,19 @@ func TestManyExportersFitEnvoysPriorities(t *testing.T) {
 		}
 		if endpoints != len(sites) {
 			t.Errorf("in %d bands: %d endpoints, want %d", bands, endpoints, len(sites))
+		}
+	}
+}
+
+func TestConnectionsSpillOnlyUnderAThreshold(t *testing.T) {
+	for annotation, want := range map[string]string{"": "east > north", `isthmus.dev/failover-threshold: "50"`: "east=67 north=33 > north"} {
+		for _, undeclared := range []bool{false, true} {
+			h := hostOf(t, destinationRule(annotation, ""),
+				site{name: "east", region: "eu", pods: "rff"}, site{name: "north", region: "eu", pods: "r"})
+			h.Ports = []mesh.Port{{Number: 8080, Protocol: mesh.TCP, Detect: undeclared}}
+			if got := sharesOf(t, h, ""); got != want {
+				t.Errorf("%q, undeclared port %t: got %q, want %q", annotation, undeclared, got, want)
+			}
 		}
 	}
 }

@@ -16,12 +16,7 @@ func (h *Host) In(view string) *Host {
 		return nil
 	}
 	namespace, _, _ := strings.Cut(view, "/")
-	best, seen := h, len(h.Rivals) > 0 && h.Sees(view)
-	for _, rival := range h.Rivals {
-		if rival.Sees(view) && (!seen || mesh.CompareClaims(namespace, rival.Outside.Claim(), best.Outside.Claim()) < 0) {
-			best, seen = rival, true
-		}
-	}
+	best := h.definition(view, (*Host).Sees)
 	scope := h.Self.Scope(view)
 	hidden := func(p mesh.Port) bool {
 		return !scope.ShowsPort(p.Number, namespace, best.Service.Namespace, best.Name, best.Service.LocalHost())
@@ -32,6 +27,18 @@ func (h *Host) In(view string) *Host {
 	limited := *best
 	limited.Ports = slices.DeleteFunc(slices.Clone(best.Ports), hidden)
 	return &limited
+}
+
+// definition returns the visible definition with the strongest claim, or h if none is visible.
+func (h *Host) definition(view string, visible func(*Host, string) bool) *Host {
+	namespace, _, _ := strings.Cut(view, "/")
+	best, seen := h, len(h.Rivals) > 0 && visible(h, view)
+	for _, rival := range h.Rivals {
+		if visible(rival, view) && (!seen || mesh.CompareClaims(namespace, rival.Outside.Claim(), best.Outside.Claim()) < 0) {
+			best, seen = rival, true
+		}
+	}
+	return best
 }
 
 // At returns the host as it is called at one of its ServiceEntry's addresses.

@@ -138,6 +138,7 @@ func linkRules(h *Host, p mesh.Port, rules rule.Effective, find Lookup) []Linked
 		mirrors := make([]Resolved, len(r.Mirrors))
 		for k := range r.Mirrors {
 			mirrors[k] = Resolve(h, p, &r.Mirrors[k].Target, rules, find)
+			mirrors[k].useVariant(h, p, nil, rules, find)
 		}
 		for k := range out[first:] {
 			out[first+k].Mirrors = mirrors

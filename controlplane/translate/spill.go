@@ -58,6 +58,9 @@ func (r ranking) spillOver(ordered []candidate) ([]candidate, bool) {
 			own.failed += capacityOf(earlier).failed
 		}
 	}
+	if r.spill.HasThreshold {
+		own.failed += own.ready * scaleUp(ordered, home)
+	}
 	loans := r.loans(home, own, tiers[at+1:])
 	if len(loans) == 0 {
 		return ordered, false
@@ -65,11 +68,34 @@ func (r ranking) spillOver(ordered []candidate) ([]candidate, bool) {
 	return append(ordered, lend(home, own, loans)...), true
 }
 
+// scaleUp returns the starting pods per ready pod in the clusters of home, if they outnumber the ready ones, and otherwise 0.
+// The surge of a rolling update therefore does not count.
+func scaleUp(all, home []candidate) float64 {
+	near := map[*Exporter]bool{}
+	for i := range home {
+		near[home[i].from] = true
+	}
+	var ready, starting float64
+	for i := range all {
+		if c := &all[i]; near[c.from] {
+			ready, starting = ready+float64(c.ready), starting+float64(c.starting)
+		}
+	}
+	if starting <= ready {
+		return 0
+	}
+	return starting / ready
+}
+
 // loans returns what home borrows from the priorities after it.
 func (r ranking) loans(home []candidate, own capacity, later [][]candidate) []loan {
 	var out []loan
 	missing := own.missing(r.spill.Threshold)
+	if missing == 0 && !r.spill.OnLoad {
+		return nil
+	}
 	for _, next := range later {
+		next = r.allowing(next, home)
 		has := capacityOf(next)
 		if has.ready == 0 {
 			continue

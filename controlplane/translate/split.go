@@ -136,8 +136,8 @@ func (s selector) selects(c mesh.ClusterName, at mesh.Locality, labels map[strin
 
 // onlyFallback reports whether an exporter can have no endpoints but fallbacks.
 func (s selector) onlyFallback(e *Exporter) bool {
-	if len(s.fallbacks) == 0 {
-		return false
+	if len(s.fallbacks) == 0 || e.standIn != nil {
+		return e.standIn != nil
 	}
 	return !s.subset.Selects(e.Cluster, mesh.Locality{Region: e.Region, Zone: s.subset.Labels[mesh.LabelZone]}, s.subset.Labels)
 }

@@ -16,3 +16,8 @@ func Denied(guard rule.Guard, port uint32) bool {
 func Admitted(export *mesh.Export, strict bool) bool {
 	return !export.RequireSidecar && (export.AcceptEdge || !strict)
 }
+
+// Client returns a workload with the edge proxy's identity.
+func Client() *mesh.Workload {
+	return &mesh.Workload{Name: mesh.WorkloadName{Namespace: mesh.SystemNamespace}, ServiceAccount: mesh.EdgeAccount, Edge: true}
+}

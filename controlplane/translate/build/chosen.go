@@ -5,15 +5,17 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
 )
 
 // chosen is what one workload has of hosts whose rules choose it by its labels: routes, and where a policy selects it clusters, endpoints
-// and what it shows to servers outside. It lies over what all others have. It also has the endpoints of node-local services.
+// and what it shows to servers outside. It lies over what all others have. It also has the endpoints that depend on its node or identity.
 type chosen struct {
 	state   xds.State
 	secrets xds.State
@@ -31,7 +33,7 @@ type forSome struct {
 }
 
 // choice is what it depends on.
-type choice struct{ view, zone, node, matches string }
+type choice struct{ view, zone, client, matches string }
 
 // choose makes what a workload has alone of what it had.
 func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
@@ -39,7 +41,7 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	next.labelled, next.credentials = p.labelled, p.seen.Credentials
 	before := had.chosen.labelled
 	rekeyed := !had.chosen.credentials.Same(p.seen.Credentials) && slices.ContainsFunc(slices.Collect(maps.Values(next.hosts)), func(s *forSome) bool { return len(s.shown) > 0 })
-	if had.workload == nil || had.view != view || !sameLocation(had.workload, w) || !maps.Equal(had.workload.Labels, w.Labels) || rekeyed {
+	if had.workload == nil || had.view != view || !sameClient(had.workload, w) || !maps.Equal(had.workload.Labels, w.Labels) || rekeyed {
 		next.state, next.secrets, next.hosts, before = xds.State{}, xds.State{}, nil, pmap.Map[mesh.Host, built]{}
 	}
 	if before.Same(p.labelled) {
@@ -72,7 +74,9 @@ func (p Plan) choose(w *mesh.Workload, view string, had Own) chosen {
 	return next
 }
 
-func sameLocation(a, b *mesh.Workload) bool { return a.Zone == b.Zone && a.Node == b.Node }
+func sameClient(a, b *mesh.Workload) bool {
+	return a.Zone == b.Zone && a.Node == b.Node && a.ServiceAccount == b.ServiceAccount
+}
 
 // Shows finds what the workloads of a namespace may show to servers outside: secrets of their own namespace, and of no other.
 func Shows(s *world.Snapshot, namespace string) func(name string) *mesh.Credential {
@@ -100,29 +104,46 @@ func (p Plan) secrets(w *mesh.Workload, hosts map[mesh.Host]*forSome) xds.State 
 	return xds.State{}.Apply(xds.SecretType, all, nil)
 }
 
+// forClient returns a lookup of hosts for one client.
+func forClient(find translate.Lookup, w *mesh.Workload) translate.Lookup {
+	return once(func(host mesh.Host) (*translate.Host, rule.Effective) {
+		h, rules := find(host)
+		return h.ForClient(w), rules
+	})
+}
+
 // forSome is what a workload has alone of a host; nil where no rule chooses it by its labels, and its
-// node does not matter.
+// node and identity do not matter.
 func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
-	h := *b.host.In(view)
+	h := *b.host.In(view).ForClient(w)
 	if !h.Sees(view) {
 		return nil
 	}
-	rules, find, of := h.ForWorkload(view, w.Labels), finder(p.hosts, view, w.Labels), choice{view: view}
+	labels := topology.Of(p.seen.Identity, w)
+	rules, find, of := h.ForWorkload(view, labels), forClient(finder(p.hosts, view, labels), w), choice{view: view}
 	of.matches = rules.Chosen()
+	selected := rules.Selected() != ""
+	if b.varies {
+		of.client = h.ClientKey()
+	}
 	for _, target := range slices.Sorted(maps.Keys(h.Targets())) {
-		if to, there := find(target); to != nil && there.Selected() != "" {
-			of.matches += fmt.Sprintf("%s: %s", target, there.Selected())
+		to, there := find(target)
+		if to != nil && there.Selected() != "" {
+			of.matches, selected = of.matches+fmt.Sprintf("%s: %s", target, there.Selected()), true
+		}
+		if to != nil && b.varies && to.ClientKey() != "" {
+			of.client += fmt.Sprintf("%s: %s", target, to.ClientKey())
 		}
 	}
-	if h.NodeLocal {
-		of.zone, of.node, h.ClientNode = w.Zone, w.Node, w.Node
-	}
-	if of.matches == "" && of.node == "" {
+	if of.matches == "" && of.client == "" {
 		return nil
 	}
-	made := &forSome{resources: map[string][]resource{}}
+	made, ownClusters := &forSome{resources: map[string][]resource{}}, selected || of.client != ""
+	if ownClusters {
+		of.zone = w.Zone
+	}
 	if rules.Selected() != "" {
-		of.zone, h.Credential = w.Zone, ClientCredentialsOf(p.seen, w)
+		h.Credential = ClientCredentialsOf(p.seen, w)
 		made.shown = rules.Credentials()
 		for _, name := range made.shown {
 			c := h.Credential(name)
@@ -132,13 +153,11 @@ func (p Plan) forSome(b *built, w *mesh.Workload, view string) *forSome {
 	if known, ok := b.chosen.Load(of); ok {
 		return known.(*forSome)
 	}
+	if ownClusters {
+		made.resources = inZone(translate.DestinationsOf(&h, rules, find), w.Zone)
+		made.resources[xds.ClusterType] = append(made.resources[xds.ClusterType], translate.RemotePods(&h, rules)[xds.ClusterType]...)
+	}
 	for _, port := range h.Ports {
-		if rules.Selected() != "" || of.node != "" {
-			for _, subset := range h.Destinations(rules) {
-				made.resources[xds.ClusterType] = append(made.resources[xds.ClusterType], translate.Clusters(&h, port, subset, rules)...)
-				made.resources[xds.EndpointType] = append(made.resources[xds.EndpointType], translate.Endpoints(&h, port, subset, rules, []string{w.Zone})[0]...)
-			}
-		}
 		if !h.VIP.IsValid() || of.matches == "" {
 			continue
 		}

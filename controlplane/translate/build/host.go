@@ -21,6 +21,8 @@ type built struct {
 	shapes, endpoints *cache
 	// chosen are what callers have alone whom a rule chooses by their labels (forSome, by choice), made when one asks; nil where none does.
 	chosen *sync.Map
+	// varies is [translate.VariesByClient] for the host and its targets.
+	varies bool
 }
 
 // placed are the names of what some layers have of a host, so that it can be taken away again.
@@ -61,7 +63,7 @@ func (st *step) build(h *translate.Host) (*placed, *made) {
 	all := usual.For("")
 	m := &made{common: st.shared(usual, all, ""), endpoints: st.assignments(h, all, nil), namespaces: map[string]madeVariant{}}
 	for _, ns := range st.namespacesOf(h) {
-		shapeView, endpointsView := sharedViews(h, all, ns)
+		shapeView, endpointsView := st.sharedViews(h, all, ns)
 		if shapeView == "" {
 			continue
 		}
@@ -72,37 +74,46 @@ func (st *step) build(h *translate.Host) (*placed, *made) {
 		}
 		if endpointsView != "" {
 			v.endpoints = st.covering(h, rules, m.endpoints, nil)
-			v.names = assignmentNames(h, all, rules)
+			v.names = st.assignmentNames(h, all, rules)
 		}
 		if v.common != nil || v.endpoints != nil {
 			m.namespaces[ns] = v
 		}
 	}
-	return &placed{common: namesByType(m.common), endpoints: assignmentNames(h, all), namespaces: variants(m)}, m
+	return &placed{common: namesByType(m.common), endpoints: st.assignmentNames(h, all), namespaces: variants(m)}, m
 }
 
 // sharedViews returns the view whose resources the clients with a view get: "" if they get those of most clients, or else their
 // own. all are the rules for most clients.
-func sharedViews(h *translate.Host, all rule.Effective, view string) (shape, endpoints string) {
+func (p Plan) sharedViews(h *translate.Host, all rule.Effective, view string) (shape, endpoints string) {
 	usual, seen := h.In(""), h.In(view)
 	rules, alike := seen.For(view), seen == usual && seen.Sees(view) == usual.Sees("")
 	switch {
 	case rules.Same(&all) && alike && len(h.Targets()) == 0 && (view != mesh.SystemNamespace || !seen.DiffersAtGateways()):
 		return "", "" // its rules are for everybody, and name no host that may look otherwise from there
-	case rules.SamePolicies(&all) && alike:
+	case rules.SamePolicies(&all) && alike && !p.hasVariants(usual, all) && !p.hasVariants(seen, rules):
 		return view, ""
 	}
 	return view, view
 }
 
-// selects tells whether a policy for one of some hosts chooses callers by labels: those have other routes there.
-func (st *step) selects(hosts map[mesh.Host]bool) bool {
-	for host := range hosts {
-		if b := st.hosts.At(host); b != nil && b.host != nil && b.host.Selects() {
-			return true
-		}
+// destinations returns those of a host for the clients with some rules, with the variants of its backends.
+func (p Plan) destinations(h *translate.Host, rules rule.Effective) []translate.Destination {
+	return translate.DestinationsOf(h, rules, finder(p.hosts, rules.Caller.View, nil))
+}
+
+func (p Plan) hasVariants(h *translate.Host, rules rule.Effective) bool {
+	return slices.ContainsFunc(p.destinations(h, rules), func(d translate.Destination) bool { return d.Host != h })
+}
+
+// inZone translates destinations for the clients in one zone.
+func inZone(all []translate.Destination, zone string) map[string][]resource {
+	out := map[string][]resource{}
+	for _, d := range all {
+		out[xds.ClusterType] = append(out[xds.ClusterType], d.Clusters()...)
+		out[xds.EndpointType] = append(out[xds.EndpointType], d.Endpoints(zone)[0]...)
 	}
-	return false
+	return out
 }
 
 // relist computes the endpoints of a host again, in some zones; in all if none is named.
@@ -153,12 +164,12 @@ func (st *step) shared(h *translate.Host, rules rule.Effective, ns string) map[s
 	if !h.Sees(ns) {
 		return out
 	}
+	for _, d := range st.destinations(h, rules) {
+		clusters := d.Clusters()
+		out[xds.ClusterType] = append(out[xds.ClusterType], clusters...)
+		st.work.Clusters += uint64(len(clusters))
+	}
 	for _, p := range h.Ports {
-		for _, subset := range h.Destinations(rules) {
-			clusters := translate.Clusters(h, p, subset, rules)
-			out[xds.ClusterType] = append(out[xds.ClusterType], clusters...)
-			st.work.Clusters += uint64(len(clusters))
-		}
 		if !h.VIP.IsValid() {
 			continue
 		}
@@ -189,11 +200,11 @@ func nameTable(h *translate.Host, rules rule.Effective) []resource {
 	return []resource{translate.NamesUnder(h, rules)}
 }
 
-// finder finds other hosts as clients of a namespace see them, or one of those by its labels.
+// finder finds the targets of routes as clients of a namespace see them, or one of those by its labels.
 func finder(hosts pmap.Map[mesh.Host, built], ns string, labels map[string]string) translate.Lookup {
 	return func(host mesh.Host) (*translate.Host, rule.Effective) {
 		if b := hosts.At(host); b != nil {
-			if h := b.host.In(ns); h != nil && h.Sees(ns) {
+			if h := b.host.AsBackend(ns); h != nil {
 				return h, h.ForWorkload(ns, labels)
 			}
 		}
@@ -210,12 +221,10 @@ func (st *step) assignments(h *translate.Host, rules rule.Effective, zones []str
 	if h = h.In(rules.Caller.View); !h.Sees(rules.Caller.View) {
 		return out
 	}
-	for _, p := range h.Ports {
-		for _, subset := range h.Destinations(rules) {
-			for i, of := range translate.Endpoints(h, p, subset, rules, zones) {
-				out[zones[i]] = append(out[zones[i]], of...)
-				st.work.Endpoints += uint64(len(of))
-			}
+	for _, d := range st.destinations(h, rules) {
+		for i, of := range d.Endpoints(zones...) {
+			out[zones[i]] = append(out[zones[i]], of...)
+			st.work.Endpoints += uint64(len(of))
 		}
 	}
 	return out
@@ -270,20 +279,16 @@ func namesByType(of map[string][]resource) map[string][]string {
 }
 
 // assignmentNames are the names of a host's assignments under any of some rules; they are the same in every zone.
-func assignmentNames(h *translate.Host, all ...rule.Effective) []string {
+func (p Plan) assignmentNames(h *translate.Host, all ...rule.Effective) []string {
 	found := map[string]bool{}
 	for _, rules := range all {
-		h := h.In(rules.Caller.View)
-		for _, p := range h.Ports {
-			for _, subset := range h.Destinations(rules) {
-				name := translate.ClusterName(p.Number, subset, h.Name)
-				parts := h.Parts(rules, p, subset)
-				if parts == nil {
-					found[name] = true
-				}
-				for _, c := range parts {
-					found[translate.PartName(name, c)] = true
-				}
+		for _, d := range p.destinations(h.In(rules.Caller.View), rules) {
+			parts := d.Host.Parts(d.Rules, d.Port, d.Subset)
+			if parts == nil {
+				found[d.Name()] = true
+			}
+			for _, c := range parts {
+				found[translate.PartName(d.Name(), c)] = true
 			}
 		}
 	}

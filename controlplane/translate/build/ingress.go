@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -20,8 +21,9 @@ type ingress struct {
 
 	trust       *mesh.Trust
 	workload    *mesh.Workload
-	serving     *mesh.Serving // the services that lead workloads to it
-	guard       rule.Guard    // who may call it
+	labels      map[string]string // of the workload, with its location
+	serving     *mesh.Serving     // the services that lead workloads to it
+	guard       rule.Guard        // who may call it
 	fronts      pmap.Map[mesh.ObjectName, rule.Front]
 	credentials pmap.Map[mesh.CredentialName, mesh.Credential]
 	hosts       pmap.Map[mesh.Host, built]
@@ -43,6 +45,8 @@ type ingress struct {
 	selected map[mesh.Host]*forSome
 	// loaded are the targets that it shares with other proxies.
 	loaded map[mesh.Host]loaded
+	// variants are the Envoy clusters and endpoints that belong to its routes.
+	variants map[string][]resource
 }
 
 type site struct {
@@ -53,9 +57,10 @@ type site struct {
 
 // linkedSite is a virtual host as it was made.
 type linkedSite struct {
-	of      translate.Site
-	targets []mesh.Host
-	part    rule.Fragment
+	of          translate.Site
+	targets     []mesh.Host
+	part        rule.Fragment
+	hasVariants bool
 }
 
 // Fronts is [FrontsOf] for a gateway of the mesh's own namespace that no Service selects.
@@ -106,7 +111,8 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.secrets, next.originating = p.seen.SecretsOf(w.SecretReader), p.seen.Originating
 	next.listeners = p.seen.SecretsOf(mesh.ControlPlaneReader())
 	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets) || !next.listeners.Same(had.listeners)
-	anew := !sameCallers(next.trust, had.trust) || !sameLocation(w, had.workload) || !maps.Equal(w.Labels, had.workload.Labels)
+	next.labels = topology.Of(next.trust, w)
+	anew := !sameCallers(next.trust, had.trust) || !sameClient(w, had.workload) || !maps.Equal(next.labels, had.labels)
 	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
 	if rewired || !next.originating.Same(had.originating) {
 		next.awaitsSecrets = awaitsSecrets(p.seen, w)
@@ -146,6 +152,7 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 			}
 		}
 	}
+	p.renewVariants(&next, had, c)
 	next.routing = c.apply(next.routing)
 	next.state = xds.Union(next.routing, p.secrets(w, next.selected))
 	return &next
@@ -195,7 +202,7 @@ func (next *ingress) services() []*mesh.Service {
 func (p Plan) listen(next, had *ingress, c *change) {
 	next.doors = map[string][]string{}
 	for _, door := range translate.Doors(next.workload, next.services(), next.ways) {
-		for t, list := range door.Resources(next.trust, next.workload.Labels, next.guard, p.gatewayFinder(next.workload)) {
+		for t, list := range door.Resources(next.trust, next.labels, next.guard, p.gatewayFinder(next.workload)) {
 			c.put(t, list...)
 			for _, r := range list {
 				next.doors[t] = append(next.doors[t], r.Name)
@@ -239,7 +246,7 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 			key := site{way.Name, way.ExposedPort(), s.Host}
 			l := had.sites[key]
 			if l == nil || !l.of.Same(s) || next.guard.Gateway != had.guard.Gateway || slices.ContainsFunc(l.targets, func(h mesh.Host) bool { return reshaped[h] }) {
-				l = link(way, s, next.workload.Labels, find)
+				l = link(way, s, next.labels, find)
 				changed++
 			}
 			next.sites[key], parts[i] = l, l.part
@@ -307,7 +314,7 @@ func once(find translate.Lookup) translate.Lookup {
 
 func link(way *translate.Way, s *translate.Site, labels map[string]string, find translate.Lookup) *linkedSite {
 	routes := translate.LinkSite(way, s, labels, find)
-	out := &linkedSite{of: *s, part: translate.VirtualHost(way, s, routes)}
+	out := &linkedSite{of: *s, part: translate.VirtualHost(way, s, routes), hasVariants: len(way.Destinations(s, find)) > 0}
 	named := map[mesh.Host]bool{}
 	for _, b := range s.Routes {
 		b.Rules.AddTargets(named)
@@ -331,7 +338,7 @@ func (p Plan) pick(next *ingress, c *change, host mesh.Host) {
 			c.put(t, selected.resources[t]...)
 			after[t] = selected.names[t]
 		}
-	} else if b := p.hosts.At(host); next.workload.Name.Namespace != mesh.SystemNamespace || b != nil && b.host.NodeLocal {
+	} else if b := p.hosts.At(host); next.workload.Name.Namespace != mesh.SystemNamespace || b != nil && b.varies {
 		own := p.unshared(next.workload, host)
 		for t, list := range own {
 			c.put(t, list...)

@@ -4,7 +4,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
-	"isthmus.dev/isthmus/xds"
 )
 
 // A DestinationRule in one of a gateway's namespaces selects it by workloadSelector, as it would a sidecar.
@@ -24,9 +23,9 @@ func (p Plan) selectingLabels(w *mesh.Workload, host mesh.Host) map[string]strin
 
 // gatewayFinder finds hosts as a gateway sees them.
 func (p Plan) gatewayFinder(w *mesh.Workload) translate.Lookup {
-	return once(func(host mesh.Host) (*translate.Host, rule.Effective) {
+	return forClient(func(host mesh.Host) (*translate.Host, rule.Effective) {
 		return finder(p.hosts, translate.GatewayView(w.Name.Namespace), p.selectingLabels(w, host))(host)
-	})
+	}, w)
 }
 
 // selectedFor returns what a gateway has of a host because a DestinationRule selects it, or nil.
@@ -39,23 +38,11 @@ func (p Plan) selectedFor(w *mesh.Workload, host mesh.Host) *forSome {
 }
 
 // unshared translates a host's Envoy clusters and endpoints for a gateway outside the mesh's own namespace. The layer of its
-// namespace does not fit, because Sidecars apply to it. No layer fits a node-local service.
+// namespace does not fit, because Sidecars apply to it. No layer fits a host that varies by client.
 func (p Plan) unshared(w *mesh.Workload, host mesh.Host) map[string][]resource {
 	h, rules := finder(p.hosts, translate.GatewayView(w.Name.Namespace), nil)(host)
 	if h == nil {
 		return nil
 	}
-	if h.NodeLocal {
-		onNode := *h
-		onNode.ClientNode = w.Node
-		h = &onNode
-	}
-	out := map[string][]resource{}
-	for _, port := range h.Ports {
-		for _, subset := range h.Destinations(rules) {
-			out[xds.ClusterType] = append(out[xds.ClusterType], translate.Clusters(h, port, subset, rules)...)
-			out[xds.EndpointType] = append(out[xds.EndpointType], translate.Endpoints(h, port, subset, rules, []string{w.Zone})[0]...)
-		}
-	}
-	return out
+	return inZone(translate.DestinationsOf(h.ForClient(w), rules, nil), w.Zone)
 }

@@ -67,7 +67,7 @@ func (p Plan) load(b *built, view, zone string, had loaded) loaded {
 	if had.from != b.shapes {
 		shapeView := ""
 		if next = (loaded{from: b.shapes}); slices.Contains(p.namespacesOf(h), view) {
-			shapeView, next.endpointsView = sharedViews(h, h.In("").For(""), view)
+			shapeView, next.endpointsView = p.sharedViews(h, h.In("").For(""), view)
 		}
 		next.shape = b.shapes.get(sight{view: shapeView}, translateWith(func(st *step) (all []resource) {
 			st.work.Hosts++

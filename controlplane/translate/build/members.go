@@ -98,8 +98,11 @@ func (s *Selection) selectMembers(p Plan, reselected bool) {
 func (s *Selection) membersByHost() map[mesh.Host][]mesh.ClusterName {
 	out := map[mesh.Host][]mesh.ClusterName{}
 	for name, part := range s.parts {
-		members := s.withExporters(s.members.byHost[name], name)
-		if part.whole && part.built != nil {
+		members, seen := s.members.byHost[name], part.built != nil && part.built.host.In(s.from.view).Sees(s.from.view)
+		if seen {
+			members = s.withExporters(members, name)
+		}
+		if part.whole && seen {
 			for target := range part.built.host.Targets() {
 				members = s.withExporters(members, target)
 			}
@@ -127,7 +130,7 @@ func (s *Selection) membersByHost() map[mesh.Host][]mesh.ClusterName {
 // An exporter counts even without a ready pod, so that failover to it needs nothing but endpoints.
 func (s *Selection) withExporters(members []mesh.ClusterName, host mesh.Host) []mesh.ClusterName {
 	part := s.parts[host]
-	if part == nil || part.built == nil || !part.built.host.In(s.from.view).Sees(s.from.view) {
+	if part == nil || part.built == nil || part.built.host.AsBackend(s.from.view) == nil {
 		return members
 	}
 	var added []mesh.ClusterName

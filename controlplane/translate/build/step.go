@@ -120,6 +120,7 @@ func (st *step) mark() {
 		}
 	}
 	st.markSplits(changed)
+	st.markNamespaces(changed)
 	st.markReachability(changed)
 	st.behind = behind.Map()
 }
@@ -184,40 +185,57 @@ func (st *step) renewHosts() {
 		st.replace(hosts, referrers, host, rebuild, relist)
 	}
 	st.hosts, st.referrers = hosts.Map(), referrers.Map()
-	for host := range maps.Clone(rebuild) {
-		if of := st.referrers.At(host); of != nil {
-			for referrer := range of.Keys() {
-				rebuild[referrer] = true
+	for _, changed := range []map[mesh.Host]bool{rebuild, relist} { // a referrer can have variants with a target's endpoints
+		for host := range maps.Clone(changed) {
+			if of := st.referrers.At(host); of != nil {
+				for referrer := range of.Keys() {
+					changed[referrer] = true
+				}
 			}
 		}
 	}
+	maps.Copy(relist, rebuild)
 	done, labelled := st.hosts.Edit(), st.labelled.Edit()
-	for host := range rebuild {
+	for host := range relist {
 		b := st.hosts.At(host)
-		labelled.Drop(host)
 		if b == nil || b.host == nil {
 			done.Drop(host)
+			labelled.Drop(host)
 			continue
 		}
-		next := &built{host: b.host, shapes: &cache{}, endpoints: &cache{}}
-		if h := b.host; h.Labelled() || h.NodeLocal || st.selects(h.Targets()) {
-			next.chosen = &sync.Map{}
-			labelled.Put(host, next)
-		}
+		next := st.renewed(b, rebuild[host])
 		done.Put(host, next)
-	}
-	for host := range relist {
-		if b := st.hosts.At(host); !rebuild[host] && b.chosen != nil && (b.host.Selects() || b.host.NodeLocal) { // some callers have its endpoints alone
-			next := *b
-			next.chosen = &sync.Map{}
-			done.Put(host, &next)
-			labelled.Put(host, &next)
+		if next.chosen == nil {
+			labelled.Drop(host)
+		} else if next.chosen != b.chosen {
+			labelled.Put(host, next)
 		}
 	}
 	st.hosts, st.labelled = done.Map(), labelled.Map()
 	st.listenAtAddresses(before, rebuild)
 	st.rebuilt, st.done = rebuild, relist
-	maps.Copy(st.done, rebuild)
+}
+
+// renewed returns a host without what is cached of its endpoints, and with reshaped set without anything that is cached.
+func (st *step) renewed(b *built, reshaped bool) *built {
+	h, targets := b.host, b.host.Targets()
+	group := []*translate.Host{h}
+	for target := range targets {
+		if to := st.hosts.At(target); to != nil && to.host != nil {
+			group = append(group, to.host)
+		}
+	}
+	next := &built{host: h, shapes: b.shapes, endpoints: &cache{}, varies: translate.VariesByClient(group...)}
+	if reshaped {
+		next.shapes = &cache{}
+	}
+	switch ownEndpoints := next.varies || slices.ContainsFunc(group, (*translate.Host).Selects); {
+	case ownEndpoints || h.Labelled() && (reshaped || b.varies):
+		next.chosen = &sync.Map{}
+	case h.Labelled():
+		next.chosen = b.chosen
+	}
+	return next
 }
 
 // replace puts the present form of a host in the place of the one that was built, and notes what follows: all of it is to
@@ -311,7 +329,7 @@ func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate
 		h := translate.SetHost(self, i, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host), s.Identity)
 		var exported *mesh.Service
 		if own := i.Exporter(self.Cluster); own != nil {
-			exported = own.Local
+			exported, h.NotGlobal = own.Local, notGlobal(own.Local)
 		}
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, exported)
 		h.Splits = splitsOf(s, h)
@@ -335,6 +353,7 @@ func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *t
 	h.Splits = splitsOf(s, h)
 	if service.Outside == nil {
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, service)
+		h.NotGlobal, h.NamespaceNotGlobal = notGlobal(service), service.Global == nil && namespaceNotGlobal(s, name.Namespace)
 		return h
 	}
 	for _, rival := range service.Outside.Rivals {
@@ -355,6 +374,9 @@ func sameShape(a, b *translate.Host) bool {
 	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
 		return false
 	}
+	if a.NotGlobal != b.NotGlobal || a.NamespaceNotGlobal != b.NamespaceNotGlobal {
+		return false
+	}
 	if a.NodeLocal != b.NodeLocal || a.Global != b.Global || a.Alias != b.Alias || !slices.EqualFunc(a.Splits, b.Splits, slices.Equal) {
 		return false
 	}
@@ -363,7 +385,7 @@ func sameShape(a, b *translate.Host) bool {
 		if x.Cluster != y.Cluster || x.Region != y.Region || x.Reachable != y.Reachable || x.Lost != y.Lost || !slices.Equal(x.Ports, y.Ports) || (x.Local == nil) != (y.Local == nil) {
 			return false
 		}
-		if x.Drained != y.Drained || x.LatencyBand != y.LatencyBand { // they order the parts of an aggregate
+		if x.Drained != y.Drained || x.LatencyBand != y.LatencyBand || !slices.Equal(x.Admission, y.Admission) { // they order the parts of an aggregate
 			return false
 		}
 		if x.Local != nil && (x.Local.Address != y.Local.Address || !slices.Equal(x.Local.Ports, y.Local.Ports)) || a.Bare() != b.Bare() || !reflect.DeepEqual(accounts(x), accounts(y)) {

@@ -101,7 +101,7 @@ func retainRemote(snapshot *world.Snapshot, owner *mcsv1.ServiceImport, live []*
 	}
 	i := snapshot.Imports.At(name)
 	if i != nil && !headless {
-		known := edgeRouteOf(snapshot, i)
+		known := edgeRouteOf(snapshot, withinBoundaries(snapshot, i))
 		route.add(known.cluster, known.ports...)
 	}
 	local := slices.DeleteFunc(slicesOf(snapshot, i), func(s slice) bool { return s.cluster != self })

@@ -72,7 +72,7 @@ func (c *Controller) known(s *world.Snapshot) iter.Seq[mesh.ServiceName] {
 
 // changes adds the names whose objects can differ between two snapshots.
 func (c *Controller) changes(old, s *world.Snapshot, unsettled, due nameSet) {
-	if !sameMembership(old.Identity, s.Identity) || !sameMembership(old.Trust, s.Trust) || !slices.Equal(old.Edges, s.Edges) {
+	if !sameMembership(old.Identity, s.Identity) || !sameMembership(old.Trust, s.Trust) || !slices.Equal(old.Edges, s.Edges) || old.Mesh != s.Mesh {
 		for name := range c.known(s) {
 			due[name] = true
 		}
@@ -81,6 +81,11 @@ func (c *Controller) changes(old, s *world.Snapshot, unsettled, due nameSet) {
 	}
 	for name := range pmap.Diff(old.Imports, s.Imports) {
 		due[name] = true
+	}
+	for host := range pmap.Diff(old.Rules, s.Rules) { // for their boundaries
+		if name, clusterSet := mesh.ServiceOf(host); clusterSet && s.Imports.At(name) != nil {
+			due[name] = true
+		}
 	}
 	exported := func(name mesh.ServiceName) {
 		if c.exports.get(name) != nil {

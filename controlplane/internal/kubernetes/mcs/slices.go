@@ -91,13 +91,15 @@ func slicesOf(snapshot *world.Snapshot, i *mesh.Import) (out []slice) {
 	if i == nil {
 		return nil
 	}
+	i = withinBoundaries(snapshot, i)
 	for k := range i.Exporters {
 		e := &i.Exporters[k]
 		s := &slicer{of: i, cluster: e.Cluster, last: map[string]int{}}
 		switch {
+		case e.Withdrawn:
 		case e.Local != nil:
 			s.addLocal(e.Local, exportedEndpoints(snapshot, e.Local), drainedPorts(snapshot, i))
-		case i.Resolution.Headless && !e.Withdrawn:
+		case i.Resolution.Headless:
 			s.addPods(e.Remote)
 		}
 		out = append(out, s.slices...)
@@ -120,7 +122,9 @@ func drainedPorts(snapshot *world.Snapshot, i *mesh.Import) (out []mesh.Declared
 		return nil
 	}
 	for _, p := range i.Resolution.Ports {
-		if slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool { return preferred(&e) && edgePort(snapshot, i, &e, p) != 0 }) {
+		if slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool {
+			return preferred(&e) && edgePort(snapshot, i, &e, p) != 0 && !deniesEdge(snapshot, i.Service, &e)
+		}) {
 			out = append(out, p)
 		}
 	}

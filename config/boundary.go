@@ -1,0 +1,101 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	meshconfig "istio.io/api/mesh/v1alpha1"
+
+	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+var serviceSettingsFields = []field{
+	{
+		path: "spec.serviceSettings.hosts", test: "explain TestBoundaries",
+		note: "Full names or wildcards. A `cluster.local` name also covers the service's `clusterset.local` name. The most specific one applies.",
+	},
+	{
+		path: "spec.serviceSettings.settings.clusterLocal", standard: "false", test: "explain TestBoundaries",
+		note: "Keeps the hosts' traffic in the client's cluster, as a [boundary](../tasks/global-traffic.md#keep-traffic-inside-a-boundary).",
+	},
+}
+
+// parseBoundary returns the boundary of the valid entries, and the other entries.
+func parseBoundary(object mesh.ObjectName, value string) (b *boundary.Boundary, invalid []string) {
+	b = &boundary.Boundary{By: boundary.Annotation + " of " + object.String()}
+	for entry := range strings.FieldsFuncSeq(value, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		switch kind, name, _ := strings.Cut(entry, "/"); {
+		case kind == "cluster" && mesh.ClusterName(name).Validate() == nil:
+			b.Clusters = append(b.Clusters, name)
+		case kind == "region" && name != "" && !strings.ContainsAny(name, "/*"):
+			b.Regions = append(b.Regions, name)
+		default:
+			invalid = append(invalid, entry)
+		}
+	}
+	return b, invalid
+}
+
+// boundary returns the object's boundary, or nil. A bad value is an error, because ignoring it would let traffic out.
+func (m *maker) boundary() *boundary.Boundary {
+	value, set := m.meta.Annotations[boundary.Annotation]
+	if !set {
+		return nil
+	}
+	b, invalid := parseBoundary(m.item.ID(), value)
+	if len(invalid) > 0 || len(b.Clusters)+len(b.Regions) == 0 {
+		m.invalid(step{"metadata", "annotations", boundary.Annotation}, "%s: %.64q is neither cluster/NAME nor region/NAME",
+			boundary.Annotation, strings.Join(invalid, ","))(`list the allowed clusters and regions, such as "region/eu, cluster/west"`)
+	}
+	return b
+}
+
+// meshBoundaries returns the boundaries of MeshSettings, or nil.
+func (m *maker) meshBoundaries(spec *meshconfig.MeshConfig) *boundary.Mesh {
+	out := &boundary.Mesh{All: m.boundary(), ClusterLocal: map[string]bool{}}
+	for i, s := range spec.GetServiceSettings() {
+		for k, written := range s.GetHosts() {
+			at := step{"spec", "serviceSettings", i, "hosts", k}
+			if !strings.ContainsAny(written, ".*") {
+				m.warning(mesh.CodeNoHost, at, "%.64q is not the full name of a service, so it matches none", written)(
+					"use <service>.<namespace>.%s, or a wildcard", mesh.ClusterLocalDomain)
+			} else if host, ok := m.ruleHost(written, at...); ok {
+				out.ClusterLocal[string(host)] = out.ClusterLocal[string(host)] || s.GetSettings().GetClusterLocal()
+			}
+		}
+	}
+	if out.All == nil && len(out.ClusterLocal) == 0 {
+		return nil
+	}
+	return out
+}
+
+// withBoundary adds the valid entries of an invalid object's boundary to what else it enforces, which may be nil.
+func (s *salvage) withBoundary(out *rule.Object, stored map[string]any) *rule.Object {
+	value := lookup(stored, "metadata", "annotations", boundary.Annotation)
+	if value == nil {
+		return out
+	}
+	if out == nil {
+		spec := map[string]any{}
+		for _, field := range []string{"host", "exportTo", "workloadSelector", "subsets", "trafficPolicy"} {
+			if written := lookup(s.spec, field); written != nil {
+				s.keep(spec, spec, field, written)
+			}
+		}
+		out = s.compile(spec)
+	}
+	switch b, _ := parseBoundary(s.ID(), fmt.Sprint(value)); {
+	case out == nil:
+	case out.Policy != nil:
+		out.Policy.Boundary = b
+	case out.Mesh.Localities.Boundaries == nil:
+		out.Mesh.Localities.Boundaries = &boundary.Mesh{All: b}
+	default:
+		out.Mesh.Localities.Boundaries.All = b
+	}
+	return out
+}

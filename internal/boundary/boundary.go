@@ -1,0 +1,35 @@
+// Package boundary holds the lists of clusters and regions that a host's traffic may not leave.
+package boundary
+
+import "slices"
+
+// Annotation sets a boundary on a DestinationRule or on MeshSettings.
+const Annotation = "isthmus.dev/boundary"
+
+// Boundary allows the listed clusters, and the clusters of the listed regions. With empty lists it allows none.
+type Boundary struct {
+	// By names the setting and its object, for messages.
+	By                string
+	Clusters, Regions []string
+}
+
+// List holds boundaries that must all allow a cluster.
+type List []*Boundary
+
+// Excludes returns the By of the first boundary that does not allow a cluster, or "" if all do.
+func (l List) Excludes(cluster, region string) string {
+	for _, b := range l {
+		if !slices.Contains(b.Clusters, cluster) && !slices.Contains(b.Regions, region) {
+			return b.By
+		}
+	}
+	return ""
+}
+
+// Mesh holds the boundaries of MeshSettings.
+type Mesh struct {
+	// All applies to every host. It may be nil.
+	All *Boundary
+	// ClusterLocal is Istio's serviceSettings, by host name or wildcard.
+	ClusterLocal map[string]bool
+}
