@@ -187,7 +187,7 @@ func (r *process) inspect() func(context.Context, mesh.ProxyID, *workload.Questi
 // newFederation builds the part that connects to other clusters, and loads the drain flag before that publishes anything.
 func (r *process) newFederation(ctx context.Context, cluster platform.Cluster, stored *peers.State,
 	local *observability.Cluster) (*peers.Core, *clusterdrain.Controller, error) {
-	previewer := clusterdrain.Previewer{Folded: r.owner.Folded, Plan: local.Proxies.XDS.Plan}
+	previewer := clusterdrain.Previewer{Folded: r.owner.Folded, Plan: local.Proxies.XDS.Plan, Window: local.Telemetry.Metrics.Window}
 	core, err := newPeers(r.Config, cluster, stored, local, previewer)
 	if err != nil {
 		return nil, nil, err
@@ -210,7 +210,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{
 				Trust: s.Trust, Services: s.Services, Backends: s.Backends, Rules: s.Rules, Reconnects: gateways.Reconnects, Draining: gateways.Draining,
-				Strict: s.StrictExports, Drained: s.Drained,
+				Strict: s.StrictExports, Admissions: s.Admissions, Drained: s.Drained,
 			}, s.Ready
 		},
 		Peering: inuse.Options(inuse.Config{

@@ -98,6 +98,7 @@ func TestClusterDrain(t *testing.T) {
 	d.apply(t, "east", drainRules)
 	t.Run("an exporter under load", func(t *testing.T) { drainUnderLoad(t, d) })
 	t.Run("the cluster of the ingress", func(t *testing.T) { drainIngressCluster(t, d) })
+	t.Run("policies of the other clusters", func(t *testing.T) { drainUnderPolicies(t, d) })
 	t.Run("an importer that cannot follow", func(t *testing.T) { drainTimesOut(t, d) })
 }
 
@@ -187,4 +188,44 @@ func drainTimesOut(t *testing.T, d *demo) {
 	d.fault(t, "restore", "east/controlplane")
 	d.isthmus(t, "north", "cluster", "drain")
 	awaitServedBy(t, d, "east", "reviews", "west")
+}
+
+// drainUnderPolicies drains east while all clusters have the same policy for ratings.
+func drainUnderPolicies(t *testing.T, d *demo) {
+	everywhere := func(spec string) {
+		for _, cluster := range []string{"west", "north", "east"} {
+			d.apply(t, cluster, "apiVersion: security.istio.io/v1\nkind: AuthorizationPolicy\nmetadata: {name: ratings, namespace: shop}\n"+
+				"spec: {selector: {matchLabels: {app: ratings}}, "+spec+"}\n")
+		}
+	}
+	everywhere("rules: [{from: [{source: {namespaces: [shop]}}]}]")
+	eventually(t, time.Minute, func() string {
+		const want = "ratings" + domain + " from east stays because of AuthorizationPolicy shop/ratings in cluster"
+		if r := d.try(t, "east", "", "cluster", "drain"); !strings.Contains(r.stderr, want) {
+			return "the preview does not name the policy:\n" + r.stderr
+		}
+		return ""
+	})
+	stop := loadFromEast(t, d, "ratings")
+	defer stop()
+	var result drainResult
+	decode(t, "cluster drain", d.isthmus(t, "east", "cluster", "drain", "--yes", "-o", "json"), &result)
+	if got := result.outcome("ratings", "east"); !strings.Contains(got, `stays "denied"`) {
+		t.Errorf("ratings from east: %s, want it to stay", got)
+	}
+	everywhere("rules: [{from: [{source: {principals: [demo.isthmus.internal/ns/shop/sa/caller]}}]}]")
+	awaitServedBy(t, d, "east", "ratings", "north")
+	stop()
+
+	// The clusters' conditions are equal, but only a connection to another cluster has the SNI name of a slot.
+	everywhere(`action: DENY, rules: [{when: [{key: connection.sni, values: ["s*"]}]}]`)
+	eventually(t, time.Minute, func() string {
+		run(t, "", "demo", "call", "--dir", d.dir, "--from", "east", "--to", "ratings"+domain, "--rps", "10", "--count", "20")
+		if r := d.try(t, "east", "", "cluster", "drain"); r.code == 0 || !strings.Contains(r.stderr, "from east is denied in north") {
+			return fmt.Sprintf("exit %d, want a failure that names the denial\n%s", r.code, r.stderr)
+		}
+		return ""
+	})
+	everywhere("rules: [{}]")
+	d.isthmus(t, "east", "cluster", "undrain")
 }

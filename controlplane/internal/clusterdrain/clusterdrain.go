@@ -54,6 +54,8 @@ type Config struct {
 type Previewer struct {
 	Folded func() world.Folded
 	Plan   func() build.Plan
+	// Window is that of [Config]. Without it, no denials are seen.
+	Window func(now time.Time, d time.Duration) telemetry.Window
 }
 
 // Controller owns the drain flag. Use Open.

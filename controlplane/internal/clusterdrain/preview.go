@@ -1,6 +1,7 @@
 package clusterdrain
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -14,6 +15,8 @@ import (
 const (
 	noOtherExporter = "no-other-exporter"
 	pinned          = "pinned"
+	bounded         = "boundary"
+	denied          = "denied"
 	notGlobal       = "not-global"
 	headless        = "headless"
 	noSidecar       = "no-sidecar"
@@ -21,8 +24,10 @@ const (
 
 // outcome is what a drain does to the traffic of one cluster's clients for one host.
 type outcome struct {
-	to    []string // the clusters that get traffic instead
-	stays string   // why some of it stays; empty if none does
+	to       []string // the clusters that get traffic instead
+	stays    string   // why some of it stays; empty if none does
+	detail   string   // names the policy or the boundary
+	deniedBy []string // see [Previewer.denials]
 }
 
 // outcomes predicts a drain of any member for this cluster's clients, as `--if cluster:NAME=drained` does.
@@ -36,8 +41,9 @@ func (p Previewer) outcomes(cluster mesh.ClusterName) (map[mesh.Host]outcome, er
 	if err != nil {
 		return nil, err
 	}
-	out := map[mesh.Host]outcome{}
+	out, clients, denials := map[mesh.Host]outcome{}, clientsOf(s), p.denials(cluster)
 	for host, all := range receivers {
+		name, _, _ := mesh.ParseHost(host)
 		var o outcome
 		for _, to := range all {
 			if to == cluster {
@@ -45,6 +51,14 @@ func (p Previewer) outcomes(cluster mesh.ClusterName) (map[mesh.Host]outcome, er
 			} else {
 				o.to = append(o.to, string(to))
 			}
+		}
+		if o.stays == pinned || o.stays == notGlobal {
+			if reason, detail := obstacle(s, host, cluster, clients); reason != "" {
+				o.stays, o.detail = reason, detail
+			}
+		}
+		if len(o.to) > 0 {
+			o.deniedBy = denials[name]
 		}
 		out[host] = o
 	}
@@ -96,9 +110,9 @@ func (p Previewer) For(member mesh.ClusterName) (*drainsync.PreviewDrainResponse
 			service = &drainsync.DrainedService{Namespace: name.Namespace, Name: name.Name}
 			services[name], out.Services = service, append(out.Services, service)
 		}
-		service.To = slices.Compact(slices.Sorted(slices.Values(append(service.To, o.to...))))
+		service.To, service.DeniedBy = union(service.To, o.to), union(service.DeniedBy, o.deniedBy)
 		if o.stays != "" {
-			service.Stays = o.stays
+			service.Stays, service.Detail = o.stays, o.detail
 		}
 	}
 	return out, nil
@@ -112,16 +126,25 @@ func outcomesOf(s *world.Snapshot, preview *drainsync.PreviewDrainResponse) map[
 		if local := s.Services.At(name); local == nil || local.Export == nil {
 			continue
 		}
-		o := outcome{stays: service.GetStays()}
-		if !slices.Contains([]string{"", noOtherExporter, headless}, o.stays) {
+		o := outcome{stays: service.GetStays(), to: members(s, service.GetTo()), deniedBy: members(s, service.GetDeniedBy())}
+		o.detail = fmt.Sprintf("%.*s", maxDetail, service.GetDetail())
+		if !slices.Contains([]string{"", noOtherExporter, bounded, denied, headless}, o.stays) {
 			o.stays = pinned
 		}
-		for _, to := range service.GetTo()[:min(len(service.GetTo()), len(s.Trust.Members))] {
-			if _, member := s.Trust.Member(mesh.ClusterName(to)); member {
-				o.to = append(o.to, to)
-			}
-		}
 		out[name.ClusterSetHost()] = o
+	}
+	return out
+}
+
+// maxDetail limits the text that a member supplies, in characters.
+const maxDetail = 400
+
+// members returns those of a peer's names that are members.
+func members(s *world.Snapshot, names []string) (out []string) {
+	for _, name := range names[:min(len(names), len(s.Trust.Members))] {
+		if _, member := s.Trust.Member(mesh.ClusterName(name)); member {
+			out = append(out, name)
+		}
 	}
 	return out
 }

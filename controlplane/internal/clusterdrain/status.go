@@ -78,8 +78,8 @@ func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcom
 		}
 	}
 	for from, of := range outcomes {
-		for host := range of {
-			if _, clusterSet, _ := mesh.ParseHost(host); clusterSet {
+		for host, o := range of {
+			if _, clusterSet, _ := mesh.ParseHost(host); clusterSet || len(o.deniedBy) > 0 {
 				rates[flowKey{host: host, from: from}] += 0
 			}
 		}
@@ -90,7 +90,9 @@ func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcom
 	var out []*drainadmin.DrainFlow
 	for _, k := range keys[:min(len(keys), maxFlows)] {
 		o := k.outcome(s, outcomes)
-		out = append(out, &drainadmin.DrainFlow{Host: string(k.host), From: string(k.from), PerSecond: rates[k], To: o.to, Stays: o.stays})
+		out = append(out, &drainadmin.DrainFlow{
+			Host: string(k.host), From: string(k.from), PerSecond: rates[k], To: o.to, Stays: o.stays, Detail: o.detail, DeniedBy: o.deniedBy,
+		})
 	}
 	return out
 }

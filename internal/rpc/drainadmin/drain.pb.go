@@ -251,8 +251,13 @@ type DrainFlow struct {
 	PerSecond float64 `protobuf:"fixed64,3,opt,name=per_second,json=perSecond,proto3" json:"per_second,omitempty"`
 	// The clusters that get the traffic instead.
 	To []string `protobuf:"bytes,4,rep,name=to,proto3" json:"to,omitempty"`
-	// Why some or all of it stays: no-other-exporter, pinned, not-global, headless or no-sidecar. Empty if all of it moves.
-	Stays         string `protobuf:"bytes,5,opt,name=stays,proto3" json:"stays,omitempty"`
+	// Why some or all of it stays: no-other-exporter, pinned, boundary, denied, not-global, headless or no-sidecar.
+	// Empty if all of it moves.
+	Stays string `protobuf:"bytes,5,opt,name=stays,proto3" json:"stays,omitempty"`
+	// Names the boundary, or the policy and the fix.
+	Detail string `protobuf:"bytes,6,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Clusters that now deny clients which this cluster has served.
+	DeniedBy      []string `protobuf:"bytes,7,rep,name=denied_by,json=deniedBy,proto3" json:"denied_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -322,6 +327,20 @@ func (x *DrainFlow) GetStays() string {
 	return ""
 }
 
+func (x *DrainFlow) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *DrainFlow) GetDeniedBy() []string {
+	if x != nil {
+		return x.DeniedBy
+	}
+	return nil
+}
+
 var File_api_rpc_adminrpc_drain_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_drain_proto_rawDesc = "" +
@@ -342,14 +361,16 @@ const file_api_rpc_adminrpc_drain_proto_rawDesc = "" +
 	"\bsessions\x18\b \x03(\v23.isthmus.admin.v1.DrainStatusResponse.SessionsEntryR\bsessions\x1a;\n" +
 	"\rSessionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"x\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xad\x01\n" +
 	"\tDrainFlow\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x1d\n" +
 	"\n" +
 	"per_second\x18\x03 \x01(\x01R\tperSecond\x12\x0e\n" +
 	"\x02to\x18\x04 \x03(\tR\x02to\x12\x14\n" +
-	"\x05stays\x18\x05 \x01(\tR\x05stays2\xbc\x01\n" +
+	"\x05stays\x18\x05 \x01(\tR\x05stays\x12\x16\n" +
+	"\x06detail\x18\x06 \x01(\tR\x06detail\x12\x1b\n" +
+	"\tdenied_by\x18\a \x03(\tR\bdeniedBy2\xbc\x01\n" +
 	"\x05Drain\x12W\n" +
 	"\n" +
 	"SetDrained\x12#.isthmus.admin.v1.SetDrainedRequest\x1a$.isthmus.admin.v1.SetDrainedResponse\x12Z\n" +

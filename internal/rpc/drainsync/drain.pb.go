@@ -107,8 +107,12 @@ type DrainedService struct {
 	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The clusters that get traffic instead of the caller.
 	To []string `protobuf:"bytes,3,rep,name=to,proto3" json:"to,omitempty"`
-	// Why some or all of it stays with the caller: no-other-exporter, pinned or headless. Empty if all of it moves.
-	Stays         string `protobuf:"bytes,4,opt,name=stays,proto3" json:"stays,omitempty"`
+	// Why some or all of it stays with the caller: no-other-exporter, pinned, boundary, denied or headless. Empty if all of it moves.
+	Stays string `protobuf:"bytes,4,opt,name=stays,proto3" json:"stays,omitempty"`
+	// Names the boundary, or the policy and the fix.
+	Detail string `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	// Clusters that now deny clients which the caller has served.
+	DeniedBy      []string `protobuf:"bytes,6,rep,name=denied_by,json=deniedBy,proto3" json:"denied_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -171,6 +175,20 @@ func (x *DrainedService) GetStays() string {
 	return ""
 }
 
+func (x *DrainedService) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *DrainedService) GetDeniedBy() []string {
+	if x != nil {
+		return x.DeniedBy
+	}
+	return nil
+}
+
 var File_api_rpc_syncrpc_drain_proto protoreflect.FileDescriptor
 
 const file_api_rpc_syncrpc_drain_proto_rawDesc = "" +
@@ -178,12 +196,14 @@ const file_api_rpc_syncrpc_drain_proto_rawDesc = "" +
 	"\x1bapi/rpc/syncrpc/drain.proto\x12\x14isthmus.catalogue.v1\"\x15\n" +
 	"\x13PreviewDrainRequest\"X\n" +
 	"\x14PreviewDrainResponse\x12@\n" +
-	"\bservices\x18\x01 \x03(\v2$.isthmus.catalogue.v1.DrainedServiceR\bservices\"h\n" +
+	"\bservices\x18\x01 \x03(\v2$.isthmus.catalogue.v1.DrainedServiceR\bservices\"\x9d\x01\n" +
 	"\x0eDrainedService\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x03 \x03(\tR\x02to\x12\x14\n" +
-	"\x05stays\x18\x04 \x01(\tR\x05stays2n\n" +
+	"\x05stays\x18\x04 \x01(\tR\x05stays\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\x12\x1b\n" +
+	"\tdenied_by\x18\x06 \x03(\tR\bdeniedBy2n\n" +
 	"\x05Drain\x12e\n" +
 	"\fPreviewDrain\x12).isthmus.catalogue.v1.PreviewDrainRequest\x1a*.isthmus.catalogue.v1.PreviewDrainResponseB6Z4isthmus.dev/isthmus/internal/rpc/drainsync;drainsyncb\x06proto3"
 

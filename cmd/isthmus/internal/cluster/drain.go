@@ -31,11 +31,12 @@ func newClusterDrain(g *cli.Globals) *cobra.Command {
 		Short: "Move traffic away from this cluster",
 		Long: `Moves new requests and connections for this cluster's exported services to the other clusters that
 export them. That includes the traffic of this cluster's own clients and ingress gateways. The cluster
-remains a last resort, so a drain makes no request fail.
+remains a last resort. Clients stay if a boundary or an AuthorizationPolicy keeps them out of the others.
 
 The command shows where the traffic will go and what cannot move, and asks for confirmation. It then
 waits until no traffic that can move has arrived for 4 seconds. If that takes more than 2 minutes or
 --timeout, it exits with code 75, and the cluster stays drained. Run it again to go on waiting.
+If another cluster denies clients that have moved, the command fails, and the cluster stays drained too.
 
 The drain lasts until 'isthmus cluster undrain', and does not need the authority cluster.`,
 		Example: "  isthmus --context west cluster drain",
@@ -141,11 +142,16 @@ func (d *drainer) run(ctx context.Context, patience time.Duration) error {
 	if err != nil {
 		return err
 	}
+	denials := drainDenials(last)
 	if last != nil {
-		doc := docOfDrain(d.before, last, waitsFor == "", time.Since(began))
+		doc := docOfDrain(d.before, last, waitsFor == "" && denials == "", time.Since(began))
 		if err := d.g.Printer.Print(output.View{Doc: doc, Names: []string{"cluster/" + doc.Cluster}, Text: doc.print}); err != nil {
 			return err
 		}
+	}
+	if denials != "" {
+		return hint.Wrap(hint.Code(errors.New("the drain has moved traffic into a denial: "+denials), "drain_denied"),
+			"run 'isthmus cluster undrain' to bring it back, then allow those clients in the other cluster; 'isthmus edges' lists the denials")
 	}
 	if waitsFor == "" {
 		return nil
@@ -166,8 +172,8 @@ func (d *drainer) await(parent context.Context, patience time.Duration) (last *d
 			return nil, "", hint.Wrap(hint.Code(errors.New("another command has reversed this one"), "drain_reversed"),
 				"find out who with: isthmus trust audit --own")
 		case err == nil:
-			if last, waitsFor = s, drainWaitsFor(s); waitsFor == "" {
-				return last, "", nil
+			if last, waitsFor = s, drainWaitsFor(s); waitsFor == "" || drainDenials(s) != "" {
+				return last, waitsFor, nil
 			}
 		case backoff.ContextErr(ctx) != nil:
 		case hint.CodeOf(err) == exit.CodeUnreachable || status.Code(err) == codes.Unavailable || status.Code(err) == codes.DeadlineExceeded:

@@ -17,7 +17,7 @@ import (
 type drainDoc struct {
 	Cluster string `json:"cluster"`
 	Drained bool   `json:"drained"`
-	// Complete is false if the command timed out.
+	// Complete is false if the command timed out or saw denials.
 	Complete bool              `json:"complete"`
 	Flows    []drainFlowDoc    `json:"flows"`
 	Sessions []drainSessionDoc `json:"sessions"`
@@ -36,6 +36,10 @@ type drainFlowDoc struct {
 	To        []string `json:"to"`
 	// Stays is a key of stayReasons, or null if all of the traffic moves.
 	Stays *string `json:"stays"`
+	// Detail names the boundary, or the policy and the fix.
+	Detail string `json:"detail,omitempty"`
+	// DeniedBy are the clusters that deny traffic which has moved.
+	DeniedBy []string `json:"deniedBy,omitempty"`
 }
 
 type drainSessionDoc struct {
@@ -47,6 +51,8 @@ type drainSessionDoc struct {
 var stayReasons = map[string]string{
 	"no-other-exporter": "no other cluster has healthy endpoints",
 	"pinned":            "a route selects endpoints that only this cluster has",
+	"boundary":          "the other clusters are outside a boundary",
+	"denied":            "a policy of the other clusters may deny it",
 	"not-global":        "the cluster.local name is not global",
 	"headless":          "clients address the pods of a headless service",
 	"no-sidecar":        "clients without a sidecar keep their connections",
@@ -68,6 +74,7 @@ func docOfDrain(before, last *drainadmin.DrainStatusResponse, complete bool, too
 	for _, s := range []*drainadmin.DrainStatusResponse{before, last} {
 		for _, f := range s.GetFlows() {
 			flow := drainFlowDoc{Host: f.GetHost(), From: f.GetFrom(), To: output.OrEmpty(f.GetTo()), Stays: output.Optional(f.GetStays())}
+			flow.Detail, flow.DeniedBy = f.GetDetail(), f.GetDeniedBy()
 			if s == before {
 				flow.RPSBefore = f.GetPerSecond()
 			} else {
@@ -119,6 +126,11 @@ func printDrainPreview(p *output.Printer, s *drainadmin.DrainStatusResponse) {
 		grid.Row(r.host, several.Of(from[r], mostNamed), fmt.Sprintf("%.1f", rps[r]), r.to, r.stays)
 	}
 	grid.Print(p, "no client uses a service of this cluster")
+	for _, f := range s.GetFlows() {
+		if f.GetDetail() != "" {
+			p.Printf("%s\n", output.Clean(fmt.Sprintf("%s from %s stays because of %s", f.GetHost(), f.GetFrom(), f.GetDetail())))
+		}
+	}
 	for _, host := range slices.Sorted(maps.Keys(s.GetSessions())) {
 		p.Printf("%s has %d open TCP sessions, which stay until they close\n", output.Clean(host), s.GetSessions()[host])
 	}
@@ -147,4 +159,15 @@ func drainWaitsFor(s *drainadmin.DrainStatusResponse) string {
 		parts = append(parts, "the proxies' next metrics reports")
 	}
 	return strings.Join(parts, ", and ")
+}
+
+// drainDenials lists the traffic that a drain has moved into a denial, or returns "".
+func drainDenials(s *drainadmin.DrainStatusResponse) string {
+	var all []string
+	for _, f := range s.GetFlows() {
+		if by := f.GetDeniedBy(); s.GetDrained() && len(by) > 0 {
+			all = append(all, fmt.Sprintf("%s from %s is denied in %s", f.GetHost(), f.GetFrom(), several.Of(by, mostNamed)))
+		}
+	}
+	return output.Clean(several.Of(all, mostNamed))
 }
