@@ -64,13 +64,26 @@ demo: build ## run three local clusters with Envoy, without root; Ctrl-C stops t
 .PHONY: test
 test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter end-to-end tests
 
-# The release gate, quickest stages first. Each is a target that builds what it needs; hack/testall records its result for the commit.
-STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race fuzz test-spire test-networks test-root-key test-replicas \
-	test-federation scenarios scenarios-long e2e-long soak-trust test-release test-machines $(KUBE_STAGES) soak
+# The release gate and the searches, quickest stages first. Each is a target that builds what it needs; hack/testall records its result.
+GATE_STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
+	test-federation scenarios-long e2e-long test-release test-machines $(KUBE_STAGES)
+SEARCH_STAGES = scenarios soak-trust fuzz soak
+# A stage that STAGES names must pass at this commit. Otherwise its pass at an earlier one is enough.
+STAGES =
+run-stages = RUNS=$(or $(RUNS),20) go run ./hack/testall $(or $(STAGES),-keep-earlier $(1))
 
 .PHONY: test-all
-test-all: capabilities ## every test, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
-	@RUNS=$(or $(RUNS),20) go run ./hack/testall $(STAGES)
+test-all: capabilities ## the release gate, resuming an earlier run (STAGES); takes hours, and needs root, a C compiler, micromamba, mmdebstrap and rpm
+	@$(call run-stages,$(GATE_STAGES))
+
+.PHONY: test-search
+test-search: capabilities ## search for new faults with random scenarios, fuzzing and soaks (STAGES); takes hours, and needs root
+	@$(call run-stages,$(SEARCH_STAGES))
+
+# The scheduled workflow runs a job for each.
+.PHONY: list-stages
+list-stages:
+	@echo $(GATE_STAGES) $(SEARCH_STAGES)
 
 # Names what this machine lacks before the tests that need it fail.
 .PHONY: capabilities

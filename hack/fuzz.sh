@@ -1,9 +1,11 @@
 #!/bin/sh
 # Runs every fuzz target of the packages given as arguments, all by default: 20,000 inputs each, or $FUZZ_INPUTS. It fails
 # when a target fails, when one ran fewer than 10,000 inputs, and when there is none. An input that fails is left in the
-# testdata/fuzz of its package, where the unit tests run it from then on.
+# testdata/fuzz of its package, where the unit tests run it from then on. Inputs that reach new code stay in .cache/fuzz, and the
+# next run continues from them.
 set -eu
 cd "${FUZZ_ROOT:-$(dirname "$0")/..}"
+corpus=$PWD/.cache/fuzz
 inputs=${FUZZ_INPUTS:-20000}
 least=10000
 [ $# -gt 0 ] || set -- ./...
@@ -14,8 +16,8 @@ trap 'exit 130' INT TERM
 
 # fuzz TARGET runs one. By default Go minimizes each new input for up to a minute, and counts those runs as inputs.
 fuzz() {
-	(cd "$folder" && timeout 900 "$work/test" -test.run '^$' -test.fuzz "^$1\$" -test.fuzztime "${inputs}x" \
-		-test.fuzzminimizetime 10x -test.fuzzcachedir "$work/corpus" -test.parallel 2) >"$work/log" 2>&1 </dev/null
+	(cd "$folder" && timeout 900 "$work/test" -test.run '^$' -test.fuzz "^$1\$" -test.fuzztime "$((inputs + kept))x" \
+		-test.fuzzminimizetime 10x -test.fuzzcachedir "$corpus/$package" -test.parallel 2) >"$work/log" 2>&1 </dev/null
 }
 
 # hung TARGET tells whether it failed only because an input had no answer in 10 s, as on a machine that has other things to do: by itself it
@@ -35,6 +37,8 @@ while read -r folder package; do
 	# Only what is ours is instrumented: go test -fuzz would compile all modules and the standard library anew.
 	go test -c -gcflags="$module/...=-d=libfuzzer" -o "$work/test" "$package"
 	for target in $targets; do
+		# Go replays the corpus first, and counts those runs as inputs.
+		kept=$(find "$corpus/$package/$target" -type f 2>/dev/null | wc -l)
 		if ! fuzz "$target" && ! { hung "$target" && fuzz "$target"; }; then
 			cat "$work/log" >&2
 			echo "fuzz: error: $package $target failed" >&2
@@ -42,7 +46,8 @@ while read -r folder package; do
 			exit 1
 		fi
 		ran=$(sed -n 's/.*execs: \([0-9]*\).*/\1/p' "$work/log" | tail -n 1)
-		echo "fuzz: $package $target: ${ran:-0} inputs"
+		ran=$((${ran:-0} - kept))
+		echo "fuzz: $package $target: $ran inputs, after $kept from the corpus"
 		if [ "${ran:-0}" -lt "$least" ]; then
 			cat "$work/log" >&2
 			echo "fuzz: error: $package $target ran ${ran:-0} inputs, expected at least $least" >&2

@@ -1,17 +1,19 @@
 // Testall runs make targets as the stages of the release gate, and prints a table of their results.
 //
-//	testall STAGE...
+//	testall [-keep-earlier] STAGE...
 //
-// It continues after a stage that fails. Each result is recorded for the commit, with the stage's output, in
-// .cache/test-all/COMMIT. A second run skips the stages that have passed, and runs those that failed last.
+// It continues after a stage that fails. Each stage's latest result is recorded with its commit in .cache/test-all, and
+// its output in .cache/test-all/COMMIT. A second run skips the stages that have passed at this commit, and runs those
+// that failed last. With -keep-earlier it also skips those that passed at an ancestor since the latest release.
 // A tree with uncommitted changes neither reads nor writes that record.
 //
-// It exits with 0 only if every stage has passed on one unchanged tree.
+// It exits with 0 only if every stage has passed, and no file changed during the run.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -19,6 +21,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"text/tabwriter"
 	"time"
@@ -28,8 +31,10 @@ import (
 const outputWait = time.Minute
 
 func main() {
+	keepEarlier := flag.Bool("keep-earlier", false, "skip the stages that passed at an earlier commit")
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	err := run(ctx, ".", os.Args[1:], os.Stdout)
+	err := run(ctx, ".", flag.Args(), *keepEarlier, os.Stdout)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "test-all: error:", err)
@@ -37,7 +42,7 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, root string, names []string, out io.Writer) error {
+func run(ctx context.Context, root string, names []string, keepEarlier bool, out io.Writer) error {
 	if len(names) == 0 {
 		return errors.New("name at least one stage")
 	}
@@ -45,7 +50,7 @@ func run(ctx context.Context, root string, names []string, out io.Writer) error 
 	if err != nil {
 		return err
 	}
-	g := gate{root: root, tree: start, out: out}
+	g := gate{root: root, tree: start, keepEarlier: keepEarlier, out: out}
 	if err := os.MkdirAll(filepath.Join(root, start.directory()), 0o755); err != nil {
 		return err
 	}
@@ -76,10 +81,15 @@ type gate struct {
 	// changed is set once the files have differed from tree. No later result is recorded.
 	changed bool
 	out     io.Writer
+	// keepEarlier accepts the results of earlier commits.
+	keepEarlier bool
 }
 
 // runStage runs a stage and records its result. The stage's failure is not an error.
 func (g *gate) runStage(ctx context.Context, s *stage) error {
+	if s.Commit != g.tree.commit {
+		*s = stage{name: s.name, Result: notRun, Commit: g.tree.commit}
+	}
 	// Each attempt has its own log, so that a pass does not overwrite the failure before it.
 	s.Log = filepath.Join(g.tree.directory(), fmt.Sprintf("%s.%d.log", s.name, s.Attempts+1))
 	log, err := os.Create(filepath.Join(g.root, s.Log))
@@ -100,7 +110,7 @@ func (g *gate) runStage(ctx context.Context, s *stage) error {
 	if err := log.Close(); err != nil {
 		return err
 	}
-	s.ran, s.Seconds = true, int(time.Since(began).Seconds())
+	s.ran, s.Finished, s.Seconds = true, time.Now(), int(time.Since(began).Seconds())
 	switch {
 	case ctx.Err() != nil:
 		s.Result = interrupted
@@ -126,23 +136,27 @@ func (g *gate) runStage(ctx context.Context, s *stage) error {
 func (g *gate) report(stages []*stage) error {
 	fmt.Fprintf(g.out, "\ntest-all: %s\n", g.tree)
 	table := tabwriter.NewWriter(g.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "STAGE\tRESULT\tTIME\tATTEMPTS\tRUN\tLOG")
+	fmt.Fprintln(table, "STAGE\tRESULT\tTIME\tATTEMPTS\tCOMMIT\tBEHIND\tAGE\tLOG")
 	open := 0
+	var earlier []string
 	for _, s := range stages {
 		if s.Result != passed {
 			open++
+		} else if s.behind > 0 {
+			earlier = append(earlier, s.name)
 		}
 		if s.Result == notRun {
-			fmt.Fprintf(table, "%s\t%s\t-\t0\t-\t-\n", s.name, s.Result)
+			fmt.Fprintf(table, "%s\t%s\t-\t0\t-\t-\t-\t-\n", s.name, s.Result)
 			continue
 		}
-		when := "earlier"
-		if s.ran {
-			when = "now"
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\n", s.name, s.Result, time.Duration(s.Seconds)*time.Second, s.Attempts, when, s.Log)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%.8s\t%d\t%s\t%s\n",
+			s.name, s.Result, time.Duration(s.Seconds)*time.Second, s.Attempts, s.Commit, s.behind, s.age(), s.Log)
 	}
 	err := table.Flush()
+	if len(earlier) > 0 {
+		fmt.Fprintf(g.out, "test-all: %d passed at an earlier commit; repeat those that your changes can affect: STAGES='%s'\n",
+			len(earlier), strings.Join(earlier, " "))
+	}
 	if g.changed {
 		err = errors.Join(err, errors.New("files changed during the run, so the results since then are not recorded; see git status"))
 	}

@@ -27,11 +27,12 @@ litter:
 // checkout is a Git repository whose stages are those of makefile.
 type checkout struct {
 	*testing.T
-	root string
+	root        string
+	keepEarlier bool
 }
 
 func newCheckout(t *testing.T) checkout {
-	c := checkout{t, t.TempDir()}
+	c := checkout{T: t, root: t.TempDir()}
 	c.write("Makefile", makefile)
 	c.write(".gitignore", "/.cache/\n")
 	c.git("init", "--quiet", "--initial-branch=main")
@@ -72,7 +73,7 @@ func (w *terminal) Write(p []byte) (int, error) {
 
 var (
 	started = regexp.MustCompile(`(?m)^test-all: make (\w+)$`)
-	row     = regexp.MustCompile(`(?m)^([a-z]+)  +(not run|\w+)  +\S+  +(\d+)  +\S+  +(\S+)$`)
+	row     = regexp.MustCompile(`(?m)^([a-z]+)  +(not run|\w+)  +\S+  +(\d+)  +\S+  +(\S+)  +\S+  +(\S+)$`)
 )
 
 // expect runs stages, and checks which were started, the table's stages, results and attempts, and the error.
@@ -82,7 +83,7 @@ func (c checkout) expect(stages, ran, table, failure string) (logs []string) {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	out := &terminal{interrupt: cancel}
-	err := run(ctx, c.root, strings.Fields(stages), out)
+	err := run(ctx, c.root, strings.Fields(stages), c.keepEarlier, out)
 	if (err != nil) != (failure != "") || err != nil && !strings.Contains(err.Error(), failure) {
 		c.Errorf("got the error %v, want %q", err, failure)
 	}
@@ -91,7 +92,10 @@ func (c checkout) expect(stages, ran, table, failure string) (logs []string) {
 		names = append(names, m[1])
 	}
 	for _, m := range row.FindAllStringSubmatch(string(out.text), -1) {
-		rows, logs = append(rows, strings.Join(m[1:4], " ")), append(logs, m[4])
+		if m[4] != "0" && m[4] != "-" {
+			m[3] += " behind " + m[4]
+		}
+		rows, logs = append(rows, strings.Join(m[1:4], " ")), append(logs, m[5])
 	}
 	if diff := cmp.Diff([]string{ran, table}, []string{strings.Join(names, " "), strings.Join(rows, ", ")}); diff != "" {
 		c.Fatalf("started stages and table (-want +got):\n%s\n%s", diff, out.text)
@@ -112,6 +116,29 @@ func TestRunContinuesAfterFailureAndRepeatsOnlyThat(t *testing.T) {
 	c.write("new.go", "")
 	c.commit()
 	c.expect("first unknown", "first unknown", "first passed 1, unknown FAILED 1", "1 of 2")
+}
+
+func TestResultOutlastsCommitsUntilARelease(t *testing.T) {
+	c := newCheckout(t)
+	named := c
+	c.keepEarlier = true
+	c.expect("first broken last", "first broken last", "first passed 1, broken FAILED 1, last passed 1", "1 of 3")
+	c.write(".cache/repaired", "")
+	c.write("fix.go", "")
+	c.commit()
+	c.expect("first broken last", "broken", "first passed 1 behind 1, broken passed 1, last passed 1 behind 1", "")
+	named.expect("last", "last", "last passed 1", "")
+	c.expect("first last", "", "first passed 1 behind 1, last passed 1", "")
+
+	c.git("reset", "--quiet", "--hard", "HEAD~") // the result of last is not from an ancestor
+	c.expect("first last", "last", "first passed 1, last passed 1", "")
+
+	if err := os.MkdirAll(filepath.Join(c.root, filepath.Dir(releases)), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	c.write(releases, "new")
+	c.commit()
+	c.expect("first last", "first last", "first passed 1, last passed 1", "")
 }
 
 func TestInterruptedRunResumesWhereItStopped(t *testing.T) {
@@ -149,6 +176,6 @@ func TestChangeDuringRunIsNotRecorded(t *testing.T) {
 func TestDamagedRecordRunsAgain(t *testing.T) {
 	c := newCheckout(t)
 	logs := c.expect("first", "first", "first passed 1", "")
-	c.write(filepath.Join(filepath.Dir(logs[0]), "first.json"), `{"Result":"passed","Sec`)
+	c.write(filepath.Join(filepath.Dir(logs[0]), "..", "first.json"), `{"Result":"passed","Sec`)
 	c.expect("first", "first", "first passed 1", "")
 }

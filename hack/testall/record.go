@@ -7,7 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"time"
 )
 
 type result string
@@ -21,17 +23,58 @@ const (
 
 // stage is a make target with its latest result. The exported fields are recorded.
 type stage struct {
-	name string
-	ran  bool // in this process
+	name   string
+	ran    bool // in this process
+	behind int  // commits since Commit
 
 	Result   result
+	Commit   string
+	Finished time.Time
 	Seconds  int
-	Attempts int    // that ran to their end
+	Attempts int    // that ran to their end at Commit
 	Log      string // relative to the root
 }
 
+func (s *stage) age() string {
+	switch age := time.Since(s.Finished); {
+	case s.ran:
+		return "now"
+	case age < 2*time.Hour:
+		return fmt.Sprintf("%.0fm", age.Minutes())
+	case age < 48*time.Hour:
+		return fmt.Sprintf("%.0fh", age.Hours())
+	default:
+		return fmt.Sprintf("%.0fd", age.Hours()/24)
+	}
+}
+
+// releases changes when a release is recorded. No result outlasts that, so every release runs every stage.
+const releases = "hack/compat/releases"
+
+// distance returns how many commits follow a result's commit, and whether that result still applies.
+func (g *gate) distance(commit string) (commits int, applies bool) {
+	if g.tree.dirty || commit == "" {
+		return 0, false
+	}
+	if commit == g.tree.commit || !g.keepEarlier {
+		return 0, commit == g.tree.commit
+	}
+	if _, err := git(g.root, "merge-base", "--is-ancestor", commit, g.tree.commit); err != nil {
+		return 0, false
+	}
+	if _, err := git(g.root, "diff", "--quiet", commit, g.tree.commit, "--", releases); err != nil {
+		return 0, false
+	}
+	count, err := git(g.root, "rev-list", "--count", commit+".."+g.tree.commit)
+	if err != nil {
+		return 0, false
+	}
+	commits, err = strconv.Atoi(count)
+	return commits, err == nil
+}
+
 func (g *gate) recordOf(name string) string {
-	return filepath.Join(g.root, g.tree.directory(), name+".json")
+	return filepath.Join(g.root, ".cache", "test-all", name+".json")
 }
 
 // load returns a stage with its recorded result. A stage whose record is missing or damaged has not run.
@@ -39,6 +82,10 @@ func (g *gate) load(name string) *stage {
 	s := &stage{name: name}
 	text, err := os.ReadFile(g.recordOf(name))
 	if err != nil || json.Unmarshal(text, s) != nil || s.Result != passed && s.Result != failed {
+		return &stage{name: name, Result: notRun}
+	}
+	var applies bool
+	if s.behind, applies = g.distance(s.Commit); !applies {
 		return &stage{name: name, Result: notRun}
 	}
 	return s
@@ -82,7 +129,7 @@ func inspect(root string) (tree, error) {
 	return tree{commit: commit, dirty: status != "", files: sha256.Sum256(files)}, nil
 }
 
-// directory holds the records and logs, relative to the root. That of a dirty tree has only logs.
+// directory holds the logs, relative to the root.
 func (t tree) directory() string {
 	if t.dirty {
 		return filepath.Join(".cache", "test-all", "uncommitted")
