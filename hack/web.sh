@@ -13,7 +13,7 @@ node=$root/hack/node.sh
 "$node" node --version >/dev/null
 stamp=$(cat package-lock.json "$root/hack/node-requirements.txt" | cksum)
 if [ "$(cat node_modules/.isthmus 2>/dev/null)" != "$stamp" ]; then
-	echo 'web: fetching the dashboard dependencies from npm (170 MB)' >&2
+	echo 'web: fetching the dashboard dependencies from npm' >&2
 	"$node" npm ci --no-audit --no-fund --loglevel=error >&2 || {
 		echo 'web: error: npm could not fetch the packages of dashboard/web/package-lock.json' >&2
 		echo 'web: hint: check the network and the settings of npm (npm config list)' >&2
@@ -42,7 +42,7 @@ case ${1-} in
 		exit 1
 	}
 	;;
---install) "$root/hack/nss.sh" ;;
+--install) "$root/hack/chromium.sh" >/dev/null ;;
 *)
 	echo "web: error: unknown argument $1 (--verify, --lint and --install are known)" >&2
 	exit 64

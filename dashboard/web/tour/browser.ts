@@ -7,15 +7,9 @@ export const isthmus = (...args: string[]) => execFileSync(program, args, { enco
 export const seen = (what: string) => console.log(what)
 export const patience = 120_000 // ms; nothing takes a tenth of it, unless the machine has much else to do
 
-async function executable(): Promise<string> {
-  if (process.env['ISTHMUS_CHROMIUM']) return process.env['ISTHMUS_CHROMIUM']
-  return (await import('@sparticuz/chromium')).default.executablePath()
-}
-
 export async function launch(): Promise<Browser> {
-  // hack/nss.sh puts libraries there that the machine lacks.
-  const libraries = [process.env['LD_LIBRARY_PATH'], `${import.meta.dirname}/../../../.tools/nss`].filter(Boolean).join(':')
-  return chromium.launch({ executablePath: await executable(), env: { ...process.env, LD_LIBRARY_PATH: libraries }, args: ['--no-sandbox', '--disable-gpu'] })
+  const executablePath = execFileSync(`${import.meta.dirname}/../../../hack/chromium.sh`, { encoding: 'utf8' }).trim()
+  return chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-gpu'] })
 }
 
 /** visitor is a browser of somebody else. All that is waited for in it may take as long as our patience lasts. */
