@@ -11,7 +11,7 @@ MAKEFLAGS += --no-print-directory
 export GOFLAGS := -trimpath -buildvcs=false -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
 
-VERSION := $(shell git describe --tags --always --abbrev=8 --dirty 2>/dev/null || echo dev)
+VERSION := $(shell hack/version.sh 2>/dev/null || echo dev)
 COMMIT := $(shell git rev-parse HEAD 2>/dev/null)
 LDFLAGS := -w -X isthmus.dev/isthmus/internal/version.version=$(VERSION) -X isthmus.dev/isthmus/internal/version.commit=$(COMMIT)
 

@@ -44,7 +44,7 @@ func clone(t *testing.T, umask string) (dir, version string) {
 	dir = filepath.Join(t.TempDir(), "isthmus")
 	url := "file://" + run(t, ".", "git", "rev-parse", "--show-toplevel")
 	run(t, ".", "sh", "-c", `umask "$0" && git clone --quiet "$1" "$2"`, umask, url, dir)
-	return dir, run(t, dir, "git", "describe", "--tags", "--always", "--abbrev=8")
+	return dir, run(t, dir, "sh", "hack/version.sh")
 }
 
 func remove(t *testing.T, dir string) {
