@@ -1,0 +1,39 @@
+name: Release
+on:
+  push:
+    tags: ['v[0-9]*']
+permissions:
+  contents: write
+jobs:
+  release:
+    timeout-minutes: 240
+    env:
+      REGISTRY: ${{ vars.REGISTRY }}
+    runs-on: ubuntu-24.04
+    container:
+      image: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0 # the version and the compatibility tests need the history
+          persist-credentials: false
+      - run: git config --global --add safe.directory '*'
+      - name: Require a registry
+        run: ': "${REGISTRY:?set this repository variable, as CONTRIBUTING.md describes}"'
+      - run: .ci/install bzip2 gh jq xz-utils
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make release
+      - name: Push the images
+        env:
+          LOGIN: ${{ secrets.REGISTRY_USERNAME }}:${{ secrets.REGISTRY_PASSWORD }}
+        run: |
+          DOCKER_CONFIG=$(mktemp -d)
+          export DOCKER_CONFIG
+          jq -n --arg host "${REGISTRY%%/*}" '{auths: {($host): {auth: (env.LOGIN | @base64)}}}' >"$DOCKER_CONFIG/config.json"
+          make push REGISTRY="$REGISTRY" TAG="$GITHUB_REF_NAME"
+      - name: Draft the release, with the archives, packages and chart
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release create "$GITHUB_REF_NAME" dist/* --draft \
+            --notes "Install with the Helm value image.registry=$REGISTRY. Read CHANGELOG.md before you upgrade."
