@@ -155,7 +155,10 @@ func (s *Service) problemChecks() (checks []health.Check) {
 		kind   event.Reason
 		id     string
 		status health.Status
-	}{{copyProblem, "machine-copies", health.Warn}, {registrationProblem, "machine-registrations", health.Fail}} {
+	}{
+		{kind: copyProblem, id: "machine-copies", status: health.Warn},
+		{kind: registrationProblem, id: "machine-registrations", status: health.Fail},
+	} {
 		found := slices.DeleteFunc(slices.Clone(all), func(o occurrence) bool { return o.kind != c.kind })
 		if len(found) == 0 {
 			continue

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/internal/codelist"
 	"isthmus.dev/isthmus/internal/exit"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
@@ -124,7 +125,7 @@ func ChecksOf(all []*admin.Check) []Check {
 	})
 }
 
-// PrintChecks prints one line per check, and the fix below each check that did not pass. Consequences follow their cause.
+// PrintChecks prints one line per check, and the fix and the manual's entry below each that did not pass. Consequences follow their cause.
 func PrintChecks(p *output.Printer, checks []Check) {
 	colors := map[health.Status]output.Color{health.OK: output.Green, health.Warn: output.Yellow, health.Fail: output.Red}
 	for _, check := range checks {
@@ -139,6 +140,9 @@ func PrintChecks(p *output.Printer, checks []Check) {
 		}
 		if check.Hint != "" && check.Status != health.OK {
 			p.Printf("     fix: %s\n", output.Clean(check.Hint))
+		}
+		if check.Status != health.OK {
+			p.Printf("     see: %s\n", codelist.CheckEntry(output.Clean(check.ID)))
 		}
 	}
 }
