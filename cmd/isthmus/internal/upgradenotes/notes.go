@@ -74,7 +74,10 @@ var (
 	comment = regexp.MustCompile(` *<!-- if (.*) -->`)
 )
 
-// Since returns the entries of every version after the installed one, in the changelog's order.
+// newFeatures is the heading of the entries that ask nothing of a user who upgrades.
+const newFeatures = "What is new"
+
+// Since returns the entries of every version after the installed one, in the changelog's order, except new features.
 func Since(installed *semver.Version) ([]Note, error) {
 	var notes []Note
 	for _, section := range strings.Split(changelog, "\n## ")[1:] {
@@ -87,7 +90,7 @@ func Since(installed *semver.Version) ([]Note, error) {
 			entry = strings.Join(strings.Fields(entry), " ")
 			if heading, ok := strings.CutPrefix(entry, "### "); ok {
 				group = heading
-			} else if entry != "" {
+			} else if entry != "" && !strings.EqualFold(group, newFeatures) {
 				note, err := parseEntry(entry)
 				if err != nil {
 					return nil, fmt.Errorf("changelog entry %.40q: %w", entry, err)

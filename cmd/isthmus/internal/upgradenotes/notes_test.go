@@ -2,6 +2,7 @@ package upgradenotes
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -23,10 +24,14 @@ func TestEveryEntryBecomesAPlainNote(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := strings.Count(changelog, "\n- "); len(notes) < want {
+	changes := regexp.MustCompile(`(?s)\n### What is new\n.*?\n#`).ReplaceAllString(changelog, "")
+	if want := strings.Count(changes, "\n- "); len(notes) < want {
 		t.Errorf("got %d notes for %d list items", len(notes), want)
 	}
 	for _, note := range notes {
+		if strings.Contains(strings.ToLower(note.Group), "new") {
+			t.Errorf("%q is listed under %q; new features belong under %q, and are no notes", note.Text, note.Group, newFeatures)
+		}
 		for _, markup := range []string{"<!--", "](", "###"} {
 			if strings.Contains(note.Text, markup) {
 				t.Errorf("%q is left in %q", markup, note.Text)
