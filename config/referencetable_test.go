@@ -112,15 +112,11 @@ func writeFields(b *bytes.Buffer, fields []field) {
 		}
 		rows[i].paths = append(rows[i].paths, f.path)
 	}
-	notes := extractNotes(rows)
 	if len(rows) > 0 {
 		b.WriteString("\n| Field | Default | Description |\n|---|---|---|\n")
 	}
 	for _, r := range rows {
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", strings.Join(r.paths, "`<br>`"), r.fallback, r.description)
-	}
-	for i, note := range notes {
-		fmt.Fprintf(b, "\nNote %d: %s\n", i+1, note)
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", strings.Join(r.paths, "`<br>`"), r.fallback, exportSymbols.Replace(r.description))
 	}
 	if len(bare) > 0 {
 		fmt.Fprintf(b, "\nAlso supported: %s.\n", codeList(pathsOf(bare)))
@@ -144,37 +140,8 @@ func (r *fieldRow) describes(f field) bool {
 	return r.description == describeField(f) && (f.note != "" || parent == rowParent || name == rowName)
 }
 
-// extractNotes replaces the long sentences that at least three rows have with references, and returns their texts.
-func extractNotes(rows []*fieldRow) (notes []string) {
-	sentences := func(r *fieldRow) []string { return strings.SplitAfter(r.description+" ", ". ") }
-	users := map[string][]int{}
-	for i, r := range rows {
-		for _, s := range sentences(r) {
-			users[s] = append(users[s], i)
-		}
-	}
-	shared := func(s string) bool { return len(users[s]) >= 3 && len(strings.Fields(s)) >= 8 }
-	for _, r := range rows {
-		var text string
-		for all := sentences(r); len(all) > 0; {
-			n := 1
-			if !shared(all[0]) {
-				text, all = text+all[0], all[1:]
-				continue
-			}
-			for n < len(all) && slices.Equal(users[all[n]], users[all[0]]) {
-				n++
-			}
-			note := strings.TrimSpace(strings.Join(all[:n], ""))
-			if !slices.Contains(notes, note) {
-				notes = append(notes, note)
-			}
-			text, all = text+fmt.Sprintf("See note %d. ", slices.Index(notes, note)+1), all[n:]
-		}
-		r.description = strings.TrimSpace(text)
-	}
-	return notes
-}
+// exportSymbols sets the symbols of exportNote as code. That text is also printed in findings, which are not Markdown.
+var exportSymbols = strings.NewReplacer(" . for ", " `.` for ", " * for ", " `*` for ", " ~ for ", " `~` for ")
 
 // writeRefusals writes one row for all fields that have the same reason and alternative, and each reason once.
 func writeRefusals(b *bytes.Buffer, refusals []field) {

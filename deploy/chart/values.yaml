@@ -6,10 +6,12 @@
 #   @schema {...}   JSON Schema keywords, in addition to those that follow from the default and the key's name.
 #   @optional       null removes the value. For other keys, null means the default.
 
-# The [profile](#profiles) of a platform, or `demo`. Your own values take precedence.
+# The platform whose settings replace the chart's defaults, or `demo`. Your own values take precedence.
+# See docs/reference/helm-values.md#profiles.
 profile: ""
 
-# The [DNS domain](../operations/platforms.md#cluster-domain) of the cluster's Services.
+# The DNS domain of the cluster's Services, as the kubelet's `clusterDomain` sets it.
+# See docs/operations/platforms.md#cluster-domain.
 # @schema {pattern: "^[a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?([.][a-zA-Z0-9]([-a-zA-Z0-9]*[a-zA-Z0-9])?)*[.]?$"}
 clusterDomain: cluster.local
 
@@ -17,7 +19,8 @@ clusterDomain: cluster.local
 # @schema {items: {type: [string, object], minLength: 1, required: [name]}}
 imagePullSecrets: []
 
-# The security context of the control plane, gateway and edge proxy pods. Your keys are merged in, and null removes one.
+# The security context of the control plane, gateway and edge proxy pods. Your keys are merged into the default; set a key to null to
+# remove it.
 # @default {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
 podSecurityContext: {}
 
@@ -31,7 +34,8 @@ image:
   # @schema {enum: ["", Always, IfNotPresent, Never]}
   pullPolicy: ""
 
-# The [CRDs](../operations/platforms.md#crds). One that something else installed is left unchanged.
+# The CRDs. One that something else installed is left unchanged, and Helm never deletes one.
+# See docs/operations/platforms.md#crds.
 crds:
   # Install the CRDs of `isthmus.dev`.
   isthmus: true
@@ -44,8 +48,8 @@ crds:
   # Render the selected CRDs even if the cluster has them from another owner. Argo CD needs this to upgrade them. `isthmus install` ignores it.
   adopt: false
 
-# [Creates or joins](../tasks/clusters.md#declare-the-membership-in-helm-values) a federation without the CLI. These values never change an
-# existing membership.
+# Creates or joins a federation without the CLI. These values never change an existing membership.
+# See docs/tasks/clusters.md#declare-the-membership-in-helm-values.
 federation:
   # The DNS name of the federation to create, such as `mesh.example.com`. With `joinTokenSecret` it creates none, and the token must match it.
   # @schema {pattern: "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?([.][a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)+)?$"}
@@ -57,12 +61,16 @@ federation:
   cluster:
   # The region of this cluster, which determines the failover order.
   region: ""
-  # A Secret in isthmus-system whose key `token` holds a join token. It can be created later.
+  # The name of a Secret in isthmus-system whose key `token` holds a join token. You can create or replace the Secret after the
+  # installation.
   joinTokenSecret: ""
-  # Keep this cluster [drained](../tasks/drain.md). Changing it restarts the control plane. False does not end a drain that the CLI started.
+  # Keep this cluster drained, so that clients use its exported services only where no other cluster can serve them. Changing it
+  # restarts the control plane. False does not end a drain that the CLI started.
+  # See docs/tasks/drain.md.
   drain: false
 
-# HashiCorp Vault, which can [hold the root CA key or certify the root CA](../operations/root-key.md).
+# HashiCorp Vault, which can hold the root CA key or certify the root CA.
+# See docs/operations/root-key.md.
 vault:
   # The URL of Vault, such as `https://vault.example.com:8200`. Empty means that Vault is not used.
   # @schema {pattern: "^(https?://[^@ ]+|unix:///.+)?$"}
@@ -96,13 +104,16 @@ rootCA:
   # Where the keys of new root CAs are created. Empty means `vault` with `vault.transitKeys`, `command` with `signerCommand`, and otherwise `local`.
   # @schema {enum: ["", local, vault, command]}
   keyLocation: ""
-  # The absolute path of a [signer command](../operations/root-key.md#use-an-hsm-or-a-cloud-kms) in the control plane's container.
+  # The absolute path, in the control plane's container, of a command that signs with a root CA key in an HSM or a cloud KMS.
+  # See docs/operations/root-key.md#use-an-hsm-or-a-cloud-kms.
   # @schema {pattern: "^(/.+)?$"}
   signerCommand: ""
-  # [Rotate the root CA](../operations/certificates.md#rotate-on-a-schedule) when it reaches this age: hours, days, weeks or years from `1h` to `5y`, such as `90d`. Empty means never.
+  # Rotate the root CA when it reaches this age: hours, days, weeks or years from `1h` to `5y`, such as `90d`. Empty means never.
+  # See docs/operations/certificates.md#rotate-on-a-schedule.
   # @schema {pattern: "^([1-9][0-9]{0,4}[hdwy])?$"}
   rotationInterval: ""
-  # Have cert-manager [certify the root CA](../tasks/corporate-ca.md#certify-automatically).
+  # Have cert-manager certify the root CA.
+  # See docs/tasks/corporate-ca.md#certify-automatically.
   certManager:
     # The issuer, as in a Certificate.
     issuerRef:
@@ -116,7 +127,8 @@ rootCA:
       # @schema {pattern: "^[a-z0-9.-]+$"}
       group: cert-manager.io
 
-# A SPIRE server in each control plane pod, which [issues this cluster's workload certificates](../tasks/spiffe.md#on-kubernetes).
+# A SPIRE server in each control plane pod, which issues this cluster's workload certificates.
+# See docs/tasks/spiffe.md#on-kubernetes.
 spire:
   # Run it. Set this before the cluster creates or joins a federation. It needs `federation.name` and `federation.cluster`.
   enabled: false
@@ -140,31 +152,35 @@ controlPlane:
   # The number of replicas. All serve proxies, and one is elected leader. With `autoscaling.enabled` it applies only to the Deployment of `hostNetwork`.
   # @optional
   replicas: 2
-  # How long a terminating pod keeps serving while load balancers drop it.
+  # How long a terminating pod keeps serving, so that kube-proxy and load balancers stop sending connections to it first.
   deregistrationDelay: 3s
   # The initial log level: debug, info, warn or error. `isthmus log` changes the leader's at run time.
   logLevel: info
-  # Require the [admin permission](../security.md#admin-permission) for commands that change membership, trust or credentials. If false,
-  # port forwarding is enough.
-  # Unset means true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters).
+  # Require the Role isthmus-admin for commands that change membership, trust or credentials. If false, permission to port-forward to
+  # the control plane is enough. Unset means true, except in clusters that joined their federation with 0.3.0 or earlier.
+  # See docs/security.md#admin-permission and docs/security.md#defaults-of-upgraded-clusters.
   # @schema {type: boolean}
   requireAdminPermission:
-  # Create a ValidatingAdmissionPolicy that keeps the control plane from [widening its own permissions](../security.md#kubernetes-rbac). Set it to false if you may not create such policies.
+  # Create a ValidatingAdmissionPolicy that keeps the control plane from widening its own permissions. Set it to false if you may not
+  # create such policies.
+  # See docs/security.md#kubernetes-rbac.
   admissionPolicy: true
   # The admission webhooks, which the API server calls.
   webhook:
-    # The pod port. Unset means 10250, or 9443 with `hostNetwork`.
+    # The pod port. Unset means 10250, which the firewalls of private GKE clusters and of common EKS setups allow. With `hostNetwork` it
+    # means 9443, because the kubelet has 10250.
     # @schema {type: integer, minimum: 1024, maximum: 65535}
     port:
-  # [Serve the webhooks](../operations/platforms.md#webhook-connectivity) from the nodes' network, if the API server cannot reach pod
+  # Serve the webhooks from the nodes' network, in the extra Deployment isthmus-webhook. Set it if the API server cannot reach pod
   # addresses.
+  # See docs/operations/platforms.md#webhook-connectivity.
   hostNetwork: false
   # Extra arguments for isthmus-controlplane, such as `--otlp-endpoint=HOST:PORT`.
   # @schema {items: {type: string}}
   args: []
   # Extra environment variables, as in a container's `env`.
   env: []
-  # The container's resources.
+  # The container's resource requests and limits.
   # @optional
   resources:
     requests: {cpu: 250m, memory: 128Mi}
@@ -216,7 +232,9 @@ injection:
   # labelled `isthmus.dev/inject=enabled`.
   # @optional
   istioLabel: true
-  # How long a sidecar [waits for requests in flight](../operations/production.md#sidecars) at shutdown. Empty means 30s.
+  # How long a sidecar waits for requests in flight at shutdown, such as `45s`. Empty means 30s. A pod's `proxy.istio.io/config`
+  # annotation takes precedence, and its `terminationGracePeriodSeconds` limits the wait.
+  # See docs/operations/production.md#sidecars.
   terminationDrainDuration: ""
 
 # Defaults for injected sidecars. A pod's annotations take precedence. Changes apply to new pods.
@@ -224,9 +242,10 @@ proxy:
   # The resource requests and limits of the sidecar and its init container. Unset requests are 20m and 64Mi.
   # Unset limits stay unset, unless the namespace's ResourceQuota requires them.
   resources: {}
-  # The number of Envoy worker threads in sidecars, injected gateways and the east-west gateway. Unset [follows the CPU
-  # limit](../operations/production.md#envoy-workers). So does 0 in injected proxies; without a limit and in the east-west gateway, it means
-  # 1.
+  # The number of Envoy worker threads in sidecars, injected gateways and the east-west gateway. Unset means one for each CPU of the
+  # container's limit; without a limit, a sidecar has 1, an injected gateway up to 2 and the east-west gateway up to 4. With 0, an
+  # injected proxy that has a CPU limit follows it, and the others have 1.
+  # See docs/operations/production.md#envoy-workers.
   # @schema {type: integer, minimum: 0, maximum: 256}
   concurrency:
   # Envoy's initial log level in sidecars: trace, debug, info, warning, error, critical or off. `isthmus proxy log` changes it at run time.
@@ -250,10 +269,12 @@ proxy:
   # Inbound ports whose traffic bypasses the sidecar. No policy applies to them.
   # @schema {type: [array, string, integer], items: {type: [integer, string]}}
   excludeInboundPorts: []
-  # [Merge](metrics.md#merging-application-metrics) the application's metrics into the sidecar's.
+  # Point each pod's `prometheus.io` annotations at the sidecar, which then serves the application's metrics with its own.
+  # See docs/reference/metrics.md#merging-application-metrics.
   mergeMetrics: true
 
-# The [CNI plugin](../tasks/cni.md), which lets namespaces at the Pod Security levels `baseline` and `restricted` have sidecars.
+# The CNI plugin, which lets namespaces at the Pod Security levels `baseline` and `restricted` have sidecars.
+# See docs/tasks/cni.md.
 cni:
   # Run the DaemonSet isthmus-cni, and inject an init container without privileges. It applies to new pods.
   enabled: false
@@ -276,7 +297,7 @@ cni:
   netnsDir: /var/run/netns
   # How many nodes replace their agent at a time, as a number or a percentage.
   maxUnavailable: 10%
-  # The container's resources.
+  # The container's resource requests and limits.
   # @optional
   resources:
     requests: {cpu: 10m, memory: 32Mi}
@@ -317,7 +338,7 @@ gateway:
   # connections.
   # @default 10s
   deregistrationDelay:
-  # How long the pod then waits for other clusters to move their connections. The grace period is both durations plus 10 s.
+  # How long the pod then waits for other clusters to move their connections. The pod's grace period is the sum of both durations plus 10 s.
   terminationDrainDuration: 30s
   # Annotations for the Service, for example to configure a cloud load balancer.
   annotations: {}
@@ -334,7 +355,7 @@ gateway:
   # How many seconds a new pod must be ready before a rollout stops an old one. Set it to the time that your load balancer needs to start using a pod.
   # @default 10
   minReadySeconds:
-  # The container's resources.
+  # The container's resource requests and limits.
   # @optional
   resources:
     requests: {cpu: 100m, memory: 64Mi}
@@ -393,9 +414,9 @@ edge:
   concurrency:
   # How long a terminating pod keeps serving before it drains, while the control plane removes it from the EndpointSlices of all imports. Raise it if you have thousands of imports.
   deregistrationDelay: 10s
-  # How long the pod then waits for open connections. The grace period is both durations plus 10 s.
+  # How long the pod then waits for open connections. The pod's grace period is the sum of both durations plus 10 s.
   terminationDrainDuration: 30s
-  # The container's resources.
+  # The container's resource requests and limits.
   resources:
     requests: {cpu: 50m, memory: 96Mi}
   # The pods' node selector.
@@ -469,12 +490,12 @@ ingress:
   # How long a terminating pod keeps serving before it drains. Set it to the time that your load balancer needs to stop sending it new connections.
   # @default 10s
   deregistrationDelay:
-  # How long the pod then waits for requests in flight. The grace period is both durations plus 10 s.
+  # How long the pod then waits for requests in flight. The pod's grace period is the sum of both durations plus 10 s.
   terminationDrainDuration: 30s
   # How many seconds a new pod must be ready before a rollout stops an old one. Set it to the time that your load balancer needs to start using a pod.
   # @default 10
   minReadySeconds:
-  # The container's resources.
+  # The container's resource requests and limits.
   # @optional
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -519,10 +540,12 @@ ingress:
     # The autoscaler's `behavior`.
     behavior: {}
 
-# Gateways of the [Gateway API](../tasks/gateway-api.md). Routes that attach to Services need none of these values. `crds.gatewayAPI` installs the CRDs.
+# Gateways of the Gateway API. Routes that attach to Services need none of these values. `crds.gatewayAPI` installs the CRDs.
+# See docs/tasks/gateway-api.md.
 gatewayAPI:
-  # Run the Deployment isthmus-provisioner, which [provisions Gateways](gateway-api.md#gateways).
-  # Its pod has the control plane's node selection, priority class, extra labels and annotations.
+  # Run the Deployment isthmus-provisioner, which creates a Deployment and a Service for each Gateway of the class `isthmus`. Its pod
+  # has the control plane's node selection, priority class, extra labels and annotations.
+  # See docs/reference/gateway-api.md#gateways.
   gateways: true
   # The namespaces in which the provisioner may manage Deployments and read Secrets. List those of your Gateways and of their certificates; they must exist. Empty means all.
   # @schema {items: {type: string, pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}}
@@ -534,10 +557,12 @@ gatewayAPI:
   replicas: 2
   # Default annotations for new LoadBalancer Services. A Gateway's own take precedence.
   annotations: {}
-  # As `ingress.deregistrationDelay`.
+  # How long a Gateway's terminating pod keeps serving before it drains. Set it to the time that your load balancer needs to stop
+  # sending it new connections.
   # @default 10s
   deregistrationDelay:
-  # As `ingress.minReadySeconds`.
+  # How many seconds a Gateway's new pod must be ready before a rollout stops an old one. Set it to the time that your load balancer
+  # needs to start using a pod.
   # @default 10
   minReadySeconds:
 
@@ -558,9 +583,9 @@ egress:
   annotations: {}
   # How long a terminating pod keeps serving before it drains, while sidecars learn of its withdrawal.
   deregistrationDelay: 5s
-  # How long the pod then waits for requests in flight. The grace period is both durations plus 10 s.
+  # How long the pod then waits for requests in flight. The pod's grace period is the sum of both durations plus 10 s.
   terminationDrainDuration: 30s
-  # The container's resources.
+  # The container's resource requests and limits.
   # @optional
   resources:
     requests: {cpu: 100m, memory: 128Mi}
@@ -605,7 +630,8 @@ egress:
     # The autoscaler's `behavior`.
     behavior: {}
 
-# The [shared dashboard](../tasks/dashboard-shared.md).
+# A dashboard at a stable address, where users sign in and see only their namespaces.
+# See docs/tasks/dashboard-shared.md.
 dashboard:
   # Install it, with the Service isthmus-dashboard. This also turns on `controlPlane.requireAdminPermission`.
   # @default false
@@ -635,7 +661,7 @@ dashboard:
   # Extra arguments of `isthmus dashboard serve`.
   # @schema {items: {type: string}}
   args: []
-  # The container's resources.
+  # The container's resource requests and limits.
   # @optional
   resources:
     requests: {cpu: 20m, memory: 64Mi}
@@ -644,7 +670,8 @@ dashboard:
   # The pod's tolerations.
   tolerations: []
 
-# [Machines](../tasks/machines-kubernetes.md) outside the cluster that join its mesh.
+# Machines outside the cluster that join its mesh. Machines and pods must be able to route to each other's addresses.
+# See docs/tasks/machines-kubernetes.md.
 machines:
   # Let machines enroll. This creates the Service isthmus-machines, which exposes the control plane's port 15012, and allows the control plane to write WorkloadEntries.
   enabled: false
@@ -687,7 +714,8 @@ podMonitor:
   # @schema {pattern: "^([0-9]+(ms|s|m|h))*$"}
   interval: ""
 
-# The ResourceQuota isthmus-critical-pods. GKE admits pods of the critical priority classes only with one.
+# The ResourceQuota isthmus-critical-pods. GKE admits pods of the priority classes `system-cluster-critical` and `system-node-critical`
+# only in a namespace that has one.
 resourceQuota:
   # Create it. It sets no practical limit.
   enabled: true

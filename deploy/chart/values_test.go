@@ -90,6 +90,9 @@ func readKeys(t *testing.T, prefix string, mapping *yaml.Node) (keys []*key) {
 		if k.description = strings.Join(description, " "); k.description == "" || strings.Contains(k.description, " @") {
 			t.Errorf("values.yaml:%d: %s needs a comment above it, with no unknown directive", pair[0].Line, k.path)
 		}
+		if strings.Contains(k.description, "](") {
+			t.Errorf("values.yaml:%d: a Markdown link leads nowhere in helm show values; write: See docs/PAGE.md.", pair[0].Line)
+		}
 		if v := k.written; v.Kind == yaml.MappingNode && len(v.Content) > 0 && v.Content[0].HeadComment != "" {
 			k.children = readKeys(t, k.path+".", v)
 		}
@@ -152,8 +155,11 @@ func TestValuesReference(t *testing.T) {
 			fmt.Fprintf(page, "| `%s` | %s |\n", profile, strings.Join(row, " | "))
 		}
 	}
-	golden.Compare(t, "../../docs/reference/helm-values.md", page.Bytes())
+	golden.Compare(t, "../../docs/reference/helm-values.md", manualPath.ReplaceAll(page.Bytes(), []byte("[$1](../$1.md$2)")))
 }
+
+// manualPath matches a page of the manual as a comment names it. The reference links to it.
+var manualPath = regexp.MustCompile(`\bdocs/([a-z/-]+)\.md(#[a-z0-9-]+)?`)
 
 // mergeSettings gives one row to the values that a profile sets alike for the same reason.
 func mergeSettings(settings []string) (rows [][]string) {
@@ -200,21 +206,13 @@ func writeGroups(t *testing.T, page *bytes.Buffer, groups []*key) {
 			}
 		}
 	}
-	describedAt := map[string]string{}
 	for _, group := range groups {
 		fmt.Fprintf(page, "\n## %s\n\n%s\n\n| Value | Default | Description |\n|---|---|---|\n", group.name, group.description)
 		for _, row := range valueRows(t, group.children) {
 			if slices.Contains(shared, relative(group, row)) {
 				continue
 			}
-			cells := strings.Split(row, " | ")
-			last := len(cells) - 1
-			if first := describedAt[cells[last]]; first == "" {
-				describedAt[cells[last]] = strings.TrimPrefix(cells[0], "| ")
-			} else if len(strings.Fields(cells[last])) > 10 {
-				cells[last] = "As " + first + ". |"
-			}
-			fmt.Fprintln(page, strings.Join(cells, " | "))
+			fmt.Fprintln(page, row)
 		}
 	}
 	page.WriteString("\n## Shared values\n\nSet these for each component, as in `gateway.podLabels`.\n")
