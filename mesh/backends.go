@@ -42,8 +42,8 @@ func (b *Backends) Callable() []*Workload {
 
 // Placement is which pods are behind which slot of a service, as it is written down before it is published.
 type Placement struct {
-	// Slots by index, those without pods too: they remember the generation of their index. Only Index, Generation and
-	// Pods are kept; the rest follows from the pods.
+	// Slots by index, those without pods too: they remember the generation of their index. Only Index, Generation,
+	// Pods and Claim are kept; the rest follows from the pods.
 	Slots []SlotPods
 	// Served is Backends.Served.
 	Served bool

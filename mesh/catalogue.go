@@ -133,4 +133,18 @@ const MaxSlotParts = 4096
 type SlotPods struct {
 	Slot Slot
 	Pods []WorkloadName // sorted
+	// Claim outlasts the pods. It is nil in a placement that 0.4.0 or earlier has stored.
+	Claim *SlotClaim `json:",omitempty"`
+}
+
+// SlotClaim is what importers last learned about a slot. One with an outdated catalogue still expects such pods behind it.
+type SlotClaim struct {
+	Account string // "namespace/account"
+	Bare    bool   `json:",omitempty"`
+	// Labels are those of the slot, and [LabelZone] if a subset selects by it.
+	Labels map[string]string `json:",omitempty"`
+	// PodIndexes are the indexes of the slot's parts, by "namespace/pod". A pod that has left stays until another inherits its index.
+	PodIndexes map[string]uint32 `json:",omitempty"`
+	// Vacated orders the slots of a service by when they lost their last pod. It is 0 while the slot has pods.
+	Vacated uint32 `json:",omitempty"`
 }

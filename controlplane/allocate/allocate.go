@@ -10,7 +10,7 @@
 // and its own Envoy cluster at the gateway (see mesh.Slot). What costs is moving a pod from one slot to another, because
 // every client then opens a new connection; so [Slots] moves as little as it can. Invariants of its result, each of them
 // a property in the tests:
-//   - every pod is behind exactly one index, and indices are below the limit;
+//   - every pod is behind exactly one index, and no more indices than the limit have pods;
 //   - as long as the limit allows it, a slot has one pod; beyond, the pods of a slot have the same zone and the same
 //     labels, unless there are more such classes than slots;
 //   - an index keeps its generation exactly while it keeps its pods;

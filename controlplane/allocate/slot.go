@@ -3,6 +3,7 @@ package allocate
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -51,7 +52,7 @@ func Live(placed []mesh.SlotPods, instances []*mesh.Workload, keys []string, por
 			continue
 		}
 		slot := render(s.Slot.Index, members, ports)
-		slot.Slot.Generation = s.Slot.Generation
+		slot.Slot.Generation, slot.Claim = s.Slot.Generation, s.Claim
 		live = append(live, slot)
 	}
 	indexes := podslot.Indexes(live, len(ports))
@@ -67,12 +68,13 @@ func Live(placed []mesh.SlotPods, instances []*mesh.Workload, keys []string, por
 	return live
 }
 
-// SamePlaces tells whether a and b have the same pods behind the same indices
-// and generations, whatever their health and labels: whether there is anything
+// SamePlaces tells whether a and b have the same pods behind the same indices,
+// generations and claims, whatever their health: whether there is anything
 // to remember over a restart.
 func SamePlaces(a, b []mesh.SlotPods) bool {
 	return slices.EqualFunc(a, b, func(x, y mesh.SlotPods) bool {
-		return x.Slot.Index == y.Slot.Index && x.Slot.Generation == y.Slot.Generation && slices.Equal(x.Pods, y.Pods)
+		return x.Slot.Index == y.Slot.Index && x.Slot.Generation == y.Slot.Generation && slices.Equal(x.Pods, y.Pods) &&
+			reflect.DeepEqual(x.Claim, y.Claim)
 	})
 }
 
@@ -81,11 +83,15 @@ func SamePlaces(a, b []mesh.SlotPods) bool {
 // A limit of 0 means SlotLimit. The result is ordered by index; indices without pods
 // stay in it while they have a generation to remember. It says index, generation and
 // pods; what follows from the pods is added by [Live]. Nothing of prev or pods is changed or kept.
+// The result has no claims, so any pod may get a vacated index; see [ClaimedSlots].
 func Slots(prev []mesh.SlotPods, pods []*mesh.Workload, keys []string, limit int) []mesh.SlotPods {
 	if limit <= 0 {
 		limit = SlotLimit
 	}
-	t := newTable(prev, pods, keys, limit)
+	return newTable(prev, pods, keys, limit, limit).assign(prev)
+}
+
+func (t *table) assign(prev []mesh.SlotPods) []mesh.SlotPods {
 	t.split()
 	t.place()
 	t.spread()
@@ -103,7 +109,7 @@ func Leap(prev, next []mesh.SlotPods, by uint32) []mesh.SlotPods {
 	return out
 }
 
-// class is what pods of one slot have in common: workload, zone and labels, as one string.
+// class is what pods of one slot have in common: workload, zone, service account and labels, as one string.
 type class string
 
 // pod is a workload's instance with what is derived from it.
@@ -120,21 +126,25 @@ func newPod(w *mesh.Workload, keys []string) *pod {
 
 // table is an assignment in the making.
 type table struct {
-	slots   [][]*pod // by index, pods by name
-	pending []*pod   // by name
-	classes int      // of all pods
+	slots   [][]*pod                   // by index, pods by name
+	pending []*pod                     // by name
+	classes int                        // of all pods
+	limit   int                        // of slots that have pods
+	claims  map[uint32]*mesh.SlotClaim // by index, from before
 }
 
-func newTable(prev []mesh.SlotPods, workloads []*mesh.Workload, keys []string, limit int) *table {
-	before := map[mesh.WorkloadName]int{}
+func newTable(prev []mesh.SlotPods, workloads []*mesh.Workload, keys []string, limit, indexes int) *table {
+	t := &table{slots: make([][]*pod, indexes), limit: limit, claims: map[uint32]*mesh.SlotClaim{}}
+	before, used := map[mesh.WorkloadName]int{}, 0
 	for _, s := range prev {
-		if int(s.Slot.Index) < limit {
+		t.claims[s.Slot.Index] = s.Claim
+		if int(s.Slot.Index) < indexes && len(s.Pods) > 0 && used < limit {
+			used++
 			for _, name := range s.Pods {
 				before[name] = int(s.Slot.Index)
 			}
 		}
 	}
-	t := &table{slots: make([][]*pod, limit)}
 	sorted := slices.Clone(workloads)
 	slices.SortFunc(sorted, func(a, b *mesh.Workload) int { return a.Name.Compare(b.Name) })
 	sorted = slices.CompactFunc(sorted, func(a, b *mesh.Workload) bool { return a.Name == b.Name })
@@ -157,7 +167,7 @@ func newTable(prev []mesh.SlotPods, workloads []*mesh.Workload, keys []string, l
 // class (of two, the one whose pod has the first name). With more classes than
 // slots some have to share anyway, and pods stay where they are.
 func (t *table) split() {
-	if t.classes > len(t.slots) {
+	if t.classes > t.limit {
 		return
 	}
 	for i, members := range t.slots {
@@ -204,7 +214,7 @@ func (t *table) place() {
 		t.add(p, t.freeOrMerged(p))
 	}
 	for _, p := range rest {
-		index := t.free()
+		index := t.free(p)
 		if index < 0 {
 			index = t.smallest(func(q *pod) bool { return q.class == p.class })
 		}
@@ -220,11 +230,11 @@ func (t *table) place() {
 // is made free by merging two of another class, or, with more classes than
 // slots, one with the same labels, or any.
 func (t *table) freeOrMerged(p *pod) int {
-	if index := t.free(); index >= 0 {
+	if index := t.free(p); index >= 0 {
 		return index
 	}
-	if index := t.merge(); index >= 0 {
-		return index
+	if t.merge() >= 0 {
+		return t.free(p)
 	}
 	if index := t.smallest(func(q *pod) bool { return maps.Equal(q.labels, p.labels) }); index >= 0 {
 		return index
@@ -262,10 +272,6 @@ func (t *table) merge() int {
 // spread moves pods out of slots that have several while there are unused ones.
 func (t *table) spread() {
 	for {
-		index := t.free()
-		if index < 0 {
-			return
-		}
 		fullest := 0
 		for i, members := range t.slots {
 			if len(members) > len(t.slots[fullest]) {
@@ -277,14 +283,30 @@ func (t *table) spread() {
 			return
 		}
 		last := len(members) - 1
+		index := t.free(members[last])
+		if index < 0 {
+			return
+		}
 		t.slots[fullest] = members[:last:last]
 		t.add(members[last], index)
 	}
 }
 
-// free is the lowest index without a pod, -1 if there is none.
-func (t *table) free() int {
-	return slices.IndexFunc(t.slots, func(members []*pod) bool { return len(members) == 0 })
+// free is the index without a pod that suits p best, -1 if the limit is reached.
+func (t *table) free(p *pod) int {
+	empty := make([]uint32, 0, podslot.Stride)
+	for i, members := range t.slots {
+		if len(members) == 0 {
+			empty = append(empty, uint32(i))
+		}
+	}
+	if len(t.slots)-len(empty) >= t.limit {
+		return -1
+	}
+	if i := slices.IndexFunc(empty, func(index uint32) bool { return podslot.Fits(t.claims[index], p.Workload) }); i >= 0 {
+		return int(empty[i])
+	}
+	return int(slices.MinFunc(empty, func(a, b uint32) int { return cmp.Compare(lastUse(t.claims[a]), lastUse(t.claims[b])) }))
 }
 
 // smallest is the lowest index with the fewest pods among those whose pods all
@@ -408,7 +430,7 @@ func classOf(p *pod, keys []string) class {
 	if !strings.HasPrefix(p.of, p.Name.Name+"/") {
 		b.WriteString(p.of)
 	}
-	b.WriteString("\x00" + p.Zone)
+	b.WriteString("\x00" + p.Zone + "\x00" + p.ServiceAccount)
 	if p.Bare { // earlier releases use only the slots of pods with sidecars
 		b.WriteString("\x02")
 	}

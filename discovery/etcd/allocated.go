@@ -23,6 +23,8 @@ type storedSlot struct {
 	Index      uint32   `json:"index"`
 	Generation uint32   `json:"generation"`
 	Pods       []string `json:"pods,omitempty"` // in the service's namespace
+
+	Claim *mesh.SlotClaim `json:"claim,omitempty"`
 }
 
 // CommitAllocated writes a part of what is allocated, at most 100 entries, in one transaction that counts only while
@@ -61,7 +63,7 @@ func (s *Store) CommitAllocated(ctx context.Context, version int64, part mesh.Al
 func store(p mesh.Placement) storedPlacement {
 	out := storedPlacement{Served: p.Served, Slots: []storedSlot{}}
 	for _, slot := range p.Slots {
-		one := storedSlot{Index: slot.Slot.Index, Generation: slot.Slot.Generation}
+		one := storedSlot{Index: slot.Slot.Index, Generation: slot.Slot.Generation, Claim: slot.Claim}
 		for _, pod := range slot.Pods {
 			one.Pods = append(one.Pods, pod.Name)
 		}
@@ -110,7 +112,7 @@ func readPlacement(namespace string, value []byte) (mesh.Placement, error) {
 	}
 	out := mesh.Placement{Served: stored.Served}
 	for _, one := range stored.Slots {
-		slot := mesh.SlotPods{Slot: mesh.Slot{Index: one.Index, Generation: one.Generation}}
+		slot := mesh.SlotPods{Slot: mesh.Slot{Index: one.Index, Generation: one.Generation}, Claim: one.Claim}
 		for _, pod := range one.Pods {
 			slot.Pods = append(slot.Pods, mesh.WorkloadName{Namespace: namespace, Name: pod})
 		}

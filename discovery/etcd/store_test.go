@@ -169,7 +169,9 @@ func TestAllocated(t *testing.T) {
 	ratings, gone := mesh.ServiceName{Namespace: "shop", Name: "ratings"}, mesh.ServiceName{Namespace: "shop", Name: "gone"}
 	placement := mesh.Placement{Served: true, Slots: []mesh.SlotPods{
 		{Slot: mesh.Slot{Index: 0, Generation: 3}, Pods: []mesh.WorkloadName{{Namespace: "shop", Name: "ratings-1"}}},
-		{Slot: mesh.Slot{Index: 4, Generation: 1}},
+		{Slot: mesh.Slot{Index: 4, Generation: 1}, Claim: &mesh.SlotClaim{
+			Account: "shop/ratings", Bare: true, Labels: map[string]string{"version": "v1"}, PodIndexes: map[string]uint32{"shop/gone": 68}, Vacated: 2,
+		}},
 	}}
 	server, err := Embedded(t.Context(), EmbeddedConfig{Dir: dir, RunDir: shortDir(t)})
 	if err != nil {

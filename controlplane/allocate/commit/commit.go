@@ -400,8 +400,16 @@ func (c *Committer) place(name mesh.ServiceName) mesh.Placement {
 	if b := c.seen.Backends.At(name); b != nil {
 		instances = b.Callable()
 	}
+	var subsets []mesh.Subset
+	if of := c.seen.Rules.At(name.ClusterSetHost()); of != nil {
+		for _, w := range of.Policies {
+			for i := range w.Rule.Subsets {
+				subsets = append(subsets, w.Rule.Subsets[i].Subset)
+			}
+		}
+	}
 	next := mesh.Placement{
-		Slots:  allocate.Slots(old.Slots, instances, world.SubsetKeys(c.seen, name), c.config.SlotLimit),
+		Slots:  allocate.ClaimedSlots(old.Slots, instances, subsets, len(service.Ports), c.config.SlotLimit),
 		Served: old.Served,
 	}
 	for _, w := range instances {

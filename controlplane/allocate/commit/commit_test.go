@@ -354,3 +354,23 @@ func TestLeap(t *testing.T) {
 		})
 	}
 }
+
+func TestVacatedClaimSurvivesRestartButNotUnexport(t *testing.T) {
+	r := newRegistry()
+	synctest.Test(t, func(t *testing.T) {
+		start(t, r, exported()...)
+		synctest.Wait()
+	})
+	synctest.Test(t, func(t *testing.T) {
+		o, _ := start(t, r, exported()[:2]...) // the pod has gone meanwhile
+		synctest.Wait()
+		if slot := o.Snapshot().Placements.At(ratings).Slots[0]; slot.Claim == nil || len(slot.Pods) > 0 {
+			t.Errorf("after the restart: %+v, want a claim and no pods", slot)
+		}
+		send(t, o, object("ServiceExport", ratings, nil))
+		synctest.Wait()
+		if slot := o.Snapshot().Placements.At(ratings).Slots[0]; slot.Claim != nil {
+			t.Errorf("unexported: the claim %+v remains", slot.Claim)
+		}
+	})
+}

@@ -1,5 +1,5 @@
 // Package podslot gives each pod of a shared slot an index of its own, so that consistent hashing in another cluster can
-// choose the pod. The index follows from the pod's name, so nothing is stored.
+// choose the pod. It also decides which pods may stand in for those that have left a slot.
 package podslot
 
 import (
@@ -8,10 +8,11 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// stride is more than the index of any slot. A pod's index is that of its slot plus a positive multiple of stride.
-const stride = 64
+// Stride is more than the index of any slot. A pod's index is that of its slot plus a positive multiple of Stride.
+const Stride = 64
 
 // Indexes returns the index of each pod that shares a slot. It returns none for a service that exceeds [mesh.MaxSlotParts].
+// A pod that the slot's claim does not list gets an index that follows from its name.
 func Indexes(slots []mesh.SlotPods, ports int) map[mesh.WorkloadName]uint32 {
 	shared := 0
 	for i := range slots {
@@ -27,15 +28,46 @@ func Indexes(slots []mesh.SlotPods, ports int) map[mesh.WorkloadName]uint32 {
 		if len(s.Pods) < 2 {
 			continue
 		}
+		var stored map[string]uint32
+		if s.Claim != nil {
+			stored = s.Claim.PodIndexes
+		}
+		for _, index := range stored {
+			taken[index] = true
+		}
 		for _, pod := range s.Pods {
+			if index, ok := stored[pod.String()]; ok {
+				indexes[pod] = index
+				continue
+			}
 			hash := fnv.New32a()
 			_, _ = hash.Write([]byte(pod.String())) // never fails
-			index := hash.Sum32()*stride + s.Slot.Index
-			for index < stride || taken[index] {
-				index += stride
+			index := hash.Sum32()*Stride + s.Slot.Index
+			for index < Stride || taken[index] {
+				index += Stride
 			}
 			indexes[pod], taken[index] = index, true
 		}
 	}
 	return indexes
 }
+
+// Fits reports whether a pod has the identity of a claim, and belongs to every subset that selected the claim's slot.
+func Fits(c *mesh.SlotClaim, w *mesh.Workload) bool {
+	if c == nil || c.Account != Account(w) || c.Bare != w.Bare {
+		return false
+	}
+	for key, want := range c.Labels {
+		got, ok := w.Labels[key]
+		if key == mesh.LabelZone {
+			got, ok = w.Zone, true
+		}
+		if !ok || got != want {
+			return false
+		}
+	}
+	return true
+}
+
+// Account returns a pod's service account as a claim has it. A Service can list pods of other namespaces.
+func Account(w *mesh.Workload) string { return w.Name.Namespace + "/" + w.ServiceAccount }

@@ -28,6 +28,9 @@ func (st *step) slots() map[mesh.ServiceName]bool {
 	for name := range pmap.Diff(st.old.Backends, st.new.Backends) {
 		names[name] = true
 	}
+	for name := range pmap.Diff(st.old.Placements, st.new.Placements) {
+		names[name] = true
+	}
 	if !slices.Equal(st.old.Edges, st.new.Edges) {
 		for name := range st.edge.exports.Keys() {
 			names[name] = true
@@ -135,6 +138,14 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 	for pod, index := range podslot.Indexes(backends.Slots, len(service.Ports)) {
 		add([]*mesh.Workload{by[pod]}, func(port uint32) string { return mesh.SlotSNI(index, port, "", host) })
 	}
+	if placed := s.Placements.At(name); placed != nil {
+		callable := backends.Callable()
+		for _, slot := range placed.Slots {
+			for _, p := range service.Ports {
+				addStandIns(out, slot, p, host, callable)
+			}
+		}
+	}
 	for _, record := range backends.Pods {
 		at := slices.IndexFunc(backends.Instances, func(w *mesh.Workload) bool { return w.Address == record.Address })
 		add(backends.Instances[at:at+1], func(port uint32) string { return mesh.PodSNI(record.Hostname, port, host) })
@@ -144,6 +155,38 @@ func targetsIn(s *world.Snapshot, name mesh.ServiceName) map[string]translate.Ed
 		add(meshed, func(port uint32) string { return mesh.SNI(port, "", host) })
 	}
 	return out
+}
+
+// addStandIns gives ready pods to those server names of a slot that have none. An importer whose catalogue is outdated still uses them.
+func addStandIns(targets map[string]translate.EdgeTarget, slot mesh.SlotPods, p mesh.Port, host mesh.Host, callable []*mesh.Workload) {
+	if slot.Claim == nil {
+		return
+	}
+	serves := func(w *mesh.Workload) bool { return w.Serves(w.TargetPort(p)) && w.Address.IsValid() }
+	fitting := func(pods []*mesh.Workload) (out []*mesh.Workload) {
+		for _, w := range pods {
+			if podslot.Fits(slot.Claim, w) && serves(w) {
+				out = append(out, w)
+			}
+		}
+		return out
+	}
+	standIns := fitting(targets[mesh.SlotSNI(slot.Slot.Index, p.Number, "", host)].Pods)
+	if len(standIns) == 0 {
+		standIns = fitting(callable)
+	}
+	if len(standIns) == 0 {
+		return
+	}
+	fill := func(index uint32, pods ...*mesh.Workload) {
+		if sni := mesh.SlotSNI(index, p.Number, "", host); !slices.ContainsFunc(targets[sni].Pods, serves) {
+			targets[sni] = translate.EdgeTarget{SNI: sni, Port: p, Pods: pods}
+		}
+	}
+	fill(slot.Slot.Index, standIns...)
+	for _, index := range slot.Claim.PodIndexes {
+		fill(index, standIns[int(index/podslot.Stride)%len(standIns)]) // only one, so that equal hashes still meet
+	}
 }
 
 // WithFederation returns the plan with another [translate.Options.Federation].
