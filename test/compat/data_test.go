@@ -69,18 +69,16 @@ func read(t *testing.T, path string) []byte {
 }
 
 // start runs a control plane on dir with a clock that starts at recorded, and returns its admin socket.
-func start(t *testing.T, dir string, recorded time.Time) string {
+func start(t *testing.T, dir string, recorded time.Time, config app.Config) string {
 	run, err := os.MkdirTemp("", "isthmus") // socket paths must be short
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	ended, offset := make(chan error, 1), time.Until(recorded)
-	go func() {
-		ended <- app.Run(ctx, app.Config{
-			Dir: dir, Run: run, Now: func() time.Time { return time.Now().Add(offset) }, Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
-		})
-	}()
+	config.Dir, config.Run, config.Log = dir, run, slog.New(slog.NewTextHandler(t.Output(), nil))
+	config.Now = func() time.Time { return time.Now().Add(offset) }
+	go func() { ended <- app.Run(ctx, config) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
@@ -144,15 +142,16 @@ func unpack(t *testing.T, name string) (string, time.Time) {
 }
 
 // opensWhole starts a control plane on dir/data, and compares its responses with those in dir/output.
-func opensWhole(t *testing.T, dir string, recorded time.Time) {
+func opensWhole(t *testing.T, dir string, recorded time.Time, config app.Config) (socket string) {
 	files, _ := filepath.Glob(filepath.Join(dir, "output", "*"))
 	if len(files) == 0 {
 		t.Fatalf("%s has no recorded output", dir)
 	}
-	socket := start(t, filepath.Join(dir, "data"), recorded)
+	socket = start(t, filepath.Join(dir, "data"), recorded, config)
 	for _, file := range files {
 		reproduces(t, socket, file)
 	}
+	return socket
 }
 
 func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
@@ -165,7 +164,7 @@ func TestDataOfEveryReleaseOpensWhole(t *testing.T) {
 		for _, cluster := range clusters {
 			// The second start reads what the first one has migrated.
 			for _, which := range []string{"first start", "second start"} {
-				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded) })
+				t.Run(release+"/"+cluster+"/"+which, func(t *testing.T) { opensWhole(t, filepath.Join(dir, cluster), recorded, app.Config{}) })
 			}
 		}
 	}

@@ -55,6 +55,11 @@ done
 if [ "$format" -ge 3 ]; then
 	unshare --map-root-user --net "$here/record-machines.sh" "$work/fixture/plant"
 fi
+if [ "$format" -ge 4 ]; then
+	install -D -t "$work/fixture/signer" "$here/testdata/signer.sh"
+	unshare --map-root-user --net "$here/record-machines.sh" "$work/fixture/signer" --root-key-command "$work/fixture/signer/signer.sh"
+	unshare --map-root-user --net "$here/record-etcd.sh" "$work/fixture/replicas"
+fi
 date -u +%FT%TZ >"$work/fixture/time"
 for cluster in east west; do
 	isthmus demo fault kill $cluster/controlplane

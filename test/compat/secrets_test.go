@@ -11,6 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"isthmus.dev/isthmus/controlplane/app"
 	"isthmus.dev/isthmus/controlplane/succession"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/trust/store"
@@ -74,7 +75,7 @@ func TestStateSecretsOfEveryReleaseOpenWhole(t *testing.T) {
 						must(store.OpenKept(folder, state))(t)
 					}
 				}
-				opensWhole(t, dir, recorded)
+				opensWhole(t, dir, recorded, app.Config{})
 			})
 		}
 	}

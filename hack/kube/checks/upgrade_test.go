@@ -16,7 +16,7 @@ import (
 )
 
 // The releases that the upgrade tests start from. Each is also the tag of its images.
-const release020, release030 = "24c33dad", "7f4d5442"
+const release020, release030, release040 = "24c33dad", "7f4d5442", "733aa107"
 
 // release is an earlier release, built from the git history.
 type release struct{ cli, chart string }
@@ -96,6 +96,7 @@ spec: {mtls: {mode: STRICT}}
 `
 
 func TestUpgradeAndRollback(t *testing.T) {
+	t.Run("0.4.0", func(t *testing.T) { upgradeAndRollBack(t, release040, " since 0.4.0 to review") })
 	t.Run("0.3.0", func(t *testing.T) { upgradeAndRollBack(t, release030, "changes since 0.3.0") })
 	t.Run("0.2.0", func(t *testing.T) { upgradeAndRollBack(t, release020, "check: ServiceExport shop/CLUSTERNAME") })
 }

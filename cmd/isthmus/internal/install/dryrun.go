@@ -85,6 +85,12 @@ func installedVersion(ctx context.Context, platform client.Platform) (*semver.Ve
 	if deployment.Spec.Template.Metadata.Labels["isthmus.dev/serves-proxies"] == "" {
 		return semver.NewVersion("0.2.0")
 	}
+	// 0.4.0 added this policy. If it is turned off or cannot be read, the user only gets more entries to review.
+	policy, err := readObject(ctx, platform, "admissionregistration.k8s.io/v1", "ValidatingAdmissionPolicy", "", "isthmus-controlplane")
+	const key = "app.kubernetes.io/version" // differs if a rollback has left the policy behind
+	if label == "733aa107" || err == nil && policy.Metadata.Name != "" && policy.Metadata.Labels[key] == deployment.Metadata.Labels[key] {
+		return semver.NewVersion("0.4.0")
+	}
 	return semver.NewVersion("0.3.0")
 }
 

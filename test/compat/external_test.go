@@ -1,0 +1,87 @@
+package compat
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"isthmus.dev/isthmus/controlplane/app"
+	"isthmus.dev/isthmus/discovery/etcd"
+	"isthmus.dev/isthmus/discovery/etcd/etcdtest"
+	"isthmus.dev/isthmus/internal/dataformat"
+	"isthmus.dev/isthmus/internal/rootkey"
+)
+
+// sinceFormat4 selects the releases whose fixtures have the clusters signer and replicas.
+const sinceFormat4 = `([4-9]|\d\d+)`
+
+func TestKeyReferenceOfEveryReleaseStillSigns(t *testing.T) {
+	signs := regexp.MustCompile(`root CA key command:\w+ can sign`)
+	for _, release := range releases(t, sinceFormat4) {
+		fixture, recorded := unpack(t, release)
+		dir := filepath.Join(fixture, "signer")
+		for _, which := range []string{"first start", "second start"} {
+			t.Run(release+"/"+which, func(t *testing.T) {
+				if format := must(dataformat.Parse(dir, read(t, filepath.Join(dir, "data", dataformat.Name))))(t); format < dataformat.KeyReferences {
+					t.Fatalf("the data has format %d, which has no key references", format)
+				}
+				socket := opensWhole(t, dir, recorded, app.Config{RootKey: rootkey.Options{Command: filepath.Join(dir, "signer.sh")}})
+				for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+					// Other checks fail, because no gateway runs.
+					out, err := exec.CommandContext(t.Context(), "../../bin/isthmus", "check", "--admin", socket).CombinedOutput()
+					if signs.Match(out) {
+						return
+					}
+					if time.Now().After(deadline) {
+						t.Fatalf("isthmus check does not report %q: %v\n%s", signs, err, out)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestReplicaStateOfEveryReleaseOpensWhole(t *testing.T) {
+	lo := must(netlink.LinkByName("lo"))(t) // of the test's own network namespace
+	must(0, netlink.LinkSetUp(lo))(t)
+	for _, release := range releases(t, sinceFormat4) {
+		for _, which := range []string{"recorded directory", "empty directory"} {
+			t.Run(release+"/"+which, func(t *testing.T) {
+				fixture, recorded := unpack(t, release)
+				dir := filepath.Join(fixture, "replicas")
+				if which == "empty directory" {
+					must(0, os.RemoveAll(filepath.Join(dir, "data")))(t)
+				}
+				opensWhole(t, dir, recorded, app.Config{
+					Etcd: serveKeys(t, filepath.Join(dir, "etcd.json")), Listen: "127.0.0.1:15012",
+					ReplicaListen: netip.MustParseAddrPort("127.0.0.1:15011"), FederationListen: netip.MustParseAddrPort("127.0.0.1:15013"),
+				})
+			})
+		}
+	}
+}
+
+// serveKeys starts an etcd with the recorded keys.
+func serveKeys(t *testing.T, file string) etcd.ExternalConfig {
+	var entries []struct{ Key, Value []byte }
+	must(0, json.Unmarshal(read(t, file), &entries))(t)
+	server := etcdtest.Start(t)
+	config := &tls.Config{Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(server.Cert, server.Key))(t)}, RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(read(t, server.CA))
+	client := must(clientv3.New(clientv3.Config{Endpoints: []string{server.Endpoint}, TLS: config}))(t)
+	for _, entry := range entries {
+		must(client.Put(t.Context(), string(entry.Key), string(entry.Value)))(t)
+	}
+	must(0, client.Close())(t)
+	return etcd.ExternalConfig{Endpoints: []string{server.Endpoint}, Cert: server.Cert, Key: server.Key, CA: server.CA}
+}
