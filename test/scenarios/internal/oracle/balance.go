@@ -31,6 +31,15 @@ func (m model) balance(e *Expectation, rule scenario.Rule, b scenario.Backend) {
 			tiers = [][]scenario.Pod{slices.Concat(tiers...)}
 		}
 	}
+	standIns := m.standIns(rule, b)
+	if everywhere && len(standIns) > 0 {
+		tiers = append(tiers, standIns)
+	}
+	all := slices.Concat(tiers...)
+	mayStay := len(tiers) > 1 && m.moving(tiers, d) && (len(standIns) > 0 || slices.ContainsFunc(all, m.guarded))
+	if mayStay {
+		tiers = [][]scenario.Pod{all}
+	}
 	tried := m.reach(tiers, d)
 	servers := scenario.Filter(tried, m.usable)
 	broken := scenario.Filter(tried, func(p scenario.Pod) bool { return !m.sound(p) })
@@ -46,7 +55,7 @@ func (m model) balance(e *Expectation, rule scenario.Rule, b scenario.Backend) {
 	if len(e.Route.Backends) > 1 && b.Weight >= minShare && !d.SpillOnLoad {
 		e.Shares = append(e.Shares, names(servers))
 	}
-	if len(e.Route.Backends) == 1 && !spreads(d) && !d.SpillOnLoad {
+	if len(e.Route.Backends) == 1 && !spreads(d) && !d.SpillOnLoad && !mayStay {
 		e.Shares = m.shares(tiers, d)
 	}
 }
@@ -141,7 +150,7 @@ func (m model) spill(tiers [][]scenario.Pod, d scenario.Destination) (percent in
 		return 100, true
 	case len(tiers) > 1 && m.Drained[tiers[1][0].Cluster]: // the manual does not say whether calls spill into a drained cluster
 		return 0, ready == len(tier)
-	case d.Threshold == 0 && !sameRegion:
+	case d.Threshold == 0 && (!sameRegion || !m.spillsByDefault(tier[0].Service)):
 		return 0, true
 	}
 	return max(0, 100-100*100*ready/len(tier)/cmp.Or(d.Threshold, 50)), true
