@@ -26,7 +26,7 @@ func connectionFields(of string) []field {
 		{path: "match.destinationSubnets", producer: skipMatch, standard: "any", note: "Matched against the host's virtual IP. Ignored at gateways.", test: "translate testdata/connections.txtar"},
 		{path: "match.gateways", standard: "`spec.gateways`", producer: allow, test: "translate testdata/egress.txtar"},
 		{path: "match.sourceNamespace", producer: skipMatch, standard: "any", note: "Each client gets only the matches whose source fields select it. If that leaves a client with no route, its traffic goes to the host as if there were no VirtualService.", test: "translate testdata/connections.txtar"},
-		{path: "match.sourceLabels", producer: skipMatch, standard: "any", note: "Labels of the client's pod or WorkloadEntry.", test: "translate/build TestSources"},
+		{path: "match.sourceLabels", producer: skipMatch, standard: "any", note: "Labels of the client's pod or WorkloadEntry, and the topology labels of its cluster, network, region and zone.", test: "translate/build TestSources"},
 		{path: "route.destination.host", producer: allow, test: "translate testdata/rules.txtar"},
 		{path: "route.destination.subset", standard: "all endpoints", producer: allow, test: "translate testdata/rules.txtar"},
 		{path: "route.destination.port.number", standard: "the requested port, or the only port", producer: allow, test: "translate testdata/targets.txtar"},

@@ -20,7 +20,7 @@ var meshLocalityFields = beneath([]string{"spec.localityLbSetting"}, []field{
 	{path: "failover.from", test: "translate TestZoneOrder"},
 	{path: "failover.to", test: "translate TestZoneOrder"},
 	{path: "distribute.from", note: "As in a [DestinationRule](destinationrule.md).", test: "translate TestZoneOrder"},
-	{path: "distribute.to", note: "Does not apply to a host that has no endpoint in the listed localities, or that uses `consistentHash`.", test: "translate TestZoneOrder"},
+	{path: "distribute.to", note: "Does not apply to a host that no listed region exports. A host that has no endpoint in the listed zones, or that uses `consistentHash`, only stays in the listed regions.", test: "translate TestZoneOrder"},
 	{path: "failoverPriority", note: "As in a [DestinationRule](destinationrule.md).", test: "translate TestZoneOrder"},
 })
 

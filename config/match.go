@@ -31,7 +31,7 @@ var matchFields = []field{
 	{path: "spec.http.match.port", standard: "any", producer: allow, test: "translate testdata/rules.txtar"},
 	{path: "spec.http.match.gateways", standard: "`spec.gateways`", producer: allow, test: "config TestMatchOfGateway"},
 	{path: "spec.http.match.sourceNamespace", producer: skipMatch, standard: "any", note: "Each client gets only the matches whose source fields select it. If that leaves a client with no route, its traffic goes to the host as if there were no VirtualService.", test: "translate/build TestSources"},
-	{path: "spec.http.match.sourceLabels", producer: skipMatch, standard: "any", note: "Labels of the client's pod or WorkloadEntry.", test: "translate/build TestSources"},
+	{path: "spec.http.match.sourceLabels", producer: skipMatch, standard: "any", note: "Labels of the client's pod or WorkloadEntry, and the topology labels of its cluster, network, region and zone.", test: "translate/build TestSources"},
 	{path: "spec.http.match.statPrefix", producer: leave, note: "Letters, digits, `-` and `_`. Envoy emits `vhost.….route.PREFIX.upstream_rq_…`; [lean proxies](metrics.md#lean-proxies) omit codes and times.", test: "test/e2e TestHTTPFields"},
 }
 

@@ -16,7 +16,7 @@ const maxAttempts = 100
 // retryFields are those of a VirtualService that say when a request is tried again.
 var retryFields = []field{
 	{path: "spec.http.retries.attempts", standard: "2", ours: "error responses are retried only if `retries` is set", producer: allow,
-		note: "How often a request that reached an application may be repeated. Failover has 12 more retries for attempts that reached none. `0` turns off both. Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
+		note: "How often a request that reached an application may be repeated. Failover has 12 more retries for attempts that reached none; an external host gets only enough to try each endpoint. `0` turns off both. Importing clusters lower it to at most 5.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.perTryTimeout", standard: "timeout", producer: allow, note: "Importing clusters clamp it to 25 ms–1 min.", test: "translate testdata/rules.txtar"},
 	{path: "spec.http.retries.retryOn", standard: "connect-failure,refused-stream,unavailable,cancelled",
 		ours: "any list also covers requests that reached no application, and `reset` for GET, HEAD, OPTIONS and TRACE", producer: allow,

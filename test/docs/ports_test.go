@@ -67,7 +67,7 @@ var kubernetesKeys = map[string]string{
 func namesInSource(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	for _, dir := range []string{"cmd", "config", "controlplane", "discovery", "federation", "mesh", "proxy", "rule", "trust", "xds", "internal/cli", "deploy/chart/templates"} {
+	for _, dir := range []string{"cmd", "config", "controlplane", "discovery", "federation", "mesh", "proxy", "rule", "trust", "xds", "internal/cli", "internal/boundary", "deploy/chart/templates"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
 			switch {
 			case err != nil || d.IsDir():
