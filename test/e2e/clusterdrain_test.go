@@ -100,6 +100,7 @@ func TestClusterDrain(t *testing.T) {
 	t.Run("the cluster of the ingress", func(t *testing.T) { drainIngressCluster(t, d) })
 	t.Run("policies of the other clusters", func(t *testing.T) { drainUnderPolicies(t, d) })
 	t.Run("an importer that cannot follow", func(t *testing.T) { drainTimesOut(t, d) })
+	t.Run("the only exporter of a backend", func(t *testing.T) { drainBackend(t, d) })
 }
 
 func drainUnderLoad(t *testing.T, d *demo) {
@@ -210,7 +211,7 @@ func drainUnderPolicies(t *testing.T, d *demo) {
 	defer stop()
 	var result drainResult
 	decode(t, "cluster drain", d.isthmus(t, "east", "cluster", "drain", "--yes", "-o", "json"), &result)
-	if got := result.outcome("ratings", "east"); !strings.Contains(got, `stays "denied"`) {
+	if got := result.outcome("ratings", "east"); !strings.Contains(got, `stays "denied", busy true`) {
 		t.Errorf("ratings from east: %s, want it to stay", got)
 	}
 	everywhere("rules: [{from: [{source: {principals: [demo.isthmus.internal/ns/shop/sa/caller]}}]}]")
@@ -228,4 +229,23 @@ func drainUnderPolicies(t *testing.T, d *demo) {
 	})
 	everywhere("rules: [{}]")
 	d.isthmus(t, "east", "cluster", "undrain")
+}
+
+// drainBackend routes reviews to a Service that only west exports, and that the clients' Sidecar does not list.
+func drainBackend(t *testing.T, d *demo) {
+	const istio = "---\napiVersion: networking.istio.io/v1\nkind: %s\nmetadata: {name: reviews, namespace: shop, %s}\nspec: %s\n"
+	d.isthmus(t, "north", "cluster", "undrain")
+	awaitServedBy(t, d, "east", "reviews", "north")
+	d.apply(t, "west", "apiVersion: v1\nkind: Service\nmetadata: {name: primary, namespace: shop}\n"+
+		"spec: {selector: {app: reviews}, ports: [{name: http, port: 8080}]}\n")
+	d.isthmus(t, "west", "service", "export", "primary", "-n", "shop")
+	d.apply(t, "east", fmt.Sprintf(istio, "Sidecar", "", "{egress: [{hosts: [./reviews"+domain+"]}]}")+
+		fmt.Sprintf(istio, "VirtualService", "", "{hosts: [reviews], http: [{route: [{destination: {host: primary}}]}]}"))
+	awaitServedBy(t, d, "east", "reviews", "west")
+
+	defer loadFromEast(t, d, "reviews", "--method", "POST")()
+	d.isthmus(t, "west", "cluster", "drain", "--yes")
+	awaitServedBy(t, d, "east", "reviews", "north")
+	d.apply(t, "east", fmt.Sprintf(istio, "DestinationRule", "annotations: {isthmus.dev/boundary: region/us}", "{host: reviews}"))
+	awaitServedBy(t, d, "east", "reviews", "west")
 }

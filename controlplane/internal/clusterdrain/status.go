@@ -19,6 +19,8 @@ import (
 const (
 	// quiet is the time without requests after which traffic has left. It covers two reports of each proxy.
 	quiet = 4 * time.Second
+	// remoteDelay is the further time that another cluster's denials take to arrive.
+	remoteDelay = 2 * time.Second
 	// maxFlows limits a response. The busiest come first.
 	maxFlows = 5000
 )
@@ -56,7 +58,7 @@ func (c *Controller) Status(ctx context.Context, open map[stat.Service]uint64) (
 		}
 	}
 	now := time.Now()
-	out.Cluster, out.Measured = string(self), now.Sub(changed) >= quiet
+	out.Cluster, out.Measured = string(self), now.Sub(changed) >= quiet+remoteDelay
 	out.Flows = flows(s, outcomes, c.config.Window(now, quiet))
 	out.Sessions = sessions(s, c.config.Window(now, time.Hour), open)
 	return out, nil
@@ -71,12 +73,7 @@ type flowKey struct {
 
 // flows combines the traffic that arrives with its predicted outcomes. Exported services are listed without traffic too.
 func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcome, w telemetry.Window) []*drainadmin.DrainFlow {
-	rates := map[flowKey]float64{}
-	for r := range w.Rows() {
-		if n := r.Requests + r.Opened; n > 0 && r.From == w.Self && r.Reporter == traffic.Destination && r.Service != "" {
-			rates[flowKey{r.Service, r.Source.Cluster, lacksSidecar(r.Source)}] += float64(n) / max(1, w.Span.Seconds())
-		}
-	}
+	rates := arrivals(w)
 	for from, of := range outcomes {
 		for host, o := range of {
 			if _, clusterSet, _ := mesh.ParseHost(host); clusterSet || len(o.deniedBy) > 0 {
@@ -95,6 +92,30 @@ func flows(s *world.Snapshot, outcomes map[mesh.ClusterName]map[mesh.Host]outcom
 		})
 	}
 	return out
+}
+
+// arrivals returns the rates at which this cluster's servers get traffic. A server does not know which of a service's names
+// a local client has called, so the clients' own counts take precedence.
+func arrivals(w telemetry.Window) map[flowKey]float64 {
+	rates, byClients := map[flowKey]float64{}, map[mesh.ServiceName]bool{}
+	for _, reporter := range []traffic.Reporter{traffic.Source, traffic.Destination} {
+		for r := range w.Rows() {
+			key, n := flowKey{host: cmp.Or(r.Backend, r.Service), from: r.Source.Cluster}, r.Requests+r.Opened
+			if n == 0 || r.From != w.Self || r.Reporter != reporter || key.host == "" {
+				continue
+			}
+			name, _, isService := mesh.ParseHost(key.host)
+			key.noSidecar = reporter == traffic.Destination && lacksSidecar(r.Source)
+			switch {
+			case reporter == traffic.Source && isService && r.Destination.Cluster == w.Self:
+				byClients[name] = true
+			case reporter == traffic.Source, byClients[name] && key.from == w.Self && !key.noSidecar:
+				continue
+			}
+			rates[key] += float64(n) / max(1, w.Span.Seconds())
+		}
+	}
+	return rates
 }
 
 // lacksSidecar reports whether a client's requests arrive on a connection that no proxy can redirect between two of them.

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -36,6 +37,8 @@ func Of(p rule.Principals, guards []rule.Guard) *admission.Summary {
 	if !restricted {
 		return nil
 	}
+	// The order of pods must not change the catalogue.
+	slices.SortFunc(out.Guards, func(a, b admission.Guard) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 	return out
 }
 
