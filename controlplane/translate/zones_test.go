@@ -80,9 +80,9 @@ func TestZoneOrder(t *testing.T) {
 		{"the mesh orders regions", "", "{failover: [{from: eu, to: us}]}", false, zoned, zoned},
 		{"the mesh ranks by labels", "", "{failoverPriority: [topology.kubernetes.io/region]}", false, "a b north > west", "a b north > west"},
 		{"the mesh distributes", "", shares, false, "a=70 b=30", "a=70 b=30"},
-		{"the mesh's distribution leaves no host without endpoints", "", "{distribute: [{from: eu, to: {eu/z: 100}}]}", false, spread, zoned},
+		{"the mesh's distribution leaves no host without endpoints", "", "{distribute: [{from: eu, to: {eu/z: 100}}]}", false, "a b > north", "a > b > north"},
 		{"a distribution for other clients changes nothing", own("{distribute: [{from: us, to: {us: 100}}]}"), "", false, spread, zoned},
-		{"consistent hashing overrides defaults", hash, shares, false, mixed, mixed},
+		{"consistent hashing overrides defaults, within their regions", hash, shares, false, "a b north", "a b north"},
 		{"but not the Service", hash, "", true, zoned, zoned},
 	} {
 		for spreadZones, want := range map[bool]string{true: c.kubernetes, false: c.machines} {

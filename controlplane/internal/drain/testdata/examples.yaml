@@ -418,6 +418,10 @@
 - about: the mesh's distribution over localities
   kind: MeshSettings
   spec: {localityLbSetting: {distribute: [{from: "*", to: {"*": 100}}]}}
+- about: boundaries of the mesh
+  kind: MeshSettings
+  annotations: {isthmus.dev/boundary: cluster/east}
+  spec: {serviceSettings: [{settings: {clusterLocal: true}, hosts: ["*"]}]}
 - about: the mesh's order of localities
   kind: MeshSettings
   spec: {localityLbSetting: {failoverPriority: [topology.kubernetes.io/region]}}
