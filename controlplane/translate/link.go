@@ -27,6 +27,8 @@ type Resolved struct {
 	Replaced string
 	// detected is set if the target's port declares no protocol.
 	detected bool
+	// alone is [Host.nearestIsAlone].
+	alone bool
 	// variant is set if Cluster is not one of Host.
 	variant *Destination
 }
@@ -124,12 +126,15 @@ func resolveAt(h *Host, p mesh.Port, t *rule.Target, to *Host, of rule.Effective
 	} else if _, ok := of.Subset(t.Subset); !ok {
 		r.lacks(MissingSubset, "service %s has no subset %q", to.Name, t.Subset)
 	} else {
-		r.Said = said
+		r.Said, r.alone = said, t.Subset == "" && to.nearestIsAlone(q, of)
 	}
 	return r
 }
 
 // itself is where requests and connections go without a rule.
 func itself(h *Host, p mesh.Port, rules rule.Effective) []Resolved {
-	return []Resolved{{Cluster: ClusterName(p.Number, "", h.Name), Host: h, detected: p.Detect, Said: rules.Settings(p.Number, "", h.Self.Cluster)}}
+	return []Resolved{{
+		Cluster: ClusterName(p.Number, "", h.Name), Host: h, detected: p.Detect, Said: rules.Settings(p.Number, "", h.Self.Cluster),
+		alone: h.nearestIsAlone(p, rules),
+	}}
 }

@@ -10,6 +10,7 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/types/known/structpb"
 
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -39,7 +40,7 @@ func cutRetry() *hcmv3.ResponseMapper {
 // budgetContext returns the context of the budget filter for safe or for other methods, or nil if the route needs no filter.
 // A default route needs it only for servers without a sidecar, which cannot mark a retry.
 func (r *Linked) budgetContext(safe bool) rule.Fragment {
-	if r.Rule.Answers == nil && safe && r.Rule.Idempotent != nil && slices.ContainsFunc(r.Targets, lacksSidecar) && r.externalRetries() != 1 {
+	if safe && r.retriesByDefault() && slices.ContainsFunc(r.Targets, lacksSidecar) && r.externalRetries() != 1 {
 		return repeatOnce
 	}
 	return r.Rule.Answers
@@ -69,9 +70,39 @@ func (r *Linked) externalRetries() uint32 {
 	return min(retries, compiled.GetRetryPolicy().GetNumRetries().GetValue())
 }
 
-// writeRetries overrides the number of retries in the route's action, if necessary.
-func (r *Linked) writeRetries(l *linker) {
+// nearestIsAlone reports whether the nearest clusters have a single endpoint, and the next ones can take its requests.
+// Package build links a host again when a result of [podslot.Ready] changes.
+func (h *Host) nearestIsAlone(p mesh.Port, rules rule.Effective) bool {
+	if len(h.Exporters) < 2 || !p.CarriesHTTP() {
+		return false
+	}
+	r, limits := h.ranking(rules, p.ForRequests(), ""), h.boundaries(rules)
+	all := slices.DeleteFunc(h.exporters(), func(e *Exporter) bool {
+		return e.Lost || e.Drained || e.outside(limits) || !slices.Contains(e.Ports, p.Number) || podslot.Ready(e.Backends, e.Remote) == 0
+	})
+	if len(all) < 2 || r.lb != nil && len(r.lb.Distribute) > 0 {
+		return false
+	}
+	byRank := func(a, b *Exporter) int { return r.rankOf(a, "", "").compare(r.rankOf(b, "", "")) }
+	slices.SortFunc(all, byRank)
+	mayDeny := func(e *Exporter) bool { return e.policies != nil && byRank(e, all[1]) == 0 }
+	return podslot.Ready(all[0].Backends, all[0].Remote) == 1 && byRank(all[0], all[1]) < 0 && !slices.ContainsFunc(all, mayDeny)
+}
+
+// leaveAtOnce makes each retry use the next priority. The only repetition would otherwise go to the endpoint that just failed.
+var leaveAtOnce = func() rule.Fragment {
+	once, _ := resilience.Policies(&resilience.Retries{Attempts: 1})
+	return rule.Encode(&routev3.RouteAction{RetryPolicy: &routev3.RetryPolicy{RetryPriority: once.RetryPriority}})
+}()
+
+// writeRetries adapts the retry policy in the action for safe or for other methods.
+func (r *Linked) writeRetries(l *linker, safe bool) {
 	if n := r.externalRetries(); n > 0 {
 		l.fragment(rule.Encode(&routev3.RouteAction{RetryPolicy: &routev3.RetryPolicy{NumRetries: u32(n)}}))
 	}
+	if safe && r.retriesByDefault() && !slices.ContainsFunc(r.Targets, func(to Resolved) bool { return !to.alone }) {
+		l.fragment(leaveAtOnce)
+	}
 }
+
+func (r *Linked) retriesByDefault() bool { return r.Rule.Answers == nil && r.Rule.Idempotent != nil }

@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/allocate"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // closing is an application that counts each request and then closes its connection.
@@ -106,6 +107,19 @@ func TestExternalHostGetsNoAttemptsBeyondItsEndpoints(t *testing.T) {
 					t.Errorf("GET %s: status %d after %d attempts, want 503 after %d", path, code, got, c.attempts)
 				}
 			}
+		})
+	}
+}
+
+func TestRepetitionLeavesTheClusterOnlyWithoutAnotherPod(t *testing.T) {
+	for zones, want := range map[string]string{"a": "west", "aa": "east"} {
+		t.Run(zones, func(t *testing.T) {
+			l := newRetryLab(t, zones, "")
+			l.pods[0].instead.Store(new(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set(resilience.CutHeader, r.Header.Get("X-Envoy-Attempt-Count"))
+				w.WriteHeader(http.StatusServiceUnavailable)
+			})))
+			l.expect(t, 10, want, "one application resets every connection")
 		})
 	}
 }

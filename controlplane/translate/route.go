@@ -194,7 +194,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 	l.message(route.match, r.Match.Route)
 	inside := l.open(route.action)
 	l.fragment(does)
-	r.writeRetries(l)
+	r.writeRetries(l, repeat)
 	budget := r.budgetContext(repeat)
 	if r.pathless {
 		l.fragment(noPrefix)

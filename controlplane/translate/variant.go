@@ -161,6 +161,6 @@ func (r *Resolved) useVariant(h *Host, p mesh.Port, s *standIn, rules rule.Effec
 	}
 	if needed {
 		d.Host = &v
-		r.variant, r.Cluster = &d, d.Name()
+		r.variant, r.Cluster, r.alone = &d, d.Name(), r.alone && len(v.inherited) == 0
 	}
 }

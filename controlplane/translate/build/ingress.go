@@ -183,7 +183,7 @@ func (p Plan) moved(had *ingress) (moved, reshaped map[mesh.Host]bool) {
 		}
 		moved[host] = true
 		was, is := had.hosts.At(host), p.hosts.At(host)
-		if was == nil || is == nil || was.host == nil || is.host == nil || !sameShape(was.host, is.host) {
+		if was == nil || is == nil || was.host == nil || is.host == nil || !sameShape(was.host, is.host) || !sameRetries(was.host, is.host) {
 			reshaped[host] = true
 		}
 	}

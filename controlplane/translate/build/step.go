@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/pmap"
@@ -247,7 +248,7 @@ func (st *step) replace(hosts *pmap.Edit[mesh.Host, built], referrers *pmap.Edit
 	switch {
 	case h == nil && !known:
 		return
-	case h != nil && known && old.host != nil && sameShape(old.host, h):
+	case h != nil && known && old.host != nil && sameShape(old.host, h) && sameRetries(old.host, h):
 		relist[name] = true
 	default:
 		rebuild[name] = true
@@ -396,6 +397,14 @@ func sameShape(a, b *translate.Host) bool {
 		}
 	}
 	return true
+}
+
+// sameRetries reports whether a change of endpoints leaves the retry policies of a host's routes as they are. It is not part of
+// sameShape, because endpoint changes must not wait among the other changes.
+func sameRetries(a, b *translate.Host) bool {
+	return len(a.Exporters) < 2 || slices.EqualFunc(a.Exporters, b.Exporters, func(x, y translate.Exporter) bool {
+		return podslot.Ready(x.Backends, x.Remote) == podslot.Ready(y.Backends, y.Remote)
+	})
 }
 
 func acceptedRoutes(e *translate.Exporter) []mesh.ClusterName {
