@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/internal/golden"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/xds"
 )
 
 // scenario is the part of a test case that is not in the registry.
@@ -285,23 +286,33 @@ func asJSON(t testing.TB, m proto.Message) map[string]any {
 }
 
 // TestEndpointsTouchOneResource: the health of one workload changes nothing but the endpoints of its own hosts.
+// Only if a single pod remains does the retry policy of its clusterset name change too.
 func TestEndpointsTouchOneResource(t *testing.T) {
 	a := golden.Open(t, "testdata/priorities.txtar")
 	s, p, _ := load(t, a)
-	was := world.Folded{}.Apply(s.updates()...)
-	plan := build.From(was.Snapshot(), testOptions)
-	before, own := plan.For(p, build.Own{})
-	is := was.Apply(mesh.SetHealth{Name: mesh.WorkloadName{Namespace: "shop", Name: "ratings-1"}})
-	after, _ := plan.Step(is.Snapshot()).For(p, own)
-	got := map[string][]string{}
-	for _, typeURL := range after.Types() {
-		names, removed := diff(before, after, typeURL)
-		if len(names)+len(removed) > 0 {
-			got[typeURL] = append(names, removed...)
+	first := mesh.WorkloadName{Namespace: "shop", Name: "ratings-1"}
+	extra := *s.Workloads[first]
+	extra.Name.Name, extra.Address = "ratings-extra", netip.MustParseAddr("10.9.9.9")
+	state := world.Folded{}.Apply(append(s.updates(), mesh.SetWorkload{Workload: &extra})...)
+	const endpoints = xds.EndpointType + ":[outbound|8080||ratings.shop.svc.cluster.local outbound|8080||ratings.shop.svc.clusterset.local]"
+	for _, c := range []struct {
+		pod  mesh.WorkloadName
+		want string
+	}{{extra.Name, endpoints}, {first, endpoints + " " + xds.RouteType + ":[ratings.shop.svc.clusterset.local:8080]"}} {
+		plan := build.From(state.Snapshot(), testOptions)
+		before, own := plan.For(p, build.Own{})
+		state = state.Apply(mesh.SetHealth{Name: c.pod})
+		after, _ := plan.Step(state.Snapshot()).For(p, own)
+		got := map[string][]string{}
+		for _, typeURL := range after.Types() {
+			names, removed := diff(before, after, typeURL)
+			if len(names)+len(removed) > 0 {
+				got[typeURL] = append(names, removed...)
+			}
 		}
-	}
-	want := "map[type.googleapis.com/envoy.config.endpoint.v3.ClusterLoadAssignment:[outbound|8080||ratings.shop.svc.cluster.local outbound|8080||ratings.shop.svc.clusterset.local]]"
-	if fmt.Sprint(got) != want {
-		t.Errorf("got changes of %v, want %s", got, want)
+		want := "map[" + c.want + "]"
+		if fmt.Sprint(got) != want {
+			t.Errorf("got changes of %v, want %s", got, want)
+		}
 	}
 }
