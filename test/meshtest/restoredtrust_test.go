@@ -66,9 +66,12 @@ func TestRestoredAuthorityTrustsNoMemberUntilConfirmed(t *testing.T) {
 	evictNow(t, east, "south")
 	until(t, "the eviction at north", func() bool { return memberState(t, north, "south") == "absent" })
 	north.Stop()
-	evictNow(t, east, "west") // only the lost authority knows this one
+	// Only the lost authority may know this eviction. A running west can receive it, and would pass it back.
+	west.Stop()
+	evictNow(t, east, "west")
 	east.Stop()
 	north.Start()
+	west.Start()
 
 	restoreAsIs(t, east, old, time.Now())
 	east.Restart()
