@@ -67,7 +67,7 @@ test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter
 # The release gate and the searches, quickest stages first. Each is a target that builds what it needs; hack/testall records its result.
 GATE_STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
 	test-federation scenarios-long e2e-long test-release test-machines $(KUBE_STAGES)
-SEARCH_STAGES = scenarios soak-trust fuzz soak
+SEARCH_STAGES = scenarios mutants soak-trust fuzz soak
 # A stage that STAGES names must pass at this commit. Otherwise its pass at an earlier one is enough.
 STAGES =
 run-stages = RUNS=$(or $(RUNS),20) go run ./hack/testall $(or $(STAGES),-keep-earlier $(1))

@@ -14,7 +14,7 @@ type known struct {
 	applies   func(v oracle.Violation, e oracle.Expectation) bool
 }
 
-var lost = []oracle.Law{oracle.Available, oracle.Harmless}
+var lost = []oracle.Law{oracle.Available, oracle.Harmless, oracle.Brief, oracle.Voluntary}
 
 var knownFailures = []known{
 	// Envoy takes the server's close of an upgraded connection for a reset.

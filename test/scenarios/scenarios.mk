@@ -1,9 +1,11 @@
 # Generated scenarios. CONTRIBUTING.md describes them.
 SCENARIOS = go test ./test/scenarios -vet=off -count=1 -v -timeout 0
+# How many demos run at once.
+PARALLEL ?= 2
 
 .PHONY: scenarios
 scenarios: $(if $(BIN),envoy,build) ## run generated scenarios on the demo: [SEED=n] [RUNS=n] [FILE=scenario.yaml] [BIN=dir]
-	$(SCENARIOS) -run '^TestGenerated$$' -seed '$(SEED)' -runs '$(or $(RUNS),1)' -file '$(abspath $(FILE))' -bin '$(abspath $(BIN))'
+	$(SCENARIOS) -run '^TestGenerated$$' -parallel $(PARALLEL) -seed '$(SEED)' -runs '$(or $(RUNS),1)' -file '$(abspath $(FILE))' -bin '$(abspath $(BIN))'
 
 .PHONY: scenarios-long
 scenarios-long: build ## run the committed scenario that is too slow for CI
@@ -11,4 +13,8 @@ scenarios-long: build ## run the committed scenario that is too slow for CI
 
 .PHONY: scenarios-short
 scenarios-short: build ## run the committed scenarios
-	$(SCENARIOS) -run '^TestFixed$$' -parallel 4
+	$(SCENARIOS) -run '^Test(Fixed|MutantsApply)$$' -parallel 4
+
+.PHONY: mutants
+mutants: build ## verify that random scenarios reject deliberately broken builds: [MUTANT=name] [SEED=n]
+	$(SCENARIOS) -run '^TestMutants(Apply)?$$' -failfast -parallel $(PARALLEL) -seed '$(SEED)' -mutants '$(or $(MUTANT),*)'

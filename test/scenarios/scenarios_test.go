@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,13 +42,46 @@ func TestGenerated(t *testing.T) {
 		t.Run(name(*fileFlag), func(t *testing.T) { playFile(t, *fileFlag, *reduceFlag) })
 		return
 	}
-	first, err := strconv.Atoi(cmp.Or(*seedFlag, strconv.Itoa(rand.IntN(1_000_000_000))))
+	first := firstSeed(t)
+	for seed := first; seed < first+*runsFlag; seed++ {
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+			t.Parallel()
+			playSeed(t, seed, *reduceFlag)
+		})
+	}
+}
+
+func firstSeed(t *testing.T) int {
+	seed, err := strconv.Atoi(cmp.Or(*seedFlag, strconv.Itoa(rand.IntN(1_000_000_000))))
 	if err != nil {
 		t.Fatalf("the seed must be a number: %v", err)
 	}
-	for seed := first; seed < first+*runsFlag; seed++ {
-		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) { playSeed(t, seed, *reduceFlag) })
+	return seed
+}
+
+// previousRelease is what a scenario's older cluster runs. The oracle's model.older marks where it behaves differently.
+const previousRelease = "733aa107"
+
+var buildPrevious = sync.OnceValues(func() ([]byte, error) {
+	build := exec.Command("../../hack/compat/build.sh", previousRelease)
+	build.Stderr = os.Stderr
+	return build.Output()
+})
+
+func configure(t *testing.T, s *scenario.Scenario) run.Config {
+	cfg := run.Config{Bin: absolute(t, cmp.Or(*binFlag, "../../bin")), Older: *binFlag != "", Deadline: *deadline}
+	cfg.Envoy = cmp.Or(os.Getenv("ISTHMUS_ENVOY"), absolute(t, "../../.tools/envoy"))
+	if *binFlag == "" {
+		cfg.Known = isKnown
 	}
+	if s.Older != "" {
+		dir, err := buildPrevious()
+		if err != nil {
+			t.Fatalf("build %s: %v", previousRelease, err)
+		}
+		cfg.Previous = strings.TrimSpace(string(dir))
+	}
+	return cfg
 }
 
 func TestFixed(t *testing.T) {
@@ -90,11 +125,8 @@ func play(t *testing.T, s *scenario.Scenario, replay string, reduce time.Duratio
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
-	cfg := run.Config{Bin: absolute(t, cmp.Or(*binFlag, "../../bin")), Older: *binFlag != "", Deadline: *deadline, Logs: dir}
-	cfg.Envoy = cmp.Or(os.Getenv("ISTHMUS_ENVOY"), absolute(t, "../../.tools/envoy"))
-	if *binFlag == "" {
-		cfg.Known = isKnown
-	}
+	cfg := configure(t, s)
+	cfg.Logs = dir
 	t.Logf("scenario:\n%s", s.YAML())
 	var violations []oracle.Violation
 	t.Run("run", func(t *testing.T) { violations = run.Run(t, cfg, s) })

@@ -61,6 +61,8 @@ type Order struct {
 	Work time.Duration `json:",omitempty"`
 	// Fail makes the server respond to a GET or POST with 503.
 	Fail bool `json:",omitempty"`
+	// Drop makes the server close the connection of a GET or POST instead of responding.
+	Drop bool `json:",omitempty"`
 	// Abrupt makes the server close a WebSocket as soon as it has written, instead of waiting for the client to close it.
 	Abrupt bool `json:",omitempty"`
 }
@@ -79,8 +81,12 @@ type Call struct {
 	// Reuse keeps an HTTP or gRPC connection for later calls.
 	Reuse bool
 	// Stall makes the client stop reading the response until Resume.
-	Stall    bool
+	Stall bool
+	// Hold keeps a stream or a connection idle between its order and its payload, until Resume.
+	Hold     bool
 	Patience time.Duration
+
+	resumed <-chan struct{}
 }
 
 // Outcome is what the client saw of a call.
@@ -107,7 +113,7 @@ type Caller struct {
 	resumed chan struct{}
 }
 
-// Resume lets the stalled calls read on.
+// Resume lets the stalled and held calls go on.
 func (c *Caller) Resume() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -143,6 +149,7 @@ func (c *Caller) Do(ctx context.Context, call Call) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, call.Patience)
 	defer cancel()
 	out := Outcome{ID: call.ID}
+	call.resumed = c.gate()
 	var err error
 	switch call.Kind {
 	case CallGet, CallPost:
@@ -169,6 +176,9 @@ func (call Call) dial(ctx context.Context) (net.Conn, error) {
 func (call Call) send(w io.Writer) error {
 	if err := json.NewEncoder(w).Encode(call.Order); err != nil {
 		return err
+	}
+	if call.Hold {
+		<-call.resumed
 	}
 	return payload{call.ID, call.Up, call.Slow}.write(w)
 }
@@ -216,7 +226,6 @@ func (c *Caller) transport(call Call) *http.Transport {
 }
 
 func (c *Caller) request(ctx context.Context, call Call, out *Outcome) error {
-	resumed := c.gate()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+call.Host+call.Path, nil)
 	if err != nil {
 		return err
@@ -242,7 +251,7 @@ func (c *Caller) request(ctx context.Context, call Call, out *Outcome) error {
 	}
 	if call.Stall {
 		select {
-		case <-resumed:
+		case <-call.resumed:
 		case <-ctx.Done():
 		}
 	}

@@ -174,6 +174,8 @@ func (r Responder) serveRequest(w http.ResponseWriter, req *http.Request, a Answ
 	switch {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusBadRequest)
+	case o.Drop:
+		panic(http.ErrAbortHandler)
 	case o.Fail:
 		http.Error(w, "failed as ordered", http.StatusServiceUnavailable)
 	default:

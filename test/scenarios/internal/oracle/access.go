@@ -97,3 +97,14 @@ func (m model) isCaller(a scenario.Access, p scenario.Pod, allowing bool) bool {
 func (m model) rateLimited(p scenario.Pod) bool {
 	return m.flow.Marked && slices.ContainsFunc(m.policies(scenario.RateLimit, p), func(r scenario.Rule) bool { return r.Tight })
 }
+
+// admission returns what the policies of some pods make of the calls. A denial is final, wherever the request went.
+func (m model) admission(pods []scenario.Pod, path string) Verdict {
+	switch len(scenario.Filter(pods, func(p scenario.Pod) bool { return m.admits(p, path) && !m.rateLimited(p) })) {
+	case 0:
+		return Refused
+	case len(pods):
+		return Served
+	}
+	return Open
+}

@@ -12,52 +12,116 @@ import (
 // minShare is the percentage of a flow from which a series of calls must show it.
 const minShare = 25
 
-// balance adds to an expectation what becomes of one backend's share of the calls.
-func (m model) balance(e *Expectation, rule scenario.Rule, b scenario.Backend) {
-	v := m.Service(b.Service)
-	by, certain := m.backendName(rule, v)
-	d, defined, certainRule := m.destination(v, by)
-	pods := m.endpoints(v, by, b.Subset)
-	if !certain || !certainRule || b.Subset != "" && !defined || len(pods) == 0 {
-		e.Verdict = Open
-		return
+// balance returns what becomes of one backend's share of the calls, and adds the details to an expectation.
+func (m model) balance(e *Expectation, rule scenario.Rule, b scenario.Backend) Verdict {
+	open := func(why string) Verdict {
+		e.Why = why
+		return Open
 	}
-	e.Destination = d
-	everywhere := by == scenario.Clusterset || by == scenario.Local && m.global(v)
-	tiers := m.tiers(pods, d, everywhere)
-	if fallback := m.fallback(e.Route, b, by); len(fallback) > 0 {
-		tiers = append(tiers, fallback)
-		if m.Drained[b.Subset] || d.SpillOnLoad {
-			tiers = [][]scenario.Pod{slices.Concat(tiers...)}
-		}
+	c, why := m.candidates(rule, e.Route, b)
+	if why != "" {
+		e.Routed = false
+		return open(why)
 	}
-	standIns := m.standIns(rule, b)
-	if everywhere && len(standIns) > 0 {
-		tiers = append(tiers, standIns)
-	}
-	all := slices.Concat(tiers...)
-	mayStay := len(tiers) > 1 && m.moving(tiers, d) && (len(standIns) > 0 || slices.ContainsFunc(all, m.guarded))
+	d, all := c.destination, slices.Concat(c.tiers...)
+	e.Destination, e.Allowed = d, append(e.Allowed, names(all)...)
+	tried := m.reach(c.tiers, d)
+	mayStay := m.moving(c.tiers, d) && (c.mixed || slices.ContainsFunc(all, m.guarded))
 	if mayStay {
-		tiers = [][]scenario.Pod{all}
+		tried = m.welcoming(all, c.undrained, e.Path)
+		e.Held = e.Held || len(tried) < len(all)
 	}
-	tried := m.reach(tiers, d)
 	servers := scenario.Filter(tried, m.usable)
 	broken := scenario.Filter(tried, func(p scenario.Pod) bool { return !m.sound(p) })
-	e.Degraded = e.Degraded || len(broken) > 0
 	e.Servers = append(e.Servers, names(servers)...)
-	if !slices.ContainsFunc(servers, m.sound) || !m.avoids(broken, e.Route, d) || m.ejectsHealthy(v) {
-		e.Verdict = Open
+	for _, p := range broken {
+		e.Broken = append(e.Broken, m.obstacles(p)...)
+	}
+	verdict := m.admission(servers, e.Path)
+	switch {
+	case len(all) == 0:
+		return Refused
+	case !slices.ContainsFunc(all, m.usable):
+		return Down
+	case m.admission(all, e.Path) == Refused && !every(broken, m.unready):
+		return Down
+	case m.admission(all, e.Path) == Refused:
+		return Refused
+	case !slices.ContainsFunc(servers, m.sound):
+		return open("the proxy may not know of a recovery")
+	case !m.avoids(broken, e.Route, d):
+		return open("calls may wait for a hung application, or get no retry")
+	case m.ejectsHealthy(m.Service(b.Service), d, tried):
+		return open("outlier detection may eject healthy pods")
+	case verdict == Open:
+		return open("only some servers deny the calls")
+	case verdict == Refused:
+		return Refused
 	}
 	hashes := m.flow.Kind.HTTP() && (d.Balancer == scenario.HashHeader || d.Balancer == scenario.HashQuery && m.flow.Kind != traffic.CallGRPC)
 	if hashes && len(e.Route.Backends) == 1 && len(broken) == 0 && !d.Outliers {
-		e.Sticky = fmt.Sprint(d, e.Route.Backends, by, names(servers), m.Drained)
+		e.Sticky = fmt.Sprint(d, e.Route.Backends, c.by, names(servers), m.Drained, m.Mesh(m.caller.cluster), mayStay)
 	}
 	if len(e.Route.Backends) > 1 && b.Weight >= minShare && !d.SpillOnLoad {
 		e.Shares = append(e.Shares, names(servers))
 	}
-	if len(e.Route.Backends) == 1 && !spreads(d) && !d.SpillOnLoad && !mayStay {
-		e.Shares = m.shares(tiers, d)
+	if len(e.Route.Backends) == 1 && !spreads(d) && !d.SpillOnLoad && !mayStay && !m.flow.Doomed() {
+		e.Shares = m.shares(c.tiers, d)
 	}
+	return Served
+}
+
+// candidates are the pods that a backend's calls may ever use.
+type candidates struct {
+	by          scenario.Name
+	destination scenario.Destination
+	// tiers has them by preference, and undrained as if no traffic moved voluntarily.
+	tiers, undrained [][]scenario.Pod
+	// mixed is set if they include the pods of a fallback.
+	mixed bool
+}
+
+// candidates returns those of a backend, or the reason why the model does not know them.
+func (m model) candidates(rule scenario.Rule, route scenario.Route, b scenario.Backend) (c candidates, why string) {
+	v := m.Service(b.Service)
+	by, certain := m.backendName(rule, v)
+	d, defined, certainRule := m.destination(v, by)
+	exported := slices.ContainsFunc(m.Rules, func(r scenario.Rule) bool { return r.Kind == scenario.DestinationRule && r.Service == v.Name })
+	pods := m.endpoints(v, by, b.Subset)
+	switch {
+	case !certain || b.Service != m.flow.To && (len(pods) == 0 && by == scenario.Clusterset || len(m.endpoints(m.Service(m.flow.To), m.flow.By, "")) == 0):
+		return c, "a service of the route is not exported"
+	case !certainRule || b.Subset != "" && !defined && exported:
+		return c, "several DestinationRules may apply"
+	case b.Subset != "" && !defined:
+		return c, ""
+	}
+	d.Threshold = cmp.Or(d.Threshold, m.Mesh(m.caller.cluster).Threshold)
+	c.by, c.destination = by, d
+	everywhere := m.spans(v, by)
+	inside := func(p scenario.Pod) bool {
+		return !everywhere || m.inside(p, v, by) && (rule.Route.Ingress || m.inside(p, m.Service(m.flow.To), m.flow.By))
+	}
+	steady, calm := m, d
+	steady.Drained, calm.SpillOnLoad = nil, false
+	pods = scenario.Filter(pods, inside)
+	c.tiers, c.undrained = m.tiers(pods, d, everywhere), steady.tiers(pods, calm, everywhere)
+	fallback := m.fallback(route, b, by)
+	if everywhere {
+		fallback = append(fallback, m.standIns(rule, b)...)
+	}
+	if fallback = scenario.Filter(fallback, inside); len(fallback) > 0 {
+		c.tiers, c.undrained, c.mixed = append(c.tiers, fallback), append(c.undrained, fallback), true
+		if d.Locality == scenario.Distribute {
+			c.tiers = [][]scenario.Pod{slices.Concat(c.tiers...)}
+		}
+	}
+	return c, ""
+}
+
+// spans reports whether a name of a service reaches other clusters.
+func (m model) spans(v scenario.Service, by scenario.Name) bool {
+	return by == scenario.Clusterset || by == scenario.Local && m.global(v)
 }
 
 // backendName returns the name by which a route reaches a backend.
@@ -103,21 +167,21 @@ func spreads(d scenario.Destination) bool {
 	return d.Locality != "" || d.Balancer == scenario.HashHeader || d.Balancer == scenario.HashQuery
 }
 
-// tiers orders pods by preference: the caller's cluster, its region, other regions, drained clusters.
+// tiers orders pods by preference: the caller's zone, its cluster, its region, other regions, drained clusters.
 func (m model) tiers(pods []scenario.Pod, d scenario.Destination, everywhere bool) [][]scenario.Pod {
-	if spreads(d) || d.SpillOnLoad || !everywhere {
-		return [][]scenario.Pod{pods}
-	}
-	tiers := make([][]scenario.Pod, 4)
+	tiers := make([][]scenario.Pod, 5)
 	for _, p := range pods {
-		rank := 2
+		rank := 3
 		switch {
-		case m.Drained[p.Cluster]:
-			rank = 3
-		case p.Cluster == m.caller.cluster:
+		case spreads(d) || d.SpillOnLoad:
+		case m.Drained[p.Cluster] && everywhere:
+			rank = 4
+		case p.Cluster == m.caller.cluster && p.Zone == m.caller.zone && !m.Mesh(p.Cluster).SpreadZones:
 			rank = 0
-		case scenario.Region(p.Cluster) == scenario.Region(m.caller.cluster):
+		case p.Cluster == m.caller.cluster:
 			rank = 1
+		case scenario.Region(p.Cluster) == scenario.Region(m.caller.cluster):
+			rank = 2
 		}
 		tiers[rank] = append(tiers[rank], p)
 	}
@@ -128,7 +192,11 @@ func (m model) tiers(pods []scenario.Pod, d scenario.Destination, everywhere boo
 func (m model) reach(tiers [][]scenario.Pod, d scenario.Destination) (pods []scenario.Pod) {
 	for i, tier := range tiers {
 		pods = append(pods, tier...)
-		if spilled, known := m.spill(tiers[i:], d); known && spilled == 0 {
+		rest := slices.Clone(tiers[i:])
+		if i == 1 && tier[0].Cluster == tiers[0][0].Cluster { // the rest of a cluster carries the load of its failed zone
+			rest[0] = pods
+		}
+		if spilled, known := m.spill(rest, d); known && spilled == 0 {
 			break
 		}
 	}
@@ -185,21 +253,22 @@ func (m model) path(p scenario.Pod) []scenario.Target {
 	return targets
 }
 
-func (m model) running(p scenario.Pod) bool {
-	return m.Up(p.Part(scenario.App), p.Part(scenario.Sidecar))
-}
-
 func (m model) usable(p scenario.Pod) bool { return m.Up(m.path(p)...) }
 
 // sound reports whether a pod is usable, and the caller's proxy cannot have heard otherwise.
-func (m model) sound(p scenario.Pod) bool {
+func (m model) sound(p scenario.Pod) bool { return len(m.obstacles(p)) == 0 }
+
+// obstacles returns the parts of a pod's path that are broken, or that the caller's proxy may take for broken.
+func (m model) obstacles(p scenario.Pod) []scenario.Target {
 	missed := m.Missed[scenario.MissedMove{By: m.caller.cluster, Of: p.Cluster}]
-	return m.usable(p) && !missed && !slices.ContainsFunc(m.path(p), func(t scenario.Target) bool { return m.Stale[t] })
+	return scenario.Filter(m.path(p), func(t scenario.Target) bool {
+		return !m.Up(t) || m.Stale[t] || missed && t == scenario.Of(p.Cluster, scenario.Gateway)
+	})
 }
 
 // unready reports whether a pod's application is dead, and every proxy has been told.
 func (m model) unready(p scenario.Pod) bool {
-	return m.Faults[p.Part(scenario.App)] == scenario.Kill && m.Up(p.Part(scenario.Sidecar)) && !p.NoProbe && !m.ControlFault()
+	return m.Faults[p.Part(scenario.App)] == scenario.Kill && m.Up(p.Part(scenario.Sidecar)) && !p.NoProbe && !m.Stale[p.Part(scenario.App)]
 }
 
 // avoids reports whether calls get past the broken pods (operations/failures.md).
@@ -217,10 +286,16 @@ func (m model) avoids(broken []scenario.Pod, r scenario.Route, d scenario.Destin
 	return true
 }
 
-// ejectsHealthy reports whether outlier detection may eject a service's pods for errors that the rules or a flow ask for.
-func (m model) ejectsHealthy(v scenario.Service) bool {
-	outliers := slices.ContainsFunc(m.Rules, func(r scenario.Rule) bool { return r.Service == v.Name && r.Destination.Outliers })
-	return outliers && slices.ContainsFunc(m.Flows, func(f scenario.Flow) bool { return f.Fail && f.From == m.flow.From })
+// ejectsHealthy reports whether outlier detection may eject pods for the errors that a flow asks for.
+// An exported rule applies only to its own cluster's pods.
+func (m model) ejectsHealthy(v scenario.Service, d scenario.Destination, pods []scenario.Pod) bool {
+	exported := func(p scenario.Pod) bool {
+		r, _ := m.Stored(p.Cluster, scenario.Rule{Kind: scenario.DestinationRule, Namespace: v.Namespace, Service: v.Name})
+		return p.Cluster != m.caller.cluster && r.Destination.Outliers
+	}
+	return (d.Outliers || slices.ContainsFunc(pods, exported)) && slices.ContainsFunc(m.Flows, func(f scenario.Flow) bool {
+		return f.Doomed() && f.From == m.flow.From && f.Port == m.flow.Port && m.Service(f.To).Namespace == v.Namespace
+	})
 }
 
 func names(pods []scenario.Pod) (list []string) {

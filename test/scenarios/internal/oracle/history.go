@@ -1,10 +1,10 @@
 package oracle
 
 import (
+	"cmp"
 	"fmt"
-	"net/http"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/test/internal/traffic"
@@ -27,7 +27,17 @@ const (
 	NoCrash   Law = "no process crashes"
 	Accepted  Law = "no proxy rejects its configuration"
 	Converges Law = "everything converges when the faults end"
-	Reported  Law = "check reports a fault that makes traffic fail"
+	Reported  Law = "check names the component that is broken"
+	Brief     Law = "calls fail or are slow only near a fault"
+	Repeated  Law = "a request is repeated once, or as often as its route allows"
+	Bounded   Law = "no call crosses a boundary"
+	Unused    Law = "a pod without weight gets no call"
+	Voluntary Law = "no drain or spill-over moves calls into a denial"
+	Lasting   Law = "a session outlasts harmless events"
+	Unmoved   Law = "a neutral change does not move calls"
+	Counted   Law = "stat agrees with the servers"
+	Gated     Law = "a rotation waits for a proxy that is down"
+	Loaded    Law = "a run has enough traffic"
 )
 
 // Violation is a broken law.
@@ -57,7 +67,7 @@ func (v Violation) String() string {
 type Step struct {
 	Event         scenario.Event
 	During, After scenario.State
-	// Done is when the event's command returned, and Settled when the flows had been verified.
+	// Done is when the event's command returned, and Settled when the flows were next verified.
 	Began, Done, Settled time.Time
 	// Unsettled names the flows that were not seen to meet their expectation.
 	Unsettled []string
@@ -66,10 +76,19 @@ type Step struct {
 // Call is one call as it ran.
 type Call struct {
 	traffic.Outcome
-	Flow       scenario.Flow
-	User       string
-	Stalled    bool
-	Start, End time.Time
+	Flow scenario.Flow
+	User string
+	// Stalled and Session calls stay open across events.
+	Stalled, Session bool
+	Start, End       time.Time
+}
+
+// delay returns how long the call took, less the pauses that it asked for.
+func (c Call) delay() time.Duration { return c.End.Sub(c.Start) - c.Flow.Pauses() }
+
+func (c Call) String() string {
+	return fmt.Sprintf("call %d at %s took %v: %s", c.ID, c.Start.Format("15:04:05.000"), c.End.Sub(c.Start).Round(time.Millisecond),
+		cmp.Or(c.Err, "served by "+c.Server))
 }
 
 // Receipt is what a server saw, and when the test heard of it.
@@ -95,7 +114,7 @@ const (
 // span returns the first and the last step whose state may have been in force between two times.
 func (h History) span(from, to time.Time) (first, last int) {
 	for i, s := range h.Steps {
-		if !s.Settled.IsZero() && s.Settled.Before(from) && s.Done.Add(Grace).Before(from) {
+		if !s.Settled.IsZero() && !s.After.Unsure && s.Settled.Before(from) && s.Done.Add(Grace).Before(from) {
 			first = i
 		}
 		if s.Began.Before(to) {
@@ -113,137 +132,110 @@ func (h History) states(first, last int) []scenario.State {
 	return states
 }
 
-// Judge applies the laws that hold for every single call. It reports each law once for each flow and event.
-func (h History) Judge() (violations []Violation) {
-	seen := map[string]bool{}
-	report := func(law Law, step int, f scenario.Flow, detail string) {
-		if key := fmt.Sprint(law, step, f.Name); detail != "" && !seen[key] {
-			seen[key] = true
-			violations = append(violations, Violation{law, step, h.Steps[step].Event, h.Steps[step].After, f, detail})
-		}
-	}
+// Tally counts what a run has put to the test.
+type Tally struct {
+	Calls int
+	// Promised calls had a sound endpoint throughout. A fault affected those of UnderFault.
+	Promised, UnderFault int
+	// NearFault calls were failed or slow as the manual allows. Busy ones were excused because the whole machine was slow.
+	NearFault, Busy int
+	// Sessions had to stay open.
+	Sessions int
+}
+
+// judge is the state of one History.Judge.
+type judge struct {
+	History
+	tally      Tally
+	violations []Violation
+	counts     []int // of the calls behind each violation
+	outlooks   map[string][]Expectation
+	// bursts has the times at which a flow began to meet a fault, by flow and step.
+	bursts map[string][]time.Time
+}
+
+// Judge applies the laws that hold for every single call. It reports each law once for each flow and event, with a count.
+func (h History) Judge() ([]Violation, Tally) {
+	j := &judge{History: h, tally: Tally{Calls: len(h.Calls)}, outlooks: map[string][]Expectation{}, bursts: map[string][]time.Time{}}
 	if len(h.Receipts[0]) > 0 {
-		report(Intact, len(h.Steps)-1, scenario.Flow{}, h.Receipts[0][0].Server+" received bytes that no call sent")
+		j.report(Intact, len(h.Steps)-1, scenario.Flow{}, h.Receipts[0][0].Server+" received bytes that no call sent")
 	}
 	homes := map[string]Call{} // by flow and user
 	for _, c := range h.Calls {
-		first, last := h.span(c.Start, c.End)
-		report(Denied, last, c.Flow, h.trespass(c))
-		report(Intact, last, c.Flow, h.corruption(c))
-		report(Once, last, c.Flow, h.repetition(c, h.states(first, last)))
 		// A failure can take long, so blame the event that the call met first.
 		_, met := h.span(c.Start, c.Start.Add(min(c.End.Sub(c.Start), time.Second)))
-		if c.Err != "" && h.protected(c, first, last) {
-			report(Harmless, met, c.Flow, fmt.Sprintf("call %d failed after %v: %s", c.ID, c.End.Sub(c.Start).Round(time.Millisecond), c.Err))
+		_, last := h.span(c.Start, c.End)
+		j.report(Denied, last, c.Flow, h.trespass(c))
+		j.report(Intact, last, c.Flow, h.corruption(c))
+		for _, apply := range []func(Call) (Law, string){j.stray, j.repetition, j.session} {
+			law, detail := apply(c)
+			j.report(law, last, c.Flow, detail)
 		}
+		if c.Session || h.Steps[0].Settled.IsZero() || c.Start.Before(h.Steps[0].Settled) {
+			continue
+		}
+		j.report(j.service(c), met, c.Flow, c.String())
 		if c.Err == "" {
-			report(Sticky, met, c.Flow, h.move(homes[c.Flow.Name+c.User], c))
+			j.report(Sticky, met, c.Flow, j.move(homes[c.Flow.Name+c.User], c))
 			homes[c.Flow.Name+c.User] = c
 		}
 	}
-	return violations
+	for _, f := range h.Steps[0].After.Flows {
+		j.report(Loaded, len(h.Steps)-1, f, h.shortage(f))
+	}
+	for i, n := range j.counts {
+		if n > 1 {
+			j.violations[i].Detail += fmt.Sprintf(" (%d such calls)", n)
+		}
+	}
+	return j.violations, j.tally
 }
 
-func (h History) trespass(c Call) string {
-	for _, r := range h.Receipts[c.ID] {
-		admitted := func(s scenario.State) bool {
-			p := s.Pod(r.Server)
-			return p.Name != "" && Admits(s, c.Flow, p, r.Path)
-		}
-		if r.Stage == traffic.Begun && !slices.ContainsFunc(h.states(h.span(c.Start, r.At)), admitted) {
-			return fmt.Sprintf("call %d reached %s with path %q", c.ID, r.Server, r.Path)
-		}
+func (j *judge) report(law Law, step int, f scenario.Flow, detail string) {
+	if law == "" || detail == "" {
+		return
+	}
+	if i := slices.IndexFunc(j.violations, func(v Violation) bool { return v.Law == law && v.Step == step && v.Flow == f }); i >= 0 {
+		j.counts[i]++
+		return
+	}
+	j.violations = append(j.violations, Violation{law, step, j.Steps[step].Event, j.Steps[step].After, f, detail})
+	j.counts = append(j.counts, 1)
+}
+
+// shortage finds a flow that made less than half of its scheduled calls.
+func (h History) shortage(f scenario.Flow) string {
+	scheduled := int(h.Steps[len(h.Steps)-1].Done.Sub(h.Steps[0].Done) / f.Interval())
+	if made := len(scenario.Filter(h.Calls, func(c Call) bool { return c.Flow == f })); made < scheduled/2 {
+		return fmt.Sprintf("%d calls of %d", made, scheduled)
 	}
 	return ""
 }
 
-func (h History) corruption(c Call) string {
-	if i := slices.IndexFunc(h.Receipts[c.ID], func(r Receipt) bool { return r.Stage == traffic.Corrupt }); i >= 0 {
-		return fmt.Sprintf("%s received wrong bytes in call %d", h.Receipts[c.ID][i].Server, c.ID)
+// outlook returns a flow's expectation in each state of a span. A proxy can take a recovered or new pod for broken while the
+// next one fails, so whatever has changed in the span is Stale in all of them.
+func (j *judge) outlook(f scenario.Flow, first, last int) []Expectation {
+	key := fmt.Sprint(f.Name, " ", first, last)
+	if known, ok := j.outlooks[key]; ok {
+		return known
 	}
-	if c.Corrupt && len(h.Receipts[c.ID]) > 0 { // a proxy may refuse a connection with an HTTP response
-		return fmt.Sprintf("the response to call %d: %s", c.ID, c.Err)
-	}
-	return ""
-}
-
-// repetition finds a POST or a TCP message that reached applications twice, although no rule asked for that.
-func (h History) repetition(c Call, states []scenario.State) string {
-	var servers []string
-	for _, r := range h.Receipts[c.ID] {
-		if r.Stage == traffic.Complete {
-			servers = append(servers, r.Server)
-		}
-	}
-	if len(servers) < 2 || c.Flow.Kind == traffic.CallGet || c.Flow.Kind == traffic.CallWebSocket {
-		return ""
-	}
-	allowed := 1
+	states := j.states(first, last)
+	stale, missed := map[scenario.Target]bool{}, map[scenario.MissedMove]bool{}
 	for _, s := range states {
-		for _, r := range s.Rules {
-			switch route := r.Route; {
-			case r.Service != c.Flow.To || route.Port != c.Flow.Port:
-			case repeats(route.Retries, c.Flow):
-				return ""
-			case route.Mirror != "":
-				allowed = 2
+		maps.Copy(stale, s.Stale)
+		maps.Copy(missed, s.Missed)
+		for t, fault := range s.Faults {
+			stale[t] = stale[t] || slices.ContainsFunc(states, func(o scenario.State) bool { return o.Faults[t] != fault })
+		}
+	}
+	for _, s := range states {
+		s.Stale, s.Missed = maps.Clone(stale), missed
+		for _, p := range s.Pods {
+			if states[0].Pod(p.Name) != p {
+				s.Stale[p.Part(scenario.App)] = true
 			}
 		}
+		j.outlooks[key] = append(j.outlooks[key], Expect(s, f))
 	}
-	if len(servers) <= allowed {
-		return ""
-	}
-	return fmt.Sprintf("call %d arrived at %v", c.ID, servers)
-}
-
-// repeats reports whether a retry policy covers a request that has reached an application.
-func repeats(r *scenario.Retries, f scenario.Flow) bool {
-	if r == nil || r.Attempts == 0 {
-		return false
-	}
-	unavailable := r.On == "" || strings.Contains(r.On, "unavailable") // a status of gRPC, and in the default list
-	return strings.Contains(r.On, "5xx") || strings.Contains(r.On, "gateway-error") || unavailable && f.Kind == traffic.CallGRPC
-}
-
-// protected reports whether the manual promises that a call succeeds: no fault touched its flow while it ran.
-func (h History) protected(c Call, first, last int) bool {
-	if c.Start.Before(h.Steps[0].Settled) {
-		return false
-	}
-	for i, s := range h.Steps[first : last+1] {
-		// Some changes close connections that are still open 30 s later.
-		changed := i > 0 && (s.Event.Rule != nil || s.Event.Do == scenario.Rotate)
-		if slices.Contains(s.Unsettled, c.Flow.Name) && (i == 0 || i < last-first) || c.Stalled && changed {
-			return false
-		}
-	}
-	return !slices.ContainsFunc(h.states(first, last), func(s scenario.State) bool {
-		e := Expect(s, c.Flow)
-		timeout := time.Duration(e.Route.TimeoutMs) * time.Millisecond
-		timedOut := timeout > 0 && (c.Status == http.StatusGatewayTimeout || c.End.Sub(c.Start) >= timeout)
-		return e.Verdict != Served || e.Degraded || timedOut
-	})
-}
-
-// move finds a user who went from one pod to another, although the pods and the hash stayed the same.
-func (h History) move(before, c Call) string {
-	if before.Server == "" || before.Server == c.Server || before.Start.Before(h.Steps[0].Settled) {
-		return ""
-	}
-	first, last := h.span(before.Start, c.End)
-	sticky := Expect(h.Steps[last].After, c.Flow).Sticky
-	changed := slices.ContainsFunc(h.states(first, last), func(s scenario.State) bool {
-		e := Expect(s, c.Flow)
-		return e.Verdict != Served || e.Sticky != sticky
-	})
-	if sticky == "" || changed {
-		return ""
-	}
-	for _, o := range h.Calls {
-		near := o.End.After(before.Start.Add(-Grace)) && o.Start.Before(c.End)
-		if near && o.Flow.From == c.Flow.From && o.Err == "" && !o.Stalled && o.End.Sub(o.Start) > hesitation+o.Flow.Pauses() {
-			return ""
-		}
-	}
-	return fmt.Sprintf("%s moved from %s to %s in call %d", c.User, before.Server, c.Server, c.ID)
+	return j.outlooks[key]
 }

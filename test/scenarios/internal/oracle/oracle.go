@@ -20,11 +20,17 @@ const (
 	Open    Verdict = "open"
 	Served  Verdict = "served"
 	Refused Verdict = "refused"
+	// Down calls fail, at once or after a wait, because of a fault.
+	Down Verdict = "down"
+	// Partial is for a split that serves some of its Shares, and fails the others.
+	Partial Verdict = "partial"
 )
 
 // Expectation is the model's prediction for one flow in one state.
 type Expectation struct {
 	Verdict Verdict
+	// Why is the reason for the verdict Open.
+	Why string
 	// Status is the response to a refused GET or POST, if the manual names one.
 	Status int
 	// Servers may serve the calls. At least one pod of each list in Shares serves some.
@@ -34,26 +40,36 @@ type Expectation struct {
 	Path, Tag string
 	// Sticky is not empty if each user stays with one pod. A user keeps that pod for as long as Sticky is the same.
 	Sticky string
-	// Degraded is set if a fault affects the caller, or a pod that the caller would use.
-	Degraded bool
+	// Broken has the faults, present or Stale, of the caller and of the paths to the pods that it would use.
+	Broken []scenario.Target
+	// Held is set if only policies keep a drain or spill-over from moving the calls.
+	Held bool
+	// Allowed are the only pods that may ever receive a call, whatever fails. It is valid if Routed is set.
+	Allowed []string
+	Routed  bool
 
 	// Route and Destination are the rules that apply.
 	Route       scenario.Route
 	Destination scenario.Destination
 }
 
+// Degraded reports whether a fault affects the flow.
+func (e Expectation) Degraded() bool { return len(e.Broken) > 0 }
+
+func open(why string) Expectation { return Expectation{Verdict: Open, Why: why} }
+
 // caller is who makes a flow's calls. A plaintext caller has only a cluster.
-type caller struct{ cluster, namespace, account string }
+type caller struct{ cluster, namespace, account, zone string }
 
 func callerOf(s scenario.State, f scenario.Flow) (c caller, proxy scenario.Target) {
 	switch f.From {
 	case scenario.Ingress:
-		return caller{scenario.East, "isthmus-system", scenario.Ingress}, scenario.Of(scenario.East, scenario.Ingress)
+		return caller{scenario.East, scenario.System, scenario.Ingress, ""}, scenario.Of(scenario.East, scenario.Ingress)
 	case scenario.Plaintext:
 		return caller{cluster: s.Pod(f.To).Cluster}, ""
 	}
 	p := s.Pod(f.From)
-	return caller{p.Cluster, p.Namespace, p.Name}, p.Part(scenario.Sidecar)
+	return caller{p.Cluster, p.Namespace, p.Name, p.Zone}, p.Part(scenario.Sidecar)
 }
 
 // model answers questions about one flow in one state.
@@ -67,33 +83,26 @@ type model struct {
 func Expect(s scenario.State, f scenario.Flow) Expectation {
 	c, proxy := callerOf(s, f)
 	m := model{s, f, c}
-	var e Expectation
 	switch {
-	case s.Evicted[c.cluster] || !s.Up(proxy):
-		return Expectation{Verdict: Open, Degraded: true}
+	case !s.Up(proxy):
+		return Expectation{Verdict: Down, Broken: []scenario.Target{proxy}}
+	case s.Evicted[c.cluster]:
+		return open("the caller's cluster is evicted")
 	case f.From == scenario.Plaintext:
 		p := s.Pod(f.To)
-		e = Expectation{Verdict: Served, Servers: []string{p.Name}, Path: f.Path(), Degraded: !m.running(p)}
-		if e.Degraded {
-			e.Verdict = Open
+		e := Expectation{Verdict: Down, Servers: []string{p.Name}, Path: f.Path()}
+		if e.Broken = scenario.Filter(m.path(p), func(t scenario.Target) bool { return !s.Up(t) }); !e.Degraded() {
+			e.Verdict = m.admission([]scenario.Pod{p}, e.Path)
 		}
-	default:
-		e = m.routed()
-	}
-	if e.Verdict != Served {
 		return e
+	case s.Unsure && (s.Clusters > 1 || !s.Up(scenario.Of(c.cluster, scenario.ControlPlane))):
+		return open("a fault has interrupted a change")
 	}
-	admitted := scenario.Filter(e.Servers, func(name string) bool {
-		return m.admits(s.Pod(name), e.Path) && !m.rateLimited(s.Pod(name))
-	})
-	switch {
-	case len(admitted) == 0:
-		e.Verdict = Refused
-	case len(admitted) < len(e.Servers), f.Fail: // a denial is final, wherever the request went
-		e.Verdict = Open
-	}
-	return e
+	return m.routed()
 }
+
+// older reports whether the caller's cluster runs the previous release.
+func (m model) older() bool { return m.caller.cluster == m.Older }
 
 // routed follows a call from the caller's proxy to the pods.
 func (m model) routed() Expectation {
@@ -105,7 +114,7 @@ func (m model) routed() Expectation {
 	rule, found, certain := m.route(service)
 	switch {
 	case !certain:
-		return Expectation{Verdict: Open}
+		return open("several routes may apply")
 	case m.flow.From == scenario.Ingress && (!found || rule.Route.NoGrant && rule.Route.Reply == 0):
 		return Expectation{Verdict: Refused}
 	}
@@ -122,10 +131,27 @@ func (m model) routed() Expectation {
 	if e.Route.Tag {
 		e.Tag = scenario.Tag
 	}
+	if m.flow.Doomed() && e.Route.Mirror != "" {
+		return open("a mirror's receipt looks like the server's")
+	}
+	e.Routed, e.Allowed = true, names(scenario.Filter(m.Pods, func(p scenario.Pod) bool { return p.Service != "" && p.Service == e.Route.Mirror }))
+	var verdicts []Verdict
 	for _, b := range e.Route.Backends {
 		if b.Weight > 0 {
-			m.balance(&e, rule, b)
+			verdicts = append(verdicts, m.balance(&e, rule, b))
 		}
+	}
+	switch {
+	case len(slices.Compact(slices.Clone(verdicts))) == 1:
+		e.Verdict = verdicts[0]
+	case slices.Contains(verdicts, Open):
+		e.Verdict = Open
+	case !slices.Contains(verdicts, Served):
+		e.Verdict = Down
+	case len(e.Shares) > 0:
+		e.Verdict = Partial
+	default:
+		e.Verdict, e.Why = Open, "only a small share is served"
 	}
 	return e
 }
@@ -151,8 +177,10 @@ func (e Expectation) Check(f scenario.Flow, o traffic.Outcome) (Law, string) {
 		return AsRuled, fmt.Sprintf("%s served a call that the rules refuse", o.Server)
 	case e.Verdict == Refused && request && e.Status != 0 && o.Status != e.Status:
 		return AsRuled, fmt.Sprintf("got %q, want status %d", o.Err, e.Status)
-	case e.Verdict != Served:
+	case e.Verdict != Served && (e.Verdict != Partial || o.Err != ""):
 		return "", ""
+	case o.Err != "" && e.Held:
+		return Voluntary, fmt.Sprintf("%s, although %v allow it", o.Err, e.Servers)
 	case o.Err != "":
 		return Available, fmt.Sprintf("%s, although %v can serve it", o.Err, e.Servers)
 	case !slices.Contains(e.Servers, o.Server):
@@ -173,7 +201,7 @@ func (e Expectation) CheckSpread(earlier, calls []Call) (Law, string) {
 		homes[c.User] = c.Server
 	}
 	for _, share := range e.Shares {
-		if e.Verdict == Served && !slices.ContainsFunc(calls, func(c Call) bool { return slices.Contains(share, c.Server) }) {
+		if !slices.ContainsFunc(calls, func(c Call) bool { return slices.Contains(share, c.Server) }) {
 			return AsRuled, fmt.Sprintf("%v served none of %d calls", share, len(calls))
 		}
 	}
@@ -191,5 +219,5 @@ func Outage(s scenario.State, f scenario.Flow) bool {
 	mended := s
 	mended.Faults, mended.Stale = nil, nil
 	e := Expect(s, f)
-	return e.Verdict == Open && e.Degraded && Expect(mended, f).Verdict == Served
+	return e.Verdict != Served && e.Verdict != Refused && e.Degraded() && Expect(mended, f).Verdict == Served
 }

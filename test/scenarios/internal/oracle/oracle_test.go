@@ -54,9 +54,11 @@ func event(do scenario.Action, t scenario.Target) scenario.Event {
 
 var (
 	post = scenario.Flow{Name: "post", From: "client", To: "web", Port: traffic.HTTPPort, Kind: traffic.CallPost}
+	get  = scenario.Flow{Name: "get", From: "client", To: "web", Port: traffic.HTTPPort, Kind: traffic.CallGet}
 	tcp  = scenario.Flow{Name: "tcp", From: "client", To: "web", Port: traffic.TCPPort, Kind: traffic.CallTCP}
 
 	killLocal = event(scenario.Kill, "east/east/app")
+	inEurope  = apply(scenario.Rule{Kind: scenario.DestinationRule, Destination: scenario.Destination{Boundary: []string{"region/eu"}}})
 	subsets   = apply(scenario.Rule{Kind: scenario.DestinationRule})
 )
 
@@ -81,7 +83,7 @@ func TestExpect(t *testing.T) {
 		{"they fail over to the region first", post, events{killLocal}, Served, "north"},
 		{"a drained cluster comes last", post, events{killLocal, event(scenario.Drain, "north")}, Served, "west"},
 		{"a sidecar waits for a hung application", post, events{event(scenario.Hang, "east/east/app")}, Open, "north"},
-		{"nothing is reachable", post, events{killLocal, event(scenario.Cut, "east")}, Open, ""},
+		{"nothing is reachable", post, events{killLocal, event(scenario.Cut, "east")}, Down, ""},
 		{"a split fails over", post, events{subsets, split(false), event(scenario.Cut, "west")}, Served, "north"},
 		{"unless it is pinned", post, events{subsets, split(true), event(scenario.Cut, "west")}, Open, "north"},
 		{"a namespace allows the same cluster", post, events{allowShop}, Served, "east"},
@@ -89,6 +91,8 @@ func TestExpect(t *testing.T) {
 		{"a namespace denies every cluster", post, events{denyShop, killLocal}, Refused, "north"},
 		{"a path does not narrow a denial of TCP", tcp, events{policy(scenario.Access{Action: "DENY", Match: scenario.ByPath})}, Refused, "east"},
 		{"it does for requests", post, events{policy(scenario.Access{Action: "DENY", Match: scenario.ByPath})}, Served, "east"},
+		{"a drain avoids a denial", post, events{allowShop, event(scenario.Drain, "east")}, Served, "east"},
+		{"a boundary stops failover", post, events{inEurope, killLocal, event(scenario.Cut, "north")}, Down, ""},
 		{"a dry run denies nothing", post, events{policy(scenario.Access{Action: "DENY", DryRun: true})}, Served, "east"},
 	} {
 		e := Expect(mesh(tt.events), tt.flow)
@@ -100,22 +104,29 @@ func TestExpect(t *testing.T) {
 
 // A model that predicts nothing would pass every run.
 func TestModelDecidesMostCases(t *testing.T) {
-	count, total := map[Verdict]int{}, 0
-	for seed := range 50 {
+	count, reasons, total := map[Verdict]int{}, map[string]int{}, 0
+	for seed := range 100 {
 		s := scenario.Generate(seed)
 		state := s.Start()
 		for _, e := range s.Events {
 			state = state.After(e)
 			for _, f := range s.Flows {
-				count[Expect(state, f).Verdict]++
+				e := Expect(state, f)
+				count[e.Verdict]++
 				total++
+				if e.Verdict == Open {
+					reasons[e.Why]++
+				}
 			}
 		}
 	}
-	if count[Served] < total*2/5 || count[Refused] < total/20 {
-		t.Errorf("verdicts %v of %d: want two fifths served and a twentieth refused", count, total)
+	if count[Served] < total/2 || count[Refused] < total/20 || count[Open] > total/8 {
+		t.Errorf("want half served, a twentieth refused, and at most an eighth open")
 	}
-	t.Log(count)
+	t.Logf("verdicts of %d flow states: %v", total, count)
+	for why, n := range reasons {
+		t.Logf("%4.1f%% open: %s", 100*float64(n)/float64(total), why)
+	}
 }
 
 func TestJudge(t *testing.T) {
@@ -123,7 +134,7 @@ func TestJudge(t *testing.T) {
 	deny := policy(scenario.Access{Action: "DENY"})
 	hash := apply(scenario.Rule{Kind: scenario.DestinationRule, Destination: scenario.Destination{Balancer: scenario.HashHeader}})
 	served, failed := traffic.Outcome{Answer: traffic.Answer{Server: "east"}}, traffic.Outcome{Err: "503"}
-	// The event comes at second 100. A call at second 50 was served in north.
+	// The event comes at second 100. With a hash, a call at second 50 was served in north.
 	for _, tt := range []struct {
 		reason   string
 		before   events
@@ -156,10 +167,13 @@ func TestJudge(t *testing.T) {
 			},
 			Receipts: map[int][]Receipt{},
 		}
+		if tt.before == nil {
+			h.Calls = h.Calls[1:]
+		}
 		for _, stage := range tt.receipts {
 			h.Receipts[2] = append(h.Receipts[2], Receipt{traffic.Receipt{ID: 2, Answer: served.Answer, Stage: stage}, at(tt.second)})
 		}
-		if got := h.Judge(); len(got) != min(len(tt.want), 1) || len(got) == 1 && got[0].Law != tt.want {
+		if got, _ := h.Judge(); len(got) != min(len(tt.want), 1) || len(got) == 1 && got[0].Law != tt.want {
 			t.Errorf("%s: got %v, want %q", tt.reason, got, tt.want)
 		}
 	}

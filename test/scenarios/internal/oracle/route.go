@@ -16,22 +16,20 @@ func (m model) hides(namespace string) bool {
 // global reports whether the caller's cluster lets a service's cluster.local name reach all clusters.
 func (m model) global(v scenario.Service) bool {
 	_, ok := m.Stored(m.caller.cluster, scenario.Rule{Kind: scenario.GlobalService, Namespace: v.Namespace, Service: v.Name})
-	return ok
+	return ok || m.Mesh(m.caller.cluster).Global
 }
 
 // choose returns the rules in force among those that a cluster has for a service (reference/namespaces.md).
 // A rule for the cluster.local name also covers the clusterset.local name.
 func (m model) choose(v scenario.Service, by scenario.Name, rules []scenario.Rule) (chosen []scenario.Rule, certain bool) {
-	if by == scenario.Local && m.global(v) && slices.ContainsFunc(rules, func(r scenario.Rule) bool { return r.By != by }) {
-		return nil, false
-	}
 	rules = scenario.Filter(rules, func(r scenario.Rule) bool {
 		// Only a VirtualService can route the callers of a third namespace.
 		visible := r.Namespace == m.caller.namespace || r.Namespace == v.Namespace || r.Kind == scenario.VirtualService
-		return visible && (r.By == by || by == scenario.Clusterset)
+		return visible && (r.By == by || m.spans(v, by))
 	})
+	forPort := func(r scenario.Rule) bool { return !r.IsRoute() || r.Route.Port == m.flow.Port }
 	if slices.ContainsFunc(rules, func(r scenario.Rule) bool { return r.By != rules[0].By || m.hides(r.Namespace) }) {
-		return nil, false
+		return rules, !slices.ContainsFunc(rules, forPort)
 	}
 	for _, prefer := range []func(scenario.Rule) bool{
 		func(r scenario.Rule) bool { return r.Kind != scenario.VirtualService },
@@ -58,10 +56,11 @@ func (m model) route(v scenario.Service) (rule scenario.Rule, found, certain boo
 	}
 	// Whether another cluster's route applies depends on who owns the service, and on the route's fields.
 	exported := func(r scenario.Rule) bool {
-		return r.Cluster != m.caller.cluster && r.Namespace == v.Namespace && forPort(r)
+		return r.Cluster != m.caller.cluster && r.Namespace == v.Namespace && slices.Contains(v.Clusters, r.Cluster)
 	}
-	if len(rules) == 0 && (m.flow.By == scenario.Clusterset || m.global(v)) && slices.ContainsFunc(all, exported) {
-		return m.exportedRoute(v, scenario.Filter(all, func(r scenario.Rule) bool { return r.Cluster != m.caller.cluster }))
+	others := scenario.Filter(all, exported)
+	if len(rules) == 0 && m.spans(v, m.flow.By) && slices.ContainsFunc(others, forPort) {
+		return m.exportedRoute(v, others)
 	}
 	if rules = scenario.Filter(rules, forPort); len(rules) == 0 {
 		return scenario.Rule{}, false, certain
@@ -71,11 +70,16 @@ func (m model) route(v scenario.Service) (rule scenario.Rule, found, certain boo
 	return rule, true, certain && len(rules) == 1 && !otherSNI
 }
 
-// exportedRoute covers the plain case of design/routing.md#exported-rules: one exporter with one simple route.
+// exportedRoute covers the plain cases of design/routing.md#exported-rules.
 func (m model) exportedRoute(v scenario.Service, rules []scenario.Rule) (rule scenario.Rule, found, certain bool) {
 	rule = rules[0]
 	r := rule.Route
-	simple := r.Mirror == "" && r.Port != traffic.TLSPort &&
+	if slices.ContainsFunc(m.endpoints(v, m.flow.By, ""), func(p scenario.Pod) bool { return p.Cluster == m.caller.cluster }) {
+		// An importer with pods takes only timeouts and retries.
+		return scenario.Rule{}, false, len(m.Faults)+len(m.Stale) == 0
+	}
+	changes := r.Reply != 0 || r.Rewrite || r.Tag || r.CORS || r.DelayMs > 0
+	simple := r.Mirror == "" && r.Port != traffic.TLSPort && (!m.older() || !changes) && len(m.endpoints(v, m.flow.By, "")) > 0 &&
 		!slices.ContainsFunc(r.Backends, func(b scenario.Backend) bool { return b.Service != v.Name })
 	return rule, true, len(rules) == 1 && simple && !m.ControlFault() && slices.Equal(v.Clusters, []string{rule.Cluster})
 }
@@ -88,5 +92,5 @@ func (m model) destination(v scenario.Service, by scenario.Name) (d scenario.Des
 	if len(rules) == 0 {
 		return d, false, certain
 	}
-	return rules[0].Destination, true, true
+	return rules[0].Destination, true, certain
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	"isthmus.dev/isthmus/demo/control"
 	"isthmus.dev/isthmus/internal/cli/workload"
 	"isthmus.dev/isthmus/test/internal/testbed"
+	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
 	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
 )
 
@@ -49,7 +52,7 @@ func (r *runner) begin() error {
 }
 
 func (r *runner) start(p scenario.Pod, running *pod) (err error) {
-	request := workload.Request{Cluster: p.Cluster, Namespace: p.Namespace, Name: p.Name, Account: p.Name}
+	request := workload.Request{Cluster: p.Cluster, Namespace: p.Namespace, Name: p.Name, Account: p.Name, Zone: p.Zone}
 	if p.Service != "" {
 		request.Labels = map[string]string{"app": p.Service, "version": p.Version}
 	}
@@ -101,7 +104,9 @@ func (r *runner) do(e scenario.Event) (err error) {
 	owner, name, part := e.Target.Split()
 	switch {
 	case e.Rule != nil:
-		return r.change(e)
+		return r.change(r.state.ClustersOf(*e.Rule), r.state.Objects, r.state.After(e).Objects)
+	case e.Do == scenario.Try:
+		return r.try(e.Change)
 	case e.Do == scenario.Add:
 		r.pods[e.Pod.Name] = new(pod)
 		return r.start(*e.Pod, r.pods[e.Pod.Name])
@@ -115,7 +120,7 @@ func (r *runner) do(e scenario.Event) (err error) {
 	case part == scenario.Readers:
 		r.load.resume(owner)
 	case e.Do == scenario.Rotate:
-		_, err = r.isthmus(r.state.Authority, "", "trust", "rotate", "--soak", "1s", "--detach")
+		return r.rotate()
 	case e.Do == scenario.Rejoin:
 		return r.rejoin(owner)
 	case e.Do == scenario.Rebuild:
@@ -123,11 +128,11 @@ func (r *runner) do(e scenario.Event) (err error) {
 	case e.Do == scenario.Move:
 		return r.move(owner)
 	case e.Do == scenario.Transfer:
-		_, err = r.isthmus(r.state.Authority, "", "trust", "authority", "transfer", owner, "--yes")
+		return r.insist(r.state.Authority, "trust", "authority", "transfer", owner, "--yes")
 	case e.Do == scenario.Evict:
 		_, err = r.isthmus(r.state.Authority, "", "cluster", "evict", owner, "--yes")
 	case e.Do == scenario.Drain:
-		_, err = r.isthmus(owner, "", "cluster", "drain", "--yes")
+		return r.drain(e)
 	case e.Do == scenario.Undrain:
 		_, err = r.isthmus(owner, "", "cluster", "undrain")
 	default:
@@ -136,9 +141,6 @@ func (r *runner) do(e scenario.Event) (err error) {
 			action = control.Freeze
 		}
 		err = r.fault(action, e.Target)
-		if part == scenario.ControlPlane && e.Do == scenario.Kill {
-			time.Sleep(4 * time.Second) // other clusters react after about 3 s, and calls before that would not show it
-		}
 	}
 	return err
 }
@@ -149,13 +151,22 @@ func (r *runner) fault(action string, target scenario.Target) error {
 	return r.bed.Control().Fault(ctx, action, string(target))
 }
 
-// change applies or deletes a rule, and waits until the proxies have it.
-func (r *runner) change(e scenario.Event) error {
-	after := r.state.After(e)
+// drain drains a cluster. The command may report denials that the model cannot rule out, and the cluster then stays drained.
+func (r *runner) drain(e scenario.Event) error {
+	out, err := r.isthmus(string(e.Target), "", "cluster", "drain", "--yes", "-o", "json")
+	denied := func(f scenario.Flow) bool { return oracle.Expect(r.state.After(e), f).Verdict != oracle.Served }
+	if err == nil || strings.Contains(err.Error()+string(out), "drain_denied") && slices.ContainsFunc(r.state.Flows, denied) {
+		return nil
+	}
+	return fmt.Errorf("%w\n%s", err, out)
+}
+
+// change replaces the objects of some clusters, and waits until their proxies have them.
+func (r *runner) change(clusters []string, from, to func(cluster string) []scenario.Object) error {
 	var g errgroup.Group
-	for _, c := range r.state.ClustersOf(*e.Rule) {
+	for _, c := range clusters {
 		g.Go(func() error {
-			changed, removed := scenario.Diff(r.state.Objects(c), after.Objects(c))
+			changed, removed := scenario.Diff(from(c), to(c))
 			if err := errors.Join(r.send(c, "apply", changed), r.send(c, "delete", removed)); err != nil {
 				return err
 			}

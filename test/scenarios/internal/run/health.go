@@ -78,14 +78,12 @@ func (r *runner) unsynced(cluster string) string {
 }
 
 // converge waits until a mesh without faults is healthy, and reports whether it became so.
-func (r *runner) converge(rotating bool) bool {
-	var warnings []string
+func (r *runner) converge() bool {
 	problem := await(2*r.Deadline, func() string {
 		var trust struct{ Phase string }
-		if rotating && (r.query(r.state.Authority, &trust, "trust", "status") != nil || trust.Phase != "idle") {
+		if r.state.Rotating && (r.query(r.state.Authority, &trust, "trust", "status") != nil || trust.Phase != "idle") {
 			return "the rotation is in phase " + trust.Phase
 		}
-		warnings = nil
 		for _, cluster := range r.state.Members() {
 			if problem := r.unsynced(cluster); problem != "" {
 				return problem
@@ -94,14 +92,10 @@ func (r *runner) converge(rotating bool) bool {
 				if c.Status == "fail" || c.ID == cluster+"/peers" || c.ID == cluster+"/proxies" || c.ID == cluster+"/gateway-published" {
 					return fmt.Sprintf("check %s reports %s: %s", c.ID, c.Status, c.Message)
 				}
-				if c.ID != cluster+"/calls" && c.ID != cluster+"/services" { // these lag behind, and would hide the next fault
-					warnings = append(warnings, c.ID)
-				}
 			}
 		}
 		return ""
 	})
-	r.warnings = warnings
 	if problem != "" {
 		r.violate(oracle.Converges, scenario.Flow{}, problem)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -16,8 +17,6 @@ import (
 )
 
 const (
-	// interval is the time between a flow's calls, whatever their responses do.
-	interval = 300 * time.Millisecond
 	// patience exceeds the 8 to 9 s after which the mesh gives up on a silent peer.
 	patience = 15 * time.Second
 	users    = 6
@@ -25,7 +24,7 @@ const (
 	stalledBytes   = 24 << 20
 	stalledClients = 4
 	// resumePatience is how long resumed calls may take. Another fault can hold them until a later event.
-	resumePatience = time.Minute
+	resumePatience = 30 * time.Second
 )
 
 // caller is a traffic.Caller, here or in a pod.
@@ -39,8 +38,9 @@ type source struct {
 	flow          scenario.Flow
 	caller        caller
 	address, host string
-	stalled       sync.WaitGroup
-	abandon       func() // ends the stalled calls; nil before the first stall
+	// open counts the stalled calls and the sessions, and abandon has a function to end each.
+	open    sync.WaitGroup
+	abandon []func()
 	// verified is the last series that met an expectation, and sticky the Sticky of that. settleFlow owns them.
 	verified []oracle.Call
 	sticky   string
@@ -104,7 +104,7 @@ func (r *runner) connect(f scenario.Flow) (err error) {
 }
 
 func (l *load) schedule(s *source) {
-	tick := time.NewTicker(interval * time.Duration(1+s.flow.Bytes>>19)) // large calls are rarer
+	tick := time.NewTicker(s.flow.Interval())
 	defer tick.Stop()
 	for {
 		select {
@@ -120,35 +120,62 @@ func (l *load) schedule(s *source) {
 func (l *load) stop() {
 	l.end()
 	for name := range l.sources {
-		l.resume(name)
+		l.running.Go(func() { l.resume(name) })
 	}
 	l.running.Wait()
 }
 
 func (l *load) stall(flow string) {
-	s := l.sources[flow]
-	ctx, abandon := context.WithCancel(context.Background())
-	s.abandon = abandon
 	for range stalledClients {
-		s.stalled.Go(func() { l.send(ctx, s, true) })
+		l.hold(flow)
 	}
 	time.Sleep(2 * time.Second) // for the buffers to fill; if they have not, the event only tests less
 }
 
-func (l *load) resume(flow string) {
+// hold starts a call that lasts until resume: a stalled download for a GET, and otherwise a session.
+func (l *load) hold(flow string) {
 	s := l.sources[flow]
-	if s.abandon == nil {
-		return
+	ctx, abandon := context.WithCancel(context.Background())
+	s.abandon = append(s.abandon, abandon)
+	s.open.Go(func() { l.send(ctx, s, true) })
+}
+
+// resume completes the held calls of a flow. Those of its caller's other flows go on too.
+func (l *load) resume(flow string) {
+	s, done := l.sources[flow], make(chan struct{})
+	go func() {
+		s.open.Wait()
+		close(done)
+	}()
+	for patience := time.After(resumePatience); ; {
+		s.caller.Resume() // repeatedly, because a call may only just have started
+		select {
+		case <-done:
+			return
+		case <-patience:
+			for _, abandon := range s.abandon {
+				abandon()
+			}
+		case <-time.After(200 * time.Millisecond):
+		}
 	}
-	s.caller.Resume()
-	defer time.AfterFunc(resumePatience, s.abandon).Stop()
-	s.stalled.Wait()
 }
 
 // call makes and records one call that reads its response.
 func (l *load) call(s *source) oracle.Call { return l.send(context.Background(), s, false) }
 
-func (l *load) send(ctx context.Context, s *source, stall bool) oracle.Call {
+// burst makes n calls at once.
+func (l *load) burst(f scenario.Flow, n int) []oracle.Call {
+	calls := make([]oracle.Call, n)
+	var all sync.WaitGroup
+	for i := range calls {
+		all.Go(func() { calls[i] = l.call(l.sources[f.Name]) })
+	}
+	all.Wait()
+	return calls
+}
+
+func (l *load) send(ctx context.Context, s *source, hold bool) oracle.Call {
 	f := s.flow
 	l.mu.Lock()
 	l.lastID++
@@ -157,7 +184,8 @@ func (l *load) send(ctx context.Context, s *source, stall bool) oracle.Call {
 	l.mu.Unlock()
 	call := traffic.Call{
 		Order: traffic.Order{
-			ID: id, Kind: f.Kind, Up: f.Bytes, Down: f.Bytes, Work: time.Duration(f.WorkMs) * time.Millisecond, Fail: f.Fail, Abrupt: f.Abrupt,
+			ID: id, Kind: f.Kind, Up: f.Bytes, Down: f.Bytes, Work: time.Duration(f.WorkMs) * time.Millisecond,
+			Fail: f.Fail, Drop: f.Drop, Abrupt: f.Abrupt,
 		},
 		Address: s.address, Host: s.host, Path: f.Path() + "?" + scenario.UserParameter + "=" + user,
 		Header: map[string]string{scenario.UserHeader: user},
@@ -172,13 +200,19 @@ func (l *load) send(ctx context.Context, s *source, stall bool) oracle.Call {
 	if f.Token != scenario.NoToken {
 		call.Header["authorization"] = "Bearer " + f.Token.JWT()
 	}
-	if stall {
+	switch {
+	case hold && f.Kind == traffic.CallGet:
 		call.Stall, call.Down, call.Patience = true, stalledBytes, time.Hour
+	case hold:
+		call.Hold, call.Patience = true, time.Hour
 	}
-	c := oracle.Call{Flow: f, User: user, Stalled: stall, Start: time.Now()}
+	c := oracle.Call{Flow: f, User: user, Stalled: call.Stall, Session: call.Hold, Start: time.Now()}
 	c.Outcome = s.caller.Do(ctx, call)
-	if f.Kind == traffic.CallSend && c.Err == "" {
-		c.Answer, c.Err = l.arrival(id)
+	switch {
+	case f.Doomed():
+		c.Answer, c.Err = l.arrival(id, 200*time.Millisecond, c.Err)
+	case f.Kind == traffic.CallSend && c.Err == "":
+		c.Answer, c.Err = l.arrival(id, patience, "the client wrote and closed, but the bytes did not arrive")
 	}
 	c.End = time.Now()
 	l.mu.Lock()
@@ -187,9 +221,9 @@ func (l *load) send(ctx context.Context, s *source, stall bool) oracle.Call {
 	return c
 }
 
-// arrival waits until a server has received the whole of a call that has no response.
-func (l *load) arrival(id int) (a traffic.Answer, failure string) {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+// arrival waits until a server has received the whole of a call that has no response, or else returns the failure.
+func (l *load) arrival(id int, limit time.Duration, failure string) (traffic.Answer, string) {
+	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		l.mu.Lock()
 		complete := scenario.Filter(l.receipts[id], func(r oracle.Receipt) bool { return r.Stage == traffic.Complete })
 		l.mu.Unlock()
@@ -197,7 +231,7 @@ func (l *load) arrival(id int) (a traffic.Answer, failure string) {
 			return complete[0].Answer, ""
 		}
 	}
-	return a, "the client wrote and closed, but the bytes did not arrive"
+	return traffic.Answer{}, failure
 }
 
 func (l *load) receive(r traffic.Receipt) {
@@ -209,8 +243,7 @@ func (l *load) receive(r traffic.Receipt) {
 func (l *load) history(steps []oracle.Step) oracle.History {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h := oracle.History{Steps: steps, Calls: slices.Clone(l.calls), Receipts: l.receipts}
-	l.receipts = map[int][]oracle.Receipt{} // late ones are dropped
+	h := oracle.History{Steps: steps, Calls: slices.Clone(l.calls), Receipts: maps.Clone(l.receipts)}
 	slices.SortFunc(h.Calls, func(a, b oracle.Call) int { return cmp.Compare(a.ID, b.ID) })
 	return h
 }

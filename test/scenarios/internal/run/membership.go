@@ -1,13 +1,16 @@
 package run
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"isthmus.dev/isthmus/demo/control"
+	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
 	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
 )
 
@@ -60,4 +63,62 @@ func (r *runner) move(cluster string) error {
 		return err
 	}
 	return r.fault(control.Restore, gateway)
+}
+
+// insist repeats a command that needs other members, which may still be reconnecting after the previous event.
+func (r *runner) insist(cluster string, args ...string) (err error) {
+	await(r.Deadline, func() string {
+		if _, err = r.isthmus(cluster, "", args...); err != nil {
+			r.t.Log(err)
+			return err.Error()
+		}
+		return ""
+	})
+	return err
+}
+
+// rotation is the last root CA rotation that was started.
+type rotation struct {
+	step int
+	// root is the one to be retired.
+	root string
+}
+
+// roots returns the root CAs that the authority trusts.
+func (r *runner) roots() (ids []string, err error) {
+	var trust struct{ Roots []struct{ RootID string } }
+	if err := r.query(r.state.Authority, &trust, "trust", "status"); err != nil || len(trust.Roots) == 0 {
+		return nil, fmt.Errorf("trust status lists no root CA: %w", err)
+	}
+	for _, root := range trust.Roots {
+		ids = append(ids, root.RootID)
+	}
+	return ids, nil
+}
+
+func (r *runner) rotate() error {
+	roots, err := r.roots()
+	if err != nil {
+		return err
+	}
+	r.rotation = rotation{len(r.steps) - 1, roots[0]}
+	return r.insist(r.state.Authority, "trust", "rotate", "--soak", "1s", "--detach")
+}
+
+// checkRotation verifies that the old root CA stays trusted while a sidecar has been down since the rotation began.
+func (r *runner) checkRotation() {
+	if r.rotation.root == "" || !r.state.Up(scenario.Of(r.state.Authority, scenario.ControlPlane)) {
+		return
+	}
+	for _, p := range r.state.Pods {
+		if slices.ContainsFunc(r.steps[r.rotation.step:], func(s oracle.Step) bool { return s.After.Up(p.Part(scenario.Sidecar)) }) {
+			continue
+		}
+		time.Sleep(time.Until(r.steps[r.rotation.step].Done.Add(oracle.Grace)))
+		if roots, err := r.roots(); err == nil && !slices.Contains(roots, r.rotation.root) {
+			r.violate(oracle.Gated, scenario.Flow{}, fmt.Sprintf("root CA %s is retired, but %s has no other", r.rotation.root, p.Name))
+			r.rotation = rotation{}
+		}
+		return
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -30,6 +31,8 @@ type Config struct {
 	Bin, Envoy string
 	// Older is set if they may lack commands. Events that need those are left out.
 	Older bool
+	// Previous is the directory of the previous release's programs. Only a scenario with an older cluster needs it.
+	Previous string
 	// Logs is a new directory for the logs of a run with violations. Empty: they are not kept.
 	Logs string
 	// Deadline is how long the mesh may take to meet an expectation.
@@ -51,8 +54,9 @@ type runner struct {
 	pods  map[string]*pod
 	load  *load
 	moves uint16
-	// warnings are the checks that do not pass in a healthy mesh, as CLUSTER/ID.
-	warnings []string
+	// unconverged is set if the mesh has not been seen healthy since an event that can disturb it.
+	unconverged bool
+	rotation    rotation
 
 	mu         sync.Mutex // guards violations
 	violations []oracle.Violation
@@ -61,6 +65,9 @@ type runner struct {
 // Run plays a scenario, then ends its faults, and returns the violations that are not known.
 func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	r := &runner{Config: cfg, t: t, dir: filepath.Join(t.TempDir(), "demo"), state: s.Start(), pods: map[string]*pod{}}
+	if s.Older != "" {
+		r.mixReleases(s.Older)
+	}
 	up := []string{"demo", "up", "--detach", "--no-app", "--envoy", cfg.Envoy, "--clusters", strconv.Itoa(s.Clusters)}
 	if out, err := r.isthmus("", "", up...); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -74,51 +81,76 @@ func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	defer r.load.stop()
 	plaintext := r.watchLink()
 	ok := r.step(scenario.Event{}, r.begin)
-	for _, e := range s.Events {
-		if ok && r.supports(e) && r.state.Allows(e) {
-			ok = r.step(e, func() error { return r.do(e) })
+	play := func(events []scenario.Event) {
+		for _, e := range events {
+			if ok && r.supports(e) && r.state.Allows(e) {
+				ok = (e.Early && len(r.steps) > 1 || r.rest()) && r.step(e, func() error { return r.do(e) })
+			}
 		}
 	}
-	for _, e := range r.state.Repairs() {
-		ok = ok && r.step(e, func() error { return r.do(e) })
-	}
+	play(s.Events)
+	play(r.state.Repairs())
+	ok = ok && r.rest()
 	r.load.stop()
+	if ok {
+		r.compareCounts()
+	}
 	if n := plaintext(); n > 0 {
 		r.violate(oracle.Encrypted, scenario.Flow{}, fmt.Sprintf("%d packets on the link between clusters show a payload", n))
 	}
-	history := r.load.history(r.steps)
-	for _, v := range history.Judge() {
+	violations, tally := r.load.history(r.steps).Judge()
+	for _, v := range violations {
 		r.record(v)
 	}
-	t.Logf("%d events, %d calls", len(r.steps)-1, len(history.Calls))
+	t.Logf("%d events, %+v", len(r.steps)-1, tally)
 	if len(r.violations) > 0 {
 		r.keepLogs()
 	}
 	return r.violations
 }
 
-// step runs an event and waits until it has settled. It reports whether the run can go on.
+// step runs an event's command. It reports whether the run can go on.
 func (r *runner) step(e scenario.Event, do func() error) bool {
-	step := oracle.Step{Event: e, During: r.state.During(e), After: r.state.After(e), Began: time.Now()}
+	r.steps = append(r.steps, oracle.Step{Event: e, During: r.state.During(e), After: r.state.After(e), Began: time.Now()})
 	err := do()
-	before := r.state
+	step := &r.steps[len(r.steps)-1]
 	r.state, step.Done = step.After, time.Now()
-	r.steps = append(r.steps, step)
+	r.unconverged = r.unconverged || e.Rule == nil && e.Pod == nil && e.Do != scenario.Try
+	r.t.Logf("%s %2d %-60s %4.1fs  %s", step.Began.Format("15:04:05.000"), len(r.steps)-1, e, step.Done.Sub(step.Began).Seconds(), r.verdicts())
 	if err != nil {
 		r.violate(oracle.Converges, scenario.Flow{}, err.Error())
-		return false
 	}
-	healthy := len(r.state.Faults) > 0 || e.Rule != nil || e.Pod != nil || r.converge(before.Rotating || e.Do == scenario.Rotate)
-	step.Unsettled = r.settle()
-	step.Settled = time.Now()
-	r.steps[len(r.steps)-1] = step
-	r.t.Logf("%2d %-60s done in %4.1fs, settled in %4.1fs  %s", len(r.steps)-1, e,
-		step.Done.Sub(step.Began).Seconds(), step.Settled.Sub(step.Done).Seconds(), r.verdicts())
+	return err == nil
+}
+
+// rest waits until the events so far have settled. It reports whether the run can go on.
+func (r *runner) rest() bool {
+	healthy := true
+	if last := r.steps[len(r.steps)-1]; last.Event.Breaks() {
+		time.Sleep(time.Until(last.Done.Add(4 * time.Second))) // other clusters react after about 3 s, and earlier calls would not show it
+	}
+	if r.unconverged && len(r.state.Faults) == 0 {
+		healthy, r.unconverged = r.converge(), false
+	}
+	since := slices.IndexFunc(r.steps, func(s oracle.Step) bool { return s.Settled.IsZero() })
+	unsettled := r.settle(r.steps[since:])
+	for i := since; i < len(r.steps); i++ {
+		r.steps[i].Settled, r.steps[i].Unsettled = time.Now(), unsettled
+	}
+	r.awaitReports(since)
+	r.checkRotation()
+	for _, f := range r.state.Flows {
+		if f.Sessions && oracle.Expect(r.state, f).Verdict == oracle.Served {
+			r.load.hold(f.Name)
+		}
+	}
 	r.inspect()
-	for _, v := range r.violations {
-		healthy = healthy && (r.Stop == nil || !r.Stop(v))
+	if r.Stop == nil {
+		return healthy
 	}
-	return healthy
+	judged, _ := r.load.history(r.steps).Judge()
+	judged = scenario.Filter(judged, func(v oracle.Violation) bool { return !r.known(v) && v.Law != oracle.Loaded })
+	return healthy && !slices.ContainsFunc(append(judged, r.violations...), r.Stop)
 }
 
 // verdicts abbreviates what the oracle expects of each flow.

@@ -11,7 +11,7 @@ import (
 )
 
 // settle verifies every flow against its expectation, and returns the flows for which that did not succeed.
-func (r *runner) settle() (unsettled []string) {
+func (r *runner) settle(steps []oracle.Step) (unsettled []string) {
 	// A flow that has broken a law would cost a deadline at every event.
 	flows := scenario.Filter(r.state.Flows, func(f scenario.Flow) bool {
 		return !slices.ContainsFunc(r.violations, func(v oracle.Violation) bool { return v.Flow.Name == f.Name }) &&
@@ -20,7 +20,7 @@ func (r *runner) settle() (unsettled []string) {
 	var settled sync.Map
 	var all sync.WaitGroup
 	for _, f := range flows {
-		all.Go(func() { settled.Store(f.Name, r.settleFlow(f)) })
+		all.Go(func() { settled.Store(f.Name, r.settleFlow(f, steps)) })
 	}
 	all.Wait()
 	for _, f := range r.state.Flows {
@@ -28,28 +28,20 @@ func (r *runner) settle() (unsettled []string) {
 			unsettled = append(unsettled, f.Name)
 		}
 	}
-	if i := slices.IndexFunc(r.state.Flows, r.newOutage); i >= 0 {
-		r.awaitReport(r.state.Flows[i])
-	}
 	return unsettled
-}
-
-// newOutage reports whether the last event has left a flow without a way to its servers.
-func (r *runner) newOutage(f scenario.Flow) bool {
-	n := len(r.steps)
-	return n > 1 && oracle.Outage(r.state, f) && !oracle.Outage(r.steps[n-2].After, f) && !r.known(r.violation(oracle.Reported, f, ""))
 }
 
 // settleFlow sends series of calls until a whole series meets the expectation. Later series are longer and further
 // apart, so that a flow of which a part fails does not pass by luck.
-func (r *runner) settleFlow(f scenario.Flow) bool {
+func (r *runner) settleFlow(f scenario.Flow, steps []oracle.Step) bool {
 	e := oracle.Expect(r.state, f)
 	source, step := r.load.sources[f.Name], r.steps[len(r.steps)-1]
-	if e.Verdict != oracle.Served || e.Sticky != source.sticky || step.Event.Rule != nil { // a rule may change the hash table
+	rehashes := func(s oracle.Step) bool { return s.Event.Rule != nil || oracle.Expect(s.After, f).Sticky != e.Sticky }
+	if e.Verdict != oracle.Served || e.Sticky != source.sticky || slices.ContainsFunc(steps, rehashes) {
 		source.sticky, source.verified = e.Sticky, nil
 	}
-	if e.Verdict == oracle.Open {
-		return true
+	if e.Verdict == oracle.Open || e.Verdict == oracle.Down {
+		return true // calls may wait for long; the history shows where they went
 	}
 	if e.Sticky != "" && source.verified == nil {
 		// A series also passes while the hash table still lacks a pod, and later series must agree with the first.
@@ -72,22 +64,22 @@ func (r *runner) settleFlow(f scenario.Flow) bool {
 
 // series sends rounds of one call for each user, and returns the first difference from the expectation.
 func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (oracle.Law, string) {
-	if e.Verdict == oracle.Refused && f.Kind == traffic.CallSend {
+	if e.Verdict != oracle.Served && f.Kind == traffic.CallSend {
 		return "", "" // it would take the client's whole patience; the history shows what got through
 	}
 	// A broken endpoint is ejected for up to 2 s at a time, and a series must not fit into that.
 	var pause time.Duration
-	if e.Degraded && e.Verdict == oracle.Served {
+	if e.Degraded() && e.Verdict == oracle.Served {
 		pause = 2500 * time.Millisecond / time.Duration(rounds-1)
 	}
 	calls := make([]oracle.Call, rounds*users)
-	for i, round := range slices.Collect(slices.Chunk(calls, users)) {
+	size := users
+	if e.Verdict == oracle.Partial { // each round can take the client's whole patience
+		size = len(calls)
+	}
+	for i, round := range slices.Collect(slices.Chunk(calls, size)) {
 		time.Sleep(pause * time.Duration(min(i, 1)))
-		var all sync.WaitGroup
-		for i := range round {
-			all.Go(func() { round[i] = r.load.call(r.load.sources[f.Name]) })
-		}
-		all.Wait()
+		copy(round, r.load.burst(f, size))
 		for _, c := range round {
 			if law, detail := e.Check(f, c.Outcome); law != "" {
 				return law, detail
@@ -100,27 +92,4 @@ func (r *runner) series(f scenario.Flow, e oracle.Expectation, rounds int) (orac
 		source.verified = calls
 	}
 	return law, detail
-}
-
-// awaitReport waits until check reports something new in some cluster, or the flow turns out to work.
-func (r *runner) awaitReport(f scenario.Flow) {
-	problem := await(r.Deadline, func() string {
-		for _, c := range r.state.Members() {
-			if !r.state.Up(scenario.Of(c, scenario.ControlPlane)) {
-				return "" // check fails if it cannot reach the control plane
-			}
-			if news := scenario.Filter(r.check(c), func(c check) bool { return !slices.Contains(r.warnings, c.ID) }); len(news) > 0 {
-				r.t.Logf("check reports %v", news)
-				return ""
-			}
-		}
-		c := r.load.call(r.load.sources[f.Name])
-		if c.Err == "" {
-			return ""
-		}
-		return "check passes in every cluster, but calls fail: " + c.Err
-	})
-	if problem != "" {
-		r.violate(oracle.Reported, f, problem)
-	}
 }

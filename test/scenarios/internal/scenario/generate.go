@@ -1,9 +1,7 @@
 package scenario
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"pgregory.net/rapid"
@@ -59,6 +57,7 @@ func pick[T any](g *generator, choices ...T) T { return choices[g.between(0, len
 
 func (g *generator) mesh() {
 	g.Clusters = pick(g, 1, 2, 2, 2, 2, 3, 3, 3)
+	g.Older = when(g.Clusters > 1 && g.chance(20), pick(g, g.ClusterNames()...))
 	g.service(web, Shop, 85, 1, 1, 2, 2, 3)
 	if g.chance(65) {
 		g.service("canary", Shop, 50, 1)
@@ -69,6 +68,8 @@ func (g *generator) mesh() {
 	g.Pods = append(g.Pods, Pod{Name: "client-1", Cluster: pick(g, East, pick(g, g.ClusterNames()...)), Namespace: Shop})
 	if g.chance(70) {
 		g.Pods = append(g.Pods, Pod{Name: "client-2", Cluster: pick(g, g.ClusterNames()...), Namespace: pick(g, Shop, Bank, Bank)})
+		last := &g.Pods[len(g.Pods)-1]
+		last.Zone = g.zone(last.Cluster)
 	}
 }
 
@@ -94,8 +95,12 @@ func (g *generator) pod(s Service, cluster string) Pod {
 	g.pods++
 	return Pod{
 		Name: fmt.Sprintf("%s-%d", s.Name, g.pods), Cluster: cluster, Namespace: s.Namespace, Service: s.Name,
-		Version: pick(g, "v1", "v1", "v2"), NoProbe: g.chance(30),
+		Version: pick(g, "v1", "v1", "v2"), NoProbe: g.chance(30), Zone: g.zone(cluster),
 	}
+}
+
+func (g *generator) zone(cluster string) string {
+	return when(cluster == East && g.chance(35), SecondZone)
 }
 
 func (g *generator) someService() Service {
@@ -122,7 +127,12 @@ func (g *generator) flow() {
 	if f.Kind.HTTP() {
 		f.Marked, f.Token, f.Reuse = g.chance(50), pick(g, NoToken, NoToken, ValidToken, ValidToken, ForgedToken), g.chance(50)
 		f.Abrupt = f.Kind == traffic.CallWebSocket && g.chance(25)
-		f.Fail = (f.Kind == traffic.CallGet || f.Kind == traffic.CallPost) && g.chance(12)
+	}
+	if f.Kind == traffic.CallGet || f.Kind == traffic.CallPost {
+		n := g.between(1, 100)
+		f.Fail, f.Drop = n <= 8, n > 80
+	} else {
+		f.Sessions = f.Kind != traffic.CallSend && !f.Abrupt && g.chance(60)
 	}
 	switch pick(g, "", "", "", "large", "slow", "work", "pause") {
 	case "large":
@@ -134,7 +144,7 @@ func (g *generator) flow() {
 	case "pause":
 		f.PauseMs, f.Reuse = 500, false
 	}
-	f.WorkMs = max(f.WorkMs, when(f.Fail, 500)) // so that retries are under way during events
+	f.WorkMs = max(f.WorkMs, when(f.Doomed(), 500)) // so that retries are under way during events
 	switch n := g.between(1, 100); {
 	case n <= 25 && f.Port != traffic.TCPPort:
 		f.From = Ingress
@@ -149,103 +159,4 @@ func (g *generator) flow() {
 		g.Rules = append(g.Rules, when(f.By == Entry, []Rule{{Kind: ServiceEntry, Namespace: to.Namespace, Service: to.Name}})...)
 	}
 	g.Flows = append(g.Flows, f)
-}
-
-// events draws n events that are possible in their order. The runner ends the faults that remain.
-func (g *generator) events(n int) {
-	for s := g.Start(); len(g.Events) < n; {
-		for _, e := range g.event(s) {
-			if !s.Allows(e) {
-				break
-			}
-			g.Events, s = append(g.Events, e), s.After(e)
-		}
-	}
-}
-
-func (g *generator) deletion(r Rule) []Event {
-	r.Cluster = when(r.Route.Ingress || g.chance(25), r.Cluster)
-	return []Event{{Do: Delete, Rule: &r}}
-}
-
-func (r Rule) restricts() bool {
-	return r.Kind == AuthorizationPolicy || r.Kind == RequestAuthentication || r.Tight || r.Withdrawn || r.Route.Reply != 0 || r.Route.NoGrant
-}
-
-func (g *generator) event(s State) []Event {
-	if g.chance(22 * len(s.Faults)) {
-		return []Event{{Do: Restore, Target: pick(g, slices.Sorted(maps.Keys(s.Faults))...)}}
-	}
-	// Doing a thing twice finds what the first time left behind.
-	if n := len(g.Events); n > 0 && g.Events[n-1].Rule == nil && s.Allows(g.Events[n-1]) && g.chance(35) {
-		return g.Events[n-1:]
-	}
-	// Most faults hit what a flow depends on.
-	f := pick(g, g.Flows...)
-	near := cmp.Or(s.Pod(f.From).Cluster, East)
-	pods := Filter(s.Pods, func(p Pod) bool { return p.Service == f.To })
-	if local := Filter(pods, func(p Pod) bool { return p.Cluster == near }); len(local) > 0 && g.chance(60) {
-		pods = local
-	}
-	if len(pods) == 0 || g.chance(15) {
-		pods = s.Pods
-	}
-	cluster, pod := pick(g, s.Members()...), pick(g, pods...)
-	if s.Drained[cluster] && g.chance(40) {
-		return []Event{{Do: Undrain, Target: Target(cluster)}}
-	}
-	// A rule that refuses calls hides what else happens to them, so it does not stay long.
-	if refusing := Filter(s.Rules, Rule.restricts); len(refusing) > 0 && g.chance(20) {
-		return g.deletion(pick(g, refusing...))
-	}
-	if len(s.Members()) > 1 && g.chance(14) {
-		return g.membership(s, cluster)
-	}
-	switch n := g.between(1, 96); {
-	case n <= 27:
-		var events []Event
-		for _, r := range g.rules(s) {
-			events = append(events, Event{Do: Apply, Rule: &r})
-		}
-		return events
-	case n <= 31 && len(s.Rules) > 0:
-		return g.deletion(pick(g, s.Rules...))
-	case n <= 35:
-		v := g.someService()
-		pod = g.pod(v, pick(g, v.Clusters...))
-		return []Event{{Do: Add, Pod: &pod}}
-	case n <= 40:
-		called := slices.ContainsFunc(g.Flows, func(f Flow) bool { return f.To == pod.Name })
-		return when(pod.Service != "" && !called, []Event{{Do: Remove, Pod: &pod}})
-	case n <= 56:
-		return when(pod.Service != "", []Event{{Do: pick(g, Kill, Kill, Kill, Hang, Hang, Restart), Target: pod.Part(App)}})
-	case n <= 67:
-		proxy := pick(g, pod.Part(Sidecar), pod.Part(Sidecar), pod.Part(Sidecar), Of(cluster, Gateway), Of(cluster, Gateway), Of(East, Ingress))
-		return []Event{{Do: pick(g, Kill, Kill, Hang, Hang, Restart), Target: proxy}}
-	case n <= 78:
-		return []Event{{Do: pick(g, Kill, Kill, Hang, Restart, Restart), Target: Of(cluster, ControlPlane)}}
-	case n <= 82:
-		return when(s.Clusters > 1, []Event{{Do: Cut, Target: Target(cluster)}})
-	case n <= 89:
-		return []Event{{Do: Stall, Target: Of(f.Name, Readers)}}
-	case n <= 92:
-		return []Event{{Do: Drain, Target: Target(cluster)}}
-	case n <= 94:
-		return []Event{{Do: Rotate}}
-	}
-	// Late, because an evicted cluster takes no part in the rest.
-	return when(len(g.Events) > 10, []Event{{Do: Evict, Target: Target(cluster)}})
-}
-
-// membership draws events that replace a cluster's address, its state or its role.
-func (g *generator) membership(s State, cluster string) []Event {
-	do := pick(g, Move, Move, Rejoin, Rejoin, Rebuild, Transfer)
-	e := Event{Do: do, Target: Target(cluster)}
-	switch {
-	case do == Move && cluster != s.Authority && g.chance(50):
-		return []Event{{Do: Kill, Target: Of(s.Authority, ControlPlane)}, e}
-	case do == Rejoin && g.chance(30): // the proxies then reconnect with certificates from before both
-		return []Event{e, e, {Do: Restart, Target: Of(cluster, ControlPlane)}}
-	}
-	return []Event{e}
 }

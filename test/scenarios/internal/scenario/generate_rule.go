@@ -18,7 +18,13 @@ func (g *generator) rules(s State) []Rule {
 	case n <= 36:
 		r.Kind, r.Mode, r.Port = PeerAuthentication, pick(g, "PERMISSIVE", "PERMISSIVE", "STRICT", "DISABLE"), when(g.chance(40), f.Port)
 		r.Service = when(r.Port != 0 || g.chance(50), r.Service)
-	case n <= 63:
+	case n <= 44:
+		r.Kind, r.Namespace, r.Service = MeshSettings, System, ""
+		r.Mesh = Mesh{
+			Boundary: g.boundary(), Threshold: pick(g, 0, 0, 100),
+			SpreadZones: g.chance(30), Global: g.chance(30), Lean: g.chance(40), LoadAll: g.chance(30),
+		}
+	case n <= 65:
 		r.Kind, r.By, r.Destination = DestinationRule, g.name(s, f), g.destination()
 		r.Namespace = pick(g, v.Namespace, v.Namespace, v.Namespace, g.someCaller().Namespace)
 	case n <= 77:
@@ -53,10 +59,18 @@ func (g *generator) name(s State, f Flow) Name {
 	return when(f.By == Local || g.chance(25), Local)
 }
 
+func (g *generator) boundary() []string {
+	place := func() string {
+		c := pick(g, g.ClusterNames()...)
+		return pick(g, "cluster/"+c, "region/"+Region(c))
+	}
+	return when(g.chance(20), slices.Compact([]string{place(), place()}))
+}
+
 func (g *generator) destination() Destination {
 	d := Destination{
 		Balancer: pick(g, "", "", "", "", "ROUND_ROBIN", "LEAST_REQUEST", "RANDOM", HashHeader, HashHeader, HashQuery),
-		Outliers: g.chance(40),
+		Outliers: g.chance(40), Boundary: g.boundary(),
 		Pool: pick(g, nil, nil, nil,
 			obj{"tcp": obj{"connectTimeout": "6s"}},
 			obj{"tcp": obj{"maxConnections": 200, "tcpKeepalive": obj{"time": "5s"}}},
@@ -137,11 +151,6 @@ func (g *generator) routeFor(s State, f Flow, open bool) []Rule {
 
 func (g *generator) backends(s State, r Rule) []Backend {
 	v := g.Service(r.Service)
-	first := pick(g, 90, 50, 50, 100, 0)
-	split := func(a, b Backend) []Backend {
-		a.Weight, b.Weight = first, 100-first
-		return []Backend{a, b}
-	}
 	subset := func(name string) Backend { return Backend{Service: v.Name, Subset: name, Weight: 100} }
 	istio := r.Kind == VirtualService
 	has := func(version string) bool {
@@ -149,16 +158,22 @@ func (g *generator) backends(s State, r Rule) []Backend {
 	}
 	switch n := g.between(1, 100); {
 	case n <= 20 && g.sibling(v) != "":
-		return split(Backend{Service: v.Name}, Backend{Service: g.sibling(v)})
+		return g.split(Backend{Service: v.Name}, Backend{Service: g.sibling(v)})
 	case n > 20 && n <= 32 && istio && has("v1") && has("v2"):
-		return split(subset("v1"), subset("v2"))
+		return g.split(subset("v1"), subset("v2"))
 	case n > 32 && n <= 54 && istio && len(v.Clusters) > 1 && r.By == Clusterset:
 		i := g.between(0, len(v.Clusters)-1)
-		return split(subset(v.Clusters[i]), subset(v.Clusters[(i+1)%len(v.Clusters)]))
+		return g.split(subset(v.Clusters[i]), subset(v.Clusters[(i+1)%len(v.Clusters)]))
 	case n > 54 && n <= 60 && istio:
 		return []Backend{subset(pick(g, "v1", pick(g, v.Clusters...)))}
 	}
 	return []Backend{subset("")}
+}
+
+func (g *generator) split(a, b Backend) []Backend {
+	a.Weight = pick(g, 90, 50, 50, 100, 0)
+	b.Weight = 100 - a.Weight
+	return []Backend{a, b}
 }
 
 // sibling returns another service of the same namespace, if there is one.

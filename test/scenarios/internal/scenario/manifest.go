@@ -178,6 +178,8 @@ func (s *Scenario) render(r Rule) []Object {
 		return one(networking, obj{
 			"hosts": list(v.Host(Entry)), "ports": ports, "resolution": "STATIC", "workloadSelector": obj{"labels": obj{"app": v.Name}},
 		})
+	case MeshSettings:
+		return []Object{r.Mesh.object()}
 	case Telemetry:
 		return one("telemetry.istio.io/v1", obj{"selector": selector, "tracing": list(obj{"randomSamplingPercentage": 50})})
 	}
@@ -215,6 +217,18 @@ func (s *Scenario) destinationRule(r Rule) Object {
 	}).annotated(obj{
 		"isthmus.dev/failover-threshold": when(d.Threshold > 0, strconv.Itoa(d.Threshold)),
 		"isthmus.dev/spill-on-load":      when(d.SpillOnLoad, "true"),
+		"isthmus.dev/boundary":           strings.Join(d.Boundary, ","),
+	})
+}
+
+func (m Mesh) object() Object {
+	spec := obj{"localityLbSetting": when(m.SpreadZones, obj{"enabled": false})}
+	return object("isthmus.dev/v1alpha1", MeshSettings, System, "default", spec).annotated(obj{
+		"isthmus.dev/boundary":           strings.Join(m.Boundary, ","),
+		"isthmus.dev/failover-threshold": when(m.Threshold > 0, strconv.Itoa(m.Threshold)),
+		"isthmus.dev/global":             when(m.Global, "true"),
+		"isthmus.dev/lean":               when(m.Lean, "true"),
+		"isthmus.dev/load-hosts":         when(m.LoadAll, "All"),
 	})
 }
 

@@ -55,7 +55,7 @@ func (r Route) istioActions(backends []obj) obj {
 	case Direct:
 		return obj{"directResponse": obj{"status": Direct}}
 	}
-	all := obj{"value": 100}
+	all, tag := obj{"value": 100}, obj{"set": obj{traffic.TagHeader: Tag}}
 	actions := obj{
 		"route": backends, "timeout": duration(r.TimeoutMs),
 		"fault": set(obj{
@@ -63,7 +63,7 @@ func (r Route) istioActions(backends []obj) obj {
 			"delay": when(r.DelayMs > 0, obj{"fixedDelay": duration(r.DelayMs), "percentage": all}),
 		}),
 		"rewrite":    when(r.Rewrite, obj{"uri": RewrittenPath}),
-		"headers":    when(r.Tag, obj{"request": obj{"set": obj{traffic.TagHeader: Tag}}}),
+		"headers":    set(obj{"request": when(r.Tag, tag), "response": when(r.ResponseHeader, tag)}),
 		"corsPolicy": when(r.CORS, obj{"allowOrigins": list(obj{"exact": "https://app.example"})}),
 	}
 	if r.Retries != nil {
@@ -91,11 +91,13 @@ func (s *Scenario) gatewayRoute(r Rule) []Object {
 		return when(use, list(obj{"type": kind, field: value}))
 	}
 	path := obj{"path": obj{"type": "ReplaceFullPath", "replaceFullPath": RewrittenPath}}
+	tag := obj{"set": list(obj{"name": traffic.TagHeader, "value": Tag})}
 	var filters []any
 	for _, f := range [][]any{
 		filter(route.Reply == Redirect, "RequestRedirect", "requestRedirect", path),
 		filter(route.Rewrite, "URLRewrite", "urlRewrite", path),
-		filter(route.Tag, "RequestHeaderModifier", "requestHeaderModifier", obj{"set": list(obj{"name": traffic.TagHeader, "value": Tag})}),
+		filter(route.Tag, "RequestHeaderModifier", "requestHeaderModifier", tag),
+		filter(route.ResponseHeader, "ResponseHeaderModifier", "responseHeaderModifier", tag),
 		filter(route.Mirror != "", "RequestMirror", "requestMirror", obj{"backendRef": ref(route.Mirror)}),
 		filter(route.CORS, "CORS", "cors", obj{"allowOrigins": list("https://app.example")}),
 	} {

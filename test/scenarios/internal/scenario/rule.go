@@ -23,6 +23,7 @@ const (
 	RequestAuthentication Kind = "RequestAuthentication"
 	RateLimit             Kind = "RateLimit"
 	Telemetry             Kind = "Telemetry"
+	MeshSettings          Kind = "MeshSettings"
 	// ServiceExport and GlobalService change objects that every service has. Deleting such a rule restores the object.
 	ServiceExport Kind = "ServiceExport"
 	GlobalService Kind = "Service"
@@ -42,6 +43,7 @@ type Rule struct {
 	Route       Route       `json:"route,omitzero"`
 	Destination Destination `json:"destination,omitzero"`
 	Access      Access      `json:"access,omitzero"`
+	Mesh        Mesh        `json:"mesh,omitzero"`
 
 	// Mode is the mTLS mode of a PeerAuthentication, for Port if that is set.
 	Mode string `json:"mode,omitempty"`
@@ -84,6 +86,8 @@ type Route struct {
 	Rewrite bool `json:"rewrite,omitempty"`
 	Tag     bool `json:"tag,omitempty"`
 	CORS    bool `json:"cors,omitempty"`
+	// ResponseHeader adds a header to responses.
+	ResponseHeader bool `json:"responseHeader,omitempty"`
 }
 
 // The values of Route.Reply.
@@ -117,6 +121,21 @@ type Destination struct {
 	Pool        map[string]any `json:"pool,omitempty"`
 	Threshold   int            `json:"threshold,omitempty"`
 	SpillOnLoad bool           `json:"spillOnLoad,omitempty"`
+	// Boundary lists cluster/NAME and region/NAME.
+	Boundary []string `json:"boundary,omitempty"`
+}
+
+// System is the namespace of MeshSettings and of the ingress gateway.
+const System = "isthmus-system"
+
+// Mesh is the content of MeshSettings.
+type Mesh struct {
+	Boundary    []string `json:"boundary,omitempty"`
+	Threshold   int      `json:"threshold,omitempty"`
+	SpreadZones bool     `json:"spreadZones,omitempty"`
+	Global      bool     `json:"global,omitempty"`
+	Lean        bool     `json:"lean,omitempty"`
+	LoadAll     bool     `json:"loadAll,omitempty"`
 }
 
 // Values of Destination.
@@ -146,6 +165,8 @@ type Access struct {
 func (r Rule) Name() string {
 	name := cmp.Or(r.Service, "all")
 	switch {
+	case r.Kind == MeshSettings:
+		return "default"
 	case r.Route.Ingress:
 		return fmt.Sprintf("%s-ingress-%d", name, r.Route.Port)
 	case r.Kind == AuthorizationPolicy:
@@ -155,7 +176,7 @@ func (r Rule) Name() string {
 }
 
 // Key identifies the rule's object in a cluster.
-func (r Rule) Key() string { return fmt.Sprintf("%s %s/%s", r.Kind, r.Namespace, r.Name()) }
+func (r Rule) Key() string { return string(r.Kind) + " " + r.Namespace + "/" + r.Name() }
 
 func (r Rule) String() string { return r.Key() + " in " + cmp.Or(r.Cluster, "every cluster") }
 

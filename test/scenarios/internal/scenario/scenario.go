@@ -23,20 +23,25 @@ const (
 	North = "north"
 )
 
-// Region returns a value that is equal for the clusters of one region.
+// Region returns a cluster's region.
 func Region(cluster string) string {
-	if cluster == North {
-		return East
+	if cluster == West {
+		return "us"
 	}
-	return cluster
+	return "eu"
 }
+
+// SecondZone is in East, the only cluster with two zones.
+const SecondZone = "eu-b"
 
 // Federation is the demo's trust domain suffix.
 const Federation = "demo.isthmus.internal"
 
 // Scenario is everything that one run does.
 type Scenario struct {
-	Clusters int       `json:"clusters"`
+	Clusters int `json:"clusters"`
+	// Older is a cluster whose control plane and proxies are of the previous release.
+	Older    string    `json:"older,omitempty"`
 	Services []Service `json:"services"`
 	Pods     []Pod     `json:"pods"`
 	Rules    []Rule    `json:"rules,omitempty"`
@@ -86,6 +91,8 @@ type Pod struct {
 	Namespace string `json:"namespace"`
 	Service   string `json:"service,omitempty"`
 	Version   string `json:"version,omitempty"`
+	// Zone is SecondZone, or empty for the cluster's first.
+	Zone string `json:"zone,omitempty"`
 	// NoProbe leaves the pod ready whatever its application does.
 	NoProbe bool `json:"noProbe,omitempty"`
 }
@@ -118,11 +125,14 @@ type Flow struct {
 	// Marked calls have the path and the header that rules can match.
 	Marked bool  `json:"marked,omitempty"`
 	Token  Token `json:"token,omitempty"`
+	// Sessions adds calls that stay open across events. It needs a Kind other than GET, POST and send.
+	Sessions bool `json:"sessions,omitempty"`
 	// The other fields are those of traffic.Call.
 	Bytes   int  `json:"bytes,omitempty"`
 	WorkMs  int  `json:"workMs,omitempty"`
 	PauseMs int  `json:"pauseMs,omitempty"`
 	Fail    bool `json:"fail,omitempty"`
+	Drop    bool `json:"drop,omitempty"`
 	Abrupt  bool `json:"abrupt,omitempty"`
 	Slow    bool `json:"slow,omitempty"`
 	Reuse   bool `json:"reuse,omitempty"`
@@ -156,6 +166,12 @@ func (f Flow) Pauses() time.Duration {
 	return time.Duration(f.WorkMs+f.PauseMs)*time.Millisecond + when(f.Slow, 2*traffic.SlowTime)
 }
 
+// Doomed reports whether the application fails the flow's calls on purpose. Such a call is served if it reaches the application.
+func (f Flow) Doomed() bool { return f.Fail || f.Drop }
+
+// Interval returns the time between the flow's calls, whatever their responses do. Large calls are rarer.
+func (f Flow) Interval() time.Duration { return 300 * time.Millisecond * time.Duration(1+f.Bytes>>19) }
+
 // Post reports whether the flow's method is POST.
 func (f Flow) Post() bool { return f.Kind == traffic.CallPost || f.Kind == traffic.CallGRPC }
 
@@ -184,18 +200,28 @@ const (
 	// Rebuild deletes the state of a cluster's control plane, except for its registry, and rejoins the cluster.
 	Rebuild  Action = "rebuild"
 	Transfer Action = "transfer" // the target becomes the authority
+	// Try makes the event's neutral change, and then undoes it.
+	Try Action = "try"
 )
 
 // Event is one step of a scenario.
 type Event struct {
-	Do     Action `json:"do"`
-	Target Target `json:"target,omitempty"`
-	Rule   *Rule  `json:"rule,omitempty"`
-	Pod    *Pod   `json:"pod,omitempty"`
+	Do     Action  `json:"do"`
+	Target Target  `json:"target,omitempty"`
+	Rule   *Rule   `json:"rule,omitempty"`
+	Pod    *Pod    `json:"pod,omitempty"`
+	Change Neutral `json:"change,omitempty"`
+	// Early starts the event as soon as the previous one's command has returned, before the mesh has settled.
+	Early bool `json:"early,omitempty"`
 }
+
+// Breaks reports whether the event starts a fault that lasts.
+func (e Event) Breaks() bool { return e.Do == Kill || e.Do == Hang || e.Do == Cut }
 
 func (e Event) String() string {
 	switch {
+	case e.Do == Try:
+		return fmt.Sprintf("%s %s", e.Do, e.Change)
 	case e.Rule != nil:
 		return fmt.Sprintf("%s %s", e.Do, e.Rule)
 	case e.Pod != nil:
@@ -294,6 +320,9 @@ func Load(file string) (*Scenario, error) {
 	}
 	if s.Clusters < 1 || s.Clusters > 3 {
 		return nil, fmt.Errorf("read %s: clusters is %d, want 1 to 3", file, s.Clusters)
+	}
+	if s.Older != "" && !slices.Contains(s.ClusterNames(), s.Older) {
+		return nil, fmt.Errorf("read %s: older is %q, want one of %v", file, s.Older, s.ClusterNames())
 	}
 	state := s.Start()
 	for i, e := range s.Events {

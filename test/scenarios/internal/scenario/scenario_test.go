@@ -48,12 +48,17 @@ func TestSeedDeterminesScenario(t *testing.T) {
 }
 
 func TestGeneratorDrawsEveryDimension(t *testing.T) {
-	seen := map[any]bool{}
+	seen, early, events := map[any]bool{}, 0, 0
 	for seed := range 200 {
 		s := Generate(seed)
 		seen[s.Clusters] = true
 		for _, f := range s.Flows {
 			seen[f.Kind], seen[f.From], seen[f.By], seen[f.Token] = true, true, true, true
+		}
+		seen[when(s.Older != "", "an older member")] = true
+		seen[when(slices.ContainsFunc(s.Flows, func(f Flow) bool { return f.Sessions }), "sessions")] = true
+		for _, p := range s.Pods {
+			seen[p.Zone] = true
 		}
 		state := s.Start()
 		for i, e := range s.Events {
@@ -62,7 +67,11 @@ func TestGeneratorDrawsEveryDimension(t *testing.T) {
 			seen[when(e.Do == Move && !state.Up(Of(state.Authority, ControlPlane)), "a move without the authority")] = true
 			seen[when(e.Do == Rejoin && slices.Contains(s.Events[:i], e), "a repeated rejoin")] = true
 			seen[e.Do], seen[string(e.Do)+" "+part] = true, true
+			seen[e.Change], seen[when(e.Early, "early "+string(e.Do))] = true, true
+			early, events = early+when(e.Early, 1), events+1
 			state = state.After(e)
+			seen[when(state.Rotating && state.ControlFault(), "a rotation meets a fault")] = true
+			seen[when(state.Rotating && e.Do == Rejoin, "a rotation meets a rejoin")] = true
 			for _, o := range state.Objects(East) {
 				seen[o.Kind] = true
 			}
@@ -75,6 +84,11 @@ func TestGeneratorDrawsEveryDimension(t *testing.T) {
 		SidecarScope, AuthorizationPolicy, PeerAuthentication, RequestAuthentication, RateLimit, Telemetry, ServiceExport,
 		Apply, Delete, Add, Remove, Cut, Stall, Restore, Rotate, Rejoin, Evict, Drain, Undrain,
 		Move, Rebuild, Transfer, "the authority moves", "a move without the authority", "a repeated rejoin",
+		MeshSettings, SecondZone, "an older member", "sessions", ResponseHeader, ListedHosts, PortNames, Lean,
+		"early rejoin", "early rebuild", "early transfer", "early evict", "early move", "a rotation meets a fault", "a rotation meets a rejoin",
+	}
+	if percent := 100 * early / events; percent < 30 || percent > 40 {
+		t.Errorf("%d%% of the events are early, want a third", percent)
 	}
 	for _, do := range []Action{Kill, Hang, Restart} {
 		for _, part := range []string{App, Sidecar, Gateway, Ingress, ControlPlane} {

@@ -18,8 +18,12 @@ type State struct {
 	Evicted, Drained map[string]bool
 	// Stale holds the targets whose failure or recovery may not have reached every proxy, because of a ControlFault.
 	Stale map[Target]bool
-	// Rotating is set while a rotation may be waiting for the faults to end.
-	Rotating  bool
+	// Rotating is set while a rotation may be under way: until the mesh has settled without a fault.
+	Rotating bool
+	// Unsure is set while a ControlFault lasts that may have kept a change from some proxies.
+	Unsure bool
+	// spreading is set if an event since the mesh last settled takes effect only after its command has returned.
+	spreading bool
 	Authority string
 	// Missed holds the moves that a cluster may not know of, because its control plane was down.
 	Missed map[MissedMove]bool
@@ -60,8 +64,27 @@ func (s State) ClustersOf(r Rule) []string {
 
 // Stored returns the version of a rule that a cluster has.
 func (s State) Stored(cluster string, r Rule) (Rule, bool) {
-	stored := find(s.Rules, func(o Rule) bool { return o.Cluster == cluster && o.Key() == r.Key() })
+	stored := find(s.Rules, func(o Rule) bool { return o.Cluster == cluster && o.Kind == r.Kind && o.Key() == r.Key() })
 	return stored, stored.Kind != ""
+}
+
+// Mesh returns a cluster's MeshSettings.
+func (s State) Mesh(cluster string) Mesh {
+	r, _ := s.Stored(cluster, Rule{Kind: MeshSettings, Namespace: System})
+	return r.Mesh
+}
+
+// Connected reports whether a cluster's control plane runs, and can reach the others.
+func (s State) Connected(cluster string) bool {
+	return s.Up(Target(cluster), Of(cluster, ControlPlane), Of(cluster, Gateway))
+}
+
+// before returns the state in which an event starts.
+func (s State) before(e Event) State {
+	if !e.Early {
+		s.Rotating, s.spreading = s.Rotating && len(s.Faults) > 0, false
+	}
+	return s
 }
 
 // Up reports whether none of the targets has a fault.
@@ -88,6 +111,7 @@ func (s State) Stalled() bool { return s.anyFault(func(_ string, a Action) bool 
 
 // Allows reports whether an event is possible now, with an effect that the manual defines.
 func (s State) Allows(e Event) bool {
+	s = s.before(e)
 	owner, pod, part := e.Target.Split()
 	member := slices.Contains(s.Members(), owner)
 	exists := member && (pod == "" || s.Pod(pod).Cluster == owner)
@@ -108,15 +132,16 @@ func (s State) Allows(e Event) bool {
 		return exists && part != "" && s.Up(e.Target) && canStart && (!s.Stalled() || part == ControlPlane)
 	case Stall:
 		f := s.Flow(owner)
-		return part == Readers && f.Kind == traffic.CallGet && !f.Fail && !s.Stalled()
+		return part == Readers && f.Kind == traffic.CallGet && !f.Doomed() && !s.Stalled()
 	case Restore:
 		return !s.Up(e.Target) && canStart
 	case Rotate:
 		// Another member must hold the recovery file.
 		return !s.Rotating && len(s.Members()) > 1 && !s.ControlFault()
 	case Rejoin, Rebuild, Transfer, Evict:
-		return member && part == "" && owner != s.Authority && !s.Rotating &&
-			!s.anyFault(func(part string, _ Action) bool { return part != App })
+		return member && part == "" && owner != s.Authority && s.allowsMembership(e.Do, owner)
+	case Try: // the previous release fails some of these
+		return slices.Contains(Neutrals(), e.Change) && !e.Early && len(s.Faults) == 0 && s.Older == ""
 	case Move:
 		// Two clusters that have each missed the other's move need a third one, or an operator.
 		behind := slices.ContainsFunc(s.Members(), func(c string) bool { return s.Missed[MissedMove{owner, c}] })
@@ -128,13 +153,43 @@ func (s State) Allows(e Event) bool {
 	return false
 }
 
+func (s State) allowsMembership(do Action, cluster string) bool {
+	if s.Stalled() || !s.Connected(s.Authority) || len(s.Missed) > 0 || do == Transfer && s.Rotating {
+		return false
+	}
+	for t := range s.Faults {
+		switch owner, _, part := t.Split(); {
+		case part == App:
+		case do == Evict && t != Target(cluster): // it waits for all other members and their proxies
+			return false
+		case do == Rebuild && owner == cluster: // it restarts the cluster's proxies
+			return false
+		}
+	}
+	return do == Evict || s.Connected(cluster)
+}
+
+// spreads reports whether an event's effect may still be on its way when its command has returned.
+func (e Event) spreads() bool {
+	if e.Rule != nil {
+		loads := e.Rule.Kind == ServiceEntry || e.Rule.Kind == SidecarScope || e.Rule.Kind == MeshSettings // hosts, at their next use
+		return loads || travels(e.Do, *e.Rule)
+	}
+	return !e.Breaks() && !slices.Contains([]Action{Stall, Rotate, Transfer}, e.Do)
+}
+
+// travels reports whether importers must hear of a change, because no rule of their own replaces the exported one.
+func travels(do Action, r Rule) bool {
+	return r.Exported() && (do == Delete || r.Cluster != "" || r.Kind == ServiceExport)
+}
+
 func (s State) allowsRule(do Action, r Rule) bool {
 	// A hung proxy keeps its old rules for any length of time.
 	if s.anyFault(func(part string, a Action) bool { return a == Hang && part != App && part != ControlPlane }) {
 		return false
 	}
-	// So do importers that cannot reach the exporter, unless a rule of their own replaces the exported one.
-	if r.Exported() && s.ControlFault() && (do == Delete || r.Cluster != "" || r.Kind == ServiceExport) {
+	// So do importers that cannot reach the exporter.
+	if travels(do, r) && s.ControlFault() {
 		return false
 	}
 	clusters := s.ClustersOf(r)
@@ -148,6 +203,7 @@ func (s State) allowsRule(do Action, r Rule) bool {
 
 // After returns the state that an event leads to.
 func (s State) After(e Event) State {
+	s = s.before(e)
 	s.Faults, s.Stale = maps.Clone(s.Faults), maps.Clone(s.Stale)
 	s.Evicted, s.Drained, s.Missed = maps.Clone(s.Evicted), maps.Clone(s.Drained), maps.Clone(s.Missed)
 	owner, _, part := e.Target.Split()
@@ -179,7 +235,6 @@ func (s State) After(e Event) State {
 		s.Rotating = true
 	case Evict:
 		s.Evicted[owner] = true
-		maps.DeleteFunc(s.Faults, func(t Target, _ Action) bool { cluster, _, _ := t.Split(); return cluster == owner })
 	case Drain, Undrain:
 		s.Drained[owner] = e.Do == Drain
 	case Move:
@@ -200,7 +255,9 @@ func (s State) After(e Event) State {
 		clear(s.Stale)
 		clear(s.Missed)
 	}
-	s.Rotating = s.Rotating && len(s.Faults) > 0
+	interrupts := e.Breaks() && s.spreading && (part == "" || part == ControlPlane || part == Gateway)
+	s.Unsure = s.ControlFault() && (s.Unsure || interrupts || e.Do == Rejoin || e.Do == Rebuild)
+	s.spreading = s.spreading || e.spreads()
 	return s
 }
 

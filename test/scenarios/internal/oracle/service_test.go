@@ -1,0 +1,77 @@
+package oracle
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+)
+
+func TestJudgeCallsAroundAnEvent(t *testing.T) {
+	at := func(seconds int) time.Time { return time.Unix(int64(1000+seconds), 0) }
+	// calls makes one call a second. The first of the receivers responds, and without one the call fails.
+	type calls struct {
+		flow           scenario.Flow
+		from, to, take int
+		receivers      []string
+		session        bool
+	}
+	cut, west, north, east := event(scenario.Cut, "north"), []string{"west"}, []string{"north"}, []string{"east"}
+	allowShop, rotate := policy(scenario.Access{Action: "ALLOW", Namespace: "shop"}), event(scenario.Rotate, "")
+	for _, tt := range []struct {
+		reason string
+		before events
+		event  scenario.Event // at second 100
+		calls  calls
+		want   []Law
+	}{
+		{"GETs fail while a link is cut", events{killLocal}, cut, calls{flow: get, from: 101, to: 400}, []Law{Available}},
+		{"not even the first may", events{killLocal}, cut, calls{flow: get, from: 101, to: 101}, []Law{Available}},
+		{"the first POSTs may", events{killLocal}, cut, calls{flow: post, from: 100, to: 101, take: 8}, nil},
+		{"later ones may not", events{killLocal}, cut, calls{flow: post, from: 110, to: 110}, []Law{Brief}},
+		{"the first calls to a silent peer wait", events{killLocal}, cut, calls{get, 120, 121, 8, west, false}, nil},
+		{"but not all", events{killLocal}, cut, calls{get, 120, 140, 8, west, false}, []Law{Brief}},
+		{"a GET is repeated once", nil, rotate, calls{get, 120, 120, 0, slices.Repeat(east, 2), false}, nil},
+		{"but not twice", nil, rotate, calls{get, 120, 120, 0, slices.Repeat(east, 3), false}, []Law{Repeated}},
+		{"a call leaves a healthy cluster", nil, rotate, calls{get, 120, 120, 0, north, false}, []Law{AsRuled}},
+		{"failover crosses a boundary", events{inEurope, killLocal}, cut, calls{get, 101, 101, 0, west, false}, []Law{Bounded}},
+		{"a split uses a third cluster", events{subsets, split(false)}, cut, calls{get, 101, 101, 0, east, false}, []Law{Unused, AsRuled}},
+		{"a drain causes denials", events{allowShop}, event(scenario.Drain, "east"), calls{flow: get, from: 101, to: 101}, []Law{Voluntary}},
+		{"a rotation ends a session", nil, rotate, calls{tcp, 50, 50, 90, east, true}, []Law{Lasting}},
+		{"its server's crash may", nil, killLocal, calls{tcp, 50, 50, 90, east, true}, nil},
+	} {
+		s := mesh(tt.before)
+		h := History{Receipts: map[int][]Receipt{}, Steps: []Step{
+			{After: s, Began: at(0), Done: at(1), Settled: at(2)},
+			{Event: tt.event, During: s.During(tt.event), After: s.After(tt.event), Began: at(100), Done: at(100), Settled: at(102)},
+		}}
+		for id := tt.calls.from; id <= tt.calls.to; id++ {
+			c := Call{Flow: tt.calls.flow, Session: tt.calls.session, Start: at(id), End: at(id + tt.calls.take)}
+			c.ID, c.Err = id, "503"
+			if len(tt.calls.receivers) > 0 && !c.Session {
+				c.Server, c.Err = tt.calls.receivers[0], ""
+			}
+			h.Calls = append(h.Calls, c)
+			for _, server := range tt.calls.receivers {
+				for _, stage := range []traffic.Stage{traffic.Begun, traffic.Complete} {
+					h.Receipts[id] = append(h.Receipts[id], Receipt{traffic.Receipt{ID: id, Answer: traffic.Answer{Server: server}, Stage: stage}, at(id)})
+				}
+			}
+		}
+		violations, _ := h.Judge()
+		if !slices.EqualFunc(violations, tt.want, func(v Violation, law Law) bool { return v.Law == law }) {
+			t.Errorf("%s: got %v, want %q", tt.reason, violations, tt.want)
+		}
+	}
+}
+
+func TestRunWithoutTrafficFails(t *testing.T) {
+	s, start := mesh(nil), time.Unix(1000, 0)
+	s.Flows = []scenario.Flow{get}
+	h := History{Steps: []Step{{After: s, Done: start}, {After: s, Done: start.Add(time.Minute)}}}
+	if got, _ := h.Judge(); len(got) != 1 || got[0].Law != Loaded {
+		t.Errorf("got %v, want %q", got, Loaded)
+	}
+}

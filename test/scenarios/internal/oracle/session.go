@@ -1,0 +1,55 @@
+package oracle
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"isthmus.dev/isthmus/test/internal/traffic"
+	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
+)
+
+// gatewayIdle is how long an ingress gateway keeps an idle stream.
+const gatewayIdle = 5 * time.Minute
+
+// session finds a session that ended, although no event touched its own path.
+func (j *judge) session(c Call) (Law, string) {
+	begun := scenario.Filter(j.Receipts[c.ID], func(r Receipt) bool { return r.Stage == traffic.Begun })
+	if !c.Session || len(begun) != 1 || c.End.Sub(c.Start) > gatewayIdle {
+		return "", ""
+	}
+	first, last := j.span(c.Start, c.End)
+	intact := every(j.states(first, last), func(s scenario.State) bool {
+		from, proxy := callerOf(s, c.Flow)
+		p := s.Pod(begun[0].Server)
+		return p.Name != "" && s.Up(append(model{s, c.Flow, from}.path(p), proxy)...) && !s.Evicted[p.Cluster] && !s.Evicted[from.cluster]
+	})
+	if !intact || j.metTimeout(c, first, last) || slices.ContainsFunc(j.Steps[first+1:last+1], func(s Step) bool { return closes(s, c.Flow) }) {
+		return "", ""
+	}
+	j.tally.Sessions++
+	if c.Err == "" {
+		return "", ""
+	}
+	return Lasting, fmt.Sprintf("at %s, %s", begun[0].Server, c)
+}
+
+// closes reports whether a step may close a flow's connections (reference/http.md#rule-changes-and-open-connections).
+func closes(s Step, f scenario.Flow) bool {
+	r := s.Event.Rule
+	if r == nil {
+		return s.Event.Change == scenario.Lean
+	}
+	opaque := !f.Kind.HTTP() || f.PauseMs > 0
+	switch r.Kind {
+	case scenario.MeshSettings, scenario.SidecarScope, scenario.ServiceEntry, scenario.ServiceExport:
+		return true
+	case scenario.AuthorizationPolicy, scenario.RequestAuthentication, scenario.RateLimit:
+		return opaque
+	case scenario.PeerAuthentication:
+		return opaque || f.From == scenario.Plaintext
+	case scenario.DestinationRule:
+		return opaque && s.Event.Do == scenario.Delete // with its subsets
+	}
+	return r.IsRoute() && (opaque || r.Route.Ingress && s.Event.Do == scenario.Delete)
+}
