@@ -90,7 +90,9 @@ func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	}
 	play(s.Events)
 	play(r.state.Repairs())
-	ok = ok && r.rest()
+	if ok = ok && r.rest(); ok { // some calls must be judged by the last state alone
+		time.Sleep(max(time.Until(r.steps[len(r.steps)-1].Done.Add(oracle.Grace)), 0) + time.Second)
+	}
 	r.load.stop()
 	if ok {
 		r.compareCounts()

@@ -58,7 +58,7 @@ func (g *generator) event(s State) []Event {
 		return []Event{{Do: Undrain, Target: Target(cluster)}}
 	}
 	// A rule that refuses calls hides what else happens to them, so it does not stay long.
-	if refusing := Filter(s.Rules, Rule.restricts); len(refusing) > 0 && g.chance(20) {
+	if refusing := Filter(s.Rules, Rule.restricts); g.chance(25 * len(refusing)) {
 		return g.deletion(pick(g, refusing...))
 	}
 	if len(s.Members()) > 1 && g.chance(11) {
