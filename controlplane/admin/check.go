@@ -16,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/internal/version"
+	"isthmus.dev/isthmus/mesh"
 )
 
 // Check looks at everything this control plane needs, and says what to do. Of the past it has what was remembered, and nothing that takes a look.
@@ -28,7 +29,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	out := []health.Check{registry, checkState(snapshot), checkMembership(snapshot), checkPeers(snapshot), checkServices(snapshot, time.Now())}
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
-		out = append(out, checkProxies(expectedProxies(snapshot, proxies), s.config.Proxies()))
+		out = append(out, checkProxies(expectedProxies(snapshot, proxies), withAbsent(snapshot, s.config.Proxies())))
 		out = append(out, checkRejected(snapshot)...)
 		out = append(out, checkVersions(version.String(), s.config.Proxies())...)
 	}
@@ -176,11 +177,28 @@ func expectedProxies(snapshot *world.Snapshot, entries int) int {
 	}
 	n := 0
 	for _, w := range snapshot.Workloads.All() {
-		if !w.Bare && (!w.Machine || w.UID != "") { // an unregistered one may have the sidecar of another mesh
+		if hasProxy(w) {
 			n++
 		}
 	}
 	return max(n, entries)
+}
+
+// hasProxy is false for an unregistered machine, which may have the sidecar of another mesh.
+func hasProxy(w *mesh.Workload) bool { return !w.Bare && (!w.Machine || w.UID != "") }
+
+// withAbsent adds the proxies of started workloads that the xDS server does not know. It forgets lost proxies at a restart.
+func withAbsent(snapshot *world.Snapshot, proxies []*admin.Proxy) []*admin.Proxy {
+	known, all := make(map[string]bool, len(proxies)), slices.Clone(proxies)
+	for _, p := range proxies {
+		known[p.GetInstance()] = true
+	}
+	for name, w := range snapshot.Workloads.All() {
+		if snapshot.Trust != nil && hasProxy(w) && (w.Ready || w.Failed) && !w.Terminating && !known[name.String()] {
+			all = append(all, &admin.Proxy{Instance: name.String()})
+		}
+	}
+	return all
 }
 
 // checkProxies looks at what proxies have taken. When none of the registered ones is connected, it is not them who are

@@ -106,6 +106,13 @@ func (m model) candidates(rule scenario.Rule, route scenario.Route, b scenario.B
 	steady.Drained, calm.SpillOnLoad = nil, false
 	pods = scenario.Filter(pods, inside)
 	c.tiers, c.undrained = m.tiers(pods, d, everywhere), steady.tiers(pods, calm, everywhere)
+	if by == scenario.Local && everywhere && d.Locality == "" && spreads(d) && !m.older() { // a global name hashes within the nearest cluster
+		unzoned := slices.Clone(pods)
+		for i := range unzoned {
+			unzoned[i].Zone = ""
+		}
+		c.tiers, c.undrained = m.tiers(unzoned, scenario.Destination{}, true), steady.tiers(unzoned, scenario.Destination{}, true)
+	}
 	fallback := m.fallback(route, b, by)
 	if everywhere {
 		fallback = append(fallback, m.standIns(rule, b)...)

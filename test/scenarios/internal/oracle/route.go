@@ -59,8 +59,13 @@ func (m model) route(v scenario.Service) (rule scenario.Rule, found, certain boo
 		return r.Cluster != m.caller.cluster && r.Namespace == v.Namespace && slices.Contains(v.Clusters, r.Cluster)
 	}
 	others := scenario.Filter(all, exported)
-	if len(rules) == 0 && m.spans(v, m.flow.By) && slices.ContainsFunc(others, forPort) {
+	third := func(r scenario.Rule) bool { return r.Namespace != m.caller.namespace && r.Namespace != v.Namespace }
+	switch {
+	case ingress || !m.spans(v, m.flow.By):
+	case len(rules) == 0 && slices.ContainsFunc(others, forPort):
 		return m.exportedRoute(v, others)
+	case len(others) > 0 && slices.ContainsFunc(rules, third): // the owner's route precedes a third namespace's
+		certain = false
 	}
 	if rules = scenario.Filter(rules, forPort); len(rules) == 0 {
 		return scenario.Rule{}, false, certain

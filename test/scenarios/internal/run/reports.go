@@ -59,7 +59,7 @@ func (r *runner) names(c check, t scenario.Target, victims []scenario.Flow) bool
 	case scenario.App:
 		return (id == "services" || id == "calls") && (mentions(r.state.Pod(pod).Service) || mentions(victims[0].To))
 	case scenario.Sidecar:
-		return where == cluster && mentions(pod)
+		return where == cluster && id == "proxies" && mentions(pod)
 	case scenario.Gateway, scenario.Ingress:
 		return where == cluster && (id == part || id == "proxies" && mentions(part))
 	case scenario.ControlPlane:
