@@ -20,7 +20,6 @@ func (m *maker) advise() {
 		return // the exporting cluster reports them
 	}
 	m.emptySelector()
-	m.misplacedFailover()
 	switch m.item.Kind {
 	case KindService:
 		m.istioAnnotations()

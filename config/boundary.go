@@ -8,6 +8,7 @@ import (
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
 	"isthmus.dev/isthmus/internal/boundary"
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -24,8 +25,8 @@ var serviceSettingsFields = []field{
 }
 
 // parseBoundary returns the boundary of the valid entries, and the other entries.
-func parseBoundary(object mesh.ObjectName, value string) (b *boundary.Boundary, invalid []string) {
-	b = &boundary.Boundary{By: boundary.Annotation + " of " + object.String()}
+func parseBoundary(object mesh.ObjectName, by, value string) (b *boundary.Boundary, invalid []string) {
+	b = &boundary.Boundary{By: by + " of " + object.String()}
 	for entry := range strings.FieldsFuncSeq(value, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		switch kind, name, _ := strings.Cut(entry, "/"); {
 		case kind == "cluster" && mesh.ClusterName(name).Validate() == nil:
@@ -41,14 +42,14 @@ func parseBoundary(object mesh.ObjectName, value string) (b *boundary.Boundary, 
 
 // boundary returns the object's boundary, or nil. A bad value is an error, because ignoring it would let traffic out.
 func (m *maker) boundary() *boundary.Boundary {
-	value, set := m.meta.Annotations[boundary.Annotation]
-	if !set {
+	value := m.setting(settings.Boundary)
+	if !value.Set {
 		return nil
 	}
-	b, invalid := parseBoundary(m.item.ID(), value)
+	b, invalid := parseBoundary(m.item.ID(), value.name, value.Text)
 	if len(invalid) > 0 || len(b.Clusters)+len(b.Regions) == 0 {
-		m.invalid(step{"metadata", "annotations", boundary.Annotation}, "%s: %.64q is neither cluster/NAME nor region/NAME",
-			boundary.Annotation, strings.Join(invalid, ","))(`list the allowed clusters and regions, such as "region/eu, cluster/west"`)
+		m.invalid(value.at, "%s: %.64q is neither cluster/NAME nor region/NAME",
+			value.name, strings.Join(invalid, ","))(`list the allowed clusters and regions, such as "region/eu, cluster/west"`)
 	}
 	return b
 }
@@ -75,7 +76,10 @@ func (m *maker) meshBoundaries(spec *meshconfig.MeshConfig) *boundary.Mesh {
 
 // withBoundary adds the valid entries of an invalid object's boundary to what else it enforces, which may be nil.
 func (s *salvage) withBoundary(out *rule.Object, stored map[string]any) *rule.Object {
-	value := lookup(stored, "metadata", "annotations", boundary.Annotation)
+	by, value := boundary.Annotation, lookup(stored, "metadata", "annotations", boundary.Annotation)
+	if field := lookup(s.spec, settings.Boundary.Field); field != nil && s.Kind == KindMeshSettings {
+		by, value = "spec."+settings.Boundary.Field, strings.Trim(fmt.Sprint(field), "[]") // a list prints with spaces between its items
+	}
 	if value == nil {
 		return out
 	}
@@ -88,7 +92,7 @@ func (s *salvage) withBoundary(out *rule.Object, stored map[string]any) *rule.Ob
 		}
 		out = s.compile(spec)
 	}
-	switch b, _ := parseBoundary(s.ID(), fmt.Sprint(value)); {
+	switch b, _ := parseBoundary(s.ID(), by, fmt.Sprint(value)); {
 	case out == nil:
 	case out.Policy != nil:
 		out.Policy.Boundary = b

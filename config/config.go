@@ -86,6 +86,7 @@ func (o Object) ID() mesh.ObjectName {
 
 // Decode reads files. Objects are those without an error, in the order they were read; an object that names no
 // namespace gets defaultNamespace ("default" if that is empty). Two documents for one object are an error of the second.
+// An object whose only errors are [mesh.CodeLostRestriction] is returned too, because it may be stored already.
 func Decode(files []File, defaultNamespace string) ([]Object, []mesh.Finding) {
 	return decodeFiles(files, defaultNamespace, false)
 }

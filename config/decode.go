@@ -59,6 +59,7 @@ var kinds = sync.OnceValue(func() map[string]kind {
 	spec := func(m proto.Message) schema {
 		return objectSchema{goSchema: meta, spec: protoSchema{message: m.ProtoReflect().Descriptor()}}
 	}
+	meshSettings := objectSchema{meta, settingsSchema{protoSchema{message: (&meshconfig.MeshConfig{}).ProtoReflect().Descriptor()}}}
 	fields := map[string]kind{
 		KindService:         {schema: goSchema{reflect.TypeFor[corev1.Service]()}, support: serviceFields, lower: lowerService},
 		KindServiceExport:   {schema: goSchema{reflect.TypeFor[mcsv1.ServiceExport]()}, support: exportFields, lower: lowerExport},
@@ -77,7 +78,7 @@ var kinds = sync.OnceValue(func() map[string]kind {
 		KindTelemetry:     {schema: spec(&telemetry.Telemetry{}), support: telemetryFields, lower: message(lowerTelemetry)},
 		KindRateLimit:     {schema: spec(&limit.RateLimit{}), support: rateLimitFields, lower: message(lowerRateLimit)},
 		KindObserverGrant: {schema: spec(&grant.ObserverGrant{}), support: observerGrantFields, lower: message(lowerObserverGrant)},
-		KindMeshSettings:  {schema: spec(&meshconfig.MeshConfig{}), support: meshSettingsFields, lower: message(lowerMeshSettings)},
+		KindMeshSettings:  {schema: meshSettings, support: meshSettingsFields, lower: message(lowerMeshSettings)},
 	}
 	maps.Copy(fields, gatewayAPIFields())
 	all := map[string]kind{}
@@ -127,6 +128,9 @@ func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *i
 	}}
 	if it.ResourceVersion == "0" || text(child(doc.root, "metadata"), "uid") != "" {
 		it.ResourceVersion = "" // "0" is Kubernetes' word for any; who gives uids is another server, whose versions are not ours
+	}
+	if by == nil { // the exporting cluster reports its own
+		defer reportKeys(doc, it.ID(), r)
 	}
 	before := len(r.findings)
 	k, ok := findKind(doc, it.Object, r)
@@ -203,6 +207,9 @@ func (m *maker) message(into proto.Message) bool {
 	if spec == nil {
 		m.problem(m.root, "spec", "the object has no spec")
 		return false
+	}
+	if m.item.Kind == KindMeshSettings {
+		spec = meshConfigOf(spec)
 	}
 	v, err := toJSON(secondsFor(protoSchema{message: into.ProtoReflect().Descriptor()}, spec))
 	var raw []byte

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	istio "istio.io/api/networking/v1alpha3"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -57,7 +58,8 @@ var policyFields = slices.Concat(poolFields, []field{
 
 // lowerDestinationRule makes the policy of one DestinationRule.
 func lowerDestinationRule(m *maker, spec *istio.DestinationRule) *rule.Object {
-	p := &rule.Policy{Origin: m.origin(), Since: m.item.Created, FailureDetection: m.failureDetection(), Source: m.whole}
+	p := &rule.Policy{Origin: m.origin(), Since: m.item.Created, Source: m.whole}
+	p.FailureDetection = resilience.Profile(m.setting(settings.FailureDetection).Text)
 	p.Host, _ = m.ruleHost(spec.Host, "spec", "host")
 	m.forOutside(spec)
 	p.Selector = m.callers(spec)

@@ -37,12 +37,3 @@ func (m *maker) exportedMetadata() (labels, annotations map[string]string) {
 	}
 	return labels, annotations
 }
-
-// requiresSidecar reads [mesh.AnnotationRequireSidecar]. An unknown value counts as true, because it restricts access.
-func (m *maker) requiresSidecar() bool {
-	value, set := m.meta.Annotations[mesh.AnnotationRequireSidecar]
-	if set && value != "true" && value != "false" {
-		m.warning(mesh.CodeInvalid, []any{"metadata", "annotations"}, "%s: %q is not a boolean, and is treated as true", mesh.AnnotationRequireSidecar, value)(`set it to "true" or "false"`)
-	}
-	return set && value != "false"
-}

@@ -2,8 +2,7 @@ package config
 
 import (
 	"math"
-	"strconv"
-	"strings"
+	"slices"
 	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -12,16 +11,9 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
-	"isthmus.dev/isthmus/rule/resilience"
-)
-
-// Annotations on MeshSettings, for gateway settings that Istio's MeshConfig has no field for.
-const (
-	annotationMaxHeaders   = "isthmus.dev/gateway-max-headers"
-	annotationMaxHeadersKB = "isthmus.dev/gateway-max-headers-kb"
-	annotationKeepHeaders  = "isthmus.dev/gateway-keep-headers"
 )
 
 const (
@@ -37,7 +29,7 @@ var gatewaySettingsFields = append(beneath([]string{"spec.defaultConfig.connecti
 	{path: "profile", standard: "SIDECAR", test: "config TestGatewaySettings",
 		note: "`connectionSettings` applies only to [ingress and egress gateways](http.md#ingress-gateways). EDGE selects Istio's defaults for that profile."},
 	{path: "listenerPerConnectionBufferLimitBytes", standard: "1 MiB", ours: "32 KiB", note: "At least 1024.", test: limitsTest},
-	{path: "httpIdleTimeout", standard: "1h", note: "`0s` disables this timeout and the others below. The maximum for each is 24h.", test: limitsTest},
+	{path: "httpIdleTimeout", standard: "1h", note: "`0s` disables this timeout and the others in `connectionSettings`. The maximum for each is 24h.", test: limitsTest},
 	{path: "httpMaxConnectionDuration", standard: "none", test: limitsTest},
 	{path: "httpDrainTimeout", standard: "5s", test: limitsTest},
 	{path: "httpRequestTimeout", standard: "none", note: "Limits the time to receive a request, including its body.", test: limitsTest},
@@ -92,12 +84,12 @@ func (m *maker) gatewaySettings(proxy *meshconfig.ProxyConfig) rule.GatewaySetti
 			"%s is not supported: applications trust x-forwarded-client-cert, so it carries only the mesh identity that their sidecar verified", details)(
 			"remove the field; in the route's headers.request, remove a header of your own and set it to %%DOWNSTREAM_PEER_SUBJECT%% or %%DOWNSTREAM_PEER_CERT%%")
 	}
-	// A gateway must not accept more than the sidecars behind it.
-	out.MaxHeaders = m.annotatedLimit(annotationMaxHeaders, resilience.HeaderFields)
-	out.MaxHeadersKB = m.annotatedLimit(annotationMaxHeadersKB, resilience.HeaderKB)
+	count, size := m.setting(settings.GatewayMaxHeaders), m.setting(settings.GatewayMaxHeadersKB)
+	out.MaxHeaders = rule.Setting[uint32]{Value: uint32(count.Int), Set: count.Set}
+	out.MaxHeadersKB = rule.Setting[uint32]{Value: uint32(size.Int), Set: size.Set}
 	out.KeepTrace = topology.GetNumTrustedProxies() > 0
-	if list, ok := m.meta.Annotations[annotationKeepHeaders]; ok {
-		out.KeepTrace, out.KeepRequestID = m.keptHeaders(list)
+	if kept := m.setting(settings.GatewayKeepHeaders); kept.Set {
+		out.KeepTrace, out.KeepRequestID = slices.Contains(kept.List, "traceparent"), slices.Contains(kept.List, "x-request-id")
 	}
 	return out
 }
@@ -139,32 +131,4 @@ func edgeProfile(s *rule.GatewaySettings) {
 	s.Underscores.Default(corev3.HttpProtocolOptions_REJECT_REQUEST)
 	s.MergeSlashes.Default(true)
 	s.EscapedSlashes.Default(hcmv3.HttpConnectionManager_UNESCAPE_AND_REDIRECT)
-}
-
-func (m *maker) annotatedLimit(annotation string, most uint64) rule.Setting[uint32] {
-	text, ok := m.meta.Annotations[annotation]
-	if !ok {
-		return rule.Setting[uint32]{}
-	}
-	n, err := strconv.ParseUint(text, 10, 32)
-	if err != nil || n < 1 || n > most {
-		m.invalid([]any{"metadata", "annotations"}, "%s: %.40q is not a number in 1..%d", annotation, text, most)("correct the value, or remove the annotation to use the default")
-	}
-	return rule.SetTo(uint32(n))
-}
-
-func (m *maker) keptHeaders(list string) (trace, requestID bool) {
-	for name := range strings.SplitSeq(list, ",") {
-		switch strings.ToLower(strings.TrimSpace(name)) {
-		case "":
-		case "traceparent":
-			trace = true
-		case "x-request-id":
-			requestID = true
-		default:
-			m.invalid([]any{"metadata", "annotations"}, "%s: unknown header %.40q", annotationKeepHeaders, name)("list traceparent, x-request-id, both or neither")
-			return false, false
-		}
-	}
-	return trace, requestID
 }

@@ -27,7 +27,7 @@ func TestGatewaySettings(t *testing.T) {
 		}, "not to sidecars"},
 		{"a trusted proxy", "", "gatewayTopology: {numTrustedProxies: 1, forwardClientCertDetails: SANITIZE}", &settings{KeepTrace: true}, ""},
 		{"annotations", "isthmus.dev/gateway-keep-headers: X-Request-ID, isthmus.dev/gateway-max-headers: '1024'", "", &settings{KeepRequestID: true, MaxHeaders: rule.SetTo[uint32](1024)}, ""},
-		{"more headers than sidecars accept", "isthmus.dev/gateway-max-headers-kb: '65'", "", nil, "not a number in 1..64"},
+		{"more headers than sidecars accept", "isthmus.dev/gateway-max-headers-kb: '65'", "", nil, "not a whole number from 1 to 64"},
 		{"a header that cannot be kept", "isthmus.dev/gateway-keep-headers: x-envoy-retry-on", "", nil, "list traceparent, x-request-id"},
 		{"a negative timeout", "", "connectionSettings: {httpIdleTimeout: -1s}", nil, "httpIdleTimeout"},
 		{"a window that Envoy rejects", "", "connectionSettings: {http2InitialStreamWindowSize: 100}", nil, "100 is not in 65535.."},

@@ -6,6 +6,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	corev1 "k8s.io/api/core/v1"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -29,24 +30,8 @@ func isMeshNamespace(root *yaml.Node) bool {
 }
 
 func lowerNamespace(m *maker) any {
-	if global := m.global(); global != nil {
-		return &mesh.Namespace{Global: *global}
+	if global := m.setting(settings.Global); global.Set {
+		return &mesh.Namespace{Global: global.Bool}
 	}
 	return nil
-}
-
-// global reads [mesh.AnnotationGlobal]; nil if it is not set, or invalid.
-func (m *maker) global() *bool {
-	if on, set := m.switchAnnotation(mesh.AnnotationGlobal); set {
-		return &on
-	}
-	return nil
-}
-
-// misplacedGlobal reports the annotation on a ServiceExport. Routes are exempt, because Flagger copies a Service's annotations there.
-func (m *maker) misplacedGlobal() {
-	if _, set := m.meta.Annotations[mesh.AnnotationGlobal]; set {
-		m.warning(mesh.CodeAnnotation, step{"metadata", "annotations", mesh.AnnotationGlobal},
-			"%s has no effect on a %s", mesh.AnnotationGlobal, m.item.Kind)("move it to the Service or its Namespace, in each client's cluster")
-	}
 }

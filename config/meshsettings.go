@@ -17,8 +17,10 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
+	"isthmus.dev/isthmus/rule/resilience"
 )
 
 // MeshSettingsName is the name of the one MeshSettings of a cluster; it is in mesh.SystemNamespace.
@@ -27,8 +29,8 @@ const MeshSettingsName = "default"
 // patterns notes a list of header fields.
 const patterns = "Header names. `x*` matches a prefix and `*x` a suffix."
 
-// meshSettingsFields says what is done with each field of isthmus.dev MeshSettings, which are those of Istio's MeshConfig.
-var meshSettingsFields = fieldTable(sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, serviceSettingsFields, []field{
+// meshSettingsFields says what is done with each field of isthmus.dev MeshSettings: our own, and those of Istio's MeshConfig.
+var meshSettingsFields = fieldTable(settingFields(), sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, serviceSettingsFields, []field{
 	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. If you set this field, that namespace replaces both default root namespaces.", test: "explain TestIstioSystemIsARootNamespace"},
 	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. Adding an alias does not make proxies trust another CA.", test: "explain TestTrustDomainAliases"},
 	{path: "spec.defaultServiceExportTo", standard: "*", note: "Applies to imported services, ServiceEntries without `exportTo`, and Services without the annotation " + annotationNamespaces + ". Accepts " + exportNote, test: "explain TestDefaultExportTo"},
@@ -77,11 +79,11 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		m.invalid([]any{"spec", "rootNamespace"}, "namespace %q is not a DNS-1123 label", spec.RootNamespace)
 	}
 	m.tenancy(spec, out)
-	out.Protocols, out.FailureDetection = m.protocolSettings(spec), m.failureDetection()
+	out.Protocols, out.FailureDetection = m.protocolSettings(spec), resilience.Profile(m.setting(settings.FailureDetection).Text)
 	out.Localities.Spill, out.Localities.Boundaries = m.spill(), m.meshBoundaries(spec)
-	out.LoadAllHosts = m.loadsAllHosts()
-	out.TrustEdge = m.trustsEdge()
-	out.Global = valueOr(m.global(), false)
+	out.LoadAllHosts = m.setting(settings.LoadHosts).Text == "All"
+	out.TrustEdge = m.setting(settings.TrustEdge).Optional()
+	out.Global = m.setting(settings.Global).Bool
 	if spec.OutboundTrafficPolicy != nil {
 		at := []any{"spec", "outboundTrafficPolicy"}
 		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not
@@ -99,7 +101,8 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		m.invalid([]any{"spec", "defaultConfig", "gatewayTopology", "numTrustedProxies"}, "%d trusted proxies exceed the limit of %d", out.Proxies, maxProxies)(
 			"count only proxies that all ingress traffic passes through: clients can forge the other addresses in x-forwarded-for")
 	}
-	out.Gateway, out.Unreachable = m.gatewaySettings(spec.GetDefaultConfig()), m.unreachablePolicy()
+	out.Gateway = m.gatewaySettings(spec.GetDefaultConfig())
+	out.Unreachable = rule.UnreachablePolicy(m.setting(settings.UnreachableExporters).Text)
 	if lb := spec.LocalityLbSetting; lb != nil {
 		out.Localities.Setting = m.locality(lb, []any{"spec", "localityLbSetting"})
 	}

@@ -79,8 +79,8 @@ func splitAPIVersion(apiVersion string) (group, version string) {
 	return "", apiVersion
 }
 
-// identityIfSkipped reduces an unexpanded object of another project to its kind and name, so that nothing else in it can cause
-// an error. It returns any other node unchanged.
+// identityIfSkipped reduces an unexpanded object of another project to its kind, name and mistaken keys, so that nothing else
+// in it can cause an error. It returns any other node unchanged.
 func identityIfSkipped(n *yaml.Node) *yaml.Node {
 	group, _ := splitAPIVersion(text(n, "apiVersion"))
 	if _, isList := itemsOf(n); isList || isMeshNamespace(n) || child(n, "<<") != nil || group == gatewayAPIGroup || !othersKind(group, text(n, "kind")) {
@@ -99,6 +99,9 @@ func identityIfSkipped(n *yaml.Node) *yaml.Node {
 	out := only(n, "apiVersion", "kind")
 	if meta := child(n, "metadata"); meta != nil && meta.Kind == yaml.MappingNode {
 		out.Content = append(out.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "metadata"}, only(meta, "name", "namespace"))
+	}
+	for _, k := range mistakenKeys(n) {
+		k.addTo(out)
 	}
 	return out
 }

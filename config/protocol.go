@@ -6,6 +6,7 @@ import (
 
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -66,9 +67,6 @@ func (m *maker) protocol(port *mesh.Port, appProtocol *string, i int) {
 	}
 }
 
-// annotationDetection on MeshSettings switches protocol detection off. Istio's MeshConfig has no field for that.
-const annotationDetection = "isthmus.dev/protocol-detection"
-
 const maxDetectionTimeout = time.Minute
 
 // protocolFields are the fields of MeshSettings about protocols.
@@ -76,7 +74,7 @@ var protocolFields = []field{
 	tracingField,
 	{path: "spec.protocolDetectionTimeout", standard: "no timeout", ours: "200ms", test: "config TestProtocolSettings",
 		note: "How long a client may stay silent before its connection is [treated as TCP](protocols.md#silent-clients). At most 1m; `0s` means the default. " +
-			"To switch detection off, annotate the MeshSettings with `" + annotationDetection + ": disabled`."},
+			"To switch detection off, set `protocolDetection: disabled`."},
 	{path: "spec.defaultConfig.proxyHeaders.preserveHttp1HeaderCase", standard: "false", test: "config TestProtocolSettings",
 		note: "Keeps the [case of header names](protocols.md#header-case). Sidecars then use HTTP/1.1 with each other for HTTP/1.1 services."},
 }
@@ -89,13 +87,7 @@ func (m *maker) protocolSettings(spec *meshconfig.MeshConfig) rule.Protocols {
 	if out.Timeout != 0 && (out.Timeout < time.Millisecond || out.Timeout > maxDetectionTimeout) {
 		m.invalid([]any{"spec", "protocolDetectionTimeout"}, "%s is not between 1ms and 1m", out.Timeout)("remove the field to use %s", rule.DefaultDetectionTimeout)
 	}
-	switch value := m.meta.Annotations[annotationDetection]; value {
-	case "", "enabled":
-	case "disabled":
-		out.NoDetection = true
-	default:
-		m.invalid([]any{"metadata", "annotations"}, "%s: unknown value %q", annotationDetection, value)("use enabled or disabled")
-	}
+	out.NoDetection = m.setting(settings.ProtocolDetection).Text == "disabled"
 	m.lean(spec, &out)
 	return out
 }

@@ -77,11 +77,11 @@ func readable(o *rule.Object) map[string]any {
 		out["scope"] = map[string]any{"labels": s.Labels, "shown": fmt.Sprint(s.Shown), "hidden": fmt.Sprint(s.Hidden), "everything": s.Everything, "closed": s.Closed}
 	}
 	if p := o.Policy; p != nil {
-		out["host"], out["settings"] = p.Host, settings(p.Settings)
+		out["host"], out["settings"] = p.Host, readableSettings(p.Settings)
 		var subsets []any
 		for i := range p.Subsets {
 			s := &p.Subsets[i]
-			subsets = append(subsets, map[string]any{"at": s.Path, "name": s.Name, "labels": s.Labels, "settings": settings(s.Settings)})
+			subsets = append(subsets, map[string]any{"at": s.Path, "name": s.Name, "labels": s.Labels, "settings": readableSettings(s.Settings)})
 		}
 		out["subsets"] = subsets
 	}
@@ -194,7 +194,7 @@ func targets(all []rule.Target) []string {
 	return out
 }
 
-func settings(s rule.Settings) map[string]any {
+func readableSettings(s rule.Settings) map[string]any {
 	out := map[string]any{}
 	for name, part := range map[string]*rule.Part{"pool": s.Pool, "ejection": s.Ejection, "balance": s.Balance} {
 		if part != nil {

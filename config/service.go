@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -58,7 +59,7 @@ func (m *maker) service(spec *corev1.ServiceSpec) any {
 	tcp, udp := m.ports(spec.Ports)
 	return &mesh.Service{
 		Name: name, Selector: spec.Selector, Ports: tcp, UDP: udp, ExportTo: m.annotatedExportTo(), Headless: isHeadless(spec),
-		ZonePreference: m.zonePreference(spec), Global: m.global(),
+		ZonePreference: m.zonePreference(spec), Global: m.setting(settings.Global).Optional(),
 	}
 }
 
@@ -142,24 +143,31 @@ func lowerExport(m *maker) any {
 		m.r.at(m.root, m.item.ID().String()).add(mesh.CodeLongName, "", "metadata.name", "%v", err)("choose a shorter service or namespace name")
 		return nil
 	}
-	export := &mesh.Export{RoutesFrom: m.acceptedRoutes(), RequireSidecar: m.requiresSidecar()}
-	export.AcceptEdge = m.meta.Annotations[mesh.AnnotationRequireSidecar] == "false"
+	sidecar := m.setting(settings.RequireSidecar)
+	export := &mesh.Export{
+		To: m.clusters(settings.ExportTo), RoutesFrom: m.clusters(settings.AcceptRoutes),
+		RequireSidecar: sidecar.Bool, AcceptEdge: sidecar.Set && !sidecar.Bool,
+	}
 	export.Labels, export.Annotations = m.exportedMetadata()
-	m.misplacedGlobal()
-	for _, c := range strings.Split(m.meta.Annotations[AnnotationExportTo], ",") {
-		if c = strings.TrimSpace(c); c == "" {
-			continue
-		}
-		if err := mesh.ClusterName(c).Validate(); err != nil {
-			m.problem(child(m.root, "metadata"), "metadata.annotations", "%s: %v", AnnotationExportTo, err)
-		}
-		export.To = append(export.To, mesh.ClusterName(c))
-	}
-	slices.Sort(export.To)
-	export.To = slices.Compact(export.To)
-	if _, listed := m.meta.Annotations[AnnotationExportTo]; listed && len(export.To) == 0 {
-		m.problem(child(m.root, "metadata"), "metadata.annotations", "%s lists no cluster", AnnotationExportTo)(
-			"remove the annotation to export to every member, or delete the export")
-	}
 	return export
+}
+
+// clusters reads a ServiceExport's list of cluster names.
+func (m *maker) clusters(s *settings.Setting) (out []mesh.ClusterName) {
+	const fix = "use the names from isthmus cluster list, separated by commas"
+	names := m.setting(s)
+	if s.Restricts && names.Set && len(names.List) == 0 {
+		m.invalid(names.at, "%s lists no cluster", s.Key)("remove the annotation to export to every member, or delete the export")
+	}
+	for _, name := range names.List {
+		switch err := mesh.ClusterName(name).Validate(); {
+		case err == nil:
+			out = append(out, mesh.ClusterName(name))
+		case s.Lenient:
+			m.warning(mesh.CodeInvalid, names.at, "%s: %q is not a cluster name and is ignored", s.Key, name)(fix)
+		default:
+			m.invalid(names.at, "%s: %v", s.Key, err)(fix)
+		}
+	}
+	return out
 }

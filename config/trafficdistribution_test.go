@@ -46,7 +46,7 @@ func TestServiceEntryRequestsZonePreference(t *testing.T) {
 
 func TestUnknownUnreachablePolicyIsRejected(t *testing.T) {
 	_, findings := Decode([]File{{Name: "m.yaml", Data: []byte("{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, " +
-		"metadata: {name: default, namespace: isthmus-system, annotations: {" + annotationUnreachable + ": drop}}, spec: {}}")}}, "")
+		"metadata: {name: default, namespace: isthmus-system, annotations: {isthmus.dev/unreachable-exporters: drop}}, spec: {}}")}}, "")
 	if !HasError(findings) || findings[0].Fix != "use Serve, Demote or Withdraw" {
 		t.Errorf("got %v, want an error that lists the values", findings)
 	}

@@ -5,6 +5,7 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -30,14 +31,8 @@ func lowerWorkload(m *maker) any {
 	if !m.message(&spec) {
 		return nil
 	}
-	kind := mesh.ProxyKind(m.meta.Annotations[AnnotationProxy])
-	switch kind {
-	case mesh.EastWest:
-		return nil
-	case mesh.Sidecar, mesh.Ingress, "":
-	default:
-		m.invalid([]any{"metadata", "annotations"}, "annotation %s is %q, expected %s, %s or %s", AnnotationProxy, kind, mesh.Sidecar, mesh.Ingress, mesh.EastWest)(
-			"for a workload without a sidecar, remove the annotation and spec.serviceAccount")
+	kind := mesh.ProxyKind(m.setting(settings.Proxy).Text)
+	if m.bad || kind == mesh.EastWest {
 		return nil
 	}
 	e := entry{

@@ -17,7 +17,7 @@ generated() {
 	(cd "$1" && find api demo/shop internal/rpc "$crds" \( -name '*.pb.go' -o -name '*.yaml' ! -path 'api/*' ! -path "$crds/isthmus.yaml" \) 2>/dev/null | LC_ALL=C sort)
 }
 
-# definitions OUT copies those of other modules. isthmus.yaml is not generated.
+# definitions OUT copies those of other modules. TestReferenceCRDs in config generates isthmus.yaml.
 definitions() {
 	mkdir -p "$1/$crds"
 	cat "$(go list -m -f '{{.Dir}}' istio.io/api)/kubernetes/customresourcedefinitions.gen.yaml" > "$1/$crds/istio.yaml"

@@ -94,6 +94,8 @@ const (
 
 	CodeAddressOwned = "ISM0133"
 
+	CodeLostRestriction = "ISM0136"
+
 	CodeExportNotGranted = "ISM0301"
 	CodeExportInvalid    = "ISM0302"
 	CodeExportReduced    = "ISM0303"
@@ -258,7 +260,12 @@ func analyzerCodes() []Code {
 	return []Code{
 		{CodeDeprecated, "Deprecated field", "IST0002, IST0133", "The object uses a field that Istio has deprecated. The field still works.", "Use the replacement that the finding names."},
 		{CodeSuspicious, "Valid but probably unintended", "IST0133", "A value is valid but rarely does what its author intends. Examples are a selector without labels, a duplicate list entry, an IP address as SNI, and a private key in `jwks`. The object is accepted.", "Change the value as the finding describes."},
-		{CodeAnnotation, "Annotation has no effect", "IST0107, IST0108, IST0135, IST0136", "A Service has an `istio.io` annotation that is unknown, belongs on another kind, or is not read by Isthmus. Or an annotation for [traffic across clusters](../tasks/global-traffic.md) has a bad value, or is on the wrong kind. The annotation is ignored.", "Correct the name or the value, move the annotation to the kind that the finding names, or remove it."},
+		{CodeLostRestriction, "Restriction is misspelt or misplaced", "",
+			"A key resembles a [setting that restricts access](ports.md#isthmus-settings), such as `isthmus.dev/export-to`, but is misspelt, " +
+				"is a label, or is on the wrong kind. It restricts nothing. An edit that adds or changes the key is rejected. " +
+				"A stored object that has it stays in force, with a warning.",
+			"Write the annotation as the finding shows, or remove the key."},
+		{CodeAnnotation, "Annotation has no effect", "IST0107, IST0108, IST0135, IST0136", "A Service has an `istio.io` annotation that is unknown, belongs on another kind, or is not read by Isthmus. Or an [`isthmus.dev` label or annotation](ports.md#isthmus-settings) is unknown, is in the wrong place, has a bad value, or is overridden by a field. It is ignored.", "Correct the name or the value, move the annotation to the kind that the finding names, or remove it."},
 		{CodeUndeclaredPort, "Policy closes an undeclared port to other protocols", "IST0118", "A port declares no protocol, so proxies detect HTTP on each connection. An AuthorizationPolicy with HTTP conditions, a CUSTOM policy, a RequestAuthentication or a RateLimit denies the connections that are not HTTP. HTTP traffic is unaffected.", "If the port serves only HTTP, name it `http-…` or set `appProtocol`. Otherwise name it `tcp-…`, and limit the policy to the HTTP ports."},
 		{CodeNoNamespace, "Source namespace not found", "IST0101", "An AuthorizationPolicy lists a source namespace that has no workload or Service in this cluster. The source matches no client here. The finding is a warning if the name looks like a typo.", "Correct the name. No change is needed if the namespace's workloads start later."},
 		{CodeClosesConnections, "Change closes open connections", "", "The change replaces a filter chain or a listener of Envoy, which closes the connections that use it after 30 s. HTTP requests that finish in that time succeed, and clients can reconnect at once. `isthmus apply`, `analyze` and `delete` report this for a change, whether or not such connections are open. See [the list of such changes](http.md#rule-changes-and-open-connections).", "Make the change when the named clients can reconnect."},

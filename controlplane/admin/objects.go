@@ -65,6 +65,7 @@ func (s *objects) Apply(ctx context.Context, request *admin.ApplyRequest) (*admi
 	if err != nil {
 		return nil, err
 	}
+	excuseStored(findings, have)
 	findings = append(findings, analyze.Planned(s.config.state(), read)...)
 	response := &admin.ApplyResponse{Findings: wireFindings(findings)}
 	if config.HasError(findings) {
@@ -89,6 +90,26 @@ func (s *objects) Apply(ctx context.Context, request *admin.ApplyRequest) (*admi
 	}
 	response.Applied = true
 	return response, nil
+}
+
+// excuseStored turns the errors about misspelt restrictions into warnings where the stored object has the same mistake.
+func excuseStored(findings []mesh.Finding, have map[mesh.ObjectName]config.Stored) {
+	lost := map[string][]*mesh.Finding{}
+	for i, f := range findings {
+		if f.Code == mesh.CodeLostRestriction {
+			lost[f.Object] = append(lost[f.Object], &findings[i])
+		}
+	}
+	for name, stored := range have {
+		if found := lost[name.String()]; found != nil {
+			_, before := config.Compile(stored.Object())
+			for _, f := range found {
+				if slices.ContainsFunc(before, func(old mesh.Finding) bool { return old.Message == f.Message }) {
+					f.Level = mesh.LevelWarning
+				}
+			}
+		}
+	}
 }
 
 // named reads what the registry has of the objects.

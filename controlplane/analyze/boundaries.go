@@ -2,6 +2,7 @@ package analyze
 
 import (
 	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/internal/boundary"
 	"isthmus.dev/isthmus/mesh"
@@ -14,11 +15,15 @@ func (a *analysis) boundaryEntries(b *boundary.Boundary) {
 	if b == nil || trust == nil {
 		return
 	}
+	setting, path := boundary.Annotation, "metadata.annotations"
+	if field, _, _ := strings.Cut(b.By, " "); field != setting {
+		setting, path = field, field
+	}
 	check := func(kind string, names []string, of func(mesh.Member) string) {
 		for _, name := range names {
 			if !slices.ContainsFunc(trust.Members, func(m mesh.Member) bool { return of(m) == name }) {
-				a.warn(mesh.CodeAnnotation, rule.Origin{Path: "metadata.annotations"}, "use a name from 'isthmus cluster list'",
-					"%s: the federation has no %s %.64q, so this entry allows nothing", boundary.Annotation, kind, name)
+				a.warn(mesh.CodeAnnotation, rule.Origin{Path: path}, "use a name from 'isthmus cluster list'",
+					"%s: the federation has no %s %.64q, so this entry allows nothing", setting, kind, name)
 			}
 		}
 	}

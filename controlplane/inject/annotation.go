@@ -10,18 +10,30 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 )
 
-// preserveSourceOf is the redirect's argument for source preservation, if the pod enables it.
-func preserveSourceOf(annotations map[string]string) ([]string, error) {
-	switch value := annotations[mesh.PreserveSourceAnnotation]; value {
-	case "true":
-		return []string{mesh.PreserveSourceFlag}, nil
-	case "", "false":
-		return nil, nil
+// setting reads one of the pod's annotations in the table of settings. An empty one counts as not set.
+func (p *patch) setting(s *settings.Setting) (settings.Value, error) {
+	text := p.pod.Annotations[s.Key]
+	value, err := s.Parse(text)
+	switch {
+	case err == nil || text == "":
+	case s.Lenient:
+		p.warnf("annotation %s: %v, so the default applies: %s", s.Key, err, s.Fix())
 	default:
-		return nil, fmt.Errorf(`annotation %s: %q is not "true" or "false"`, mesh.PreserveSourceAnnotation, value)
+		return value, fmt.Errorf("annotation %s: %w", s.Key, err)
+	}
+	return value, nil
+}
+
+// warnOfKeys names the misspelt and misplaced keys among the pod's labels or annotations.
+func (p *patch) warnOfKeys(noun string, keys map[string]string) {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		if m := settings.Check("Pod", key, noun == "label"); m != nil {
+			p.warnf("%s %s %s: %s", noun, key, m.Problem, m.Fix)
+		}
 	}
 }
 
@@ -95,5 +107,7 @@ func (p *patch) warnOfAnnotations(applied []string) {
 			p.warnf("annotation %s has no effect in Isthmus", key)
 		}
 	}
+	p.warnOfKeys("annotation", p.pod.Annotations)
+	p.warnOfKeys("label", p.pod.Labels)
 	p.warnOfProxyFields()
 }

@@ -96,7 +96,7 @@ func annotated(annotations string) string {
 	return "metadata: {annotations: {" + annotations + "}}\n" + plain
 }
 
-func settings(t *testing.T, text string) (c Config) {
+func configFrom(t *testing.T, text string) (c Config) {
 	t.Helper()
 	if err := c.ReadSettings("{" + text + "}"); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestSettingsBecomeArguments(t *testing.T) {
 		{`"logLevel": "error"`, "", "--envoy-log-level=error", ""},
 		{`"logLevel": "error"`, `sidecar.istio.io/logLevel: debug, sidecar.istio.io/agentLogLevel: "default:warn"`, "--envoy-log-level=debug --log-level=warn", ""},
 	} {
-		added := mustAdmit(t, settings(t, test.settings), annotated(test.annotations)).Spec.InitContainers
+		added := mustAdmit(t, configFrom(t, test.settings), annotated(test.annotations)).Spec.InitContainers
 		if got := strings.Join(append(added[0].Args, added[1].Args...), " "); !strings.Contains(got, test.want) || test.absent != "" && strings.Contains(got, test.absent) {
 			t.Errorf("%+v: got %s", test, got)
 		}
@@ -260,7 +260,7 @@ func TestPrometheusAnnotationsAreMerged(t *testing.T) {
 		{"", `P/port: "80", prometheus.istio.io/merge-metrics: "false"`, "", "port=80"},
 		{`"noMetricsMerge": true`, `P/port: "80"`, "", "port=80"},
 	} {
-		got := mustAdmit(t, settings(t, test.settings), "metadata: {annotations: {"+strings.ReplaceAll(test.annotations, "P/", "prometheus.io/")+"}}\n"+
+		got := mustAdmit(t, configFrom(t, test.settings), "metadata: {annotations: {"+strings.ReplaceAll(test.annotations, "P/", "prometheus.io/")+"}}\n"+
 			"spec: {containers: [{name: app}, {name: exporter, ports: [{name: admin, containerPort: 9000}]}]}")
 		var args, after []string
 		for _, arg := range got.Spec.InitContainers[1].Args {

@@ -15,8 +15,6 @@ const (
 	apiSocket = "workload.sock"
 	// endpointEnv is where clients of it look.
 	endpointEnv = "SPIFFE_ENDPOINT_SOCKET"
-	// annotationAPI is disabled where a pod's programs are to have no identity.
-	annotationAPI = "isthmus.dev/workload-api"
 )
 
 // shareWorkloadAPI gives the pod's regular containers the Workload API.

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -69,11 +70,12 @@ func (c Config) add(r Request) (Decision, error) {
 	p.warnOfAnnotations(supported)
 	probes := map[string]Probe{}
 	redirected, badTraffic := p.redirectArgs(c)
-	preserve, badSource := preserveSourceOf(pod.Annotations)
+	preserve, badSource := p.setting(settings.PreserveSource)
+	api, badAPI := p.setting(settings.WorkloadAPI)
 	resources, badResources := p.resources(c, r.Namespace, p.placeholder())
 	tuning, badTuning := p.proxyArgs(c, resources)
 	metrics, badMetrics := p.mergeMetrics(c)
-	if err := cmp.Or(badTraffic, badSource, badResources, badTuning, badMetrics, p.rewriteHandlers(r, probes)); err != nil {
+	if err := cmp.Or(badTraffic, badSource, badAPI, badResources, badTuning, badMetrics, p.rewriteHandlers(r, probes)); err != nil {
 		return Decision{}, err
 	}
 	sidecar, err := c.sidecar(pod, user, probes, resources)
@@ -81,7 +83,7 @@ func (c Config) add(r Request) (Decision, error) {
 		return Decision{}, err
 	}
 	sidecar.Args = slices.Concat(sidecar.Args, tuning, metrics)
-	identity := pod.Annotations[annotationAPI] != "disabled"
+	identity := api.Text != "disabled"
 	if identity {
 		p.shareWorkloadAPI()
 		sidecar.Args = append(sidecar.Args, "--workload-api-socket="+apiDir+"/"+apiSocket)
@@ -91,7 +93,10 @@ func (c Config) add(r Request) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
-	redirect := c.redirect(user, append(redirected, preserve...))
+	if preserve.Bool {
+		redirected = append(redirected, mesh.PreserveSourceFlag)
+	}
+	redirect := c.redirect(user, redirected)
 	if c.CNI {
 		redirect = awaitRedirect(redirect, sidecar, pod)
 	}

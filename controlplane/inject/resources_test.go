@@ -47,7 +47,7 @@ func TestResourcesOfBothContainers(t *testing.T) {
 			test.spec = "containers: [{name: app}]"
 		}
 		pod := "metadata: {annotations: {" + strings.ReplaceAll(test.annotations, "S/", "sidecar.istio.io/") + "}}\nspec: {" + test.spec + "}"
-		got, err := admit(t, settings(t, test.settings), namespace, pod)
+		got, err := admit(t, configFrom(t, test.settings), namespace, pod)
 		if err != nil {
 			t.Errorf("%s: %v", test.why, err)
 			continue

@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"isthmus.dev/isthmus/config"
+	table "isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -75,17 +76,25 @@ func contextUpdates(r schema.GroupVersionResource, name string, u *unstructured.
 	return []mesh.Update{namespaceSetting(name, u), namespace}
 }
 
-// namespaceSetting compiles the one annotation of a Namespace that configures the mesh. u may be nil.
+// namespaceSetting compiles the one annotation of a Namespace that configures the mesh, and reports mistaken keys. u may be nil.
 func namespaceSetting(name string, u *unstructured.Unstructured) mesh.SetObject {
 	out := mesh.SetObject{Name: mesh.ObjectName{Kind: config.KindNamespace, Namespace: name, Name: name}}
 	if u == nil {
 		return out
 	}
-	if value, set := u.GetAnnotations()[mesh.AnnotationGlobal]; set {
-		only := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": config.KindNamespace}}
-		only.SetName(name)
-		only.SetAnnotations(map[string]string{mesh.AnnotationGlobal: value})
-		out.Value, out.Findings = compile(&config.Compiler{}, only)
+	only := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": config.KindNamespace}}
+	only.SetName(name)
+	ours := func(keys map[string]string, label bool) map[string]string {
+		maps.DeleteFunc(keys, func(key, _ string) bool {
+			return key != mesh.AnnotationGlobal && table.Check(config.KindNamespace, key, label) == nil
+		})
+		return keys
+	}
+	if labels, annotations := ours(u.GetLabels(), true), ours(u.GetAnnotations(), false); len(labels)+len(annotations) > 0 {
+		only.SetLabels(labels)
+		only.SetAnnotations(annotations)
+		value, findings := compile(&config.Compiler{}, only)
+		out.Value, out.Findings = value, passing(findings)
 	}
 	return out
 }

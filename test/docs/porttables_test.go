@@ -1,6 +1,6 @@
 package docs
 
-const portsIntro = `<!-- Generated from test/docs/porttables_test.go: go test ./test/docs -update -->
+const portsIntro = `<!-- Generated from test/docs/porttables_test.go and internal/settings: go test ./test/docs -update -->
 # Ports, labels and annotations
 
 Ports are TCP unless noted. Between clusters, only the east-west gateway's port 15443 must be reachable.
@@ -48,9 +48,8 @@ var portTables = []struct {
 		{"15055", "the sidecar", "Relays DNS queries to the machine's servers. Loopback only. Only with `isthmus workload run` outside the demo."},
 		{"15000 15099", "none", "The range that a Sidecar resource's `ingress` listeners cannot use."},
 	}},
-	{"## Sidecar injection labels\n\nIstio's labels apply only while the Helm value `injection.istioLabel` is true.\n" +
+	{"## Sidecar injection labels\n\nIsthmus's own label is [`isthmus.dev/inject`](#isthmus-settings). Istio's labels apply only while the Helm value `injection.istioLabel` is true.\n" +
 		"Pods in `kube-system` and `isthmus-system`, and pods with `hostNetwork` or another mesh's proxy, never get a sidecar.", "Label | On | Effect", [][3]string{
-		{"isthmus.dev/inject", "Namespace, Pod", "`enabled` turns injection on; on a pod, it takes precedence over all other labels. On a namespace, any other value turns Istio's labels off. On a pod, `disabled` or `false` turns injection off, as either a label or an annotation."},
 		{"istio-injection", "Namespace", "`enabled` turns injection on, unless the namespace has `isthmus.dev/inject`."},
 		{"istio.io/rev", "Namespace, Pod", "Any value turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`."},
 		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`. `false`, as a label or an annotation, turns injection off unless the pod is labelled `isthmus.dev/inject=enabled`."},
@@ -58,7 +57,7 @@ var portTables = []struct {
 		{"kubernetes.io/os", "Node", "A pod that requires `windows` gets no sidecar."},
 		{"pod-security.kubernetes.io/enforce", "Namespace", "Without the [CNI plugin](../tasks/cni.md), must be unset or `privileged`, because the init container needs `NET_ADMIN`."},
 	}},
-	{"## Pod annotations\n\nThe injector reads these when a pod is created. They take precedence over the `proxy` [Helm values](helm-values.md).", "Annotation | Default | Effect", [][3]string{
+	{"## Pod annotations\n\nThe injector reads these when a pod is created. They take precedence over the `proxy` [Helm values](helm-values.md). See also [Isthmus settings](#isthmus-settings).", "Annotation | Default | Effect", [][3]string{
 		{"sidecar.istio.io/proxyCPU sidecar.istio.io/proxyMemory", "`20m`, `64Mi`", "The sidecar's requests."},
 		{"sidecar.istio.io/proxyCPULimit sidecar.istio.io/proxyMemoryLimit", "no limit", "The sidecar's CPU and memory [limits](../operations/production.md#sidecar-resources). `0` means no limit."},
 		{"traffic.sidecar.istio.io/excludeInboundPorts traffic.sidecar.istio.io/excludeOutboundPorts", "none", "Comma-separated ports that bypass the sidecar. Excluding outbound port 53 turns DNS capture off, so `clusterset.local` names do not resolve."},
@@ -76,42 +75,15 @@ var portTables = []struct {
 		{"sidecar.istio.io/nativeSidecar sidecar.istio.io/interceptionMode status.sidecar.istio.io/port inject.istio.io/templates", "`true`, `REDIRECT`, `15020`, `sidecar`", "The template `gateway` makes the pod an [ingress or egress gateway](../tasks/ingress.md#run-a-gateway-in-your-own-namespace). For a sidecar, any other value has no effect and produces a warning."},
 		{"ambient.istio.io/redirection consul.hashicorp.com/connect-inject-status", "none", "Set by other meshes. They help the injector to recognise those meshes' pods."},
 		{"sidecar.istio.io/userVolume sidecar.istio.io/userVolumeMount", "none", "Volumes and the sidecar's mounts, for example of [certificate files](../tasks/gateways.md#use-certificate-files), as a JSON array or an object keyed by name."},
-		{"isthmus.dev/preserve-source", "`false`", "`true` shows the application the [addresses of its TCP clients](../operations/troubleshooting.md#servers-see-every-client-as-127006) instead of 127.0.0.6."},
-		{"isthmus.dev/workload-api", "enabled", "`disabled` omits the [SPIFFE Workload API](workload-api.md) socket from the pod."},
 	}},
 	{"## Annotations on other objects", "Annotation | On | Effect", [][3]string{
-		{"isthmus.dev/export-to", "[ServiceExport](serviceexport.md)", "Comma-separated clusters that may call the service. The default is every member."},
-		{"isthmus.dev/accept-routes-from", "[ServiceExport](serviceexport.md)", "Comma-separated clusters. If one of them owns the service, this cluster follows its [exported routes](../tasks/traffic.md#shift-traffic-between-clusters) although it has endpoints of its own."},
-		{"isthmus.dev/require-sidecar", "[ServiceExport](serviceexport.md)", "`true` denies the edge proxies of all clusters, so clients in other clusters need a sidecar. `false` accepts them even under STRICT."},
 		{"openshift.io/sa.scc.uid-range", "Namespace", "Sidecars run as the last user ID of this range instead of 1337."},
-		{"isthmus.dev/cni-namespace", "MutatingWebhookConfiguration", "Set by the chart while the [CNI plugin](../tasks/cni.md) is enabled. `isthmus check` looks for the node agents in this namespace."},
 		{"networking.istio.io/exportTo", "[Service](service.md)", "Comma-separated namespaces that see the Service: names, `.` for its own, `*` for all, or `~` for none."},
 		{"networking.istio.io/service-type", "[Gateway API Gateway](gateway-api.md#gateways)", "The type of its Service: `LoadBalancer` (default), `NodePort` or `ClusterIP`."},
-		{"gateway.networking.k8s.io/gateway-name gateway.istio.io/managed isthmus.dev/gateway-image", "A Gateway API Gateway's objects", "Set by Isthmus: the Gateway's name, its controller, and the proxy image, so that an upgrade replaces the pods."},
+		{"gateway.networking.k8s.io/gateway-name gateway.istio.io/managed", "A Gateway API Gateway's objects", "Set by Isthmus: the Gateway's name and its controller."},
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
-		{"isthmus.dev/observed-period", "AuthorizationPolicy", "The period whose clients `isthmus policy suggest` has listed. It has no effect."},
-		{"isthmus.dev/failure-detection", "[MeshSettings](meshsettings.md), [DestinationRule](destinationrule.md)", "`Patient` (default) or `Fast`: the [failure detection profile](timeouts.md#failure-detection-profiles)."},
-		{"isthmus.dev/boundary", "MeshSettings, DestinationRule",
-			"Comma-separated `cluster/NAME` and `region/NAME`: the only places [that traffic may go to](../tasks/global-traffic.md#keep-traffic-inside-a-boundary)."},
-		{"isthmus.dev/failover-threshold", "MeshSettings, DestinationRule",
-			"The percentage of ready pods below which traffic [spills over](../tasks/global-traffic.md#spill-over-when-pods-fail). The default is 50, within a region and on HTTP and gRPC ports."},
-		{"isthmus.dev/spill-on-load", "MeshSettings, DestinationRule",
-			"`true` [spills requests over](../tasks/global-traffic.md#spill-over-under-load) when the nearest pods do not keep up."},
-		{"isthmus.dev/failover", "[VirtualService](virtualservice.md)",
-			"`false` pins each share of a [split between clusters](../tasks/global-traffic.md#split-traffic-between-clusters)."},
-		{"isthmus.dev/trust-edge", "[MeshSettings](meshsettings.md)", "`true` lets edge proxies pass STRICT and match wildcard principals. The default is `false`, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)."},
-		{"isthmus.dev/load-hosts", "[MeshSettings](meshsettings.md)", "`OnDemand` (default) or `All`: whether a sidecar [loads a host](../operations/load-on-demand.md) at its first use, or has every host."},
-		{"isthmus.dev/lean", "[MeshSettings](meshsettings.md)", "`true` makes proxies [lean](metrics.md#lean-proxies)."},
-		{"isthmus.dev/envoy-code-stats", "[MeshSettings](meshsettings.md)", "`false` turns off Envoy's statistics by response code."},
-		{"isthmus.dev/unreachable-exporters", "[MeshSettings](meshsettings.md)", "`Demote`, `Serve` or `Withdraw`: what happens to the endpoints of an [unreachable exporter](../tasks/traffic.md#unreachable-exporters). By default they are demoted only if its gateway is down too."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "`Auto` makes clients prefer their zone."},
-		{"isthmus.dev/global", "[Service](service.md), Namespace, [MeshSettings](meshsettings.md)", "`true` makes `cluster.local` names [reach other clusters](namespaces.md#global-names)."},
-		{"isthmus.dev/protocol-detection", "[MeshSettings](meshsettings.md)", "`disabled` switches [protocol detection](protocols.md#protocol-detection) off in this cluster."},
-		{"isthmus.dev/gateway-max-headers isthmus.dev/gateway-max-headers-kb isthmus.dev/gateway-keep-headers", "[MeshSettings](meshsettings.md)", "The number and size of the headers that an [ingress gateway](http.md#ingress-gateways) accepts, and the trace headers that it keeps."},
-		{"isthmus.dev/stored-values", "the Namespace `isthmus-system`", "Set by `isthmus install`. It marks the values in the ConfigMap `isthmus-values` as current."},
-		{"isthmus.dev/addresses", "the Services `isthmus-gateway` and `isthmus-machines`", "Comma-separated `HOST:PORT` addresses that other clusters or machines connect to. The chart sets it from `gateway.addresses` and `machines.address`."},
-		{"isthmus.dev/proxy", "[WorkloadEntry](workloadentry.md)", "The workload's proxy: `sidecar`, `ingress` or `gateway` (east-west). Registration sets it. On Kubernetes, only `sidecar` is accepted."},
 	}},
 	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
 		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none."},
@@ -124,12 +96,6 @@ var portTables = []struct {
 		{"topology.istio.io/cluster topology.istio.io/network", "implicit", "For subsets and `failoverPriority`: the name of the endpoint's cluster."},
 	}},
 	{"## Internal labels and annotations\n\nIsthmus, Kubernetes or kubectl manage these. Do not change them.", "Name | On | Purpose", [][3]string{
-		{"isthmus.dev/state isthmus.dev/path isthmus.dev/sha256 isthmus.dev/parts", "Secrets in `isthmus-system`", "Mark and describe the control plane's stored state."},
-		{"isthmus.dev/machine isthmus.dev/enrollment isthmus.dev/adopted", "WorkloadEntry", "The machine that registered the entry, the UID of its enrollment, and whether a user wrote the entry."},
-		{"isthmus.dev/import", "ServiceImport, Service, EndpointSlice", "Marks the objects that the control plane writes for an imported service. The value is the import's name."},
-		{"isthmus.dev/moving-endpoints", "EndpointSlice", "Set briefly while an import's endpoints move between slices."},
-		{"isthmus.dev/serves-proxies", "control plane pods", "Selects the pods of the Services `isthmus-controlplane` and `isthmus-machines`."},
-		{"isthmus.dev/injection-skipped isthmus.dev/injection-warnings", "Pod", "Why the webhook added no sidecar to a selected pod, and its warnings."},
 		{"sidecar.istio.io/status", "Pod", "Marks an injected pod for Kiali."},
 		{"app.kubernetes.io/component app.kubernetes.io/managed-by kubectl.kubernetes.io/default-container", "Isthmus's own objects", "Standard metadata."},
 		{"gateway.networking.k8s.io/bundle-version multicluster.x-k8s.io/release-version", "CRDs", "Record the CRD's release, so that `isthmus install` does not replace a newer CRD with an older one."},

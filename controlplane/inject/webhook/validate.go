@@ -48,11 +48,20 @@ func (c Config) review(q *admissionv1.AdmissionRequest, reject bool) *admissionv
 	if class, _, _ := unstructured.NestedString(object.Object, "spec", "gatewayClassName"); class != "" && class != mesh.DefaultGatewayClass {
 		return out // most likely another controller's
 	}
-	if reject = reject && config.HasError(findings); reject && q.Operation == admissionv1.Update {
+	var before []mesh.Finding
+	invalid := config.HasError(findings)
+	if len(findings) > 0 && q.Operation == admissionv1.Update {
 		// Controllers must be able to set finalizers, owners and labels of an invalid object that is stored already.
-		old, before := c.check(q.OldObject.Raw, q.Namespace)
-		reject = !config.HasError(before) || !reflect.DeepEqual(old.Object["spec"], object.Object["spec"])
+		var old *unstructured.Unstructured
+		old, before = c.check(q.OldObject.Raw, q.Namespace)
+		invalid = invalid && (!config.HasError(before) || !reflect.DeepEqual(old.Object["spec"], object.Object["spec"]))
 	}
+	for i, f := range findings {
+		if f.Code == mesh.CodeLostRestriction && !slices.ContainsFunc(before, func(old mesh.Finding) bool { return old.Message == f.Message }) {
+			findings[i].Level, invalid = mesh.LevelError, true // the mistake is new in this edit
+		}
+	}
+	reject = reject && invalid
 	var problems []string
 	for _, f := range findings {
 		switch {

@@ -25,6 +25,7 @@ func TestValidate(t *testing.T) {
 	export := func(to string) string {
 		return object("multicluster.x-k8s.io/v1alpha1", "ServiceExport", "annotations: {isthmus.dev/export-to: "+to+"}", "{}")
 	}
+	misspelt := func(to string) string { return strings.Replace(export(to), "export-to", "exportTo", 1) }
 	advise := func(name mesh.ObjectName, value any) []mesh.Finding {
 		if _, ok := value.(*mesh.Export); !ok {
 			return nil
@@ -51,6 +52,12 @@ func TestValidate(t *testing.T) {
 		{why: "an unsupported kind", operation: create, new: object("networking.istio.io/v1alpha3", "EnvoyFilter", "", "{}"), rejected: mesh.CodeNotSupported},
 		{why: "an edit that breaks it", operation: update, old: policy("", good), new: policy("", bad), rejected: mesh.CodeInvalid},
 		{why: "an annotation that breaks it", operation: update, old: export("west"), new: export("A B"), rejected: mesh.CodeInvalid},
+		{why: "a misspelt restriction", operation: create, new: misspelt("west"), rejected: "did you mean", warned: "advice"},
+		{why: "an edit that misspells it", operation: update, old: export("west"), new: misspelt("west"), rejected: mesh.CodeLostRestriction, warned: "advice"},
+		{why: "the same on an invalid object", operation: update, old: export("A B"), new: misspelt("west"), rejected: mesh.CodeLostRestriction, warned: "advice"},
+		{why: "a new value of a misspelt key", operation: update, old: misspelt("west"), new: misspelt("east"), rejected: mesh.CodeLostRestriction, warned: "advice"},
+		{why: "another change beside it", operation: update, old: misspelt("west"), new: misspelt("west, team: a"), warned: mesh.CodeLostRestriction},
+		{why: "a misspelt key in mode warn", path: WarnPath, operation: create, new: misspelt("west"), warned: mesh.CodeLostRestriction},
 		{why: "an edit that leaves it invalid", operation: update, old: policy("", bad), new: policy("", worse), rejected: mesh.CodeInvalid},
 		{why: "an edit that corrects it", operation: update, old: policy("", bad), new: policy("", good)},
 		{why: "a finalizer of an invalid object", operation: update, old: policy("", bad), new: policy("finalizers: [example.com/a]", bad), warned: mesh.CodeInvalid},

@@ -92,7 +92,7 @@ func deleteFiles(ctx context.Context, g *cli.Globals, request *admin.ApplyReques
 		decode = config.DecodeForKubernetes
 	}
 	objects, found := decode(filesOf(request), request.GetDefaultNamespace())
-	if slices.ContainsFunc(found, func(f mesh.Finding) bool { return f.Level == mesh.LevelError }) {
+	if slices.ContainsFunc(found, func(f mesh.Finding) bool { return f.Level == mesh.LevelError && f.Code != mesh.CodeLostRestriction }) {
 		return printAnalyzed(&g.Printer, docOfFound(found))
 	}
 	slices.Reverse(objects)

@@ -418,6 +418,9 @@
 - about: the mesh's distribution over localities
   kind: MeshSettings
   spec: {localityLbSetting: {distribute: [{from: "*", to: {"*": 100}}]}}
+- about: the mesh's choice of clusters
+  kind: MeshSettings
+  spec: {boundary: [cluster/east], global: true, failoverThreshold: 70, spillOnLoad: true, failureDetection: Fast, unreachableExporters: Serve}
 - about: boundaries of the mesh
   kind: MeshSettings
   annotations: {isthmus.dev/boundary: cluster/east}
@@ -435,6 +438,9 @@
   changes: gateway .*
   kind: MeshSettings
   spec:
+    gatewayMaxHeaders: 200
+    gatewayMaxHeadersKb: 32
+    gatewayKeepHeaders: [x-request-id]
     defaultConfig:
       gatewayTopology: {numTrustedProxies: 1, forwardClientCertDetails: SANITIZE}
       connectionSettings:
@@ -458,6 +464,11 @@
   changes: .*
   kind: MeshSettings
   spec: {protocolDetectionTimeout: 1s, pathNormalization: {normalization: MERGE_SLASHES}, defaultConfig: {proxyHeaders: {preserveHttp1HeaderCase: true}}}
+- about: Isthmus's own settings of every listener
+  adds: .*
+  changes: .*
+  kind: MeshSettings
+  spec: {lean: true, envoyCodeStats: true, protocolDetection: disabled, loadHosts: All, trustEdge: true}
 - about: lean proxies
   adds: .*
   changes: .*

@@ -1,0 +1,129 @@
+package settings
+
+import "slices"
+
+// table is complete once the package is initialized, and never changes.
+var table []*Setting
+
+func row(s Setting) *Setting {
+	table = append(table, &s)
+	return &s
+}
+
+// All returns the rows of the table.
+func All() []*Setting { return slices.Clone(table) }
+
+// Field returns the setting that is a field of MeshSettings, or nil.
+func Field(name string) *Setting {
+	if i := slices.IndexFunc(table, func(s *Setting) bool { return s.Field == name }); i >= 0 && name != "" {
+		return table[i]
+	}
+	return nil
+}
+
+var (
+	onExport = []string{"ServiceExport"}
+	onMesh   = []string{"MeshSettings"}
+	onPolicy = []string{"DestinationRule", "MeshSettings"}
+	onPod    = []string{"Pod"}
+)
+
+// The settings that users write. Where a misspelt key is equally near to two, the earlier one is suggested.
+var (
+	ExportTo = row(Setting{Key: "isthmus.dev/export-to", On: onExport, Type: List, Restricts: true, Default: "every member",
+		Doc: "The clusters that may call the service."})
+	RequireSidecar = row(Setting{Key: "isthmus.dev/require-sidecar", On: onExport, Type: Bool, Restricts: true,
+		Exact: true, Lenient: true, Fallback: "true", Default: "follows the mTLS mode and `trustEdge`",
+		Doc: "`true` denies the edge proxies of all clusters, so clients in other clusters need a sidecar. " +
+			"`false` accepts them even under STRICT."})
+	Boundary = row(Setting{Key: "isthmus.dev/boundary", Field: "boundary", On: onPolicy, Type: List, Restricts: true, Default: "none",
+		Doc: "The only places [that traffic may go to](../tasks/global-traffic.md#keep-traffic-inside-a-boundary), " +
+			"as `cluster/NAME` and `region/NAME`."})
+	TrustEdge = row(Setting{Key: "isthmus.dev/trust-edge", Field: "trustEdge", On: onMesh, Type: Bool, Restricts: true,
+		Default: "false, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)",
+		Doc:     "`true` lets edge proxies pass STRICT and match wildcard principals."})
+
+	// Lenient, because rejecting a stored ServiceExport would withdraw the service from other clusters.
+	AcceptRoutes = row(Setting{Key: "isthmus.dev/accept-routes-from", On: onExport, Type: List, Lenient: true, Default: "none",
+		Doc: "If one of these clusters owns the service, this cluster follows its " +
+			"[exported routes](../tasks/traffic.md#shift-traffic-between-clusters) although it has endpoints of its own."})
+	Global = row(Setting{Key: "isthmus.dev/global", Field: "global", On: []string{"Service", "Namespace", "MeshSettings"},
+		CopiedTo: []string{"VirtualService", "HTTPRoute"}, // by Flagger
+		Type:     Bool, Lenient: true, Default: "false",
+		Doc: "`true` makes `cluster.local` names [reach other clusters](namespaces.md#global-names)."})
+	Failover = row(Setting{Key: "isthmus.dev/failover", On: []string{"VirtualService"}, Type: Bool, Lenient: true, Default: "true",
+		Doc: "`false` pins each share of a [split between clusters](../tasks/global-traffic.md#split-traffic-between-clusters)."})
+	FailoverThreshold = row(Setting{Key: "isthmus.dev/failover-threshold", Field: "failoverThreshold", On: onPolicy,
+		Type: Int, Max: 100, Lenient: true, Default: "50, within a region and on HTTP and gRPC ports",
+		Doc: "The percentage of ready pods below which traffic [spills over](../tasks/global-traffic.md#spill-over-when-pods-fail)."})
+	SpillOnLoad = row(Setting{Key: "isthmus.dev/spill-on-load", Field: "spillOnLoad", On: onPolicy,
+		Type: Bool, Lenient: true, Default: "false",
+		Doc: "`true` [spills requests over](../tasks/global-traffic.md#spill-over-under-load) when the nearest pods do not keep up."})
+	FailureDetection = row(Setting{Key: "isthmus.dev/failure-detection", Field: "failureDetection", On: onPolicy,
+		Values: []string{"Patient", "Fast"}, Default: "Patient",
+		Doc: "The [failure detection profile](timeouts.md#failure-detection-profiles)."})
+	UnreachableExporters = row(Setting{Key: "isthmus.dev/unreachable-exporters", Field: "unreachableExporters", On: onMesh,
+		Values: []string{"Serve", "Demote", "Withdraw"}, Default: "demoted only if its gateway is down too",
+		Doc: "What happens to the endpoints of an [unreachable exporter](../tasks/traffic.md#unreachable-exporters)."})
+
+	LoadHosts = row(Setting{Key: "isthmus.dev/load-hosts", Field: "loadHosts", On: onMesh,
+		Values: []string{"OnDemand", "All"}, Default: "OnDemand",
+		Doc: "Whether a sidecar [loads a host](../operations/load-on-demand.md) at its first use, or has every host."})
+	Lean = row(Setting{Key: "isthmus.dev/lean", Field: "lean", On: onMesh, Type: Bool, Lenient: true, Default: "false",
+		Doc: "`true` makes proxies [lean](metrics.md#lean-proxies): `enableTracing` and `envoyCodeStats` then default to `false`."})
+	EnvoyCodeStats = row(Setting{Key: "isthmus.dev/envoy-code-stats", Field: "envoyCodeStats", On: onMesh,
+		Type: Bool, Lenient: true, Default: "true", Doc: "`false` turns off Envoy's statistics by response code."})
+	ProtocolDetection = row(Setting{Key: "isthmus.dev/protocol-detection", Field: "protocolDetection", On: onMesh,
+		Values: []string{"enabled", "disabled"}, Default: "enabled",
+		Doc: "Switches [protocol detection](protocols.md#protocol-detection) on or off in this cluster."})
+
+	// A gateway must not accept more than the sidecars behind it.
+	GatewayMaxHeaders = row(Setting{Key: "isthmus.dev/gateway-max-headers", Field: "gatewayMaxHeaders", On: onMesh,
+		Type: Int, Min: 1, Max: 1024, Default: "100",
+		Doc: "The number of request headers that an [ingress gateway](http.md#ingress-gateways) accepts."})
+	GatewayMaxHeadersKB = row(Setting{Key: "isthmus.dev/gateway-max-headers-kb", Field: "gatewayMaxHeadersKb", On: onMesh,
+		Type: Int, Min: 1, Max: 64, Default: "60", Doc: "The total size of the request headers that an ingress gateway accepts, in KiB."})
+	GatewayKeepHeaders = row(Setting{Key: "isthmus.dev/gateway-keep-headers", Field: "gatewayKeepHeaders", On: onMesh,
+		Type: List, Values: []string{"traceparent", "x-request-id"}, Default: "`traceparent` with `numTrustedProxies`, else none",
+		Doc: "The trace headers that an ingress gateway accepts from clients. An empty list keeps none."})
+
+	Inject = row(Setting{Key: "isthmus.dev/inject", LabelOn: []string{"Namespace", "Pod"}, On: onPod, Default: "follows Istio's labels",
+		Doc: "The label `enabled` turns sidecar injection on; on a pod, it takes precedence over all other labels. On a namespace, any " +
+			"other value turns Istio's labels off. On a pod, `disabled` or `false` turns injection off, as a label or an annotation."})
+	PreserveSource = row(Setting{Key: "isthmus.dev/preserve-source", On: onPod, Type: Bool, Default: "false",
+		Doc: "`true` shows the application the [addresses of its TCP clients]" +
+			"(../operations/troubleshooting.md#servers-see-every-client-as-127006) instead of 127.0.0.6."})
+	WorkloadAPI = row(Setting{Key: "isthmus.dev/workload-api", On: onPod, Values: []string{"enabled", "disabled"}, Exact: true,
+		Lenient: true, Default: "enabled", Doc: "`disabled` omits the [SPIFFE Workload API](workload-api.md) socket from the pod."})
+	Proxy = row(Setting{Key: "isthmus.dev/proxy", On: []string{"WorkloadEntry"},
+		Values: []string{"sidecar", "ingress", "gateway"}, Exact: true, Default: "none",
+		Hint: "for a workload without a sidecar, remove the annotation and spec.serviceAccount",
+		Doc:  "The workload's proxy; `gateway` is east-west. Registration sets it. On Kubernetes, only `sidecar` is accepted."})
+	Addresses = row(Setting{Key: "isthmus.dev/addresses", On: []string{"Service"}, Type: List, Default: "those of the Service",
+		Doc: "On `isthmus-gateway` and `isthmus-machines`: the `HOST:PORT` addresses that other clusters or machines connect to. " +
+			"The chart sets it from `gateway.addresses` and `machines.address`."})
+)
+
+func internal(key, doc string, on ...string) *Setting {
+	return row(Setting{Key: key, On: on, Doc: doc, Internal: true})
+}
+
+// The labels and annotations that Isthmus writes.
+var _ = []*Setting{
+	internal("isthmus.dev/state", "Marks the control plane's stored state.", "Secret"),
+	internal("isthmus.dev/path", "The name of a state file.", "Secret"),
+	internal("isthmus.dev/sha256", "The checksum of a state file.", "Secret"),
+	internal("isthmus.dev/parts", "Describes the parts of a large state file.", "Secret"),
+	internal("isthmus.dev/machine", "The machine that registered the entry.", "WorkloadEntry"),
+	internal("isthmus.dev/enrollment", "The UID of that machine's enrollment.", "WorkloadEntry"),
+	internal("isthmus.dev/adopted", "Marks a registered entry that a user wrote.", "WorkloadEntry"),
+	internal("isthmus.dev/import", "The imported service that the object was written for.", "ServiceImport", "Service", "EndpointSlice"),
+	internal("isthmus.dev/moving-endpoints", "Set briefly while an import's endpoints move between slices.", "EndpointSlice"),
+	internal("isthmus.dev/serves-proxies", "Selects the pods of the Services `isthmus-controlplane` and `isthmus-machines`.", "Pod"),
+	internal("isthmus.dev/injection-skipped", "Why the webhook added no sidecar to a selected pod.", "Pod"),
+	internal("isthmus.dev/injection-warnings", "The injection webhook's warnings.", "Pod"),
+	internal("isthmus.dev/gateway-image", "The proxy image of a Gateway API Gateway, so that an upgrade replaces its pods.", "Pod"),
+	internal("isthmus.dev/cni-namespace", "Where `isthmus check` finds the CNI plugin's node agents.", "MutatingWebhookConfiguration"),
+	internal("isthmus.dev/observed-period", "The period whose clients `isthmus policy suggest` has listed.", "AuthorizationPolicy"),
+	internal("isthmus.dev/stored-values", "Marks the values in the ConfigMap `isthmus-values` as current.", "Namespace"),
+}
