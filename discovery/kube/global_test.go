@@ -48,7 +48,9 @@ func TestWorkloadIsNamedAfterItsTopController(t *testing.T) {
 }
 
 func TestNamespaceWithMistakenKeyGetsWarning(t *testing.T) {
-	for key, want := range map[string]int{"isthmus.dev/inject": 0, "isthmus.dev/injection": 1, "isthmus.dev/global": 1, "isthmus.dev/export-to": 1} {
+	for key, want := range map[string]int{
+		"isthmus.dev/inject": 0, "isthmus.dev/injection": 1, "isthmus.dev/global": 1, "isthmus.dev/export-to": 1,
+	} {
 		u := &unstructured.Unstructured{}
 		u.SetLabels(map[string]string{key: "true"})
 		if got := namespaceSetting("shop", u); got.Value != nil || len(got.Findings) != want {
