@@ -123,6 +123,7 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 		c.apply(t, "shop", upgraded)
 		old.isthmus(t, c, "", "service", "export", c.Name, "-n", "shop")
 	}
+	stored := storeOwnKinds(t, east, west)
 	var loads []func() load
 	for i, c := range both {
 		url := "http://" + both[1-i].Name + ".shop.svc.clusterset.local/"
@@ -139,6 +140,7 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 	east.isthmus(t, "", "upgrade", "--set", "image.tag=1", "--timeout", "5m")
 	east.runs(t, "1", os.Getenv("ISTHMUS"))
 	east.components(t, "edge", 2)
+	stored.afterUpgrade(t)
 	west.coexisting(t, east, released, func() {
 		west.helm(t, "upgrade", "isthmus", inRepository(t, "deploy/chart"), "--reuse-values", "--set", "image.tag=1")
 	})
@@ -157,6 +159,7 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 	}
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
 	east.runs(t, released, old.cli)
+	stored.intact(t, "rolled-back")
 	if result := late(); result.Failed > 0 {
 		t.Errorf("requests of a client that connected after the upgrade failed: %s", result.text)
 	}
