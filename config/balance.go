@@ -55,7 +55,7 @@ var balanceFields = []field{
 		instead: "use localityLbSetting to prefer the client's zone, or localityLbSetting.distribute to set each zone's share"},
 }
 
-const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. If this rule sets `localityLbSetting` or the Service sets `trafficDistribution`, the hash chooses only among the nearest endpoints."
+const hashes = "Requests with the same key go to the same endpoint across all zones and clusters, from any client cluster. If this rule sets `localityLbSetting` or the Service sets `trafficDistribution`, the hash chooses only among the nearest endpoints. A global `cluster.local` name prefers its own cluster."
 
 // balance is how requests are shared; nil where only localities are spoken of.
 func (m *maker) balance(lb *istio.LoadBalancerSettings, at []any) *rule.Part {

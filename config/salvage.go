@@ -172,11 +172,15 @@ func (s *salvage) meshSettings() *rule.Object {
 	written, _ := s.spec.(map[string]any)
 	// The most important fields come first, and providers before the fields that refer to them.
 	rank := func(field string) int {
-		return slices.IndexFunc([]string{"root", "outbound", "extension", ""}, func(prefix string) bool { return strings.HasPrefix(field, prefix) })
+		return slices.IndexFunc([]string{"root", "outbound", "hostOwners", "extension", ""}, func(prefix string) bool { return strings.HasPrefix(field, prefix) })
 	}
 	spec := map[string]any{}
 	for _, field := range slices.SortedFunc(maps.Keys(written), func(a, b string) int { return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a, b)) }) {
-		s.keep(spec, spec, field, written[field])
+		value := written[field]
+		if field == "hostOwners" {
+			value = validHostOwners(value)
+		}
+		s.keep(spec, spec, field, value)
 	}
 	if len(spec) == 0 {
 		return nil

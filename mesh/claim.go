@@ -9,14 +9,16 @@ type Claim struct {
 	Since int64
 	// Service is set where the name or address was assigned to a Service or a pod.
 	Service bool
+	// Root is set for a ServiceEntry in a root namespace.
+	Root bool `json:",omitempty"`
 }
 
 // CompareClaims decides every contest between objects, the winner first: a Service, then the caller's own namespace, then
-// the older object. Objects of the same age are ordered by namespace and name. caller is empty where no caller's namespace
+// Root, then the older object. Objects of the same age are ordered by namespace and name. caller is empty where no caller's namespace
 // has precedence.
 func CompareClaims(caller string, a, b Claim) int {
 	own := func(c Claim) bool { return caller != "" && InNamespace(caller, c.Object.Namespace) }
-	return cmp.Or(trueFirst(a.Service, b.Service), trueFirst(own(a), own(b)), CompareAge(a.Since, b.Since),
+	return cmp.Or(trueFirst(a.Service, b.Service), trueFirst(own(a), own(b)), trueFirst(a.Root, b.Root), CompareAge(a.Since, b.Since),
 		cmp.Compare(a.Object.Namespace, b.Object.Namespace), cmp.Compare(a.Object.Name, b.Object.Name), cmp.Compare(a.Object.Kind, b.Object.Kind))
 }
 
@@ -31,7 +33,7 @@ func trueFirst(a, b bool) int {
 }
 
 // Claim returns the ServiceEntry's claim to its host and addresses.
-func (o *Outside) Claim() Claim { return Claim{Object: o.Object, Since: o.Since} }
+func (o *Outside) Claim() Claim { return Claim{Object: o.Object, Since: o.Since, Root: o.Root} }
 
 // KindWorkload is the kind of the object in the claim of a workload to its own address.
 const KindWorkload = "Workload"

@@ -12,6 +12,10 @@ type Outside struct {
 	// Object entered it: of several that are merged the oldest. Since is its age: less is older, 0 is of one that is not stored yet.
 	Object ObjectName
 	Since  int64
+	// Root is set if Object is in a root namespace.
+	Root bool `json:",omitempty"`
+	// Wider are other namespaces' wildcard entries that cover the host. Each keeps it for its own clients, or with Root for all.
+	Wider []*Service `json:"-"`
 	// Merged are the newer ServiceEntries of the same namespace whose ports and endpoints it includes.
 	Merged []ObjectName `json:",omitempty"`
 	// Rivals are the host's other definitions, oldest first. Only the oldest definition lists them.

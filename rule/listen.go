@@ -3,6 +3,7 @@ package rule
 import (
 	"strings"
 
+	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -88,6 +89,8 @@ type Front struct {
 	Listen *Listen
 	// Routes are the rules bound to it, by namespace and name.
 	Routes []*Gated
+	// Owners is set once the Gateway is chosen for a proxy, and is the same for all of that proxy's.
+	Owners hostowners.Gateway `json:"-"`
 }
 
 // Meet gives the hosts that both of two names mean, as one name; ok is false if there are none. Either may be a wildcard:

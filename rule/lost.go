@@ -28,7 +28,7 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 				continue
 			}
 			ns := w.Rule.Object.Namespace
-			third := !mesh.InNamespace(namespace, ns) && ns != h.Service.Namespace && !h.isRoot(ns)
+			third := h.isThird(ns, namespace)
 			reason := ""
 			switch {
 			case w.Rule.Attached && !w.Rule.Audience.Has(namespace):
@@ -41,6 +41,12 @@ func (h *Host) LostRoutes(namespace string) []Lost {
 				reason = "the client's namespace has its own ServiceEntry for the host"
 			case third && h.openness(w.Under) > 0:
 				reason = fmt.Sprintf("its wildcard %s applies only to the clients and the services of namespace %s", w.Under, ns)
+			case third && h.ClosedTo(ns) != "":
+				reason = h.ClosedTo(ns)
+			case third && e.Producer != "" && !h.Yields:
+				reason = fmt.Sprintf("cluster %s exports routes with the service", e.Producer)
+			case (third || h.Entered && ns == h.Service.Namespace) && !h.isRoot(ns) && ns != namespace && h.isRoot(winner(e).Namespace):
+				reason = fmt.Sprintf("%s is in a root namespace", winner(e))
 			case won.Rule != nil && h.openness(won.Under) < h.openness(w.Under):
 				reason = moreSpecific(won.Rule.Object, won.Under, w.Under)
 			default:

@@ -1,6 +1,7 @@
 package rule
 
 import (
+	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -15,6 +16,8 @@ type Mesh struct {
 	Aliases []string
 	// Exports apply to objects without exportTo.
 	Exports ExportDefaults
+	// HostOwners reserves hosts for namespaces.
+	HostOwners hostowners.Table `json:",omitempty"`
 	// Closed says that connections to what no service names are refused; else they pass.
 	Closed bool
 	// Open says that calls come encrypted or in clear text where no object says in which form: so in Kubernetes, where callers without
@@ -147,4 +150,12 @@ func (m *Mesh) Domain() mesh.ClusterDomain {
 		return ""
 	}
 	return m.ClusterDomain
+}
+
+// Owners returns HostOwners. m may be nil.
+func (m *Mesh) Owners() hostowners.Table {
+	if m == nil {
+		return nil
+	}
+	return m.HostOwners
 }

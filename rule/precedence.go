@@ -30,12 +30,12 @@ func (h *Host) routeLevel(t *Traffic, f fit, client string) (level int, ok bool)
 		return serviceLevel, true
 	default:
 		// Istio lets a wildcard in any namespace route the whole mesh. Here that takes a root namespace.
-		return otherLevel, h.isRoot(ns) || f.open == 0 && !h.Private(client)
+		return otherLevel, h.isRoot(ns) || f.open == 0 && !h.Private(client) && h.ClosedTo(ns) == ""
 	}
 }
 
-// traffic returns this cluster's VirtualService for the clients of a namespace. The most specific host wins, as in Istio,
-// except that a third namespace never displaces what the client's or the service's namespace has declared.
+// traffic returns this cluster's VirtualService for the clients of a namespace. The client's, the Service's and the root
+// namespaces come first, then that of a ServiceEntry, then the others. Within each group the most specific host wins, as in Istio.
 func (h *Host) traffic(client string, names []mesh.Host) (Written[Traffic], bool) {
 	if h.Rules == nil {
 		return Written[Traffic]{}, false
@@ -43,27 +43,46 @@ func (h *Host) traffic(client string, names []mesh.Host) (Written[Traffic], bool
 	if w, ok := h.attached(client, names); ok {
 		return w, true
 	}
-	var all, entitled strongest[Written[Traffic]]
-	declared := false
+	var declared, entered, others strongest[Written[Traffic]]
 	for _, w := range h.Rules.Traffic {
 		f, covers := fitOf(w.Under, names)
 		level, applies := h.routeLevel(w.Rule, f, client)
-		if !covers || !applies || w.Rule.Attached {
-			continue
+		switch ns := w.Rule.Object.Namespace; {
+		case !covers || !applies || w.Rule.Attached:
+		case h.isThird(ns, client):
+			others.offer(w, precedence{f, level})
+		case level == serviceLevel && h.Entered && !h.isRoot(ns) && !h.HostOwners.Lists(ns, string(h.Name)):
+			entered.offer(w, precedence{f, level}) // any namespace can write an entry
+		default:
+			declared.offer(w, precedence{f, level})
 		}
-		all.offer(w, precedence{f, level})
-		if level != otherLevel || h.isRoot(w.Rule.Object.Namespace) {
-			entitled.offer(w, precedence{f, level})
+	}
+	for _, rules := range [...][]Written[Traffic]{declared.rules, entered.rules, others.rules} {
+		if len(rules) > 0 {
+			return rules[0], true
 		}
-		declared = declared || level != otherLevel
 	}
-	if declared {
-		all = entitled
+	return Written[Traffic]{}, false
+}
+
+// isThird reports whether a namespace is neither the client's, nor the service's, nor a root namespace.
+func (h *Host) isThird(namespace, client string) bool {
+	return !mesh.InNamespace(client, namespace) && namespace != h.Service.Namespace && !h.isRoot(namespace)
+}
+
+// ClosedTo returns why the routes of a namespace apply only to its own clients, or "".
+func (h *Host) ClosedTo(namespace string) string {
+	if !h.isThird(namespace, "") {
+		return ""
 	}
-	if len(all.rules) == 0 {
-		return Written[Traffic]{}, false
+	table, name := h.HostOwners, string(h.Name)
+	if row := table.DeniesAny(namespace, name); row != "" {
+		return table.Reason(row)
 	}
-	return all.rules[0], true
+	if h.Entered && h.isRoot(h.Service.Namespace) && !table.Lists(namespace, name) {
+		return "a ServiceEntry in the root namespace " + h.Service.Namespace + " defines " + name
+	}
+	return ""
 }
 
 // policies returns this cluster's DestinationRules for a client. As in Istio, the first namespace that has any decides, in

@@ -11,6 +11,7 @@ package rule
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -298,6 +299,8 @@ type Settings struct {
 	Tunnel *Part
 	// Ports are settings of single ports: for such a port they stand in place of all the others.
 	Ports *PortSettings
+	// Global is [Host.Global], in the result of [Effective.Settings].
+	Global bool `json:",omitempty"`
 }
 
 // Header is that of the PROXY protocol (https://www.haproxy.org/download/3.0/doc/proxy-protocol.txt).
@@ -341,6 +344,9 @@ func (s Settings) Hashed(http bool) bool {
 // endpoints are in one rank: callers in other zones and clusters would take the user elsewhere (docs/design/routing.md#destinationrule-semantics).
 func (s Settings) Order(http bool) *Locality {
 	if (s.Locality == nil || s.Locality.Inherited) && s.Hashed(http) && !s.Balance.KeepsLocality {
+		if s.Global { // a cluster.local name leaves its cluster only to fail over
+			return &Locality{Origin: s.Balance.Origin, SpreadZones: true, Failover: cmp.Or(s.Locality, &Locality{}).Failover}
+		}
 		return &Locality{Origin: s.Balance.Origin, Disabled: true}
 	}
 	return s.Locality

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -63,6 +64,8 @@ type Host struct {
 	// Global is set for a cluster.local name that reaches other clusters too. Rules for the clusterset name then apply to it,
 	// after its own.
 	Global bool
+	// HostOwners limits the third namespaces whose routes apply.
+	HostOwners hostowners.Table
 	// Producers are the rules that came along with the exports of other clusters, in document order of the clusters.
 	Producers []*Producer
 	// Owner is the first of all exporters: its routes are the service's.
@@ -110,6 +113,7 @@ type Effective struct {
 	localities     LocalityDefaults
 	zonePreference *Origin
 	affinity       *Part
+	global         bool
 }
 
 type produced struct {
@@ -119,8 +123,8 @@ type produced struct {
 
 // For says whose rules win for the callers of a namespace; the empty one is any without rules of its own.
 //
-// Routes are those of the caller's namespace, else of the service's, else the oldest of this cluster (Istio exports a
-// VirtualService to every namespace), else the owner's, unless this cluster has pods of its own behind the host: a producer
+// Routes are those of the caller's namespace, else of the service's, else of a root namespace, else the owner's, else the oldest
+// of this cluster. The owner's do not apply if this cluster has pods of its own behind the host: a producer
 // never moves what a cluster sends to itself (see also Yields). Policies are those of the caller's namespace, else of the service's, else of
 // the root namespace, and nobody else's; several objects of one namespace for one name are merged. Of each namespace, what
 // was written for the host's own name counts, and only where there is none what was written for its local name. A rule counts
@@ -133,7 +137,7 @@ func (h *Host) For(namespace string) Effective { return h.ForCaller(Caller{Names
 
 // ForCaller is For a caller whose labels are known.
 func (h *Host) ForCaller(c Caller) Effective {
-	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference, affinity: h.Affinity}, c.Namespace
+	e, namespace := Effective{Caller: c, localities: h.Localities, zonePreference: h.ZonePreference, affinity: h.Affinity, global: h.Global}, c.Namespace
 	names := h.names()
 	e.own, e.shadowed = h.policies(c, names)
 	e.bounding = h.bounding(c)
@@ -162,7 +166,7 @@ func (h *Host) ForCaller(c Caller) Effective {
 		if i := slices.IndexFunc(e.produced, func(by produced) bool { return by.by == p.Cluster }); i >= 0 {
 			e.routed = &e.produced[i]
 		}
-		if e.Traffic != nil {
+		if e.Traffic != nil && !h.isThird(e.Traffic.Object.Namespace, namespace) {
 			break
 		}
 		if p.Merged != nil {
@@ -259,7 +263,7 @@ func (e *Effective) subsets() []*Subset {
 // it says nothing what that cluster does. A subset's come before its host's.
 func (e *Effective) Settings(port uint32, subset string, of mesh.ClusterName) Settings {
 	out := settings(e.own, port, subset)
-	out.Locality = e.localities.resolve(out, e.zonePreference)
+	out.Locality, out.Global = e.localities.resolve(out, e.zonePreference), e.global
 	for _, p := range e.produced {
 		if p.by == of {
 			out = out.Over(settings(p.policies, port, subset))

@@ -99,7 +99,7 @@ func TestWhoseRuleWins(t *testing.T) {
 		{"a rule for the clusterset name does not govern the local one", local, []written{{"shop", "a", set}}, nil, true, false, "shop", "none", "none", nil},
 		{"of two of one namespace the first routes; subsets are those of both, the policy is the first's", set, []written{{"shop", "b", set}, {"shop", "a", set}}, nil, false, false, "shop", "shop/a", "shop/a", []string{"a", "b"}},
 		{"the owner's routes, and each producer's pool for itself", set, nil, all, false, false, "bank", "shop/of-west", "shop/of-west", []string{"of-west"}},
-		{"a consumer's rule wins, whatever namespace wrote it; the owner's subsets stay", set, []written{{"third", "a", set}}, all, false, false, "bank", "third/a", "shop/of-west", []string{"of-west"}},
+		{"the owner's routes beat a third namespace's", set, []written{{"third", "a", set}}, all, false, false, "bank", "shop/of-west", "shop/of-west", []string{"of-west"}},
 		{"a consumer's policy wins part by part", set, []written{{"shop", "a", set}}, all, false, false, "bank", "shop/a", "shop/a", []string{"a", "of-west"}},
 		{"a producer never moves what a cluster sends to its own pods", set, nil, all, true, false, "bank", "none", "shop/of-west", nil},
 		{"own pods, own rules", set, []written{{"shop", "a", local}}, all, true, false, "bank", "shop/a", "shop/a", []string{"a"}},
@@ -184,7 +184,7 @@ func TestEveryPair(t *testing.T) {
 							slices.SortFunc(rules, func(a, b written) int { return slices.Compare([]string{a.ns, a.name}, []string{b.ns, b.name}) })
 							h := &rule.Host{Name: host, Service: reviews, Rules: setOf(host, rules), Root: root, Owner: "east", OwnPods: true}
 							routes, pool, _ := won(h, caller, "east")
-							wantRoutes := best(rules, func(w written) int { return rank(w, host, caller, []string{caller, "shop"}, true) })
+							wantRoutes := best(rules, func(w written) int { return rank(w, host, caller, []string{caller, "shop", root}, true) })
 							wantPool := best(rules, func(w written) int { return rank(w, host, caller, []string{caller, "shop", root}, false) })
 							if routes != wantRoutes || pool != wantPool {
 								t.Errorf("%v, %s called from %q: routes of %s, pool of %s; want %s, %s", rules, host, caller, routes, pool, wantRoutes, wantPool)

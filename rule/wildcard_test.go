@@ -49,7 +49,7 @@ func TestWildcardPrecedence(t *testing.T) {
 		{"the client wins a tie", local, "bank", []string{"shop *.local", "bank *.local"}, 1, 1},
 		{"a third namespace's wildcard does not apply", local, "bank", []string{"aaa *.shop.svc.cluster.local"}, none, none},
 		{"a third namespace does not displace the service's wildcard", local, "bank", []string{"aaa " + exact, "shop *.local"}, 1, 1},
-		{"a third namespace's route beats a root wildcard", local, "bank", []string{"istio-system *.local", "aaa " + exact}, 1, 0},
+		{"nor a root wildcard", local, "bank", []string{"istio-system *.local", "aaa " + exact}, 0, 0},
 		{"exportTo hides the more specific rule", local, "bank", []string{"shop " + exact + " private", "shop *.local"}, 1, 1},
 		{"a gateway prefers the service's rule to a mesh default", local, mesh.SystemNamespace, []string{"istio-system *.local", "shop " + exact}, 1, 1},
 		{"a gateway prefers its private wildcard", local, mesh.SystemNamespace, []string{"istio-system *.local private", "shop " + exact}, 1, 0},

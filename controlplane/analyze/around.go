@@ -68,6 +68,11 @@ func (c *change) add(name mesh.ObjectName) {
 		for _, entry := range v {
 			c.host(entry.Name.LocalHost())
 			c.claims[entry.Name.Name] = true
+			if s.IsRoot(name.Namespace) && mesh.IsPattern(entry.Name.LocalHost()) {
+				for _, host := range s.Covered(entry.Name.LocalHost()) {
+					c.claims[string(host)] = true
+				}
+			}
 			for _, address := range entry.Outside.Addresses {
 				c.claims[address.String()] = true
 			}
@@ -78,6 +83,11 @@ func (c *change) add(name mesh.ObjectName) {
 }
 
 func (c *change) rules(o *rule.Object) {
+	if len(o.Mesh.Owners()) > 0 {
+		for name := range c.snapshot.Objects.Keys() {
+			c.found[name] = true
+		}
+	}
 	if t := o.Routes(); t != nil {
 		for _, to := range t.Delegates {
 			if c.snapshot.Objects.At(to) != nil {

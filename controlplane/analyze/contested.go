@@ -25,6 +25,7 @@ func (a *analysis) enteredHost(s *mesh.Service, at rule.Origin) {
 		}
 		return
 	}
+	a.limitedEntry(s, own, at)
 	for _, p := range s.Ports {
 		if merged, _ := own.Port(p.Number); merged.Protocol != p.Protocol {
 			a.warn(mesh.CodeSecondEntry, rule.Origin{Path: "spec.ports"}, "use one protocol for the port", "an older ServiceEntry for %s declares port %d as %s, so this port is ignored", name, p.Number, merged.Protocol)
@@ -105,6 +106,15 @@ func (a *analysis) foreignRouting(t *rule.Traffic) {
 		}
 		for _, view := range views {
 			e := a.rulesFor(h, view)
+			if why := h.ClosedTo(t.Object.Namespace); why != "" && view != t.Object.Namespace && !rule.IsWildcard(name) {
+				a.ownClientsOnly(at, why)
+				break
+			}
+			if e.Producer != "" && !h.Yields && !rule.IsWildcard(name) {
+				a.warn(mesh.CodeShadowedRoute, at, `set exportTo: ["."], or move the VirtualService to `+h.Service.Namespace,
+					"cluster %s exports routes for %s, which take precedence for clients in other namespaces", e.Producer, name)
+				break
+			}
 			if e.Traffic != nil && e.Producer == "" && !slices.Contains([]string{t.Object.Namespace, h.Service.Namespace, view}, e.Traffic.Object.Namespace) {
 				a.warn(mesh.CodeShadowedRoute, at, `set exportTo: ["."] to route only this namespace's clients, or remove one of the two`,
 					"%s also routes %s and takes precedence for clients in namespaces without their own routes", e.Traffic.Object, name)
@@ -126,9 +136,46 @@ func (a *analysis) contestedAtGateways(g *rule.Gated) {
 
 // shadowedAtGateways finds the routes of either API that lose to another namespace's. share is how to share a host.
 func (a *analysis) shadowedAtGateways(share string) {
-	a.assemble()
+	a.refusedAtGateways("", "route")
 	for _, lost := range a.gateways.shadowed[a.object] {
 		a.warn(mesh.CodeShadowedRoute, lost.At, "use another host or match; to share a host, "+share,
 			"%s takes precedence for host %s at the gateway: this route gets no traffic", lost.By, lost.Host)
 	}
+}
+
+// refusedAtGateways reports the parts of the object that a gateway ignores. fix is for a conflict between Gateways.
+func (a *analysis) refusedAtGateways(fix, part string) {
+	for _, r := range a.assemble()[a.object] {
+		if r.Reserved {
+			a.warn(mesh.CodeHostOwned, r.At, "use another host, or "+a.becomeOwner(), "%s: the gateway ignores this %s for %s", r.Why, part, r.Host)
+		} else {
+			a.warn(mesh.CodeServerTaken, r.At, fix, "%s: this %s is ignored", r.Why, part)
+		}
+	}
+}
+
+// limitedEntry finds the clients that a ServiceEntry is exported to in vain, because of hostOwners or a wildcard entry.
+func (a *analysis) limitedEntry(s *mesh.Service, own *translate.Host, at rule.Origin) {
+	audience, table := s.Outside.Namespaces, a.snapshot.Mesh.Owners()
+	if s.Outside.DefaultNamespaces {
+		audience = a.snapshot.Mesh.Defaults().Services.For(s.Home())
+	}
+	if !slices.Equal(audience, own.Outside.Namespaces) {
+		a.ownClientsOnly(at, table.Reason(table.DeniesAny(s.Home(), s.Name.Name)))
+	}
+	for _, wider := range own.Outside.Wider {
+		if wider.Outside.Root && !slices.Equal(audience, []string{s.Home()}) {
+			a.warn(mesh.CodeHostOwned, at, `set exportTo: ["."], or `+a.becomeOwner(),
+				"%s defines %s, which takes precedence over %s for clients in other namespaces", wider.Outside.Object, wider.Name.Name, own.Name)
+		}
+	}
+}
+
+func (a *analysis) ownClientsOnly(at rule.Origin, why string) {
+	a.warn(mesh.CodeHostOwned, at, `set exportTo: ["."], or `+a.becomeOwner(),
+		"%s: for that host, the %s applies only to clients in namespace %s", why, a.object.Kind, a.object.Namespace)
+}
+
+func (a *analysis) becomeOwner() string {
+	return "have " + a.object.Namespace + " listed for the host in hostOwners of MeshSettings"
 }

@@ -50,9 +50,7 @@ func (a *analysis) apiGateway(g *rule.Gateway) {
 	if len(a.proxiesOf(g.Object)) == 0 {
 		a.warn(mesh.CodeNobodyListens, g.Origin, "run 'isthmus-proxy ingress'", "this cluster has no ingress gateway, so the Gateway has no effect")
 	}
-	for _, r := range a.assemble()[g.Object] {
-		a.warn(mesh.CodeServerTaken, r.At, "keep the host or port in only one Gateway", "%s: this listener is ignored", r.Why)
-	}
+	a.refusedAtGateways("keep the host or port in only one Gateway", "listener")
 }
 
 // apiRoute reports the parents that a route is not attached to, and its backends that fail.

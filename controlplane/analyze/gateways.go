@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/mesh"
@@ -134,7 +135,7 @@ func (z *Analyzer) assemble() map[mesh.ObjectName][]translate.Refused {
 	return z.gateways.refused.get(func() map[mesh.ObjectName][]translate.Refused {
 		refused, shadowed := map[mesh.ObjectName][]translate.Refused{}, map[mesh.ObjectName][]translate.Shadowed{}
 		for _, g := range z.gatewayGroups() {
-			ways, lost := translate.Ways(g.fronts)
+			ways, lost := translate.Ways(owners.WithTable(g.fronts, z.snapshot.Mesh, g.proxy))
 			for _, r := range lost {
 				refused[r.At.Object] = append(refused[r.At.Object], r)
 			}

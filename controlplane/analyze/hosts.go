@@ -105,6 +105,7 @@ func (z *Analyzer) assumedHost(name mesh.Host) *translate.Host {
 	return z.hosts.assumed.get(name, func() *translate.Host {
 		service, _ := mesh.ServiceOf(name)
 		h := &translate.Host{Host: rule.Host{Name: name, Service: service, Rules: z.rulesCovering(name), Root: z.snapshot.Root(), OwnPods: true}}
+		h.HostOwners = z.snapshot.Mesh.Owners()
 		if roots := z.snapshot.Roots(); len(roots) > 1 {
 			h.SecondRoot = roots[1]
 		}

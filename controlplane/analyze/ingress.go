@@ -17,9 +17,7 @@ func (a *analysis) listen(l *rule.Listen) {
 	if a.isLive() && len(a.proxiesOf(l.Object)) == 0 {
 		a.nobodyListens(l)
 	}
-	for _, r := range a.assemble()[l.Object] {
-		a.warn(mesh.CodeServerTaken, r.At, "keep the host or port in only one of the two servers", "%s: this server is ignored", r.Why)
-	}
+	a.refusedAtGateways("keep the host or port in only one of the two servers", "server")
 	if a.snapshot.Trust == nil {
 		return // secrets and workloads are a cluster's
 	}

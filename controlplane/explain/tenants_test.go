@@ -34,6 +34,7 @@ func meshSettings(spec string) string {
 func tenants(t *testing.T, manifests ...string) explain.Mesh {
 	t.Helper()
 	updates := []mesh.Update{mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{"pay.example.com": netip.MustParseAddr("240.240.9.1"), "db.example.com": netip.MustParseAddr("240.240.9.2")}}}
+	updates[0].(mesh.SetVIPs).VIPs["*.example.com"] = netip.MustParseAddr("240.240.9.3")
 	for i, w := range []mesh.Workload{
 		{Name: mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "door"}, Ingress: true, ServiceAccount: "ingress", Labels: map[string]string{"istio": "ingressgateway"}},
 		{Name: mesh.WorkloadName{Namespace: mesh.SystemNamespace, Name: "exit"}, Ingress: true, ServiceAccount: "outbound", Labels: map[string]string{"istio": "egressgateway"}},

@@ -40,6 +40,9 @@ func (a *assembly) attach(w *Way, front *rule.Front, s *rule.Server) {
 		if !ok || !slices.Contains(e.rules.Listeners, s.PortName) || !ownsHost(front.Listen, s, common) {
 			continue
 		}
+		if !a.mayUse(e.rules.Origin, common, false) {
+			continue
+		}
 		since, seen := named[common]
 		if !seen {
 			hosts = append(hosts, common)
@@ -48,10 +51,15 @@ func (a *assembly) attach(w *Way, front *rule.Front, s *rule.Server) {
 			named[common] = e.rules.Since
 		}
 	}
+	if ns := s.Object.Namespace; a.rights.For(ns).Denies(ns, string(own)) == "" {
+		a.site(w, own, ns)
+	}
 	for _, host := range hosts {
-		a.site(w, host)
 		for _, e := range slices.Concat(of.exact[host], of.wild) {
 			if common, ok := rule.Meet(e.host, host); !ok || common != host || !slices.Contains(e.rules.Listeners, s.PortName) {
+				continue
+			}
+			if !a.mayUse(e.rules.Origin, host, false) {
 				continue
 			}
 			claim := owners.Bind(front.Listen.Claim(), e.rules.Claim(), host, true).NotBefore(named[host])

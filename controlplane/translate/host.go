@@ -198,7 +198,8 @@ func (h *Host) ForWorkload(view string, labels map[string]string) rule.Effective
 // Sees tells whether callers with a view know the host.
 func (h *Host) Sees(view string) bool {
 	namespace, _, _ := strings.Cut(view, "/")
-	return h.Outside.Sees(namespace) && h.Audience.Has(namespace) && h.Self.Scope(view).ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
+	return h.Outside.Sees(namespace) && h.Audience.Has(namespace) && !h.covered(view) &&
+		h.Self.Scope(view).ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
 }
 
 // Port gives the port of that number.

@@ -24,6 +24,9 @@ func (h *Host) Views() []string {
 	if h.Outside != nil {
 		for _, definition := range append([]*Host{h}, h.Rivals...) {
 			all = append(append(all, definition.Service.Namespace), definition.Outside.Namespaces...)
+			for _, wider := range definition.Outside.Wider {
+				all = append(append(all, wider.Home(), mesh.SystemNamespace), wider.Outside.Namespaces...)
+			}
 		}
 	}
 	if h.Self.Scope("") != nil { // a mesh-wide Sidecar: "." is the host's namespace for callers there, and gateways are exempt

@@ -71,15 +71,17 @@ func (w *Way) Routes() []HostRoutes {
 	return ranked(all)
 }
 
-// claimHost records a route of the way among the owners of its port.
-func (w *Way) claimHost(host mesh.Host, routes *rule.Gated, claim owners.Binding) {
+// claimHost records a route of a way among the owners of its port.
+func (a *assembly) claimHost(w *Way, host mesh.Host, routes *rule.Gated, claim owners.Binding) {
 	if !w.Passes {
-		w.owners.Route(w.Server, host, claim)
+		if a.mayUse(routes.Origin, host, w.Whole && w.Encrypted()) {
+			w.owners.Route(w.Server, host, claim)
+		}
 		return
 	}
 	for i := range routes.TLS {
 		for _, name := range routes.TLS[i].Names {
-			if common, ok := rule.Meet(mesh.Host(name), host); ok {
+			if common, ok := rule.Meet(mesh.Host(name), host); ok && a.mayUse(routes.Origin, common, true) {
 				w.owners.Route(w.Server, common, claim)
 			}
 		}
@@ -96,6 +98,9 @@ func (w *Way) yieldNames(r *connectionRoute, claim owners.Binding) {
 		common, ok := rule.Meet(mesh.Host(name), r.host)
 		if !ok {
 			return false
+		}
+		if ns := claim.Route.Object.Namespace; w.rights.For(ns).DeniesAny(ns, string(common)) != "" {
+			return true
 		}
 		holder, held := w.owners.Holder(w.Server, common, claim)
 		if held {

@@ -41,6 +41,19 @@ func (h *Host) definition(view string, visible func(*Host, string) bool) *Host {
 	return best
 }
 
+// covered reports whether a wildcard entry of the callers' namespace, or of a root namespace, keeps the host's name from this
+// entry. Routes can still name it as a backend, which is all that gateways do.
+func (h *Host) covered(view string) bool {
+	namespace, _, _ := strings.Cut(view, "/")
+	if h.Outside == nil || namespace == h.Service.Namespace || isGatewayView(view) {
+		return false
+	}
+	return slices.ContainsFunc(h.Outside.Wider, func(w *mesh.Service) bool {
+		return (w.Outside.Root || w.Home() == namespace) && w.Outside.Sees(namespace) &&
+			h.Self.Scope(view).ShowsTo(namespace, w.Home(), w.Name.LocalHost())
+	})
+}
+
 // At returns the host as it is called at one of its ServiceEntry's addresses.
 func (h *Host) At(address netip.Addr) *Host {
 	other := *h

@@ -27,10 +27,10 @@ func (h *Host) AsBackend(view string) *Host {
 func (h *Host) routable(view string) bool {
 	namespace, _, _ := strings.Cut(view, "/")
 	scope := h.Self.Scope(view)
-	if scope == nil {
-		return false
+	all := rule.Scope{Everything: true}
+	if scope != nil {
+		all.Hidden = scope.Hidden
 	}
-	all := rule.Scope{Everything: true, Hidden: scope.Hidden}
 	return h.Outside.Sees(namespace) && h.Audience.Has(namespace) && all.ShowsTo(namespace, h.Service.Namespace, h.Name, h.Service.LocalHost())
 }
 
@@ -38,7 +38,8 @@ func (h *Host) routable(view string) bool {
 func (h *Host) listed(view string, port uint32) bool {
 	namespace, _, _ := strings.Cut(view, "/")
 	scope, home, local := h.Self.Scope(view), h.Service.Namespace, h.Service.LocalHost()
-	return scope.ShowsTo(namespace, home, h.Name, local) && (!scope.LimitsPorts() || scope.ShowsPort(port, namespace, home, h.Name, local))
+	return !h.covered(view) && scope.ShowsTo(namespace, home, h.Name, local) &&
+		(!scope.LimitsPorts() || scope.ShowsPort(port, namespace, home, h.Name, local))
 }
 
 // backends limits a lookup to the listed hosts if the routes of h come from a third namespace that the Sidecar does not list for h.

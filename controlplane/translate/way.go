@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/internal/owners"
+	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -37,6 +38,7 @@ type Way struct {
 	misdirected, unrouted []string
 	// owners are those of the hosts on its port.
 	owners *owners.Port
+	rights hostowners.Gateway
 }
 
 // Encrypted tells whether clients speak TLS there.
@@ -52,6 +54,8 @@ type Site struct {
 	redirectedBy rule.Origin
 	// httpsPort is where the gateway serves a plaintext site's host with TLS; 0 if it does not.
 	httpsPort uint32
+	// namespaces are those of the objects that name the host, with repetitions.
+	namespaces []string
 }
 
 // Bound are rules, and the gateway objects that bind them to a site.
@@ -76,18 +80,25 @@ type Refused struct {
 	Why string
 	// Host is set if the server loses only that one.
 	Host mesh.Host
+	// Reserved is set if hostOwners is the cause. At can then be a route.
+	Reserved bool
 }
 
 // Ways puts the servers of all gateway objects together that one gateway is chosen by, in the order given: the first that
 // takes a port or a host on it has it.
 func Ways(fronts []*rule.Front) (ways []*Way, refused []Refused) {
 	a := assembly{plaintext: map[*owners.Port]*Way{}, sites: map[siteOf]int{}, bound: map[boundAt]int{}, names: map[string]int{}}
+	if len(fronts) > 0 && len(fronts[0].Owners.Table) > 0 {
+		a.rights = fronts[0].Owners
+		a.reservePorts(fronts)
+	}
 	for _, front := range fronts {
 		for i := range front.Listen.Servers {
 			a.server(front, &front.Listen.Servers[i])
 		}
 	}
 	a.settleRedirects()
+	a.reserveHosts()
 	findHTTPSPorts(a.ways)
 	for _, way := range a.ways {
 		way.order()
@@ -99,6 +110,7 @@ type assembly struct {
 	ways      []*Way
 	refused   []Refused
 	owners    owners.Gateway
+	rights    hostowners.Gateway
 	plaintext map[*owners.Port]*Way // shared by all plaintext servers of a port
 	sites     map[siteOf]int
 	bound     map[boundAt]int // indexes into the Routes of sites
@@ -131,11 +143,14 @@ func (a *assembly) server(front *rule.Front, s *rule.Server) {
 	port := portName(s.Bind, s.Port)
 	way := &Way{
 		Bind: s.Bind, Port: s.Port, ServicePort: s.ServicePort, Name: a.tlsName(port, s),
-		Server: s, TLS: s.TLS, Passes: s.Passes, Whole: s.Whole, owners: p,
+		Server: s, TLS: s.TLS, Passes: s.Passes, Whole: s.Whole, owners: p, rights: a.rights,
 	}
 	for _, scope := range s.Hosts {
+		if !a.mayUse(s.Origin, scope.Host, scope.Host != "*") { // * takes no connection from another server
+			continue
+		}
 		if why := p.ClaimName(front.Listen.Claim(), s, scope.Host); why != "" {
-			a.refused = append(a.refused, Refused{s.Origin, why, scope.Host})
+			a.refused = append(a.refused, Refused{At: s.Origin, Why: why, Host: scope.Host})
 			continue
 		}
 		hosts = append(hosts, scope)
@@ -179,8 +194,8 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 	}
 	of := a.directory(front)
 	for _, scope := range scopes {
-		if s.Redirect {
-			a.site(w, scope.Host)
+		if s.Redirect && a.mayUse(s.Origin, scope.Host, false) {
+			a.site(w, scope.Host, s.Object.Namespace)
 			a.redirects = append(a.redirects, redirect{siteOf{w, scope.Host}, s, front.Listen.Since})
 		}
 		for _, entry := range of.meeting(scope.Host) {
@@ -188,7 +203,7 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 				continue
 			}
 			common, ok := rule.Meet(entry.host, scope.Host)
-			if !ok {
+			if !ok || !a.mayUse(entry.rules.Origin, common, false) {
 				continue
 			}
 			claim := owners.Bind(front.Listen.Claim(), entry.rules.Claim(), common, scope.Namespace != "")
@@ -202,8 +217,8 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 
 // addRoutes binds the routes of either API to a site through a server. Routes that are bound twice keep the stronger claim.
 func (a *assembly) addRoutes(to siteOf, s *rule.Server, routes *rule.Gated, claim owners.Binding) *Bound {
-	to.way.claimHost(to.host, routes, claim)
-	site, key := a.site(to.way, to.host), boundAt{to, routes}
+	a.claimHost(to.way, to.host, routes, claim)
+	site, key := a.site(to.way, to.host, routes.Object.Namespace), boundAt{to, routes}
 	at, known := a.bound[key]
 	if !known {
 		at, a.bound[key] = len(site.Routes), len(site.Routes)
@@ -219,14 +234,15 @@ func (a *assembly) addRoutes(to siteOf, s *rule.Server, routes *rule.Gated, clai
 	return b
 }
 
-// site gives that of a host, made on first use.
-func (a *assembly) site(w *Way, host mesh.Host) *Site {
+// site gives that of a host, made on first use, and records the namespaces that name it.
+func (a *assembly) site(w *Way, host mesh.Host, namespaces ...string) *Site {
 	key := siteOf{w, host}
 	at, known := a.sites[key]
 	if !known {
 		at = len(w.Sites)
 		a.sites[key], w.Sites = at, append(w.Sites, Site{Host: host})
 	}
+	w.Sites[at].namespaces = append(w.Sites[at].namespaces, namespaces...)
 	return &w.Sites[at]
 }
 

@@ -31,7 +31,8 @@ func (f *folding) setMesh(m *rule.Mesh) {
 	if old.UnreachablePolicy() != m.UnreachablePolicy() {
 		f.remergeLost()
 	}
-	if reflect.DeepEqual(old.Defaults(), m.Defaults()) {
+	sameOwners := slices.Equal(old.Roots(), m.Roots()) && reflect.DeepEqual(old.Owners(), m.Owners())
+	if sameOwners && reflect.DeepEqual(old.Defaults(), m.Defaults()) {
 		return
 	}
 	for _, value := range f.objects.All() {
@@ -41,7 +42,7 @@ func (f *folding) setMesh(m *rule.Mesh) {
 				f.relink(v)
 			}
 		case []*mesh.Service:
-			if !slices.Equal(old.Defaults().Services, m.Defaults().Services) {
+			if !sameOwners || !slices.Equal(old.Defaults().Services, m.Defaults().Services) {
 				f.setEntry(v, v)
 			}
 		}

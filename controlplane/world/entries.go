@@ -12,6 +12,7 @@ import (
 // others become its rivals.
 func (f *folding) groupEntries() {
 	f.grouped = map[mesh.ServiceName]*mesh.Service{}
+	f.redefineCovered()
 	var hosts []mesh.ServiceName
 	for name := range f.redefined {
 		if name.Namespace == "" {
@@ -41,15 +42,16 @@ func (f *folding) groups(host mesh.Host) []*mesh.Service {
 	byNamespace := map[string][]*mesh.Service{}
 	for _, entry := range f.state.EntriesFor(string(host)) {
 		service, outside := *entry, *entry.Outside
-		if service.Outside = &outside; outside.DefaultNamespaces {
-			outside.Namespaces = f.state.Mesh.Defaults().Services.For(entry.Home())
-		}
+		service.Outside = &outside
 		others := byNamespace[entry.Home()]
 		if i := slices.IndexFunc(others, func(group *mesh.Service) bool { return mergeable(group, &service) }); i >= 0 {
 			merge(others[i], &service)
 			continue
 		}
 		groups, byNamespace[entry.Home()] = append(groups, &service), append(others, &service)
+	}
+	for _, group := range groups {
+		f.limit(group)
 	}
 	groups = f.pinned(host, groups)
 	for _, group := range groups {

@@ -25,11 +25,15 @@ func (f *folding) setEntry(was, is any) {
 		}
 	}
 	for _, s := range after {
-		if s.Outside.Since == 0 && len(before) > 0 { // what would be: it is as old as it was
-			aged, outside := *s, *s.Outside
+		filed, outside := *s, *s.Outside
+		if outside.Since == 0 && len(before) > 0 { // what would be: it is as old as it was
 			outside.Since = before[0].Outside.Since
-			aged.Outside, s = &outside, &aged
 		}
+		if outside.DefaultNamespaces {
+			outside.Namespaces = f.state.Mesh.Defaults().Services.For(s.Home())
+		}
+		outside.Root = f.state.IsRoot(s.Home())
+		filed.Outside, s = &outside, &filed
 		for _, claim := range claims(s) {
 			f.lists.entries.set(claim, entryKey(s), s)
 		}

@@ -42,6 +42,9 @@ var (
 	TrustEdge = row(Setting{Key: "isthmus.dev/trust-edge", Field: "trustEdge", On: onMesh, Type: Bool, Restricts: true,
 		Default: "false, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)",
 		Doc:     "`true` lets edge proxies pass STRICT and match wildcard principals."})
+	HostOwners = row(Setting{Field: "hostOwners", Type: ListMap, Restricts: true, Default: "none",
+		Doc: "Maps host suffixes to the namespaces that [own them](namespaces.md#host-owners). " +
+			"Other namespaces' objects for such a host apply only to their own clients, and not at shared gateways."})
 
 	// Lenient, because rejecting a stored ServiceExport would withdraw the service from other clusters.
 	AcceptRoutes = row(Setting{Key: "isthmus.dev/accept-routes-from", On: onExport, Type: List, Lenient: true, Default: "none",

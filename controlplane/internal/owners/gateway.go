@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -13,6 +14,19 @@ import (
 // Gateway has the owners of one gateway proxy's ports and hosts. Servers make their claims oldest first. The zero value
 // is empty.
 type Gateway struct{ ports []*Port }
+
+// WithTable returns the Gateways of a proxy with the hostOwners that apply there. It does not modify fronts.
+func WithTable(fronts []*rule.Front, m *rule.Mesh, proxy *mesh.Workload) []*rule.Front {
+	if len(m.Owners()) == 0 {
+		return fronts
+	}
+	table := hostowners.Gateway{Table: m.Owners(), Exempt: append(m.Roots(), proxy.Name.Namespace)}
+	out := make([]*rule.Front, len(fronts))
+	for i, front := range fronts {
+		out[i] = &rule.Front{Listen: front.Listen, Routes: front.Routes, Owners: table}
+	}
+	return out
+}
 
 // Port is a port that a server has claimed.
 type Port struct {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/owners"
 	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -20,6 +21,7 @@ type ingress struct {
 	state, routing xds.State
 
 	trust       *mesh.Trust
+	settings    *rule.Mesh
 	workload    *mesh.Workload
 	labels      map[string]string // of the workload, with its location
 	serving     *mesh.Serving     // the services that lead workloads to it
@@ -77,7 +79,7 @@ func FrontsOf(s *world.Snapshot, w *mesh.Workload) []*rule.Front {
 		}
 	}
 	SortFronts(out)
-	return rule.WithoutUnbindable(rule.AtTargetPorts(out, TargetPorts(s, w)), w)
+	return owners.WithTable(rule.WithoutUnbindable(rule.AtTargetPorts(out, TargetPorts(s, w)), w), s.Mesh, w)
 }
 
 // TargetPorts returns the [rule.TargetPorts] of a gateway.
@@ -114,6 +116,8 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	next.labels = topology.Of(next.trust, w)
 	anew := !sameCallers(next.trust, had.trust) || !sameClient(w, had.workload) || !maps.Equal(next.labels, had.labels)
 	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
+	next.settings = p.seen.Mesh
+	rewired = rewired || next.settings != had.settings
 	if rewired || !next.originating.Same(had.originating) {
 		next.awaitsSecrets = awaitsSecrets(p.seen, w)
 	}

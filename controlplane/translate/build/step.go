@@ -66,7 +66,7 @@ func (st *step) mark() {
 			behind.Put(name, present)
 		}
 	}
-	if failureDetection(st.old) != failureDetection(st.new) ||
+	if failureDetection(st.old) != failureDetection(st.new) || !reflect.DeepEqual(st.old.Mesh.Owners(), st.new.Mesh.Owners()) ||
 		!sameSelf(st.old.Identity, st.new.Identity) || !slices.Equal(st.old.Roots(), st.new.Roots()) || st.old.Scopes != st.new.Scopes ||
 		st.old.Mesh.PathNormalization() != st.new.Mesh.PathNormalization() || st.old.Mesh.ProtocolSettings() != st.new.Mesh.ProtocolSettings() ||
 		!reflect.DeepEqual(st.old.Mesh.LocalityDefaults(), st.new.Mesh.LocalityDefaults()) ||
@@ -333,6 +333,7 @@ func makeHost(s *world.Snapshot, self translate.Self, host mesh.Host) *translate
 			exported, h.NotGlobal = own.Local, notGlobal(own.Local)
 		}
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, exported)
+		h.HostOwners = s.Mesh.Owners()
 		h.Splits = splitsOf(s, h)
 		if h.Headless {
 			h.Pods = translate.HeadlessPods(h, s.VIP)
@@ -351,6 +352,7 @@ func localHost(s *world.Snapshot, self translate.Self, name mesh.ServiceName) *t
 		return nil
 	}
 	h := translate.LocalHost(self, service, s.Backends.At(name), s.Lingering.At(name), s.Rules.At(host), s.VIP(host))
+	h.HostOwners = s.Mesh.Owners()
 	h.Splits = splitsOf(s, h)
 	if service.Outside == nil {
 		h.Audience = s.Mesh.Defaults().Audience(name.Namespace, service)
@@ -375,7 +377,7 @@ func sameShape(a, b *translate.Host) bool {
 	if a.ClusterSetIP != b.ClusterSetIP || a.Headless != b.Headless || a.Affinity != b.Affinity || !reflect.DeepEqual(a.Pods, b.Pods) {
 		return false
 	}
-	if a.NotGlobal != b.NotGlobal || a.NamespaceNotGlobal != b.NamespaceNotGlobal {
+	if a.NotGlobal != b.NotGlobal || a.NamespaceNotGlobal != b.NamespaceNotGlobal || !reflect.DeepEqual(a.HostOwners, b.HostOwners) {
 		return false
 	}
 	if a.NodeLocal != b.NodeLocal || a.Global != b.Global || a.Alias != b.Alias || !slices.EqualFunc(a.Splits, b.Splits, slices.Equal) {

@@ -73,15 +73,16 @@ func tenantBase(t rapid.TB, namespace string) []mesh.Update {
 	}
 }
 
-// anyShop draws shop's own objects. They serve www.example.com through either API.
-func anyShop(t *rapid.T) []mesh.Update {
+// anyShop draws shop's own objects. They serve www.example.com through either API, under the host site.
+func anyShop(t *rapid.T, site string) []mesh.Update {
 	const toWeb, port = "http: [{route: [{destination: {host: web}}]}]", "ports: [{number: 80, name: http}]"
 	own := func(kind, name, spec string) mesh.Update {
-		return delivered(stored(t, kind, "shop/"+name, 10, fill(t, spec)))
+		return delivered(stored(t, kind, "shop/"+name, 10, strings.ReplaceAll(fill(t, spec), "www.example.com", site)))
 	}
 	out := []mesh.Update{
 		own("ServiceEntry", "own", "{hosts: [pay.example.com], addresses: [192.0.2.99, 198.51.100.0/24], resolution: STATIC, "+
 			port+", <endpoints: [{address: 192.0.2.50}]|workloadSelector: {labels: {app: x}}>}"),
+		own("ServiceEntry", "wide", "{hosts: ['*.own.test'], resolution: STATIC, "+port+", endpoints: [{address: 192.0.2.51}]}"),
 		own("WorkloadEntry", "own", "{address: 192.0.2.98, labels: {app: x}, <serviceAccount: vm|>}"),
 		own("VirtualService", "web", "{hosts: [web], "+toWeb+"}"),
 	}
@@ -142,6 +143,9 @@ func firstRoute(t rapid.TB, host *routev3.VirtualHost) *routev3.Route {
 			t.Fatal(err)
 		}
 	}
+	if len(list.Routes) == 0 {
+		return &routev3.Route{}
+	}
 	return list.Routes[0]
 }
 
@@ -150,7 +154,7 @@ func declaredByShop(t *rapid.T, plan Plan) map[string]string {
 	sidecar, _ := plan.For(shopClient, Own{})
 	out := content(sidecar)
 	maps.DeleteFunc(out, func(name, _ string) bool {
-		parts := []string{"pay.example.com", "240.240.0.1_", "web.shop", "10.96.0.", "10.0.0.", "inbound", " outbound_"}
+		parts := []string{"pay.example.com", "own.test", "240.240.0.1_", "web.shop", "10.96.0.", "10.0.0.", "inbound", " outbound_"}
 		return !slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(name, part) })
 	})
 	unloaded, _ := plan.Select(shopClient, demandOf(), Selection{})
@@ -174,22 +178,29 @@ func declaredByShop(t *rapid.T, plan Plan) map[string]string {
 			t.Fatal(err)
 		}
 	}
-	for _, host := range routes.VirtualHosts {
-		if slices.Contains(host.Domains, "www.example.com") { // shop's route matches everything, so nothing may precede it
-			first := firstRoute(t, host)
+	for _, domain := range []string{"www.example.com", "*.example.com", "*"} {
+		at := slices.IndexFunc(routes.VirtualHosts, func(h *routev3.VirtualHost) bool { return slices.Contains(h.Domains, domain) })
+		if at >= 0 { // shop's route matches everything, so nothing may precede it
+			first := firstRoute(t, routes.VirtualHosts[at])
 			out["gateway"] = fmt.Sprint(first.Name, first.Match, first.GetRoute())
 			out["gateway policies"] = fmt.Sprint(slices.Sorted(maps.Keys(routes.TypedPerFilterConfig)))
+			break
 		}
 	}
 	return out
 }
 
-// TestNamespaceKeepsWhatItDeclared: no object of any kind that another namespace adds changes shop's addresses, hosts,
-// routes or policies, or exports its pods.
+// TestNamespaceKeepsWhatItDeclared: no object of any kind that another namespace adds, edits or deletes changes shop's
+// addresses, hosts, routes or policies, or exports its pods. With hostOwners, neither age nor a narrower host matters at the gateway.
 func TestNamespaceKeepsWhatItDeclared(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		state := world.Folded{}.Apply(slices.Concat(
-			shopBase(t), platformAddresses(), tenantBase(t, "aaa"), tenantBase(t, "bank"), anyShop(t))...)
+		owned, site, settings := rapid.Bool().Draw(t, "hostOwners"), "www.example.com", "{}"
+		if owned {
+			site, settings = fill(t, "'<www|*>.example.com'"), fill(t, "{hostOwners: {'<example.com|*.example.com|*>': [shop]}}")
+		}
+		shop := anyShop(t, site)
+		state := world.Folded{}.Apply(stored(t, "MeshSettings", "isthmus-system/default", 1, settings)).Apply(slices.Concat(
+			shopBase(t), platformAddresses(), tenantBase(t, "aaa"), tenantBase(t, "bank"), shop)...)
 		plan := From(state.Snapshot(), options)
 		want := declaredByShop(t, plan)
 		if !strings.Contains(want["gateway"], "web.shop") || !strings.Contains(want["addresses"], "192.0.2.99:listener") ||
@@ -210,12 +221,26 @@ func TestNamespaceKeepsWhatItDeclared(t *testing.T) {
 		kinds = append(kinds, rapid.SliceOfN(rapid.Custom(anyKind), 4, 4).Draw(t, "repeated")...)
 		for i, kind := range rapid.Permutation(kinds).Draw(t, "order") {
 			age := 11 + i
-			if kind == config.KindServiceEntry || kind == config.KindWorkloadEntry { // a namespace wins for its own clients
+			if owned || kind == config.KindServiceEntry || kind == config.KindWorkloadEntry { // a namespace wins for its own clients
 				age = rapid.SampledFrom([]int{age, 3}).Draw(t, "age")
 			}
-			add(kind, delivered(anyObject(t, kind, fill(t, "<aaa|bank>/<o0|o1>"), age)))
+			id := fill(t, "<aaa|bank>/<o0|o1>")
+			o := anyObject(t, kind, id, age)
+			add(kind, delivered(o))
+			switch fill(t, "<keep|keep|edit|delete>") {
+			case "edit":
+				add("changed "+kind, delivered(anyObject(t, kind, id, age)))
+			case "delete":
+				add("deleted "+kind, delivered(mesh.SetObject{Name: o.Name}))
+			}
 		}
 		add("EndpointSlice", anyEndpointSlice(t, fill(t, "<aaa|bank>")))
+		if owned { // no claim waits for the owner's route to go
+			state = state.Apply(mesh.SetObject{Name: shop[len(shop)-1].(mesh.SetObject).Name})
+			if got := declaredByShop(t, plan.Step(state.Snapshot()))["gateway"]; strings.ReplaceAll(got, "<nil> <nil>", "") != "" {
+				t.Fatalf("without shop's route, its host leads to %s", got)
+			}
+		}
 	})
 }
 

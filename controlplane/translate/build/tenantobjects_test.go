@@ -16,7 +16,8 @@ const (
 	// anyAddress is one of those in shopAddresses.
 	anyAddress  = "<192.0.2.99|192.0.2.98|198.51.100.7|10.96.0.7|10.96.0.9|10.96.0.10|10.0.0.1|10.0.0.9|10.0.0.10>"
 	anyExportTo = "<|exportTo: [.]|exportTo: [shop]|exportTo: ['*']|exportTo: [istio-system, bank]>"
-	anyMeshHost = "'<pay.example.com|other.example.com|web.shop.svc.cluster.local|*|*.example.com|*.shop.svc.cluster.local>'"
+	anyMeshHost = "'<pay.example.com|other.example.com|web.shop.svc.cluster.local|*|*.example.com|" +
+		"*.own.test|api.own.test|*.shop.svc.cluster.local>'"
 	anySiteHost = "'<www.example.com|*.example.com|*>'"
 	anySelector = "<|selector: {matchLabels: {app: x}}|selector: {matchLabels: {istio: ingressgateway}}>"
 	toAnyEntry  = "route: [{destination: {host: <pay|other>.example.com}}]"
@@ -45,6 +46,8 @@ var tenantSpecs = map[string][]string{
 			"ports: [{number: <80|81>, name: p, protocol: <HTTP|TCP>}], " +
 			"<endpoints: [{address: 192.0.2.1}]|endpoints: [{address: 192.0.2.2}]|workloadSelector: {labels: {app: x}}>, " +
 			anyExportTo + "}",
+		"{hosts: ['<*.example.com|*.own.test|api.own.test>'], resolution: STATIC, ports: [{number: <80|81>, name: http}], " +
+			"endpoints: [{address: 192.0.2.3}], " + anyExportTo + "}",
 		"{hosts: [other.example.com], resolution: NONE, addresses: [" + anyAddress + "<|, 203.0.113.1>], " +
 			"ports: [{number: 80, name: tcp}], " + anyExportTo + "}",
 	},

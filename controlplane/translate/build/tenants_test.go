@@ -45,6 +45,8 @@ func shopBase(t rapid.TB) []mesh.Update {
 	web.Value.(*mesh.Service).Address, db.Value.(*mesh.Service).Headless = netip.MustParseAddr("10.96.0.7"), true
 	out := append(base(), web, db, mesh.SetWorkload{Workload: ingressWorkload("ingressgateway", "")}, mesh.SetVIPs{VIPs: map[mesh.Host]netip.Addr{
 		"pay.example.com": netip.MustParseAddr("240.240.0.1"), "other.example.com": netip.MustParseAddr("240.240.0.2"),
+		"*.example.com": netip.MustParseAddr("240.240.0.3"), "*.own.test": netip.MustParseAddr("240.240.0.4"),
+		"api.own.test": netip.MustParseAddr("240.240.0.5"),
 	}})
 	for i, namespace := range []string{"shop", "bank", "aaa"} {
 		out = append(out, mesh.SetWorkload{Workload: &mesh.Workload{
@@ -63,6 +65,7 @@ func anyTenantChange(t *rapid.T) mesh.SetObject {
 		change = stored(t, "MeshSettings", "isthmus-system/default", 1, rapid.SampledFrom([]string{
 			"{defaultServiceExportTo: [.]}", "{defaultVirtualServiceExportTo: [.], defaultDestinationRuleExportTo: [.]}", "{rootNamespace: isthmus-system}",
 			"{extensionProviders: [{name: a, envoyExtAuthzGrpc: {service: bank/pay.example.com, port: 80}}]}", "{trustDomainAliases: [old.example]}",
+			"{hostOwners: {example.com: [shop]}}", "{hostOwners: {www.example.com: [aaa], pay.example.com: [bank]}}", "{hostOwners: {'*': []}}",
 		}).Draw(t, "settings"))
 	case 1:
 		change = stored(t, "Service", "bank/late", 1, "{selector: {app: x}, ports: [{name: http, port: 80}]}")

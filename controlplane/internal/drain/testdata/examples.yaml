@@ -421,6 +421,9 @@
 - about: the mesh's choice of clusters
   kind: MeshSettings
   spec: {boundary: [cluster/east], global: true, failoverThreshold: 70, spillOnLoad: true, failureDetection: Fast, unreachableExporters: Serve}
+- about: the owners of an unused host
+  kind: MeshSettings
+  spec: {hostOwners: {reserved.test: [shop]}}
 - about: boundaries of the mesh
   kind: MeshSettings
   annotations: {isthmus.dev/boundary: cluster/east}
