@@ -564,6 +564,8 @@ type NameTable struct {
 	EntryPorts []uint32 `protobuf:"varint,4,rep,packed,name=entry_ports,json=entryPorts,proto3" json:"entry_ports,omitempty"`
 	// Set if the sidecar sends that host's traffic to the address that DNS gives, so that a name without one is of no use.
 	EntryResolves bool `protobuf:"varint,5,opt,name=entry_resolves,json=entryResolves,proto3" json:"entry_resolves,omitempty"`
+	// The namespace of that ServiceEntry, unless it is a root namespace. The entry does not end the DNS searches of other namespaces.
+	EntryTenant   string `protobuf:"bytes,6,opt,name=entry_tenant,json=entryTenant,proto3" json:"entry_tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +633,13 @@ func (x *NameTable) GetEntryResolves() bool {
 		return x.EntryResolves
 	}
 	return false
+}
+
+func (x *NameTable) GetEntryTenant() string {
+	if x != nil {
+		return x.EntryTenant
+	}
+	return ""
 }
 
 // AddressRecord is the A records of one name.
@@ -1393,14 +1402,15 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\vcommon_name\x18\x02 \x01(\tR\n" +
 	"commonName\x12/\n" +
 	"\x13organizational_unit\x18\x03 \x01(\tR\x12organizationalUnit\x12#\n" +
-	"\rserial_number\x18\x04 \x01(\tR\fserialNumber\"\xdc\x02\n" +
+	"\rserial_number\x18\x04 \x01(\tR\fserialNumber\"\xff\x02\n" +
 	"\tNameTable\x12K\n" +
 	"\taddresses\x18\x01 \x03(\v2-.isthmus.workload.v1.NameTable.AddressesEntryR\taddresses\x12<\n" +
 	"\arecords\x18\x02 \x03(\v2\".isthmus.workload.v1.AddressRecordR\arecords\x12>\n" +
 	"\bservices\x18\x03 \x03(\v2\".isthmus.workload.v1.ServiceRecordR\bservices\x12\x1f\n" +
 	"\ventry_ports\x18\x04 \x03(\rR\n" +
 	"entryPorts\x12%\n" +
-	"\x0eentry_resolves\x18\x05 \x01(\bR\rentryResolves\x1a<\n" +
+	"\x0eentry_resolves\x18\x05 \x01(\bR\rentryResolves\x12!\n" +
+	"\fentry_tenant\x18\x06 \x01(\tR\ventryTenant\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"A\n" +

@@ -33,6 +33,9 @@ func NamesUnder(h *Host, rules rule.Effective) xds.Resource {
 	}
 	if h.Outside != nil {
 		table.EntryResolves = h.resolvesItself(rules)
+		if !h.Outside.Root {
+			table.EntryTenant = h.Service.Namespace
+		}
 		for _, p := range h.Ports {
 			table.EntryPorts = append(table.EntryPorts, p.Number)
 		}

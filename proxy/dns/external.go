@@ -84,7 +84,9 @@ func (s *Server) answerEntry(ctx context.Context, query, local *wire.Msg, udp bo
 	if hosts != nil {
 		entry = hosts.Entry(name)
 	}
-	if question.Qtype != wire.TypeA && question.Qtype != wire.TypeAAAA && question.Qtype != wire.TypeANY {
+	if len(s.upstreams()) == 0 {
+		entry = nil
+	} else if question.Qtype != wire.TypeA && question.Qtype != wire.TypeAAAA && question.Qtype != wire.TypeANY {
 		reply := s.relay(ctx, query, udp)
 		followsUpstream := entry != nil && entry.Wildcard() && entry.Resolves
 		if reply.Rcode == wire.RcodeNameError && !followsUpstream {
@@ -92,11 +94,16 @@ func (s *Server) answerEntry(ctx context.Context, query, local *wire.Msg, udp bo
 		}
 		return reply
 	}
-	if entry == nil || len(entry.Ports) == 0 {
-		return local
+	address, outcome, tracked := netip.Addr{}, external.Failed, entry != nil && len(entry.Ports) > 0
+	if tracked {
+		address, outcome = hosts.Resolve(ctx, name, entry)
 	}
-	address, outcome := hosts.Resolve(ctx, name, entry)
 	switch {
+	case outcome != external.Found && s.capturesSearch(ctx, name):
+		local.Answer = nil
+		return withCode(local, wire.RcodeNameError)
+	case !tracked:
+		return local
 	case !address.IsValid() && outcome == external.Failed:
 		local.Answer = nil
 		return withCode(local, wire.RcodeServerFailure)
@@ -127,8 +134,14 @@ func bypassesEntry(record wire.RR) bool {
 func (s *Server) searchGoesOn(ctx context.Context, name string) bool {
 	t := s.table.Load()
 	exists := func(candidate string) bool {
-		_, exact := t.names[candidate]
-		return exact || s.lookupUpstream(ctx, candidate).Outcome == external.Found
+		if wait := s.loadHost(new(wire.Msg).SetQuestion(candidate, wire.TypeA)); wait != nil {
+			_ = wait(ctx) // after a failure, the table decides as it is
+		}
+		loaded := s.table.Load()
+		_, exact := loaded.names[candidate]
+		_, short := loaded.names[loaded.expand(candidate)]
+		declared := t.isForeign(name+".") && t.isEntry(candidate) && !t.isForeign(candidate)
+		return exact || short || declared || s.lookupUpstream(ctx, candidate).Outcome == external.Found
 	}
 	for i, domain := range s.config.Search {
 		prefix, ok := strings.CutSuffix(name+".", "."+wire.CanonicalName(domain))

@@ -98,7 +98,7 @@ func (s *Server) fromTable(query *wire.Msg, udp, load bool) (*wire.Msg, func(con
 		return nil, nil
 	}
 	entry := reply.Rcode == wire.RcodeSuccess && t.isEntry(wire.CanonicalName(query.Question[0].Name))
-	if entry && len(s.upstreams()) > 0 {
+	if entry && (len(s.upstreams()) > 0 || t.isForeign(wire.CanonicalName(query.Question[0].Name))) {
 		if !s.waiting.TryAcquire(1) {
 			failure, _ := (*table)(nil).reply(query)
 			return failure, nil

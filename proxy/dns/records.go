@@ -2,6 +2,7 @@ package dns
 
 import (
 	"cmp"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -18,6 +19,8 @@ type Records struct {
 	Services map[string][]Service
 	// Domains have hosts that the table gets only when the [Loader] has loaded them.
 	Domains []string
+	// Tenants are the namespaces of the ServiceEntries outside the root namespaces, by lower-case host without the final dot.
+	Tenants map[string]string
 }
 
 // Service is the data of an SRV record. All records of a name have the same priority and weight.
@@ -30,6 +33,7 @@ type Service struct {
 // addRecords copies records without duplicates (RFC 2181, section 5), and returns the names that it ignores in whole or in part.
 func (t *table) addRecords(records Records) (unusable []string) {
 	t.sets, t.services = map[string][]netip.Addr{}, map[string][]Service{}
+	t.tenants = maps.Clone(records.Tenants)
 	t.domains = make(map[string]bool, len(records.Domains))
 	for _, given := range records.Domains {
 		domain := wire.CanonicalName(given)

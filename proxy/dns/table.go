@@ -38,6 +38,7 @@ type table struct {
 	parents map[string]bool
 	// domains are those of Records, in the form of names.
 	domains map[string]bool
+	tenants map[string]string // as in Records
 }
 
 // newTable copies addresses and records. Names that cannot be asked for and addresses that are none are left out and returned.

@@ -32,11 +32,14 @@ func (c *nameCache) readNames(state xds.State, log *slog.Logger) (map[string]net
 	if err != nil {
 		return nil, dns.Records{}, err
 	}
-	records.Domains = domains
+	records.Domains, records.Tenants = domains, map[string]string{}
 	for _, names := range tables {
 		for host, text := range names.Addresses {
 			if addr, ok := parse(host, text); ok {
 				addresses[host] = addr
+			}
+			if names.EntryTenant != "" {
+				records.Tenants[host] = names.EntryTenant
 			}
 		}
 		for _, record := range names.Records {
