@@ -32,18 +32,24 @@ type chart struct{ name, expression string }
 
 // allCalls is the rate of requests and TCP connections. It omits east-west gateways, which count the same connections again and
 // know only the destination's cluster.
-const allCalls = `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s}[%[3]s])` +
-	` or rate(istio_tcp_connections_closed_total{%[1]s,destination_workload_namespace!="unknown"}[%[3]s])` +
-	` or rate(istio_tcp_connections_closed_total{%[1]s,destination_cluster="unknown"}[%[3]s])))`
+//
+// Each selector is summed by itself, which takes little memory in a large mesh. An extra label keeps the sums apart in "or".
+const allCalls = `max by (%[2]s) (sum by (%[2]s, reporter) (` +
+	`sum by (%[2]s, reporter, response_code) (rate(istio_requests_total{%[1]s}[%[3]s]))` +
+	` or sum by (%[2]s, reporter) (rate(istio_tcp_connections_closed_total{%[1]s,destination_workload_namespace!="unknown"}[%[3]s]))` +
+	` or sum by (%[2]s, reporter, request_protocol)` +
+	` (rate(istio_tcp_connections_closed_total{%[1]s,destination_workload_namespace="unknown",destination_cluster="unknown"}[%[3]s]))))`
 
 // charts are those of a service and of a cluster: requests, and connections of TCP that have ended, as package traffic
 // counts them (Ended, Failed). Both ends of a call count it: the one that has seen more is right, for a server that died has seen
 // nothing, and callers in other clusters do not tell. How long it took only servers tell.
 var charts = []chart{
 	{"rate", allCalls},
-	{"errors", `max by (%[2]s) (sum by (%[2]s, reporter) (rate(istio_requests_total{%[1]s,response_code=~"0|5.."}[%[3]s])` +
-		` or rate(istio_requests_total{%[1]s,grpc_response_status=~"2|4|12|13|14|15"}[%[3]s])` +
-		` or rate(istio_tcp_connections_closed_total{%[1]s,response_flags=~".*(NR|NC|UH|UO|URX|UAEX).*"}[%[3]s]))) or 0 * ` + allCalls},
+	{"errors", `max by (%[2]s) (sum by (%[2]s, reporter) (` +
+		`sum by (%[2]s, reporter, response_code) (rate(istio_requests_total{%[1]s,response_code=~"0|5.."}[%[3]s]))` +
+		` or sum by (%[2]s, reporter, response_code) (rate(istio_requests_total{%[1]s,response_code!~"0|5..",grpc_response_status=~"2|4|12|13|14|15"}[%[3]s]))` +
+		` or sum by (%[2]s, reporter) (rate(istio_tcp_connections_closed_total{%[1]s,response_flags=~".*(NR|NC|UH|UO|URX|UAEX).*"}[%[3]s]))))` +
+		` or 0 * ` + allCalls},
 	{"p50", `histogram_quantile(0.5, ` + latency + `)`},
 	{"p99", `histogram_quantile(0.99, ` + latency + `)`},
 	{deniedChart, `sum by (%[2]s) (rate(isthmus_denied_total{%[1]s}[%[3]s]))`},

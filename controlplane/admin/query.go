@@ -34,7 +34,7 @@ const (
 	mostWarnings      = 10
 )
 
-// Query evaluates an expression. One at a time is: each may hold 80 MB.
+// Query evaluates one expression at a time.
 func (s *meshServer) Query(ctx context.Context, r *admin.QueryRequest) (*admin.QueryResponse, error) {
 	if s.config.Queries == nil {
 		return nil, status.Error(codes.Unimplemented, "this control plane does not store metrics")

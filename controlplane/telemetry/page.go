@@ -265,7 +265,7 @@ func (q *querier) said(from, to int64, matchers []*labels.Matcher, all *seriesSe
 		return 0
 	}
 	for _, l := range q.store.page.find(matchers) {
-		all.list, held = append(all.list, series{labels: l.labels, of: of, line: l}), held+int(l.labels.ByteSize())
+		all.list, held = append(all.list, series{labels: l.labels, of: of, line: l}), held+listedBytes+int(l.labels.ByteSize())
 	}
 	return held
 }

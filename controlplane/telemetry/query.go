@@ -11,6 +11,8 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"isthmus.dev/isthmus/internal/promparse"
 )
 
 // Limits of one query.
@@ -35,7 +37,7 @@ type Queries struct {
 
 // NewQueries makes what answers from a store.
 func NewQueries(s *Store, log *slog.Logger) *Queries {
-	p := parser.NewParser(parser.Options{})
+	p := promparse.New()
 	return &Queries{store: s, parser: p, engine: promql.NewEngine(promql.EngineOpts{
 		Logger: log, MaxSamples: maxSamples, Timeout: QueryTimeout, LookbackDelta: lookback, EnableAtModifier: true, EnableNegativeOffset: true,
 		NoStepSubqueryIntervalFn: func(int64) int64 { return (coarse * step).Milliseconds() }, Parser: p,
@@ -61,11 +63,12 @@ func (q *Queries) Instant(ctx context.Context, now time.Time, expression string,
 }
 
 func (q *Queries) instant(ctx context.Context, now time.Time, expression string, at time.Time) (*promql.Result, error) {
-	query, err := q.engine.NewInstantQuery(ctx, q.queryable(now, expression), nil, expression, at)
+	a := &admission{querier: querier{store: q.store, now: now}}
+	query, err := q.engine.NewInstantQuery(ctx, a, nil, expression, at)
 	if err != nil {
 		return nil, err
 	}
-	return query.Exec(ctx), nil // never closed: that would take back what the result is made of
+	return a.run(ctx, query), nil
 }
 
 // Range evaluates an expression at several times.
@@ -95,11 +98,12 @@ func (q *Queries) Range(ctx context.Context, now time.Time, expression string, s
 }
 
 func (q *Queries) span(ctx context.Context, now time.Time, expression string, start, end time.Time, step time.Duration) (*promql.Result, error) {
-	query, err := q.engine.NewRangeQuery(ctx, q.queryable(now, expression), nil, expression, start, end, step)
+	a := &admission{querier: querier{store: q.store, now: now}}
+	query, err := q.engine.NewRangeQuery(ctx, a, nil, expression, start, end, step)
 	if err != nil {
 		return nil, err
 	}
-	return query.Exec(ctx), nil // never closed: that would take back what the result is made of
+	return a.run(ctx, query), nil
 }
 
 // Querier selects series, with their newest values.
@@ -110,17 +114,6 @@ func (q *Queries) Querier(now time.Time) storage.Querier {
 // Selectors reads expressions that select series.
 func (q *Queries) Selectors(texts []string) ([][]*labels.Matcher, error) {
 	return q.parser.ParseMetricSelectors(texts)
-}
-
-// queryable is the store as of now, for one expression.
-func (q *Queries) queryable(now time.Time, expression string) storage.Queryable {
-	var need need
-	if parsed, err := q.parser.ParseExpr(expression); err == nil {
-		need = needs(parsed)
-	}
-	return storage.QueryableFunc(func(from, to int64) (storage.Querier, error) {
-		return &querier{store: q.store, now: now, from: from, to: to, need: need}, nil
-	})
 }
 
 // need is what an expression needs to know of series. The zero value is all.

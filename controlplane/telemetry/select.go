@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -21,8 +20,11 @@ import (
 // rowLabel tells series apart that are given without all of their labels. It comes before all others but the name.
 const rowLabel = "__row__"
 
-// maxLabels is how many bytes of labels one selection may have: 60,000 series with all of theirs.
-const maxLabels = 64 << 20
+// maxSelected is how many bytes all selections of a querier may hold: 60,000 series with all of their labels.
+const maxSelected = 80 << 20
+
+// spotBytes and listedBytes are what a selection holds for a row and for a series, without labels.
+const spotBytes, listedBytes = 32, 128
 
 // querier reads the store for one query of PromQL. Times are in milliseconds since 1970, as everywhere in Prometheus.
 type querier struct {
@@ -30,6 +32,7 @@ type querier struct {
 	now      time.Time
 	from, to int64
 	need
+	held int // bytes of its selections
 }
 
 // selection is what was selected of one metric. Its counts are read when they are asked for, a block at a time: neighbours
@@ -63,11 +66,11 @@ func (q *querier) Select(ctx context.Context, sorted bool, hints *storage.Select
 		from, to = hints.Start, hints.End
 	}
 	all, by := &seriesSet{}, map[*metric]*selection{}
-	held := q.said(from, to, matchers, all)
+	q.held += q.said(from, to, matchers, all)
 	times := q.store.between(q.now, from, to)
 	builder := labels.NewScratchBuilder(32)
 	err := q.store.match(ctx, matchers, func(m *metric, f *found, l []traffic.Label) {
-		if len(times.at) == 0 || f.born > times.at[len(times.at)-1] || held > maxLabels {
+		if len(times.at) == 0 || f.born > times.at[len(times.at)-1] || q.held > maxSelected {
 			return
 		}
 		of := by[m]
@@ -79,22 +82,27 @@ func (q *querier) Select(ctx context.Context, sorted bool, hints *storage.Select
 			by[m] = of
 		}
 		of.rows = append(of.rows, f.spot)
+		q.held += spotBytes
+		if len(of.rows) <= blockRows {
+			q.held += 8 * len(m.parts) * len(times.at) // see selection.values
+		}
 		if of.sums != nil {
 			of.sums.add(l)
 			return
 		}
 		for i := range m.parts {
 			s := series{labels: q.labels(&builder, m, i, len(of.rows)-1, l), of: of, row: len(of.rows) - 1, part: i}
-			all.list, held = append(all.list, s), held+int(s.labels.ByteSize())
+			all.list = append(all.list, s)
 		}
 	})
 	for _, of := range by {
 		if err == nil && of.sums != nil {
 			all.list, err = q.summed(ctx, of, all.list)
+			of.sums = nil
 		}
 	}
-	if err == nil && held > maxLabels {
-		err = errors.New("the query matches too many series; narrow the selector, or aggregate with sum by (…)")
+	if err == nil && q.held > maxSelected {
+		err = errTooManySeries
 	}
 	if err != nil {
 		return storage.ErrSeriesSet(err)
@@ -105,7 +113,7 @@ func (q *querier) Select(ctx context.Context, sorted bool, hints *storage.Select
 	return all
 }
 
-// labels are those of one series, in order.
+// labels are those of one series, in order. It counts the series as held.
 func (q *querier) labels(b *labels.ScratchBuilder, m *metric, part, row int, of []traffic.Label) labels.Labels {
 	b.Reset()
 	b.Add(nameLabel, m.name)
@@ -128,7 +136,9 @@ func (q *querier) labels(b *labels.ScratchBuilder, m *metric, part, row int, of 
 	if le != "" {
 		add(bucketLabel, le)
 	}
-	return b.Labels()
+	out := b.Labels()
+	q.held += listedBytes + int(out.ByteSize())
+	return out
 }
 
 // LabelValues are all values that one label has.

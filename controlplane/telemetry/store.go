@@ -7,7 +7,7 @@
 //	ring.go    rows, and their counts of an hour     match.go   which rows a question is about
 //	frame.go   what was counted in some seconds      past.go    what rows had counted at earlier times
 //	window.go  what was counted in some time         sum.go     rows that a question adds up anyhow
-//	gaps.go    what is not kept as it was counted
+//	gaps.go    what is not kept as it was counted   cost.go    the memory that a query needs
 //	metric.go  names under which counts are shown    page.go    what the control plane says of itself
 package telemetry
 
@@ -15,6 +15,8 @@ import (
 	"iter"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/mesh"
@@ -48,11 +50,14 @@ type Store struct {
 	own, others ring
 
 	page page // has a lock of its own
+
+	queries *semaphore.Weighted // the memory of the queries that are being evaluated
 }
 
 // New makes an empty store of the cluster that self names; it may come to have another name.
 func New(self func() mesh.ClusterName) *Store {
 	s := &Store{self: self, Served: observe.NewTally(time.Now()), heard: map[mesh.ClusterName]time.Time{}, own: newRing(ownBytes, ownRows), others: newRing(otherBytes, largestPeer)}
+	s.queries = semaphore.NewWeighted(queryMemory)
 	s.others.scattered = true // a thousand clusters tell of themselves every ten seconds
 	return s
 }

@@ -51,6 +51,9 @@ const maxSums = 4 << 20
 func (q *querier) summed(ctx context.Context, s *selection, out []series) ([]series, error) {
 	builder, groups := labels.NewScratchBuilder(8), s.sums
 	single := func(row, part int) {
+		if q.held > maxSelected {
+			return // Select fails
+		}
 		out = append(out, series{labels: q.labels(&builder, &s.metric, part, row, groups.labels[groups.of[row]]), of: s, row: row, part: part})
 	}
 	parts, n := len(s.parts), len(s.at)
@@ -79,6 +82,7 @@ func (q *querier) summed(ctx context.Context, s *selection, out []series) ([]ser
 			sum := &values[groups.of[row]*parts+part]
 			if *sum == nil {
 				*sum = make([]float64, n)
+				q.held += 8 * n
 			}
 			for k, value := range of {
 				(*sum)[k] += value
@@ -86,7 +90,7 @@ func (q *querier) summed(ctx context.Context, s *selection, out []series) ([]ser
 		}
 	}
 	for i, sum := range values {
-		if sum != nil {
+		if sum != nil && q.held <= maxSelected {
 			l := q.labels(&builder, &s.metric, i%parts, len(s.rows)+i, groups.labels[i/parts])
 			out = append(out, series{labels: l, of: s, part: i % parts, summed: sum})
 		}

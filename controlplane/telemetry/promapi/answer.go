@@ -11,7 +11,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
-	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/storage"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -64,18 +63,8 @@ func result(r *promql.Result, err error, expression string) (any, error) {
 	if r.Err != nil {
 		return nil, r.Err
 	}
-	value := any(r.Value)
-	switch v := r.Value.(type) { // a list is never null
-	case promql.Vector:
-		value = append(promql.Vector{}, v...)
-	case promql.Matrix:
-		value = append(promql.Matrix{}, v...)
-	}
 	warnings, infos := r.Warnings.AsStrings(expression, maxNotes, maxNotes)
-	return annotated{struct {
-		Type   parser.ValueType `json:"resultType"`
-		Result any              `json:"result"`
-	}{r.Value.Type(), value}, warnings, infos}, nil
+	return annotated{object{"resultType", r.Value.Type(), "result", r.Value}, warnings, infos}, nil
 }
 
 // selectors are those that are asked for. Without one there is one for all, unless they are needed.
@@ -101,12 +90,13 @@ func (s *server) series(ctx context.Context, f *form) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, seen := []labels.Labels{}, map[string]bool{}
+	out, seen := []labels.Labels{}, map[uint64]bool{}
+	querier := s.queries.Querier(f.now) // it limits all selections together
 	for _, matchers := range selectors {
-		set := s.queries.Querier(f.now).Select(ctx, true, nil, matchers...)
+		set := querier.Select(ctx, true, nil, matchers...)
 		for set.Next() && (limit == 0 || len(out) < limit) {
 			l := set.At().Labels()
-			if key := string(l.Bytes(nil)); !seen[key] {
+			if key := l.Hash(); !seen[key] {
 				seen[key] = true
 				out = append(out, l)
 			}

@@ -4,8 +4,8 @@
 package promapi
 
 import (
+	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// mostParallel questions are answered at once; others wait for their turn, within their time. Each may hold 80 MB.
+	// mostParallel questions are answered at once; others wait for their turn, within their time.
 	mostParallel = 2
 	// maxConnections are served at once; others wait.
 	maxConnections = 256
@@ -125,27 +125,41 @@ func badData(err error) error { return problem{"bad_data", http.StatusBadRequest
 // answer answers in JSON, in turn.
 func (s *server) answer(answer func(context.Context, *form) (any, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		data, err := s.inTurn(w, r, answer)
-		w.Header().Set("Content-Type", "application/json")
-		out := map[string]any{"status": "success", "data": data}
-		if with, ok := data.(annotated); ok {
-			out["data"] = with.data
+		_, err := s.inTurn(w, r, func(ctx context.Context, f *form) (any, error) {
+			data, err := answer(ctx, f)
+			if err != nil {
+				return nil, err
+			}
+			with, ok := data.(annotated)
+			if !ok {
+				with.data = data
+			}
+			out := object{"data", with.data, "status", "success"}
 			if len(with.warnings) > 0 {
-				out["warnings"] = with.warnings
+				out = append(out, "warnings", with.warnings)
 			}
 			if len(with.infos) > 0 {
-				out["infos"] = with.infos
+				out = append(out, "infos", with.infos)
 			}
-		}
+			s.respond(w, http.StatusOK, out) // within the turn, or results would pile up for clients that do not read
+			return nil, nil
+		})
 		if err != nil {
 			p := kindOf(err)
-			out = map[string]any{"status": "error", "errorType": p.kind, "error": p.Error()}
-			w.WriteHeader(p.code)
-		}
-		if err := json.NewEncoder(w).Encode(out); err != nil {
-			s.log.Debug("cannot write the HTTP response", "err", err)
+			s.respond(w, p.code, object{"error", p.Error(), "errorType", p.kind, "status", "error"})
 		}
 	})
+}
+
+// respond gives the client half of a query's time, so that the next query outlasts a client that does not read.
+func (s *server) respond(w http.ResponseWriter, code int, body object) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(telemetry.QueryTimeout / 2)) // else the server's applies
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	out := bufio.NewWriter(w)
+	if err := errors.Join(encode(out, body), out.WriteByte('\n'), out.Flush()); err != nil {
+		s.log.Debug("cannot write the HTTP response", "err", err)
+	}
 }
 
 func (s *server) inTurn(w http.ResponseWriter, r *http.Request, answer func(context.Context, *form) (any, error)) (any, error) {

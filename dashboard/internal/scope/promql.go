@@ -7,6 +7,8 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"isthmus.dev/isthmus/internal/promparse"
 )
 
 // longestExpression limits a query before it is parsed, in bytes.
@@ -24,7 +26,7 @@ func (s Scope) PromQL(expression string) (string, error) {
 	if len(expression) > longestExpression {
 		return "", status.Errorf(codes.InvalidArgument, "the query has %d bytes; the limit is %d", len(expression), longestExpression)
 	}
-	parsed, err := parser.NewParser(parser.Options{}).ParseExpr(expression)
+	parsed, err := promparse.New().ParseExpr(expression)
 	if err != nil {
 		return "", status.Error(codes.InvalidArgument, err.Error())
 	}
