@@ -104,6 +104,7 @@ func New(c Config) *Server {
 			return out
 		}),
 	}
+	s.feeds.log = c.Log
 	s.door.AllowWrites, s.door.Outside = c.AllowWrites, c.Outside
 	files, err := fs.Sub(built, "dist")
 	if err != nil {

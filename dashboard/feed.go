@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/foreign"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -40,8 +42,9 @@ var seldom = map[string]time.Duration{"routes": 10 * time.Second, "charts": 10 *
 // feeds ask the control plane for what somebody looks at: once for all who look at the same, and not at all when nobody does.
 type feeds struct {
 	clients func(at time.Time) clients
-	changed bell.Bell // rung when any page has been read
-	written bell.Bell // rung when somebody here has changed what pages show
+	log     *slog.Logger // may be nil
+	changed bell.Bell    // rung when any page has been read
+	written bell.Bell    // rung when somebody here has changed what pages show
 
 	mu    sync.Mutex // guards what follows, and in each feed what it says
 	open  map[ask]*feed
@@ -72,7 +75,8 @@ func newFeeds(c func(at time.Time) clients) *feeds {
 }
 
 // read gives the present data of a page.
-func (f *feeds) read(ctx context.Context, a ask) ([]byte, error) {
+func (f *feeds) read(ctx context.Context, a ask) (_ []byte, err error) {
+	defer foreign.Guard(f.log, "page "+a.page, "", &err) // net/http does not recover the goroutine of a followed page
 	ctx, cancel := context.WithTimeout(ctx, readLate)
 	defer cancel()
 	c := f.clients(a.asked()).within(a.scope)

@@ -3,10 +3,15 @@ package dashboard
 import (
 	"context"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/config/draft"
 	"isthmus.dev/isthmus/dashboard/view"
+	"isthmus.dev/isthmus/internal/redact"
 )
 
 func readRoutes(ctx context.Context, c clients, _ ask) (any, error) {
@@ -17,7 +22,7 @@ func readRoutes(ctx context.Context, c clients, _ ask) (any, error) {
 // routeNamed reads the last segment of a route's URL: KIND:NAME, or the name of a VirtualService.
 func routeNamed(segment string) (kind, name string) {
 	kinds, name, err := draft.Reference(segment, ":")
-	if err != nil {
+	if err != nil || name == "" { // without a name, Get would list all routes
 		return config.KindVirtualService, segment // no object has such a name
 	}
 	return kinds[0], name
@@ -34,7 +39,18 @@ func readRoute(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return view.RouteOf(history.GetObjects(), policies.GetObjects())
+	var versions []*admin.Object
+	for _, v := range history.GetObjects() {
+		versions = append(versions, withoutCredentials(v))
+	}
+	return view.RouteOf(versions, policies.GetObjects())
+}
+
+// withoutCredentials returns an object as a page may show it.
+func withoutCredentials(o *admin.Object) *admin.Object {
+	o = proto.CloneOf(o)
+	o.Json = redact.JSON(o.GetJson())
+	return o
 }
 
 // readDraft shows what other weights would do: w are the weights, from is who calls, any caller if it is empty.
@@ -49,11 +65,14 @@ func readDraft(ctx context.Context, c clients, a ask) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(old.GetObjects()) == 0 {
+		return nil, status.Errorf(codes.NotFound, "%s %s/%s not found", kind, a.namespace, name)
+	}
 	next, err := draft.Weigh(old.GetObjects()[0], weights)
 	if err != nil {
 		return nil, err
 	}
-	difference, err := next.Diff()
+	difference, err := draft.Draft{Old: withoutCredentials(next.Old), Next: redact.JSON(next.Next)}.Diff()
 	if err != nil {
 		return nil, err
 	}

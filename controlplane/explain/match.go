@@ -12,6 +12,7 @@ import (
 	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 
 	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/internal/redact"
 )
 
 // request is a call as HTTP sees it.
@@ -157,7 +158,9 @@ func matchHeader(h *routev3.HeaderMatcher, r request) (string, error) {
 		if !there && !h.GetTreatMissingHeaderAsEmpty() {
 			return "header " + h.GetName() + " is missing", nil
 		}
-		want = describe(m.StringMatch)
+		if want = describe(m.StringMatch); !there { // the dashboard sends no headers
+			want = redact.Value(h.GetName(), want)
+		}
 		ok, err = matchString(m.StringMatch, value)
 	case *routev3.HeaderMatcher_RangeMatch:
 		if !there && !h.GetTreatMissingHeaderAsEmpty() {
@@ -193,7 +196,7 @@ func matchParameter(p *routev3.QueryParameterMatcher, r request) (string, error)
 		if err != nil || ok && there {
 			return "", err
 		}
-		return fmt.Sprintf("query parameter %s is not %s", p.GetName(), describe(m.StringMatch)), nil
+		return fmt.Sprintf("query parameter %s is not %s", p.GetName(), redact.Value(p.GetName(), describe(m.StringMatch))), nil
 	case *routev3.QueryParameterMatcher_PresentMatch:
 		if there == m.PresentMatch {
 			return "", nil

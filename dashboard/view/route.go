@@ -118,6 +118,7 @@ func RouteOf(versions, policies []*admin.Object) (*Route, error) {
 			if kept.Diff, err = draft.Diff(fmt.Sprintf("version %d", before.GetVersion()), before.GetJson(), fmt.Sprintf("version %d", v.GetVersion()), v.GetJson()); err != nil {
 				return nil, err
 			}
+			kept.Diff = cmp.Or(kept.Diff, "# No difference, other than in redacted values.\n")
 		}
 		out.History = append(out.History, kept)
 	}
