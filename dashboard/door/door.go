@@ -37,7 +37,7 @@ const (
 	sessionLasts = 12 * time.Hour
 	// mostTokens and mostSessions bound what is remembered; the oldest gives way.
 	mostTokens, mostSessions = 64, 256
-	// triesPerSecond is how often somebody may try a token. A token has 128 bits: this is for the log and the processor.
+	// triesPerSecond is how many invalid tokens pass before their senders are told to slow down. A token has 128 bits.
 	triesPerSecond, triesAtOnce = 5, 20
 )
 
@@ -176,10 +176,6 @@ func (d *Door) isPage(r *http.Request) bool {
 // Login takes a token: {"token"} by POST of a page of this server, and answers {"secret"}. Looking at the URL, as programs do that
 // show what a link leads to, uses nothing up.
 func (d *Door) Login(w http.ResponseWriter, r *http.Request) {
-	if !d.tries.Allow() {
-		http.Error(w, "too many login attempts: retry in a second", http.StatusTooManyRequests)
-		return
-	}
 	var said struct {
 		Token string `json:"token"`
 	}
@@ -192,7 +188,10 @@ func (d *Door) Login(w http.ResponseWriter, r *http.Request) {
 		had = c.Value
 	}
 	cookie, page, ok := d.redeem(said.Token, had)
-	if !ok {
+	if !ok && !d.tries.Allow() { // a valid token works whatever others send
+		http.Error(w, "too many login attempts: retry in a second", http.StatusTooManyRequests)
+		return
+	} else if !ok {
 		http.Error(w, "the login URL was already used or is older than 10 minutes", http.StatusForbidden)
 		return
 	}

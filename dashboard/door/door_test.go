@@ -124,6 +124,9 @@ func TestLogin(t *testing.T) {
 			limited++
 		}
 	}
+	if w := login(d, d.Token()); w.Code != http.StatusOK {
+		t.Errorf("a valid token after the guesses: %d", w.Code)
+	}
 	if limited < 900 {
 		t.Errorf("of 1,000 guesses at once %d were turned away", limited)
 	}

@@ -1,6 +1,7 @@
 package signin
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+	"golang.org/x/time/rate"
 )
 
 // CallbackPath is the path of the redirect URI that the provider must know.
@@ -45,12 +47,28 @@ func (o *OIDC) discover(ctx context.Context) (*oidc.Provider, error) {
 	if p := o.provider.Load(); p != nil {
 		return p, nil
 	}
-	p, err := oidc.NewProvider(oidc.ClientContext(ctx, o.Client), o.Issuer)
+	client := *cmp.Or(o.Client, http.DefaultClient)
+	client.Transport = paced{cmp.Or(client.Transport, http.DefaultTransport), rate.NewLimiter(2, 10)}
+	p, err := oidc.NewProvider(oidc.ClientContext(ctx, &client), o.Issuer)
 	if err != nil {
 		return nil, unavailable(fmt.Errorf("read the configuration of the OIDC provider %s: %w", o.Issuer, err))
 	}
 	o.provider.Store(p)
 	return p, nil
+}
+
+// paced delays requests for the provider's keys. Each forged token causes one, unless one is under way. A token that is signed
+// with a known key does not wait.
+type paced struct {
+	next  http.RoundTripper
+	limit *rate.Limiter
+}
+
+func (p paced) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := p.limit.Wait(r.Context()); err != nil {
+		return nil, err
+	}
+	return p.next.RoundTrip(r)
 }
 
 func (s *Service) client(ctx context.Context) (*oauth2.Config, error) {
@@ -145,7 +163,9 @@ func (s *Service) verifyIDToken(ctx context.Context, text, nonce string) (identi
 		id, err = o.identify(token)
 	}
 	if err != nil {
-		s.config.Log.Info("rejected an ID token", "err", err)
+		if s.rejections.Allow() {
+			s.config.Log.Info("rejected an ID token", "err", err)
+		}
 		return identity{}, ErrUnauthenticated
 	}
 	return id, nil

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/dashboard/internal/pagesecret"
@@ -29,6 +30,8 @@ const (
 	recheck = time.Minute
 	// longestToken limits a token before it is parsed, in bytes.
 	longestToken = 12 << 10
+	// tokenReviews is how many tokens the API server reviews at a time.
+	tokenReviews = 4
 	// requestTimeout limits a request to the OIDC provider or the API server.
 	requestTimeout = 10 * time.Second
 )
@@ -54,7 +57,9 @@ type Service struct {
 	sessions *table[identity] // by cookie and secret
 	bearers  *table[identity] // by token
 	viewers  *table[scope.Viewer]
-	reviews  *rate.Limiter // of tokens, which unauthenticated clients can send
+	// reviews queues the tokens that only the API server can verify. A rate limit would reject valid tokens among invalid ones.
+	reviews    *semaphore.Weighted
+	rejections *rate.Limiter // of log lines about invalid tokens
 }
 
 // identity is an authenticated user, named as RBAC sees them.
@@ -80,7 +85,7 @@ func New(c Config) *Service {
 	}
 	return &Service{
 		config: c, sessions: newTable[identity](c.Now), bearers: newTable[identity](c.Now), viewers: newTable[scope.Viewer](c.Now),
-		reviews: rate.NewLimiter(20, 100),
+		reviews: semaphore.NewWeighted(tokenReviews), rejections: rate.NewLimiter(1, 20),
 	}
 }
 
@@ -134,16 +139,17 @@ func (s *Service) verify(ctx context.Context, token string) (identity, error) {
 	if token == "" || len(token) > longestToken {
 		return identity{}, ErrUnauthenticated
 	}
-	if !s.reviews.Allow() {
-		return identity{}, unavailable(errors.New("too many sign-in attempts"))
-	}
 	if o := s.config.OIDC; o != nil && unverifiedClaims(token).Issuer == o.Issuer {
 		return s.verifyIDToken(ctx, token, "")
 	}
 	if s.config.Kubernetes == nil {
 		return identity{}, ErrUnauthenticated
 	}
-	return s.config.Kubernetes.reviewToken(ctx, token)
+	if err := s.reviews.Acquire(ctx, 1); err != nil {
+		return identity{}, unavailable(err)
+	}
+	defer s.reviews.Release(1)
+	return s.config.Kubernetes.reviewToken(context.WithoutCancel(ctx), token) // hanging up does not free the turn
 }
 
 // until returns the earlier of a limit and the token's expiry.
@@ -212,7 +218,9 @@ func (s *Service) signInWithToken(w http.ResponseWriter, r *http.Request) {
 	case errors.Is(err, ErrUnauthenticated):
 		http.Error(w, "the token is invalid, expired or meant for another audience", http.StatusUnauthorized)
 	case err != nil:
-		s.config.Log.Warn("cannot verify a token", "err", err)
+		if s.rejections.Allow() {
+			s.config.Log.Warn("cannot verify a token", "err", err)
+		}
 		http.Error(w, "the token cannot be verified now: retry in a moment", http.StatusServiceUnavailable)
 	default:
 		respond(w, map[string]string{"secret": s.open(w, r, id, id.until(s.config.Now().Add(s.config.Session)))})

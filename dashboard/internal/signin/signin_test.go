@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -202,5 +203,29 @@ func TestSessionsExpireAndDisplaceNoOtherUser(t *testing.T) {
 	now = now.Add(time.Minute)
 	if _, ok := sessions.get("ann's"); ok {
 		t.Error("an expired session works")
+	}
+}
+
+func TestInvalidTokensLockNobodyOut(t *testing.T) {
+	var rules atomic.Pointer[[]string]
+	rules.Store(&[]string{})
+	p := newProvider(t)
+	s := New(Config{Kubernetes: apiServer(t, &rules), OIDC: p.OIDC})
+	invalid := []string{"x", provider{p.OIDC, must(rsa.GenerateKey(rand.Reader, 2048))}.token(nil), p.token(map[string]any{"exp": 1})}
+	var clients sync.WaitGroup
+	for i := range 300 {
+		clients.Go(func() {
+			if _, err := withBearer(s, invalid[i%3]); !errors.Is(err, ErrUnauthenticated) {
+				t.Errorf("an invalid token: %v", err)
+			}
+		})
+	}
+	for _, when := range []string{"during", "after"} {
+		for _, token := range []string{when + "@api", p.token(map[string]any{"email": when})} {
+			if _, err := withBearer(s, token); err != nil {
+				t.Errorf("a valid token %s the invalid ones: %v", when, err)
+			}
+		}
+		clients.Wait()
 	}
 }
