@@ -307,3 +307,24 @@ func TestDescribeShowsNoCredentials(t *testing.T) {
 		t.Errorf("%v\n%s", err, got)
 	}
 }
+
+func TestSuggestionLiftsNoCondition(t *testing.T) {
+	for condition, suggested := range map[string]bool{
+		"destination.port, values: ['8080', '81']": true,
+		"destination.port, notValues: ['81']":      true,
+		"source.namespace, notValues: [bank]":      true,
+		"destination.ip, values: [10.0.0.1]":       false,
+		"destination.ip, notValues: [10.0.0.2]":    false,
+		"connection.sni, notValues: [a.test]":      false,
+		"connection.sni, values: ['*']":            false,
+		"source.ip, notValues: [10.9.0.0/16]":      false,
+		"remote.ip, notValues: [10.9.0.0/16]":      false,
+		"'request.headers[a]', notValues: [b]":     false,
+	} {
+		f := newFixture(t, policy("p", "{rules: [{when: [{key: "+condition+"}]}]}"))
+		f.receive(request{web, "reviews", 200})
+		if got := f.access(t, &inspectadmin.ServiceAccessRequest{}).GetPolicyYaml(); strings.Contains(got, "- "+web+"\n") != suggested {
+			t.Errorf("%s: want a rule for the client: %t\n%s", condition, suggested, got)
+		}
+	}
+}

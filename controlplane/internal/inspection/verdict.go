@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/config/rbac/v3"
+	"google.golang.org/protobuf/proto"
+
 	"isthmus.dev/isthmus/controlplane/explain"
 	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 	"isthmus.dev/isthmus/mesh"
@@ -191,13 +194,13 @@ func (r *report) evaluate(t target, kind string, check explain.Check) ruling {
 	}
 	switch {
 	case result.Allowed:
-		out.verdict, out.suggest = allowed, len(allows) == 0 || matched != nil && !readsRequest(*matched)
-		if !out.suggest || readRequests(t.guard.Of(rule.Refuse)) || len(t.guard.Of(rule.Ask)) > 0 {
+		out.verdict, out.suggest = allowed, len(allows) == 0 || matched != nil && !hasConditions(*matched)
+		if !out.suggest || haveConditions(t.guard.Of(rule.Refuse)) || len(t.guard.Of(rule.Ask)) > 0 {
 			out.verdict = conditional
 		}
-	case matched != nil && readsRequest(*matched):
+	case matched != nil && hasConditions(*matched):
 		out.verdict, out.suggest = conditional, len(allows) == 0
-	case matched == nil && out.policy != nil && readRequests(allows):
+	case matched == nil && out.policy != nil && haveConditions(allows):
 		out.verdict = conditional
 	default:
 		out.verdict = denied
@@ -205,9 +208,32 @@ func (r *report) evaluate(t target, kind string, check explain.Check) ruling {
 	return out
 }
 
-// readsRequest reports whether a rule depends on a request's method, path, host, headers or JWT.
-func readsRequest(c rule.Calls) bool { return c.Unknowable.Path != "" || c.Token.Path != "" }
+// hasConditions reports whether a rule depends on more than identities and ports, which is all that a suggested rule repeats.
+func hasConditions(c rule.Calls) bool {
+	var what rbacv3.Policy
+	meant := cmp.Or(c.HTTP, c.TCP, &rule.Meant{})
+	if c.Unknowable.Path != "" || c.Token.Path != "" || proto.Unmarshal(meant.What, &what) != nil {
+		return true
+	}
+	return slices.ContainsFunc(what.GetPermissions(), beyondPorts) || slices.ContainsFunc(meant.Peers, func(p rule.Peer) bool {
+		var rest rbacv3.Principal_Set
+		return proto.Unmarshal(p.Rest, &rest) != nil ||
+			slices.ContainsFunc(rest.GetIds(), func(id *rbacv3.Principal) bool { return !id.GetAny() })
+	})
+}
 
-func readRequests(policies []*rule.Access) bool {
-	return slices.ContainsFunc(policies, func(a *rule.Access) bool { return slices.ContainsFunc(a.Rules, readsRequest) })
+func beyondPorts(p *rbacv3.Permission) bool {
+	switch r := p.GetRule().(type) {
+	case *rbacv3.Permission_Any, *rbacv3.Permission_DestinationPort:
+		return false
+	case *rbacv3.Permission_NotRule:
+		return beyondPorts(r.NotRule)
+	case *rbacv3.Permission_AndRules, *rbacv3.Permission_OrRules:
+		return slices.ContainsFunc(cmp.Or(p.GetAndRules(), p.GetOrRules()).GetRules(), beyondPorts)
+	}
+	return true
+}
+
+func haveConditions(policies []*rule.Access) bool {
+	return slices.ContainsFunc(policies, func(a *rule.Access) bool { return slices.ContainsFunc(a.Rules, hasConditions) })
 }
