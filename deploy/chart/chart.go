@@ -5,6 +5,7 @@ package chart
 import (
 	"embed"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -120,10 +121,26 @@ func Rendered(files, set []string) ([]byte, error) {
 	return Render(Options{Version: version.String(), Values: values})
 }
 
+// maxValues limits a values file, in bytes. The cluster stores the values in one object, which holds far less.
+const maxValues = 4 << 20
+
+func readValues(path string) ([]byte, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	text, err := io.ReadAll(io.LimitReader(file, maxValues+1))
+	if len(text) > maxValues {
+		return nil, hint.Wrap(fmt.Errorf("%s is larger than %d MiB", path, maxValues>>20), "specify a YAML file with Helm values")
+	}
+	return text, err
+}
+
 // AddValues merges values files, and then --set arguments, into values.
 func AddValues(values map[string]any, files, set []string) error {
 	for _, file := range files {
-		text, err := os.ReadFile(file)
+		text, err := readValues(file)
 		if err != nil {
 			return hint.Code(fmt.Errorf("read values: %w", err), exit.CodeUsage)
 		}

@@ -38,3 +38,33 @@ func TestDashboardValues(t *testing.T) {
 		}
 	}
 }
+
+func TestChartRejectsWhatWouldStopTheDashboard(t *testing.T) {
+	const valid = "dashboard: {enabled: true, externalURL: 'https://mesh.test', " +
+		"oidc: {issuer: 'https://login.test', clientID: c, scopes: [email]}, groups: [{name: team, tap: ['shop']}]}"
+	for _, c := range []struct{ old, new, want string }{
+		{"https://mesh.test", "HTTP://[fd00::1]:8080/", ""},
+		{"https://login.test", "http://127.0.0.1:9000/realms/a%20b", ""},
+		{"shop", "shop,web", ""},
+		{"https://mesh.test", "mesh.test", "externalURL"},
+		{"mesh.test", "mesh.test/ui", "externalURL"},
+		{"mesh.test", "mesh.test:https", "externalURL"},
+		{"https://login", "http://login", "oidc.issuer"},
+		{"email", `a"b`, "oidc.scopes"},
+		{"team", "''", "groups[0].name"},
+		{"shop", "shop, web", "groups[0].tap"},
+		{"shop", "team-*", "groups[0].tap"},
+		{"shop", "", "groups[0].tap"},
+	} {
+		_, err := renderFile(t, strings.Replace(valid, c.old, c.new, 1))
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", c.new, err, c.want)
+		}
+	}
+}
+
+func TestEndlessValuesFileIsRejected(t *testing.T) {
+	if err := AddValues(map[string]any{}, []string{"/dev/zero"}, nil); err == nil || !strings.Contains(err.Error(), "larger than") {
+		t.Errorf("got %v", err)
+	}
+}

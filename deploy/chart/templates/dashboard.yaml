@@ -11,6 +11,31 @@
 {{- if and $d.groups (not $d.oidc.issuer) }}
 {{- fail "dashboard.groups lists OIDC groups, so it requires dashboard.oidc.issuer" }}
 {{- end }}
+{{- /* What `isthmus dashboard serve` would reject at its start. */}}
+{{- $host := `([-\w.~\pL]+|\[[0-9a-fA-F.]*:[0-9a-fA-F:.]+\])(:\d*)?` }}
+{{- if and $d.externalURL (not (regexMatch (printf `^(?i:https?)://%s/*\??#?$` $host) (toString $d.externalURL))) }}
+{{- fail (printf "dashboard.externalURL %q must be https://HOST or http://HOST, without a path" (toString $d.externalURL)) }}
+{{- end }}
+{{- $address := `(localhost|\d+(\.\d+){3}|\[[0-9a-fA-F:.]+\])(:\d*)?` }}
+{{- $issuer := printf `^((?i:https)://%s|(?i:http)://%s)([/?]([^\s%%]|%%[0-9a-fA-F]{2})*)?$` $host $address }}
+{{- if and $d.oidc.issuer (not (regexMatch $issuer (toString $d.oidc.issuer))) }}
+{{- fail (printf "dashboard.oidc.issuer %q must be an https URL, such as https://login.example.com" (toString $d.oidc.issuer)) }}
+{{- end }}
+{{- if and $d.oidc.issuer (contains `"` (join "," $d.oidc.scopes)) }}
+{{- fail "dashboard.oidc.scopes contains a quotation mark: list each scope as an item, such as [email, groups]" }}
+{{- end }}
+{{- range $i, $group := $d.groups }}
+{{- range $permission := list "view" "write" "tap" }}
+{{- range $item := get $group $permission | default list }}
+{{- if not $group.name }}
+{{- fail (printf "dashboard.groups[%d].name is empty: set the name of an OIDC group" $i) }}
+{{- end }}
+{{- if not (regexMatch `^((\*|[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?),)+$` (print $item ",")) }}
+{{- fail (printf "dashboard.groups[%d].%s has the invalid namespace %q: list each namespace as an item, or '*' for all" $i $permission $item) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "isthmus.metadata" $workload | nindent 2 }}
