@@ -134,15 +134,16 @@ func (a *Agent) wire() error {
 	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
 	a.deadPorts = deadport.New(cfg.Log)
 	a.wireExternal(state)
+	updateIPv6, captured := wireIPv6(cfg)
 	link := &uplink.Link{Dial: a.identity.Dial, Leaf: a.identity.Leaf}
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
-		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
+		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
 		Inbound: a.deadPorts, Uplink: link,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
-		Captured: cfg.Captured,
+		Captured: captured,
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{

@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/internal/ipv6gate"
 	proxyredirect "isthmus.dev/isthmus/proxy/redirect"
 )
 
@@ -74,7 +75,8 @@ func TestOutboundConnectionsAreCapturedByUser(t *testing.T) {
 		l.apply(f, asUser)
 		l.reaches("a captured user", map[string]string{
 			"10.9.0.2:443": f.Name + "-out", "240.240.0.9:80": f.Name + "-out", "240.240.0.9:22": f.Name + "-out", "10.9.0.2:53": f.Name + "-dns",
-			"10.9.0.2:22": "peer", "10.9.0.2:25": "peer", "10.9.0.2:15012": "peer", "169.254.7.2:443": "peer", "[fd00::2]:443": "peer", "10.9.0.1:80": "app",
+			"10.9.0.2:22": "peer", "10.9.0.2:25": "peer", "10.9.0.2:15012": "peer", "169.254.7.2:443": "peer", "10.9.0.1:80": "app",
+			"[fd00::2]:443": "refused", "[fd00::2]:22": "peer", "[fd00::2]:25": "peer", "[fd00::1]:80": "app", "[::1]:80": "app",
 		})
 		excluded := f
 		excluded.ExcludeOutboundRanges, excluded.ExcludeOutboundPorts = []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}, []uint16{53}
@@ -82,13 +84,33 @@ func TestOutboundConnectionsAreCapturedByUser(t *testing.T) {
 		l.reaches("a user with exclusions", map[string]string{"10.9.0.2:443": "peer", "10.9.0.2:53": "peer", "240.240.0.9:80": f.Name + "-out"})
 
 		l.apply(f, Host{Sidecar: somebody, Exempt: []uint32{me}})
-		l.reaches("another user", map[string]string{"10.9.0.2:443": "peer", "10.9.0.2:53": "peer", "240.240.0.9:80": "refused"})
+		l.reaches("another user", map[string]string{"[fd00::2]:443": "peer", "10.9.0.2:443": "peer", "10.9.0.2:53": "peer", "240.240.0.9:80": "refused"})
 		for _, h := range []Host{asGateway, asSidecar} {
 			l.apply(f, h)
-			l.reaches("a proxy", map[string]string{"10.9.0.2:443": "peer", "10.9.0.2:53": "peer", "10.9.0.1:80": f.Name + "-in", "127.0.0.1:80": "app"})
+			l.reaches("a proxy", map[string]string{"[fd00::2]:443": "peer", "10.9.0.2:443": "peer", "10.9.0.2:53": "peer", "10.9.0.1:80": f.Name + "-in", "127.0.0.1:80": "app"})
 		}
 		check(t, Remove(f.Name))
 		check(t, addRoute(web.Name))
+	}
+}
+
+func TestOnlyTheSidecarOpensIPv6(t *testing.T) {
+	l := newLab(t)
+	l.onPeer(func() { l.serve("peer", ":443") })
+	signal := func(length int, want string) {
+		conn, err := net.Dial("udp4", "127.0.0.1:15001")
+		check(t, err)
+		defer conn.Close()
+		_, _ = conn.Write(make([]byte, length)) // the table drops it
+		l.reaches(fmt.Sprintf("after a datagram of %d bytes, a user", length), map[string]string{"[fd00::2]:443": want})
+	}
+	l.apply(web, asUser)
+	signal(ipv6gate.Open, "refused")
+	l.apply(web, Host{Sidecar: me, Users: []uint32{me}}) // the test has one user
+	for range 2 {
+		signal(ipv6gate.Open, "peer")
+		signal(ipv6gate.Open, "peer")
+		signal(ipv6gate.Close, "refused")
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/cmd/internal/sidecar"
+	"isthmus.dev/isthmus/internal/ipv6gate"
 	"isthmus.dev/isthmus/internal/vipnat"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -58,15 +59,17 @@ const (
 const (
 	tablePrefix = "isthmus_sidecar_"
 	revokedSet  = "revoked"
+	ipv6OpenSet = "ipv6_open"
 	dnsPort     = 53
 	// workloadInterfaces lead to the network namespaces of `isthmus workload run`.
 	workloadInterfaces = "isth*"
 )
 
 var (
-	localhost = netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	loopback  = netip.MustParsePrefix("127.0.0.0/8")
-	linkLocal = netip.MustParsePrefix("169.254.0.0/16")
+	localhost  = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	loopback   = netip.MustParsePrefix("127.0.0.0/8")
+	linkLocal  = netip.MustParsePrefix("169.254.0.0/16")
+	linkLocal6 = netip.MustParsePrefix("fe80::/10")
 	// azurePlatform is not link-local, and Azure's agent adds rules that reserve it for root.
 	azurePlatform = netip.MustParsePrefix("168.63.129.16/32")
 	// toApplication is the address from which a sidecar connects to its application.
@@ -103,6 +106,8 @@ func NewPlan(f sidecar.File, h Host) Plan {
 		{name: "outbound", rules: p.outbound()},
 		{name: "queries", rules: p.queries(udp, inZone(p.ports.DNS))},
 		{name: "ipv6", rules: slices.Concat(fromOutside, p.inbound(reset()))},
+		{name: "outbound6", rules: p.outbound6()},
+		{"output6", "filter", "output", priority, append([]rule{join(ipv4("meta nfproto ipv4"), leave())}, p.forUsers("outbound6")...)},
 		{"prerouting", "nat", "prerouting", priority, slices.Concat(onlyNew, fromOutside, []rule{join(toMachine(), jump("inbound"))})},
 		{"output", "nat", "output", priority, slices.Concat(onlyNew, p.output())},
 		// Every sidecar's table must record a revoked client before any of them drops the datagram.
@@ -186,6 +191,18 @@ func (p planner) outbound() []rule {
 	return append(rules, capture)
 }
 
+// outbound6 resets a captured user's IPv6 connections under REGISTRY_ONLY. Clients then try IPv4, which the sidecar checks.
+func (p planner) outbound6() []rule {
+	rules := []rule{join(notOpening(), leave()), join(whileIPv6Open(), leave()), join(toMachine(), leave()), join(toNetwork(linkLocal6), leave())}
+	for _, server := range p.host.Nameservers {
+		if server.Is6() {
+			rules = append(rules, join(toNetwork(netip.PrefixFrom(server, 128)), tcp.port(dnsPort), leave()))
+		}
+	}
+	return slices.Concat(rules, each(uncapturedPorts(p.file, p.host), tcp.port, leave()), each(uncapturedInterfaces(p.file), leavesOn, leave()),
+		[]rule{join(opening(), reset())})
+}
+
 // The outbound traffic that bypasses the sidecar.
 func uncapturedPorts(f sidecar.File, h Host) []uint16 {
 	return slices.Concat(f.ExcludeOutboundPorts, h.SSHPorts, controlPlanePorts)
@@ -219,10 +236,13 @@ func (p planner) queries(transport protocol, action rule) (rules []rule) {
 // conntrack zone. Otherwise a query would inherit the path of another user's recent query from the same source port.
 func (p planner) early() []rule {
 	zone := inZone(p.ports.DNS)
+	signal := join(user(p.host.Sidecar), to(localhost), udp.port(p.ports.Outbound))
 	return append([]rule{
 		join(tcp.any(), leave()),
 		join(user(p.host.Sidecar), emptyDatagram(), drop()),
-		join(user(p.host.Sidecar), to(localhost), udp.port(p.ports.Outbound), drop()),
+		join(signal, datagram(ipv6gate.Open), changeIPv6("add", dynsetAdd)),
+		join(signal, datagram(ipv6gate.Close), changeIPv6("delete", dynsetDelete)),
+		join(signal, drop()),
 		join(from(localhost), udp.sourcePort(p.ports.DNS), zone),
 		join(to(localhost), udp.port(p.ports.DNS), zone),
 		join(to(linkAddress(p.file)), udp.port(dnsPort), zone),
@@ -234,6 +254,7 @@ func (p Plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "table inet %s {\n", p.table)
 	fmt.Fprintf(&b, "\tset %s {\n\t\ttype ipv4_addr . inet_service; size %d; flags dynamic,timeout; timeout %s;\n\t}\n", revokedSet, maxRevoked, revokedFor)
+	fmt.Fprintf(&b, "\tset %s {\n\t\ttype mark; flags dynamic;\n\t}\n", ipv6OpenSet)
 	for _, c := range p.chains {
 		fmt.Fprintf(&b, "\tchain %s {\n", c.name)
 		if c.hook != "" {

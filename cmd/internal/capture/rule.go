@@ -39,6 +39,7 @@ const (
 	protocolOffset, sourceOffset, destinationOffset = 9, 12, 16
 	sourcePortOffset, portOffset                    = 0, 2
 	udpLengthOffset, udpHeaderLength                = 4, 8
+	destination6Offset                              = 24 // RFC 8200
 	flagsOffset                                     = 13
 	flagSYN, flagRST, flagACK                       = 0x02, 0x04, 0x10
 )
@@ -118,6 +119,10 @@ func to(address netip.Addr) rule {
 
 func toNetwork(network netip.Prefix) rule {
 	network = network.Masked()
+	if network.Addr().Is6() {
+		return part("ip6 daddr "+network.String(), append(ipv6().exprs,
+			networkHeader(register, destination6Offset, 16), masked(net.CIDRMask(network.Bits(), 128)...), equals(network.Addr().AsSlice()...))...)
+	}
 	return ipv4("ip daddr "+network.String(), networkHeader(register, destinationOffset, 4), masked(net.CIDRMask(network.Bits(), 32)...), equals(network.Addr().AsSlice()...))
 }
 
@@ -177,8 +182,11 @@ func inZone(zone uint16) rule {
 }
 
 // emptyDatagram, recordRevoked and fromRevoked implement the protocol of [isthmus.dev/isthmus/proxy/redirect.Revoke].
-func emptyDatagram() rule {
-	return udp.field("udp length 8", transportHeader(register, udpLengthOffset, 2), equals(portBytes(udpHeaderLength)...))
+func emptyDatagram() rule { return datagram(0) }
+
+func datagram(payload uint16) rule {
+	length := udpHeaderLength + payload
+	return udp.field(fmt.Sprintf("udp length %d", length), transportHeader(register, udpLengthOffset, 2), equals(portBytes(length)...))
 }
 
 func recordRevoked() rule {
@@ -190,6 +198,19 @@ func fromRevoked() rule {
 	return ipv4("tcp flags & rst == 0 ip saddr . tcp sport @"+revokedSet, transportHeader(register, flagsOffset, 1), masked(flagRST), equals(0),
 		networkHeader(unix.NFT_REG32_00, sourceOffset, 4), transportHeader(unix.NFT_REG32_01, sourcePortOffset, 2),
 		&expr.Lookup{SourceRegister: unix.NFT_REG32_00, SetName: revokedSet})
+}
+
+// NFT_DYNSET_OP_ADD and NFT_DYNSET_OP_DELETE.
+const dynsetAdd, dynsetDelete = 0, 2
+
+// changeIPv6 and whileIPv6Open use a set as a flag. nft has no lookup of a constant, so the key is a mark without its bits.
+func changeIPv6(verb string, operation uint32) rule {
+	return part(verb+" @"+ipv6OpenSet+" { meta mark & 0 }", meta(expr.MetaKeyMARK), masked(0, 0, 0, 0),
+		&expr.Dynset{SrcRegKey: register, SetName: ipv6OpenSet, Operation: operation})
+}
+
+func whileIPv6Open() rule {
+	return part("meta mark & 0 @"+ipv6OpenSet, meta(expr.MetaKeyMARK), masked(0, 0, 0, 0), &expr.Lookup{SourceRegister: register, SetName: ipv6OpenSet})
 }
 
 // each returns one rule for each distinct value, in order.

@@ -72,6 +72,9 @@ func (p Plan) apply() error {
 	}, nil); err != nil {
 		return fmt.Errorf("add nftables set %s: %w", revokedSet, err)
 	}
+	if err := conn.AddSet(&nftables.Set{Table: table, Name: ipv6OpenSet, KeyType: nftables.TypeMark, Dynamic: true}, nil); err != nil {
+		return fmt.Errorf("add nftables set %s: %w", ipv6OpenSet, err)
+	}
 	if err := finhold.Add(conn, table, p.inboundPort); err != nil {
 		return err
 	}

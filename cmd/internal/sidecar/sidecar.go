@@ -225,7 +225,7 @@ func (f File) Validate() error {
 	}
 	for _, network := range f.ExcludeOutboundRanges {
 		if !network.Addr().Is4() {
-			return invalid("excludeOutboundRanges", "remove it; outbound IPv6 is never captured", "excluded range %s is not an IPv4 network", network)
+			return invalid("excludeOutboundRanges", "remove it; only ports and interfaces can be excluded for IPv6", "excluded range %s is not an IPv4 network", network)
 		}
 	}
 	for _, name := range f.ExcludeInterfaces {

@@ -1,0 +1,27 @@
+package agent
+
+import (
+	"isthmus.dev/isthmus/internal/ipv6gate"
+	"isthmus.dev/isthmus/proxy/redirect"
+	"isthmus.dev/isthmus/xds"
+)
+
+// wireIPv6 makes a machine's nftables table follow the outbound traffic policy. It returns a subscriber, and Config.Captured
+// for the health check. A pod rejects IPv6 under any policy.
+func wireIPv6(cfg Config) (update func(xds.State), captured func() error) {
+	if cfg.Captured == nil {
+		return func(xds.State) {}, nil
+	}
+	gate := &ipv6gate.Gate{Port: redirect.DefaultOutboundPort + cfg.PortOffset}
+	version := ""
+	update = func(state xds.State) {
+		if r, _ := state.Get(xds.ListenerType, "outbound"); r.Version != version {
+			version = r.Version
+			gate.Update(r.Body)
+		}
+	}
+	return update, func() error {
+		defer gate.Repeat() // so a table that was found has the policy
+		return cfg.Captured()
+	}
+}

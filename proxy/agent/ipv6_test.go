@@ -1,0 +1,31 @@
+package agent
+
+import (
+	"net"
+	"testing"
+
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/internal/ipv6gate"
+	"isthmus.dev/isthmus/proxy/redirect"
+	"isthmus.dev/isthmus/xds"
+)
+
+func TestMachineSidecarReportsItsOutboundPolicy(t *testing.T) {
+	table, err := net.ListenUDP("udp4", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer table.Close()
+	offset := table.LocalAddr().(*net.UDPAddr).AddrPort().Port() - redirect.DefaultOutboundPort
+	update, captured := wireIPv6(Config{PortOffset: offset, Captured: func() error { return nil }})
+	for _, want := range []int{ipv6gate.Open, ipv6gate.Close, ipv6gate.Open} {
+		listener := translate.RestWith("east", "fed.test", want == ipv6gate.Close, nil, nil)
+		update(xds.State{}.Apply(xds.ListenerType, []xds.Resource{listener}, nil))
+		_ = captured()
+		for range 2 {
+			if got, err := table.Read(make([]byte, 8)); got != want {
+				t.Fatalf("a datagram of %d bytes, want %d: %v", got, want, err)
+			}
+		}
+	}
+}
