@@ -124,7 +124,7 @@ func Rendered(files, set []string) ([]byte, error) {
 // maxValues limits a values file, in bytes. The cluster stores the values in one object, which holds far less.
 const maxValues = 4 << 20
 
-func readValues(path string) ([]byte, error) {
+func readValuesFile(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -140,7 +140,7 @@ func readValues(path string) ([]byte, error) {
 // AddValues merges values files, and then --set arguments, into values.
 func AddValues(values map[string]any, files, set []string) error {
 	for _, file := range files {
-		text, err := readValues(file)
+		text, err := readValuesFile(file)
 		if err != nil {
 			return hint.Code(fmt.Errorf("read values: %w", err), exit.CodeUsage)
 		}
