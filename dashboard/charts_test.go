@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -11,7 +12,10 @@ import (
 	"isthmus.dev/isthmus/mesh/traffic"
 )
 
-func TestChartsOfAFullStoreFitTheQueryLimit(t *testing.T) {
+// The clock is fake, so that a busy machine causes no timeout.
+func TestChartsOfAFullStoreFitTheQueryLimit(t *testing.T) { synctest.Test(t, chartsOfAFullStore) }
+
+func chartsOfAFullStore(t *testing.T) {
 	store, now := telemetry.New(func() mesh.ClusterName { return "east" }), time.Unix(1_800_000_000, 0)
 	for _, pause := range []time.Duration{time.Hour - 30*time.Second, 30 * time.Second} {
 		for i := range 20_000 {

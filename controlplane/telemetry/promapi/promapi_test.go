@@ -75,7 +75,7 @@ func TestAPI(t *testing.T) {
 		{"no time", "/api/v1/query?query=1&time=yesterday", 400, `parameter time`},
 		{"points without end", "/api/v1/query_range?query=1&start=0&end=1e9&step=1", 400, `increase the step`},
 		{"no selector", "/api/v1/series", 400, `match[]`},
-		{"ten million samples", "/api/v1/query?query=" + url.QueryEscape(`sum_over_time(vector(1)[10000000s:1s])`), 422, `too many samples`},
+		{"ten million samples", "/api/v1/query?query=" + url.QueryEscape(`sum_over_time(vector(1)[10000000s:1s])`), 422, `the limit is 100 MiB`},
 		{"repetitions of repetitions", "/api/v1/query?query=" + url.QueryEscape(`{a=~"((((a{100}){100}){100}){100}){100}"}`), 400, `invalid repeat count`},
 		{"half a megabyte", "/api/v1/query?query=" + strings.Repeat("x", 1<<19), 400, `exceeds`},
 		{"the control plane's own", "/metrics", 200, "# TYPE isthmus_xds_behind gauge\nisthmus_xds_behind 3"},
