@@ -56,6 +56,7 @@ func (c *Core) followDocument(ctx context.Context) error {
 		c.publisher.DocumentChanged()
 		c.subscriber.TrustChanged()
 		c.gossip.TrustChanged()
+		c.relay.TrustChanged()
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// TrustChanged closes the connections of those that are no members any more. A handshake that is under way is looked at
+// TrustChanged closes the connections of former members and of superseded keys. A handshake that is under way is looked at
 // when it is done. For a connection with a pending reply, see [Server.ProtectReplies].
 func (s *Server) TrustChanged() { s.end(s.unwelcome) }
 
@@ -37,6 +37,9 @@ func (s *Server) unwelcome(state tls.ConnectionState) error {
 	}
 	if _, member := s.index.Member(t, peer); !member {
 		return fmt.Errorf("cluster %q is not a member of %s, or is blocked by this cluster", peer, t.Federation)
+	}
+	if s.config.Verifier().Superseded(state.PeerCertificates) {
+		return fmt.Errorf("cluster %q connected with an intermediate CA key that has been replaced", peer)
 	}
 	return nil
 }

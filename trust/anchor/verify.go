@@ -79,6 +79,21 @@ func (v *Verifier) Believing(keys map[mesh.TrustDomain][][32]byte) *Verifier {
 	return &with
 }
 
+// Superseded reports whether the key that issued a control plane's chain is no longer one of those given to Believing.
+// The chain must have been verified earlier. Expiry and root CAs are ignored, so that a connection outlives renewals
+// and planned rotations. A nil Verifier knows no keys, and reports false.
+func (v *Verifier) Superseded(chain []*x509.Certificate) bool {
+	if v == nil || v.keys == nil {
+		return false
+	}
+	id, err := Identity(chain[0])
+	return err != nil || !slices.ContainsFunc(chain[1:], func(c *x509.Certificate) bool {
+		hash, err := ca.KeyHash(c.PublicKey)
+		// A longer chain can include the current intermediate CA without being issued by it.
+		return err == nil && slices.Contains(v.keys[id.TrustDomain], hash) && (len(chain) == 2 || chain[0].CheckSignatureFrom(c) == nil)
+	})
+}
+
 // Admits tells whether the anchors permit certificates of a trust domain.
 func (v *Verifier) Admits(td mesh.TrustDomain) bool { return v.hosts[td] }
 

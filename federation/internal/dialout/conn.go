@@ -12,6 +12,8 @@ type Conn struct {
 	net.Conn
 	// Via is the member whose connection carries this one, which may be the peer itself. It is empty for a direct connection.
 	Via mesh.ClusterName
+	// OnClose, if set before the connection is shared, is called by each Close.
+	OnClose func()
 
 	received   atomic.Int64
 	superseded atomic.Bool
@@ -47,6 +49,14 @@ func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	c.received.Add(int64(n))
 	return n, err
+}
+
+// Close implements net.Conn.
+func (c *Conn) Close() error {
+	if c.OnClose != nil {
+		c.OnClose()
+	}
+	return c.Conn.Close()
 }
 
 // Received returns the number of bytes read so far.

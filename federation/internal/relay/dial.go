@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"math/rand/v2"
 	"net"
@@ -28,6 +29,29 @@ var errNoRoute = errors.New("no connection to that member")
 // Dial connects to a member directly. If that keeps failing, it takes any route for [mesh.ALPNSync]. The error is that of
 // the direct dial, which is the one that an operator can fix.
 func (s *Service) Dial(ctx context.Context, member mesh.ClusterName, protocol string) (net.Conn, error) {
+	conn, err := s.dial(ctx, member, protocol)
+	if secured, ok := conn.(*tls.Conn); ok {
+		dialout.Of(conn.RemoteAddr()).OnClose = func() { s.dialled.Delete(secured) }
+		s.dialled.Store(secured, nil)
+		s.closeSuperseded(secured) // TrustChanged may have run since the handshake
+	}
+	return conn, err
+}
+
+// TrustChanged closes the dialled connections whose peer presented a key that is no longer a member's.
+func (s *Service) TrustChanged() {
+	for conn := range s.dialled.Range {
+		s.closeSuperseded(conn.(*tls.Conn))
+	}
+}
+
+func (s *Service) closeSuperseded(conn *tls.Conn) {
+	if s.config.Direct.Verifier().Superseded(conn.ConnectionState().PeerCertificates) {
+		dialout.Of(conn.RemoteAddr()).Supersede()
+	}
+}
+
+func (s *Service) dial(ctx context.Context, member mesh.ClusterName, protocol string) (net.Conn, error) {
 	if protocol != mesh.ALPNSync {
 		return s.config.Direct.Dial(ctx, member, protocol)
 	}

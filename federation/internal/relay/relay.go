@@ -37,6 +37,7 @@ type Service struct {
 	relaysync.UnimplementedRelayServer
 	config  Config
 	arrived chan net.Conn // connections for this cluster's TLS server
+	dialled sync.Map      // its keys are the open connections that Dial has returned, as *tls.Conn
 
 	mu      sync.Mutex // guards the fields below, and the peers
 	peers   map[mesh.ClusterName]*peer
