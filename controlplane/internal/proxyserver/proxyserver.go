@@ -116,7 +116,12 @@ func New(c Config) (*Server, error) {
 		Verifier: func() *anchor.Verifier { return s.authority().Proxies() },
 		Outage:   func() time.Duration { return s.authority().Outage() },
 		Signer:   func() identity.Signer { return s.leader().Delegate() },
-		Keep:     func(ctx context.Context, e identity.Issued) error { return s.leader().Keep(ctx, e) },
+		Keep: func(ctx context.Context, e identity.Issued) error {
+			if err := auth.enrolled(e.Record); err != nil { // a bootstrap token may predate the revocation
+				return err
+			}
+			return s.leader().Keep(ctx, e)
+		},
 	})
 	xdsClient := xdsserver.PeerIdentity(auth.trustDomain, time.Now, auth.replaced)
 	var err error
@@ -141,7 +146,7 @@ func New(c Config) (*Server, error) {
 
 	guard := transport.NewGuard(transport.Bounds{}, c.Log)
 	server := grpc.NewServer(slices.Concat(wire.ServerOptions(c.Log), guard.Server(credentials.NewTLS(s.serverTLS())), stream.ServerOptions(),
-		[]grpc.ServerOption{grpc.UnknownServiceHandler(s.callLeader)})...)
+		[]grpc.ServerOption{grpc.UnknownServiceHandler(s.callLeader), grpc.ChainStreamInterceptor(s.recheck)})...)
 	workloadrpc.RegisterIdentityServer(server, identityServer{server: s})
 	workloadrpc.RegisterHealthServer(server, s.Health)
 	workloadrpc.RegisterInspectionServer(server, s.Inspector)
