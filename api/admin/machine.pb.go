@@ -870,8 +870,10 @@ type RevokeMachineResponse struct {
 	Workloads []string               `protobuf:"bytes,1,rep,name=workloads,proto3" json:"workloads,omitempty"` // that were removed
 	// When the last certificate of those workloads expires; 0 if there is none.
 	CertificatesExpireUnix int64 `protobuf:"varint,2,opt,name=certificates_expire_unix,json=certificatesExpireUnix,proto3" json:"certificates_expire_unix,omitempty"`
-	unknownFields          protoimpl.UnknownFields
-	sizeCache              protoimpl.SizeCache
+	// The ID of the reusable token that the machine enrolled with, if that still enrolls machines under other names.
+	OpenToken     string `protobuf:"bytes,3,opt,name=open_token,json=openToken,proto3" json:"open_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RevokeMachineResponse) Reset() {
@@ -916,6 +918,13 @@ func (x *RevokeMachineResponse) GetCertificatesExpireUnix() int64 {
 		return x.CertificatesExpireUnix
 	}
 	return 0
+}
+
+func (x *RevokeMachineResponse) GetOpenToken() string {
+	if x != nil {
+		return x.OpenToken
+	}
+	return ""
 }
 
 // MachineCredential authenticates a request. The machine generates the secret, and the control plane stores its hash.
@@ -1504,10 +1513,12 @@ const file_api_admin_machine_proto_rawDesc = "" +
 	"\x14ListMachinesResponse\x125\n" +
 	"\bmachines\x18\x01 \x03(\v2\x19.isthmus.admin.v1.MachineR\bmachines\"*\n" +
 	"\x14RevokeMachineRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"o\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x8e\x01\n" +
 	"\x15RevokeMachineResponse\x12\x1c\n" +
 	"\tworkloads\x18\x01 \x03(\tR\tworkloads\x128\n" +
-	"\x18certificates_expire_unix\x18\x02 \x01(\x03R\x16certificatesExpireUnix\"\x8d\x01\n" +
+	"\x18certificates_expire_unix\x18\x02 \x01(\x03R\x16certificatesExpireUnix\x12\x1d\n" +
+	"\n" +
+	"open_token\x18\x03 \x01(\tR\topenToken\"\x8d\x01\n" +
 	"\x11MachineCredential\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x19\n" +

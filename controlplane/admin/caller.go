@@ -41,6 +41,9 @@ func (c *Config) identifyCallers() []grpc.ServerOption {
 				return nil, err
 			}
 			response, err := handle(ctx, request)
+			if err == nil {
+				err = checkCreator(ctx, response)
+			}
 			if origin := originOf(ctx); origin != nil && err == nil {
 				origin.localize(response)
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -64,6 +65,42 @@ func (c *Config) revoke(admins *observer.Book, name string) (int, error) {
 
 const revokeObservers = "the admin credential is revoked; revoke the observer credentials that it created with: " +
 	"isthmus observe credential revoke NAME"
+
+// revokeTokens revokes the open join and enrollment tokens whose creator is no longer valid.
+func (c *Config) revokeTokens(ctx context.Context, admins *observer.Book) (failed error) {
+	ctx = context.WithoutCancel(ctx) // the caller may have revoked its own credential
+	for id := range orphanedTokens(c.Federation, admins) {
+		_, err := c.Federation.RevokeToken(ctx, &admin.RevokeTokenRequest{Id: id})
+		failed = errors.Join(failed, err)
+	}
+	for id := range orphanedTokens(c.Machines, admins) {
+		_, err := c.Machines.RevokeMachineToken(ctx, &admin.RevokeMachineTokenRequest{Id: id})
+		failed = errors.Join(failed, err)
+	}
+	return hint.Wrap(failed, "repeat the command to revoke the tokens that the credential created")
+}
+
+func orphanedTokens(service any, admins *observer.Book) (creators map[string]string) {
+	if s, ok := service.(interface{ TokenCreators() map[string]string }); ok {
+		creators = s.TokenCreators() // first, so that valid has every creator that is not revoked
+	}
+	valid := admins.List()
+	maps.DeleteFunc(creators, func(_, serial string) bool {
+		return serial == "" || slices.ContainsFunc(valid, func(a observer.Credential) bool { return a.Serial == serial })
+	})
+	return creators
+}
+
+// checkCreator withholds a new token if its creator was revoked meanwhile, because revokeTokens may have missed it.
+func checkCreator(ctx context.Context, response any) (err error) {
+	switch response.(type) {
+	case *admin.CreateTokenResponse, *admin.CreateMachineTokenResponse:
+		if p, remote := remoteFrom(ctx); remote {
+			_, err = p.Credential()
+		}
+	}
+	return err
+}
 
 // limitToken shortens the lifetime in a request for a join or enrollment token to what its creator has left.
 func limitToken(request any, creator observer.Credential) {

@@ -189,6 +189,9 @@ func (s *credentialServer) RevokeAdminCredential(ctx context.Context, r *admin.R
 		return nil, err
 	}
 	if !slices.ContainsFunc(book.List(), func(c observer.Credential) bool { return c.Name == r.GetName() || c.Serial == r.GetName() }) {
+		if err := s.config.revokeTokens(ctx, book); err != nil { // completes a revocation that was interrupted
+			return nil, err
+		}
 		return nil, hint.Wrap(hint.Code(fmt.Errorf("admin credential %.80q not found", r.GetName()), "not_found"), "list the credentials with isthmus admin credential list")
 	}
 	if err := s.config.record(ctx, audit.Entry{Action: audit.CredentialRevoked, Object: r.GetName()}); err != nil {
@@ -198,5 +201,5 @@ func (s *credentialServer) RevokeAdminCredential(ctx context.Context, r *admin.R
 		defer p.Revoking()()
 	}
 	n, err := s.config.revoke(book, r.GetName())
-	return &admin.RevokeAdminCredentialResponse{Revoked: uint32(n)}, err
+	return &admin.RevokeAdminCredentialResponse{Revoked: uint32(n)}, errors.Join(err, s.config.revokeTokens(ctx, book))
 }

@@ -45,6 +45,7 @@ type record struct {
 	Rejoin     bool      `json:"rejoin,omitempty"`
 	Rotate     bool      `json:"rotate,omitempty"`
 	Region     string    `json:"region,omitempty"`
+	Creator    string    `json:"creator,omitempty"`
 }
 
 // Info is a token as it is listed.
@@ -55,6 +56,7 @@ type Info struct {
 	Expires    time.Time
 	State      string // open, used, expired, revoked
 	Region     string // pinned; empty: none
+	Creator    string // the audit.User.Credential that created it, if any
 	// By is who requested the action that [Tokens].Record is called for. It is zero elsewhere.
 	By audit.User
 }
@@ -164,7 +166,7 @@ func (t *Tokens) Create(d *document.Document, g Grant) (*pb.Token, error) {
 	r := &record{
 		ID: hex.EncodeToString(out.Id), Key: deriveKey(out.Secret, out.Id), Cluster: out.Cluster,
 		Namespaces: out.Namespaces, Expires: time.Unix(out.ExpiresUnix, 0).UTC(), Rejoin: out.Rejoin, Region: g.Region,
-		Rotate: out.Rotate,
+		Rotate: out.Rotate, Creator: g.By.Credential,
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -235,7 +237,10 @@ func (t *Tokens) List() []Info {
 }
 
 func (r *record) info(now time.Time) Info {
-	return Info{ID: r.ID, Cluster: mesh.ClusterName(r.Cluster), Namespaces: r.Namespaces, Expires: r.Expires, State: r.state(now), Region: r.Region}
+	return Info{
+		ID: r.ID, Cluster: mesh.ClusterName(r.Cluster), Namespaces: r.Namespaces, Expires: r.Expires, State: r.state(now), Region: r.Region,
+		Creator: r.Creator,
+	}
 }
 
 func (r *record) state(now time.Time) string {

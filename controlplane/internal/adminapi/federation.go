@@ -177,6 +177,17 @@ func (o *Federation) ListTokens(context.Context, *adminpb.ListTokensRequest) (*a
 	return out, nil
 }
 
+// TokenCreators returns the credential that created each open join token, by the token's ID.
+func (o *Federation) TokenCreators() map[string]string {
+	creators := map[string]string{}
+	for _, t := range o.membership.Tokens().List() {
+		if t.State == "open" {
+			creators[t.ID] = t.Creator
+		}
+	}
+	return creators
+}
+
 // RevokeToken ends open tokens by id or cluster.
 func (o *Federation) RevokeToken(ctx context.Context, r *adminpb.RevokeTokenRequest) (*adminpb.RevokeTokenResponse, error) {
 	n, err := o.membership.Tokens().RevokeAs(audit.UserFrom(ctx), r.GetId())

@@ -13,6 +13,7 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/internal/transport"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -56,6 +57,7 @@ func (s *Service) CreateMachineToken(ctx context.Context, r *adminpb.CreateMachi
 		made.GatewayPorts = gatewayPorts(trust)
 	}
 	t := token{grant: g, Secret: hashOf(made.Secret), Expires: time.Unix(now.Unix()+r.GetTtlSeconds(), 0).UTC(), reuse: limits}
+	t.Creator = audit.UserFrom(ctx).Credential
 	if t.MaxMachines > 0 {
 		t.Created = now.UTC().Truncate(time.Second)
 	}
@@ -154,6 +156,17 @@ func (s *Service) ListMachineTokens(context.Context, *adminpb.ListMachineTokensR
 	return response, nil
 }
 
+// TokenCreators returns the credential that created each open token, by the token's ID.
+func (s *Service) TokenCreators() map[string]string {
+	creators := map[string]string{}
+	for id, t := range s.config.Store.current.Load().Tokens {
+		if t.state(s.config.Now()) == stateOpen {
+			creators[id] = t.Creator
+		}
+	}
+	return creators
+}
+
 // RevokeMachineToken implements adminrpc.MachinesServer.
 func (s *Service) RevokeMachineToken(ctx context.Context, r *adminpb.RevokeMachineTokenRequest) (*adminpb.RevokeMachineTokenResponse, error) {
 	return &adminpb.RevokeMachineTokenResponse{}, s.config.Store.update(s.config.Now(), func(next *state) error {
@@ -188,7 +201,24 @@ func (s *Service) ListMachines(ctx context.Context, _ *adminpb.ListMachinesReque
 	return response, nil
 }
 
-// RevokeMachine implements adminrpc.MachinesServer.
+// RevokeMachine implements adminrpc.MachinesServer. Unlike a machine that leaves or expires, a revoked one cannot return
+// with its reusable token. The token stays open, because the rest of an autoscaling group depends on it.
 func (s *Service) RevokeMachine(ctx context.Context, r *adminpb.RevokeMachineRequest) (*adminpb.RevokeMachineResponse, error) {
-	return s.revoke(ctx, r.GetName())
+	var open string
+	err := s.config.Store.update(s.config.Now(), func(next *state) error {
+		id := next.Machines[r.GetName()].Token
+		if t := next.Tokens[id]; t.state(s.config.Now()) == stateOpen {
+			t.Barred = slices.Concat(t.Barred[max(0, len(t.Barred)+1-maxBarred):], []string{r.GetName()})
+			next.Tokens[id], open = t, id
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	response, err := s.revoke(ctx, r.GetName())
+	if err == nil {
+		response.OpenToken = open
+	}
+	return response, err
 }

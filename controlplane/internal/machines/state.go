@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"maps"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -18,7 +19,7 @@ import (
 
 const (
 	// The limits keep the state within a Kubernetes Secret.
-	maxMachines, maxTokens = 2000, 1000
+	maxMachines, maxTokens, maxBarred = 2000, 1000, 200
 	// tokenHistory is how long a token is listed after it has expired.
 	tokenHistory = 24 * time.Hour
 	// secretBytes is the length of the secrets of tokens and machines.
@@ -70,6 +71,10 @@ type token struct {
 	Expires time.Time  `json:"expires"`
 	Revoked bool       `json:"revoked,omitempty"`
 	UsedBy  string     `json:"usedBy,omitempty"`
+	// Creator is the audit.User.Credential that created the token, if any.
+	Creator string `json:"creator,omitempty"`
+	// Barred are the last maxBarred machines that enrolled with this reusable token and were revoked.
+	Barred []string `json:"barred,omitempty"`
 }
 
 func (t token) state(now time.Time) string {
@@ -167,6 +172,8 @@ func (s *state) admit(r *adminpb.EnrollRequest, now time.Time) (repeated bool, e
 	}
 	replaces := exists && known.Secret.matches(r.GetReplaces())
 	switch {
+	case slices.Contains(t.Barred, name):
+		return false, reject(codes.Unauthenticated, "token_revoked", newToken, "enrollment token %s was revoked for machine %s", id, name)
 	case t.MaxMachines > 0 && known.Token != id && s.machinesByToken()[id] >= t.MaxMachines:
 		return false, reject(codes.ResourceExhausted, "too_many", "wait until enrollments expire, revoke machines that are gone, or "+newToken,
 			"enrollment token %s has reached its limit of %d machines", id, t.MaxMachines)

@@ -94,7 +94,7 @@ func newRevoke(g *cli.Globals) *cobra.Command {
 		Short: "Revoke admin credentials and close their connections",
 		Long: `Revokes all credentials with this name and closes their connections. To revoke only one of them,
 pass its serial number. Admin and observer credentials that were created with a revoked one are
-revoked too.`,
+revoked too, and so are their open join and enrollment tokens.`,
 		Example: "  isthmus admin credential revoke alice",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

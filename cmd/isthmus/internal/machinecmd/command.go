@@ -153,6 +153,7 @@ type revokedDoc struct {
 	Name               string     `json:"name"`
 	Workloads          []string   `json:"workloads"`
 	CertificatesExpire *time.Time `json:"certificatesExpire"`
+	OpenToken          string     `json:"openToken,omitempty"`
 }
 
 func newRevoke(g *cli.Globals) *cobra.Command {
@@ -162,7 +163,10 @@ func newRevoke(g *cli.Globals) *cobra.Command {
 configuration and no new certificates.
 
 Their certificates stay valid for up to 12 hours. To deny them at once, apply a DENY
-AuthorizationPolicy for the machine's service account.`,
+AuthorizationPolicy for the machine's service account.
+
+A reusable token that the machine enrolled with no longer accepts its name. It still accepts other
+names, so revoke the token too if the machine is compromised.`,
 		Example: "  isthmus machine revoke web-1", Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			return with(c, g, func(ctx context.Context, machines adminrpc.MachinesClient) error {
@@ -170,9 +174,13 @@ AuthorizationPolicy for the machine's service account.`,
 				if err != nil {
 					return err
 				}
-				doc := revokedDoc{Name: args[0], Workloads: output.OrEmpty(response.GetWorkloads())}
+				doc := revokedDoc{Name: args[0], Workloads: output.OrEmpty(response.GetWorkloads()), OpenToken: response.GetOpenToken()}
 				if at := response.GetCertificatesExpireUnix(); at > 0 {
 					doc.CertificatesExpire = new(time.Unix(at, 0).UTC())
+				}
+				if doc.OpenToken != "" {
+					g.Printer.Progressf("warning: the reusable token of %s still enrolls machines under other names; "+
+						"if the machine is compromised, run: isthmus machine token revoke %s", doc.Name, doc.OpenToken)
 				}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{"machine/" + doc.Name}, Text: func(p *output.Printer) {
 					p.Printf("machine %s revoked, %s removed\n", doc.Name, output.Count(len(doc.Workloads), "workload"))
