@@ -39,8 +39,17 @@ func (m *Membership) EvictAs(user audit.User, name mesh.ClusterName, reason stri
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.now()
+	until := burntUntil(now)
+	if signs := m.signsUntil(d, name); signs.After(until) {
+		until = signs // the reservation, and with it the warning of RootExposed, ends when the root CA is retired
+	}
+	if _, member := d.Member(name); member {
+		if err := m.withdrawFrom(user, name); err != nil {
+			return 0, burnt, fmt.Errorf("evict cluster %q: %w", name, err)
+		}
+	}
 	err = a.recorded(audit.Entry{Action: audit.Evicted, Object: string(name), Detail: map[string]string{"reason": reason}}, func(prev *document.Sealed, key document.Key) (*document.Sealed, error) {
-		next, err := document.Evict(prev, key, name, burntUntil(now), now)
+		next, err := document.Evict(prev, key, name, until, now)
 		if err == nil {
 			seq, burnt = next.Version.Seq, next.Burnt[len(next.Burnt)-1]
 		}
@@ -50,6 +59,18 @@ func (m *Membership) EvictAs(user audit.User, name mesh.ClusterName, reason stri
 		m.log.Info("cluster evicted", "cluster", name, "reason", reason, "version", seq, "burnt", burnt.Until.Format(time.RFC3339))
 	}
 	return seq, burnt, err
+}
+
+// withdrawFrom invalidates what an evicted member could use after the next rotation: its open join tokens and, if it was the
+// authority, the key that is prepared for the next root CA. Callers hold m.mu.
+func (m *Membership) withdrawFrom(user audit.User, name mesh.ClusterName) error {
+	if _, err := m.tokens.RevokeAs(user, string(name)); err != nil && hint.CodeOf(err) != "not_found" {
+		return err
+	}
+	if len(m.roster.RootsHeldBy(name)) == 0 {
+		return nil
+	}
+	return m.dropBackup()
 }
 
 // Block makes this cluster, and no other, refuse a member and end what it has open; Unblock undoes it. Both last. Whoever is

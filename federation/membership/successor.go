@@ -193,6 +193,9 @@ func (m transferring) adoptBackup(h *transfersync.Handover, at *document.Sealed,
 		if _, listed := at.Root(id[:]); listed {
 			continue
 		}
+		if err := m.secrets.Write(inheritedRootFile, append(id[:], at.Authority().Name...)); err != nil {
+			return err
+		}
 		if err := m.writeRootKey(nextRootFile, root.Signer); err != nil {
 			return err
 		}

@@ -34,9 +34,10 @@ type entry struct {
 // era is what consecutive documents share while only members, links and notes change: the term, the authority and the
 // state of the root CAs. Documents can be skipped only within an era.
 type era struct {
-	key   [32]byte // hash of those fields as they are encoded
-	roots []document.Root
-	order rotation.Order
+	key       [32]byte // hash of those fields as they are encoded
+	roots     []document.Root
+	order     rotation.Order
+	authority mesh.ClusterName
 }
 
 // follows reports whether e is the next document after prev.
@@ -134,7 +135,7 @@ func (e entry) describe(prev *entry, s *document.Sealed) entry {
 	if prev != nil && prev.era.key == e.era.key {
 		e.era = prev.era
 	} else {
-		e.era = &era{key: e.era.key, roots: s.Roots, order: s.Order()}
+		e.era = &era{key: e.era.key, roots: s.Roots, order: s.Order(), authority: s.Authority().Name}
 	}
 	if prev != nil && prev.wire != nil && e.follows(*prev) {
 		e.moved = moves(prev.wire.GetPayload(), e.wire.GetPayload())

@@ -32,3 +32,16 @@ func (r *Roster) Vouching() []document.Root {
 		return tainted[root.ID] && !trusted
 	})
 }
+
+// RootsHeldBy returns the root CAs that the retained documents list while a cluster was the authority.
+func (r *Roster) RootsHeldBy(c mesh.ClusterName) map[mesh.RootID]bool {
+	held := map[mesh.RootID]bool{}
+	for _, e := range r.entries() {
+		if e.era.authority == c {
+			for _, root := range e.era.roots {
+				held[root.ID] = true
+			}
+		}
+	}
+	return held
+}

@@ -9,6 +9,7 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -25,6 +26,9 @@ func (o *Federation) EvictCluster(ctx context.Context, r *adminpb.EvictClusterRe
 		return nil, err
 	}
 	out := &adminpb.EvictClusterResponse{Seq: seq, BurntUntilUnix: burnt.Until.Unix(), RootIds: rootNames(burnt.Roots)}
+	if err := o.membership.RootExposed(); err != nil {
+		out.Warnings = append(out.Warnings, err.Error()+"; "+hint.Of(err))
+	}
 	if o.membership.SharedRecovery() != nil {
 		// Its copy opens with the old passphrase, and with the next root's key it would be of use.
 		made, _, err := o.Peers.RenewRecovery(ctx, "")

@@ -73,6 +73,9 @@ func (c *Checker) Checks() []health.Check {
 		out = append(out, checkRotation(c.Authority.Gate(now), now.Sub(began.Issued))...)
 	}
 	out = append(out, checkLostKeys(c.Membership)...)
+	if err := c.Membership.RootExposed(); err != nil {
+		out = append(out, health.Check{ID: "former-authority", Status: health.Warn, Message: err.Error(), Hint: hint.Of(err)})
+	}
 	if err := c.Membership.Unclaimed(); err != nil {
 		out = append(out, health.Check{ID: "recovery-file", Status: health.Warn, Message: err.Error(), Hint: hint.Of(err)})
 	}
