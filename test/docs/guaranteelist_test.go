@@ -65,6 +65,19 @@ var guarantees = []guarantee{
 	{"expires no later than that one", "controlplane/app.TestCredentialsDoNotOutliveTheirCreator"},
 	{"credentials that descend from it", "controlplane/app.TestCredentialsDoNotOutliveTheirCreator"},
 
+	// Revocation.
+	{"open connections too", "test/meshtest.TestWithdrawals"},
+	{"The admin API closes", "test/meshtest.TestWithdrawals"},
+	{"The metrics API closes", "test/meshtest.TestWithdrawals"},
+	{"It admits no cluster", "test/meshtest.TestWithdrawals"},
+	{"It enrolls no more machines", "test/meshtest.TestWithdrawals"},
+	{"It no longer enrolls that name", "test/meshtest.TestWithdrawals"},
+	{"They obtain no certificate", "test/meshtest.TestWithdrawals"},
+	{"It cannot be renewed", "test/meshtest.TestWithdrawals"},
+	{"withdraw none of these", "test/meshtest.TestWithdrawals"},
+	{"whichever side opened them", "test/meshtest.TestWithdrawals federation/peers.TestDialledConnectionEndsWithItsKey"},
+	{"advise a forced rotation", "test/meshtest.TestEvictedFormerAuthorityIsReported federation/peers.TestFormerAuthorityKnowsTheNextRoot"},
+
 	// Invalid policies.
 	{"an invalid object can be stored", "hack/kube/checks.TestInstall"},
 	{"last valid version then stays in force", "discovery/kube.TestLastValidVersionOfEveryKindStaysInForce"},
