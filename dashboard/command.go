@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -66,7 +65,7 @@ The subcommands open Prometheus, Jaeger, Grafana, Kiali and a proxy's Envoy admi
 				return hint.Wrap(fmt.Errorf("serve the dashboard: %w", err), "choose another --port, or use --port 0 to pick a free one")
 			}
 			server := New(Config{Admin: conn, Metrics: g, Bearer: bearer, Outside: outside, AllowTap: allowTap, AllowWrites: allowWrites, Target: new(targetOf(g, external != "")), openQueryAPIs: openAPIs})
-			login := func() string { return strings.Replace(server.URL(listener.Addr().String()), "/#", "/"+first+"#", 1) }
+			login := func() string { return pageURL(server.URL(listener.Addr().String()), first, openAPIs) }
 			url := login()
 			if err := g.Printer.Print(output.View{Doc: map[string]string{"url": url}, Names: []string{url}, Text: func(p *output.Printer) { p.Printf("%s\n", url) }}); err != nil {
 				return errors.Join(err, listener.Close())

@@ -110,12 +110,13 @@ func New(c Config) *Server {
 	if err != nil {
 		panic(err) // the folder is in the program
 	}
-	handler := s.handler(files)
+	handler, maxHeader := s.handler(files), 16<<10
 	if c.openQueryAPIs {
-		handler = s.withQueryAPIs(handler)
+		handler = withQueryURLs(s.withQueryAPIs(handler))
+		maxHeader = http.DefaultMaxHeaderBytes // the URL of a PromQL query can be long
 	}
 	s.http = httpserver.New(httpserver.Config{
-		Handler: door.Guard(c.Outside, handler), Log: c.Log, MaxHeaderBytes: 16 << 10, Tune: func(h *http.Server) { h.ConnContext = short },
+		Handler: door.Guard(c.Outside, handler), Log: c.Log, MaxHeaderBytes: maxHeader, Tune: func(h *http.Server) { h.ConnContext = short },
 	})
 	return s
 }

@@ -123,11 +123,12 @@ func (term terminal) open(t *testing.T, line, path, want string) {
 	}
 	printed, _ := bufio.NewReader(out).ReadString('\n')
 	address, err := url.Parse(strings.TrimSpace(printed))
-	if err != nil || address.Host == "" || address.Path != path {
+	if err != nil || address.Host == "" || strings.Split(address.Path, "/token=")[0] != path {
 		t.Errorf("%s printed %q, want a URL with the path %s", line, printed, path)
 		return
 	}
-	response, err := (&http.Client{Timeout: patience}).Get(address.String())
+	browser := &http.Request{URL: address, Header: http.Header{"Accept": {"text/html"}}}
+	response, err := (&http.Client{Timeout: patience}).Do(browser)
 	if err != nil {
 		t.Errorf("%s: %v", line, err)
 		return

@@ -135,7 +135,12 @@ func (a addon) forward(pods cli.Pods, namespace string) http.Handler {
 		return pods.DialPod(ctx, namespace, name, a.port)
 	}
 	return &httputil.ReverseProxy{
-		Rewrite:   func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", a.name },
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", a.name
+			if a.name == "jaeger" && r.In.URL.Path == "/" && !strings.Contains(r.In.Header.Get("Accept"), "text/html") {
+				r.Out.URL.Path = "/api/services" // scripts get this list at the printed URL, with or without a Jaeger pod
+			}
+		},
 		Transport: &http.Transport{DialContext: dial, MaxIdleConnsPerHost: browserConnections},
 		ErrorLog:  slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
