@@ -71,6 +71,15 @@ func TestValidEditReplacesTheCopyAndNamesReleasedPorts(t *testing.T) {
 	}
 }
 
+func TestUnambiguousNumbersAreAccepted(t *testing.T) {
+	for _, number := range []string{"8080.0", "8.08e3", "0x1F90", "0o17620", "08080"} {
+		f, err := parse("web", []byte("enrollment: host\nusers: [www-data]\ninboundPorts: ["+number+"]"))
+		if err != nil || len(f.InboundPorts) != 1 || f.InboundPorts[0] != 8080 {
+			t.Errorf("%s: got %v and %v, want port 8080", number, f.InboundPorts, err)
+		}
+	}
+}
+
 func TestMistakesNameTheLineAndTheFix(t *testing.T) {
 	for text, want := range map[string][2]string{
 		"drain: 30":                           {`line 3: drain must be a duration with a unit, not "30"`, "30s"},

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -117,14 +119,23 @@ func decode(n *yaml.Node, field string, v reflect.Value) error {
 			}
 		}
 		return nil
-	case t.Kind() == reflect.Uint16 && n.ShortTag() == "!!int" && len(n.Value) > 1 && n.Value[0] == '0':
+	case t.Kind() == reflect.Uint16 && n.ShortTag() == "!!int" && leadingZero.MatchString(n.Value):
 		return mistake(n, "write a decimal number without a leading zero", "YAML does not read %s as a decimal number", n.Value)
-	case n.Kind == yaml.ScalarNode && (t.Kind() != reflect.Uint16 || n.ShortTag() != "!!float") && n.Decode(v.Addr().Interface()) == nil:
+	case n.Kind == yaml.ScalarNode && (t.Kind() != reflect.Uint16 || !hasFraction(n)) && n.Decode(v.Addr().Interface()) == nil:
 		return nil
 	}
 	kind, example := expected(v.Type())
 	got := map[yaml.Kind]string{yaml.MappingNode: "a mapping", yaml.SequenceNode: "a list"}[n.Kind]
 	return mistake(n, "write it like this: "+example, "%s must be %s, not %s", field, kind, cmp.Or(got, fmt.Sprintf("%.60q", n.Value)))
+}
+
+// leadingZero matches an integer that looks decimal, but that YAML reads as octal.
+var leadingZero = regexp.MustCompile(`^\+?0[0-9_]`)
+
+// hasFraction reports whether n is a number that the library would truncate to an integer.
+func hasFraction(n *yaml.Node) bool {
+	var number float64
+	return n.Decode(&number) == nil && number != math.Trunc(number)
 }
 
 // decodeMapping stores a mapping in a struct or a map.
