@@ -41,9 +41,9 @@ func valuesFromEnv(g *cli.Globals) map[string]any {
 
 func hasRegistry(values map[string]any) bool { return jsontree.Text(values, "image", "registry") != "" }
 
-// requireRegistry fails if values name no registry, unless the cluster already runs images that were loaded under the default name.
+// requireRegistry fails if values name no registry, unless the cluster has images that were loaded under the default name.
 func requireRegistry(ctx context.Context, g *cli.Globals, open client.Opener, values map[string]any) error {
-	if hasRegistry(values) {
+	if hasRegistry(values) || jsontree.Text(values, "image", "pullPolicy") == "Never" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, glance)
@@ -61,5 +61,24 @@ func requireRegistry(ctx context.Context, g *cli.Globals, open client.Opener, va
 	if err != nil { // the error keeps its code, and the user learns of both problems at once
 		return hint.Wrap(fmt.Errorf("%s; also: %w", noRegistry, err), strings.TrimSuffix(setRegistry+"; also: "+hint.Of(err), "; also: "))
 	}
+	if preloaded(ctx, platform) {
+		return nil
+	}
 	return hint.Wrap(hint.Code(errors.New(noRegistry), exit.CodeUsage), setRegistry)
+}
+
+// preloaded reports whether a node has the control plane's image under the default name. Nodes that cannot be read do not count.
+func preloaded(ctx context.Context, platform client.Platform) (found bool) {
+	_ = platform.List(ctx, "nodes", func(name string, _ []byte) {
+		if found {
+			return
+		}
+		node, _ := platform.Object(ctx, "v1", "Node", "", name) // List omits the status
+		for _, image := range jsontree.List(node, "status", "images") {
+			for _, reference := range jsontree.List(image, "names") {
+				found = found || strings.HasPrefix(jsontree.Text(reference), placeholderRegistry+"/controlplane:")
+			}
+		}
+	})
+	return found
 }

@@ -239,3 +239,5 @@ func TestHelmReleaseIsNotModified(t *testing.T) {
 		t.Errorf("install --crds-only: exit %d, %s", code, errs)
 	}
 }
+
+func (*platform) List(context.Context, string, func(string, []byte)) error { return nil }
