@@ -15,8 +15,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// The releases that the upgrade tests start from. Each is also the tag of its images.
-const release020, release030, release040 = "24c33dad", "7f4d5442", "733aa107"
+// The release that the upgrade test starts from. Its commit is also the tag of its images. TestUpgrade in test/e2e covers earlier ones.
+const latestRelease, latestVersion = "733aa107", "0.4.0"
 
 // release is an earlier release, built from the git history.
 type release struct{ cli, chart string }
@@ -96,9 +96,7 @@ spec: {mtls: {mode: STRICT}}
 `
 
 func TestUpgradeAndRollback(t *testing.T) {
-	t.Run("0.4.0", func(t *testing.T) { upgradeAndRollBack(t, release040, " since 0.4.0 to review") })
-	t.Run("0.3.0", func(t *testing.T) { upgradeAndRollBack(t, release030, "changes since 0.3.0") })
-	t.Run("0.2.0", func(t *testing.T) { upgradeAndRollBack(t, release020, "check: ServiceExport shop/CLUSTERNAME") })
+	upgradeAndRollBack(t, latestRelease, " since "+latestVersion+" to review")
 }
 
 // upgradeAndRollBack upgrades one cluster with the CLI and one with Helm, restarts their servers, and rolls all of it
@@ -133,7 +131,7 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 
 	for _, c := range both {
 		notes := c.isthmus(t, "", "upgrade", "--dry-run")
-		if !strings.Contains(notes, strings.ReplaceAll(note, "CLUSTERNAME", c.Name)) || strings.Contains(notes, "not checked: ") {
+		if !strings.Contains(notes, note) || strings.Contains(notes, "not checked: ") {
 			t.Errorf("upgrade --dry-run in %s did not list every resource, or lacks %q:\n%s", c.Name, note, notes)
 		}
 	}
@@ -149,14 +147,11 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 		c.green(t)
 		c.routesToReplicas(t)
 	}
-	// These connections go to the derived Service's IP, which 0.2.0 does not know as the import's.
+	// These connections open after the upgrade, and must survive the rollback.
 	late := west.load(t, "client", "GET", "http://"+east.Name+".shop.svc.clusterset.local/", rps/10)
 
 	west.helm(t, "rollback", "isthmus", "--wait", "--timeout", "5m")
 	west.runs(t, released, old.cli)
-	if released == release020 { // its CLI deletes nothing
-		east.isthmus(t, "", "upgrade", "--set", "edge.enabled=false,gatewayAPI.gateways=false", "--timeout", "5m")
-	}
 	old.isthmus(t, east, "", append([]string{"install"}, values...)...)
 	east.runs(t, released, old.cli)
 	stored.intact(t, "rolled-back")
@@ -169,11 +164,7 @@ func upgradeAndRollBack(t *testing.T, released, note string) {
 			t.Errorf("%d of %d requests from %s failed", result.Failed, result.Sent, both[i].Name)
 		}
 		old.isthmus(t, both[i], "", "check")
-		if released == release020 { // only its leader serves
-			both[i].routesTo(t, func() []core.Pod { return []core.Pod{*both[i].leader(t)} }) // and to no replica that is gone
-		} else {
-			both[i].routesToReplicas(t)
-		}
+		both[i].routesToReplicas(t)
 	}
 }
 
