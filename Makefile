@@ -66,7 +66,7 @@ test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter
 
 # The release gate and the searches, quickest stages first. Each is a target that builds what it needs; hack/testall records its result.
 GATE_STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
-	test-federation scenarios-long e2e-long test-release test-machines $(KUBE_STAGES)
+	test-federation scenarios-long e2e-long compat-guides test-release test-machines $(KUBE_STAGES)
 SEARCH_STAGES = scenarios mutants soak-trust fuzz soak
 # A stage that STAGES names must pass at this commit. Otherwise its pass at an earlier one is enough.
 STAGES =
@@ -142,7 +142,7 @@ verify-dashboard:
 
 .PHONY: e2e
 e2e: build ratelimit ## end-to-end tests: whole clusters with real Envoy
-	go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m -skip '$(LONG)'
+	go run ./hack/gotest ./test/e2e/... -vet=off -count=1 -timeout 50m -skip '$(LONG)|^TestReleasedGuides$$'
 	go test ./test/replicas -vet=off -count=1 -skip '^TestSurvives'
 
 .PHONY: e2e-long
@@ -251,6 +251,10 @@ lint-new: ## lint the Go and TypeScript files added since release 0.2.0; newer o
 .PHONY: compat
 compat: compat-names binaries ## check that every released interface still exists, and that new Go names are listed
 	@hack/compat.sh
+
+.PHONY: compat-guides
+compat-guides: build ## run the demo guides of earlier releases against this build
+	go run ./hack/gotest ./test/e2e -vet=off -count=1 -timeout 1h -run '^TestReleasedGuides$$'
 
 .PHONY: compat-names
 compat-names:

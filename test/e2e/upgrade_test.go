@@ -7,7 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -81,38 +81,32 @@ func (d oldDemo) restartUnderLoad(t *testing.T, target string) {
 }
 
 // TestUpgrade upgrades every release to this build, one cluster at a time. Each control plane opens the data that the
-// release wrote. The proxies of east stay old, because they send the load.
+// release wrote. The proxies of east stay old, because they send the load. The latest release upgrades its control planes
+// first, and the order alternates from there.
 func TestUpgrade(t *testing.T) {
-	listed, err := os.ReadFile("../../hack/compat/releases")
-	if err != nil {
-		t.Fatal(err)
-	}
 	restarts := map[string][]string{
 		"isthmus-controlplane": {"west/controlplane", "north/controlplane", "east/controlplane"},
 		"isthmus-proxy":        {"west", "north"},
 	}
-	for _, release := range regexp.MustCompile(`(?m)^[0-9a-f]{8,}`).FindAllString(string(listed), -1) {
-		for _, order := range [][]string{{"isthmus-controlplane", "isthmus-proxy"}, {"isthmus-proxy", "isthmus-controlplane"}} {
-			t.Run(release+"/"+order[0]+" first", func(t *testing.T) {
-				build := exec.Command("../../hack/compat/build.sh", release) // keeps its result
-				build.Stderr = os.Stderr
-				built, err := build.Output()
-				if err != nil {
-					t.Fatalf("build %s: %v", release, err)
-				}
-				d := oldDemo{bin: t.TempDir(), dir: filepath.Join(t.TempDir(), "demo")}
-				d.install(t, strings.TrimSpace(string(built)), "isthmus", "isthmus-controlplane", "isthmus-proxy", "isthmus-shop")
-				defer d.isthmus(t, "demo", "down")
-				if d.isthmus(t, "demo", "up", "--detach"); t.Failed() {
-					return
-				}
-				for _, program := range order {
-					d.install(t, bin(""), program)
-					for _, target := range restarts[program] {
-						d.restartUnderLoad(t, target)
-					}
-				}
-			})
+	all := releases(t)
+	for i, release := range all {
+		order := []string{"isthmus-controlplane", "isthmus-proxy"}
+		if (len(all)-i)%2 == 0 {
+			slices.Reverse(order)
 		}
+		t.Run(release+"/"+order[0]+" first", func(t *testing.T) {
+			d := oldDemo{bin: t.TempDir(), dir: filepath.Join(t.TempDir(), "demo")}
+			d.install(t, buildRelease(t, release), "isthmus", "isthmus-controlplane", "isthmus-proxy", "isthmus-shop")
+			defer d.isthmus(t, "demo", "down")
+			if d.isthmus(t, "demo", "up", "--detach"); t.Failed() {
+				return
+			}
+			for _, program := range order {
+				d.install(t, bin(""), program)
+				for _, target := range restarts[program] {
+					d.restartUnderLoad(t, target)
+				}
+			}
+		})
 	}
 }

@@ -1,0 +1,81 @@
+package e2e
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/internal/manual"
+)
+
+// releases returns the released commits, oldest first.
+func releases(t *testing.T) []string {
+	t.Helper()
+	listed, err := os.ReadFile("../../hack/compat/releases")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return regexp.MustCompile(`(?m)^[0-9a-f]{8,}`).FindAllString(string(listed), -1)
+}
+
+// buildRelease returns the directory with a release's binaries, which it builds once for each checkout.
+func buildRelease(t *testing.T, release string) string {
+	t.Helper()
+	build := exec.Command("../../hack/compat/build.sh", release)
+	build.Stderr = os.Stderr
+	built, err := build.Output()
+	if err != nil {
+		t.Fatalf("build %s: %v", release, err)
+	}
+	return strings.TrimSpace(string(built))
+}
+
+// TestReleasedGuides runs the demo pages of every release, unchanged, against this build.
+// Pages with the same commands run once.
+func TestReleasedGuides(t *testing.T) {
+	const firstWithGuides = "7f4d5442"
+	all, seen := releases(t), map[string]bool{}
+	for _, release := range all[slices.Index(all, firstWithGuides):] {
+		for _, page := range releasedPages(t, release) {
+			if !seen[page.Commands] {
+				seen[page.Commands] = true
+				t.Run(release+"/"+filepath.Base(page.Path), func(t *testing.T) { runPage(t, page, bin("..")) })
+			}
+		}
+	}
+}
+
+// releasedPages reads a release's demo pages from the git history.
+func releasedPages(t *testing.T, release string) (pages []manual.Page) {
+	t.Helper()
+	archive, err := exec.Command("git", "-C", "../..", "archive", release, "README.md", "docs").Output()
+	if err != nil {
+		t.Fatalf("read release %s: %v; in a shallow clone, run git fetch --unshallow", release, err)
+	}
+	unpack := exec.Command("tar", "-x")
+	unpack.Dir, unpack.Stdin = t.TempDir(), bytes.NewReader(archive)
+	if out, err := unpack.CombinedOutput(); err != nil {
+		t.Fatalf("unpack release %s: %v\n%s", release, err, out)
+	}
+	err = filepath.WalkDir(unpack.Dir, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".md" {
+			return err
+		}
+		if text, err := os.ReadFile(path); err != nil || !bytes.HasPrefix(text, []byte("<!-- runs on: demo")) {
+			return err
+		}
+		page, err := manual.Read(path)
+		pages = append(pages, page)
+		return err
+	})
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("release %s has %d demo pages: %v", release, len(pages), err)
+	}
+	return pages
+}
