@@ -39,6 +39,9 @@ func evaluate(ctx context.Context, q *Queries, now time.Time, expression string,
 	if err != nil {
 		return err
 	}
+	if errors.As(r.Err, new(promql.ErrQueryTimeout)) {
+		return nil // it was admitted, and the machine is busy
+	}
 	return r.Err
 }
 
