@@ -529,6 +529,19 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: boolean
+              hostOwners:
+                description: "Maps host suffixes to the namespaces that own them. Other namespaces' objects for such a host apply only to their own clients, and not at shared gateways. Default: none."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: object
+                additionalProperties:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                  type: array
+                  items:
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                    type: string
               lean:
                 description: "`true` makes proxies lean: `enableTracing` and `envoyCodeStats` then default to `false`. Default: false."
                 nullable: true
