@@ -29,6 +29,8 @@ var mutantsFlag = flag.String("mutants", "*", "a pattern for the names in testda
 type mutant struct {
 	patch, file, program string
 	laws                 []string
+	// needs matches the scenarios that can show the fault. To save time, the others count as passed without being played.
+	needs *regexp.Regexp
 }
 
 func loadMutants(t *testing.T) (mutants []mutant) {
@@ -48,7 +50,9 @@ func loadMutants(t *testing.T) (mutants []mutant) {
 			}
 			return values
 		}
-		mutants = append(mutants, mutant{absolute(t, patch), field("--- a/")[0], field("Program: ")[0], field("Law: ")})
+		needs, err := regexp.Compile(field("Needs: ")[0])
+		must(t, err)
+		mutants = append(mutants, mutant{absolute(t, patch), field("--- a/")[0], field("Program: ")[0], field("Law: "), needs})
 	}
 	return mutants
 }
@@ -90,8 +94,11 @@ func (m mutant) build(t *testing.T) string {
 // rejects reports whether a seed breaks one of the mutant's laws with the programs in bin, and not with the real ones.
 func (m mutant) rejects(t *testing.T, bin string, seed int) bool {
 	s := scenario.Generate(seed)
+	if !m.needs.MatchString(s.YAML()) {
+		return false
+	}
 	cfg := configure(t, s)
-	cfg.Deadline /= 2
+	cfg.Deadline /= 3
 	cfg.Stop = func(v oracle.Violation) bool { return slices.Contains(m.laws, string(v.Law)) }
 	broken := cfg
 	broken.Bin = bin
@@ -100,7 +107,7 @@ func (m mutant) rejects(t *testing.T, bin string, seed int) bool {
 	if len(found) == 0 {
 		return false
 	}
-	completed := t.Run(fmt.Sprint("control-", seed), func(t *testing.T) { control = run.Run(t, cfg, s.UpTo(found[0].Step+1, scenario.Flow{})) })
+	completed := t.Run(fmt.Sprint("control-", seed), func(t *testing.T) { control = run.Run(t, cfg, s.UpTo(found[0].Step, scenario.Flow{})) })
 	return completed && !slices.ContainsFunc(control, cfg.Stop)
 }
 

@@ -112,6 +112,7 @@ func (r *runner) do(e scenario.Event) (err error) {
 		return r.start(*e.Pod, r.pods[e.Pod.Name])
 	case e.Do == scenario.Remove:
 		p := r.pods[e.Pod.Name]
+		r.load.endSessions()
 		return errors.Join(p.Leave(30*time.Second), p.Release())
 	case part == scenario.App:
 		return r.signal(e.Do, r.state.Pod(name))
@@ -137,6 +138,9 @@ func (r *runner) do(e scenario.Event) (err error) {
 		_, err = r.isthmus(owner, "", "cluster", "undrain")
 	default:
 		action := string(e.Do)
+		if e.Do == scenario.Restart && part != scenario.ControlPlane {
+			r.load.endSessions()
+		}
 		if e.Do == scenario.Hang {
 			action = control.Freeze
 		}

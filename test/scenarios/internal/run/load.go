@@ -140,6 +140,13 @@ func (l *load) hold(flow string) {
 	s.open.Go(func() { l.send(ctx, s, true) })
 }
 
+// endSessions lets the sessions complete. A proxy that shuts down would wait 30 s for them.
+func (l *load) endSessions() {
+	for _, s := range l.sources {
+		s.caller.Resume()
+	}
+}
+
 // resume completes the held calls of a flow. Those of its caller's other flows go on too.
 func (l *load) resume(flow string) {
 	s, done := l.sources[flow], make(chan struct{})

@@ -150,7 +150,9 @@ func (r *runner) rest() bool {
 	if r.Stop == nil {
 		return healthy
 	}
-	judged, _ := r.load.history(r.steps).Judge()
+	recent := r.load.history(r.steps)
+	recent.Calls = scenario.Filter(recent.Calls, func(c oracle.Call) bool { return c.End.After(r.steps[since].Began.Add(-patience)) })
+	judged, _ := recent.Judge()
 	judged = scenario.Filter(judged, func(v oracle.Violation) bool { return !r.known(v) && v.Law != oracle.Loaded })
 	return healthy && !slices.ContainsFunc(append(judged, r.violations...), r.Stop)
 }

@@ -58,6 +58,9 @@ func (r *runner) settleFlow(f scenario.Flow, steps []oracle.Step) bool {
 			r.violate(law, f, detail)
 			return false
 		}
+		if n == 4 {
+			r.t.Logf("%s is slow to settle: %s", f.Name, detail)
+		}
 		time.Sleep(pause)
 	}
 }
