@@ -30,7 +30,7 @@ func Generator() *rapid.Generator[*Scenario] {
 		for range g.between(2, 5) {
 			g.Rules = append(g.Rules, g.rules(g.Start())...)
 		}
-		g.events(g.between(14, 22))
+		g.events(g.between(12, 18))
 		return g.Scenario
 	})
 }
@@ -130,7 +130,7 @@ func (g *generator) flow() {
 	}
 	if f.Kind == traffic.CallGet || f.Kind == traffic.CallPost {
 		n := g.between(1, 100)
-		f.Fail, f.Drop = n <= 8, n > 80
+		f.Fail, f.Drop = n <= 8, n > 75
 	} else {
 		f.Sessions = f.Kind != traffic.CallSend && !f.Abrupt && g.chance(60)
 	}

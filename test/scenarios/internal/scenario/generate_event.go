@@ -18,10 +18,20 @@ func (g *generator) events(n int) {
 			g.Events, s = append(g.Events, e), s.After(e)
 		}
 	}
-	for len(g.Events) < n {
-		add(g.event(s))
+	for _, until := range []int{g.between(0, n/2), n} {
+		for len(g.Events) < until {
+			add(g.event(s))
+		}
+		// Other faults and denials would hide the effect.
+		if events := g.combination(s); len(events) > 0 {
+			add(s.Repairs())
+			for _, r := range Filter(s.Rules, Rule.restricts) {
+				add([]Event{{Do: Delete, Rule: &r}})
+			}
+			add(events)
+		}
 	}
-	if g.Clusters > 1 && g.chance(30) {
+	if g.Clusters > 1 && g.chance(40) {
 		add(g.eviction(s))
 	}
 }
@@ -64,9 +74,6 @@ func (g *generator) event(s State) []Event {
 	if len(s.Members()) > 1 && g.chance(11) {
 		return g.membership(s, cluster)
 	}
-	if len(s.Faults) == 0 && g.chance(30) {
-		return g.combination(s, f)
-	}
 	switch n := g.between(1, 96); {
 	case n <= 27:
 		return applying(g.rules(s)...)
@@ -106,32 +113,36 @@ func applying(rules ...Rule) (events []Event) {
 }
 
 // combination draws events that matter only together, and would rarely meet by chance.
-func (g *generator) combination(s State, f Flow) []Event {
-	from, v := s.Pod(f.From), s.Service(f.To)
-	if from.Name == "" {
+func (g *generator) combination(s State) []Event {
+	flows := Filter(g.Flows, func(f Flow) bool {
+		return s.Pod(f.From).Name != "" && f.To == web && f.By == Clusterset && !f.Doomed() && !f.Abrupt
+	})
+	if len(flows) == 0 {
 		return nil
 	}
+	f := pick(g, flows...)
+	from, v := s.Pod(f.From), s.Service(f.To)
 	cluster, pod := pick(g, v.Clusters...), pick(g, s.Pods...)
 	fault := pick(g, Event{Do: Cut, Target: Target(cluster)}, Event{Do: pick(g, Kill, Hang), Target: Of(cluster, Gateway)})
 	rule := Rule{Kind: DestinationRule, Namespace: v.Namespace, Service: v.Name, By: g.name(s, f)}
 	route := rule
 	route.Kind, route.Route.Port = VirtualService, f.Port
-	switch n, several := g.between(1, 100), len(v.Clusters) > 1 && f.By == Clusterset; {
-	case n <= 20 && several: // each cluster allows only its own clients
+	switch n, several := g.between(1, 100), len(v.Clusters) > 1; {
+	case n <= 22 && several: // each cluster allows only its own clients
 		rule.Kind, rule.By, rule.Access = AuthorizationPolicy, "", Access{Action: "ALLOW", Namespace: from.Namespace}
 		return append(applying(rule), Event{Do: Drain, Target: Target(from.Cluster)})
-	case n <= 40 && several:
+	case n <= 36 && several:
 		rule.Destination.Boundary = []string{"cluster/" + cluster}
 		return append(applying(rule), pick(g, fault, Event{Do: Drain, Target: Target(cluster)}))
-	case n <= 65 && several:
+	case n <= 62 && several:
 		route.Route.Backends = g.split(Backend{Service: v.Name, Subset: v.Clusters[0]}, Backend{Service: v.Name, Subset: v.Clusters[1]})
 		return append(applying(rule, route), fault)
-	case n > 65 && n <= 85 && g.sibling(v) != "":
+	case n <= 82 && g.sibling(v) != "":
 		route.Route.Backends = g.split(Backend{Service: v.Name}, Backend{Service: g.sibling(v)})
 		return append(applying(route), Event{Do: Try, Change: pick(g, ListedHosts, pick(g, Neutrals()...))})
-	case n > 85 && n <= 94:
+	case n > 82 && n <= 95:
 		return []Event{{Do: pick(g, Kill, Hang), Target: pod.Part(Sidecar)}, {Do: Rotate}}
-	case n > 94:
+	case n > 95:
 		next := pick(g, fault, Event{Do: Kill, Target: Of(cluster, ControlPlane)}, Event{Do: Rejoin, Target: Target(cluster)})
 		next.Early = true
 		return []Event{{Do: Rotate}, next}
