@@ -25,6 +25,14 @@ var knownFailures = []known{
 	{"with outlierDetection, they eject the last server too", lost, func(v oracle.Violation, e oracle.Expectation) bool {
 		return besideAbruptFlow(v, e) && slices.ContainsFunc(v.State.Rules, func(r scenario.Rule) bool { return r.Destination.Outliers })
 	}},
+	// Envoy closes a shared connection above 33 cancelled streams per second. The previous release retries a GET often enough.
+	{"cancelled attempts end other users' requests", []oracle.Law{oracle.Harmless, oracle.Lasting}, besideRetryStorm},
+}
+
+func besideRetryStorm(v oracle.Violation, _ oracle.Expectation) bool {
+	return v.State.Older != "" && slices.ContainsFunc(v.State.Flows, func(f scenario.Flow) bool {
+		return f.Drop && !f.Post() && f.From == v.Flow.From && f.To == v.Flow.To && f.Port == v.Flow.Port
+	})
 }
 
 func besideAbruptFlow(v oracle.Violation, _ oracle.Expectation) bool {
