@@ -87,9 +87,9 @@ func (m model) candidates(rule scenario.Rule, route scenario.Route, b scenario.B
 	by, certain := m.backendName(rule, v)
 	d, defined, certainRule := m.destination(v, by)
 	exported := slices.ContainsFunc(m.Rules, func(r scenario.Rule) bool { return r.Kind == scenario.DestinationRule && r.Service == v.Name })
-	pods := m.endpoints(v, by, b.Subset)
+	pods, called := m.endpoints(v, by, b.Subset), m.endpoints(m.Service(m.flow.To), m.flow.By, "")
 	switch {
-	case !certain || b.Service != m.flow.To && (len(pods) == 0 && by == scenario.Clusterset || len(m.endpoints(m.Service(m.flow.To), m.flow.By, "")) == 0):
+	case !certain || b.Service != m.flow.To && (len(pods) == 0 && by == scenario.Clusterset || len(called) == 0):
 		return c, "a service of the route is not exported"
 	case !certainRule || b.Subset != "" && !defined && exported:
 		return c, "several DestinationRules may apply"

@@ -42,7 +42,8 @@ func (j *judge) stray(c Call) (Law, string) {
 		}
 		first, last := j.span(c.Start, r.At)
 		detail := fmt.Sprintf("call %d reached %s", c.ID, r.Server)
-		if every(j.states(first, last), func(s scenario.State) bool { return s.Pod(r.Server).Name != "" && crosses(s, c.Flow, s.Pod(r.Server)) }) {
+		outside := func(s scenario.State) bool { return s.Pod(r.Server).Name != "" && crosses(s, c.Flow, s.Pod(r.Server)) }
+		if every(j.states(first, last), outside) {
 			return Bounded, detail
 		}
 		if every(j.outlook(c.Flow, first, last), func(e Expectation) bool { return e.Routed && !slices.Contains(e.Allowed, r.Server) }) {

@@ -61,7 +61,8 @@ func (m model) welcoming(all []scenario.Pod, undrained [][]scenario.Pod, path st
 // inside reports whether all boundaries of a name allow a pod (tasks/global-traffic.md#keep-traffic-inside-a-boundary).
 func (m model) inside(p scenario.Pod, v scenario.Service, by scenario.Name) bool {
 	allows := func(boundary []string) bool {
-		return len(boundary) == 0 || slices.Contains(boundary, "cluster/"+p.Cluster) || slices.Contains(boundary, "region/"+scenario.Region(p.Cluster))
+		return len(boundary) == 0 || slices.Contains(boundary, "cluster/"+p.Cluster) ||
+			slices.Contains(boundary, "region/"+scenario.Region(p.Cluster))
 	}
 	excludes := func(r scenario.Rule) bool {
 		visible := r.Cluster == m.caller.cluster && (r.Namespace == m.caller.namespace || r.Namespace == v.Namespace)

@@ -134,7 +134,8 @@ func (m model) routed() Expectation {
 	if m.flow.Doomed() && e.Route.Mirror != "" {
 		return open("a mirror's receipt looks like the server's")
 	}
-	e.Routed, e.Allowed = true, names(scenario.Filter(m.Pods, func(p scenario.Pod) bool { return p.Service != "" && p.Service == e.Route.Mirror }))
+	e.Routed = true
+	e.Allowed = names(scenario.Filter(m.Pods, func(p scenario.Pod) bool { return p.Service != "" && p.Service == e.Route.Mirror }))
 	var verdicts []Verdict
 	for _, b := range e.Route.Backends {
 		if b.Weight > 0 {

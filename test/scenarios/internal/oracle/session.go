@@ -24,7 +24,8 @@ func (j *judge) session(c Call) (Law, string) {
 		p := s.Pod(begun[0].Server)
 		return p.Name != "" && s.Up(append(model{s, c.Flow, from}.path(p), proxy)...) && !s.Evicted[p.Cluster] && !s.Evicted[from.cluster]
 	})
-	if !intact || j.metTimeout(c, first, last) || slices.ContainsFunc(j.Steps[first+1:last+1], func(s Step) bool { return closes(s, c.Flow) }) {
+	closed := slices.ContainsFunc(j.Steps[first+1:last+1], func(s Step) bool { return closes(s, c.Flow) })
+	if !intact || closed || j.metTimeout(c, first, last) {
 		return "", ""
 	}
 	j.tally.Sessions++

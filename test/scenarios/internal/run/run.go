@@ -118,7 +118,8 @@ func (r *runner) step(e scenario.Event, do func() error) bool {
 	step := &r.steps[len(r.steps)-1]
 	r.state, step.Done = step.After, time.Now()
 	r.unconverged = r.unconverged || e.Rule == nil && e.Pod == nil && e.Do != scenario.Try
-	r.t.Logf("%s %2d %-60s %4.1fs  %s", step.Began.Format("15:04:05.000"), len(r.steps)-1, e, step.Done.Sub(step.Began).Seconds(), r.verdicts())
+	r.t.Logf("%s %2d %-60s %4.1fs  %s", step.Began.Format("15:04:05.000"), len(r.steps)-1, e,
+		step.Done.Sub(step.Began).Seconds(), r.verdicts())
 	if err != nil {
 		r.violate(oracle.Converges, scenario.Flow{}, err.Error())
 	}
