@@ -33,7 +33,7 @@ func TestNameTablesReachTheServerWithoutInvalidEntries(t *testing.T) {
 	names := &printedNames{}
 	p := &publisher{cfg: Config{Names: names, Log: slog.New(slog.DiscardHandler)}}
 	p.publishNames(state)
-	if want := "map[db:240.240.0.1] {map[db:[10.0.0.1 10.0.0.2] empty:[]] map[db:[{db-0 5432}]] []}"; names.text != want {
+	if want := "map[db:240.240.0.1] {map[db:[10.0.0.1 10.0.0.2] empty:[]] map[db:[{db-0 5432}]] [] map[]}"; names.text != want {
 		t.Errorf("got  %s\nwant %s", names.text, want)
 	}
 }
