@@ -64,7 +64,7 @@ func result(r *promql.Result, err error, expression string) (any, error) {
 		return nil, r.Err
 	}
 	warnings, infos := r.Warnings.AsStrings(expression, maxNotes, maxNotes)
-	return annotated{object{"resultType", r.Value.Type(), "result", r.Value}, warnings, infos}, nil
+	return annotated{queryResult{r.Value.Type(), r.Value}, warnings, infos}, nil
 }
 
 // selectors are those that are asked for. Without one there is one for all, unless they are needed.

@@ -4,13 +4,21 @@ import (
 	"bufio"
 	"encoding/json"
 	"fmt"
+	"reflect"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
 )
 
 // object is a JSON object, as names and values in turn.
 type object []any
+
+// queryResult is the data of a response to a query.
+type queryResult struct {
+	Type   parser.ValueType `json:"resultType"`
+	Result parser.Value     `json:"result"`
+}
 
 // encode writes JSON one series at a time, because the whole text is several times as large as a query's result.
 func encode(w *bufio.Writer, value any) (err error) {
@@ -21,6 +29,12 @@ func encode(w *bufio.Writer, value any) (err error) {
 		return encodeAll(w, v, "[,,]")
 	case []labels.Labels:
 		return encodeAll(w, v, "[,,]")
+	case queryResult:
+		var fields object
+		for field, value := range reflect.ValueOf(v).Fields() {
+			fields = append(fields, field.Tag.Get("json"), value.Interface())
+		}
+		return encode(w, fields)
 	case object:
 		return encodeAll(w, v, "{:,}")
 	}
