@@ -81,7 +81,8 @@ func (v Value) Optional() *bool {
 
 // Parse reads a value. An empty Text counts as not set, and Values are returned as the table spells them.
 func (s *Setting) Parse(text string) (Value, error) {
-	v, ok := Value{Set: true}, true
+	v := Value{Set: true}
+	var ok bool
 	switch s.Type {
 	case Bool:
 		word, known := s.oneOf(text, []string{"true", "false"})
