@@ -137,9 +137,9 @@ func (a *Agent) wire() error {
 	updateIPv6, captured := wireIPv6(cfg)
 	link := &uplink.Link{Dial: a.identity.Dial, Leaf: a.identity.Leaf}
 	a.xds = xdsproxy.New(xdsproxy.Config{
-		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Overlay: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
+		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		Inbound: a.deadPorts, Uplink: link,
+		DeadPorts: a.deadPorts, Uplink: link,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,

@@ -88,7 +88,7 @@ func newSidecar(t *testing.T) *sidecar {
 	})
 	s.loader = ondemand.New(ondemand.Config{Dir: s.dir, External: s.external, Log: log})
 	s.proxy = xdsproxy.New(xdsproxy.Config{
-		Kind: mesh.Sidecar, StateDir: s.dir, Identity: s, Overlay: s.detector, Demand: s.loader, PortOffset: portOffset, Names: s,
+		Kind: mesh.Sidecar, StateDir: s.dir, Identity: s, Suspects: s.detector, Demand: s.loader, PortOffset: portOffset, Names: s,
 		Subscribers: []func(xds.State){s.external.Update}, Log: log,
 	})
 	s.startMesh(t)

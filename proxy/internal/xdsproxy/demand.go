@@ -10,7 +10,7 @@ import (
 
 // Demand chooses the hosts of a sidecar. *ondemand.Loader implements and documents it.
 type Demand interface {
-	Apply(xds.State) xds.State
+	Rewrite
 	Outdated() bool
 	Watch(context.Context) <-chan struct{}
 	Observe(xds.State, ondemand.Link)

@@ -73,19 +73,7 @@ func (p *publisher) publish(state xds.State) {
 		p.own.of, p.own.secret = own, secret
 	}
 	state = state.With(xds.NameTableType, nil).With(xds.BundleType, nil).With(xds.TelemetryType, nil).Apply(xds.SecretType, append([]xds.Resource{p.own.secret}, p.system...), nil)
-	if state = p.ports.apply(p.files.apply(state)); p.cfg.Overlay != nil {
-		state = p.cfg.Overlay.Apply(state)
-	}
-	if p.cfg.Inbound != nil {
-		state = p.cfg.Inbound.Apply(state)
-	}
-	if p.cfg.Demand != nil {
-		state = p.cfg.Demand.Apply(state)
-	}
-	if p.cfg.Secrets != nil {
-		state = p.cfg.Secrets.Apply(state)
-	}
-	state = p.pad(state)
+	state = p.rewrite(state)
 	next := &publication{sequence: 1, at: time.Now(), state: state, secretIDs: secretIDs{anchors: p.hashAnchors(state), serial: proxyid.Serial(own.Chain[0])}}
 	if before := p.published.Load(); before != nil {
 		next.sequence = before.sequence + 1
@@ -93,16 +81,6 @@ func (p *publisher) publish(state xds.State) {
 	p.published.Store(next)
 	p.dirty = max(p.dirty, 1)
 	p.changed.Ring()
-}
-
-// pad must be the last change of a state, because the others may remove endpoints.
-func (p *publisher) pad(state xds.State) xds.State {
-	state, again := p.padder.Apply(state, time.Now())
-	p.unpad = nil
-	if again > 0 {
-		p.unpad = time.After(again)
-	}
-	return state
 }
 
 // hashAnchors names the anchors of a state. They are read only when they are others than before.

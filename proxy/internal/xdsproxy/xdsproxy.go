@@ -49,12 +49,6 @@ type Envoy interface {
 	CheckVersion(*corev3.BuildVersion) error
 }
 
-// Overlay changes the configuration on its way to Envoy. *suspect.Detector implements and documents it.
-type Overlay interface {
-	Apply(xds.State) xds.State
-	Watch(context.Context) <-chan struct{}
-}
-
 // Config configures a Proxy.
 type Config struct {
 	Kind     mesh.ProxyKind
@@ -62,10 +56,9 @@ type Config struct {
 	Identity Identity
 	Uplink   *uplink.Link
 	Envoy    Envoy
-	Overlay  Overlay // may be nil
-	Inbound  Overlay // closes the ports of a dead application; may be nil
-	Secrets  Overlay // adds the keys that a gateway reads itself; may be nil
-	Demand   Demand  // nil: the proxy requests every host
+	// Suspects, DeadPorts and Secrets may be nil. rewrites.go has their purposes and their order.
+	Suspects, DeadPorts, Secrets Overlay
+	Demand                       Demand // nil: the proxy requests every host
 	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.
 	PortOffset uint16
 	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
@@ -176,29 +169,21 @@ func (h *Proxy) believe(state xds.State) {
 // Run follows the control plane and updates the cache until ctx ends. It fails if a port that Envoy needs is in use.
 func (h *Proxy) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { return h.run(ctx) })
+	overlaid := h.watchOverlays(ctx, group)
+	group.Go(func() error { return h.run(ctx, overlaid) })
 	group.Go(func() error { return h.persist(ctx) })
 	return group.Wait()
 }
 
 // run owns the configuration until ctx ends.
-func (h *Proxy) run(ctx context.Context) error {
+func (h *Proxy) run(ctx context.Context, overlaid <-chan struct{}) error {
 	h.link.connect(ctx)
 	defer h.link.close()
 	var passed <-chan time.Time // nil: nothing waits for time to pass
 	var poll <-chan time.Time   // nil: no certificate file is in use
-	var overlaid, closed, rekeyed, demanded <-chan struct{}
+	var demanded <-chan struct{}
 	if h.cfg.Demand != nil {
 		demanded = h.cfg.Demand.Watch(ctx)
-	}
-	if h.cfg.Secrets != nil {
-		rekeyed = h.cfg.Secrets.Watch(ctx)
-	}
-	if h.cfg.Overlay != nil {
-		overlaid = h.cfg.Overlay.Watch(ctx)
-	}
-	if h.cfg.Inbound != nil {
-		closed = h.cfg.Inbound.Watch(ctx)
 	}
 	for {
 		if poll == nil && len(h.files.secrets) > 0 {
@@ -219,11 +204,7 @@ func (h *Proxy) run(ctx context.Context) error {
 			h.link.renew()
 		case <-overlaid:
 			h.publishKnown()
-		case <-closed:
-			h.publishKnown()
 		case <-h.unpad:
-			h.publishKnown()
-		case <-rekeyed:
 			h.publishKnown()
 		case <-demanded:
 			h.link.hurry()
