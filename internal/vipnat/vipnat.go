@@ -61,7 +61,6 @@ const (
 	key, value     = unix.NFT_REG_1, unix.NFT_REG_2
 	dynsetDelete   = 2 // NFT_DYNSET_OP_DELETE, since Linux 5.4
 	loopbackIndex  = 1
-	maxAddresses   = 1<<16 - 1
 	learnPriority  = -302
 	sourcePriority = 99
 )
@@ -75,9 +74,11 @@ func Install(c Config) error {
 		return fmt.Errorf("open nftables: %w", err)
 	}
 	table := conn.AddTable(&nftables.Table{Family: nftables.TableFamilyIPv4, Name: c.Table})
+	// With a size, the kernel would allocate the whole hash table at once: 2 MB. Without one, the table grows as needed, and
+	// the kernel limits a map that rules fill to 65,535 elements.
 	set := &nftables.Set{
 		Table: table, Name: "real", KeyType: nftables.TypeIPAddr, DataType: nftables.TypeIPAddr,
-		IsMap: true, Dynamic: true, Size: maxAddresses,
+		IsMap: true, Dynamic: true,
 	}
 	if err := conn.AddSet(set, nil); err != nil {
 		return fmt.Errorf("add nftables map %s: %w", set.Name, err)

@@ -54,3 +54,17 @@ func TestKernelTranslationCanBeSavedAndRestored(t *testing.T) {
 		t.Errorf("over the restored table: %v", err)
 	}
 }
+
+// The map has no size of its own, so its capacity is the kernel's default.
+func TestKernelTranslatesManyAddresses(t *testing.T) {
+	network(t)
+	for range 2 { // a second installation must not change the limit
+		if err := TranslateExternal(Config{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	out, err := exec.Command("sh", "-ec", "PATH=$PATH:/usr/sbin; nft list map ip $0 real", externalTable).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "size 65535") {
+		t.Errorf("want a limit of 65535 (error: %v):\n%s", err, out)
+	}
+}

@@ -39,9 +39,6 @@ const revokeTable = "isthmus_revoke"
 // ended. Meanwhile a new connection from the same address and port is refused; gateways retry from another port.
 const revokedFor = 30 * time.Second
 
-// maxRevoked exceeds the number of connections that a sidecar accepts.
-const maxRevoked = 1 << 15
-
 // Offsets and values in the UDP and TCP headers (RFC 768; RFC 9293, section 3.1).
 const (
 	udpLengthOffset = 4
@@ -62,9 +59,10 @@ func AllowRevoke(config Config) error {
 	conn.AddTable(kernel)
 	conn.DelTable(kernel)
 	conn.AddTable(kernel)
+	// The kernel's limit of 65,535 elements exceeds the connections that a sidecar accepts. A size would allocate the table at once.
 	revoked := &nftables.Set{
 		Table: kernel, Name: "revoked", KeyType: nftables.MustConcatSetType(nftables.TypeIPAddr, nftables.TypeInetService),
-		Dynamic: true, HasTimeout: true, Timeout: revokedFor, Size: maxRevoked,
+		Dynamic: true, HasTimeout: true, Timeout: revokedFor,
 	}
 	if err := conn.AddSet(revoked, nil); err != nil {
 		return fmt.Errorf("add nftables set %s: %w", revoked.Name, err)
