@@ -31,6 +31,8 @@ const (
 )
 
 func (v httpVersions) set(o *httpv3.HttpProtocolOptions, http1 *corev3.Http1ProtocolOptions, http2 *corev3.Http2ProtocolOptions) {
+	// The chunks of a response take precedence over its length (RFC 9112, section 6.3). Listeners reject a request with both.
+	http1.AllowChunkedLength = true
 	explicit := &httpv3.HttpProtocolOptions_ExplicitHttpConfig{}
 	o.UpstreamProtocolOptions = &httpv3.HttpProtocolOptions_ExplicitHttpConfig_{ExplicitHttpConfig: explicit}
 	switch v {
