@@ -35,6 +35,11 @@ func siteIn(namespace, host, route string) []string {
 		manifest("VirtualService", namespace+"/site", "{hosts: ['"+host+"'], gateways: [g], http: [{"+route+"}]}")}
 }
 
+func redirectAll(namespace string) string {
+	return manifest("Gateway", namespace+"/redirect",
+		"{servers: [{port: {number: 80, name: http, protocol: HTTP}, hosts: ['*'], tls: {httpsRedirect: true}}]}")
+}
+
 func TestDeclaredHostsNeedNoRow(t *testing.T) {
 	const root, reply = "istio-system", "directResponse: {status: 200}"
 	type want = map[string]string
@@ -118,6 +123,10 @@ func TestHostOwnersStopOlderAndNarrowerClaims(t *testing.T) {
 			"outside myshop.example.com:80/": aaasServer, "outside a.lab.shop.example.com:80/": aaasServer}},
 		{"the owner's wider wildcard gets them", slices.Concat(row, siteIn("aaa", "*.com", toAAA), siteIn("shop", "*", routeToShop)),
 			want{viaGateway: toRatings}},
+		{"a wildcard redirect keeps only its other names", slices.Concat(row, []string{redirectAll("aaa")}, siteIn("shop", "*", routeToShop)),
+			want{viaGateway: toRatings, "outside myshop.example.com:80/": "no-route"}},
+		{"the owner's own redirect stays", slices.Concat(row, []string{redirectAll("shop"), redirectAll("aaa")}),
+			want{viaGateway: "no-route"}},
 		{"an SNI name behind a wildcard host", slices.Concat(row, passthrough("aaa", "*", shopHost, toAAA)), want{overTLS: "no-route"}},
 		{"a wildcard entry stays at home", slices.Concat(row, []string{entryIn("aaa", "*")}),
 			want{payFromBank: "unknown host", payFromAAA: aaasServer}},

@@ -44,7 +44,7 @@ func (a *assembly) reservePorts(fronts []*rule.Front) {
 	}
 }
 
-// reserveHosts gives the names of each row a site without other namespaces' routes, where a wildcard would lead to those.
+// reserveHosts gives the names of each row a site without other namespaces' routes and redirects, where a wildcard would lead to those.
 func (a *assembly) reserveHosts() {
 	var hosts []mesh.Host
 	for _, row := range a.rights.Table.Within("*") {
@@ -83,6 +83,7 @@ func (a *assembly) reserveHost(w *Way, host mesh.Host) {
 		return
 	}
 	own.Routes = slices.DeleteFunc(slices.Clone(own.Routes), func(b Bound) bool { return !allowed(b.Rules.Object.Namespace) })
+	own.Redirect = slices.ContainsFunc(own.redirectedFor, allowed)
 	if !own.Same(nearest) {
 		own.Host, own.namespaces = host, nil
 		*a.site(w, host) = own

@@ -115,6 +115,8 @@ type redirect struct {
 	site   siteOf
 	server *rule.Server
 	since  int64
+	// namespace is that of the object that names the host: the server, or a route behind it.
+	namespace string
 }
 
 // settleRedirects grants the redirects that take no host from another namespace.
@@ -125,6 +127,7 @@ func (a *assembly) settleRedirects() {
 		why := r.site.way.owners.ClaimRedirect(gateway, r.site.way.Server, site.Host)
 		if why == "" {
 			site.Redirect, site.redirectedBy = true, r.server.Origin
+			site.redirectedFor = append(site.redirectedFor, r.namespace)
 			continue
 		}
 		refused := Refused{At: r.server.Origin, Why: why, Host: site.Host}

@@ -52,6 +52,8 @@ type Site struct {
 	Routes   []Bound
 	// redirectedBy is the server that sets Redirect.
 	redirectedBy rule.Origin
+	// redirectedFor are the namespaces whose servers or routes ask for Redirect, with repetitions.
+	redirectedFor []string
 	// httpsPort is where the gateway serves a plaintext site's host with TLS; 0 if it does not.
 	httpsPort uint32
 	// namespaces are those of the objects that name the host, with repetitions.
@@ -196,7 +198,7 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 	for _, scope := range scopes {
 		if s.Redirect && a.mayUse(s.Origin, scope.Host, false) {
 			a.site(w, scope.Host, s.Object.Namespace)
-			a.redirects = append(a.redirects, redirect{siteOf{w, scope.Host}, s, front.Listen.Since})
+			a.redirects = append(a.redirects, redirect{siteOf{w, scope.Host}, s, front.Listen.Since, s.Object.Namespace})
 		}
 		for _, entry := range of.meeting(scope.Host) {
 			if scope.Namespace != "" && scope.Namespace != entry.rules.Object.Namespace {
@@ -208,7 +210,7 @@ func (a *assembly) bind(w *Way, front *rule.Front, s *rule.Server, scopes []rule
 			}
 			claim := owners.Bind(front.Listen.Claim(), entry.rules.Claim(), common, scope.Namespace != "")
 			if s.Redirect {
-				a.redirects = append(a.redirects, redirect{siteOf{w, common}, s, claim.Since()})
+				a.redirects = append(a.redirects, redirect{siteOf{w, common}, s, claim.Since(), entry.rules.Object.Namespace})
 			}
 			a.addRoutes(siteOf{w, common}, s, entry.rules, claim)
 		}
