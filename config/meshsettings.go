@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 
+	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -103,6 +104,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 			"count only proxies that all ingress traffic passes through: clients can forge the other addresses in x-forwarded-for")
 	}
 	out.Gateway = m.gatewaySettings(spec.GetDefaultConfig())
+	out.Protocols.WideGateways = out.Gateway.StreamWindow.Value >= flowcontrol.WideWindow
 	out.Unreachable = rule.UnreachablePolicy(m.setting(settings.UnreachableExporters).Text)
 	if lb := spec.LocalityLbSetting; lb != nil {
 		out.Localities.Setting = m.locality(lb, []any{"spec", "localityLbSetting"})

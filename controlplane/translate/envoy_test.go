@@ -104,6 +104,10 @@ func (b *static) encode(t testing.TB) []byte {
 		"static_resources": object{"clusters": b.clusters, "listeners": b.listeners, "secrets": b.secrets},
 	}
 	starts := starting(t, cmp.Or(b.agent, "/none"), b.passing)
+	const earlyResets = "overload.premature_reset_total_stream_count"
+	if limit, set := staticLayer(starts)[earlyResets]; set {
+		staticLayer(root)[earlyResets] = limit
+	}
 	b.clusters = append(b.clusters, starts["static_resources"].(object)["clusters"].([]any)[0].(object)) // tracers want it to be there
 	root["static_resources"].(object)["clusters"] = b.clusters
 	if b.agent != "" {
@@ -126,6 +130,10 @@ func (b *static) encode(t testing.TB) []byte {
 		t.Fatal(err)
 	}
 	return out
+}
+
+func staticLayer(bootstrap object) object {
+	return bootstrap["layered_runtime"].(object)["layers"].([]any)[0].(object)["static_layer"].(object)
 }
 
 // starting is what a sidecar's Envoy begins with, or an east-west gateway's.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -49,7 +50,7 @@ func limitClients(m *hcmv3.HttpConnectionManager, guard rule.Guard, client clien
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostOfHTTP10
 	if client == meshClient {
 		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromApplication(guard.Protocols)), true
-		m.Http2ProtocolOptions = http2FromProxies()
+		m.Http2ProtocolOptions = flowcontrol.Mesh()
 		m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	} else {
 		m.EarlyHeaderMutationExtensions, m.PreserveExternalRequestId = sanitize(fromOutside(guard.Protocols, s.KeepTrace)), s.KeepRequestID

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
+	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 	"isthmus.dev/isthmus/rule"
@@ -199,7 +200,7 @@ func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 // serveSidecars prepares a connection manager for requests that arrive over mTLS. keep copies headers before they are sanitized.
 func serveSidecars(m *hcmv3.HttpConnectionManager, settings rule.Protocols, calls side, grpc bool,
 	keep []*mutationv3.HeaderMutation, logs ...*accesslogv3.AccessLog) {
-	m.Http2ProtocolOptions = http2FromProxies()
+	m.Http2ProtocolOptions = flowcontrol.Mesh()
 	m.CommonHttpProtocolOptions.MaxHeadersCount, m.MaxRequestHeadersKb = u32(resilience.PassedHeaderFields), u32(resilience.PassedHeaderKB)
 	m.EarlyHeaderMutationExtensions = sanitize(append(keep, fromSidecar()...))
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_SANITIZE_SET

@@ -100,6 +100,7 @@ func Listener(h *Host, p mesh.Port, rules rule.Effective, find Lookup) xds.Resou
 func outboundHTTP(h *Host, p mesh.Port) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.StatName(p.Number, "", h.Name), RouteName(h.Name, p.Number), h.Self.Paths, h.Self.Protocols)
 	m.HttpProtocolOptions.DefaultHostForHttp_10 = hostHeader(h.Name, p.Number)
+	m.Http2ProtocolOptions = flowcontrol.OwnApplication()
 	m.EarlyHeaderMutationExtensions = sanitize(fromApplication(h.Self.Protocols))
 	last := router(h.Self.Protocols)
 	last.UpstreamHttpFilters = budgetFilters

@@ -11,7 +11,6 @@ import (
 	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
 	"google.golang.org/protobuf/proto"
 
-	"isthmus.dev/isthmus/internal/flowcontrol"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/rule/resilience"
@@ -49,14 +48,6 @@ func (v httpVersions) set(o *httpv3.HttpProtocolOptions, http1 *corev3.Http1Prot
 			AutoConfig: &httpv3.HttpProtocolOptions_AutoHttpConfig{HttpProtocolOptions: http1, Http2ProtocolOptions: http2},
 		}
 	}
-}
-
-// http2FromProxies returns a listener's HTTP/2 options for other proxies. A malformed request, as a client's rule can
-// produce, fails without the connection's other requests.
-func http2FromProxies() *corev3.Http2ProtocolOptions {
-	o := flowcontrol.Mesh()
-	o.OverrideStreamErrorOnInvalidHttpMessage = yes()
-	return o
 }
 
 // applicationVersions returns the versions for endpoints without a sidecar. Behind a gateway the client's version says
@@ -136,7 +127,7 @@ func withVersions(pool *rule.Part, v httpVersions, settings rule.Protocols,
 
 // DiffersAtGateways reports whether ingress gateways need other Envoy clusters for the host than sidecars do.
 func (h *Host) DiffersAtGateways() bool {
-	return slices.ContainsFunc(h.Ports, func(p mesh.Port) bool { return p.Detect }) &&
+	return h.narrowAtGateways() || slices.ContainsFunc(h.Ports, func(p mesh.Port) bool { return p.Detect }) &&
 		(h.Plain() || h.Bare() || h.Self.Protocols.PreserveHeaderCase || h.Rules != nil && len(h.Rules.Policies) > 0)
 }
 

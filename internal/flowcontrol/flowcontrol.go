@@ -1,4 +1,4 @@
-// Package flowcontrol has the HTTP/2 window sizes with which no stalled stream can delay another.
+// Package flowcontrol has the HTTP/2 windows and limits with which one stream cannot delay or end another.
 //
 // A stalled stream holds its whole window, and that counts against the connection's window. Envoy renews a window only when
 // half of it has been consumed. The connection's window must therefore exceed twice the sum of its streams' windows.
@@ -17,25 +17,58 @@ const (
 	ConnectionWindow = math.MaxInt32
 	// MeshStreams is the most streams that a proxy opens on one connection to another proxy. Further ones open another.
 	MeshStreams = 500
-	// meshWindow is what a proxy buffers for a stalled stream, and the most that a stream carries per round trip, in bytes.
+	// meshWindow is what a proxy buffers for a stalled stream, in bytes. A stream carries about half of it per round trip.
 	meshWindow = 2 << 20
+	// WideWindow replaces meshWindow for responses from other clusters. Half of it is Linux's default limit for a TCP sender.
+	WideWindow = 8 << 20
+	// wideStreams is MeshStreams for WideWindow.
+	wideStreams = 120
 	// applicationWindow suits Envoy's default of 1,024 streams. It is also the largest request body that is retried.
 	applicationWindow = 1 << 20
+
+	// unlimitedResets is more cancelled streams per second than a proxy can process.
+	unlimitedResets = 1_000_000
+	// queuedFrames is how many frames may wait for a stalled socket. Envoy stops reading at 1 MiB of them, which is about
+	// 100,000 of the smallest, but each stream adds what it has already read.
+	queuedFrames = 1_000_000
 )
 
 // Mesh returns the options for either end of a connection between proxies. The client must add [MeshStreams].
 func Mesh() *corev3.Http2ProtocolOptions {
-	o := options(meshWindow)
+	o := shared(options(meshWindow))
 	o.AllowConnect = true // a WebSocket is an extended CONNECT (RFC 8441)
 	return o
 }
 
-// Application returns the options for a connection between a sidecar and an application.
+// Widen gives a client's options from [Mesh] the largest stream window that is safe, up to [WideWindow]. If more connections
+// may be opened, it lowers the default number of streams for that.
+func Widen(o *corev3.Http2ProtocolOptions, moreConnections bool) {
+	if moreConnections && o.MaxConcurrentStreams.GetValue() == MeshStreams {
+		o.MaxConcurrentStreams = wrapperspb.UInt32(wideStreams)
+	}
+	window := wideStreams * WideWindow / max(o.MaxConcurrentStreams.GetValue(), wideStreams)
+	o.InitialStreamWindowSize = wrapperspb.UInt32(max(window, meshWindow))
+}
+
+// Application returns the options for a connection with an application that need not be trusted. They keep Envoy's defences
+// against floods.
 func Application() *corev3.Http2ProtocolOptions { return options(applicationWindow) }
+
+// OwnApplication returns the options for a connection from a sidecar's own application, which its users share.
+func OwnApplication() *corev3.Http2ProtocolOptions { return shared(Application()) }
 
 func options(streamWindow uint32) *corev3.Http2ProtocolOptions {
 	return &corev3.Http2ProtocolOptions{
 		InitialStreamWindowSize:     wrapperspb.UInt32(streamWindow),
 		InitialConnectionWindowSize: wrapperspb.UInt32(ConnectionWindow),
 	}
+}
+
+// shared lifts the limits at which Envoy closes a whole connection. They assume one client, but here the ordinary
+// behaviour of many users adds up.
+func shared(o *corev3.Http2ProtocolOptions) *corev3.Http2ProtocolOptions {
+	o.StreamResetBurst, o.StreamResetRate = wrapperspb.UInt64(unlimitedResets), wrapperspb.UInt64(unlimitedResets)
+	o.MaxOutboundFrames, o.MaxOutboundControlFrames = wrapperspb.UInt32(queuedFrames), wrapperspb.UInt32(queuedFrames)
+	o.OverrideStreamErrorOnInvalidHttpMessage = wrapperspb.Bool(true)
+	return o
 }

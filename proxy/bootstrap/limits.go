@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"fmt"
+	"math"
 
 	bootstrapv3 "github.com/envoyproxy/go-control-plane/envoy/config/bootstrap/v3"
 	overloadv3 "github.com/envoyproxy/go-control-plane/envoy/config/overload/v3"
@@ -122,6 +123,11 @@ func runtime(kind mesh.ProxyKind, limits Limits) *bootstrapv3.LayeredRuntime {
 	// the requests of a busy connection into more reads and writes (docs/performance.md#cost-of-a-request).
 	keys["http.max_requests_per_io_cycle"] = 8
 	keys[traffic.LongKey], keys[traffic.ShortKey] = traffic.LongConnection.Milliseconds(), traffic.LongConnection.Milliseconds()-1
+	// Envoy closes a connection on which half of the streams are cancelled before their response, as when a server is slow for
+	// everyone. The key is for the whole process, so gateways keep it. Plaintext ports still limit the rate of cancellations.
+	if kind == mesh.Sidecar || kind == mesh.Edge {
+		keys["overload.premature_reset_total_stream_count"] = math.MaxInt32
+	}
 	if kind == mesh.Sidecar {
 		keys["envoy.resource_limits.listener."+mesh.InboundListener+".connection_limit"] = limits.Inbound
 	}

@@ -118,13 +118,19 @@ func (b *Bed) Client(tb testing.TB, cluster, name string) *Pod {
 // Server adds a replica of an exported service and starts its application.
 func (b *Bed) Server(tb testing.TB, cluster, service, name string) *Pod {
 	tb.Helper()
-	p := b.pod(tb, workload.Request{Cluster: cluster, Name: name, Service: service, Export: true, Ports: []workload.Port{
+	p := b.Replica(tb, cluster, service, name)
+	p.startApp(tb)
+	return p
+}
+
+// Replica is Server without an application.
+func (b *Bed) Replica(tb testing.TB, cluster, service, name string) *Pod {
+	tb.Helper()
+	return b.pod(tb, workload.Request{Cluster: cluster, Name: name, Service: service, Export: true, Ports: []workload.Port{
 		{Name: "http", Number: traffic.HTTPPort, Protocol: "http"},
 		{Name: "grpc", Number: traffic.GRPCPort, Protocol: "grpc"},
 		{Name: "tcp", Number: traffic.TCPPort, Protocol: "tcp"},
 	}})
-	p.startApp(tb)
-	return p
 }
 
 func (b *Bed) pod(tb testing.TB, r workload.Request) *Pod {
