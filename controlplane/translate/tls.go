@@ -50,6 +50,9 @@ const (
 	alpnAnyHTTP = alpnMesh + "-http"
 	alpnHTTP    = "h2"
 	alpnHTTP1   = "http/1.1"
+	// alpnWebSocket is HTTP/1.1 for one WebSocket. Agents offer it together with alpnHTTP, which servers of earlier releases
+	// select. Offering alpnHTTP1 instead would not do: servers that preferred it would also select it for ordinary clients.
+	alpnWebSocket = alpnMesh + "-websocket"
 )
 
 // HandshakeTimeout bounds how long a connection may take until its handshake is complete. A stranger's never is.
@@ -210,8 +213,11 @@ func (l *linker) identity(id string) {
 }
 
 // downstreamContext demands a client certificate and resumes no session: a resumed one would let an expired
-// certificate back in.
+// certificate back in. A server of HTTP prefers alpnWebSocket.
 func downstreamContext(common *tlsv3.CommonTlsContext) *tlsv3.DownstreamTlsContext {
+	if slices.Contains(common.AlpnProtocols, alpnHTTP) {
+		common.AlpnProtocols = append([]string{alpnWebSocket}, common.AlpnProtocols...)
+	}
 	return &tlsv3.DownstreamTlsContext{
 		CommonTlsContext:                 common,
 		RequireClientCertificate:         yes(),
