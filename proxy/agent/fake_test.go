@@ -47,6 +47,7 @@ type controlPlane struct {
 	health  atomic.Pointer[workload.HealthReport]
 	speaker atomic.Pointer[string] // name and version that the newest stream gave
 	issued  atomic.Int64
+	linger  atomic.Int64 // xds.Config.Linger of new streams
 	conns   connCounter
 	// The newest stream of questions, how many were asked, and the answers of all streams.
 	inspection atomic.Pointer[workloadrpc.Inspection_InspectServer]
@@ -167,7 +168,7 @@ func (c fakeADS) DeltaAggregatedResources(client stream.ServerStream) error {
 	}()
 	return stream.Serve(introduced{client, &c.speaker}, stream.Source{
 		Changed: wake,
-		Session: xds.Config{Authoritative: true},
+		Session: xds.Config{Authoritative: true, Linger: int(c.linger.Load())},
 		State: func() (xds.State, bool) {
 			if s := c.state.Load(); s != nil {
 				return *s, true

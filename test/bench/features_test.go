@@ -26,7 +26,7 @@ var features = []struct {
 	}},
 	{"method-matcher", func(r *replay) {
 		host := r.Client.virtualHost()
-		host["routes"] = at(host, "matcher", "matcher_list", "matchers", 0, "on_match", "action", "typed_config", "routes")
+		host["routes"] = at(host, "matcher", "matcher_list", "matchers", 1, "on_match", "action", "typed_config", "routes") // 0 is for WebSockets
 		delete(host, "matcher")
 	}},
 	{"retries", func(r *replay) { r.removeFields("retry_policy", "include_request_attempt_count", "outlier_detection") }},

@@ -50,7 +50,8 @@ var callKinds = []callKind{
 	{name: "get", protocol: "http", port: failingHTTP, call: callBy("GET"), safe: true},
 	{name: "post", protocol: "http", port: failingHTTP, call: callBy("POST")},
 	{name: "grpc", protocol: "grpc", port: failingGRPC, call: (*failoverBed).callGRPC},
-	{name: "websocket", protocol: "http", port: failingHTTP, call: (*failoverBed).callWebSocket, safe: true},
+	// Outlier detection cannot count a handshake's timeout without counting every close.
+	{name: "websocket", protocol: "http", port: failingHTTP, call: (*failoverBed).callWebSocket, safe: true, unseen: []string{appHung}},
 	{name: "tcp", protocol: "tcp", port: failingTCP, call: (*failoverBed).callTCP, unseen: []string{appHung, appResetting}},
 	{name: "undeclared-http", port: failingUndeclared, call: callBy("POST")},
 	{name: "undeclared-tcp", port: failingOpaque, call: (*failoverBed).callTCP, unseen: []string{appHung, appResetting}},

@@ -99,6 +99,8 @@ func play(role string, args []string) error {
 		return playOutside(args[0])
 	case "failover-server", "failover-dialer":
 		return playFailover(role, args)
+	case "websocket":
+		return playWebSocket(args[0], args[1:])
 	case "evicted":
 		return playEvicted(args)
 	}

@@ -49,6 +49,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"suspect knows how to probe", knowsHowToProbe},
 		{"suspect hears of failed attempts", hearsOfFailedAttempts},
 		{"suspect steers away", steersAway},
+		{"websocket makes twins that servers accept", makesTwins},
 		{"priority pads", padsPriorities},
 	} {
 		t.Run(step.name, func(t *testing.T) {
@@ -76,10 +77,10 @@ func dangling(state xds.State, except ...string) (missing []string) {
 		need(xds.ClusterType, m.GetCluster())
 	}
 	for _, m := range everywhere[*routev3.RouteAction](state, xds.RouteType) {
-		need(xds.ClusterType, m.GetCluster())
+		need(xds.ClusterType, strings.TrimPrefix(m.GetCluster(), twinPrefix))
 	}
 	for _, m := range everywhere[*routev3.WeightedCluster_ClusterWeight](state, xds.RouteType) {
-		need(xds.ClusterType, m.Name)
+		need(xds.ClusterType, strings.TrimPrefix(m.Name, twinPrefix))
 	}
 	for _, m := range everywhere[*aggregatev3.ClusterConfig](state, xds.ClusterType) {
 		need(xds.ClusterType, m.Clusters...)

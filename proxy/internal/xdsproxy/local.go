@@ -56,7 +56,8 @@ func (h *Proxy) DeltaAggregatedResources(client stream.ServerStream) error {
 			published = *p
 			return p.state, true
 		},
-		Sent: func(r xds.Response) { h.counters.toEnvoy.Add(int64(len(r.Resources) + len(r.Removed))) },
+		Asked: h.twins.Observe,
+		Sent:  func(r xds.Response) { h.counters.toEnvoy.Add(int64(len(r.Resources) + len(r.Removed))) },
 		Observe: func(types []xds.TypeStatus) {
 			for _, t := range types {
 				if t.Nack != "" && t.Nack != refused[t.TypeURL] {

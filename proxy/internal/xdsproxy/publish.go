@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/identity"
 	"isthmus.dev/isthmus/proxy/internal/priority"
+	"isthmus.dev/isthmus/proxy/internal/websocket"
 	proxyid "isthmus.dev/isthmus/trust/identity"
 	"isthmus.dev/isthmus/xds"
 )
@@ -40,6 +41,7 @@ type publisher struct {
 	published atomic.Pointer[publication]
 	changed   bell.Bell      // rung after each publication
 	save      chan xds.State // of capacity 1: the latest good state
+	twins     websocket.Twins
 
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets

@@ -42,6 +42,8 @@ func (p *publisher) rewrites() []Rewrite {
 		p.cfg.Demand,
 		// Adds the TLS Secrets that a gateway reads itself.
 		p.cfg.Secrets,
+		// Gives WebSockets their own routes and clusters. It follows every rewrite of what it copies.
+		&p.twins,
 		// Keeps clusters from losing priorities. It is last, because the others may remove endpoints.
 		rewriteFunc(p.pad),
 	}

@@ -180,7 +180,7 @@ type listedRoute struct {
 	methods string
 }
 
-// routesIn are the routes of a virtual host. It may look at the method of a request first, and then at one of two lists.
+// routesIn are the routes of a virtual host. It may look at the method of a request first, and then at one of several lists.
 func routesIn(host any) []listedRoute {
 	var out []listedRoute
 	add := func(routes []any, methods string) {
@@ -190,7 +190,11 @@ func routesIn(host any) []listedRoute {
 	}
 	add(jsontree.List(host, "routes"), "")
 	for _, m := range jsontree.List(host, "matcher", "matcher_list", "matchers") {
-		add(jsontree.List(m, "on_match", "action", "typed_config", "routes"), jsontree.Text(m, "predicate", "single_predicate", "value_match", "safe_regex", "regex"))
+		methods := jsontree.Text(m, "predicate", "single_predicate", "value_match", "safe_regex", "regex")
+		if jsontree.Text(m, "on_match", "action", "name") == "websocket" {
+			methods = "WebSocket"
+		}
+		add(jsontree.List(m, "on_match", "action", "typed_config", "routes"), methods)
 	}
 	add(jsontree.List(host, "matcher", "on_no_match", "action", "typed_config", "routes"), "")
 	return out

@@ -1,0 +1,123 @@
+package websocket
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
+	aggregatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/clusters/aggregate/v3"
+	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	httpv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/upstreams/http/v3"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"isthmus.dev/isthmus/xds"
+)
+
+// The application protocols (ALPN) of controlplane/translate, which the agent does not link.
+const (
+	// alpnMesh is the first that a proxy offers to another.
+	alpnMesh = "isthmus"
+	// alpnQuiet replaces it on connections without PINGs. An east-west gateway then applies no idle timeout.
+	alpnQuiet = "isthmus-http"
+	// alpnWebSocket is HTTP/1.1. Servers of releases up to 0.4.0 select HTTP/2 instead, which every release's gateway passes.
+	alpnWebSocket = "isthmus-websocket"
+)
+
+const httpOptions = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions"
+
+// twinCluster makes the twin of a cluster. The two share their statistics.
+func twinCluster(_ xds.State, r xds.Resource) (d derivation, err error) {
+	c := &clusterv3.Cluster{}
+	if err := r.Body.UnmarshalTo(c); err != nil {
+		return d, err
+	}
+	c.Name, c.AltStatName = twinPrefix+c.Name, cmp.Or(c.AltStatName, c.Name)
+	c.WaitForWarmOnInit = nil // the first handshake must wait until a DNS name is resolved
+	if c.LoadAssignment != nil {
+		c.LoadAssignment.ClusterName = c.Name
+	}
+	if o := c.OutlierDetection; o != nil { // only the responses that a DestinationRule counts still eject
+		o.SplitExternalLocalOriginErrors, o.EnforcingConsecutiveLocalOriginFailure = true, wrapperspb.UInt32(0)
+	}
+	if config, aggregate := c.GetClusterType().GetTypedConfig(), (&aggregatev3.ClusterConfig{}); config.UnmarshalTo(aggregate) == nil {
+		d.parts = slices.Clone(aggregate.Clusters)
+		for i, part := range d.parts {
+			aggregate.Clusters[i] = twinPrefix + part
+		}
+		err = repack(config, aggregate)
+	} else {
+		err = preferHTTP1(c)
+	}
+	if err != nil {
+		return d, err
+	}
+	d.result, err = xds.New(c.Name, c)
+	d.result.Composite = d.parts != nil
+	return d, err
+}
+
+// preferHTTP1 changes a cluster that offers HTTP/2 to other proxies. Any other already speaks what its applications need.
+func preferHTTP1(c *clusterv3.Cluster) error {
+	sockets := []*corev3.TransportSocket{c.TransportSocket}
+	for _, match := range c.TransportSocketMatches {
+		sockets = append(sockets, match.TransportSocket)
+	}
+	contexts := make([]tlsv3.UpstreamTlsContext, len(sockets))
+	for i, socket := range sockets {
+		if !socket.GetTypedConfig().MessageIs(&contexts[i]) {
+			return nil
+		}
+		if err := socket.GetTypedConfig().UnmarshalTo(&contexts[i]); err != nil {
+			return err
+		}
+		if offered := contexts[i].GetCommonTlsContext().GetAlpnProtocols(); !slices.Contains(offered, "h2") || offered[0] != alpnMesh {
+			return nil
+		}
+	}
+	for i, socket := range sockets {
+		common := contexts[i].CommonTlsContext
+		common.AlpnProtocols = append([]string{alpnQuiet, alpnWebSocket}, common.AlpnProtocols[1:]...)
+		if err := repack(socket.GetTypedConfig(), &contexts[i]); err != nil {
+			return err
+		}
+	}
+	return connectionPerRequest(c)
+}
+
+// connectionPerRequest makes a cluster negotiate the HTTP version, and use each connection once: without PINGs, an idle one
+// could lead to a peer that hangs.
+func connectionPerRequest(c *clusterv3.Cluster) error {
+	config, o := c.TypedExtensionProtocolOptions[httpOptions], &httpv3.HttpProtocolOptions{}
+	if err := config.UnmarshalTo(o); err != nil {
+		return err
+	}
+	if o.GetAutoConfig() == nil {
+		o.UpstreamProtocolOptions = &httpv3.HttpProtocolOptions_AutoConfig{AutoConfig: &httpv3.HttpProtocolOptions_AutoHttpConfig{
+			Http2ProtocolOptions: o.GetExplicitHttpConfig().GetHttp2ProtocolOptions(),
+		}}
+	}
+	o.CommonHttpProtocolOptions = cmp.Or(o.CommonHttpProtocolOptions, &corev3.HttpProtocolOptions{})
+	o.CommonHttpProtocolOptions.MaxRequestsPerConnection = wrapperspb.UInt32(1)
+	// A limit of connections admits as many WebSockets as the original's connections have streams.
+	streams := cmp.Or(o.GetAutoConfig().GetHttp2ProtocolOptions().GetMaxConcurrentStreams().GetValue(), math.MaxInt32)
+	for _, limits := range c.GetCircuitBreakers().GetThresholds() {
+		if most := limits.MaxConnections; most != nil {
+			most.Value = uint32(min(uint64(most.Value)*uint64(streams), math.MaxUint32))
+		}
+	}
+	return repack(config, o)
+}
+
+// twinAssignment copies a load assignment. Every part of the agent pairs a cluster with its endpoints by name.
+func twinAssignment(_ xds.State, r xds.Resource) (d derivation, err error) {
+	a := &endpointv3.ClusterLoadAssignment{}
+	if err := r.Body.UnmarshalTo(a); err != nil {
+		return d, err
+	}
+	a.ClusterName = twinPrefix + r.Name
+	d.result, err = xds.New(a.ClusterName, a)
+	return d, err
+}
