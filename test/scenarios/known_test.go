@@ -14,17 +14,7 @@ type known struct {
 	applies   func(v oracle.Violation, e oracle.Expectation) bool
 }
 
-var lost = []oracle.Law{oracle.Available, oracle.Harmless, oracle.Brief, oracle.Voluntary}
-
 var knownFailures = []known{
-	// Envoy takes the server's close of an upgraded connection for a reset.
-	{"a WebSocket loses the bytes in flight if its server closes it", lost, func(v oracle.Violation, _ oracle.Expectation) bool {
-		return v.Flow.Abrupt
-	}},
-	{"several such closes eject the server", []oracle.Law{oracle.AsRuled, oracle.Sticky}, besideAbruptFlow},
-	{"with outlierDetection, they eject the last server too", lost, func(v oracle.Violation, e oracle.Expectation) bool {
-		return besideAbruptFlow(v, e) && slices.ContainsFunc(v.State.Rules, func(r scenario.Rule) bool { return r.Destination.Outliers })
-	}},
 	// Envoy closes a shared connection above 33 cancelled streams per second. The previous release retries a GET often enough.
 	{"cancelled attempts end other users' requests", []oracle.Law{oracle.Harmless, oracle.Lasting}, besideRetryStorm},
 }
@@ -32,12 +22,6 @@ var knownFailures = []known{
 func besideRetryStorm(v oracle.Violation, _ oracle.Expectation) bool {
 	return v.State.Older != "" && slices.ContainsFunc(v.State.Flows, func(f scenario.Flow) bool {
 		return f.Drop && !f.Post() && f.From == v.Flow.From && f.To == v.Flow.To && f.Port == v.Flow.Port
-	})
-}
-
-func besideAbruptFlow(v oracle.Violation, _ oracle.Expectation) bool {
-	return slices.ContainsFunc(v.State.Flows, func(f scenario.Flow) bool {
-		return f.Abrupt && f.From == v.Flow.From && f.Port == v.Flow.Port
 	})
 }
 

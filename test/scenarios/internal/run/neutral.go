@@ -36,7 +36,7 @@ func (r *runner) try(change scenario.Neutral) error {
 	outliers := slices.ContainsFunc(r.state.Rules, func(r scenario.Rule) bool { return r.Destination.Outliers })
 	flows := scenario.Filter(r.state.Flows, func(f scenario.Flow) bool {
 		ejects := func(o scenario.Flow) bool {
-			return o.From == f.From && o.Port == f.Port && (o.Abrupt || o.Doomed() && outliers)
+			return o.From == f.From && o.Port == f.Port && o.Doomed() && outliers
 		}
 		return f.Kind != traffic.CallSend && !f.Doomed() && !slices.ContainsFunc(r.state.Flows, ejects)
 	})

@@ -126,7 +126,7 @@ func (g *generator) flow() {
 	}
 	if f.Kind.HTTP() {
 		f.Marked, f.Token, f.Reuse = g.chance(50), pick(g, NoToken, NoToken, ValidToken, ValidToken, ForgedToken), g.chance(50)
-		f.Abrupt = f.Kind == traffic.CallWebSocket && g.chance(25)
+		f.Abrupt = f.Kind == traffic.CallWebSocket && g.chance(25) && g.Older == "" // that release loses the last messages
 	}
 	if f.Kind == traffic.CallGet || f.Kind == traffic.CallPost {
 		n := g.between(1, 100)

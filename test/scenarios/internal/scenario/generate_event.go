@@ -115,7 +115,7 @@ func applying(rules ...Rule) (events []Event) {
 // combination draws events that matter only together, and would rarely meet by chance.
 func (g *generator) combination(s State) []Event {
 	flows := Filter(g.Flows, func(f Flow) bool {
-		return s.Pod(f.From).Name != "" && f.To == web && f.By == Clusterset && !f.Doomed() && !f.Abrupt
+		return s.Pod(f.From).Name != "" && f.To == web && f.By == Clusterset && !f.Doomed()
 	})
 	if len(flows) == 0 {
 		return nil
