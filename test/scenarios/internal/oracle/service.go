@@ -156,11 +156,21 @@ func (j *judge) hesitated(from, to time.Time) bool {
 		if c.delay() < hesitation || c.delay() >= slow {
 			return false
 		}
+		// Calls that wait on one connection all end with its timeout, however late they began.
+		sameTimeout := func(o Call) bool { return !o.Stalled && !o.Session && o.delay() >= slow && o.End.Sub(c.End).Abs() < hesitation }
+		if slices.ContainsFunc(j.Calls, sameTimeout) && j.degraded(c) {
+			return false
+		}
 		// A call also ends early if its silent peer returns.
 		return !slices.ContainsFunc(j.Steps, func(s Step) bool {
 			return s.Event.Do == scenario.Restore && c.Start.Before(s.Done) && c.End.After(s.Began)
 		})
 	})
+}
+
+func (j *judge) degraded(c Call) bool {
+	first, last := j.span(c.Start, c.End)
+	return slices.ContainsFunc(j.outlook(c.Flow, first, last), Expectation.Degraded)
 }
 
 // move finds a user who went from one pod to another, although the pods and the hash stayed the same.

@@ -75,3 +75,28 @@ func TestRunWithoutTrafficFails(t *testing.T) {
 		t.Errorf("got %v, want %q", got, Loaded)
 	}
 }
+
+func TestOnlyASlowMachineExcusesSlowCalls(t *testing.T) {
+	at := func(seconds int) time.Time { return time.Unix(int64(1000+seconds), 0) }
+	s, cut := mesh(events{killLocal}), event(scenario.Cut, "north")
+	for reason, tt := range map[string]struct {
+		start, end int
+		violations int
+	}{
+		"a late call that the same timeout released": {146, 148, 1},
+		"a call that was late on its own":            {142, 144, 0},
+	} {
+		h := History{Steps: []Step{
+			{After: s, Began: at(0), Done: at(1), Settled: at(2)},
+			{Event: cut, During: s.During(cut), After: s.After(cut), Began: at(100), Done: at(100), Settled: at(102)},
+		}}
+		for id, span := range [][2]int{{110, 118}, {120, 128}, {140, 148}, {tt.start, tt.end}} {
+			c := Call{Flow: get, Start: at(span[0]), End: at(span[1])}
+			c.ID, c.Server = id+1, "west"
+			h.Calls = append(h.Calls, c)
+		}
+		if got, _ := h.Judge(); len(got) != tt.violations {
+			t.Errorf("beside %s: got %v, want %d violations", reason, got, tt.violations)
+		}
+	}
+}
