@@ -130,7 +130,8 @@ func (g *generator) flow() {
 	}
 	if f.Kind == traffic.CallGet || f.Kind == traffic.CallPost {
 		n := g.between(1, 100)
-		f.Fail, f.Drop = n <= 8, n > 75
+		// A server of the previous release has a GET retried so often that the cancelled attempts close its shared connection.
+		f.Fail, f.Drop = n <= 8, n > 75 && (f.Kind == traffic.CallPost || g.Older == "")
 	} else {
 		f.Sessions = f.Kind != traffic.CallSend && !f.Abrupt && g.chance(60)
 	}
