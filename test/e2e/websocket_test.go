@@ -118,7 +118,8 @@ const strictOutliers = "outlierDetection: {consecutive5xxErrors: 2, baseEjection
 
 func webSocketObjects() (west, east string) {
 	object := func(kind, name, spec string) string {
-		return fmt.Sprintf("---\n{apiVersion: networking.istio.io/v1, kind: %s, metadata: {name: %s, namespace: shop}, spec: %s}\n", kind, name, spec)
+		const format = "---\n{apiVersion: networking.istio.io/v1, kind: %s, metadata: {name: %s, namespace: shop}, spec: %s}\n"
+		return fmt.Sprintf(format, kind, name, spec)
 	}
 	rule := func(name, host, rest string) string {
 		return object("DestinationRule", name, fmt.Sprintf("{host: %q, exportTo: [.], trafficPolicy: {%s}%s}", host, strictOutliers, rest))
