@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
+	"strconv"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
@@ -59,11 +59,16 @@ func listSockets(port uint16) (open []connection, listeners []uint32, err error)
 	return open, listeners, nil
 }
 
-// socketsInUse returns the number of TCP sockets in the network namespace, or 0 if it is unknown. Unlike a listing, its
-// cost does not grow with that number.
-func socketsInUse() (n int) {
-	text, _ := os.ReadFile("/proc/net/sockstat")
-	_, rest, _ := bytes.Cut(text, []byte("TCP: inuse "))
-	_, _ = fmt.Sscan(string(rest), &n)
-	return n
+// socketsInUse returns the number of TCP sockets in the network namespace, or -1 if it is unknown. Unlike a listing, its
+// cost does not grow with that number. sockstat is /proc/net/sockstat, which costs more to open than to read.
+func socketsInUse(sockstat int) int {
+	var text [256]byte
+	n, _ := unix.Pread(sockstat, text[:], 0)
+	_, rest, _ := bytes.Cut(text[:max(n, 0)], []byte("TCP: inuse "))
+	number, _, _ := bytes.Cut(rest, []byte(" "))
+	total, err := strconv.Atoi(string(number))
+	if err != nil {
+		return -1
+	}
+	return total
 }

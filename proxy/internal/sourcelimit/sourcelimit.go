@@ -13,8 +13,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/proxy/sockdiag"
 )
 
@@ -27,13 +29,6 @@ type Config struct {
 	Log      *slog.Logger
 }
 
-const (
-	// recountEvery is the longest time between two counts. Growth of the namespace's socket total triggers one earlier.
-	recountEvery = time.Second
-	// fastestFlood is the rate, in connections per second, at which a flood is noticed before it doubles its share.
-	fastestFlood = 50_000
-)
-
 // Run limits sources until ctx ends. If the kernel lacks a feature, it logs that and the gateway runs unlimited.
 func Run(ctx context.Context, config Config) error {
 	l := &limiter{config: config, shares: newShares(config.Capacity), sinks: map[uint16]*sink{}}
@@ -42,25 +37,21 @@ func Run(ctx context.Context, config Config) error {
 			s.close()
 		}
 	}()
-	ticks := time.NewTicker(max(10*time.Millisecond, time.Duration(l.shares.burst)*time.Second/fastestFlood))
-	defer ticks.Stop()
-	var counted time.Time
-	fewest, warnings := 0, rate.Sometimes{Interval: time.Hour}
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case now := <-ticks.C:
-			total := socketsInUse()
-			if fewest = min(fewest, total); total-fewest < l.shares.burst/2 && now.Sub(counted) < recountEvery {
-				continue
-			}
-			counted, fewest = now, total
-			if err := l.recount(now); err != nil {
-				warnings.Do(func() { config.Log.Warn("cannot limit connections per source address", "err", err) })
-			}
+	sockstat, err := unix.Open("/proc/net/sockstat", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err == nil {
+		defer func() { _ = unix.Close(sockstat) }()
+	}
+	pace, warnings := pace{burst: l.shares.burst}, rate.Sometimes{Interval: time.Hour}
+	for total := -1; backoff.Sleep(ctx, pace.pause(total)); {
+		now := time.Now()
+		if total = socketsInUse(sockstat); !pace.due(now, total, len(l.limited) > 0) {
+			continue
+		}
+		if err := l.recount(now); err != nil {
+			warnings.Do(func() { config.Log.Warn("cannot limit connections per source address", "err", err) })
 		}
 	}
+	return ctx.Err()
 }
 
 // limiter is owned by Run.
