@@ -16,6 +16,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/proxy/internal/beat"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -71,7 +72,7 @@ func (g *Guard) Run(ctx context.Context) error {
 		if len(*g.closed.Load()) > 0 {
 			due = time.After(reopenInterval)
 		} else if len(*g.ports.Load()) > 0 {
-			due = time.After(checkInterval)
+			due = time.After(beat.Aligned(checkInterval))
 		}
 		select {
 		case <-ctx.Done():

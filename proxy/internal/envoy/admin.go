@@ -9,7 +9,9 @@ import (
 	"net/http"
 	"time"
 
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/proxy/bootstrap"
+	"isthmus.dev/isthmus/proxy/internal/beat"
 )
 
 // AdminTimeout is how long Envoy may take to respond to a cheap admin request.
@@ -88,6 +90,7 @@ func (e *Admin) Post(ctx context.Context, pathAndQuery string) error {
 
 // count has Envoy say what it has counted, again and again until ctx ends.
 func (e *Admin) count(ctx context.Context) error {
+	backoff.Sleep(ctx, beat.Aligned(beat.Every)) // so that the ticks are aligned
 	ticks := time.NewTicker(bootstrap.FlushEvery)
 	defer ticks.Stop()
 	for {

@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/beat"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
 	"isthmus.dev/isthmus/xds"
 )
@@ -106,7 +107,7 @@ func (h *Monitor) Run(ctx context.Context) error {
 			if h.cfg.Kubelet {
 				pause *= besideKubelet
 			}
-			timer.Reset(pause)
+			timer.Reset(beat.Aligned(pause))
 		case <-draining:
 			draining, why = nil, errDraining // said once, at once
 		case <-rounds:

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/proxy/internal/beat"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -125,7 +126,7 @@ func (d *Detector) Run(ctx context.Context) error {
 			if sent := packetsSent(); m.need() != resting || sent != packets || time.Since(scanned) >= silentScanInterval {
 				packets, scanned = sent, time.Now()
 			} else {
-				timer.Reset(idleScanInterval)
+				timer.Reset(beat.Aligned(idleScanInterval))
 				continue
 			}
 			if state := d.config.Load(); state != nil {
