@@ -14,6 +14,7 @@ import (
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	grpclogv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/grpc/v3"
+	statsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/access_loggers/stats/v3"
 	aggregatev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/clusters/aggregate/v3"
 	inspectorv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/http_inspector/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
@@ -50,6 +51,7 @@ func TestRewritesUnderstandTheTranslator(t *testing.T) {
 		{"suspect hears of failed attempts", hearsOfFailedAttempts},
 		{"suspect steers away", steersAway},
 		{"websocket makes twins that servers accept", makesTwins},
+		{"jointags joins the tags of requests", joinsTags},
 		{"priority pads", padsPriorities},
 	} {
 		t.Run(step.name, func(t *testing.T) {
@@ -327,6 +329,20 @@ func steersAway(t *testing.T, s *sidecar) {
 		}
 		s.detector.marks.Store(&marks{})
 		s.publish(t)
+	}
+}
+
+func joinsTags(t *testing.T, s *sidecar) {
+	found := map[string]bool{}
+	for _, stat := range everywhere[*statsv3.Config_Stat](s.served, xds.ListenerType) {
+		if stat.Name == "requests" || stat.Name == "attempts" {
+			if found[stat.Name] = true; len(stat.Tags) != 1 {
+				t.Errorf("Envoy counts %s under the tags %v, want one", stat.Name, stat.Tags)
+			}
+		}
+	}
+	if len(found) != 2 {
+		t.Errorf("Envoy counts %v, want requests and attempts", found)
 	}
 }
 

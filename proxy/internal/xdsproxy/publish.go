@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/identity"
+	"isthmus.dev/isthmus/proxy/internal/jointags"
 	"isthmus.dev/isthmus/proxy/internal/priority"
 	"isthmus.dev/isthmus/proxy/internal/websocket"
 	proxyid "isthmus.dev/isthmus/trust/identity"
@@ -46,6 +47,7 @@ type publisher struct {
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
 	ports   *relocator
+	tags    jointags.Joiner
 	padder  *priority.Padder
 	unpad   <-chan time.Time // fires when the padder needs another publication; nil: it does not
 	dirty   time.Duration    // how long the disk has been behind; 0: it is not

@@ -44,6 +44,8 @@ func (p *publisher) rewrites() []Rewrite {
 		p.cfg.Secrets,
 		// Gives WebSockets their own routes and clusters. It follows every rewrite of what it copies.
 		&p.twins,
+		// Joins the tags of request metrics, which saves Envoy CPU.
+		&p.tags,
 		// Keeps clusters from losing priorities. It is last, because the others may remove endpoints.
 		rewriteFunc(p.pad),
 	}
