@@ -231,6 +231,9 @@ func slotEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidate
 		} else if slot.Healthy > 0 {
 			address := internalAddress(EgressName(e.Cluster), SlotEndpoint(h.Service, p.Number, slot))
 			facts := peerFacts(slotPeer(e.Cluster, h.Service.Namespace, slot))
+			if p.Detect || !p.Protocol.IsHTTP() {
+				facts = append(facts, carriesOpaque...)
+			}
 			c.ready, c.weight = slot.Healthy, min(slot.Healthy, maxWeight)
 			c.endpoint = lbEndpoint(address, mesh.SlotSNI(slot.Index, p.Number, "", h.Service.ClusterSetHost()), facts, c.weight)
 		}
@@ -265,6 +268,10 @@ func peerFacts(peer string) rule.Fragment {
 const clearKey = "clear"
 
 var inTheClear = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata(socketMatch, map[string]string{clearKey: "yes"})})
+
+// carriesOpaque marks the slots that TCP connections use. The agent leads those past the internal listener, which loses resets
+// and some closes (proxy/internal/loopback). Agents of earlier releases ignore the mark.
+var carriesOpaque = rule.Encode(&endpointv3.LbEndpoint{Metadata: metadata("isthmus.opaque", nil)})
 
 // PeerOf is whom calls to an endpoint are counted for; the zero value if it does not say it.
 func PeerOf(e *endpointv3.LbEndpoint) traffic.Party {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
+	authv3 "github.com/envoyproxy/go-control-plane/envoy/service/auth/v3"
 	discoveryv3 "github.com/envoyproxy/go-control-plane/envoy/service/discovery/v3"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -34,6 +35,7 @@ import (
 	"isthmus.dev/isthmus/proxy/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/proxy/internal/health"
 	"isthmus.dev/isthmus/proxy/internal/identity"
+	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/proxy/internal/ondemand"
 	"isthmus.dev/isthmus/proxy/internal/revocation"
 	"isthmus.dev/isthmus/proxy/internal/sourcelimit"
@@ -60,7 +62,9 @@ type Agent struct {
 	secrets     *gatewaysecrets.Store // nil unless the proxy reads Kubernetes Secrets
 	external    *external.Hosts       // nil unless the proxy resolves external names
 	loader      *ondemand.Loader
-	onDemand    bool // loader is in use
+	onDemand    bool              // loader is in use
+	loopback    *loopback.Network // nil if the proxy has no loopback connections
+	egress      *loopback.Egress  // nil likewise
 	xds         *xdsproxy.Proxy
 	health      *health.Monitor
 	reporter    health.Reporter
@@ -139,7 +143,7 @@ func (a *Agent) wire() error {
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		DeadPorts: a.deadPorts, Uplink: link,
+		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
@@ -185,6 +189,7 @@ func (a *Agent) serve(ctx context.Context) error {
 		return err
 	}
 	defer admin.Close()
+	defer a.loader.Close()
 	if err := a.obtain(ctx); errors.Is(err, errStopped) {
 		return nil
 	} else if err != nil {
@@ -245,12 +250,15 @@ func (a *Agent) serve(ctx context.Context) error {
 func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 	server := grpc.NewServer(append(wire.ServerOptions(a.cfg.Log), stream.ServerOptions()...)...)
 	discoveryv3.RegisterAggregatedDiscoveryServiceServer(server, a.xds)
+	if a.egress != nil {
+		authv3.RegisterAuthorizationServer(server, a.egress)
+	}
 	enforcer := revocation.New(a.xds.State, a.cfg.Log)
 	if a.cfg.Kind == mesh.Edge {
 		enforcer.WithoutPacketFilter("Envoy closes them when it has drained; to close them at once, delete this pod")
 	}
 	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
-		revocation.LogName: enforcer.Check, suspect.LogName: a.suspects.Connected, suspect.AttemptLogName: a.suspects.Attempted,
+		revocation.LogName: enforcer.Check, suspect.LogName: a.slotsConnected, suspect.AttemptLogName: a.suspects.Attempted,
 	})
 	context.AfterFunc(ctx, server.Stop)
 	if err := server.Serve(l); ctx.Err() == nil {

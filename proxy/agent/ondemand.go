@@ -24,5 +24,8 @@ func (a *Agent) wireLoader() xdsproxy.Demand {
 }
 
 func (a *Agent) listenLoader() (net.Listener, error) {
+	if a.loopback != nil {
+		return a.loader.ListenOn(*a.loopback)
+	}
 	return listen(filepath.Join(a.sockets.dir, xds.OnDemandSocket))
 }

@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,6 +27,7 @@ import (
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"isthmus.dev/isthmus/mesh"
@@ -78,7 +80,7 @@ func newFakeGateway(t *testing.T, server string) *fakeGateway {
 
 // remoteService returns the configuration of a client whose cluster "app" is one slot behind the gateways. Envoy never gives
 // up on a connection, so only the agent can move requests.
-func remoteService(t *testing.T, s scene, gateways []*fakeGateway) xds.State {
+func remoteService(t *testing.T, s scene, gateways []*fakeGateway, opaque bool) xds.State {
 	state := s.state(t)
 	put := func(typeURL, name string, m proto.Message) {
 		state = state.Apply(typeURL, []xds.Resource{proxytest.Must(xds.New(name, m))(t)}, nil)
@@ -92,7 +94,7 @@ func remoteService(t *testing.T, s scene, gateways []*fakeGateway) xds.State {
 	http2.ConnectionKeepalive.Timeout = durationpb.New(time.Hour)
 	app := resilience.Pool(time.Hour, options)
 	app.TransportSocket = &corev3.TransportSocket{Name: "envoy.transport_sockets.tls", ConfigType: &corev3.TransportSocket_TypedConfig{
-		TypedConfig: pack(&tlsv3.UpstreamTlsContext{CommonTlsContext: &tlsv3.CommonTlsContext{
+		TypedConfig: pack(&tlsv3.UpstreamTlsContext{AutoHostSni: true, CommonTlsContext: &tlsv3.CommonTlsContext{
 			TlsParams: &tlsv3.TlsParameters{TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3}, AlpnProtocols: []string{"h2"},
 			ValidationContextType: &tlsv3.CommonTlsContext_CombinedValidationContext{CombinedValidationContext: &tlsv3.CommonTlsContext_CombinedCertificateValidationContext{
 				DefaultValidationContext:         &tlsv3.CertificateValidationContext{},
@@ -105,6 +107,9 @@ func remoteService(t *testing.T, s scene, gateways []*fakeGateway) xds.State {
 		AddressNameSpecifier: &corev3.EnvoyInternalAddress_ServerListenerName{ServerListenerName: "egress_west"}, EndpointId: "shop/reviews/80/s0g1",
 	}}})
 	slot.Endpoints[0].LbEndpoints[0].GetEndpoint().Hostname = "s0.outbound_.80_._.reviews.shop.svc.clusterset.local"
+	if opaque { // as on a port without a declared protocol, whose connections pass a loopback listener
+		slot.Endpoints[0].LbEndpoints[0].Metadata = &corev3.Metadata{FilterMetadata: map[string]*structpb.Struct{"isthmus.opaque": {}}}
+	}
 	put(xds.EndpointType, "app", slot)
 
 	eds("gateway|west", resilience.Pool(time.Hour, nil))
@@ -128,7 +133,7 @@ func remoteService(t *testing.T, s scene, gateways []*fakeGateway) xds.State {
 
 // A gateway hangs under a request. New requests must use another gateway, and that request must complete when the first resumes.
 func TestRequestsLeaveAHungGateway(t *testing.T) {
-	for name, addresses := range map[string]int{"two addresses": 2, "one load balancer address": 1} {
+	for name, addresses := range map[string]int{"two addresses": 2, "one load balancer address": 1, "one address, over loopback": 1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := proxytest.Must(os.MkdirTemp("", "isthmus"))(t) // t.TempDir is too long for a socket
@@ -147,7 +152,7 @@ func TestRequestsLeaveAHungGateway(t *testing.T) {
 				gateways = append(gateways, newFakeGateway(t, server.Listener.Addr().String()))
 			}
 			s := scene{plain: filepath.Join(dir, "plain"), secure: filepath.Join(dir, "secure"), anchors: cp.AnchorPEM, appPort: 1}
-			cp.set(remoteService(t, s, gateways))
+			cp.set(remoteService(t, s, gateways, strings.HasSuffix(name, "loopback")))
 			r := start(t, dir, filepath.Join(dir, "state", "caller"), cp.token(time.Minute), nil)
 			eventually(t, "the first response", answers(s.plain, "/app", "200 west"))
 

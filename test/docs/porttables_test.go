@@ -32,11 +32,12 @@ var portTables = []struct {
 		{"15008", "east-west gateways", "mTLS traffic from other clusters to exported pods without a sidecar."},
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`."},
 		{"15021", "kubelet", "Readiness probe, `/healthz/ready`."},
+		{"15054", "Envoy", "The proxy's connections to itself. Loopback only."},
 	}},
 	{"## Ingress and egress gateway ports\n\nOn Kubernetes, a Gateway cannot use these ports.", "Port | Clients | Purpose", [][3]string{
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`."},
 		{"15021", "kubelet, load balancers", "Readiness probe, `/healthz/ready`."},
-		{"15054", "Envoy", "DNS for external hosts. Loopback only. With `--machine`, it is port 15064."},
+		{"15054", "Envoy", "DNS for external hosts, and the proxy's connections to itself. Loopback only. With `--machine`, it is port 15064."},
 	}},
 	{"## Sidecar ports\n\nAn application must not listen on these ports; see [ISM0215](findings.md#ism0215). A [machine sidecar](machine-sidecar.md) adds its port offset to them.", "Port | Clients | Purpose", [][3]string{
 		{"15001", "the application", "Redirected outbound traffic."},
@@ -44,7 +45,7 @@ var portTables = []struct {
 		{"15020", "Prometheus", "Metrics, at `/metrics` and `/stats/prometheus`. Not redirected."},
 		{"15021", "kubelet", "Rewritten application probes and lifecycle hooks, and the sidecar's own probes. Not redirected. Only on Kubernetes."},
 		{"15053", "the application", "Redirected DNS queries, UDP and TCP. Loopback only."},
-		{"15054", "the sidecar's Envoy", "DNS resolution of external services. Loopback only."},
+		{"15054", "the sidecar's Envoy", "DNS resolution of external services, and the sidecar's connections to itself. Loopback only."},
 		{"15055", "the sidecar", "Relays DNS queries to the machine's servers. Loopback only. Only with `isthmus workload run` outside the demo."},
 		{"15000 15099", "none", "The range that a Sidecar resource's `ingress` listeners cannot use."},
 	}},

@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,10 +20,21 @@ import (
 )
 
 // digestServer reads each connection to its end. It logs the digest of the bytes, if there were any, and responds with it.
-const digestServer = `import hashlib, socketserver, sys, threading
+// It greets "hold" and logs how that connection ends. It responds to "fail" with a part and a reset.
+const digestServer = `import hashlib, os, socket, socketserver, struct, sys, threading
 class Digest(socketserver.StreamRequestHandler):
     def handle(self):
+        if self.rfile.peek(1) == b"hold\n":
+            self.wfile.write(b"held")
+            end = "close"
+            try: self.rfile.read()
+            except ConnectionResetError: end = "reset"
+            with open(sys.argv[1], "a") as log: return log.write(end + "\n")
         data = self.rfile.read()
+        if data == b"fail\n":
+            self.wfile.write(b"part")
+            self.connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            return os.close(self.connection.detach())
         digest = hashlib.sha256(data).hexdigest()[:12]
         if data:
             with open(sys.argv[1], "a") as log: log.write(digest + "\n")
@@ -54,8 +67,25 @@ type opening struct {
 	HalfClose bool
 }
 
-// generateOpenings returns openings of at most limit bytes.
-func generateOpenings(random *rand.Rand, limit int) (all []opening) {
+// bufferLimits are the sizes of a TLS record, a gateway's buffer, the relay's, a Unix socket's, and one and two of Envoy's.
+var bufferLimits = []int{16 << 10, 32 << 10, 64 << 10, 208 << 10, 1 << 20, 2 << 20}
+
+// aroundLimits returns openings that end just as a buffer fills.
+func aroundLimits(random *rand.Rand) (all []opening) {
+	for _, limit := range bufferLimits {
+		// TLS adds 22 bytes to each record, so the framed bytes reach a limit up to 0.14% earlier.
+		for _, size := range []int{limit - random.IntN(limit/750), limit + random.IntN(3) - 1} {
+			o := opening{Data: make([]byte, size), HalfClose: true}
+			for i := 1; i < size; i += 997 {
+				o.Data[i] = byte(random.Uint32())
+			}
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
+func generateOpenings(random *rand.Rand) (all []opening) {
 	for _, start := range []string{
 		"", "G", "GET ", "GET key\r\n", "POST /x HTTP/1.", "PRI * HTTP/2.0", "OPTIONS * RTSP/1.0\r\n", "\r\n", "\x16", "ruok",
 		"<13>paid\n", strings.Repeat("8 <13>paid", 10_000), "jobs.done 1 1700000000\n",
@@ -65,7 +95,6 @@ func generateOpenings(random *rand.Rand, limit int) (all []opening) {
 			for i := range size { // starts with NUL, so that it never completes a request line
 				o.Data = append(o.Data, byte(random.IntN(i+1)))
 			}
-			o.Data = o.Data[:min(len(o.Data), limit)]
 			o.Split = random.IntN(len(o.Data) + 1)
 			for i := range o.Pauses {
 				o.Pauses[i] = []float64{0, 0, 0, 0, 0.01, 0.25}[random.IntN(6)]
@@ -80,12 +109,11 @@ func generateOpenings(random *rand.Rand, limit int) (all []opening) {
 func keepsEveryByte(t *testing.T, from clientPod, log, host string, port int) {
 	seed := rand.Uint64()
 	t.Log("seed:", seed)
-	// Over mTLS they must fit a socket's send buffer. If that is full, Envoy loses the close_notify, on a tcp port too.
-	limit := 32 << 10
-	if net.ParseIP(host) != nil {
-		limit = 1 << 20
+	random := rand.New(rand.NewPCG(seed, 0))
+	openings, file := generateOpenings(random), filepath.Join(t.TempDir(), "openings")
+	if net.ParseIP(host) == nil { // only mTLS needs room in a buffer for its close
+		openings = append(openings, aroundLimits(random)...)
 	}
-	openings, file := generateOpenings(rand.New(rand.NewPCG(seed, 0)), limit), filepath.Join(t.TempDir(), "openings")
 	encoded, _ := json.Marshal(openings)
 	if err := os.WriteFile(file, encoded, 0o600); err != nil {
 		t.Fatal(err)
@@ -112,6 +140,59 @@ func keepsEveryByte(t *testing.T, from clientPod, log, host string, port int) {
 	})
 }
 
+// keepsResets checks that the server sees a client's reset, and that a client that has half-closed sees the server's.
+func keepsResets(t *testing.T, log string, dial func() (net.Conn, error)) {
+	send := func(line string) *net.TCPConn {
+		c, err := dial()
+		if err == nil {
+			t.Cleanup(func() { _ = c.Close() })
+			_ = c.SetDeadline(time.Now().Add(time.Minute))
+			_, err = io.WriteString(c, line)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c.(*net.TCPConn)
+	}
+	earlier, _ := os.ReadFile(log) // missing before the first connection
+	c := send("hold\n")
+	if _, err := io.ReadFull(c, make([]byte, len("held"))); err != nil {
+		t.Fatal(err)
+	}
+	_, _ = c.SetLinger(0), c.Close()
+	var end []byte
+	eventually(t, 20*time.Second, func() string {
+		all, _ := os.ReadFile(log)
+		if end = all[len(earlier):]; len(end) == 0 {
+			return "the server's connection has not ended"
+		}
+		return ""
+	})
+	if string(end) != "reset\n" {
+		t.Errorf("the client's reset arrived as %q", end)
+	}
+	c = send("fail\n")
+	_ = c.CloseWrite()
+	if got, err := io.ReadAll(c); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the server's reset arrived as %q, %v", got, err)
+	}
+}
+
+// awaitGreeting waits until an empty connection gets the server's response, or until it does not.
+func awaitGreeting(t *testing.T, dial func() (net.Conn, error), want bool) {
+	eventuallyReturns(t, fmt.Sprint(want), func() (string, error) {
+		c, err := dial()
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = c.Close() }()
+		_ = c.SetDeadline(time.Now().Add(time.Minute))
+		_ = c.(*net.TCPConn).CloseWrite()
+		got, _ := io.ReadAll(c)
+		return fmt.Sprint(len(got) > 0), nil
+	})
+}
+
 // Port 9000 declares tcp, 9100 declares nothing, and no Service names 9200.
 func TestBytesThatAreNotHTTPArriveAsOnATCPPort(t *testing.T) {
 	t.Parallel()
@@ -122,18 +203,10 @@ func TestBytesThatAreNotHTTPArriveAsOnATCPPort(t *testing.T) {
 		"--", "python3", "-IS", "-c", digestServer, log, "9000", "9100", "9200").says(t, "started")
 	clients := d.clientPods(t, "west", "east")
 	east, west, pod := clients["east"], clients["west"], podAddress(t, d, "west", "servers")
-	// greets waits until an empty connection gets the server's response, or until it does not.
-	greets := func(from clientPod, port string, want bool) {
-		eventuallyReturns(t, fmt.Sprint(want), func() (string, error) {
-			c, err := from.dial(t, from.host("sink")+port)
-			if err != nil {
-				return "", err
-			}
-			_ = c.(interface{ CloseWrite() error }).CloseWrite()
-			got, _ := io.ReadAll(c)
-			return fmt.Sprint(len(got) > 0), nil
-		})
+	to := func(from clientPod, port string) func() (net.Conn, error) {
+		return func() (net.Conn, error) { return from.dial(t, from.host("sink")+port) }
 	}
+	greets := func(from clientPod, port string, want bool) { awaitGreeting(t, to(from, port), want) }
 	check := func(name string, from clientPod, host string, port int) {
 		t.Run(name, func(t *testing.T) { keepsEveryByte(t, from, log, host, port) })
 	}
@@ -141,6 +214,21 @@ func TestBytesThatAreNotHTTPArriveAsOnATCPPort(t *testing.T) {
 	greets(west, ":9000", true)
 	if got := found(t, d.isthmus(t, "west", "analyze", "-n", "shop", "-o", "json")); !strings.Contains(fmt.Sprint(got), "info ISM0247") {
 		t.Errorf("findings %q, want one about the headers on the undeclared port", got)
+	}
+	d.apply(t, "east", istio("Gateway", "raw",
+		`{selector: {istio: ingressgateway}, servers: [{port: {number: 80, name: tcp, protocol: TCP}, hosts: ["*"]}]}`)+
+		istio("VirtualService", "raw",
+			`{hosts: ["*"], gateways: [raw], tcp: [{route: [{destination: {host: `+east.host("sink")+`, port: {number: 9000}}}]}]}`))
+	// The gateway listens on the node. The demo's forwarder from the host would lose the resets.
+	ingress := func() (net.Conn, error) { return east.dial(t, outsideAddress+":80") }
+	awaitGreeting(t, ingress, true)
+	for name, dial := range map[string]func() (net.Conn, error){
+		"tcp":                           to(east, ":9000"),
+		"undeclared":                    to(west, ":9100"),
+		"undeclared in another cluster": to(east, ":9100"),
+		"ingress to another cluster":    ingress,
+	} {
+		t.Run("resets, "+name, func(t *testing.T) { keepsResets(t, log, dial) })
 	}
 	check("tcp", east, east.host("sink"), 9000)
 	check("undeclared", west, west.host("sink"), 9100)

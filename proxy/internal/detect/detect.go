@@ -8,7 +8,6 @@ package detect
 import (
 	"bytes"
 	"cmp"
-	"net"
 	"slices"
 	"time"
 
@@ -27,12 +26,12 @@ type Port struct {
 	SNI bool
 }
 
-// Dialer connects to one of Envoy's Unix sockets, by its file name, on behalf of the client.
-type Dialer func(socket string) (*net.UnixConn, error)
+// Dialer connects to one of Envoy's sockets, by its file name, on behalf of the client.
+type Dialer func(socket string) (*relay.Conn, error)
 
 // Open returns the connection to Envoy that suits the client's protocol, and the client's bytes that are still to be sent on
 // it. first are those that the caller has read already.
-func (p Port) Open(client *net.UnixConn, first []byte, dial Dialer) (server *net.UnixConn, unsent []byte, err error) {
+func (p Port) Open(client *relay.Conn, first []byte, dial Dialer) (server *relay.Conn, unsent []byte, err error) {
 	defer func() { _ = client.SetReadDeadline(time.Time{}) }()
 	if p.Silence > 0 {
 		_ = client.SetReadDeadline(time.Now().Add(p.Silence)) // if it fails, so does the read
@@ -58,7 +57,7 @@ func (p Port) Open(client *net.UnixConn, first []byte, dial Dialer) (server *net
 }
 
 // read appends the client's bytes to first until they show the protocol, stall or end.
-func (p Port) read(client *net.UnixConn, first []byte) ([]byte, protocol) {
+func (p Port) read(client *relay.Conn, first []byte) ([]byte, protocol) {
 	for {
 		if found := classify(first); found != undecided {
 			return first, found

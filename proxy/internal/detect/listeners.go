@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -107,20 +108,27 @@ func viaAgent(l *listenerv3.Listener, toAgent *listenerv3.FilterChain) (out rewr
 	return out
 }
 
-// fromWorkload selects a chain if the socket's peer has an IP address. The agent's is a Unix socket.
+// fromWorkload selects a chain unless the socket's peer is the agent, which has loopback.Source or no IP address. A workload
+// that binds to that address gains nothing: it is treated as if it had been silent.
 func fromWorkload(chain string, otherwise *matcherv3.Matcher) *matcherv3.Matcher {
+	type predicate = matcherv3.Matcher_MatcherList_Predicate
 	name, _ := anypb.New(wrapperspb.String(chain))
-	peer := &anypb.Any{TypeUrl: extensions + "matching.common_inputs.network.v3.DirectSourceIPInput"}
-	hasIP := &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate{
-		Input: &xdscorev3.TypedExtensionConfig{Name: "peer", TypedConfig: peer},
-		Matcher: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate_ValueMatch{
-			ValueMatch: &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Contains{Contains: "."}},
-		},
+	peer := func(matches *matcherv3.StringMatcher) *predicate {
+		input := &anypb.Any{TypeUrl: extensions + "matching.common_inputs.network.v3.DirectSourceIPInput"}
+		return &predicate{MatchType: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate_{
+			SinglePredicate: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate{
+				Input:   &xdscorev3.TypedExtensionConfig{Name: "peer", TypedConfig: input},
+				Matcher: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate_ValueMatch{ValueMatch: matches},
+			},
+		}}
 	}
+	hasIP := peer(&matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Contains{Contains: "."}})
+	isAgent := peer(&matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Exact{Exact: loopback.Source}})
+	both := []*predicate{hasIP, {MatchType: &matcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: isAgent}}}
 	branch := &matcherv3.Matcher_MatcherList_FieldMatcher{
-		Predicate: &matcherv3.Matcher_MatcherList_Predicate{
-			MatchType: &matcherv3.Matcher_MatcherList_Predicate_SinglePredicate_{SinglePredicate: hasIP},
-		},
+		Predicate: &predicate{MatchType: &matcherv3.Matcher_MatcherList_Predicate_AndMatcher{
+			AndMatcher: &matcherv3.Matcher_MatcherList_Predicate_PredicateList{Predicate: both},
+		}},
 		OnMatch: &matcherv3.Matcher_OnMatch{OnMatch: &matcherv3.Matcher_OnMatch_Action{
 			Action: &xdscorev3.TypedExtensionConfig{Name: chain, TypedConfig: name},
 		}},
@@ -133,7 +141,8 @@ func fromWorkload(chain string, otherwise *matcherv3.Matcher) *matcherv3.Matcher
 	}
 }
 
-// inspecting turns xds.LoadedListener into inspectListener.
+// inspecting turns xds.LoadedListener into inspectListener. It stays on a Unix socket: on TCP, Envoy would read the PROXY
+// header only after the inspectors.
 func inspecting(l *listenerv3.Listener) xds.Resource {
 	filter := func(name, message string) *listenerv3.ListenerFilter {
 		config := &anypb.Any{TypeUrl: extensions + "filters.listener." + message}

@@ -227,7 +227,8 @@ func (e *Supervisor) once(ctx context.Context) error {
 	}
 	cmd := exec.CommandContext(ctx, e.cfg.Path, args...)
 	cmd.Env = append(os.Environ(), traffic.PeerVariable+"="+e.cfg.Party().Name())
-	cmd.Stdout, cmd.Stderr = e.cfg.Output, e.cfg.Output
+	output := &quiet{to: e.cfg.Output}
+	cmd.Stdout, cmd.Stderr = output, output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = endWait

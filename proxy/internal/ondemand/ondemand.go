@@ -59,7 +59,7 @@ type Loader struct {
 	cfg     Config
 	due     bell.Bell // rung when Subscriptions may have something new
 	failed  bell.Bell
-	sockets socketPaths // owned by the caller of Apply
+	sockets sockets
 	splices splices
 	warn    rate.Sometimes
 	// detecting sends the connections to ports without a declared protocol through the agent too.

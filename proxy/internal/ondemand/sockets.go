@@ -1,58 +1,140 @@
 package ondemand
 
 import (
+	"errors"
+	"net"
+	"net/netip"
 	"path/filepath"
+	"slices"
 
 	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"isthmus.dev/isthmus/proxy/internal/loopback"
 	"isthmus.dev/isthmus/xds"
 )
 
-// socketPaths caches the resources with complete socket paths, by name.
-type socketPaths map[string]struct {
-	from     string // the version that the control plane sent
+// hops are the resources that lead to the agent and back, with the file names of their Unix sockets.
+var hops = []struct{ typeURL, name, socket string }{
+	{xds.ClusterType, xds.OnDemandCluster, xds.OnDemandSocket},
+	{xds.ListenerType, xds.LoadedListener, xds.LoadedSocket},
+	{xds.ListenerType, xds.UnlistedListener, xds.UnlistedSocket},
+}
+
+type sockets struct {
+	// addresses and gates replace Unix sockets, by file name. They do not change after ListenOn.
+	addresses map[string]netip.AddrPort
+	gates     map[string]*loopback.Gate
+	// withPath and withAddress are owned by the caller of Apply.
+	withPath, withAddress moved
+}
+
+// moved caches the resources whose socket has been set, by name.
+type moved map[string]struct {
+	from     string // the version of the original
 	resource xds.Resource
 }
 
-// Apply returns the configuration that Envoy should get in place of state: the control plane cannot know the directory of the
-// sockets. Only one goroutine may call it.
-func (l *Loader) Apply(state xds.State) xds.State {
-	if l.sockets == nil {
-		l.sockets = socketPaths{}
+// ListenOn replaces the Unix sockets with loopback connections, which carry resets, and returns the listener for Serve.
+// It must precede Apply. Close must follow, even after an error.
+func (l *Loader) ListenOn(network loopback.Network) (net.Listener, error) {
+	listener, err := network.Listen()
+	if err != nil {
+		return nil, err
 	}
-	for _, of := range []struct{ typeURL, name, socket string }{
-		{xds.ClusterType, xds.OnDemandCluster, xds.OnDemandSocket},
-		{xds.ListenerType, xds.LoadedListener, xds.LoadedSocket},
-		{xds.ListenerType, xds.UnlistedListener, xds.UnlistedSocket},
-	} {
-		r, ok := state.Get(of.typeURL, of.name)
+	s := &l.sockets
+	s.addresses = map[string]netip.AddrPort{xds.OnDemandSocket: listener.Addr().(*net.TCPAddr).AddrPort()}
+	s.gates = map[string]*loopback.Gate{}
+	for _, hop := range hops {
+		if hop.typeURL != xds.ListenerType {
+			continue
+		}
+		gate, err := network.OpenGate()
+		if err != nil {
+			return nil, errors.Join(err, listener.Close())
+		}
+		s.addresses[hop.socket], s.gates[hop.socket] = gate.Address, gate
+	}
+	return listener, nil
+}
+
+// Close releases the addresses of ListenOn. Envoy must have exited.
+func (l *Loader) Close() {
+	for _, gate := range l.sockets.gates {
+		gate.Close()
+	}
+}
+
+func (l *Loader) connect(socket string) (net.Conn, error) {
+	if gate := l.sockets.gates[socket]; gate != nil {
+		return gate.Dial()
+	}
+	return net.Dial("unix", filepath.Join(l.cfg.Dir, socket))
+}
+
+// Apply returns the configuration that Envoy should get in place of state: the control plane cannot know where the sockets
+// are. Only one goroutine may call it.
+func (l *Loader) Apply(state xds.State) xds.State {
+	state = l.detecting.Apply(l.withAliases(l.sockets.withPath.apply(state, l.setPath)))
+	if l.sockets.addresses == nil {
+		return state
+	}
+	return l.sockets.withAddress.apply(state, l.setAddress)
+}
+
+func (l *Loader) setPath(m proto.Message, socket string) {
+	for _, a := range pipesOf(m) {
+		a.GetPipe().Path = filepath.Join(l.cfg.Dir, socket)
+	}
+}
+
+func (l *Loader) setAddress(m proto.Message, socket string) {
+	for _, a := range pipesOf(m) {
+		a.Address = loopback.EnvoyAddress(l.sockets.addresses[socket]).Address
+	}
+	listener, ok := m.(*listenerv3.Listener)
+	if !ok {
+		return
+	}
+	// For use_original_dst, Envoy appends a listener filter that replaces the PROXY header's destination with the TCP socket's own.
+	// Only this field of the first chain puts the PROXY filter, which is the listener's only one, after that.
+	if first := append(slices.Clip(listener.FilterChains), listener.DefaultFilterChain)[0]; first != nil {
+		listener.ListenerFilters = nil
+		//lint:ignore SA1019 its replacement runs too early
+		first.UseProxyProto = wrapperspb.Bool(true)
+	}
+}
+
+// apply changes the resources of the hops.
+func (m *moved) apply(state xds.State, change func(m proto.Message, socket string)) xds.State {
+	if *m == nil {
+		*m = moved{}
+	}
+	for _, hop := range hops {
+		r, ok := state.Get(hop.typeURL, hop.name)
 		if !ok {
 			continue
 		}
-		cached := l.sockets[of.name]
+		cached := (*m)[hop.name]
 		if cached.from != r.Version {
-			cached.from, cached.resource = r.Version, withSocket(r, filepath.Join(l.cfg.Dir, of.socket))
-			l.sockets[of.name] = cached
+			cached.from, cached.resource = r.Version, edited(r, func(m proto.Message) { change(m, hop.socket) })
+			(*m)[hop.name] = cached
 		}
-		state = state.Apply(of.typeURL, []xds.Resource{cached.resource}, nil)
+		state = state.Apply(hop.typeURL, []xds.Resource{cached.resource}, nil)
 	}
-	return l.detecting.Apply(l.withAliases(state))
+	return state
 }
 
-// withSocket sets the Unix socket of a listener or a cluster. It returns an invalid resource unchanged, for Envoy to reject.
-func withSocket(r xds.Resource, path string) xds.Resource {
+// edited returns an invalid resource unchanged, for Envoy to reject.
+func edited(r xds.Resource, change func(proto.Message)) xds.Resource {
 	m, err := r.Body.UnmarshalNew()
 	if err != nil {
 		return r
 	}
-	for _, pipe := range pipesOf(m) {
-		if pipe != nil {
-			pipe.Path = path
-		}
-	}
+	change(m)
 	changed, err := xds.New(r.Name, m)
 	if err != nil {
 		return r
@@ -60,16 +142,17 @@ func withSocket(r xds.Resource, path string) xds.Resource {
 	return changed
 }
 
-func pipesOf(m proto.Message) (pipes []*corev3.Pipe) {
+// pipesOf returns the addresses of a listener or a cluster that are Unix sockets.
+func pipesOf(m proto.Message) (all []*corev3.Address) {
 	switch m := m.(type) {
 	case *listenerv3.Listener:
-		pipes = append(pipes, m.GetAddress().GetPipe())
+		all = append(all, m.GetAddress())
 	case *clusterv3.Cluster:
 		for _, group := range m.GetLoadAssignment().GetEndpoints() {
 			for _, e := range group.GetLbEndpoints() {
-				pipes = append(pipes, e.GetEndpoint().GetAddress().GetPipe())
+				all = append(all, e.GetEndpoint().GetAddress())
 			}
 		}
 	}
-	return pipes
+	return slices.DeleteFunc(all, func(a *corev3.Address) bool { return a.GetPipe() == nil })
 }

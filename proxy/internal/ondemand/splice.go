@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -55,7 +54,7 @@ func (s *splices) leave(c ends) {
 	}
 }
 
-// Serve accepts from a Unix socket the connections that need a listener or protocol detection, until ctx ends.
+// Serve accepts the connections that need a listener or protocol detection, until ctx ends.
 // Envoy's connection limit bounds their number.
 func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 	var open sync.WaitGroup
@@ -67,7 +66,7 @@ func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 		conn, err := listener.Accept()
 		switch {
 		case err == nil:
-			open.Go(func() { l.splice(ctx, conn.(*net.UnixConn)) })
+			open.Go(func() { l.splice(ctx, relay.Wrap(conn)) })
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.Is(err, net.ErrClosed):
@@ -79,7 +78,7 @@ func (l *Loader) Serve(ctx context.Context, listener net.Listener) error {
 }
 
 // splice loads the host of one connection and hands the connection back to Envoy, or closes it.
-func (l *Loader) splice(ctx context.Context, client *net.UnixConn) {
+func (l *Loader) splice(ctx context.Context, client *relay.Conn) {
 	defer client.Close()
 	defer context.AfterFunc(ctx, func() { _ = client.Close() })()
 	in := bufio.NewReaderSize(client, headerSize)
@@ -106,12 +105,12 @@ func (l *Loader) splice(ctx context.Context, client *net.UnixConn) {
 }
 
 // open connects to Envoy on behalf of a client whose first bytes have been read. It returns those that are still to be sent.
-func (l *Loader) open(ctx context.Context, client *net.UnixConn, first []byte, c ends, returns int) (*net.UnixConn, []byte, error) {
+func (l *Loader) open(ctx context.Context, client *relay.Conn, first []byte, c ends, returns int) (*relay.Conn, []byte, error) {
 	socket, err := l.socketFor(ctx, c.to, returns)
 	if err != nil {
 		return nil, nil, err
 	}
-	dial := func(socket string) (*net.UnixConn, error) { return l.dial(socket, c) }
+	dial := func(socket string) (*relay.Conn, error) { return l.dial(socket, c) }
 	if port, detects := l.detecting.Port(c.to); detects {
 		return port.Open(client, first, dial)
 	}
@@ -120,11 +119,12 @@ func (l *Loader) open(ctx context.Context, client *net.UnixConn, first []byte, c
 }
 
 // dial connects to one of Envoy's sockets, and sends the connection's addresses.
-func (l *Loader) dial(socket string, c ends) (*net.UnixConn, error) {
-	server, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: filepath.Join(l.cfg.Dir, socket)})
+func (l *Loader) dial(socket string, c ends) (*relay.Conn, error) {
+	conn, err := l.connect(socket)
 	if err != nil {
 		return nil, err
 	}
+	server := relay.Wrap(conn)
 	_, err = fmt.Fprintf(server, "PROXY TCP4 %s %s %d %d\r\n", c.from.Addr(), c.to.Addr(), c.from.Port(), c.to.Port())
 	if err != nil {
 		return nil, errors.Join(err, server.Close())

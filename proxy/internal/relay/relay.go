@@ -1,4 +1,4 @@
-// Package relay passes a connection from one of Envoy's Unix sockets to another.
+// Package relay passes a connection from one of Envoy's sockets to another, and ends it as its sender did.
 //
 // Envoy discards a connection whose end arrives while a listener filter runs, together with its bytes. The relay therefore
 // passes on the end only after Envoy has read everything before it.
@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxPause is the longest time between two checks whether Envoy has read everything.
-const maxPause = 50 * time.Millisecond
+// resetDelay is how long a reset waits for Envoy to read the bytes before it, which it would otherwise discard.
+const resetDelay = time.Second
 
 type buffer [64 << 10]byte
 
@@ -23,9 +23,10 @@ type buffer [64 << 10]byte
 var buffers = sync.Pool{New: func() any { return new(buffer) }}
 
 // Join sends first to the server, and then copies both directions until they have ended. The caller closes the connections.
-func Join(client, server *net.UnixConn, first []byte) {
+// If it does so earlier, or if the process ends, they are reset.
+func Join(client, server *Conn, first []byte) {
 	var all, directions sync.WaitGroup
-	pass := func(to, from *net.UnixConn, first []byte) {
+	pass := func(to, from *Conn, first []byte) {
 		_, err := to.Write(first)
 		if err == nil {
 			err = forward(to, from)
@@ -35,86 +36,65 @@ func Join(client, server *net.UnixConn, first []byte) {
 			all.Go(func() { _ = forward(io.Discard, from) })
 			return
 		}
-		awaitRead(to)
-		_ = to.CloseWrite() // fails only if the receiver is gone
-		if hungUp(from) {
-			interrupt(to)
-		}
+		passEnd(to, from)
 	}
+	client.resetOnClose(true)
+	server.resetOnClose(true)
 	directions.Go(func() { pass(client, server, nil) })
 	pass(server, client, first)
 	directions.Wait()
-	interrupt(client)
-	interrupt(server)
+	for _, c := range []*Conn{client, server} {
+		c.resetOnClose(false)
+		c.interrupt()
+	}
 	all.Wait()
 }
 
-// forward copies until from ends or fails, and returns the error of a write.
-func forward(to io.Writer, from *net.UnixConn) error {
-	raw, err := from.SyscallConn()
-	if err != nil {
-		return nil
+// passEnd ends a direction after its last byte.
+func passEnd(to, from *Conn) {
+	if reset, _ := from.seen(); reset {
+		to.awaitRead(resetDelay)
+		_ = to.Close()
+		return
 	}
+	if _, spoke := to.seen(); !spoke { // its listener filters may still run
+		to.awaitRead(0)
+	}
+	_ = to.CloseWrite() // fails only if the receiver is gone
+	to.awaitRead(0)     // a close discards what is unsent, if the receiver still writes
+	if from.hungUp() {
+		to.interrupt()
+	}
+}
+
+// forward copies until from ends or fails. It returns the error of a write, or net.ErrClosed if the agent has closed from.
+func forward(to io.Writer, from *Conn) error {
 	var data *buffer
-	var n int
-	read := func(fd uintptr) (done bool) {
+	read := func(fd int) (int, error) {
 		data = buffers.Get().(*buffer)
-		n, err = unix.Read(int(fd), data[:])
+		n, err := unix.Read(fd, data[:])
 		if n <= 0 {
 			buffers.Put(data)
 		}
-		return !errors.Is(err, unix.EAGAIN)
+		return n, err
 	}
-	for raw.Read(read) == nil && n > 0 {
-		_, err := to.Write(data[:n])
+	for {
+		n, err := from.receive(read)
+		if errors.Is(err, net.ErrClosed) {
+			return err
+		} else if err != nil {
+			return nil
+		}
+		_, err = to.Write(data[:n])
 		buffers.Put(data)
 		if err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// awaitRead waits until the peer has read all that was written to c, or either side has closed it.
-func awaitRead(c *net.UnixConn) {
-	raw, err := c.SyscallConn()
-	for pause := time.Millisecond; err == nil; pause = min(2*pause, maxPause) {
-		unread := 0
-		err = raw.Control(func(fd uintptr) { unread, _ = unix.IoctlGetInt(int(fd), unix.TIOCOUTQ) })
-		if unread == 0 {
-			return
-		}
-		time.Sleep(pause)
-	}
-}
-
-// hungUp reports whether both directions of c have ended.
-func hungUp(c *net.UnixConn) bool {
-	events := []unix.PollFd{{}}
-	raw, err := c.SyscallConn()
-	if err == nil {
-		err = raw.Control(func(fd uintptr) {
-			events[0].Fd = int32(fd)
-			_, _ = unix.Poll(events, 0) // after a failure, the other direction ends with its next write
-		})
-	}
-	return err != nil || events[0].Revents&unix.POLLHUP != 0
-}
-
-// interrupt makes present and future reads of c fail.
-func interrupt(c *net.UnixConn) { _ = c.SetReadDeadline(time.Unix(1, 0)) }
-
-// Readable waits until c has bytes or has ended, and reads nothing. It returns false at the read deadline.
-func Readable(c *net.UnixConn) bool {
-	raw, err := c.SyscallConn()
-	return err == nil && raw.Read(func(fd uintptr) bool {
-		_, _, err := unix.Recvfrom(int(fd), make([]byte, 1), unix.MSG_PEEK)
-		return !errors.Is(err, unix.EAGAIN)
-	}) == nil
 }
 
 // SpeaksFirst waits until either connection is readable, and reports whether a is. It clears both read deadlines.
-func SpeaksFirst(a, b *net.UnixConn) bool {
+func SpeaksFirst(a, b *Conn) bool {
 	resume := func() { _, _ = a.SetReadDeadline(time.Time{}), b.SetReadDeadline(time.Time{}) }
 	resume()
 	defer resume()
@@ -122,8 +102,8 @@ func SpeaksFirst(a, b *net.UnixConn) bool {
 	defer other.Wait()
 	other.Go(func() {
 		Readable(b)
-		interrupt(a)
+		a.interrupt()
 	})
-	defer interrupt(b)
+	defer b.interrupt()
 	return Readable(a)
 }

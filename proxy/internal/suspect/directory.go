@@ -13,6 +13,7 @@ import (
 	endpointv3 "github.com/envoyproxy/go-control-plane/envoy/config/endpoint/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 
+	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
@@ -186,7 +187,8 @@ func endpoints(a *endpointv3.ClusterLoadAssignment) iter.Seq2[peer, *endpointv3.
 			for _, e := range group.LbEndpoints {
 				p := peer{address: addressOf(e.GetEndpoint().GetAddress())}
 				if internal := e.GetEndpoint().GetAddress().GetEnvoyInternalAddress(); internal != nil {
-					p = peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: internal.EndpointId}
+					p = peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix)}
+					p.slot = strings.TrimRight(internal.EndpointId, spill.CopyMark) // see slotAt
 				} else if cluster, ok := strings.CutPrefix(a.ClusterName, gatewayPrefix); ok {
 					p.cluster = cluster
 				}

@@ -13,6 +13,7 @@ import (
 	accesslogv3 "github.com/envoyproxy/go-control-plane/envoy/service/accesslog/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/spill"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -46,10 +47,10 @@ func (t *slotTable) add(message *accesslogv3.StreamAccessLogsMessage) {
 	}
 }
 
-// slotAt returns the slot that has an address in Envoy's configuration.
+// slotAt returns the slot that has an address in Envoy's configuration. Its copies in other priorities are the same slot.
 func slotAt(internal *corev3.EnvoyInternalAddress) peer {
 	id, _, _ := strings.Cut(internal.GetEndpointId(), reconnectMark)
-	return peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: id}
+	return peer{cluster: strings.TrimPrefix(internal.GetServerListenerName(), egressPrefix), slot: strings.TrimRight(id, spill.CopyMark)}
 }
 
 // isFailure reports whether an entry of [LogName] is for a connection that a gateway did not accept.

@@ -36,6 +36,8 @@ func (p *publisher) rewrites() []Rewrite {
 		rewriteFunc(p.ports.apply),
 		// Marks the endpoints of silent peers.
 		p.cfg.Suspects,
+		// Leads TCP to other clusters over loopback. It copies the listeners with the access log that Suspects adds.
+		p.cfg.Loopback,
 		// Closes the inbound ports of a dead application.
 		p.cfg.DeadPorts,
 		// Fills in socket paths, copies wildcard hosts for their names, and sends undeclared ports through the relay.

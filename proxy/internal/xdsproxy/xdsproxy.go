@@ -58,7 +58,8 @@ type Config struct {
 	Envoy    Envoy
 	// Suspects, DeadPorts and Secrets may be nil. rewrites.go has their purposes and their order.
 	Suspects, DeadPorts, Secrets Overlay
-	Demand                       Demand // nil: the proxy requests every host
+	Demand                       Demand  // nil: the proxy requests every host
+	Loopback                     Rewrite // may be nil
 	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.
 	PortOffset uint16
 	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
