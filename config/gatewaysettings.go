@@ -38,7 +38,7 @@ var gatewaySettingsFields = append(beneath([]string{"spec.defaultConfig.connecti
 	{path: "httpMaxStreamDuration", standard: "none", note: "Takes precedence over a route's longer `timeout`.", test: limitsTest},
 	{path: "httpMaxConcurrentStreams", standard: "Envoy's", ours: "100", note: "Also applies to HTTP/3, as do the window sizes.", test: limitsTest},
 	{path: "http2InitialStreamWindowSize", standard: "Envoy's", ours: "64 KiB", test: limitsTest,
-		note: "From 8 MiB, gateways also use the sidecars' [larger window](http.md#downloads-from-other-clusters) for responses from other clusters."},
+		note: "From 8 MiB, gateways also use the sidecars' [larger window](http.md#downloads-on-long-links) for responses."},
 	{path: "http2InitialConnectionWindowSize", standard: "Envoy's", ours: "2 GiB", note: "Below twice the sum of the streams' windows, stalled uploads can delay a connection's other requests.", test: limitsTest},
 	{path: "httpHeadersWithUnderscoresAction", standard: "HEADERS_WITH_UNDERSCORES_ALLOW", test: limitsTest},
 	{path: "httpMergeSlashes", standard: "follows `pathNormalization`", test: limitsTest},

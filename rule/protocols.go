@@ -20,7 +20,7 @@ type Protocols struct {
 	NoTracing bool
 	// NoCodeStats turns off Envoy's own statistics of response codes and times. Istio's request metrics do not use them.
 	NoCodeStats bool
-	// WideGateways gives ingress and egress gateways the sidecars' HTTP/2 stream window for responses from other clusters.
+	// WideGateways gives ingress and egress gateways the sidecars' HTTP/2 stream window for responses.
 	WideGateways bool
 }
 

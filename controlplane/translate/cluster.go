@@ -65,7 +65,7 @@ func (h *Host) cluster(p mesh.Port, subset, name, stat string, of []mesh.Cluster
 		connections, ejections, offer := pool.TCP, ejection.TCP, offerTCP
 		if p.Protocol.IsHTTP() {
 			ejections = ejection.HTTP
-			connections, offer = h.meshPool(p, h.windowed(pool, of, atGateway(rules)), bare, atGateway(rules))
+			connections, offer = h.meshPool(p, widened(pool), bare, atGateway(rules))
 		}
 		l.fragment(connections)
 		l.fragment(ejections)

@@ -73,7 +73,7 @@ func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragm
 		return withVersions(pool, applicationVersions(p, pool, gateway), h.Self.Protocols, forApplications), offerAnyHTTP
 	case p.Detect && preserve && !gateway:
 		return withVersions(pool, asClient, h.Self.Protocols, nil), offerAnyHTTP
-	case p.Detect && pool == defaultPool && !preserve:
+	case p.Detect && pool == widePool && !preserve:
 		return negotiatedPool, offerHTTP2
 	case p.Detect:
 		return withVersions(pool, negotiated, h.Self.Protocols, nil), offerHTTP2
@@ -83,7 +83,7 @@ func (h *Host) meshPool(p mesh.Port, pool *rule.Part, bare, gateway bool) (fragm
 	return pool.HTTP, offerHTTP2
 }
 
-var negotiatedPool = withVersions(defaultPool, negotiated, rule.Protocols{}, nil)
+var negotiatedPool = withVersions(widePool, negotiated, rule.Protocols{}, nil)
 
 // forApplications adjusts a pool that has endpoints without a sidecar. It removes the HTTP/2 keepalive, which only sidecars
 // are sure to answer in time.
@@ -127,7 +127,7 @@ func withVersions(pool *rule.Part, v httpVersions, settings rule.Protocols,
 
 // DiffersAtGateways reports whether ingress gateways need other Envoy clusters for the host than sidecars do.
 func (h *Host) DiffersAtGateways() bool {
-	return h.narrowAtGateways() || slices.ContainsFunc(h.Ports, func(p mesh.Port) bool { return p.Detect }) &&
+	return slices.ContainsFunc(h.Ports, func(p mesh.Port) bool { return p.Detect }) &&
 		(h.Plain() || h.Bare() || h.Self.Protocols.PreserveHeaderCase || h.Rules != nil && len(h.Rules.Policies) > 0)
 }
 

@@ -12,7 +12,7 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-func TestOnlyResponsesFromOtherClustersGetTheLargeWindow(t *testing.T) {
+func TestGatewaysOptInToTheSidecarsWindow(t *testing.T) {
 	const (
 		imported, local = "reviews.shop.svc.clusterset.local", "reviews.shop.svc.cluster.local"
 		wideGateways    = "{defaultConfig: {connectionSettings: {http2InitialStreamWindowSize: 8388608}}}"
@@ -23,12 +23,12 @@ func TestOnlyResponsesFromOtherClustersGetTheLargeWindow(t *testing.T) {
 		streams, mebibytes           uint32
 	}{
 		{"a long link needs it", imported, "", "{}", mesh.Sidecar, 120, 8},
-		{"a short one does not", local, "", "{}", mesh.Sidecar, 500, 2},
+		{"also within a cluster", local, "", "{}", mesh.Sidecar, 120, 8},
 		{"a rule's pool", imported, "{http: {idleTimeout: 9s}}", "{}", mesh.Sidecar, 120, 8},
 		{"a rule's streams stay", imported, "{http: {maxConcurrentStreams: 240}}", "{}", mesh.Sidecar, 240, 4},
 		{"so does the capacity of limited connections", imported, "{tcp: {maxConnections: 1}, http: {h2UpgradePolicy: UPGRADE}}", "{}",
 			mesh.Sidecar, 500, 2},
-		{"a gateway's clients can stall", imported, "", "{}", mesh.Ingress, 500, 2},
+		{"a gateway's clients can stall", imported, "", "{}", mesh.Ingress, 120, 2},
 		{"unless the administrator accepts that", imported, "", wideGateways, mesh.Ingress, 120, 8},
 	} {
 		l := newLab(t)

@@ -19,7 +19,7 @@ const (
 	MeshStreams = 500
 	// meshWindow is what a proxy buffers for a stalled stream, in bytes. A stream carries about half of it per round trip.
 	meshWindow = 2 << 20
-	// WideWindow replaces meshWindow for responses from other clusters. Half of it is Linux's default limit for a TCP sender.
+	// WideWindow replaces meshWindow for the responses that a sidecar gets. Half of it is Linux's default limit for a TCP sender.
 	WideWindow = 8 << 20
 	// wideStreams is MeshStreams for WideWindow.
 	wideStreams = 120
@@ -48,6 +48,15 @@ func Widen(o *corev3.Http2ProtocolOptions, moreConnections bool) {
 	}
 	window := wideStreams * WideWindow / max(o.MaxConcurrentStreams.GetValue(), wideStreams)
 	o.InitialStreamWindowSize = wrapperspb.UInt32(max(window, meshWindow))
+}
+
+// Narrow undoes the window of [Widen], and reports whether that changes o, which may be nil.
+func Narrow(o *corev3.Http2ProtocolOptions) bool {
+	wide := o.GetInitialStreamWindowSize().GetValue() > meshWindow
+	if wide {
+		o.InitialStreamWindowSize = wrapperspb.UInt32(meshWindow)
+	}
+	return wide
 }
 
 // Application returns the options for a connection with an application that need not be trusted. They keep Envoy's defences

@@ -115,6 +115,8 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	rekeyed := !next.credentials.Same(had.credentials) || !next.secrets.Same(had.secrets) || !next.listeners.Same(had.listeners)
 	next.labels = topology.Of(next.trust, w)
 	anew := !sameCallers(next.trust, had.trust) || !sameClient(w, had.workload) || !maps.Equal(next.labels, had.labels)
+	wide := p.seen.Mesh.ProtocolSettings().WideGateways
+	anew = anew || wide != had.settings.ProtocolSettings().WideGateways
 	rewired := anew || next.serving != had.serving || !sameServer(w, had.workload) || !next.fronts.Same(had.fronts) || rekeyed || !next.guard.Same(had.guard)
 	next.settings = p.seen.Mesh
 	rewired = rewired || next.settings != had.settings
@@ -157,6 +159,9 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 		}
 	}
 	p.renewVariants(&next, had, c)
+	if !wide {
+		c.narrowWindows()
+	}
 	next.routing = c.apply(next.routing)
 	next.state = xds.Union(next.routing, p.secrets(w, next.selected))
 	return &next

@@ -74,7 +74,7 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                         type: integer
                       http2InitialStreamWindowSize:
-                        description: "The flow-control window of a stream, in bytes. From 8 MiB, gateways also use the sidecars' larger window for responses from other clusters. Default: 64 KiB."
+                        description: "The flow-control window of a stream, in bytes. From 8 MiB, gateways also use the sidecars' larger window for responses. Default: 64 KiB."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                         type: integer
