@@ -6,11 +6,11 @@ import (
 	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
 )
 
-// known is a failure that is understood and not fixed yet. Keep its predicate narrow, and remove it with the fix.
+// known is a failure that is understood and not fixed yet. Describe it in a comment, keep its predicate narrow, and remove it
+// with the fix.
 type known struct {
-	behaviour string
-	laws      []oracle.Law
-	applies   func(v oracle.Violation, e oracle.Expectation) bool
+	laws    []oracle.Law
+	applies func(v oracle.Violation, e oracle.Expectation) bool
 }
 
 var knownFailures []known

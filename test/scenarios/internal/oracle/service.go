@@ -157,7 +157,9 @@ func (j *judge) hesitated(from, to time.Time) bool {
 			return false
 		}
 		// Calls that wait on one connection all end with its timeout, however late they began.
-		sameTimeout := func(o Call) bool { return !o.Stalled && !o.Session && o.delay() >= slow && o.End.Sub(c.End).Abs() < hesitation }
+		sameTimeout := func(o Call) bool {
+			return !o.Stalled && !o.Session && o.delay() >= slow && o.End.Sub(c.End).Abs() < hesitation
+		}
 		if slices.ContainsFunc(j.Calls, sameTimeout) && j.degraded(c) {
 			return false
 		}
