@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/api/admin"
@@ -22,11 +21,12 @@ import (
 // Check looks at everything this control plane needs, and says what to do. Of the past it has what was remembered, and nothing that takes a look.
 func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*admin.CheckResponse, error) {
 	if request.GetAtUnixMs() != 0 {
-		return s.checkPast(request)
+		return s.checkPast(ctx, request)
 	}
 	snapshot := s.config.Snapshot()
 	registry, proxies := s.checkRegistry(ctx)
-	out := []health.Check{registry, checkState(snapshot), checkMembership(snapshot), checkPeers(snapshot), checkServices(snapshot, time.Now())}
+	out := []health.Check{registry, checkState(snapshot), checkMembership(snapshot), s.checkPeers(ctx, &moment{snapshot: snapshot}),
+		checkServices(snapshot, time.Now())}
 	if s.config.Proxies != nil {
 		// A gateway's entry is in the registry alone; where that cannot be read, the state knows the workloads.
 		out = append(out, checkProxies(expectedProxies(snapshot, proxies), withAbsent(snapshot, s.config.Proxies())))
@@ -55,7 +55,7 @@ func (s *meshServer) Check(ctx context.Context, request *admin.CheckRequest) (*a
 	return response, nil
 }
 
-func (s *meshServer) checkPast(request *admin.CheckRequest) (*admin.CheckResponse, error) {
+func (s *meshServer) checkPast(ctx context.Context, request *admin.CheckRequest) (*admin.CheckResponse, error) {
 	m, err := s.config.moment(request)
 	if err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (s *meshServer) checkPast(request *admin.CheckRequest) (*admin.CheckRespons
 		return nil, err
 	}
 	checks := adminrpc.Checks([]health.Check{
-		checkState(m.snapshot), checkMembership(m.snapshot), checkPeers(m.snapshot), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
+		checkState(m.snapshot), checkMembership(m.snapshot), s.checkPeers(ctx, m), checkServices(m.snapshot, m.now()), checkProxies(expectedProxies(m.snapshot, 0), standing.GetProxies()),
 	})
 	markConsequences(checks, m.snapshot, m.now(), telemetry.Window{})
 	return &admin.CheckResponse{Checks: checks}, nil
@@ -112,25 +112,6 @@ func checkMembership(snapshot *world.Snapshot) health.Check {
 		return health.Check{ID: "federation", Status: health.Fail, Message: fmt.Sprintf("cluster %s is no longer a member of the federation", t.Self), Hint: "create a join token on the authority cluster and join again"}
 	}
 	return health.Check{ID: "federation", Status: health.OK, Message: fmt.Sprintf("%s in %s, %d members, document %d.%d", t.Self, t.Federation, len(t.Members), t.Term, t.Seq)}
-}
-
-// checkPeers looks at the streams: a member without a catalogue was never heard.
-func checkPeers(snapshot *world.Snapshot) health.Check {
-	if snapshot.Trust == nil {
-		return health.Check{ID: "peers", Status: health.OK, Message: "none"}
-	}
-	var lost []string
-	for _, m := range snapshot.Trust.Members {
-		if catalogue := snapshot.Remote.At(m.Name); m.Name != snapshot.Trust.Self && (catalogue == nil || catalogue.Lost) {
-			lost = append(lost, string(m.Name))
-		}
-	}
-	if len(lost) == 0 {
-		return health.Check{ID: "peers", Status: health.OK, Message: fmt.Sprintf("%d reachable", max(0, len(snapshot.Trust.Members)-1))}
-	}
-	slices.Sort(lost)
-	return health.Check{ID: "peers", Status: health.Warn, Message: "cannot reach " + strings.Join(lost, ", ") + "; their last known state is used",
-		Hint: "check that they are running and that their east-west gateways are reachable; 'isthmus cluster list' shows the addresses"}
 }
 
 // mostUnanswered services are named.

@@ -2,10 +2,15 @@ package admin
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 
 	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -18,6 +23,43 @@ func (c *Config) members(ctx context.Context, m *moment) (*admin.ListClustersRes
 		return &admin.ListClustersResponse{}, nil
 	}
 	return c.Federation.ListClusters(ctx, &admin.ListClustersRequest{})
+}
+
+// checkPeers names the members that cluster list does not show as ready, or whose catalogue is missing or lost.
+func (s *meshServer) checkPeers(ctx context.Context, m *moment) health.Check {
+	trust := m.snapshot.Trust
+	if trust == nil {
+		return health.Check{ID: "peers", Status: health.OK, Message: "none"}
+	}
+	list, err := s.config.members(ctx, m)
+	if err != nil {
+		return health.Check{ID: "peers", Status: health.Warn, Message: err.Error(), Hint: "check the control plane's log"}
+	}
+	listed := map[mesh.ClusterName]*admin.Cluster{}
+	for _, c := range list.GetClusters() {
+		listed[mesh.ClusterName(c.GetName())] = c
+	}
+	var lost, states []string
+	for i := range trust.Members {
+		name := trust.Members[i].Name
+		state, catalogue := gossip.State(listed[name].GetState()), m.snapshot.Remote.At(name)
+		if name == trust.Self || catalogue != nil && unreachable(state, catalogue) == "" {
+			continue
+		}
+		if lost = append(lost, string(name)); state != "" && state != gossip.Ready {
+			states = append(states, fmt.Sprintf("%s: %s", name, state))
+		}
+	}
+	if len(lost) == 0 {
+		return health.Check{ID: "peers", Status: health.OK, Message: fmt.Sprintf("%d reachable", max(0, len(trust.Members)-1))}
+	}
+	slices.Sort(lost)
+	message := "cannot reach " + strings.Join(lost, ", ") + "; their last known state is used"
+	if len(states) > 0 {
+		message += " (" + several.Of(states, 5) + ")"
+	}
+	return health.Check{ID: "peers", Status: health.Warn, Message: message,
+		Hint: "check that they are running and that their east-west gateways are reachable; 'isthmus cluster list' shows the addresses"}
 }
 
 // describeExporters adds each service's owner, and marks the exporters that are drained or unreachable.

@@ -11,10 +11,12 @@ import (
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/checks"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/internal/telemetry"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/link"
 	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/observe/stream"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/health"
@@ -27,6 +29,7 @@ import (
 type (
 	Check          = health.Check             // one result of Checks, Alarms or Verify
 	Status         = health.Status            // the outcome of a Check
+	Verdict        = members.Verdict          // the state of another member
 	Pair           = checks.Pair              // one handshake of Verify
 	Calls          = telemetry.Calls          // the sources and the sink of the telemetry that members exchange
 	Progress       = telemetry.Progress       // how far this cluster's proxies have followed a root CA rotation
@@ -177,35 +180,43 @@ func (c *Core) Reports() map[mesh.ClusterName]streams.Reported { return c.report
 
 // Look requests metrics from the other members more often for 30 s. It returns when they are current or ctx ends.
 func (c *Core) Look(ctx context.Context) {
-	c.plan.HoldAll()
+	c.members.HoldAll()
 	c.telemetry.Look(ctx)
 	if c.plan.Size() > 0 {
-		c.connect(ctx, c.others()...)
+		c.members.Connect(ctx, c.members.Names()...)
 		c.telemetry.Look(ctx)
 	}
 }
 
-// Telling returns the state of the metrics stream from each member that this cluster streams with.
+// Scraped keeps the health summaries of idle members arriving for a minute, unless there are more than [observe.Few] others.
+func (c *Core) Scraped() { c.members.HoldDirect(observe.Few) }
+
+// Telling returns the state of the metrics stream from each member that this cluster streams with, or has lost.
 func (c *Core) Telling() map[mesh.ClusterName]stream.Status {
 	all := c.telemetry.Telling()
-	maps.DeleteFunc(all, func(member mesh.ClusterName, _ stream.Status) bool { return c.plan.Idle(member) })
+	maps.DeleteFunc(all, func(member mesh.ClusterName, _ stream.Status) bool { return c.members.Resting(member) })
 	return all
 }
 
 // Trace requests the spans of a trace from the other members. In lists those known to have some; missing did not respond.
 func (c *Core) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {
-	c.connect(ctx, c.telemetry.Asked(in)...)
 	return c.telemetry.Trace(ctx, id, in)
 }
 
 // Connection returns the open, verified connection to a member, or nil. It waits briefly if it has to open one.
 func (c *Core) Connection(member mesh.ClusterName) grpc.ClientConnInterface {
-	c.connect(context.Background(), member)
-	conn := c.telemetry.Connection(member)
-	if conn == nil {
-		return nil
+	return c.members.Conn(context.Background(), member)
+}
+
+// AskRules asks the other members what they made of the rules of this cluster, as [streams.Publisher.AskRules].
+func (c *Core) AskRules(ctx context.Context) map[mesh.ClusterName]streams.Answer {
+	answers := c.publisher.AskRules(ctx)
+	for member := range c.members.Bystanders() {
+		if _, answered := answers[member]; !answered {
+			answers[member] = streams.Answer{Unused: true}
+		}
 	}
-	return heldConnection{conn, func() { c.plan.Hold(member) }}
+	return answers
 }
 
 // Checks returns the federation's part of `isthmus check`.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -12,8 +13,23 @@ import (
 // staleAfter is the silence after which MeshSettings may withdraw an exporter's endpoints. It outlasts a leader failover.
 const staleAfter = 30 * time.Second
 
-// Members gives the other members in the document's order, with what gossip and streams say of them.
-func (c *Core) Members() []gossip.Peer { return c.gossip.Members() }
+func (c *Core) newMembers() *members.Set {
+	return members.New(members.Config{
+		Trust: c.membership.Trust, Plan: c.plan, Streams: c.Streams, Dialer: c.dialer, Issuer: c.membership.Issuer, Log: c.log,
+		Gossip: func() []gossip.Peer { return c.gossip.Members() }, Nudge: func(member mesh.ClusterName) { c.subscriber.Nudge(member) },
+	})
+}
+
+// Verdicts returns the state of the other members, in the document's order.
+func (c *Core) Verdicts() []Verdict { return c.members.Verdicts() }
+
+// Members is Verdicts without the reasons and the catalogues.
+func (c *Core) Members() (out []gossip.Peer) {
+	for _, v := range c.members.Verdicts() {
+		out = append(out, v.Peer)
+	}
+	return out
+}
 
 // Streams gives the other members by name, with how the streams of their catalogues are.
 func (c *Core) Streams() []streams.PeerStatus { return c.subscriber.Status() }
@@ -25,7 +41,7 @@ func (c *Core) LeftOut() map[mesh.ClusterName][]mesh.Finding {
 	if self, member := c.membership.Self(); member {
 		out[self] = c.exportFindings(self)
 	}
-	for _, peer := range c.subscriber.Status() {
+	for _, peer := range c.members.Contacts() {
 		out[peer.Cluster] = peer.Findings
 	}
 	return out
@@ -39,14 +55,7 @@ func (c *Core) Watch(ctx context.Context) <-chan struct{} { return c.moved.Watch
 func (c *Core) followLiveness(ctx context.Context) error {
 	for range c.gossip.Watch(ctx) {
 		c.moved.Ring()
-		for _, peer := range c.gossip.Members() {
-			if peer.State != gossip.Suspect {
-				c.plan.Gossiped(peer.Name, peer.State == gossip.Ready)
-			}
-			if peer.State == gossip.Ready && !c.plan.Idle(peer.Name) {
-				c.subscriber.Nudge(peer.Name)
-			}
-		}
+		c.members.Gossiped()
 	}
 	return nil
 }

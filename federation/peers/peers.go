@@ -6,7 +6,7 @@
 // configuration language.
 //
 // The package implements the catalogue streams, gossip and the exchange of documents. It delegates the rest to the
-// packages below federation/internal: authority, checks, reach, relay, telemetry and trustlink.
+// packages below federation/internal: authority, checks, members, reach, relay, telemetry and trustlink.
 package peers
 
 import (
@@ -34,6 +34,7 @@ import (
 	"isthmus.dev/isthmus/federation/internal/addresses"
 	"isthmus.dev/isthmus/federation/internal/authority"
 	"isthmus.dev/isthmus/federation/internal/checks"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/internal/reach"
 	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/streamplan"
@@ -131,6 +132,7 @@ type Core struct {
 	addresses  *addresses.Service
 	believer   *catchup.Believer
 	plan       *streamplan.Plan
+	members    *members.Set
 	publisher  *streams.Publisher
 	subscriber *streams.Subscriber
 	reach      *reach.Monitor
@@ -176,6 +178,8 @@ func New(config Config) (*Core, error) {
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
 	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate, Connect: config.dial}
 	c.plan = streamplan.New(config.Peering, m.Trust)
+	c.dialer = dialer
+	c.members = c.newMembers()
 	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Mutual: c.plan.Mutual, Log: c.log})
 	c.client = &authority.Client{Membership: m, Dial: c.relay.Dial}
 	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Log: c.log})
@@ -208,20 +212,20 @@ func New(config Config) (*Core, error) {
 	c.exporter = &exporter{view: c.exportView, watchGateways: config.WatchGateways, publish: c.publish, moved: c.moved.Ring, log: c.log}
 	c.telemetry = telemetry.New(telemetry.Config{
 		Calls: config.Calls, Trust: m.Trust, View: config.View, Published: c.publisher.Published, Held: c.subscriber.Held, Log: c.log,
+		Members: c.members,
 	})
 	c.authority = authority.New(authority.Config{
-		Membership: m, Subscribers: c.publisher, Streams: c.subscriber, Reports: c.reporter.Reports, Reported: c.reporter.Watch, Document: c.document, Log: c.log,
+		Membership: m, Subscribers: c.publisher, Members: c.members, Reports: c.reporter.Reports, Reported: c.reporter.Watch, Document: c.document, Log: c.log,
 	})
 	c.certifier = &authority.Certifier{Membership: m, Issuer: config.RootIssuer, Log: c.log}
 	c.checker = &checks.Checker{
-		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Streams: c.subscriber.Status, Metrics: c.Telling,
+		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Contacts: c.members.Contacts, Metrics: c.Telling,
 		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,
 		Certifier: c.certifier,
 	}
-	c.dialer = dialer
 	c.transfer = c.newTransfer()
 	c.verifier = &checks.Verifier{
-		Membership: m, Audit: records.Audit, Dial: c.relay.Dial, Streams: c.subscriber.Status, Missing: c.publisher.Missing, Holders: c.authority.Holders,
+		Membership: m, Audit: records.Audit, Dial: c.relay.Dial, Contacts: c.members.Contacts, Missing: c.publisher.Missing, Holders: c.authority.Holders,
 		Proxies: func() rotation.Proxies { return config.Progress().Proxies },
 	}
 	return c, nil
@@ -255,7 +259,7 @@ func (c *Core) newStreams(folder string) (err error) {
 		return err
 	}
 	c.reach = reach.New(reach.Config{
-		Dir: latency, Trust: c.gateways.Trust, Streams: c.Streams, Send: c.config.Send, Probe: c.config.dial.Probe, Log: c.log,
+		Dir: latency, Trust: c.gateways.Trust, Contacts: c.members.Contacts, Send: c.config.Send, Probe: c.config.dial.Probe, Log: c.log,
 	})
 	c.subscriber, err = streams.NewSubscriber(streams.SubscriberConfig{
 		Dir: filepath.Join(folder, "peers"), Trust: m.Trust, Verifier: m.Verifier, Producer: c.config.Admit, Accepted: c.config.Accepted,
@@ -278,6 +282,7 @@ func (c *Core) newStreams(folder string) (err error) {
 			return conn, err
 		},
 		Beside: func(ctx context.Context, member mesh.ClusterName, conn grpc.ClientConnInterface) {
+			defer c.members.Offer(member, conn)()
 			var routes sync.WaitGroup
 			defer routes.Wait()
 			routes.Go(func() { c.relay.Follow(ctx, member, conn) })
@@ -312,7 +317,7 @@ func (c *Core) Run(ctx context.Context) error {
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	c.serve(ctx, group, listener)
-	group.Go(func() error { return c.catchUp.Run(ctx, c.subscriber) })
+	group.Go(func() error { return c.catchUp.Run(ctx, c.members) })
 	group.Go(func() error { return c.subscriber.Run(ctx) })
 	group.Go(func() error { return c.reach.Run(ctx) })
 	group.Go(func() error { return c.gossip.Run(ctx) })
@@ -343,7 +348,7 @@ func (c *Core) Membership() *membership.Membership { return c.membership }
 // Work is what this cluster's own catalogues took, and those of each other member, since the start.
 func (c *Core) Work() (own catalog.Work, others map[mesh.ClusterName]catalog.Work) {
 	own, others = c.publisher.Work().Add(c.exporter.spent()), map[mesh.ClusterName]catalog.Work{}
-	for _, peer := range c.subscriber.Status() {
+	for _, peer := range c.members.Contacts() {
 		others[peer.Cluster] = peer.Work
 	}
 	return own, others

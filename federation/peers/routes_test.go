@@ -249,7 +249,7 @@ func TestRelayRefuses(t *testing.T) {
 	a.streamVia("hub", "")
 	hub.streamVia("b", "")
 	connect := func(first *relaysync.Frame) codes.Code {
-		stream, err := relaysync.NewRelayClient(a.core.telemetry.Connection("hub")).Connect(t.Context())
+		stream, err := relaysync.NewRelayClient(a.core.Connection("hub")).Connect(t.Context())
 		if err == nil {
 			err = stream.Send(first)
 		}

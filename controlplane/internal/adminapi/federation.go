@@ -149,7 +149,7 @@ func (o *Federation) CreateToken(ctx context.Context, r *adminpb.CreateTokenRequ
 }
 
 // catalogues are what each cluster exports, as far as this one has it.
-func (o *Federation) catalogues(now time.Time) map[mesh.ClusterName]*adminpb.Catalogue {
+func (o *Federation) catalogues(now time.Time, heard map[mesh.ClusterName]peers.Verdict) map[mesh.ClusterName]*adminpb.Catalogue {
 	own := &adminpb.Catalogue{}
 	for _, s := range o.State.Snapshot().Services.All() {
 		if s.Export != nil {
@@ -158,9 +158,9 @@ func (o *Federation) catalogues(now time.Time) map[mesh.ClusterName]*adminpb.Cat
 	}
 	self, _ := o.membership.Self()
 	out := map[mesh.ClusterName]*adminpb.Catalogue{self: own}
-	for _, s := range o.Peers.Streams() {
-		if !s.LastSeen.IsZero() {
-			out[s.Cluster] = &adminpb.Catalogue{Services: uint32(s.Services), HeardSecondsAgo: max(0, now.Sub(s.LastSeen).Seconds()), Findings: uint32(len(s.Findings)), Error: s.LastError}
+	for _, v := range heard {
+		if s := &v.Contact; !s.LastSeen.IsZero() {
+			out[s.Cluster] = &adminpb.Catalogue{Services: uint32(s.Services), HeardSecondsAgo: max(0, now.Sub(s.LastSeen).Seconds()), Findings: uint32(len(s.Findings)), Error: v.Reason}
 		}
 	}
 	return out
@@ -281,9 +281,9 @@ func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest)
 	if trust == nil {
 		return &adminpb.ListClustersResponse{}, nil
 	}
-	heard := o.withStreams(o.heard())
+	heard := o.heard()
 	out, told, now := o.clusters(trust, heard), o.Peers.Telling(), time.Now()
-	catalogues := o.catalogues(now)
+	catalogues := o.catalogues(now, heard)
 	for _, c := range out.Clusters {
 		name := mesh.ClusterName(c.GetName())
 		c.Catalogue = catalogues[name]
@@ -304,7 +304,7 @@ func (o *Federation) ListClusters(context.Context, *adminpb.ListClustersRequest)
 }
 
 // clusters are the members without what changes all the time.
-func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]gossip.Peer) *adminpb.ListClustersResponse {
+func (o *Federation) clusters(trust *mesh.Trust, heard map[mesh.ClusterName]peers.Verdict) *adminpb.ListClustersResponse {
 	out, blocked, reports := &adminpb.ListClustersResponse{}, o.membership.Roster().Blocked(), o.Peers.Reports()
 	drained := clusterdrain.Members(o.State.Snapshot())
 	for _, member := range o.membership.Roster().Current().Members { // who is blocked is not in trust

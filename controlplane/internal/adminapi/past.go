@@ -8,7 +8,7 @@ import (
 
 	adminpb "isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/past"
-	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/federation/peers"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -72,10 +72,10 @@ func (r *Recorder) known(ctx context.Context) past.Moment {
 	return m
 }
 
-// heard are the other members as gossip and streams show them.
-func (o *Federation) heard() map[mesh.ClusterName]gossip.Peer {
-	heard := map[mesh.ClusterName]gossip.Peer{}
-	for _, p := range o.Peers.Members() {
+// heard returns the verdicts on the other members.
+func (o *Federation) heard() map[mesh.ClusterName]peers.Verdict {
+	heard := map[mesh.ClusterName]peers.Verdict{}
+	for _, p := range o.Peers.Verdicts() {
 		heard[p.Name] = p
 	}
 	return heard

@@ -57,7 +57,7 @@ func (c *Cluster) moment(federation Federation, last *event.Facts, others bool) 
 		return next
 	}
 	var members, before []event.Member
-	for _, p := range federation.Members() {
+	for _, p := range federation.Verdicts() {
 		members = append(members, event.Member{Name: p.Name, Health: healths[p.State]})
 	}
 	if last != nil {

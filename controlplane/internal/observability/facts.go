@@ -1,7 +1,6 @@
 package observability
 
 import (
-	"cmp"
 	"strings"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/observe"
-	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/version"
 	"isthmus.dev/isthmus/mesh"
@@ -82,23 +80,16 @@ func (c *Cluster) pulseOf(f *metric.Facts) *observe.Pulse {
 	return f.Pulse(metric.CalledOf(stat.Seen{Now: f.Now, Window: c.Telemetry.Metrics.Window(f.Now, observe.PulsePeriod)}, c.Telemetry.config.Name()))
 }
 
-// members are the other clusters, as gossip, streams and their reports of calls show them.
+// members are the other clusters, with their verdicts and their reports of calls.
 func members(federation Federation) []metric.Member {
-	told, heard := federation.Telling(), map[mesh.ClusterName]streams.PeerStatus{}
-	for _, s := range federation.Streams() {
-		heard[s.Cluster] = s
-	}
+	told := federation.Telling()
 	var out []metric.Member
-	for _, p := range federation.Members() {
-		calls, stream := told[p.Name], heard[p.Name]
-		m := metric.Member{
-			Name: p.Name, Up: p.State == gossip.Ready, Heard: p.LastSeen, RoundTrip: p.RoundTrip, CatalogueHeard: stream.LastSeen,
-			Told: calls.Told, Rest: calls.Rest, Dropped: calls.Dropped,
-		}
-		if stream.Connected {
-			m.Ahead, m.RoundTrip = stream.Ahead, cmp.Or(p.RoundTrip, stream.RoundTrip)
-		}
-		out = append(out, m)
+	for _, v := range federation.Verdicts() {
+		calls := told[v.Name]
+		out = append(out, metric.Member{
+			Name: v.Name, Up: v.State == gossip.Ready, Heard: v.LastSeen, RoundTrip: v.RoundTrip, CatalogueHeard: v.Contact.LastSeen,
+			Ahead: v.Contact.Ahead, Told: calls.Told, Rest: calls.Rest, Dropped: calls.Dropped,
+		})
 	}
 	return out
 }

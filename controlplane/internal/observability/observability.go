@@ -15,7 +15,6 @@ import (
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/controlplane/telemetry/older"
 	"isthmus.dev/isthmus/controlplane/trace"
-	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/observe/stream"
 	"isthmus.dev/isthmus/federation/peers"
@@ -108,7 +107,7 @@ func (t *Telemetry) MeshTap(federation Federation) admin.Tap {
 		return nil
 	}
 	others := func() (names []mesh.ClusterName) {
-		for _, m := range federation.Members() {
+		for _, m := range federation.Verdicts() {
 			names = append(names, m.Name)
 		}
 		return names
@@ -129,8 +128,8 @@ func (t *Telemetry) Queries() *telemetry.Queries {
 
 // Federation is what this package needs to know about the other clusters. peers.Core implements it.
 type Federation interface {
-	Members() []gossip.Peer
-	Streams() []streams.PeerStatus
+	Verdicts() []peers.Verdict
+	Scraped()
 	Telling() map[mesh.ClusterName]stream.Status
 	Reports() map[mesh.ClusterName]streams.Reported
 	LeftOut() map[mesh.ClusterName][]mesh.Finding

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	dto "github.com/prometheus/client_model/go"
 	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/controlplane/metric"
@@ -71,12 +72,12 @@ func (s *Server) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	log, own := levels.Of(s.config.Log, "telemetry"), s.own()
+	log, own := levels.Of(s.config.Log, "telemetry"), s.scraped()
 	if s.config.Expose != nil {
 		s.config.Expose(own)
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	group.Go(func() error { s.note(ctx, own); return nil })
+	group.Go(func() error { s.note(ctx, s.own()); return nil })
 	group.Go(func() error { return s.serveObservers(ctx) })
 	group.Go(func() error {
 		return promapi.Serve(ctx, listener, s.telemetry.Queries(), own, log, jaegerapi.Handler(s.Traces(), log))
@@ -87,7 +88,7 @@ func (s *Server) Run(ctx context.Context) error {
 // Serve serves the same APIs as the local listener on one more, whose clients are already authenticated.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	log := levels.Of(s.config.Log, "telemetry")
-	return promapi.Serve(ctx, listener, s.telemetry.Queries(), s.own(), log, jaegerapi.Handler(s.Traces(), log))
+	return promapi.Serve(ctx, listener, s.telemetry.Queries(), s.scraped(), log, jaegerapi.Handler(s.Traces(), log))
 }
 
 // note keeps what the control plane says of itself beside what is counted about calls, until ctx ends.
@@ -110,6 +111,15 @@ func (s *Server) note(ctx context.Context, own prometheus.Gatherer) {
 		case <-tick.C:
 		}
 	}
+}
+
+// scraped is own for /metrics. A scrape requests the health summaries of the members without a stream.
+func (s *Server) scraped() prometheus.Gatherer {
+	own := s.own()
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		s.config.Federation.Scraped()
+		return own.Gather()
+	})
 }
 
 // own are the control plane's own metrics.

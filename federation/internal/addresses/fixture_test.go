@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/gossip"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/resolve"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/bell"
@@ -74,7 +75,7 @@ func (f *fixture) start() {
 	f.book = resolve.Open(resolve.Config{Dir: cache, Trust: table.Trust, Watch: table.Watch, Lookup: f.lookup, Log: log})
 	f.Service = New(Config{
 		Table: table, Documents: f.changed.Watch, OnLoopback: f.book.OnLoopback, Resolve: f.book.Resolve, Handshake: f.handshake,
-		Publish: f.request, Streams: f.streams, Redial: func(mesh.ClusterName) {}, Log: log,
+		Publish: f.request, Contacts: members.New(members.Config{Streams: f.streams}).Contacts, Redial: func(mesh.ClusterName) {}, Log: log,
 		Gossip: func() []gossip.Peer {
 			return []gossip.Peer{{Name: "west", Said: locked(f, func() gossip.Meta { return f.said })}}
 		},

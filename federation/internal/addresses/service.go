@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/federation/gossip"
-	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/hint"
@@ -34,9 +34,9 @@ type Config struct {
 	// Handshake returns nil if the control plane of this member responds at the address.
 	Handshake func(ctx context.Context, member mesh.ClusterName, at mesh.Gateway) error
 	// Publish asks the authority cluster to list this cluster's gateways.
-	Publish func(ctx context.Context, gateways []string) error
-	Streams func() []streams.PeerStatus
-	Gossip  func() []gossip.Peer
+	Publish  func(ctx context.Context, gateways []string) error
+	Contacts func() []members.Contact
+	Gossip   func() []gossip.Peer
 	// Redial makes the next attempt to connect to a member start at once.
 	Redial func(mesh.ClusterName)
 	Log    *slog.Logger

@@ -79,9 +79,9 @@ type candidate struct {
 // disconnected returns the members whose stream is down, or whose last fetch has failed.
 func (s *Service) disconnected() map[mesh.ClusterName]bool {
 	out := map[mesh.ClusterName]bool{}
-	for _, stream := range s.config.Streams() {
-		if !stream.Connected && (!stream.Idle || stream.LastError != "") {
-			out[stream.Cluster] = true
+	for _, c := range s.config.Contacts() {
+		if !c.Responds() {
+			out[c.Cluster] = true
 		}
 	}
 	return out

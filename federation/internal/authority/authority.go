@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/audit"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint"
@@ -23,7 +24,7 @@ import (
 type Config struct {
 	Membership  *membership.Membership
 	Subscribers Subscribers
-	Streams     Streams
+	Members     Members
 	// Reports returns the latest trust status of this cluster and of each connected member.
 	Reports func() map[mesh.ClusterName]streams.Reported
 	// Reported signals at the start and whenever this cluster's own report changes, until ctx ends.
@@ -40,10 +41,12 @@ type Subscribers interface {
 	Gone(mesh.ClusterName) time.Time
 }
 
-// Streams are this cluster's subscriptions to other members; see [streams.Subscriber].
-type Streams interface {
-	Status() []streams.PeerStatus
-	Nudge(mesh.ClusterName)
+// Members are the other members; see [members.Set].
+type Members interface {
+	Contacts() []members.Contact
+	HoldAll()
+	Redial()
+	CompareClocks(ctx context.Context, member mesh.ClusterName, rejected bool)
 }
 
 // Controller runs on every member, because any member can become the authority. It is safe for concurrent use.

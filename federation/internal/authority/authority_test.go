@@ -13,6 +13,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/streams"
@@ -37,16 +38,19 @@ func found(t *testing.T, m *membership.Membership) {
 	must(t, err)
 }
 
-// members fakes the streams to and from other members, none of which is connected.
-type members struct {
+// absent fakes the streams to and from other members, none of which is connected.
+type absent struct {
 	heard bell.Bell
 }
 
-func (*members) Reports() map[mesh.ClusterName]streams.Reported { return nil }
-func (m *members) Heard(ctx context.Context) <-chan struct{}    { return m.heard.Watch(ctx) }
-func (*members) Gone(mesh.ClusterName) time.Time                { return time.Time{} }
-func (*members) Status() []streams.PeerStatus                   { return nil }
-func (*members) Nudge(mesh.ClusterName)                         {}
+func (*absent) Reports() map[mesh.ClusterName]streams.Reported { return nil }
+func (m *absent) Heard(ctx context.Context) <-chan struct{}    { return m.heard.Watch(ctx) }
+func (*absent) Gone(mesh.ClusterName) time.Time                { return time.Time{} }
+func (*absent) Contacts() []members.Contact                    { return nil }
+func (*absent) HoldAll()                                       {}
+func (*absent) Redial()                                        {}
+
+func (*absent) CompareClocks(context.Context, mesh.ClusterName, bool) {}
 
 // cluster is a Controller with real records and no network.
 type cluster struct {
@@ -57,11 +61,11 @@ type cluster struct {
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	dir, log, others := t.TempDir(), slog.New(slog.DiscardHandler), &members{}
+	dir, log, others := t.TempDir(), slog.New(slog.DiscardHandler), &absent{}
 	records, err := Open(membership.Config{Dir: dir, Log: log})
 	must(t, err)
 	controller := New(Config{
-		Membership: records.Membership, Subscribers: others, Streams: others, Reported: others.Heard, Log: log,
+		Membership: records.Membership, Subscribers: others, Members: others, Reported: others.Heard, Log: log,
 		Reports:  others.Reports,
 		Document: func() streams.DocumentVersion { return streams.DocumentVersion{} },
 	})

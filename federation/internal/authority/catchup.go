@@ -133,7 +133,7 @@ func (c *CatchUp) DialStream(ctx context.Context, member mesh.ClusterName) (net.
 // Run asks members that refuse this cluster, or are refused, for documents that it may have missed, whatever other
 // streams are up: several may have slept together. What comes is followed as any other document, to the end: new anchors, then
 // a new intermediate, then the streams.
-func (c *CatchUp) Run(ctx context.Context, s Streams) error {
+func (c *CatchUp) Run(ctx context.Context, s Members) error {
 	news, renewed := c.news.Watch(ctx), c.config.Membership.Renewed(ctx)
 	var due <-chan time.Time
 	for open := true; open; {
@@ -141,7 +141,7 @@ func (c *CatchUp) Run(ctx context.Context, s Streams) error {
 		case _, open = <-news:
 		case <-due:
 		case _, open = <-renewed:
-			nudgeAll(s) // whoever has refused the old certificate
+			s.Redial() // whoever has refused the old certificate
 			continue
 		}
 		for ctx.Err() == nil {
@@ -157,12 +157,14 @@ func (c *CatchUp) Run(ctx context.Context, s Streams) error {
 }
 
 // followRefusal asks a member that refuses for documents.
-func (c *CatchUp) followRefusal(ctx context.Context, s Streams, member mesh.ClusterName) {
+func (c *CatchUp) followRefusal(ctx context.Context, s Members, member mesh.ClusterName) {
 	before := c.config.Document()
 	err := c.catchUp(ctx, member)
 	brought := c.config.Document() != before
 	if brought {
-		nudgeAll(s)
+		s.Redial()
+	} else {
+		s.CompareClocks(ctx, member, errors.Is(err, catchup.ErrRefused))
 	}
 	if ctx.Err() == nil {
 		c.asked(member, brought, err)

@@ -37,7 +37,7 @@ func TestCatchUpStartsOnlyAfterRejectedCertificate(t *testing.T) {
 				Membership: newCluster(t).Membership, Dialer: failingDialer{tt.dial}, Log: slog.New(slog.DiscardHandler),
 				Document: func() streams.DocumentVersion { return streams.DocumentVersion{} },
 			})
-			go func() { _ = c.Run(t.Context(), &members{}) }()
+			go func() { _ = c.Run(t.Context(), &absent{}) }()
 			if _, err := c.DialStream(t.Context(), "west"); !errors.Is(err, tt.dial) {
 				t.Errorf("DialStream = %v, want %v", err, tt.dial)
 			}

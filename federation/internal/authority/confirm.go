@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -40,8 +41,11 @@ func (c *Controller) confirmOnce() error {
 	}
 	self, _ := c.membership.Self()
 	authority, current := d.Authority().Name, map[mesh.ClusterName]bool{self: true}
-	for _, p := range c.config.Streams.Status() {
-		current[p.Cluster] = p.Connected && p.Told.After(c.since) && !lacks(c.config.Document(), p.Document)
+	if authority == self {
+		c.config.Members.HoldAll()
+	}
+	for _, p := range c.config.Members.Contacts() {
+		current[p.Cluster] = p.Since(c.since) == members.Reported && !lacks(c.config.Document(), p.Document)
 	}
 	for _, blocked := range c.membership.Roster().Blocked() { // it cannot report, and the administrator may mean to evict it
 		current[blocked] = authority == self

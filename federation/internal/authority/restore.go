@@ -9,6 +9,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint"
@@ -87,7 +88,7 @@ func (c *Controller) collect(ctx context.Context, alone bool) (*Restored, *docum
 	defer look.Stop()
 	nudge := time.NewTicker(nudgeEvery)
 	defer nudge.Stop()
-	nudgeAll(c.config.Streams)
+	c.config.Members.Redial()
 	for {
 		d := c.membership.Roster().Current()
 		if d == nil {
@@ -104,17 +105,9 @@ func (c *Controller) collect(ctx context.Context, alone bool) (*Restored, *docum
 		select {
 		case <-look.C:
 		case <-nudge.C:
-			nudgeAll(c.config.Streams)
+			c.config.Members.Redial()
 		case <-ctx.Done():
 			return nil, nil, now.late()
-		}
-	}
-}
-
-func nudgeAll(s Streams) {
-	for _, p := range s.Status() {
-		if !p.Connected {
-			s.Nudge(p.Cluster)
 		}
 	}
 }
@@ -130,8 +123,8 @@ type asked struct {
 // ask looks at what is known of the others since a moment.
 func (c *Controller) ask(d *document.Sealed, since time.Time) (now asked) {
 	self, _ := c.membership.Self()
-	known := map[mesh.ClusterName]streams.PeerStatus{}
-	for _, p := range c.config.Streams.Status() {
+	known := map[mesh.ClusterName]members.Contact{}
+	for _, p := range c.config.Members.Contacts() {
 		known[p.Cluster] = p
 	}
 	for _, m := range d.Members {
@@ -144,18 +137,16 @@ func (c *Controller) ask(d *document.Sealed, since time.Time) (now asked) {
 		if !m.Authority {
 			now.others++
 		}
-		switch p := known[m.Name]; {
-		case p.Connected && p.LastSeen.After(since) && m.Authority:
+		p := known[m.Name]
+		switch report := p.Since(since); {
+		case report == members.Reported && m.Authority:
 			now.alive = true
-		case p.Connected && p.Told.After(since) && !lacks(c.config.Document(), p.Document):
+		case report == members.Reported && !lacks(c.config.Document(), p.Document):
 			now.Heard = append(now.Heard, m.Name)
-		case p.Idle && p.LastError == "": // its documents reach this cluster through its neighbours
-		case p.Idle:
+		case report == members.Silent:
 			now.Unheard = append(now.Unheard, m.Name)
-		case p.Connected || !p.Failed.After(since):
+		case report != members.Unasked:
 			now.pending = append(now.pending, m.Name)
-		default:
-			now.Unheard = append(now.Unheard, m.Name)
 		}
 	}
 	return now

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/transfer"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
@@ -31,7 +32,7 @@ type Checker struct {
 	Refusals   *Refusals
 	Document   func() streams.DocumentVersion
 	Exports    func() catalog.Exports
-	Streams    func() []streams.PeerStatus
+	Contacts   func() []members.Contact
 	Metrics    func() map[mesh.ClusterName]stream.Status
 	OneWay     func(now time.Time) relay.OneWay
 	Links      Links
@@ -57,14 +58,17 @@ type Authority interface {
 // Checks gives the federation's part of `isthmus check`: what is exported, the streams of others, the documents,
 // this cluster's certificate.
 func (c *Checker) Checks() []health.Check {
-	held, status := c.Document(), c.Streams()
+	held, status := c.Document(), c.Contacts()
 	c.Refusals.settled(held, status)
 	now := time.Now()
 	out := []health.Check{checkExports(c.Exports()), checkStreams(status), withLag(c.Refusals.check(held), held, status, now), c.checkCertificate(status, now), checkRoot(c.Membership.Roster().Current(), now)}
 	out = append(out, checkOneWay(c.OneWay(now))...)
 	out = append(out, c.checkCorporate(now)...)
 	if told := c.Metrics(); len(told) > 0 {
-		out = append(out, checkTelling(told), checkFresh(status, told, now), checkClock(status))
+		out = append(out, checkTelling(told), checkFresh(status, told, now))
+	}
+	if len(status) > 0 {
+		out = append(out, checkClock(status))
 	}
 	if links := c.Links.Links(); len(links) > 0 && c.Membership.IsAuthority() { // nobody else asks their endpoints
 		out = append(out, checkLinks(links))
@@ -139,12 +143,10 @@ func checkExports(e catalog.Exports) health.Check {
 }
 
 // checkStreams is about the catalogue streams: which are down, and what of the others' catalogues is not used.
-func checkStreams(peers []streams.PeerStatus) health.Check {
+func checkStreams(peers []members.Contact) health.Check {
 	var down, unreachable, leftOut []string
 	for _, peer := range peers {
-		if peer.Idle && peer.LastError != "" {
-			down = append(down, fmt.Sprintf("cannot fetch the catalogue of cluster %q: %s", peer.Cluster, peer.LastError))
-		} else if !peer.Connected && !peer.Idle {
+		if !peer.Responds() {
 			down = append(down, fmt.Sprintf("no stream from cluster %q: %s", peer.Cluster, peer.LastError))
 		}
 		if peer.Unreachable {
@@ -156,7 +158,7 @@ func checkStreams(peers []streams.PeerStatus) health.Check {
 		}
 	}
 	check := health.Check{ID: "streams", Status: health.OK, Message: "every member's catalogue stream is up"}
-	if slices.ContainsFunc(peers, func(p streams.PeerStatus) bool { return p.Idle }) {
+	if slices.ContainsFunc(peers, func(p members.Contact) bool { return !p.Monitored() }) {
 		check.Message = "every catalogue stream that this cluster needs is up"
 	}
 	switch {
@@ -175,10 +177,10 @@ func checkStreams(peers []streams.PeerStatus) health.Check {
 
 // checkTelling is about how much other clusters tell of the calls to them. One that cannot be reached is told by another check, and so is
 // one that has ceased to tell.
-func checkTelling(members map[mesh.ClusterName]stream.Status) health.Check {
+func checkTelling(told map[mesh.ClusterName]stream.Status) health.Check {
 	var wrong []string
-	for _, name := range slices.Sorted(maps.Keys(members)) {
-		switch s := members[name]; {
+	for _, name := range slices.Sorted(maps.Keys(told)) {
+		switch s := told[name]; {
 		case !s.Connected:
 		case s.Refused:
 			wrong = append(wrong, fmt.Sprintf("cluster %q sends no metrics: too many control planes are requesting them", name))
@@ -200,7 +202,7 @@ func checkTelling(members map[mesh.ClusterName]stream.Status) health.Check {
 const CatalogueQuiet = time.Minute
 
 // checkFresh is about how old what is known of members is, by this cluster's clock. What was never heard is told by other checks.
-func checkFresh(peers []streams.PeerStatus, told map[mesh.ClusterName]stream.Status, now time.Time) health.Check {
+func checkFresh(peers []members.Contact, told map[mesh.ClusterName]stream.Status, now time.Time) health.Check {
 	var wrong []string
 	for _, p := range peers {
 		var old []string

@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/internal/trustlink"
 	"isthmus.dev/isthmus/federation/membership"
@@ -28,6 +29,10 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func contacts(all []streams.PeerStatus) []members.Contact {
+	return members.New(members.Config{Streams: func() []streams.PeerStatus { return all }}).Contacts()
 }
 
 func open(t *testing.T) *membership.Membership {
@@ -56,8 +61,8 @@ func TestChecks(t *testing.T) {
 	refused := exporting()
 	refused.Trust = &mesh.Trust{Self: "west", Members: []mesh.Member{{Name: "west"}}}
 	now := time.Now()
-	heard := func(ago time.Duration) []streams.PeerStatus {
-		return []streams.PeerStatus{{Cluster: "east", LastSeen: now.Add(-ago)}}
+	heard := func(ago time.Duration) []members.Contact {
+		return contacts([]streams.PeerStatus{{Cluster: "east", LastSeen: now.Add(-ago)}})
 	}
 	told := func(calls, pulse time.Duration) map[mesh.ClusterName]stream.Status {
 		return map[mesh.ClusterName]stream.Status{"east": {
@@ -72,21 +77,21 @@ func TestChecks(t *testing.T) {
 	}{
 		{"exported", checkExports(catalog.From(exporting())), health.OK, "exported services: 1"},
 		{"not granted", checkExports(catalog.From(refused)), health.Warn, "Service shop/reviews"},
-		{"streams up", checkStreams([]streams.PeerStatus{{Cluster: "east", Connected: true}}), health.OK, ""},
+		{"streams up", checkStreams(contacts([]streams.PeerStatus{{Cluster: "east", Connected: true}})), health.OK, ""},
 		{"calls told", checkTelling(map[mesh.ClusterName]stream.Status{"east": {Connected: true, Asked: 5 * time.Second, Period: 9 * time.Second}, "west": {}}), health.OK, ""},
 		{"calls not told", checkTelling(map[mesh.ClusterName]stream.Status{"east": {Connected: true, Refused: true}, "west": {Connected: true, Rest: 3}}), health.Warn, `cluster "west" omits metrics for its 3`},
 		{"calls told seldom", checkTelling(map[mesh.ClusterName]stream.Status{"east": {Connected: true, Asked: 2 * time.Second, Period: 21 * time.Second}}), health.Warn, `"east" sends metrics every 21s instead of every 2s`},
 		{"all new", checkFresh(heard(5*time.Second), told(5*time.Second, 80*time.Second), now), health.OK, ""},
 		{"an old catalogue", checkFresh(heard(2*time.Minute), told(5*time.Second, 80*time.Second), now), health.Warn, `"east": services last updated 2m0s ago`},
 		{"all old", checkFresh(heard(2*time.Minute), told(20*time.Second, 95*time.Second), now), health.Warn, `services last updated 2m0s ago, metrics last updated 20s ago, health summary last updated 1m35s ago`},
-		{"never heard", checkFresh([]streams.PeerStatus{{Cluster: "east"}}, nil, now), health.OK, ""},
-		{"clocks agree", checkClock([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: -5 * time.Second}, {Cluster: "west", Ahead: time.Hour}}), health.OK, ""},
-		{"a clock behind", checkClock([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: -6 * time.Second}}), health.Warn, `"east" is 6s behind this one's`},
-		{"a clock an hour ahead", checkClock([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: time.Hour}, {Cluster: "west", Connected: true, Ahead: 7 * time.Second}}), health.Fail, `"east" is 1h0m0s ahead of this one's`},
-		{"a stream down", checkStreams([]streams.PeerStatus{{Cluster: "east", LastError: "refused"}}), health.Warn, `no stream from cluster "east": refused`},
-		{"the gravest finding first", checkStreams([]streams.PeerStatus{{Cluster: "east", Connected: true, Findings: []mesh.Finding{
+		{"never heard", checkFresh(contacts([]streams.PeerStatus{{Cluster: "east"}}), nil, now), health.OK, ""},
+		{"clocks agree", checkClock(contacts([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: -5 * time.Second}, {Cluster: "west", Ahead: time.Hour}})), health.OK, ""},
+		{"a clock behind", checkClock(contacts([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: -6 * time.Second}})), health.Warn, `"east" is 6s behind this one's`},
+		{"a clock an hour ahead", checkClock(contacts([]streams.PeerStatus{{Cluster: "east", Connected: true, Ahead: time.Hour}, {Cluster: "west", Connected: true, Ahead: 7 * time.Second}})), health.Fail, `"east" is 1h0m0s ahead of this one's`},
+		{"a stream down", checkStreams(contacts([]streams.PeerStatus{{Cluster: "east", LastError: "refused"}})), health.Warn, `no stream from cluster "east": refused`},
+		{"the gravest finding first", checkStreams(contacts([]streams.PeerStatus{{Cluster: "east", Connected: true, Findings: []mesh.Finding{
 			{Level: mesh.LevelWarning, Object: "Service a/a"}, {Level: mesh.LevelError, Object: "Service a/b", Message: "left out"},
-		}}}), health.Warn, "2 findings in the catalogue of cluster \"east\", the first: Service a/b: left out"},
+		}}})), health.Warn, "2 findings in the catalogue of cluster \"east\", the first: Service a/b: left out"},
 	}
 	for _, tt := range tests {
 		if tt.got.Status != tt.want || tt.text != "" && !strings.Contains(tt.got.Message, tt.text) || (tt.got.Status == health.OK) != (tt.got.Hint == "") {
@@ -147,9 +152,11 @@ func (troubled) Dropped() ([]authority.Dropped, error) {
 func TestAlarmsOmitOrdinaryWarnings(t *testing.T) {
 	c := &Checker{
 		Membership: open(t), Refusals: &Refusals{}, Links: troubled{}, Authority: troubled{},
-		Document:        func() streams.DocumentVersion { return streams.DocumentVersion{} },
-		Exports:         func() catalog.Exports { return catalog.Exports{} },
-		Streams:         func() []streams.PeerStatus { return []streams.PeerStatus{{Cluster: "west", LastError: "refused"}} },
+		Document: func() streams.DocumentVersion { return streams.DocumentVersion{} },
+		Exports:  func() catalog.Exports { return catalog.Exports{} },
+		Contacts: func() []members.Contact {
+			return contacts([]streams.PeerStatus{{Cluster: "west", LastError: "refused"}})
+		},
 		Metrics:         func() map[mesh.ClusterName]stream.Status { return nil },
 		CatchUpFailures: func() map[mesh.ClusterName]error { return nil },
 		Unresolved:      func() map[string]error { return nil },
@@ -178,8 +185,8 @@ func TestVerifyWarnsOfAuthorityWithoutBackup(t *testing.T) {
 	none := func() []mesh.ClusterName { return nil }
 	v := &Verifier{
 		Membership: records.Membership, Audit: records.Audit, Missing: none, Holders: none,
-		Streams: func() []streams.PeerStatus { return nil },
-		Proxies: func() rotation.Proxies { return rotation.Proxies{} },
+		Contacts: func() []members.Contact { return nil },
+		Proxies:  func() rotation.Proxies { return rotation.Proxies{} },
 	}
 	checks, pairs, err := v.Verify(t.Context(), nil)
 	must(t, err)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/internal/relay"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/health"
@@ -26,14 +27,14 @@ func checkOneWay(w relay.OneWay) (out []health.Check) {
 		})
 	}
 	if len(w.Inbound) > 0 {
-		members, first := make([]string, len(w.Inbound)), w.Inbound[0]
+		unreached, first := make([]string, len(w.Inbound)), w.Inbound[0]
 		for i, f := range w.Inbound {
-			members[i] = string(f.Member)
+			unreached[i] = string(f.Member)
 		}
 		out = append(out, health.Check{
 			ID: "outbound", Status: health.Warn,
 			Message: fmt.Sprintf("one-way connection: this cluster cannot reach the gateway of %s, which can reach this cluster: %.300s",
-				several.Of(members, 5), strings.ReplaceAll(first.Err.Error(), "\n", "; ")),
+				several.Of(unreached, 5), strings.ReplaceAll(first.Err.Error(), "\n", "; ")),
 			Hint: fmt.Sprintf("if its address has changed, run on %s: isthmus cluster set-gateway HOST:PORT, "+
 				"or here: isthmus cluster set-gateway --for %[1]s HOST:PORT; otherwise open the firewall for it", first.Member),
 		})
@@ -42,10 +43,10 @@ func checkOneWay(w relay.OneWay) (out []health.Check) {
 }
 
 // withLag adds the connected members whose federation document keeps differing to the check of documents.
-func withLag(check health.Check, held streams.DocumentVersion, peers []streams.PeerStatus, now time.Time) health.Check {
+func withLag(check health.Check, held streams.DocumentVersion, peers []members.Contact, now time.Time) health.Check {
 	var differ []string
 	for _, p := range peers {
-		if p.Connected && p.Document != held && !p.Differs.IsZero() && now.Sub(p.Differs) > documentLag {
+		if p.Document != held && !p.Differs.IsZero() && now.Sub(p.Differs) > documentLag {
 			differ = append(differ, fmt.Sprintf("%s has %d.%d", p.Cluster, p.Document.Term, p.Document.Seq))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
@@ -37,12 +38,12 @@ func (r *Refusals) Note(from mesh.ClusterName, err error) bool {
 }
 
 // settled drops the refusals of members that hold the document held here, and of those that are none any more.
-func (r *Refusals) settled(held streams.DocumentVersion, peers []streams.PeerStatus) {
+func (r *Refusals) settled(held streams.DocumentVersion, peers []members.Contact) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	differ := map[mesh.ClusterName]bool{}
 	for _, p := range peers {
-		differ[p.Cluster] = p.Document != held && !p.Idle
+		differ[p.Cluster] = p.Document != held && p.Monitored()
 	}
 	maps.DeleteFunc(r.by, func(c mesh.ClusterName, _ error) bool { return !differ[c] })
 }

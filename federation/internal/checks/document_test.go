@@ -30,7 +30,7 @@ func TestRefusals(t *testing.T) {
 	if got := r.check(held); got.Status != health.Fail || !strings.Contains(got.Message, "two different signed") || got.Hint != "compare" {
 		t.Errorf("two truths: %v, want a failure with its hint", got)
 	}
-	r.settled(held, []streams.PeerStatus{{Cluster: "west", Document: held}, {Cluster: "north", Document: other}})
+	r.settled(held, contacts([]streams.PeerStatus{{Cluster: "west", Document: held}, {Cluster: "north", Document: other}}))
 	if got := r.check(held); got.Status != health.Fail || strings.Contains(got.Message, "west") {
 		t.Errorf("west is repaired: %v, want north alone", got)
 	}

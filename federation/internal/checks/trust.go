@@ -8,7 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/internal/authority"
-	"isthmus.dev/isthmus/federation/streams"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/mesh"
@@ -76,7 +76,7 @@ func checkRoot(d *document.Sealed, now time.Time) health.Check {
 }
 
 // checkCertificate is about this cluster's own certificate: whether it has a way back.
-func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) (check health.Check) {
+func (c *Checker) checkCertificate(peers []members.Contact, now time.Time) (check health.Check) {
 	check = health.Check{ID: "certificate", Status: health.OK, Message: "the other members accept this cluster's certificate"}
 	issuer, d := c.Membership.Issuer(), c.Membership.Roster().Current()
 	if issuer == nil || d == nil {
@@ -97,8 +97,14 @@ func (c *Checker) checkCertificate(peers []streams.PeerStatus, now time.Time) (c
 		check.Message = fmt.Sprintf("cluster %q was unreachable when a forced rotation replaced the intermediate CA keys, so the other members will reject it when the rotation completes", self)
 		return check
 	}
-	connected := slices.ContainsFunc(peers, func(p streams.PeerStatus) bool { return p.Connected })
+	connected := slices.ContainsFunc(peers, func(p members.Contact) bool { return p.Since(time.Time{}) == members.Reported })
 	helpless := c.CatchUpFailures()
+	for _, p := range peers {
+		if p.Skewed && helpless[p.Cluster] != nil { // a rejoin would not help, and the check "clock" has the fix
+			delete(helpless, p.Cluster)
+			check.Message = "members reject this cluster's certificate only because the clocks differ"
+		}
+	}
 	var said []string
 	for _, m := range d.Members {
 		if err := helpless[m.Name]; err != nil && (m.Authority || !connected) {

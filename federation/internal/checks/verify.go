@@ -14,8 +14,8 @@ import (
 
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/membership"
-	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -45,9 +45,9 @@ type Verifier struct {
 	Membership *membership.Membership
 	Audit      *audit.Log
 	// Dial opens a verified connection to a member.
-	Dial    func(ctx context.Context, member mesh.ClusterName, protocol string) (net.Conn, error)
-	Streams func() []streams.PeerStatus
-	Proxies func() rotation.Proxies
+	Dial     func(ctx context.Context, member mesh.ClusterName, protocol string) (net.Conn, error)
+	Contacts func() []members.Contact
+	Proxies  func() rotation.Proxies
 	// Missing returns the members that lack this cluster's latest catalogue, and Holders those that have the recovery file.
 	Missing, Holders func() []mesh.ClusterName
 }
@@ -80,7 +80,7 @@ func (v *Verifier) Verify(ctx context.Context, members []mesh.ClusterName) ([]he
 		})
 	}
 	_ = group.Wait()
-	status := v.Streams()
+	status := v.Contacts()
 	return []health.Check{v.checkChains(), v.checkAnchors(), v.checkCatalogues(status), v.checkBridge(d), v.checkRecovery(d), checkClock(status), v.checkAudit(d)}, pairs, nil
 }
 
@@ -122,7 +122,7 @@ func (v *Verifier) checkAnchors() health.Check {
 }
 
 // checkCatalogues is about what the members hold of each other.
-func (v *Verifier) checkCatalogues(peers []streams.PeerStatus) health.Check {
+func (v *Verifier) checkCatalogues(peers []members.Contact) health.Check {
 	check := health.Check{ID: "catalogues", Status: health.OK, Message: "every member's catalogue verifies, and all members have this cluster's catalogue"}
 	var wrong []string
 	for _, p := range peers {
@@ -172,23 +172,20 @@ func takes(root *x509.Certificate, hosts []mesh.TrustDomain, chain [][]byte) err
 	return nil
 }
 
-// checkClock compares this clock with those of members that are connected.
-func checkClock(peers []streams.PeerStatus) health.Check {
+// checkClock compares this clock with those of the members that are connected, or that the difference cuts off.
+func checkClock(peers []members.Contact) health.Check {
 	check := health.Check{ID: "clock", Status: health.OK, Message: "the clocks of connected members agree"}
 	var wrong []string
 	for _, p := range peers {
-		off, way := p.Ahead.Abs(), "ahead of"
-		if p.Ahead < 0 {
-			way = "behind"
-		}
-		if !p.Connected || off <= ClocksApart {
+		off := p.Ahead.Abs()
+		if off <= ClocksApart {
 			continue
 		}
-		wrong = append(wrong, fmt.Sprintf("the clock of cluster %q is %s %s this one's", p.Cluster, off.Round(time.Second), way))
+		wrong = append(wrong, fmt.Sprintf("the clock of cluster %q is %s", p.Cluster, p.Offset()))
 		if check.Status != health.Fail {
 			check.Status = health.Warn
 		}
-		if off >= ca.Backdate {
+		if off >= ca.Backdate || p.Skewed {
 			check.Status = health.Fail
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
@@ -37,8 +38,8 @@ type Config struct {
 	Dir *store.Dir
 	// Trust returns the members with their resolved gateway addresses, or nil.
 	Trust func() *mesh.Trust
-	// Streams returns the state of each member's catalogue stream.
-	Streams func() []streams.PeerStatus
+	// Contacts returns what has been heard from each member.
+	Contacts func() []members.Contact
 	// Send passes updates to the owner of the mesh state.
 	Send func(context.Context, ...mesh.Update) error
 	// Probe replaces the probe of a member's gateways in tests.
@@ -144,8 +145,8 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 	if trust == nil {
 		return nil
 	}
-	all := m.config.Streams()
-	status := make(map[mesh.ClusterName]*streams.PeerStatus, len(all))
+	all := m.config.Contacts()
+	status := make(map[mesh.ClusterName]*members.Contact, len(all))
 	for i := range all {
 		status[all[i].Cluster] = &all[i]
 	}
@@ -154,7 +155,7 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 	defer m.mu.Unlock()
 	self, _ := trust.Member(trust.Self)
 	var updates []mesh.Update
-	var none streams.PeerStatus
+	var none members.Contact
 	for i := range trust.Members {
 		peer := &trust.Members[i]
 		p := m.members[peer.Name]
@@ -165,7 +166,7 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 			p.placedBy, p.place = trust, place(self, peer)
 		}
 		at := p.place
-		timeout, due := p.due(now, *cmp.Or(status[peer.Name], &none), at != "", m.bands[at].number != 0)
+		timeout, due := p.due(now, cmp.Or(status[peer.Name], &none), at != "", m.bands[at].number != 0)
 		if due {
 			p.probing, p.probed = true, now
 			work.Go(func() { m.probe(ctx, p, peer, at, timeout) })
@@ -183,13 +184,13 @@ func (m *Monitor) step(ctx context.Context, work *sync.WaitGroup) error {
 
 // due notes the state of the member's stream, and reports whether to probe now. remote is set for a member of another
 // region, and measured once that has a band.
-func (p *member) due(now time.Time, s streams.PeerStatus, remote, measured bool) (timeout time.Duration, due bool) {
-	if s.Idle { // no request depends on it
+func (p *member) due(now time.Time, s *members.Contact, remote, measured bool) (timeout time.Duration, due bool) {
+	if !s.Monitored() { // no request depends on it
 		p.silentSince, p.answered, p.down = time.Time{}, false, p.catalogue.Lost
 		return 0, false
 	}
 	recent, idle := now.Sub(s.LastSeen) < late+max(0, s.Period-streams.Heartbeat)*5/4, now.Sub(p.probed)
-	if s.Connected && recent && !s.Unreachable {
+	if s.Responds() && recent && !s.Unreachable {
 		p.silentSince, p.answered, p.down = time.Time{}, false, false
 		return streams.Lost, !p.probing && remote && s.Via == "" && (idle >= sampleEvery || !measured && idle >= tick/2)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
@@ -44,8 +45,8 @@ func newLab(t *testing.T, path string, roundTrips map[mesh.ClusterName]time.Dura
 	}
 	l := &lab{t: t, roundTrips: roundTrips, lastSeen: map[mesh.ClusterName]time.Time{}, sent: map[mesh.ClusterName][]mesh.Catalogue{}}
 	l.Monitor = New(Config{
-		Dir: dir, Trust: func() *mesh.Trust { return trust }, Streams: l.streams, Send: l.receive, Probe: l.answer,
-		Log: slog.New(slog.DiscardHandler),
+		Dir: dir, Trust: func() *mesh.Trust { return trust }, Send: l.receive, Probe: l.answer,
+		Contacts: members.New(members.Config{Streams: l.streams}).Contacts, Log: slog.New(slog.DiscardHandler),
 	})
 	for _, m := range labMembers[1:] {
 		l.publish(m.Name, false)

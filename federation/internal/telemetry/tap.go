@@ -10,6 +10,7 @@ import (
 
 	"isthmus.dev/isthmus/api/tap"
 	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -49,10 +50,7 @@ func (t *taps) enter(viewer mesh.ClusterName) (leave func(), ok bool) {
 
 // Tap implements syncrpc.SyncServer: it shows another member the calls that it may see, for as long as it reads.
 func (s *Service) Tap(wish *tap.Wish, stream grpc.ServerStreamingServer[tap.Told]) error {
-	viewer, err := s.caller(stream.Context())
-	if err != nil {
-		return err
-	}
+	viewer, _ := tunnel.PeerCluster(stream.Context())
 	show := s.config.Calls.Tap
 	if show == nil {
 		return hint.Code(status.Error(codes.FailedPrecondition, "tap is disabled in that cluster"), "tap_off")

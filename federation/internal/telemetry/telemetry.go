@@ -8,15 +8,13 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
 	"isthmus.dev/isthmus/api/tap"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/observe"
 	"isthmus.dev/isthmus/federation/observe/stream"
-	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -42,7 +40,8 @@ type Calls struct {
 
 // Config configures a Service. All fields are required.
 type Config struct {
-	Calls Calls
+	Calls   Calls
+	Members *members.Set
 	// Trust returns the current trust section, or nil outside a federation.
 	Trust func() *mesh.Trust
 	// View returns what this cluster exports, and false while that is incomplete.
@@ -53,16 +52,15 @@ type Config struct {
 	Log       *slog.Logger
 }
 
-// Service is both the server and the client of the telemetry RPCs of syncrpc.Sync. It is safe for concurrent use.
+// Service is both the server and the client of the telemetry RPCs of syncrpc.Sync. Serve it behind [members.Set.Guard].
+// It is safe for concurrent use.
 type Service struct {
-	config      Config
-	exporter    *stream.Exporter
-	viewer      *stream.Viewer
-	names       atomic.Pointer[ownNames]
-	members     atomic.Pointer[memberSet]
-	taps        taps
-	tracers     tracers
-	connections connections
+	config   Config
+	exporter *stream.Exporter
+	viewer   *stream.Viewer
+	names    atomic.Pointer[ownNames]
+	taps     taps
+	tracers  tracers
 }
 
 // ownNames are the names in a catalogue of this cluster.
@@ -74,7 +72,7 @@ type ownNames struct {
 // New returns a Service. It serves metrics only while [Service.Run] runs.
 func New(c Config) *Service {
 	s := &Service{config: c}
-	s.exporter = stream.NewExporter(stream.ExporterConfig{Tally: c.Calls.Served, Exporter: s.observed, Pulse: c.Calls.Pulse, Member: s.isOther})
+	s.exporter = stream.NewExporter(stream.ExporterConfig{Tally: c.Calls.Served, Exporter: s.observed, Pulse: c.Calls.Pulse, Member: c.Members.Has})
 	s.viewer = stream.NewViewer(stream.ViewerConfig{Trust: c.Trust, Catalogue: c.Held, Take: c.Calls.Told, Record: c.Calls.Record, Log: c.Log})
 	return s
 }
@@ -84,41 +82,6 @@ func (s *Service) Run(ctx context.Context) error { return s.exporter.Run(ctx) }
 
 // Observe implements syncrpc.SyncServer.
 func (s *Service) Observe(g syncrpc.Sync_ObserveServer) error { return s.exporter.Observe(g) }
-
-// caller returns the member that sent an RPC, or the status that denies the RPC.
-func (s *Service) caller(ctx context.Context) (mesh.ClusterName, error) {
-	peer, ok := tunnel.PeerCluster(ctx)
-	if !ok {
-		return "", status.Error(codes.Unauthenticated, "a member certificate is required")
-	}
-	if !s.isOther(peer) {
-		return "", status.Errorf(codes.PermissionDenied, "cluster %q is not another member", peer)
-	}
-	return peer, nil
-}
-
-// isOther tells whether a cluster is another member.
-func (s *Service) isOther(member mesh.ClusterName) bool {
-	t := s.config.Trust()
-	if t == nil || member == t.Self {
-		return false
-	}
-	set := s.members.Load()
-	if set == nil || set.of != t {
-		set = &memberSet{of: t, has: make(map[mesh.ClusterName]bool, len(t.Members))}
-		for i := range t.Members {
-			set.has[t.Members[i].Name] = true
-		}
-		s.members.Store(set)
-	}
-	return set.has[member]
-}
-
-// memberSet indexes the members of a trust section, because the exporter checks every viewer each second.
-type memberSet struct {
-	of  *mesh.Trust
-	has map[mesh.ClusterName]bool
-}
 
 // observed is what says now who may see what of this cluster; nil while it is in no federation.
 func (s *Service) observed() *observe.Exporter {
@@ -145,9 +108,7 @@ func (s *Service) Look(ctx context.Context) { s.viewer.Look(ctx) }
 // Telling is how each other cluster tells what was counted there.
 func (s *Service) Telling() map[mesh.ClusterName]stream.Status { return s.viewer.Status() }
 
-// Follow requests metrics over a member's catalogue connection, and offers that connection for other RPCs, until ctx ends.
+// Follow requests metrics over a member's catalogue connection until ctx ends.
 func (s *Service) Follow(ctx context.Context, member mesh.ClusterName, conn grpc.ClientConnInterface) {
-	s.connections.add(member, conn)
-	defer s.connections.remove(member, conn)
 	s.viewer.Follow(ctx, member, conn)
 }

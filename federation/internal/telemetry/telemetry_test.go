@@ -18,10 +18,13 @@ import (
 
 	obspb "isthmus.dev/isthmus/api/observe"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/members"
+	"isthmus.dev/isthmus/federation/internal/streamplan"
 	"isthmus.dev/isthmus/federation/internal/testca"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/peering"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -50,8 +53,10 @@ func found(t *testing.T, m *membership.Membership) {
 // newService returns the Service of west, which has one span and grants its traces to east.
 func newService() *Service {
 	trust := &mesh.Trust{Self: "west", Members: []mesh.Member{{Name: "east"}, {Name: "north"}, {Name: "west"}}}
+	current := func() *mesh.Trust { return trust }
 	return New(Config{
-		Trust:     func() *mesh.Trust { return trust },
+		Trust:     current,
+		Members:   members.New(members.Config{Trust: current, Plan: streamplan.New(peering.Options{}, current)}),
 		View:      func() (catalog.View, bool) { return catalog.View{Trust: trust}, true },
 		Published: func() *catalog.Holding { return nil },
 		Log:       slog.New(slog.DiscardHandler),
@@ -70,7 +75,7 @@ func from(t *testing.T, cluster mesh.ClusterName) context.Context {
 	return peer.NewContext(t.Context(), &peer.Peer{AuthInfo: credentials.TLSInfo{State: state}})
 }
 
-func TestTracesServedOnlyToOtherMembers(t *testing.T) {
+func TestTracesServedOnlyWithGrant(t *testing.T) {
 	s := newService()
 	for _, tt := range []struct {
 		reason string
@@ -78,9 +83,6 @@ func TestTracesServedOnlyToOtherMembers(t *testing.T) {
 		code   codes.Code
 		spans  int
 	}{
-		{"no certificate", t.Context(), codes.Unauthenticated, 0},
-		{"not a member", from(t, "south"), codes.PermissionDenied, 0},
-		{"this cluster", from(t, "west"), codes.PermissionDenied, 0},
 		{"a member without a grant", from(t, "north"), codes.OK, 0},
 		{"a member with a grant", from(t, "east"), codes.OK, 1},
 	} {

@@ -2,7 +2,9 @@ package telemetry
 
 import (
 	"context"
+	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
@@ -11,7 +13,9 @@ import (
 
 	pb "isthmus.dev/isthmus/api/observe"
 	"isthmus.dev/isthmus/api/rpc/syncrpc"
+	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/observe"
+	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -22,7 +26,8 @@ const (
 	// maxTrace bounds what one answers, in bytes.
 	maxTrace = 1 << 20
 	// mostAsked is up to how many members all are asked for their part of a trace; of more only those that it is known to have been in.
-	mostAsked = 50
+	mostAsked   = 50
+	traceWithin = 10 * time.Second
 )
 
 // tracers limits the rate of trace requests from each cluster.
@@ -45,10 +50,7 @@ func (t *tracers) allow(peer mesh.ClusterName) bool {
 
 // Traces implements syncrpc.SyncServer: it returns the spans of a trace that the calling member may see.
 func (s *Service) Traces(ctx context.Context, r *pb.TracesRequest) (*pb.TracesResponse, error) {
-	peer, err := s.caller(ctx)
-	if err != nil {
-		return nil, err
-	}
+	peer, _ := tunnel.PeerCluster(ctx)
 	if !s.tracers.allow(peer) {
 		return nil, status.Errorf(codes.ResourceExhausted, "cluster %q requests more than %d traces per second", peer, tracesPerSecond)
 	}
@@ -72,60 +74,21 @@ type TracePart struct {
 // Trace asks the other clusters what they have seen of a request, all at once, until ctx ends. In are those that it is known to have been in. Missing did not
 // answer.
 func (s *Service) Trace(ctx context.Context, id traffic.TraceID, in []mesh.ClusterName) (parts map[mesh.ClusterName]TracePart, missing []mesh.ClusterName) {
-	parts = map[mesh.ClusterName]TracePart{}
-	var mu sync.Mutex // guards both results
-	var asked sync.WaitGroup
-	for _, member := range s.Asked(in) {
-		asked.Go(func() {
-			part, err := s.traceOf(ctx, id, member)
-			mu.Lock()
-			defer mu.Unlock()
-			if err != nil {
-				missing = append(missing, member)
-				return
-			}
-			parts[member] = part
+	asked := s.config.Members.Names()
+	if len(asked) >= mostAsked {
+		asked = slices.DeleteFunc(asked, func(member mesh.ClusterName) bool { return !slices.Contains(in, member) })
+	}
+	responses := members.Ask(ctx, s.config.Members, asked, traceWithin,
+		func(ctx context.Context, conn grpc.ClientConnInterface) (*pb.TracesResponse, error) {
+			return syncrpc.NewSyncClient(conn).Traces(ctx, &pb.TracesRequest{Id: id[:]}, grpc.MaxCallRecvMsgSize(maxTrace))
 		})
-	}
-	asked.Wait()
-	return parts, missing
-}
-
-// Asked are the members that may have seen something.
-func (s *Service) Asked(in []mesh.ClusterName) []mesh.ClusterName {
-	t := s.config.Trust()
-	if t == nil {
-		return nil
-	}
-	var out []mesh.ClusterName
-	if len(t.Members) > mostAsked {
-		for _, member := range in {
-			if s.isOther(member) {
-				out = append(out, member)
-			}
+	parts = map[mesh.ClusterName]TracePart{}
+	for member, r := range responses {
+		spans, hidden, dropped := observe.ReadTrace(member, id, r)
+		if dropped > 0 {
+			s.config.Log.Warn("dropped invalid spans from a cluster", "cluster", member, "dropped", dropped)
 		}
-		return out
+		parts[member] = TracePart{spans, hidden}
 	}
-	for i := range t.Members {
-		if t.Members[i].Name != t.Self {
-			out = append(out, t.Members[i].Name)
-		}
-	}
-	return out
-}
-
-func (s *Service) traceOf(ctx context.Context, id traffic.TraceID, member mesh.ClusterName) (TracePart, error) {
-	conn := s.Connection(member)
-	if conn == nil {
-		return TracePart{}, status.Errorf(codes.Unavailable, "cluster %q is not connected", member)
-	}
-	r, err := syncrpc.NewSyncClient(conn).Traces(ctx, &pb.TracesRequest{Id: id[:]}, grpc.MaxCallRecvMsgSize(maxTrace))
-	if err != nil {
-		return TracePart{}, err
-	}
-	spans, hidden, dropped := observe.ReadTrace(member, id, r)
-	if dropped > 0 {
-		s.config.Log.Warn("dropped invalid spans from a cluster", "cluster", member, "dropped", dropped)
-	}
-	return TracePart{spans, hidden}, nil
+	return parts, slices.DeleteFunc(asked, func(member mesh.ClusterName) bool { return responses[member] != nil })
 }

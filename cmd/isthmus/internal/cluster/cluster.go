@@ -312,6 +312,11 @@ func printClusters(p *output.Printer, clusters []clusterDoc) {
 		grid.Cells(row...)
 	}
 	grid.Print(p, "this cluster is not in a federation; create one with 'isthmus cluster init' or join one with 'isthmus cluster join'")
+	for _, m := range clusters {
+		if m.Catalogue != nil && m.Catalogue.Error != nil {
+			p.Progressf("%s: %s", output.Clean(m.Name), output.Clean(*m.Catalogue.Error))
+		}
+	}
 }
 
 // statusDoc is cluster status in JSON.
