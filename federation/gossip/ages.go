@@ -115,6 +115,8 @@ func (l *List) judgeAges(now time.Time) {
 	for _, s := range l.listing.sights {
 		switch {
 		case s == nil:
+		case s.restarted(now):
+			s.said.Leaving, s.gossip, changed, returned = false, up, true, true
 		case s.news.After(oldest) && s.gossip != up:
 			s.gossip, changed, returned = up, true, true
 		case !s.news.After(oldest) && (s.gossip == up || s.gossip == unknown && s.since.Before(oldest)):

@@ -27,6 +27,7 @@ type crowd struct {
 	net     *simnet.Network
 	lists   map[string]*List
 	kills   map[string]func()
+	stops   map[string]func() // unlike kills, these let the member say goodbye
 	members atomic.Pointer[[]mesh.Member]
 
 	dials, bytes atomic.Int64
@@ -40,7 +41,7 @@ func crowdNames(from, to int) (names []string) {
 }
 
 func newCrowd(t testing.TB, names []string) *crowd {
-	c := &crowd{t: t, net: simnet.New(), lists: map[string]*List{}, kills: map[string]func(){}}
+	c := &crowd{t: t, net: simnet.New(), lists: map[string]*List{}, kills: map[string]func(){}, stops: map[string]func(){}}
 	c.net.SetDelay(100 * time.Millisecond)
 	c.list(names)
 	return c
@@ -80,10 +81,11 @@ func (c replayedConn) Read(b []byte) (int, error) { return c.reader.Read(b) }
 func (c *crowd) start(name string, old bool) {
 	self := mesh.ClusterName(name)
 	ctx, cancel := context.WithCancel(context.Background())
+	var graceful atomic.Bool
 	l, err := New(Config{
 		Trust: func() *mesh.Trust { return &mesh.Trust{Self: self, Members: *c.members.Load()} },
 		Dial: func(dialing context.Context, to mesh.ClusterName) (net.Conn, error) {
-			if ctx.Err() != nil {
+			if ctx.Err() != nil && !graceful.Load() {
 				return nil, errors.New("killed")
 			}
 			c.dials.Add(1)
@@ -128,6 +130,12 @@ func (c *crowd) start(name string, old bool) {
 		c.net.Kill(name)
 		work.Wait()
 	})
+	c.stops[name] = func() {
+		graceful.Store(true)
+		cancel()
+		time.Sleep(2 * goodbyeWithin)
+		c.kills[name]()
+	}
 }
 
 func (c *crowd) startAll(names []string) {
@@ -290,5 +298,24 @@ func FuzzParseFrame(f *testing.F) {
 		if err == nil && (len(listed) != len(ages) || len(listed) > maxListed) {
 			t.Errorf("accepted %d members with %d ages", len(listed), len(ages))
 		}
+	})
+}
+
+func TestStoppedMemberOfLargeFederationHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		names := crowdNames(0, 34)
+		c := newCrowd(t, names)
+		defer c.killAll()
+		c.startAll(names)
+		c.await("cold start", time.Minute, names, names, Ready)
+		for _, pause := range []time.Duration{0, 3 * time.Minute} {
+			c.stops[names[0]]()
+			time.Sleep(pause)
+			c.await("a shutdown", 0, names[1:], names[:1], Left)
+			c.start(names[0], false)
+			c.await("a restart", time.Minute, names, names, Ready)
+		}
+		c.kills[names[0]]()
+		c.await("a crash", 2*time.Minute, names[1:], names[:1], Dead)
 	})
 }

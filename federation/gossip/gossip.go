@@ -60,6 +60,8 @@ type sight struct {
 	id memberID
 	// news is the latest time at which the member is known to have been alive, from ages.
 	news time.Time
+	// left is when the member of a large federation has stopped, if said.Leaving is set.
+	left time.Time
 	// since is when the member was first looked for.
 	since time.Time
 	// gossip is what the protocol says.

@@ -157,7 +157,7 @@ func (l *List) run(ctx context.Context, self mesh.ClusterName, large bool) error
 	for {
 		select {
 		case <-ctx.Done():
-			l.goodbye(list)
+			l.goodbye(list, t, large)
 			return nil
 		case <-l.again:
 			if t := l.config.Trust(); t == nil || t.Self != self || isLarge(t) != large {
@@ -208,11 +208,14 @@ func (l *List) library(self mesh.ClusterName, t *transport, large bool) *memberl
 
 // goodbye tells the others that this is no death, in the metadata, which is signed. The library's own leave message is not
 // used: it is not, and it would replace the metadata in the queues.
-func (l *List) goodbye(list *memberlist.Memberlist) {
+func (l *List) goodbye(list *memberlist.Memberlist, t *transport, large bool) {
 	l.mu.Lock()
 	l.leaving = true
 	l.mu.Unlock()
 	announce(list)
+	if large {
+		l.sendGoodbye(list, t)
+	}
 	// Give it a few rounds of gossip; there is no end to wait for.
 	time.Sleep(goodbyeWithin)
 }

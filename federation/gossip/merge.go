@@ -30,6 +30,9 @@ type merge struct{ list *List }
 
 func (m merge) NotifyMerge(nodes []*memberlist.Node) error {
 	defer foreign.Guard(m.list.config.Log, "gossip full exchange", "", nil)
+	if len(nodes) == 1 {
+		m.list.takeGoodbye(nodes[0])
+	}
 	read := map[mesh.ClusterName]bool{} // one signature check per member
 	for _, n := range nodes {
 		c := mesh.ClusterName(n.Name)

@@ -42,6 +42,7 @@ type simMember struct {
 
 	received [simKinds]atomic.Int64
 	slow     atomic.Bool // it reads one byte a second
+	crashed  atomic.Bool // its Core cannot dial, so it says no goodbye
 	changed  bell.Bell   // rung when view or synced changes
 
 	mu     sync.Mutex // guards the fields below
@@ -93,8 +94,14 @@ func (m *simMember) open() {
 	}
 	state, err := Open(StateConfig{Dir: m.dir, Log: log})
 	m.sim.check(err)
+	dial := func(ctx context.Context, gateway netip.AddrPort) (net.Conn, error) {
+		if m.crashed.Load() {
+			return nil, net.ErrClosed
+		}
+		return m.dial(ctx, gateway)
+	}
 	m.core, err = New(Config{
-		Dir: m.dir, State: state, Listen: m.listen, dial: m.dial, View: m.currentView, Watch: m.changed.Watch, Send: m.apply, Log: log,
+		Dir: m.dir, State: state, Listen: m.listen, dial: dial, View: m.currentView, Watch: m.changed.Watch, Send: m.apply, Log: log,
 		Peering:  m.peering(),
 		Accepted: func(mesh.ClusterName) []rule.Acceptance { return nil },
 		Admit:    func(mesh.ClusterName, *mesh.ExportedService) *rule.Producer { return &rule.Producer{} },
@@ -129,6 +136,8 @@ func (m *simMember) start() {
 	core, ended := m.core, make(chan error, 1)
 	go func() { ended <- core.Run(ctx) }()
 	m.halt = func() {
+		m.crashed.Store(true)
+		defer m.crashed.Store(false)
 		m.sim.network.Kill(m.gateway.String())
 		cancel()
 		if err := <-ended; err != nil && !errors.Is(err, net.ErrClosed) {
