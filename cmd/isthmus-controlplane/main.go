@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/levels"
+	"isthmus.dev/isthmus/internal/peering"
 	"isthmus.dev/isthmus/internal/unitconf"
 	"isthmus.dev/isthmus/internal/version"
 )
@@ -68,7 +69,10 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 		Example: "  isthmus-controlplane --dir /var/lib/isthmus --run /run/isthmus",
 		Args:    cobra.NoArgs, Version: version.String(),
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if config.SparseAbove, err = peering.ParseSparse(os.Getenv(peering.SparseEnv)); err != nil {
+				return err
+			}
 			if kubernetes {
 				inside.WaiveAdminPermission = cmd.Flags().Changed("require-admin-permission") && !inside.RequireAdminPermission
 				config.Kubernetes, config.Listen = &inside, cmp.Or(config.Listen, ":15012")

@@ -63,6 +63,8 @@ type Config struct {
 	// RecordFederation keeps the history of calls in all clusters also if there are more than 50 others: they tell all the time, each up
 	// to once a minute.
 	RecordFederation bool
+	// SparseAbove, if not 0, makes a federation of more members work like a large one, with idle members. Tests set it.
+	SparseAbove int
 	// OTLP is where traces and logs are sent on to; without an endpoint nowhere.
 	OTLP otlp.Config
 	// RootKey configures Vault and the signer command. The zero value keeps root CA keys in the control plane.

@@ -216,6 +216,7 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 		},
 		Peering: inuse.Options(inuse.Config{
 			Snapshot: state.Snapshot, Watch: state.Watch, Loaded: local.Proxies.XDS.InUse, WatchLoaded: local.Proxies.XDS.WatchInUse,
+			SparseAbove: c.SparseAbove,
 		}),
 		WatchGateways: local.Proxies.Tracker.WatchGateways,
 		Accepted:      func(of mesh.ClusterName) []rule.Acceptance { return analyze.Accepted(state.Snapshot(), of) },

@@ -23,6 +23,7 @@ import (
 	"isthmus.dev/isthmus/demo/topology"
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/peering"
 )
 
 const (
@@ -38,7 +39,7 @@ const (
 
 // passed are the variables of the demo's own environment that its processes
 // get: what a language runtime needs and nothing that names a place.
-var passed = []string{"PATH", "LANG", "LC_ALL", "TZ", "GODEBUG", "GOMAXPROCS", "GORACE", "GOCOVERDIR"}
+var passed = []string{"PATH", "LANG", "LC_ALL", "TZ", "GODEBUG", "GOMAXPROCS", "GORACE", "GOCOVERDIR", peering.SparseEnv}
 
 func environment() []string {
 	var env []string

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -23,7 +24,9 @@ const (
 	maxListed = 2000
 )
 
-func isLarge(t *mesh.Trust) bool { return len(t.Members) > mostProbed }
+func (l *List) isLarge(t *mesh.Trust) bool {
+	return len(t.Members) > cmp.Or(l.config.MostProbed, mostProbed)
+}
 
 // agesEvery is the time between two frames on a link. It grows with the frame, which holds the traffic constant.
 func agesEvery(members int) time.Duration {

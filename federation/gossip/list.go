@@ -34,7 +34,9 @@ type Config struct {
 	// ProbeInterval, default 2 s, and ProbeTimeout, default 1 s: round trips include queues of the tunnel, so they are
 	// twice the library's for a local network. Shorter finds the dead sooner and declares more of the living dead.
 	ProbeInterval, ProbeTimeout time.Duration
-	Log                         *slog.Logger // nil: none
+	// MostProbed is the number of members up to which random ones are probed; default 32.
+	MostProbed int
+	Log        *slog.Logger // nil: none
 }
 
 // Validate names the field that is missing.
@@ -109,7 +111,7 @@ func New(c Config) (*List, error) {
 func (l *List) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if t := l.config.Trust(); t != nil {
-			if err := l.run(ctx, t.Self, isLarge(t)); err != nil {
+			if err := l.run(ctx, t.Self, l.isLarge(t)); err != nil {
 				return err
 			}
 			continue
@@ -160,7 +162,7 @@ func (l *List) run(ctx context.Context, self mesh.ClusterName, large bool) error
 			l.goodbye(list, t, large)
 			return nil
 		case <-l.again:
-			if t := l.config.Trust(); t == nil || t.Self != self || isLarge(t) != large {
+			if t := l.config.Trust(); t == nil || t.Self != self || l.isLarge(t) != large {
 				return nil // Run waits, or begins anew under the other name
 			}
 			l.refresh()

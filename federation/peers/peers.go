@@ -188,7 +188,7 @@ func New(config Config) (*Core, error) {
 		return nil, err
 	}
 	c.gossip, err = gossip.New(gossip.Config{
-		Trust: config.State.moves.Trust, Sign: c.signGossip, Verify: c.verifyGossip, Log: c.log,
+		Trust: config.State.moves.Trust, Sign: c.signGossip, Verify: c.verifyGossip, MostProbed: config.Peering.MostProbed, Log: c.log,
 		Dial: func(ctx context.Context, member mesh.ClusterName) (net.Conn, error) {
 			return c.catchUp.Dial(ctx, member, mesh.ALPNGossip)
 		},

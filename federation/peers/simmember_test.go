@@ -122,7 +122,7 @@ func (m *simMember) peering() peering.Options {
 	}
 	options := peering.Options{Uses: func() peering.Uses { return func(_, _, name string) bool { return used[name] } }}
 	if m.light {
-		options.Rings = 1
+		options.Neighbours = 2
 		options.Fetch = func(member string) bool { return !m.sim.light[member] }
 	}
 	return options

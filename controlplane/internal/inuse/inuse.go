@@ -3,6 +3,7 @@
 package inuse
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -20,13 +21,15 @@ import (
 // pause is the least time between two passes over the services in use.
 const pause = 20 * time.Millisecond
 
-// Config configures a tracker. All fields are required.
+// Config configures a tracker. All functions are required.
 type Config struct {
 	Snapshot func() *world.Snapshot
 	Watch    func(context.Context) <-chan struct{}
 	// Loaded returns the hosts that sidecars hold or wait for, and whether one of them holds every host.
 	Loaded      func() (hosts map[mesh.Host]bool, all bool)
 	WatchLoaded func(context.Context) <-chan struct{}
+	// SparseAbove is the argument of [peering.Options.SparseAbove].
+	SparseAbove int
 }
 
 // tracker follows the use of services for one federation core.
@@ -56,7 +59,7 @@ type targets struct {
 // Options returns the options with which a federation core follows the use of services.
 func Options(c Config) peering.Options {
 	t := newTracker(c)
-	return peering.Options{Uses: t.uses, WatchUses: t.watch}
+	return peering.Options{Uses: t.uses, WatchUses: t.watch}.SparseAbove(c.SparseAbove)
 }
 
 func newTracker(c Config) *tracker {
@@ -101,7 +104,7 @@ func (t *tracker) step() bool {
 	s, next := t.config.Snapshot(), &use{}
 	switch {
 	case s.Identity == nil:
-	case len(s.Identity.Members) <= peering.DefaultFullMesh:
+	case len(s.Identity.Members) <= cmp.Or(t.config.SparseAbove, peering.DefaultFullMesh):
 		next.all = true
 	default:
 		t.follow(s)

@@ -79,7 +79,7 @@ type member struct {
 
 // New returns a plan for the members that trust returns.
 func New(options peering.Options, trust func() *mesh.Trust) *Plan {
-	options.FullMesh, options.Rings = cmp.Or(options.FullMesh, peering.DefaultFullMesh), cmp.Or(options.Rings, 3)
+	options.FullMesh, options.Neighbours = cmp.Or(options.FullMesh, peering.DefaultFullMesh), cmp.Or(options.Neighbours, 6)
 	return &Plan{
 		options: options, source: trust, members: map[mesh.ClusterName]*member{},
 		turns: make(chan func()), dirty: make(chan struct{}, 1), listed: make(chan struct{}, 1),
@@ -120,7 +120,7 @@ func (p *Plan) refresh() {
 		m.authority, p.members[entry.Name] = entry.Authority, m
 	}
 	if p.sparse() {
-		p.walks = walks(t, p.options.Rings)
+		p.walks = walks(t, (p.options.Neighbours+1)/2)
 	}
 	p.decide()
 }
@@ -141,7 +141,7 @@ func (p *Plan) with(name mesh.ClusterName, f func(*member)) {
 // decide sets what is wanted of each member. It needs mu.
 func (p *Plan) decide() {
 	neighbours := map[mesh.ClusterName]bool{}
-	for _, walk := range p.walks {
+	for _, walk := range p.walks[:min(len(p.walks), p.options.Neighbours)] {
 		for _, name := range walk {
 			neighbours[name] = true
 			if m := p.members[name]; !m.failed && !m.old {
@@ -211,7 +211,10 @@ func (p *Plan) Hurry() (end func()) {
 // Mutual reports whether a member must want a stream from this cluster, whatever it imports.
 func (p *Plan) Mutual(name mesh.ClusterName) (mutual bool) {
 	p.with(name, func(m *member) {
-		mutual = !p.sparse() || m.old || slices.ContainsFunc(p.walks, func(walk []mesh.ClusterName) bool { return walk[0] == name })
+		mutual = !p.sparse() || m.old
+		for i := range min(len(p.walks), p.options.Neighbours) {
+			mutual = mutual || p.walks[i^1][0] == name // its walk i starts with this cluster
+		}
 	})
 	return mutual
 }

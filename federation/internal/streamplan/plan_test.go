@@ -276,3 +276,24 @@ func FuzzNotices(f *testing.F) {
 		}
 	})
 }
+
+func TestLoweredThresholdsLeaveIdleMembersAmongThree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plans, idlePairs := map[mesh.ClusterName]*Plan{}, 0
+		for i := range 3 {
+			trust := federation(3, i)
+			plans[trust.Self] = New(peering.Options{}.SparseAbove(1), func() *mesh.Trust { return trust })
+		}
+		for name, p := range plans {
+			idlePairs += len(selected(p, idle))
+			for other, theirs := range plans {
+				if p.Mutual(other) && theirs.Idle(name) {
+					t.Errorf("%s expects a subscription from %s, which wants none", name, other)
+				}
+			}
+		}
+		if idlePairs != 2 {
+			t.Errorf("%d streams are not wanted, want 2", idlePairs)
+		}
+	})
+}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/demo/control"
+	"isthmus.dev/isthmus/internal/peering"
 	"isthmus.dev/isthmus/test/internal/testbed"
 	"isthmus.dev/isthmus/test/scenarios/internal/oracle"
 	"isthmus.dev/isthmus/test/scenarios/internal/scenario"
@@ -54,6 +55,7 @@ type runner struct {
 	pods  map[string]*pod
 	load  *load
 	moves uint16
+	env   []string // is added to that of each command
 	// unconverged is set if the mesh has not been seen healthy since an event that can disturb it.
 	unconverged bool
 	rotation    rotation
@@ -67,6 +69,9 @@ func Run(t *testing.T, cfg Config, s *scenario.Scenario) []oracle.Violation {
 	r := &runner{Config: cfg, t: t, dir: filepath.Join(t.TempDir(), "demo"), state: s.Start(), pods: map[string]*pod{}}
 	if s.Older != "" {
 		r.mixReleases(s.Older)
+	}
+	if s.Sparse {
+		r.env = []string{peering.SparseEnv + "=1"} // the previous release ignores it
 	}
 	up := []string{"demo", "up", "--detach", "--no-app", "--envoy", cfg.Envoy, "--clusters", strconv.Itoa(s.Clusters)}
 	if out, err := r.isthmus("", "", up...); err != nil {
@@ -197,6 +202,7 @@ func (r *runner) isthmus(cluster, stdin string, args ...string) ([]byte, error) 
 		args = append([]string{"--cluster", cluster}, args...)
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(r.Bin, "isthmus"), append([]string{"--dir", r.dir}, args...)...)
+	cmd.Env = append(cmd.Environ(), r.env...)
 	var stderr bytes.Buffer
 	cmd.Stdin, cmd.Stderr = strings.NewReader(stdin), &stderr
 	out, err := cmd.Output()

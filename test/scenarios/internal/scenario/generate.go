@@ -31,6 +31,7 @@ func Generator() *rapid.Generator[*Scenario] {
 			g.Rules = append(g.Rules, g.rules(g.Start())...)
 		}
 		g.events(g.between(12, 18))
+		g.Sparse = g.Clusters > 1 && g.chance(when(g.Clusters > 2, 30)+25) // only three clusters have idle members
 		return g.Scenario
 	})
 }

@@ -55,6 +55,7 @@ func TestGeneratorDrawsEveryDimension(t *testing.T) {
 		for _, f := range s.Flows {
 			seen[f.Kind], seen[f.From], seen[f.By], seen[f.Token] = true, true, true, true
 		}
+		seen[when(s.Sparse && s.Clusters == 3, "idle members")] = true
 		seen[when(s.Older != "", "an older member")] = true
 		seen[when(slices.ContainsFunc(s.Flows, func(f Flow) bool { return f.Sessions }), "sessions")] = true
 		for _, p := range s.Pods {
@@ -85,6 +86,7 @@ func TestGeneratorDrawsEveryDimension(t *testing.T) {
 		Apply, Delete, Add, Remove, Cut, Stall, Restore, Rotate, Rejoin, Evict, Drain, Undrain,
 		Move, Rebuild, Transfer, "the authority moves", "a move without the authority", "a repeated rejoin",
 		MeshSettings, SecondZone, "an older member", "sessions", ResponseHeader, ListedHosts, PortNames, Lean,
+		"idle members",
 		"early rejoin", "early rebuild", "early transfer", "early evict", "early move", "a rotation meets a fault", "a rotation meets a rejoin",
 	}
 	if percent := 100 * early / events; percent < 30 || percent > 40 {
