@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -39,7 +38,7 @@ func (z *zeros) awaitStall(since int64) int64 {
 
 // bulkMesh serves an application in west to a sidecar and an ingress gateway in east. The application never reads the
 // body of /stall, and breaks off the response to /broken. For /N it reads the body and sends N bytes of source.
-func bulkMesh(l *lab, source *zeros, roundTrip time.Duration) (entries map[string]string) {
+func bulkMesh(l *lab, source *zeros) (entries map[string]string) {
 	app := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/stall":
@@ -61,10 +60,6 @@ func bulkMesh(l *lab, source *zeros, roundTrip time.Duration) (entries map[strin
 	east.VIPs, _ = allocate.Addresses(nil, []mesh.Host{reviews.ClusterSetHost()})
 	east.Config.Rules = compiled(l.t, plainSite(port,
 		"{route: [{destination: {host: reviews.shop.svc.clusterset.local, port: {number: 8080}}}]}"))
-	if roundTrip > 0 {
-		east.Trust.Members = slices.Clone(l.members)
-		east.Trust.Members[1].Gateways = []mesh.Gateway{{Address: l.distant(l.members[1].Gateways[0].Address, roundTrip)}}
-	}
 	l.server(west, 0)
 	l.gateway(west)
 	sidecar := l.client(east)[translate.RouteName(reviews.ClusterSetHost(), 8080)]
@@ -88,7 +83,7 @@ func transfer(c *http.Client, addr string, up, down int64) error {
 func TestStalledStreamsDelayNoOther(t *testing.T) {
 	const stalled, maxBuffered = 20, 32 << 20 // the limit includes the kernel's socket buffers
 	source := &zeros{}
-	for entry, addr := range bulkMesh(newLab(t), source, 0) {
+	for entry, addr := range bulkMesh(newLab(t), source) {
 		for _, path := range []string{"/stall", "/10000000000"} {
 			t.Run(entry+path, func(t *testing.T) {
 				// With HTTP/2, the streams share the first hop's connection too.
@@ -117,7 +112,7 @@ func TestStalledStreamsDelayNoOther(t *testing.T) {
 // Envoy has one timer for delaying a close and for giving up on a slow reader. It must never fire.
 func TestClosesAreNotDelayed(t *testing.T) {
 	l, source := newLab(t), &zeros{}
-	for entry, addr := range bulkMesh(l, source, 0) {
+	for entry, addr := range bulkMesh(l, source) {
 		broken := dialTCP(t, addr)
 		_, _ = io.WriteString(broken, requestText("POST /broken", "reviews", "Content-Length: 1"))
 		response, err := http.ReadResponse(bufio.NewReader(broken), nil)
@@ -136,7 +131,7 @@ func TestClosesAreNotDelayed(t *testing.T) {
 
 func TestPausedReaderGetsWholeResponse(t *testing.T) {
 	conns := map[net.Conn]int64{}
-	for _, addr := range bulkMesh(newLab(t), &zeros{}, 0) {
+	for _, addr := range bulkMesh(newLab(t), &zeros{}) {
 		// One of these sizes ends in Envoy's buffer, after the kernel's are full.
 		for size := int64(1 << 20); size <= 8<<20; size += 1 << 19 {
 			c := dialTCP(t, addr)
@@ -190,36 +185,5 @@ func TestStalledMirrorDelaysNoRequest(t *testing.T) {
 		case <-time.After(time.Minute):
 			t.Error("a mirror that reads got no request")
 		}
-	}
-}
-
-// BenchmarkBulk compares one download over a link with a round trip of 100 ms with the same under Envoy's default windows.
-// The link is a relay without a TCP window of its own, so only HTTP/2 flow control and the CPU limit the rate.
-func BenchmarkBulk(b *testing.B) {
-	for _, windows := range []string{"isthmus", "envoy"} {
-		b.Run(windows, func(b *testing.B) {
-			const size = 200 << 20
-			l := newLab(b)
-			l.defaultWindows = windows == "envoy"
-			addr := bulkMesh(l, &zeros{}, 100*time.Millisecond)["client"]
-			b.SetBytes(size)
-			for b.Loop() {
-				if err := transfer(http.DefaultClient, addr, 0, size); err != nil {
-					b.Fatal(err)
-				}
-			}
-		})
-	}
-}
-
-// withoutWindows removes the HTTP/2 window sizes from resources.
-func withoutWindows(resources []object) {
-	for i, r := range resources {
-		resources[i] = rewrite(r, func(key string, v any) (string, any) {
-			if strings.HasSuffix(key, "WindowSize") {
-				return "", nil
-			}
-			return key, v
-		}).(object)
 	}
 }

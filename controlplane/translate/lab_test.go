@@ -60,8 +60,6 @@ type lab struct {
 	uncounted, untold bool
 	// untraced ones have nothing that makes spans.
 	untraced bool
-	// defaultWindows leaves HTTP/2 flow control to Envoy's defaults.
-	defaultWindows bool
 	// others are clusters of the test's own, in the place of those of that name.
 	others map[string]object
 }
@@ -185,10 +183,6 @@ func (l *lab) envoy(name string, b *static) (stop func(), signal func(os.Signal)
 		for _, listener := range b.listeners {
 			withoutLogs(listener, isEntries)
 		}
-	}
-	if l.defaultWindows {
-		withoutWindows(b.listeners)
-		withoutWindows(b.clusters)
 	}
 	if l.untraced {
 		untraced(b.listeners)

@@ -10,6 +10,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/proxy/internal/beat"
+	"isthmus.dev/isthmus/proxy/internal/tcptable"
 	"isthmus.dev/isthmus/xds"
 )
 
@@ -64,8 +66,8 @@ func (g *Guard) Watch(ctx context.Context) <-chan struct{} { return g.changed.Wa
 
 // Run watches until ctx ends.
 func (g *Guard) Run(ctx context.Context) error {
-	var kernel listeners
-	defer kernel.close()
+	var kernel tcptable.Table
+	defer kernel.Close()
 	updated := g.updated.Watch(ctx)
 	for {
 		var due <-chan time.Time // nil while there is no port
@@ -86,10 +88,10 @@ func (g *Guard) Run(ctx context.Context) error {
 
 // check closes only ports that it has seen listening. A pod that is starting has no clients to send away, and an application
 // that is reached through NAT rules of its own never shows a listener.
-func (g *Guard) check(kernel *listeners) {
+func (g *Guard) check(kernel *tcptable.Table) {
 	seen, closed := ports{}, ports{}
 	for port, address := range *g.ports.Load() {
-		switch listens, err := kernel.has(address); {
+		switch _, listens, err := kernel.Find(address, netip.AddrPort{}); {
 		case err != nil:
 			g.failures.Do(func() {
 				g.log.Warn("cannot watch the application's ports; clients avoid a dead application only once it is unready", "err", err)

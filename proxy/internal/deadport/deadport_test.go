@@ -16,6 +16,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/testport"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/proxy/internal/tcptable"
 	"isthmus.dev/isthmus/test/meshtest"
 	"isthmus.dev/isthmus/xds"
 )
@@ -32,17 +33,17 @@ func listen(t *testing.T, address string) (stop func()) {
 }
 
 func TestListenerIsFoundWhereConnectionsArrive(t *testing.T) {
-	var kernel listeners
-	defer kernel.close()
+	var kernel tcptable.Table
+	defer kernel.Close()
 	for host, want := range map[string]bool{"127.0.0.1": true, "": true, "127.0.0.2": false} {
 		address := testport.Reserve(t)
 		stop := listen(t, fmt.Sprintf("%s:%d", host, address.Port()))
-		if got, err := kernel.has(address); got != want || err != nil {
-			t.Errorf("a listener on host %q: has(%s) = %v, %v; want %v", host, address, got, err, want)
+		if _, got, err := kernel.Find(address, netip.AddrPort{}); got != want || err != nil {
+			t.Errorf("a listener on host %q: Find(%s) = %v, %v; want %v", host, address, got, err, want)
 		}
 		stop()
-		if got, err := kernel.has(address); got || err != nil {
-			t.Errorf("a closed listener on host %q: has(%s) = %v, %v", host, address, got, err)
+		if _, got, err := kernel.Find(address, netip.AddrPort{}); got || err != nil {
+			t.Errorf("a closed listener on host %q: Find(%s) = %v, %v", host, address, got, err)
 		}
 	}
 }
@@ -96,8 +97,8 @@ func TestPortIsClosedWhileItsListenerIsGone(t *testing.T) {
 		slices.Sort(names)
 		return names
 	}
-	var kernel listeners
-	defer kernel.close()
+	var kernel tcptable.Table
+	defer kernel.Close()
 	g.Apply(state)
 	step := func(when string, want ...string) {
 		t.Helper()

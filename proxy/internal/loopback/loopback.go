@@ -97,9 +97,8 @@ func reset(c net.Conn) {
 
 // isOwn reports whether the agent's user holds the client's end of a connection.
 func (n Network) isOwn(client, server netip.AddrPort) bool {
-	s, err := lookup(client, server)
-	// A socket that its process has closed has no inode, and may be listed as root's.
-	return err == nil && s.inode != 0 && int(s.user) == n.User
+	s, found := connected(client, server)
+	return found && s.Inode != 0 && int(s.User) == n.User
 }
 
 func addressOf(a net.Addr) netip.AddrPort {
