@@ -129,5 +129,9 @@ func parseStat(text string) (stat, error) {
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return stat{}, fmt.Errorf("read process state %q: %w", text, err)
 	}
-	return stat{state: fields[0][0], parent: parent, session: session, start: start}, nil
+	state, threads := fields[0][0], fields[17]
+	if state == 'Z' && threads != "1" { // the state is the first thread's, and the last one closes the sockets
+		state = 'R'
+	}
+	return stat{state: state, parent: parent, session: session, start: start}, nil
 }

@@ -15,6 +15,8 @@ func TestParseStat(t *testing.T) {
 	}{
 		{"plain", "12 (envoy)" + tail, stat{'S', 7, 9, 4711}},
 		{"a name made to mislead", "12 (x) Z 1 1 (y)" + tail, stat{'S', 7, 9, 4711}},
+		{"dead", "12 (envoy) Z" + tail[2:], stat{'Z', 7, 9, 4711}},
+		{"other threads still hold its sockets", "12 (envoy) Z" + strings.Replace(tail[2:], "20 0 1", "20 0 3", 1), stat{'R', 7, 9, 4711}},
 	} {
 		got, err := parseStat(tc.text)
 		if err != nil || got != tc.want {
