@@ -15,6 +15,7 @@ func (c *Core) newAddresses(dialer *tunnel.Dialer) *addresses.Service {
 	return addresses.New(addresses.Config{
 		Table: c.config.State.moves, Documents: c.membership.Roster().Watch, OnLoopback: c.gateways.OnLoopback, Resolve: c.gateways.Resolve,
 		Publish: c.client.Move, Contacts: c.members.Contacts, Gossip: c.gossip.Members, Redial: c.subscriber.Nudge, Log: c.log,
+		Subscribe: func(member mesh.ClusterName) { c.plan.Hold(member) },
 		Handshake: func(ctx context.Context, member mesh.ClusterName, at mesh.Gateway) error {
 			conn, err := dialer.Through(at).Dial(ctx, member, mesh.ALPNSync)
 			if err == nil {

@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -220,7 +221,9 @@ func (c *Core) AskRules(ctx context.Context) map[mesh.ClusterName]streams.Answer
 }
 
 // Checks returns the federation's part of `isthmus check`.
-func (c *Core) Checks() []Check { return append(c.checker.Checks(), c.addresses.Checks()...) }
+func (c *Core) Checks() []Check {
+	return slices.Concat(c.checker.Checks(), c.addresses.Checks(), c.checkFollowers())
+}
 
 // Alarms returns the checks of root CAs and documents that need an operator's attention.
 func (c *Core) Alarms() []Check { return c.checker.Alarms() }

@@ -182,7 +182,9 @@ func New(config Config) (*Core, error) {
 	c.members = c.newMembers()
 	c.relay = relay.New(relay.Config{Direct: dialer, Trust: m.Trust, Mutual: c.plan.Mutual, Log: c.log})
 	c.client = &authority.Client{Membership: m, Dial: c.relay.Dial}
-	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Log: c.log})
+	c.catchUp = authority.NewCatchUp(authority.CatchUpConfig{
+		Membership: m, Dialer: c.relay, Document: c.document, Take: c.takeDocuments, Offer: c.offerDocuments, Log: c.log,
+	})
 	c.inquiry = &authority.Inquiry{Membership: m, OnLoopback: c.gateways.OnLoopback, Take: c.takeDocuments, Log: c.log}
 	if err := c.newStreams(filepath.Join(config.Dir, "federation")); err != nil {
 		return nil, err
@@ -200,7 +202,7 @@ func New(config Config) (*Core, error) {
 	c.believer = &catchup.Believer{Trust: m.Trust, Document: m.Roster().Current, Roots: m.Roster().Vouching}
 	c.tunnel, err = tunnel.NewServer(tunnel.Config{
 		Trust: m.Trust, Verifier: m.Verifier, Certificate: certificate, JoinCertificate: m.JoinCertificate,
-		Gossip: c.gossip.Accept, Late: c.lateMember, Log: c.log,
+		Gossip: c.gossip.Accept, Late: c.lateMember, Adrift: c.plan.Adrift, Log: c.log,
 	})
 	if err != nil {
 		return nil, err
@@ -318,6 +320,7 @@ func (c *Core) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	c.serve(ctx, group, listener)
 	group.Go(func() error { return c.catchUp.Run(ctx, c.members) })
+	group.Go(func() error { return c.takeOffers(ctx) })
 	group.Go(func() error { return c.subscriber.Run(ctx) })
 	group.Go(func() error { return c.reach.Run(ctx) })
 	group.Go(func() error { return c.gossip.Run(ctx) })

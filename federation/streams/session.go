@@ -246,6 +246,9 @@ func (s *session) heartbeat(b *pb.Heartbeat) error {
 			st.Ahead = time.UnixMilli(told).Sub(now)
 		}
 	})
+	if plan := s.subscriber.config.Plan; s.once && own.Needs(theirs) && plan.Adrift() {
+		plan.Hold(s.name) // a fetch ends before the documents arrive
+	}
 	current := catalog.VersionFromWire(b.GetCurrent())
 	held := s.held.Version()
 	if s.testified || s.held == nil || current.Revision == 0 || current.Incarnation != held.Incarnation || current.Compare(held) >= 0 {

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -15,6 +16,7 @@ import (
 	"isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/catalog"
+	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/federation/internal/edition"
 	"isthmus.dev/isthmus/federation/report"
 	"isthmus.dev/isthmus/internal/foreign"
@@ -83,6 +85,9 @@ func (p *Publisher) Subscribe(g server) error {
 	s := &stream{publisher: p, peer: peer, grpc: g, cancel: cancel, whole: rate.NewLimiter(wholePerSecond, wholeAtOnce)}
 	p.enter(s)
 	defer p.leave(s)
+	if caller, ok := grpcpeer.FromContext(ctx); ok {
+		defer p.config.Plan.Subscribed(peer, dialout.Of(caller.Addr).Via)()
+	}
 	p.config.Subscribed(peer)
 	requests := make(chan *pb.SubscribeRequest)
 	// It ends after Subscribe has returned, because gRPC only then ends Recv; nothing can wait for it here.

@@ -146,6 +146,7 @@ func (p *subscription) session(ctx context.Context, t turn) (err error) {
 		return err
 	}
 	defer conn.Close()
+	p.subscriber.config.Plan.Dialled(p.name, dialout.Of(conn.RemoteAddr()).Via)
 	client, err := overConn(conn, codec{CodecV2: encoding.GetCodecV2("proto"), log: p.subscriber.config.Log, peer: p.name})
 	if err != nil {
 		return err

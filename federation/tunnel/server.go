@@ -39,6 +39,8 @@ type Config struct {
 	// Late says why a member may not catch up that shows this chain, leaf first, which may be by a root that has ended (see
 	// [Server.CatchUp]). Nil: nobody catches up here.
 	Late func(chain []*x509.Certificate) error
+	// Adrift reports whether this cluster accepts [Server.Offers] now. Nil: it never does.
+	Adrift func() bool
 	// HandshakeTimeout bounds one handshake, and how long a finished one waits for its taker; default 5 s.
 	HandshakeTimeout time.Duration
 	// MaxHandshakes at a time of each kind: of joiners, of members, of members that catch up, and of those that have not named a server yet. The
@@ -81,6 +83,7 @@ type Server struct {
 	sync   *handout
 	join   *handout
 	late   *handout
+	offers *handout
 	index  memberindex.Index
 	// clocks is how often wrong clocks are told of.
 	clocks rate.Sometimes
@@ -89,6 +92,8 @@ type Server struct {
 	silent, joiners, sleepers, members share
 	// joined are joiners' connections with TLS done.
 	joined share
+	// offered are the connections of [Server.Offers].
+	offered share
 	// replyGrace is the constant of that name, except in tests.
 	replyGrace time.Duration
 
@@ -117,7 +122,7 @@ func NewServer(c Config) (*Server, error) {
 	return &Server{
 		config: c, clocks: rate.Sometimes{Interval: time.Minute}, sync: newHandout("sync"), join: newHandout("join"), late: newHandout("catch-up"),
 		silent: share{most: c.MaxHandshakes}, joiners: share{most: c.MaxHandshakes}, members: share{most: c.MaxHandshakes},
-		sleepers: share{most: c.MaxHandshakes}, joined: share{most: maxJoins},
+		sleepers: share{most: c.MaxHandshakes}, joined: share{most: maxJoins}, offers: newHandout("offers"), offered: share{most: maxOffers},
 		of: map[mesh.ClusterName]*share{}, awake: map[mesh.ClusterName]*share{}, replyGrace: replyGrace,
 	}, nil
 }
@@ -142,6 +147,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		s.sync.Close()
 		s.join.Close()
 		s.late.Close()
+		s.offers.Close()
 	}()
 	for {
 		conn, err := l.Accept()
@@ -207,6 +213,10 @@ func (s *Server) hand(ctx context.Context, p *place, conn *tls.Conn) bool {
 		s.join.give(ctx, c)
 		return true
 	}
+	if state.NegotiatedProtocol == alpnOffer {
+		s.handOffer(ctx, c)
+		return true
+	}
 	if state.NegotiatedProtocol == mesh.ALPNCatchUp {
 		return s.handLate(ctx, c)
 	}
@@ -255,6 +265,13 @@ func (s *Server) choose(p *place, hello *tls.ClientHelloInfo) (*tls.Config, erro
 		if s.config.Late != nil && slices.Equal(hello.SupportedProtos, []string{mesh.ALPNCatchUp}) {
 			p.enter(&s.sleepers)
 			return s.lateConfig(), nil
+		}
+		if slices.Equal(hello.SupportedProtos, []string{alpnOffer}) {
+			if s.config.Adrift == nil || !s.config.Adrift() {
+				return nil, errUnknown
+			}
+			p.enter(&s.sleepers)
+			return s.offerConfig(), nil
 		}
 		p.enter(&s.members)
 		return anchor.TLS{

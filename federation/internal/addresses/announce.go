@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -39,7 +40,7 @@ func (s *Service) Announce(ctx context.Context, member mesh.ClusterName, conn gr
 			delete(s.conns, member)
 		}
 	}()
-	var sent [2]string
+	var sent [3]string
 	var retry <-chan time.Time
 	pause := backoff.Backoff{Min: time.Second, Max: 30 * time.Second}
 	for changes := s.table.Watch(ctx); ctx.Err() == nil; {
@@ -54,7 +55,10 @@ func (s *Service) Announce(ctx context.Context, member mesh.ClusterName, conn gr
 		r := &addresssync.AnnounceRequest{
 			Gateways: s.table.inUse(doc, self), Listed: join(self.Gateways), Term: doc.Term, Seq: doc.Seq, SentUnixNano: time.Now().UnixNano(),
 		}
-		content := [2]string{r.GetGateways(), listing(doc, self)}
+		content := [3]string{r.GetGateways(), listing(doc, self)}
+		if self.Authority { // the member may not know that
+			content[2] = strconv.FormatUint(doc.Term, 10)
+		}
 		if r.GetGateways() == "" || content == sent {
 			continue
 		}
@@ -69,7 +73,7 @@ func (s *Service) Announce(ctx context.Context, member mesh.ClusterName, conn gr
 			pause.Reset()
 		default:
 			s.config.Log.Debug("a member did not accept this cluster's gateway addresses", "peer", member, "err", err)
-			sent, retry = [2]string{}, time.After(pause.Next())
+			sent, retry = [3]string{}, time.After(pause.Next())
 		}
 	}
 }

@@ -76,6 +76,7 @@ func (f *fixture) start() {
 	f.Service = New(Config{
 		Table: table, Documents: f.changed.Watch, OnLoopback: f.book.OnLoopback, Resolve: f.book.Resolve, Handshake: f.handshake,
 		Publish: f.request, Contacts: members.New(members.Config{Streams: f.streams}).Contacts, Redial: func(mesh.ClusterName) {}, Log: log,
+		Subscribe: func(mesh.ClusterName) {},
 		Gossip: func() []gossip.Peer {
 			return []gossip.Peer{{Name: "west", Said: locked(f, func() gossip.Meta { return f.said })}}
 		},

@@ -139,8 +139,12 @@ func (s *Service) publish(ctx context.Context) {
 
 // publishOnce sends the request if it is due, and returns the latest result.
 func (s *Service) publishOnce(ctx context.Context) error {
-	s.publishing.Lock()
-	defer s.publishing.Unlock()
+	select {
+	case s.publishing <- struct{}{}:
+		defer func() { <-s.publishing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	list, ok := s.unlisted()
 	if !ok {
 		return nil

@@ -39,7 +39,9 @@ type Config struct {
 	Gossip   func() []gossip.Peer
 	// Redial makes the next attempt to connect to a member start at once.
 	Redial func(mesh.ClusterName)
-	Log    *slog.Logger
+	// Subscribe requests a stream from a member, for its federation documents.
+	Subscribe func(mesh.ClusterName)
+	Log       *slog.Logger
 }
 
 // Service keeps a Table current. Its methods are safe for concurrent use.
@@ -48,7 +50,7 @@ type Service struct {
 	table  *Table
 	news   bell.Bell // rung when there may be an address to verify
 
-	publishing  sync.Mutex                  // orders the requests to list this cluster's addresses
+	publishing  chan struct{}               // full during a request; orders the requests to list this cluster's addresses
 	publication atomic.Pointer[publication] // the latest request; nil before the first
 
 	mu    sync.Mutex // guards what follows, and the fields of each peer
@@ -59,7 +61,7 @@ type Service struct {
 // New returns a Service, which works while [Service.Run] runs.
 func New(config Config) *Service {
 	return &Service{
-		config: config, table: config.Table,
+		config: config, table: config.Table, publishing: make(chan struct{}, 1),
 		peers: map[mesh.ClusterName]*peer{}, conns: map[mesh.ClusterName]grpc.ClientConnInterface{},
 	}
 }

@@ -139,6 +139,9 @@ func (s *Service) startAttempts(ctx context.Context, doc *mesh.Trust, changed bo
 		if a := p.announced; a != nil && !a.current(doc, m) && a.version.Compare(versionOf(doc)) <= 0 {
 			p.announced = nil
 		}
+		if a := p.announced; a != nil && a.version.Term > doc.Term { // it knows a later authority
+			s.config.Subscribe(m.Name)
+		}
 		if !p.due(now) {
 			continue
 		}

@@ -19,7 +19,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// CatchUpConfig configures a CatchUp. All fields are required.
+// CatchUpConfig configures a CatchUp. All fields but Offer are required.
 type CatchUpConfig struct {
 	Membership *membership.Membership
 	Dialer     Dialer
@@ -27,7 +27,9 @@ type CatchUpConfig struct {
 	Document func() streams.DocumentVersion
 	// Take verifies and stores the documents that a member sent.
 	Take func(from mesh.ClusterName, chain []*docpb.Signed) error
-	Log  *slog.Logger
+	// Offer, if not nil, offers the documents to a member that had no newer ones.
+	Offer func(context.Context, mesh.ClusterName)
+	Log   *slog.Logger
 }
 
 // Dialer connects to members; see [tunnel.Dialer].
@@ -165,6 +167,9 @@ func (c *CatchUp) followRefusal(ctx context.Context, s Members, member mesh.Clus
 		s.Redial()
 	} else {
 		s.CompareClocks(ctx, member, errors.Is(err, catchup.ErrRefused))
+		if c.config.Offer != nil {
+			c.config.Offer(ctx, member)
+		}
 	}
 	if ctx.Err() == nil {
 		c.asked(member, brought, err)

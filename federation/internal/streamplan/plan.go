@@ -33,7 +33,7 @@ type Want struct {
 	Imports bool
 	// Notices is set if the member is to forward notices.
 	Notices bool
-	// Paced is set if only a command needs the stream. It then waits for its turn like a fetch.
+	// Paced is set if only a command needs the stream, or the search for a member. It then waits for its turn like a fetch.
 	Paced bool
 }
 
@@ -54,6 +54,8 @@ type Plan struct {
 	hurried int                  // see Hurry
 	serial  uint64               // of the latest notice
 	own     listing
+	// leadingSince is when this cluster became the authority, and lostSince when dials to the authority began to fail; or zero.
+	leadingSince, lostSince time.Time
 }
 
 // member is another cluster.
@@ -75,6 +77,7 @@ type member struct {
 	schedule
 	notice
 	audience
+	following
 }
 
 // New returns a plan for the members that trust returns.
@@ -106,6 +109,7 @@ func (p *Plan) refresh() {
 	before := p.members
 	p.trust, p.members, p.walks = t, map[mesh.ClusterName]*member{}, nil
 	if t == nil {
+		p.decide()
 		return
 	}
 	for i := range t.Members {
@@ -115,7 +119,7 @@ func (p *Plan) refresh() {
 		}
 		m := before[entry.Name]
 		if m == nil {
-			m = &member{changed: make(chan struct{}, 1), schedule: p.newSchedule()}
+			m = &member{changed: make(chan struct{}, 1), schedule: p.newSchedule(), following: newFollowing()}
 		}
 		m.authority, p.members[entry.Name] = entry.Authority, m
 	}
@@ -140,22 +144,16 @@ func (p *Plan) with(name mesh.ClusterName, f func(*member)) {
 
 // decide sets what is wanted of each member. It needs mu.
 func (p *Plan) decide() {
-	neighbours := map[mesh.ClusterName]bool{}
-	for _, walk := range p.walks[:min(len(p.walks), p.options.Neighbours)] {
-		for _, name := range walk {
-			neighbours[name] = true
-			if m := p.members[name]; !m.failed && !m.old {
-				break
-			}
-		}
-	}
-	now := time.Now()
+	now, neighbours := time.Now(), p.neighbours()
+	p.noteAuthority(now)
 	for name, m := range p.members {
 		want := Want{Stream: true, Imports: true}
 		if p.sparse() {
 			want = Want{Imports: m.used || now.Before(m.usedUntil), Notices: m.authority || neighbours[name]}
 			needed := want.Imports || want.Notices || m.old
-			want.Paced = !needed && (now.Before(m.heldUntil) || now.Before(p.allHeld))
+			since, absent := p.absentSince(m.independent)
+			m.sought = absent && now.Sub(since) >= seekAfter
+			want.Paced = !needed && (m.sought || now.Before(m.heldUntil) || now.Before(p.allHeld))
 			want.Stream = needed || want.Paced
 			want.Imports = want.Imports || want.Stream && p.hurried > 0
 		}
@@ -191,7 +189,8 @@ func (p *Plan) Followed(name mesh.ClusterName) (followed bool) {
 		return true
 	}
 	p.with(name, func(m *member) {
-		followed = m.want.Stream || slices.ContainsFunc(p.walks, func(walk []mesh.ClusterName) bool { return slices.Contains(walk, name) })
+		near := func(walk []mesh.ClusterName) bool { return slices.Contains(nearest(walk), name) }
+		followed = m.want.Stream || slices.ContainsFunc(p.walks, near)
 	})
 	return followed
 }
@@ -307,7 +306,7 @@ func (p *Plan) Run(ctx context.Context) {
 }
 
 // judge finds out which members export a service that is in use: all of them, or those with a new catalogue. It returns
-// when the next hold or linger ends, or zero.
+// when the next hold, linger or wait for a subscription ends, or zero.
 func (p *Plan) judge(all bool) (next time.Time) {
 	p.mu.Lock()
 	p.refresh()
@@ -355,6 +354,9 @@ func (p *Plan) nextRelease() (next time.Time) {
 	for _, m := range p.members {
 		consider(m.heldUntil)
 		consider(m.usedUntil)
+		if since, absent := p.absentSince(m.independent); absent {
+			consider(since.Add(seekAfter))
+		}
 	}
 	return next
 }

@@ -11,7 +11,10 @@ import (
 // maxWalk is how many members in one direction of a ring are dialled at most, while the nearer ones are down.
 const maxWalk = 4
 
-// walks returns the nearest members in both directions of each ring, nearest first. A ring orders the members by a hash
+// nearest returns the members of a walk that are dialled without being known to respond.
+func nearest(walk []mesh.ClusterName) []mesh.ClusterName { return walk[:min(maxWalk, len(walk))] }
+
+// walks returns the other members in both directions of each ring, nearest first. A ring orders the members by a hash
 // of their names, so a join changes the neighbours of only those next to it, and two neighbours choose each other.
 func walks(t *mesh.Trust, rings int) [][]mesh.ClusterName {
 	type place struct {
@@ -33,7 +36,7 @@ func walks(t *mesh.Trust, rings int) [][]mesh.ClusterName {
 		slices.SortFunc(others, order)
 		next, _ := slices.BinarySearchFunc(others, at(t.Self), order)
 		var forward, back []mesh.ClusterName
-		for step := range min(maxWalk, len(others)) {
+		for step := range len(others) {
 			forward = append(forward, others[(next+step)%len(others)].name)
 			back = append(back, others[(next-1-step+len(others))%len(others)].name)
 		}

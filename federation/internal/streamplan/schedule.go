@@ -41,10 +41,10 @@ type schedule struct {
 	due time.Time
 	// known is when the plan learnt of the member, and current when its catalogue last came from the member itself.
 	known, current time.Time
-	// notBefore is the end of the pause after a failure.
-	notBefore time.Time
-	retry     backoff.Backoff
-	limit     *rate.Limiter
+	// notBefore is the end of the pause after a failure, which was at failedAt.
+	notBefore, failedAt time.Time
+	retry               backoff.Backoff
+	limit               *rate.Limiter
 	// doubted is set while gossip reports the member as down.
 	doubted bool
 	// share, between 0 and 1, spreads periodic fetches.
@@ -70,7 +70,7 @@ func (p *Plan) fetchSoon(m *member) {
 func (p *Plan) Due(name mesh.ClusterName) (due time.Time, ever bool) {
 	p.with(name, func(m *member) {
 		if m.want.Stream {
-			due, ever = m.notBefore, true
+			due, ever = p.pauseEnds(m), true
 			return
 		}
 		ever = p.options.Fetch == nil || p.options.Fetch(string(name))
@@ -87,11 +87,12 @@ func (p *Plan) Due(name mesh.ClusterName) (due time.Time, ever bool) {
 		default:
 			due = m.known.Add(minBackground + part(period))
 		}
+		due = p.swept(m, due)
 		now := time.Now()
 		if lacking := 1 - m.limit.TokensAt(now); lacking > 0 {
 			due = later(due, now.Add(time.Duration(lacking*float64(p.perMember(refetch)))))
 		}
-		due = later(due, m.notBefore)
+		due = later(due, p.pauseEnds(m))
 	})
 	return due, ever
 }
@@ -164,7 +165,7 @@ func (p *Plan) Current(name mesh.ClusterName, lost bool) {
 func (p *Plan) Failed(name mesh.ClusterName) {
 	p.with(name, func(m *member) {
 		now := time.Now()
-		m.due, m.notBefore = now, now.Add(m.retry.Next())
+		m.due, m.failedAt, m.notBefore = now, now, now.Add(m.retry.Next())
 		if !m.failed {
 			m.failed = true
 			p.decide()
