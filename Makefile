@@ -24,7 +24,7 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|EnvoyStillHasBugs|Books|CorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients)$$
+LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|EnvoyStillHasBugs|Books|CorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes)$$
 UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e '/test/scenarios$$')
 
 .PHONY: help
@@ -208,8 +208,9 @@ confirm-federation: ## compare the simulation's bytes with those of 30 real cont
 		-simulated $(abspath $(FEDERATION_RESULTS))
 
 .PHONY: test-federation
-test-federation: ## simulate mass joins, a partition, restarts, a long absence and a slow importer among FAULT_MEMBERS clusters
+test-federation: ## simulate mass joins, a partition, restarts, a long absence and a slow importer among FAULT_MEMBERS clusters, and SEEDS drawn histories
 	@go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedFaults$$' -fault-members $(FAULT_MEMBERS) | $(FIGURES)
+	@GOGC=400 go test ./federation/peers -vet=off -count=1 -v -timeout 2h -run '^TestSimulatedSeeds$$' -seeds $(or $(SEEDS),200) | $(FIGURES)
 
 # Benchmarks and tests beside the code that they are about. Each has its baseline in the same run.
 .PHONY: figures-telemetry

@@ -44,12 +44,15 @@ const (
 
 // simulation is owned by the test's goroutine.
 type simulation struct {
-	t       *testing.T
-	network *simnet.Network
-	dir     string
-	members []*simMember
-	dials   atomic.Int64
-	light   map[string]bool // by name; constant
+	t          *testing.T
+	network    *simnet.Network
+	dir        string
+	shape      simShape
+	members    []*simMember
+	lead       *simMember // the authority
+	passphrase string     // of the recovery file
+	dials      atomic.Int64
+	light      map[string]bool // by name; constant
 }
 
 // simLight returns the members that are not in the sample, which consists of two hubs, the first members after the hubs, and
@@ -70,10 +73,12 @@ func simLight(size int) map[string]bool {
 }
 
 // simulate runs f with a federation of that size that has converged.
-func simulate(t *testing.T, size int, f func(*simulation)) {
-	dir := simDir(t)
+func simulate(t *testing.T, size int, f func(*simulation)) { simulateShape(t, simShape{size: size}, f) }
+
+func simulateShape(t *testing.T, shape simShape, f func(*simulation)) {
+	dir, size := simDir(t), shape.size
 	synctest.Test(t, func(t *testing.T) {
-		s := &simulation{t: t, network: simnet.New(), dir: dir, light: simLight(size)}
+		s := &simulation{t: t, network: simnet.New(), dir: dir, shape: shape, light: simLight(size)}
 		s.network.SetDelay(simDelay)
 		defer s.stop()
 		if *simTrace {
@@ -127,11 +132,15 @@ func (s *simulation) add(size int) *simMember {
 		gateway:   simAddress(i),
 		exporters: fedbench.Exporters(i, size),
 	}
+	services := fedbench.Services(i)
+	if s.shape.exporters != nil {
+		m.exporters, services = s.shape.exporters(i), 1
+	}
 	if m.light = s.light[string(m.name)]; m.light {
 		m.exporters = slices.DeleteFunc(m.exporters, func(exporter int) bool { return s.light[fedbench.Name(exporter)] })
 	}
 	s.check(os.Mkdir(m.dir, 0o700))
-	m.export(fedbench.Services(i))
+	m.export(services)
 	s.members = append(s.members, m)
 	return m
 }
@@ -141,10 +150,11 @@ func (s *simulation) found(size int) *membership.Membership {
 	first := s.add(size)
 	authority, err := membership.Open(membership.Config{Dir: first.dir})
 	s.check(err)
-	_, err = authority.Found(membership.FoundRequest{
+	founded, err := authority.Found(membership.FoundRequest{
 		Cluster: first.name, Federation: "mesh.test", Region: fedbench.Region(0), Gateways: []string{first.gateway.String()},
 	})
 	s.check(err)
+	s.lead, s.passphrase = first, founded.Passphrase
 	return authority
 }
 
@@ -153,7 +163,7 @@ func (s *simulation) admit(authority *membership.Membership, m *simMember) {
 	key, err := ca.NewKey()
 	s.check(err)
 	admitted, err := authority.Authority().Admit(s.t.Context(), join.Admission{
-		Cluster: m.name, Region: fedbench.Region(m.index), Namespaces: []string{"*"}, Gateways: []mesh.Gateway{{Address: m.gateway}},
+		Cluster: m.name, Region: fedbench.Region(m.index), Namespaces: []string{"*"}, Gateways: m.gateways(),
 		Key: key.Public(),
 	})
 	s.check(err)
@@ -177,7 +187,7 @@ func (s *simulation) seed(size int) {
 	}
 }
 
-func (s *simulation) authority() *membership.Membership { return s.members[0].core.Membership() }
+func (s *simulation) authority() *membership.Membership { return s.lead.core.Membership() }
 
 func (s *simulation) running() []*simMember {
 	return slices.DeleteFunc(slices.Clone(s.members), func(m *simMember) bool { return m.halt == nil })
@@ -244,7 +254,11 @@ func (s *simulation) await(what string, members []*simMember, step time.Duration
 // converge waits until no running member is behind, and returns how long that took.
 func (s *simulation) converge(after string) time.Duration {
 	s.t.Helper()
-	took := s.await(after, s.running(), time.Second, s.behind)
+	problem := s.behind
+	if s.shape.exporters != nil {
+		problem = s.astray
+	}
+	took := s.await(after, s.running(), time.Second, problem)
 	return took[len(took)-1]
 }
 
@@ -277,8 +291,8 @@ func (s *simulation) oldDocument(m *simMember) string {
 	switch t := m.trust(); {
 	case t == nil:
 		return "has no document"
-	case t.Seq != want.Seq:
-		return fmt.Sprintf("has document %d, not %d", t.Seq, want.Seq)
+	case t.Term != want.Term || t.Seq != want.Seq:
+		return fmt.Sprintf("has document %d.%d, not %s", t.Term, t.Seq, want)
 	}
 	return ""
 }

@@ -25,9 +25,9 @@ var (
 // TestSimulatedFigures measures a federation, and fails if it misses a goal. It is a test because only tests have fake time.
 // Without -members the federation is small.
 func TestSimulatedFigures(t *testing.T) {
-	size, services, documents := 7, 200, 5
+	size, services, documents, spokesSparseAbove := 7, 200, 5, 1
 	if *simMembers != 0 {
-		size, services, documents = *simMembers, 10_000, 1000
+		size, services, documents, spokesSparseAbove = *simMembers, 10_000, 1000, 0
 	}
 	if size <= fedbench.Busiest+1 || size > 1000 {
 		t.Fatalf("-members is %d, expected %d to 1000", size, fedbench.Busiest+2)
@@ -47,6 +47,10 @@ func TestSimulatedFigures(t *testing.T) {
 	})
 	t.Run("federation", func(t *testing.T) {
 		simulate(t, size-1, func(s *simulation) { s.measure(&r) }) // the join that is measured adds the last member
+	})
+	t.Run("spokes", func(t *testing.T) {
+		r.SpokeEvictionSeconds = simSpokeEviction(t, size, spokesSparseAbove).Seconds()
+		t.Logf("figure: an eviction reaches all spokes of two hubs after the first hub was lost: %.1f s", r.SpokeEvictionSeconds)
 	})
 	if t.Failed() {
 		return
@@ -75,6 +79,7 @@ func simCheckGoals(t *testing.T, r fedbench.Result) {
 		{"heap for documents", r.DocumentHeapBytes, 30e6},
 		{"seconds for an endpoint change", r.ChangeSeconds, 1},
 		{"seconds for an eviction", r.EvictionSeconds, 10},
+		{"seconds for an eviction among spokes", r.SpokeEvictionSeconds, 30},
 		{"seconds for a rotation", r.RotationSeconds, 300},
 	} {
 		if goal.got > goal.limit {

@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/federation/catalog"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/addresses"
 	"isthmus.dev/isthmus/federation/join"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/observe"
@@ -32,8 +33,10 @@ type simMember struct {
 	name      mesh.ClusterName
 	gateway   netip.AddrPort
 	dir       string
-	exporters []int // whose services it calls
-	light     bool  // see simLight
+	exporters []int      // whose services it calls
+	light     bool       // see simLight
+	barred    *simMember // one that it cannot dial, or nil
+	simStanding
 
 	// core and halt are nil while the member is not running. They and generation are owned by the test's goroutine.
 	core       *Core
@@ -65,9 +68,10 @@ func simBackends(name mesh.ServiceName, generation uint32) *mesh.Backends {
 func (m *simMember) export(count int) {
 	services, backends := map[mesh.ServiceName]*mesh.Service{}, map[mesh.ServiceName]*mesh.Backends{}
 	ports := []mesh.Port{{Name: "http", Number: 8080, TargetPort: 8080, Protocol: mesh.HTTP}}
+	export := &mesh.Export{To: m.sim.shape.audience(m.index)}
 	for i := range count {
 		name := simService(m.index, i)
-		services[name], backends[name] = &mesh.Service{Name: name, Ports: ports, Export: &mesh.Export{}}, simBackends(name, 0)
+		services[name], backends[name] = &mesh.Service{Name: name, Ports: ports, Export: export}, simBackends(name, 0)
 	}
 	m.mu.Lock()
 	m.view.Services, m.view.Backends = pmap.From(services), pmap.From(backends)
@@ -125,7 +129,7 @@ func (m *simMember) peering() peering.Options {
 		options.Neighbours = 2
 		options.Fetch = func(member string) bool { return !m.sim.light[member] }
 	}
-	return options
+	return options.SparseAbove(m.sim.shape.sparseAbove)
 }
 
 func (m *simMember) start() {
@@ -162,7 +166,7 @@ func (m *simMember) join(authority *membership.Membership) error {
 		return err
 	}
 	_, err = m.core.Membership().Join(context.Background(), membership.JoinRequest{
-		Token: token, Region: fedbench.Region(m.index), Gateways: []string{m.gateway.String()},
+		Token: token, Region: fedbench.Region(m.index), Gateways: addresses.Strings(m.gateways()),
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return m.dial(ctx, netip.MustParseAddrPort(address))
 		},

@@ -105,6 +105,11 @@ func simAddress(member int) netip.AddrPort {
 
 // dial connects to the gateway of another member.
 func (m *simMember) dial(ctx context.Context, gateway netip.AddrPort) (net.Conn, error) {
+	address := gateway.Addr().As4() // a move changes only the last byte
+	if to := int(address[1])<<8 | int(address[2]); !m.sim.shape.reaches(m.index, to) || m.barred != nil && m.barred.index == to {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	conn, err := m.sim.network.Dial(ctx, m.gateway.String(), gateway.String())
 	if err != nil {
 		return nil, err

@@ -174,7 +174,7 @@ func (s *simulation) authorityIsReplaced(mover *simMember) {
 
 	mover.crash()
 	mover.gateway = netip.MustParseAddrPort("10.200.0.1:15443")
-	mover.open() // Move holds a mutex while it dials, which would stop the fake time of a running member
+	mover.open()
 	s.check(mover.core.Move(s.t.Context(), []string{mover.gateway.String()}))
 	mover.start()
 	s.within(time.Minute, "every member knows the new address", func() bool {

@@ -28,7 +28,9 @@ type Result struct {
 	ChangeSeconds   float64 `json:"changeSeconds"`
 	EvictionSeconds float64 `json:"evictionSeconds"`
 	RotationSeconds float64 `json:"rotationSeconds"`
-	Total           Total   `json:"total"`
+	// SpokeEvictionSeconds is the time until the last spoke of two hubs has an eviction by the second, which has replaced the first.
+	SpokeEvictionSeconds float64 `json:"spokeEvictionSeconds,omitempty"`
+	Total                Total   `json:"total"`
 }
 
 // Total is the bytes that all members receive together. Real control planes are compared by it, because a gateway cannot
