@@ -2,7 +2,9 @@ package peers
 
 import (
 	"context"
+	"slices"
 
+	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/internal/addresses"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/mesh"
@@ -16,6 +18,10 @@ func (c *Core) newAddresses(dialer *tunnel.Dialer) *addresses.Service {
 		Table: c.config.State.moves, Documents: c.membership.Roster().Watch, OnLoopback: c.gateways.OnLoopback, Resolve: c.gateways.Resolve,
 		Publish: c.client.Move, Contacts: c.members.Contacts, Gossip: c.gossip.Members, Redial: c.subscriber.Nudge, Log: c.log,
 		Subscribe: func(member mesh.ClusterName) { c.plan.Hold(member) },
+		Discarded: func(v document.Version) bool {
+			dropped, err := c.membership.Roster().Dropped()
+			return err == nil && slices.ContainsFunc(dropped, func(d *document.Sealed) bool { return d.Version == v })
+		},
 		Handshake: func(ctx context.Context, member mesh.ClusterName, at mesh.Gateway) error {
 			conn, err := dialer.Through(at).Dial(ctx, member, mesh.ALPNSync)
 			if err == nil {

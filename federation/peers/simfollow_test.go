@@ -75,6 +75,23 @@ func TestMemberFollowsAfterMissedRotationAndMove(t *testing.T) {
 	})
 }
 
+func TestMoveThatARestoreDiscardsIsRepeated(t *testing.T) {
+	simulateShape(t, simShape{size: 3, exporters: simImportsNothing}, func(s *simulation) {
+		mover, others := s.lead, s.members[1:]
+		for _, m := range others {
+			m.crash()
+		}
+		s.moveTo(mover, "10.0.0.2:15443")
+		mover.crash()
+		for _, m := range others {
+			m.start()
+		}
+		s.replaceAuthority(others[0])
+		mover.start()
+		s.converge("the return of the former authority")
+	})
+}
+
 // The member's only route to the restored authority is the connection that the authority opens.
 func TestMemberFollowsARestoredAuthorityThatItCannotDial(t *testing.T) {
 	simulateShape(t, simShape{size: 7, hubs: true, sparseAbove: 1, exporters: simImportsNothing}, func(s *simulation) {

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/federation/resolve"
@@ -76,7 +77,7 @@ func (f *fixture) start() {
 	f.Service = New(Config{
 		Table: table, Documents: f.changed.Watch, OnLoopback: f.book.OnLoopback, Resolve: f.book.Resolve, Handshake: f.handshake,
 		Publish: f.request, Contacts: members.New(members.Config{Streams: f.streams}).Contacts, Redial: func(mesh.ClusterName) {}, Log: log,
-		Subscribe: func(mesh.ClusterName) {},
+		Subscribe: func(mesh.ClusterName) {}, Discarded: func(document.Version) bool { return false },
 		Gossip: func() []gossip.Peer {
 			return []gossip.Peer{{Name: "west", Said: locked(f, func() gossip.Meta { return f.said })}}
 		},

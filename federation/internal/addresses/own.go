@@ -99,6 +99,32 @@ func (s *Service) storeOwn(list string) (undo func(entries), err error) {
 	return undo, err
 }
 
+// position is this cluster's gateways in use while it held a version of the document.
+type position struct {
+	version  document.Version
+	gateways string
+}
+
+// keepOwn repeats this cluster's move if a restore of the authority has undone it since last. It returns the current position.
+func (s *Service) keepOwn(last position) position {
+	doc, self := s.self()
+	if self == nil {
+		return position{}
+	}
+	now := position{versionOf(doc), s.table.inUse(doc, self)}
+	_, moving := s.table.entry(doc, self)
+	if !moving && last.gateways != "" && last.gateways != now.gateways && s.config.Discarded(last.version) {
+		now.gateways = last.gateways
+		s.table.apply(func(all entries) {
+			if e, ok := all[self.Name]; !ok || !e.applies(doc, self) { // an operator may have been faster
+				all[self.Name] = entry{Source: own, Gateways: now.gateways, Replaces: listing(doc, self)}
+			}
+		})
+		s.config.Log.Info("repeating this cluster's change of gateways, which a restore of the authority has discarded", "gateways", now.gateways)
+	}
+	return now
+}
+
 // unlisted returns this cluster's gateways if the document lists others.
 func (s *Service) unlisted() (list string, ok bool) {
 	doc, self := s.self()

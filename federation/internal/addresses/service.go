@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/internal/members"
 	"isthmus.dev/isthmus/internal/backoff"
@@ -27,6 +28,8 @@ type Config struct {
 	Table *Table
 	// Documents signals at the start and after each change of the federation document.
 	Documents func(context.Context) <-chan struct{}
+	// Discarded reports whether a restore of the authority has discarded a document that this cluster held.
+	Discarded func(document.Version) bool
 	// OnLoopback reports whether the federation runs on one machine, where gateways may have loopback addresses.
 	OnLoopback func() bool
 	// Resolve returns the addresses of a gateway that may be dialled.
@@ -84,7 +87,9 @@ func (s *Service) Run(ctx context.Context) error {
 
 // store persists the table after each change.
 func (s *Service) store(ctx context.Context) {
+	var last position
 	for range s.table.Watch(ctx) {
+		last = s.keepOwn(last)
 		retry := backoff.Backoff{Min: time.Second, Max: time.Minute}
 		for err := s.table.flush(); err != nil; err = s.table.flush() {
 			s.config.Log.Warn("gateway addresses are in use but would not survive a restart", "err", err)
