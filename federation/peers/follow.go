@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/federation/catchup"
+	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -46,7 +47,7 @@ func (c *Core) takeOffers(ctx context.Context) error {
 }
 
 // checkFollowers names the members that do not follow this cluster, if it is the authority.
-func (c *Core) checkFollowers() []Check {
+func (c *Core) checkFollowers() []health.Check {
 	current := c.membership.Roster().Current()
 	if current == nil || !c.membership.IsAuthority() {
 		return nil
@@ -68,8 +69,8 @@ func (c *Core) checkFollowers() []Check {
 		return nil
 	}
 	self, _ := c.membership.Self()
-	return []Check{{
-		ID: "followers", Status: Warn,
+	return []health.Check{{
+		ID: "followers", Status: health.Warn,
 		Message: "members that do not follow the authority cluster may miss evictions, and cannot renew their CA: " + several.Of(strays, 10),
 		Hint: fmt.Sprintf("run 'isthmus check' on those clusters; if one has an old address of this cluster, run there: "+
 			"isthmus cluster set-gateway --for %s HOST:PORT", self),
