@@ -72,6 +72,9 @@ func TestMemberFollowsAfterMissedRotationAndMove(t *testing.T) {
 		if checks := s.lead.core.Checks(); slices.ContainsFunc(checks, named) {
 			s.t.Errorf("a check still names %s: %+v", offline.name, checks)
 		}
+		if core := s.lead.core; core.tunnel.Offer(s.t.Context(), core.dialer, offline.name) == nil {
+			s.t.Error("a member that follows the authority accepts an unauthenticated offer")
+		}
 	})
 }
 

@@ -95,9 +95,9 @@ type simEventKind struct {
 }
 
 var simEventKinds = []simEventKind{
-	{"join", (*simPlay).joinOne}, {"move", (*simPlay).move}, {"authority move", (*simPlay).moveAuthority}, {"rotation", (*simPlay).beginRotation},
-	{"transfer", (*simPlay).transfer}, {"restore", (*simPlay).restore}, {"eviction", (*simPlay).evictOne},
-	{"outage", (*simPlay).outage}, {"return", (*simPlay).resume},
+	{"join", (*simPlay).joinOne}, {"move", (*simPlay).move}, {"authority move", (*simPlay).moveAuthority},
+	{"rotation", (*simPlay).beginRotation}, {"transfer", (*simPlay).transfer}, {"restore", (*simPlay).restore},
+	{"eviction", (*simPlay).evictOne}, {"outage", (*simPlay).outage}, {"return", (*simPlay).resume},
 }
 
 func (p *simPlay) play(seed int) {
