@@ -69,15 +69,12 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 		Example: "  isthmus-controlplane --dir /var/lib/isthmus --run /run/isthmus",
 		Args:    cobra.NoArgs, Version: version.String(),
 		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if config.SparseAbove, err = peering.ParseSparse(os.Getenv(peering.SparseEnv)); err != nil {
-				return err
-			}
+		PreRunE: func(*cobra.Command, []string) error { return readEnvironment(&config) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			if kubernetes {
 				inside.WaiveAdminPermission = cmd.Flags().Changed("require-admin-permission") && !inside.RequireAdminPermission
 				config.Kubernetes, config.Listen = &inside, cmp.Or(config.Listen, ":15012")
 			}
-			config.OTLP = config.OTLP.FromEnvironment(os.Getenv)
 			config.Log = levels.New(os.Stderr, level).Logger("controlplane")
 			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
 			config.Ready = func() {
@@ -132,6 +129,12 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: above 16 clusters, collect some or all of them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
+}
+
+func readEnvironment(config *app.Config) (err error) {
+	config.OTLP = config.OTLP.FromEnvironment(os.Getenv)
+	config.SparseAbove, err = peering.ParseSparse(os.Getenv(peering.SparseEnv))
+	return err
 }
 
 func addEtcdFlags(cmd *cobra.Command, config *app.Config) {
