@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/controlplane/past"
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/mesh"
+)
+
+func TestCheckPeersAgreesWithClusterList(t *testing.T) {
+	trust := &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "east"}, {Name: "west"}}}
+	idle := mesh.SetRemote{Cluster: "west", Catalogue: &mesh.Catalogue{Cluster: "west"}}
+	snapshot := world.Folded{}.Apply(mesh.SetTrust{Trust: trust}, idle).Snapshot()
+	for state, want := range map[string]health.Status{"ready": health.OK, "suspect": health.Warn, "left": health.Warn, "dead": health.Warn} {
+		list, err := proto.Marshal(&admin.ListClustersResponse{Clusters: []*admin.Cluster{{Name: "west", State: state}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := (&meshServer{}).checkPeers(t.Context(), &moment{snapshot: snapshot, then: &past.Moment{Clusters: list}})
+		if got.Status != want || want != health.OK && !strings.Contains(got.Message, "west: "+state) {
+			t.Errorf("west is %s: %+v, want %s", state, got, want)
+		}
+	}
+}
