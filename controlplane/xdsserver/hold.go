@@ -6,15 +6,12 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/internal/firstload"
 	"isthmus.dev/isthmus/mesh"
 )
 
-const (
-	// maxHold limits how long Config.Hold delays a host.
-	maxHold = time.Second
-	// holdPoll is how often it is called meanwhile. Not every new snapshot leads to a new plan.
-	holdPoll = 20 * time.Millisecond
-)
+// holdPoll is how often Config.Hold is called while it delays a host. Not every new snapshot leads to a new plan.
+const holdPoll = 20 * time.Millisecond
 
 // release adds the newly requested keys to a demand, unless Config.Hold delays them. It returns the delayed hosts.
 func (s *Server) release(d *demand, plan *build.Plan) (held []mesh.Host) {
@@ -34,7 +31,7 @@ func (s *Server) release(d *demand, plan *build.Plan) (held []mesh.Host) {
 		if since.IsZero() {
 			since, d.requested[key] = now, now
 		}
-		if s.cfg.Hold != nil && host != "" && now.Sub(since) < maxHold && s.cfg.Hold(snapshot, host) {
+		if s.cfg.Hold != nil && host != "" && now.Sub(since) < firstload.Hold && s.cfg.Hold(snapshot, host) {
 			held = append(held, host)
 			continue
 		}

@@ -9,7 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/firstload"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 	"isthmus.dev/isthmus/xds/stream"
@@ -118,4 +120,21 @@ func TestAllHostsAreKeptOnlyForSidecarsThatTakeThem(t *testing.T) {
 	p.clock.Add(int64(keepAllFor.Seconds()))
 	p.changed.Ring()
 	p.eventually("the hosts are dropped", lazy)
+}
+
+func TestHoldEndsWellBeforeTheAgentGivesUp(t *testing.T) {
+	p := newPlane(t, nil)
+	p.publishServices()
+	p.eventually("a plan", func([]ProxyStatus) bool { return p.server.Plan().Serves() })
+	start := time.Unix(1, 0)
+	for waited, want := range map[time.Duration]int{0: 1, firstload.Silence / 2: 0} {
+		s := &Server{cfg: Config{
+			Snapshot: p.snapshot.Load, Now: func() time.Time { return start.Add(waited) },
+			Hold: func(*world.Snapshot, mesh.Host) bool { return true },
+		}}
+		d := &demand{current: &build.Demand{Keys: map[string]bool{}}, requested: map[string]time.Time{hostA: start}}
+		if held := s.release(d, new(p.server.Plan())); len(held) != want {
+			t.Errorf("after %v the held hosts are %v, want %d", waited, held, want)
+		}
+	}
 }

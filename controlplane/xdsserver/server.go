@@ -48,7 +48,7 @@ type Config struct {
 	MaxGone  int
 	// Meter counts; nil means that nobody does.
 	Meter Meter
-	// Hold reports whether the first load of a host should wait, for at most a second, for a newer snapshot. nil means never.
+	// Hold reports whether the first load of a host should wait, for at most 400 ms, for a newer snapshot. nil means never.
 	Hold func(s *world.Snapshot, host mesh.Host) bool
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time

@@ -208,8 +208,9 @@ func targetsOf(s *world.Snapshot, host mesh.Host) map[mesh.Host]bool {
 	return nil
 }
 
-// Unconfirmed reports whether a host, or a target of its routes, has endpoints from an exporter to which no stream is open
-// yet. They may be hours old. An exporter that is known to be unreachable does not count.
+// Unconfirmed reports whether a host, or a target of its routes, depends on endpoints from an exporter to which no stream is
+// open yet. They may be hours old. An exporter that is known to be unreachable does not count, and neither does a service
+// that has a ready endpoint in this cluster or behind an open stream.
 func Unconfirmed(s *world.Snapshot, host mesh.Host) bool {
 	if _, ok := imported(s, host); !ok {
 		return false
@@ -217,10 +218,27 @@ func Unconfirmed(s *world.Snapshot, host mesh.Host) bool {
 	unconfirmed := func(host mesh.Host) bool {
 		name, ok := imported(s, host)
 		i := s.Imports.At(name)
-		return ok && i != nil && slices.ContainsFunc(i.Exporters, func(e mesh.Exporter) bool {
-			c := s.Remote.At(e.Cluster)
-			return c != nil && !c.Reachable && !c.Lost
-		})
+		return ok && i != nil && awaitsExporter(s, i)
 	}
 	return unconfirmed(host) || slices.ContainsFunc(slices.Collect(maps.Keys(targetsOf(s, host))), unconfirmed)
+}
+
+func awaitsExporter(s *world.Snapshot, i *mesh.Import) (idle bool) {
+	for _, e := range i.Exporters {
+		ready := false
+		switch c := s.Remote.At(e.Cluster); {
+		case e.Local != nil:
+			b := s.Backends.At(i.Service)
+			ready = b != nil && slices.ContainsFunc(b.Instances, func(w *mesh.Workload) bool { return w.Ready })
+		case c == nil || c.Lost:
+		case c.Reachable:
+			ready = slices.ContainsFunc(e.Remote.Slots, func(k mesh.Slot) bool { return k.Healthy > 0 })
+		default:
+			idle = true
+		}
+		if ready && !e.Drained {
+			return false
+		}
+	}
+	return idle
 }

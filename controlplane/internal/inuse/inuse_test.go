@@ -128,3 +128,24 @@ func TestFirstLoadWaitsOnlyForIdleExporters(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstLoadDoesNotWaitIfAnotherExporterIsKnownToServe(t *testing.T) {
+	pay, idle := shop("pay"), export("pay", func(c *mesh.Catalogue) { c.Reachable = false })
+	for what, test := range map[string]struct {
+		healthy       uint32
+		drained, want bool
+	}{
+		"it has a ready pod": {healthy: 1},
+		"it has none":        {want: true},
+		"it is drained":      {healthy: 1, drained: true, want: true},
+	} {
+		other := export("cart", func(c *mesh.Catalogue) {
+			s := *c.Services[shop("cart")]
+			s.Name, s.Slots = pay, []mesh.Slot{{Healthy: test.healthy, Total: 1}}
+			c.Services[pay], c.Drained = &s, test.drained
+		})
+		if got := Unconfirmed(large().Apply(idle, other).Snapshot(), pay.ClusterSetHost()); got != test.want {
+			t.Errorf("%s: the load waits: %t, want %t", what, got, test.want)
+		}
+	}
+}

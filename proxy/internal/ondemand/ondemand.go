@@ -17,6 +17,7 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/bell"
+	"isthmus.dev/isthmus/internal/firstload"
 	"isthmus.dev/isthmus/internal/hostindex"
 	"isthmus.dev/isthmus/proxy/internal/detect"
 	"isthmus.dev/isthmus/proxy/internal/external"
@@ -27,7 +28,7 @@ const (
 	// dnsWait is how long a DNS response waits for Envoy. A client that connects too early goes through the agent.
 	dnsWait = 250 * time.Millisecond
 	// silenceLimit is how long a load waits for a control plane that sends nothing.
-	silenceLimit = 900 * time.Millisecond
+	silenceLimit = firstload.Silence
 	// loadLimit is how long a load waits while it makes progress.
 	loadLimit = 10 * time.Second
 	// scanInterval is the time between two reads of the open connections. A closed socket stays listed for 60 s.
