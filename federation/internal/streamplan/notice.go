@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -162,13 +164,44 @@ func (p *Plan) Listed(current mesh.CatalogueVersion) mesh.CatalogueVersion {
 	return current
 }
 
-// sameListing ignores endpoints, apart from whether any is healthy.
+// sameListing ignores which pods serve a service. Its gateway forwards an outdated slot to ready pods of the same kind, so an
+// idle importer needs to hear only when a kind gets its first ready pod or loses its last.
 func sameListing(a, b *mesh.ExportedService) bool {
 	if a == b {
 		return true
 	}
-	healthy := func(s mesh.Slot) bool { return s.Healthy > 0 }
 	x, y := *a, *b
 	x.Slots, x.Pods, y.Slots, y.Pods = nil, nil, nil, nil
-	return slices.ContainsFunc(a.Slots, healthy) == slices.ContainsFunc(b.Slots, healthy) && reflect.DeepEqual(x, y)
+	return reflect.DeepEqual(x, y) && maps.Equal(readyKinds(a), readyKinds(b))
+}
+
+// podKind is what the pods that can stand in for each other at a port have in common; see [mesh.SlotClaim].
+type podKind struct {
+	port, index  uint32
+	labels, zone string
+	edge         bool
+}
+
+func readyKinds(s *mesh.ExportedService) map[podKind]bool {
+	zonal := slices.ContainsFunc(s.DestinationRules, func(rule []byte) bool { return bytes.Contains(rule, []byte(mesh.LabelZone)) })
+	kinds := map[podKind]bool{}
+	for i := range s.Slots {
+		slot := &s.Slots[i]
+		if slot.Healthy == 0 {
+			continue
+		}
+		kind := podKind{labels: fmt.Sprintf("%q", slot.Labels), edge: slot.Edge} // fmt sorts the keys
+		if zonal {
+			kind.zone = slot.Zone
+		}
+		if len(s.Identities) > 1 { // a slot does not name its service account, so any two may differ
+			kind.index = slot.Index
+		}
+		for _, p := range s.Ports {
+			if kind.port = p.Number; !slices.Contains(slot.Down, p.Number) {
+				kinds[kind] = true
+			}
+		}
+	}
+	return kinds
 }

@@ -65,7 +65,9 @@ func version(sequence uint64) mesh.CatalogueVersion {
 }
 
 func service(to ...mesh.ClusterName) *mesh.ExportedService {
-	return &mesh.ExportedService{Name: mesh.ServiceName{Namespace: "shop", Name: "cart"}, To: to, Slots: []mesh.Slot{{Healthy: 1, Total: 2}}}
+	return &mesh.ExportedService{
+		Name: mesh.ServiceName{Namespace: "shop", Name: "cart"}, To: to, Ports: []mesh.Port{{Number: 8080}}, Slots: []mesh.Slot{{Healthy: 1, Total: 2}},
+	}
 }
 
 // fetch does what a successful fetch does.
