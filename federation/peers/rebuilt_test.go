@@ -62,3 +62,30 @@ func TestRejoinTokenStartsOneRotation(t *testing.T) {
 		t.Errorf("another rotation is due for %q: %v", due, err)
 	}
 }
+
+func TestRejoinWithdrawsNoService(t *testing.T) {
+	all := federation(t, "east", "west", "north")
+	east, west, north := all[0], all[1], all[2]
+	together(all...)
+	for _, rejoin := range []func(){
+		func() {
+			token, _, err := east.core.Membership().CreateToken(join.Grant{Cluster: "west", Rejoin: true})
+			succeed(t, err)
+			_, err = west.core.Membership().Join(t.Context(), membership.JoinRequest{Token: token})
+			succeed(t, err)
+		},
+		func() { west = rebuild(t, east, west, false) },
+	} {
+		before := east.core.subscriber.SignerKey("west")
+		rejoin()
+		for _, c := range []*cluster{east, north} {
+			c.until("a catalogue under the new key", func() bool {
+				key := c.core.subscriber.SignerKey("west")
+				if len(c.withdrawn) > 0 {
+					t.Errorf("the catalogues of %v were withdrawn", c.withdrawn)
+				}
+				return key != nil && !key.Equal(before)
+			})
+		}
+	}
+}

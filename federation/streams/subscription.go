@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ type subscription struct {
 	reports    chan struct{} // there may be another report for it
 
 	held      *catalog.Holding
+	former    former
 	verdict   verdict
 	heard     time.Time // last sign of life while reachable, by this cluster's clock, restarts included; zero if none
 	reachable bool
@@ -207,6 +209,10 @@ func (p *subscription) exporter() (catalog.Exporter, error) {
 // It gives what is held then.
 func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 	if p.held == nil {
+		if p.former.holding != nil {
+			p.reviewFormer()
+			p.hand(ctx)
+		}
 		return nil
 	}
 	from, err := p.exporter()
@@ -218,8 +224,7 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 		again, err = catalog.Again(p.held, from)
 	}
 	if err != nil {
-		p.subscriber.config.Log.Warn("a member's catalogue no longer verifies, withdrawing it", "peer", p.name, "err", err)
-		p.hold(nil)
+		p.retire(err)
 		if err := p.subscriber.disk.remove(string(p.name)); err != nil {
 			p.subscriber.config.Log.Error("cannot delete a stored catalogue", "peer", p.name, "err", err)
 		}
@@ -237,6 +242,7 @@ func (p *subscription) verifyAgain(ctx context.Context) *catalog.Holding {
 // hold takes a verified catalogue over; nil holds nothing.
 func (p *subscription) hold(h *catalog.Holding) {
 	p.held = h
+	p.former.drop()
 	p.verdict.accept()
 	var c *mesh.Catalogue
 	if h != nil {
@@ -252,9 +258,9 @@ func (p *subscription) hold(h *catalog.Holding) {
 	})
 }
 
-// observe gives the catalogue as it is to be seen now.
-func (p *subscription) observe() *mesh.Catalogue {
-	c := catalog.Observe(p.held, p.seen(), time.Now())
+// observe gives a catalogue as it is to be seen now.
+func (p *subscription) observe(h *catalog.Holding) *mesh.Catalogue {
+	c := catalog.Observe(h, p.seen(), time.Now())
 	c.Lost, c.Stale = p.lost, c.Stale && (p.lost || !p.idle)
 	return c
 }
@@ -266,8 +272,8 @@ func (p *subscription) seen() catalog.Heard {
 // publish hands out what is held.
 func (p *subscription) publish(ctx context.Context) error {
 	update := mesh.SetRemote{Cluster: p.name}
-	if p.held != nil {
-		update.Catalogue = p.observe()
+	if h := cmp.Or(p.held, p.former.holding); h != nil {
+		update.Catalogue = p.observe(h)
 		p.stale = update.Catalogue.Stale
 	}
 	if err := p.subscriber.config.Send(ctx, update); err != nil {
