@@ -177,6 +177,7 @@ func New(config Config) (*Core, error) {
 	c := &Core{config: config, log: config.Log, records: records, membership: m, gateways: config.State.gateways}
 	certificate := func() (*tls.Certificate, error) { return m.Certificate(mesh.PathFederation) }
 	dialer := &tunnel.Dialer{Trust: c.gateways.Trust, Verifier: m.Verifier, Certificate: certificate, Connect: config.dial}
+	dialer.Unresolved = c.gateways.Unresolved
 	c.plan = streamplan.New(config.Peering, m.Trust)
 	c.dialer = dialer
 	c.members = c.newMembers()

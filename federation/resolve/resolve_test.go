@@ -76,3 +76,35 @@ func TestBook(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyNamesWithoutAnAnswerAreLeftToTheProxy(t *testing.T) {
+	gateways, err := document.ParseGateways([]string{
+		"192.0.2.1:1", "known.example.com:1", "unknown.example.com:1", "local.example.com:1", "unknown.example.net:1",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, err := store.Open(t.TempDir() + "/gateways")
+	if err != nil {
+		t.Fatal(err)
+	}
+	trust := &mesh.Trust{Self: "east", Members: []mesh.Member{{Name: "west", Gateways: gateways}}}
+	b := Open(Config{Dir: dir, Trust: func() *mesh.Trust { return trust }, Log: slog.Default()})
+	b.config.Lookup = func(_ context.Context, name string) ([]netip.Addr, error) {
+		if address := map[string]string{"known.example.com": "192.0.2.2", "local.example.com": "127.0.0.1"}[name]; address != "" {
+			return []netip.Addr{netip.MustParseAddr(address)}, nil
+		}
+		return nil, fmt.Errorf("no such host %s", name)
+	}
+	b.round(t.Context(), trust, false, true)
+	for proxy, want := range map[string]string{"": "[]", "http://proxy.example.com": "[unknown.example.com:1]"} {
+		for name, value := range map[string]string{"HTTPS_PROXY": proxy, "NO_PROXY": ".example.net"} {
+			t.Setenv(name, value)
+			t.Setenv(strings.ToLower(name), value)
+		}
+		announced, err := b.Resolve(t.Context(), gateways[2])
+		if got := b.Unresolved("west"); fmt.Sprint(got) != want || fmt.Sprint(announced) != want || (err != nil) != (proxy == "") {
+			t.Errorf("with the proxy %q: listed %v, announced %v (%v); want %s", proxy, got, announced, err, want)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"isthmus.dev/isthmus/federation/internal/dialout"
@@ -21,6 +22,8 @@ type Dialer struct {
 	Trust       func() *mesh.Trust
 	Verifier    func() *anchor.Verifier
 	Certificate func() (*tls.Certificate, error)
+	// Unresolved, if not nil, returns further gateways of a member, whose names only the HTTP proxy can resolve.
+	Unresolved func(mesh.ClusterName) []mesh.Gateway
 	// Connect opens the connection to a gateway; nil dials TCP, through HTTPS_PROXY if that is set.
 	Connect func(ctx context.Context, gateway netip.AddrPort) (net.Conn, error)
 	// ConnectTimeout of one gateway, default 1 s; the TLS handshake then has HandshakeTimeout, default 3 s.
@@ -65,6 +68,8 @@ func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure f
 	gateways := m.Gateways
 	if d.only != nil {
 		gateways = d.only
+	} else if d.Unresolved != nil {
+		gateways = slices.Concat(gateways, d.Unresolved(member))
 	}
 	if len(gateways) == 0 {
 		return nil, hint.Wrap(fmt.Errorf("dial cluster %q: the federation document lists no gateway with a known address for it", member),
@@ -77,7 +82,11 @@ func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure f
 		if err == nil {
 			return conn, nil
 		}
-		failed = append(failed, fmt.Errorf("gateway %s: %w", g.Address, err))
+		at := g.String()
+		if g.Address.Addr().IsValid() {
+			at = g.Address.String()
+		}
+		failed = append(failed, fmt.Errorf("gateway %s: %w", at, err))
 		if ctx.Err() != nil {
 			break
 		}
@@ -85,7 +94,8 @@ func (d *Dialer) reach(ctx context.Context, member mesh.ClusterName, configure f
 	return nil, fmt.Errorf("dial cluster %q: %w", member, errors.Join(failed...))
 }
 
-// gateway connects through one gateway. If the HTTP proxy fails, in the handshake too, it tries without the proxy.
+// gateway connects through one gateway. If the HTTP proxy fails, in the handshake too, it tries without the proxy,
+// unless the gateway has only a name.
 func (d *Dialer) gateway(ctx context.Context, g mesh.Gateway, config *tls.Config) (net.Conn, error) {
 	timeout, connect := orDefault(d.ConnectTimeout, time.Second), d.Connect
 	var proxied error
@@ -93,11 +103,18 @@ func (d *Dialer) gateway(ctx context.Context, g mesh.Gateway, config *tls.Config
 		connect = func(ctx context.Context, g netip.AddrPort) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", g.String())
 		}
-		raw, err := dialout.ThroughProxy(ctx, g.String(), g.Address.String())
+		resolved, unresolved := g.Address.String(), !g.Address.Addr().IsValid()
+		if unresolved {
+			resolved = g.String()
+		}
+		raw, err := dialout.ThroughProxy(ctx, g.String(), resolved)
 		if err == nil {
 			if raw, err = d.secure(ctx, raw, config); err == nil {
 				return raw, nil
 			}
+		}
+		if unresolved {
+			return nil, err
 		}
 		if !errors.Is(err, dialout.ErrNoProxy) {
 			proxied = err

@@ -17,6 +17,7 @@ import (
 	docpb "isthmus.dev/isthmus/api/document"
 	"isthmus.dev/isthmus/federation/catchup"
 	"isthmus.dev/isthmus/federation/document"
+	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/federation/tunnel"
 	"isthmus.dev/isthmus/internal/backoff"
@@ -173,7 +174,10 @@ func (q *Inquiry) addresses(ctx context.Context, member mesh.Member) (out []mesh
 	for _, g := range member.Gateways {
 		found := []netip.Addr{g.Address.Addr()}
 		if g.Name != "" {
-			found, _ = net.DefaultResolver.LookupNetIP(ctx, "ip4", g.Name) // a failure leaves the member unreached
+			found, _ = net.DefaultResolver.LookupNetIP(ctx, "ip4", g.Name) // a failure leaves the name to the HTTP proxy
+			if len(found) == 0 && dialout.Proxied(g.String()) {
+				out = append(out, g)
+			}
 		}
 		for _, a := range found {
 			if a = a.Unmap(); mesh.IsRemoteAddress(a, q.OnLoopback()) {

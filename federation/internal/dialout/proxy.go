@@ -45,19 +45,24 @@ func Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // ThroughProxy asks HTTPS_PROXY for a connection to address. NO_PROXY may name either address or resolved, its IP form.
 func ThroughProxy(ctx context.Context, address, resolved string) (net.Conn, error) {
-	choose := httpproxy.FromEnvironment().ProxyFunc()
-	var proxy *url.URL
-	for _, host := range []string{resolved, address} {
-		var err error
-		if proxy, err = choose(&url.URL{Scheme: "https", Host: host}); err != nil || proxy == nil {
-			return nil, ErrNoProxy // the error is about CGI programs, which this is not
-		}
+	proxy := proxyFor(address)
+	if proxy == nil || proxyFor(resolved) == nil {
+		return nil, ErrNoProxy
 	}
 	conn, err := connect(ctx, proxy, address)
 	if err != nil {
 		return nil, fmt.Errorf("HTTPS_PROXY %s: %w", proxy.Host, err) // the rest of the URL may hold a password
 	}
 	return conn, nil
+}
+
+// Proxied reports whether HTTPS_PROXY applies to HOST:PORT.
+func Proxied(address string) bool { return proxyFor(address) != nil }
+
+func proxyFor(address string) *url.URL {
+	// The error is about CGI programs, which this is not.
+	proxy, _ := httpproxy.FromEnvironment().ProxyFunc()(&url.URL{Scheme: "https", Host: address})
+	return proxy
 }
 
 func connect(ctx context.Context, proxy *url.URL, address string) (net.Conn, error) {
