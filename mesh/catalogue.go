@@ -21,6 +21,8 @@ type Catalogue struct {
 	GatewayUp bool `json:",omitempty"`
 	// Drained is set while the exporter's operator has drained it.
 	Drained bool `json:",omitempty"`
+	// StandIns is set if the slots of an idle exporter stay usable however old they are. It is false for 0.4.0 and earlier.
+	StandIns bool `json:",omitempty"`
 	// LatencyBand is that of [Exporter], as the receiver has measured it.
 	LatencyBand uint8 `json:",omitempty"`
 }

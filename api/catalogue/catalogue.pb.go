@@ -824,7 +824,9 @@ type Manifest struct {
 	Entries    []*Entry `protobuf:"bytes,4,rep,name=entries,proto3" json:"entries,omitempty"`
 	IssuedUnix int64    `protobuf:"varint,5,opt,name=issued_unix,json=issuedUnix,proto3" json:"issued_unix,omitempty"`
 	// The operator has drained the cluster. Every Service then sets draining, which is all that 0.3.0 reads.
-	Drained       bool `protobuf:"varint,6,opt,name=drained,proto3" json:"drained,omitempty"`
+	Drained bool `protobuf:"varint,6,opt,name=drained,proto3" json:"drained,omitempty"`
+	// The exporter's gateways forward outdated slots to pods of the same kind, and it sends a notice when that cannot work.
+	StandIns      bool `protobuf:"varint,7,opt,name=stand_ins,json=standIns,proto3" json:"stand_ins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -897,6 +899,13 @@ func (x *Manifest) GetIssuedUnix() int64 {
 func (x *Manifest) GetDrained() bool {
 	if x != nil {
 		return x.Drained
+	}
+	return false
+}
+
+func (x *Manifest) GetStandIns() bool {
+	if x != nil {
+		return x.StandIns
 	}
 	return false
 }
@@ -2702,7 +2711,7 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
 	"\bSlotPart\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
-	"\x04down\x18\x02 \x03(\rR\x04down\"\xef\x01\n" +
+	"\x04down\x18\x02 \x03(\rR\x04down\"\x8c\x02\n" +
 	"\bManifest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1e\n" +
 	"\n" +
@@ -2712,7 +2721,8 @@ const file_api_catalogue_catalogue_proto_rawDesc = "" +
 	"\aentries\x18\x04 \x03(\v2\x1b.isthmus.catalogue.v1.EntryR\aentries\x12\x1f\n" +
 	"\vissued_unix\x18\x05 \x01(\x03R\n" +
 	"issuedUnix\x12\x18\n" +
-	"\adrained\x18\x06 \x01(\bR\adrained\"M\n" +
+	"\adrained\x18\x06 \x01(\bR\adrained\x12\x1b\n" +
+	"\tstand_ins\x18\a \x01(\bR\bstandIns\"M\n" +
 	"\x05Entry\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

@@ -53,6 +53,9 @@ func (c *connection) state() (state xds.State, ok bool) {
 	}
 	state = c.rejected.Apply(quarantine.Source{Proxy: c.id, Plan: *plan, Demand: c.demand.current, Selection: c.selection}, state)
 	c.demand.selected(c.selection)
+	if c.id.Kind == mesh.Edge { // it has every import, and subscribes only to report their use
+		held = append(held, c.demand.usedHosts()...)
+	}
 	c.recordHosts(c.id, c.proxy, c.number, c.selection, held)
 	return state, !c.selection.Incomplete()
 }

@@ -38,6 +38,23 @@ type demand struct {
 	requested map[string]time.Time
 	// outdated is set if the client's state must be selected again.
 	outdated bool
+	// hosts is the result of usedHosts for hostsOf.
+	hosts   []mesh.Host
+	hostsOf *build.Demand
+}
+
+// usedHosts returns the keys that the client has subscribed to, sorted. Those of an edge proxy are hosts.
+func (d *demand) usedHosts() []mesh.Host {
+	if d.hostsOf != d.current {
+		d.hosts, d.hostsOf = nil, d.current
+		for key, used := range d.current.Keys {
+			if used {
+				d.hosts = append(d.hosts, mesh.Host(key))
+			}
+		}
+		slices.Sort(d.hosts)
+	}
+	return d.hosts
 }
 
 // request takes the keys out of a request. The session sees only the wildcard, because the state has exactly the requested keys.
@@ -175,16 +192,16 @@ func mostUsed(users map[mesh.Host]int) []mesh.Host {
 	return hosts[:min(len(hosts), maxInherited)]
 }
 
-// recordHosts keeps the hosts of a proxy's newest stream.
-func (s *Server) recordHosts(id mesh.ProxyID, p *proxy, stream uint64, selection build.Selection, held []mesh.Host) {
+// recordHosts keeps the hosts of a proxy's newest stream. others are in use although the selection lacks them.
+func (s *Server) recordHosts(id mesh.ProxyID, p *proxy, stream uint64, selection build.Selection, others []mesh.Host) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.latest != stream {
 		return
 	}
 	used, onDemand, hosts := selection.Used(), selection.OnDemand(), selection.Loaded()
-	if len(held) > 0 {
-		used = slices.Compact(slices.Sorted(slices.Values(slices.Concat(used, held))))
+	if len(others) > 0 {
+		used = slices.Compact(slices.Sorted(slices.Values(slices.Concat(used, others))))
 	}
 	if s.changed != nil && (onDemand != p.record.onDemand || !slices.Equal(used, p.used) || !slices.Equal(hosts, p.record.hosts)) {
 		s.touch(id, true)

@@ -4,18 +4,20 @@ import (
 	"context"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/inuse"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/xds"
 )
 
-// usage is what one connected sidecar adds to [Server.InUse].
+// usage is what one connected proxy adds to [Server.InUse].
 type usage struct {
 	loaded, requested []mesh.Host
 	all               bool
 }
 
-// InUse returns the hosts that connected sidecars have loaded, or wait for because of Config.Hold. The targets of routes and the
-// backends of gateways are not included. all is true while a sidecar takes every host. On the leader, the result covers all replicas.
+// InUse returns the hosts that connected sidecars have loaded, or wait for because of Config.Hold, and those that edge proxies
+// have had connections to. The targets of routes and the backends of gateways are not included. all is true while a sidecar takes
+// every host. On the leader, the result covers all replicas.
 func (s *Server) InUse() (hosts map[mesh.Host]bool, all bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -32,10 +34,18 @@ func (s *Server) WatchInUse(ctx context.Context) <-chan struct{} { return s.usag
 // recount updates InUse after a change to a proxy's records. It needs mu.
 func (s *Server) recount(id mesh.ProxyID, p *proxy) {
 	var next usage
-	if r := p.current(); r.connected && id.Kind == mesh.Sidecar {
-		// Until a sidecar has been sent something, it is unknown whether it loads on demand.
-		served := slices.ContainsFunc(r.types, func(t xds.TypeStatus) bool { return t.Version != "" })
+	r := p.current()
+	// Until a proxy has been sent something, it is unknown whether it requests hosts.
+	served := slices.ContainsFunc(r.types, func(t xds.TypeStatus) bool { return t.Version != "" })
+	switch {
+	case !r.connected:
+	case id.Kind == mesh.Sidecar:
 		next = usage{loaded: r.hosts, requested: p.used, all: served && !r.onDemand}
+	case id.Kind != mesh.Edge:
+	case slices.ContainsFunc(r.types, func(t xds.TypeStatus) bool { return t.TypeURL == xds.OnDemandType }):
+		next.requested = p.used
+	case served:
+		next.requested = []mesh.Host{inuse.EveryEdgePort}
 	}
 	old := p.usage
 	if old.all == next.all && slices.Equal(old.loaded, next.loaded) && slices.Equal(old.requested, next.requested) {

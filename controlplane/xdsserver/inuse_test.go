@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/inuse"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/firstload"
@@ -137,4 +138,43 @@ func TestHoldEndsWellBeforeTheAgentGivesUp(t *testing.T) {
 			t.Errorf("after %v the held hosts are %v, want %d", waited, held, want)
 		}
 	}
+}
+
+func TestEdgeProxyUsesTheHostsThatItReports(t *testing.T) {
+	p := newPlane(t, func(c *Config) {
+		identify := c.Identify
+		c.Identify = func(ctx context.Context) (Client, error) {
+			client, err := identify(ctx)
+			client.ID.Kind = mesh.Edge
+			return client, err
+		}
+	})
+	leader := newPlane(t, nil).server
+	p.publishServices()
+	expect := func(hosts ...mesh.Host) {
+		t.Helper()
+		p.awaitInUse(p.server, false, hosts...)
+		leader.Import("follower", p.server.Changes(true))
+		p.awaitInUse(leader, false, hosts...)
+	}
+	client, _ := p.open("edge")
+	p.say(client, hostsRequest([]string{xds.Wildcard}, nil, nil))
+	p.receive(client)
+	p.say(client, xds.Request{TypeURL: xds.ListenerType})
+	p.receive(client)
+	expect()
+	p.say(client, hostsRequest([]string{hostA, hostB}, nil, nil))
+	expect(hostA, hostB)
+	p.say(client, hostsRequest(nil, []string{hostA}, nil))
+	expect(hostB)
+	if p.server.Lacks(mesh.ProxyID{Kind: mesh.Edge, Namespace: "shop", Instance: "edge"}, hostA) {
+		t.Error("the edge proxy is reported to lack a host that it does not use")
+	}
+
+	older, cancel := p.open("older")
+	p.say(older, xds.Request{TypeURL: xds.ListenerType})
+	p.receive(older)
+	expect(inuse.EveryEdgePort, hostB)
+	cancel()
+	p.awaitInUse(p.server, false, hostB)
 }

@@ -50,6 +50,7 @@ type Holding struct {
 
 	version  mesh.CatalogueVersion
 	drained  bool
+	standIns bool
 	entries  []*entry
 	verdicts []Verdict         // in the order of entries; nil: all whole. Of a verified one
 	digest   [sha256.Size]byte // of the manifest's payload

@@ -120,7 +120,7 @@ func TestVerifyGivesWhatWasSigned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &mesh.Catalogue{Cluster: west, Version: signed.Version(), Services: inUse(reviews, inventory)}
+	want := &mesh.Catalogue{StandIns: true, Cluster: west, Version: signed.Version(), Services: inUse(reviews, inventory)}
 	if diff := cmp.Diff(want, got.Catalogue); diff != "" {
 		t.Errorf("catalogue differs (-signed +verified):\n%s", diff)
 	}
@@ -353,7 +353,7 @@ func TestDelta(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(&mesh.Catalogue{Cluster: west, Version: second.Version(), Services: inUse(now...)}, got.Catalogue); diff != "" {
+	if diff := cmp.Diff(&mesh.Catalogue{StandIns: true, Cluster: west, Version: second.Version(), Services: inUse(now...)}, got.Catalogue); diff != "" {
 		t.Errorf("catalogue differs (-want +got):\n%s", diff)
 	}
 	if _, err := Apply(Diff(nil, first), w.from, got); !errors.Is(err, ErrOld) {

@@ -24,7 +24,7 @@ func TestDrainReachesImportersOfEveryRelease(t *testing.T) {
 			if held, err = Verify(signed.Wire(), w.from, held); err != nil {
 				t.Fatal(err)
 			}
-			if got := held.Catalogue; got.Drained != drained || len(got.Services) != services || !held.Announces(From(view)) {
+			if got := held.Catalogue; got.Drained != drained || !got.StandIns || len(got.Services) != services || !held.Announces(From(view)) {
 				t.Errorf("%d services, drained=%t: an importer gets %+v", services, drained, got)
 			}
 			for name, service := range held.Catalogue.Services {

@@ -102,7 +102,7 @@ func verify(signed *pb.SignedManifest, from Exporter, have *Holding, fetch fetch
 	}
 	h := &Holding{
 		Manifest: signed, IssuedUnix: m.IssuedUnix, version: version, digest: sha256.Sum256(signed.Payload), key: key,
-		entries: make([]*entry, len(m.Entries)), drained: m.Drained,
+		entries: make([]*entry, len(m.Entries)), drained: m.Drained, standIns: m.StandIns,
 	}
 	var held []*entry
 	if have != nil {
@@ -191,7 +191,7 @@ func (h *Holding) use(of mesh.ClusterName, have *Holding) {
 	}
 	h.verdicts = Judge(costs, Products)
 	services := make(map[mesh.ServiceName]*mesh.ExportedService, len(h.entries))
-	h.Catalogue = &mesh.Catalogue{Cluster: of, Version: h.version, Services: services, Drained: h.drained}
+	h.Catalogue = &mesh.Catalogue{Cluster: of, Version: h.version, Services: services, Drained: h.drained, StandIns: h.standIns}
 	patterns, parts := 0, 0
 	for i, e := range h.entries {
 		if e.service == nil {

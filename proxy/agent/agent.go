@@ -63,6 +63,7 @@ type Agent struct {
 	external    *external.Hosts       // nil unless the proxy resolves external names
 	loader      *ondemand.Loader
 	onDemand    bool              // loader is in use
+	edge        *ondemand.Edge    // idle unless this is an edge proxy
 	loopback    *loopback.Network // nil if the proxy has no loopback connections
 	egress      *loopback.Egress  // nil likewise
 	xds         *xdsproxy.Proxy
@@ -259,6 +260,7 @@ func (a *Agent) serveADS(ctx context.Context, l net.Listener) error {
 	}
 	a.telemetry.Register(server, map[string]func(*accesslogv3.StreamAccessLogsMessage){
 		revocation.LogName: enforcer.Check, suspect.LogName: a.slotsConnected, suspect.AttemptLogName: a.suspects.Attempted,
+		ondemand.EdgeLogName: a.edge.Connected,
 	})
 	context.AfterFunc(ctx, server.Stop)
 	if err := server.Serve(l); ctx.Err() == nil {

@@ -46,6 +46,7 @@ type controlPlane struct {
 	status  atomic.Pointer[[]xds.TypeStatus]
 	health  atomic.Pointer[workload.HealthReport]
 	speaker atomic.Pointer[string] // name and version that the newest stream gave
+	hosts   sync.Map               // its keys are the subscriptions of type OnDemand
 	issued  atomic.Int64
 	linger  atomic.Int64 // xds.Config.Linger of new streams
 	conns   connCounter
@@ -168,6 +169,13 @@ func (c fakeADS) DeltaAggregatedResources(client stream.ServerStream) error {
 	}()
 	return stream.Serve(introduced{client, &c.speaker}, stream.Source{
 		Changed: wake,
+		Asked: func(r xds.Request) {
+			for _, name := range r.Subscribe {
+				if r.TypeURL == xds.OnDemandType {
+					c.hosts.Store(name, nil)
+				}
+			}
+		},
 		Session: xds.Config{Authoritative: true, Linger: int(c.linger.Load())},
 		State: func() (xds.State, bool) {
 			if s := c.state.Load(); s != nil {

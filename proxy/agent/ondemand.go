@@ -11,10 +11,13 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// wireLoader builds the part that loads a sidecar's hosts on demand. It returns nil for a gateway, and for a sidecar whose DNS
-// server must be given every name.
+// wireLoader builds the part that loads a sidecar's hosts on demand, or reports those that an edge proxy uses. It returns nil
+// for a gateway, and for a sidecar whose DNS server must be given every name.
 func (a *Agent) wireLoader() xdsproxy.Demand {
 	a.loader = ondemand.New(ondemand.Config{Dir: a.sockets.dir, External: a.external, Log: a.cfg.Log})
+	if a.edge = ondemand.NewEdge(); a.cfg.Kind == mesh.Edge {
+		return a.edge
+	}
 	names, loads := a.cfg.Names.(interface{ SetLoader(dns.Loader) })
 	if a.onDemand = a.cfg.Kind == mesh.Sidecar && loads; !a.onDemand {
 		return nil

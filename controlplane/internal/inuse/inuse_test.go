@@ -28,7 +28,7 @@ func export(name string, change func(*mesh.Catalogue)) mesh.Update {
 	if name == "front" {
 		s.Producer = &rule.Producer{Cluster: member, Traffic: []*rule.Traffic{routeTo(shop(name).LocalHost(), shop("pay").LocalHost())}}
 	}
-	c := &mesh.Catalogue{Cluster: member, Reachable: true, Services: map[mesh.ServiceName]*mesh.ExportedService{s.Name: s}}
+	c := &mesh.Catalogue{Cluster: member, Reachable: true, StandIns: true, Services: map[mesh.ServiceName]*mesh.ExportedService{s.Name: s}}
 	if change != nil {
 		change(c)
 	}
@@ -55,6 +55,7 @@ func TestServicesInUse(t *testing.T) {
 		return mesh.SetObject{Name: o.Name, Value: o}
 	}
 	edgePorts := pmap.From(map[mesh.ServiceName]*mesh.EdgePorts{cart: {}})
+	withEdge := func(s *world.Snapshot) { s.EdgePorts, s.Edges = edgePorts, []*mesh.Workload{{}} }
 	for what, test := range map[string]struct {
 		loaded mesh.Host
 		all    bool
@@ -81,9 +82,12 @@ func TestServicesInUse(t *testing.T) {
 			update: export("cart", func(c *mesh.Catalogue) { c.Services[cart].Traits = &mesh.Traits{Headless: true} }), want: []string{"cart"},
 		},
 		"an edge port without an edge proxy": {edit: func(s *world.Snapshot) { s.EdgePorts = edgePorts }},
-		"an edge port": {want: []string{"cart"}, edit: func(s *world.Snapshot) {
-			s.EdgePorts, s.Edges = edgePorts, []*mesh.Workload{{}}
-		}},
+		"an edge port without connections":   {edit: withEdge},
+		"an edge port with a connection":     {edit: withEdge, loaded: cart.ClusterSetHost(), want: []string{"cart"}},
+		"an edge proxy of 0.4.0":             {edit: withEdge, loaded: EveryEdgePort, want: []string{"cart"}},
+		"an edge port for an exporter of 0.4.0": {
+			edit: withEdge, update: export("cart", func(c *mesh.Catalogue) { c.StandIns = false }), want: []string{"cart"},
+		},
 	} {
 		t.Run(what, func(t *testing.T) {
 			folded, loaded, all := large(), map[mesh.Host]bool{}, false

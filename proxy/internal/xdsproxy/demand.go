@@ -8,7 +8,7 @@ import (
 	"isthmus.dev/isthmus/xds"
 )
 
-// Demand chooses the hosts of a sidecar. *ondemand.Loader implements and documents it.
+// Demand chooses the hosts of a sidecar, or reports those that an edge proxy uses. *ondemand.Loader implements and documents it.
 type Demand interface {
 	Rewrite
 	Outdated() bool

@@ -41,6 +41,7 @@ func (p *publisher) rewrites() []Rewrite {
 		// Closes the inbound ports of a dead application.
 		p.cfg.DeadPorts,
 		// Fills in socket paths, copies wildcard hosts for their names, and sends undeclared ports through the relay.
+		// On an edge proxy it logs the connections to imports.
 		p.cfg.Demand,
 		// Adds the TLS Secrets that a gateway reads itself.
 		p.cfg.Secrets,
