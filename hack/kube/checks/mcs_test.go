@@ -114,5 +114,6 @@ func TestMultiClusterServices(t *testing.T) {
 	})
 	t.Run("kills", l.kills)
 	t.Run("peer down", l.peerDown)
-	t.Run("full port range", l.fullPortRange) // last, because it leaves east two edge ports
+	t.Run("full port range", l.fullPortRange) // late, because it leaves east two edge ports
+	t.Run("idle exporter", l.idleExporter)    // last, because it adds a member
 }
