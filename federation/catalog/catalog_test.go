@@ -353,7 +353,8 @@ func TestDelta(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff := cmp.Diff(&mesh.Catalogue{StandIns: true, Cluster: west, Version: second.Version(), Services: inUse(now...)}, got.Catalogue); diff != "" {
+	want := &mesh.Catalogue{StandIns: true, Cluster: west, Version: second.Version(), Services: inUse(now...)}
+	if diff := cmp.Diff(want, got.Catalogue); diff != "" {
 		t.Errorf("catalogue differs (-want +got):\n%s", diff)
 	}
 	if _, err := Apply(Diff(nil, first), w.from, got); !errors.Is(err, ErrOld) {

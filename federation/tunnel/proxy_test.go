@@ -44,7 +44,8 @@ func TestProxyResolvesAGatewayName(t *testing.T) {
 	gateway := mesh.Gateway{Name: "typo.example.com", Address: netip.AddrPortFrom(netip.Addr{}, 15443)}
 	f.dialer.Unresolved = func(mesh.ClusterName) []mesh.Gateway { return []mesh.Gateway{gateway} }
 	_, err := f.dialer.Dial(t.Context(), east, mesh.ALPNGossip)
-	if err == nil || !strings.Contains(err.Error(), "gateway typo.example.com:15443: HTTPS_PROXY") || strings.Contains(err.Error(), "invalid") {
+	const want = "gateway typo.example.com:15443: HTTPS_PROXY"
+	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "invalid") {
 		t.Errorf("got %v, want the proxy's response for that name", err)
 	}
 	gateway.Name = "east.example.com"

@@ -66,7 +66,8 @@ func version(sequence uint64) mesh.CatalogueVersion {
 
 func service(to ...mesh.ClusterName) *mesh.ExportedService {
 	return &mesh.ExportedService{
-		Name: mesh.ServiceName{Namespace: "shop", Name: "cart"}, To: to, Ports: []mesh.Port{{Number: 8080}}, Slots: []mesh.Slot{{Healthy: 1, Total: 2}},
+		Name: mesh.ServiceName{Namespace: "shop", Name: "cart"}, To: to, Ports: []mesh.Port{{Number: 8080}},
+		Slots: []mesh.Slot{{Healthy: 1, Total: 2}},
 	}
 }
 

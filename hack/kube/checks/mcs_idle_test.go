@@ -26,7 +26,8 @@ func (l *mcsLab) idleExporter(t *testing.T) {
 	}
 	purgeAfter(t, north)
 	north.isthmus(t, "", slices.Concat([]string{"install", "--set", quickValues + ",gateway.replicas=1,edge.enabled=false"}, images)...)
-	north.isthmus(t, l.east.isthmus(t, "", "cluster", "token", "create", "north", "--namespaces", mcsShared), "cluster", "join", "--token", "-")
+	token := l.east.isthmus(t, "", "cluster", "token", "create", "north", "--namespaces", mcsShared)
+	north.isthmus(t, token, "cluster", "join", "--token", "-")
 	l.east.isthmus(t, "", "upgrade", "--values", values, "--timeout", "2m")
 
 	l.west.startServer(t, "idle-0", name, injectOn)
