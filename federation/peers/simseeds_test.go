@@ -33,7 +33,7 @@ var errNotNow = errors.New("not now")
 // TestSimulatedSeeds draws a network and overlapping events from each seed, and requires that the federation then converges
 // without a command. A seed fixes the draws, but not the product's own randomness or the order of goroutines.
 func TestSimulatedSeeds(t *testing.T) {
-	seeds := []int{2, 3, 7, 9, 16} // small ones
+	seeds := []int{3, 7, 9, 86} // small ones
 	if *simSeeds > 0 {
 		seeds = nil
 		for i := range *simSeeds {

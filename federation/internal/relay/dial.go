@@ -57,7 +57,7 @@ func (s *Service) dial(ctx context.Context, member mesh.ClusterName, protocol st
 	}
 	var failure error
 	s.with(member, func(p *peer) {
-		if p.stream != nil && p.stream.Via != "" && !p.stream.Superseded() { // awaitBetter is trying the direct route
+		if p.followed && p.stream.Via != "" && !p.stream.Superseded() { // awaitBetter is trying the direct route
 			failure = p.failure
 		}
 	})

@@ -50,6 +50,8 @@ type Service struct {
 type peer struct {
 	// stream carries the member's catalogue to this cluster, by any route. It is nil while there is none.
 	stream *dialout.Conn
+	// followed is set while Follow serves stream. A stream that fails at once never gets there.
+	followed bool
 	// outbound is the client of that connection if it is direct.
 	outbound      relaysync.RelayClient
 	outboundSince time.Time
@@ -109,11 +111,12 @@ func (s *Service) Follow(ctx context.Context, member mesh.ClusterName, conn grpc
 	client := relaysync.NewRelayClient(conn)
 	var stream *dialout.Conn
 	s.with(member, func(p *peer) {
+		p.followed = true
 		if stream = p.stream; stream.Via == "" {
 			p.outbound, p.outboundSince = client, time.Now()
 		}
 	})
-	defer s.with(member, func(p *peer) { p.stream, p.outbound = nil, nil })
+	defer s.with(member, func(p *peer) { p.stream, p.outbound, p.followed = nil, nil, false })
 	if stream.Via == "" {
 		s.answer(ctx, member, client)
 	} else if s.awaitBetter(ctx, member, stream.Via) {
