@@ -294,7 +294,9 @@ type IssueRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	TokenId     []byte                 `protobuf:"bytes,1,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	TokenSecret []byte                 `protobuf:"bytes,2,opt,name=token_secret,json=tokenSecret,proto3" json:"token_secret,omitempty"`
-	Csr         []byte                 `protobuf:"bytes,3,opt,name=csr,proto3" json:"csr,omitempty"` // PKCS#10, DER; only its key is used, unless an answer asked for names
+	// PKCS#10, DER. Only its key is used, unless an answer asked for names. With the common name "isthmus proxy", the
+	// certificate has that name instead of the instance's.
+	Csr []byte `protobuf:"bytes,3,opt,name=csr,proto3" json:"csr,omitempty"`
 	// The expired certificate with its chain, DER, leaf first. The request in csr is then for the same key, which it
 	// thereby proves possession of.
 	Expired [][]byte             `protobuf:"bytes,4,rep,name=expired,proto3" json:"expired,omitempty"`
@@ -391,7 +393,10 @@ type IssueResponse struct {
 	// Instead of a certificate: who signs takes names from the request alone. The proxy asks again, with these in csr.
 	Names *Names `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`
 	// What the proxy's workload is called where calls are counted: "cluster/namespace/workload/app/version". Empty: not known.
-	Party         string `protobuf:"bytes,8,opt,name=party,proto3" json:"party,omitempty"`
+	Party string `protobuf:"bytes,8,opt,name=party,proto3" json:"party,omitempty"`
+	// For a proxy whose common name is not its instance: an expired certificate for the same key, with the subject that
+	// releases up to 0.4.0 read. After a rollback of the control plane, the proxy sends it in IssueRequest.expired.
+	RollbackChain [][]byte `protobuf:"bytes,9,rep,name=rollback_chain,json=rollbackChain,proto3" json:"rollback_chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +485,13 @@ func (x *IssueResponse) GetParty() string {
 		return x.Party
 	}
 	return ""
+}
+
+func (x *IssueResponse) GetRollbackChain() [][]byte {
+	if x != nil {
+		return x.RollbackChain
+	}
+	return nil
 }
 
 // Names of a certificate.
@@ -1385,7 +1397,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x15service_account_token\x18\x06 \x01(\tR\x13serviceAccountToken\"3\n" +
 	"\aPurpose\x12\x17\n" +
 	"\x13PURPOSE_UNSPECIFIED\x10\x00\x12\x0f\n" +
-	"\vAPPLICATION\x10\x01\"\xff\x01\n" +
+	"\vAPPLICATION\x10\x01\"\xa6\x02\n" +
 	"\rIssueResponse\x12\x14\n" +
 	"\x05chain\x18\x01 \x03(\fR\x05chain\x12\x1d\n" +
 	"\n" +
@@ -1396,7 +1408,8 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x17\n" +
 	"\aroot_id\x18\x06 \x01(\fR\x06rootId\x120\n" +
 	"\x05names\x18\a \x01(\v2\x1a.isthmus.workload.v1.NamesR\x05names\x12\x14\n" +
-	"\x05party\x18\b \x01(\tR\x05party\"\x9b\x01\n" +
+	"\x05party\x18\b \x01(\tR\x05party\x12%\n" +
+	"\x0erollback_chain\x18\t \x03(\fR\rrollbackChain\"\x9b\x01\n" +
 	"\x05Names\x12\x1b\n" +
 	"\tspiffe_id\x18\x01 \x01(\tR\bspiffeId\x12\x1f\n" +
 	"\vcommon_name\x18\x02 \x01(\tR\n" +

@@ -20,6 +20,8 @@ func addCAFlags(cmd *cobra.Command, config *app.Config) {
 		config.RootRotationInterval = time.Duration(interval)
 		return err
 	})
+	f.BoolVar(&config.RejectOldProxies, "reject-old-proxies", false,
+		"issue no certificates to proxies of 0.4.0 or earlier, which need their instance name as the common name")
 	f.StringVar(&config.SPIREDir, "spire-dir", "", "directory shared with a SPIRE server that serves only this replica and issues "+
 		"its proxy certificates, as the Helm value spire.enabled sets it up; see the command spire-init")
 	cmd.AddCommand(&cobra.Command{

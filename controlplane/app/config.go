@@ -56,6 +56,8 @@ type Config struct {
 	RootRotationInterval time.Duration
 	// SPIREDir, if set, is shared with a SPIRE server that belongs to this replica. The cluster then founds or joins with SPIRE.
 	SPIREDir string
+	// RejectOldProxies denies certificates to proxies of 0.4.0 or earlier, so that no workload chooses a common name.
+	RejectOldProxies bool
 	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
 	AllowTap bool
 	// Prometheus is asked about calls that were too long ago to be remembered here.

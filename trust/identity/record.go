@@ -35,8 +35,8 @@ func (r Record) Validate() error {
 }
 
 // RecordOf reads the record and the trust domain from a certificate, which somebody has verified: namespace and account
-// stand in its SPIFFE ID, the instance in the subject's common name with its UID as the serial number, the role in its
-// organizational unit. The issuer took all of it from the token's record, nothing from a request.
+// stand in its SPIFFE ID, role and instance in the subject (see proxyCommonName), with the UID as its serial number.
+// The issuer took all of it from the token's record, nothing from a request.
 func RecordOf(leaf *x509.Certificate) (mesh.TrustDomain, Record, error) {
 	id, err := anchor.Identity(leaf)
 	if err != nil {
@@ -46,8 +46,9 @@ func RecordOf(leaf *x509.Certificate) (mesh.TrustDomain, Record, error) {
 	if !ok || len(leaf.Subject.OrganizationalUnit) != 1 {
 		return "", Record{}, fmt.Errorf("the certificate of %s is not a proxy certificate", id)
 	}
+	kind, instance := roleAndInstance(leaf.Subject)
 	r := Record{
-		ProxyID: mesh.ProxyID{Kind: mesh.ProxyKind(leaf.Subject.OrganizationalUnit[0]), Namespace: namespace, Instance: leaf.Subject.CommonName},
+		ProxyID: mesh.ProxyID{Kind: kind, Namespace: namespace, Instance: instance},
 		Account: account, UID: leaf.Subject.SerialNumber,
 	}
 	if err := r.Validate(); err != nil {

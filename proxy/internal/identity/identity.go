@@ -17,6 +17,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -66,6 +67,7 @@ type Identity struct {
 	renew        time.Time
 	Basis        proxyid.Basis // what it rests on
 	party        string        // what the proxy's workload is called where calls are counted; empty: the control plane did not say
+	rollback     [][]byte      // workload.IssueResponse.RollbackChain
 	// saw, if not nil, is given the certificate of each control plane that is dialled, before it is verified.
 	saw func(*x509.Certificate)
 }
@@ -79,6 +81,7 @@ type identityJSON struct {
 	Epoch        uint64    `json:"epoch,omitempty"`
 	Root         string    `json:"root,omitempty"` // hexadecimal; empty: not known
 	Party        string    `json:"party,omitempty"`
+	Rollback     [][]byte  `json:"rollback,omitempty"`
 }
 
 // basisOf reads what a certificate rests on from a message; a root of another length is not known.
@@ -158,7 +161,9 @@ func (s *Source) Leaf() *x509.Certificate { return s.Current().Chain[0] }
 func (s *Source) Rotated() <-chan struct{} { return s.rotated }
 
 // Dial prepares a connection to the control plane. Each handshake uses the latest certificate and trust anchors.
-func (s *Source) Dial() (*grpc.ClientConn, error) { return dial(s.cfg.ControlPlane, s.present) }
+func (s *Source) Dial() (*grpc.ClientConn, error) {
+	return dial(s.cfg.ControlPlane, s.present, grpc.WithChainStreamInterceptor(s.watchRollback))
+}
 
 // Verifier returns the verifier for the control plane's certificate.
 func (s *Source) Verifier() *anchor.Verifier { return cmp.Or(s.believed.Load(), s.Current().verifier) }
@@ -339,6 +344,9 @@ func (s *Source) renewOnce(ctx context.Context) error {
 		}
 	}
 	id, err := s.issue(ctx, as, req)
+	if as.unreadable(err) {
+		id, err = s.issue(ctx, as, &workload.IssueRequest{Expired: as.rollback})
+	}
 	if err != nil {
 		return err
 	}
@@ -361,7 +369,7 @@ func (s *Source) issue(ctx context.Context, as *Identity, req *workload.IssueReq
 	if len(req.Expired) > 0 {
 		as = &Identity{anchorPEM: as.anchorPEM, verifier: as.verifier, controlPlane: as.controlPlane, Basis: as.Basis} // anonymous
 	}
-	if req.Csr, err = ca.RequestFor(key); err != nil {
+	if req.Csr, err = proxyid.Request(key); err != nil {
 		return nil, err
 	}
 	conn, err := dial(s.cfg.ControlPlane, func() *Identity { return as })
@@ -382,6 +390,7 @@ func (s *Source) issue(ctx context.Context, as *Identity, req *workload.IssueReq
 		return nil, fmt.Errorf("request a certificate from the control plane at %s: %w", s.cfg.ControlPlane, err)
 	}
 	id := &Identity{Key: key, anchorPEM: resp.AnchorPem, renew: time.Unix(resp.RenewUnix, 0), Basis: basisOf(resp.RootId, resp.Epoch), party: resp.Party}
+	id.rollback = resp.RollbackChain
 	for _, der := range resp.Chain {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
@@ -437,6 +446,7 @@ func (s *Source) adopt(id *Identity) error {
 	}
 	text, err := json.Marshal(identityJSON{
 		ChainPEM: string(store.CertificatesPEM(id.Chain)), AnchorPEM: string(id.anchorPEM), ControlPlane: id.controlPlane.String(), Renew: id.renew.UTC(), Epoch: id.Basis.Epoch, Root: hex.EncodeToString(id.Basis.Root[:]), Party: id.party,
+		Rollback: id.rollback,
 	})
 	if err == nil {
 		err = s.cfg.State.Write(identityFile, text)
@@ -466,7 +476,7 @@ func (s *Source) load() (*Identity, error) {
 	if err := json.Unmarshal(text, &j); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.cfg.State.Path(identityFile), err)
 	}
-	id := &Identity{anchorPEM: []byte(j.AnchorPEM), renew: j.Renew, Basis: proxyid.Basis{Epoch: j.Epoch}, party: j.Party}
+	id := &Identity{anchorPEM: []byte(j.AnchorPEM), renew: j.Renew, Basis: proxyid.Basis{Epoch: j.Epoch}, party: j.Party, rollback: j.Rollback}
 	if root, err := hex.DecodeString(j.Root); err == nil {
 		id.Basis = basisOf(root, j.Epoch)
 	}
@@ -499,7 +509,7 @@ func (s *Source) load() (*Identity, error) {
 
 // dial prepares a connection to the control plane as the identity that is current at the handshake. One without a key is
 // anonymous: it only knows whom to trust.
-func dial(at transport.Address, current func() *Identity) (*grpc.ClientConn, error) {
+func dial(at transport.Address, current func() *Identity, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	id := current()
 	end := anchor.TLS{
 		Verifier: func() *anchor.Verifier { return current().verifier },
@@ -528,7 +538,7 @@ func dial(at transport.Address, current func() *Identity) (*grpc.ClientConn, err
 		return at.DialTLS(ctx, config)
 	}
 	// The dialer does the TLS handshake, not gRPC: only the handshake shows whether a replica responds.
-	conn, err := grpc.NewClient("passthrough:///controlplane", append(append(wire.ClientOptions(), stream.DialOptions()...),
+	conn, err := grpc.NewClient("passthrough:///controlplane", append(slices.Concat(options, wire.ClientOptions(), stream.DialOptions()),
 		grpc.WithContextDialer(connect), grpc.WithAuthority("controlplane"), grpc.WithNoProxy(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()))...)
 	if err != nil {

@@ -110,7 +110,7 @@ func (s *Source) Order(ack *workload.HealthAck) {
 	case <-s.orders: // an earlier one that was not taken yet
 	default:
 	}
-	// This is the only sender, so there is room.
+	// There is room, unless watchRollback has just used it; renew then takes that order first.
 	s.orders <- order{basis: basisOf(ack.RootId, ack.Epoch), unrecorded: ack.Unrecorded, within: time.Duration(ack.WithinMs) * time.Millisecond}
 }
 
