@@ -10,6 +10,8 @@ func addRootKeyFlags(f *pflag.FlagSet, o *rootkey.Options) {
 	f.StringVar(&o.Location, "root-key", "",
 		"where new root CA keys are created: local, vault or command (default: the store that is configured, else local)")
 	f.StringVar(&o.Command, "root-key-command", "", "absolute path of a signer command that keeps root CA keys in an HSM or KMS")
+	f.StringVar(&o.KeyID, "root-key-id", "", "hash for the key identifier of a new federation's root CA, sha1 or sha256 "+
+		"(default: sha1, or sha256 with an Issuer or ClusterIssuer of cert-manager)")
 	v := &o.Vault
 	f.StringVar(&v.Address, "vault-address", "", "URL of Vault: https://HOST:PORT, http://HOST:PORT or unix:///PATH")
 	f.StringVar(&v.CA, "vault-ca", "", "CA certificate of Vault, PEM (default: the system roots)")

@@ -25,11 +25,12 @@ func (a *Authority) RootCSR(id mesh.RootID) ([]byte, error) {
 	if s == nil || s.roots[id] == nil {
 		return nil, fmt.Errorf("this cluster does not have the key of root CA %s", id)
 	}
-	root, ok := a.m.roster.Current().Root(id[:])
+	d := a.m.roster.Current()
+	root, ok := d.Root(id[:])
 	if !ok {
 		return nil, fmt.Errorf("root CA %s is no longer in use", id)
 	}
-	return crosscert.CSR(root.Certificate, s.roots[id].Signer)
+	return crosscert.CSR(root.Certificate, s.roots[id].Signer, string(d.Federation))
 }
 
 // CrossCertify publishes a root's verified cross-certificate. Source names the automatic issuer, if there was one.
@@ -37,7 +38,7 @@ func (a *Authority) CrossCertify(id mesh.RootID, chain crosscert.Chain, source s
 	a.m.mu.Lock()
 	defer a.m.mu.Unlock()
 	entry := audit.Entry{Action: crossAction, Object: id.String(), Detail: map[string]string{
-		"issuer": chain[0].Issuer.String(), "serial": chain[0].SerialNumber.Text(16), "source": cmp.Or(source, "import"),
+		"issuer": crosscert.Name(chain[0].Issuer), "serial": chain[0].SerialNumber.Text(16), "source": cmp.Or(source, "import"),
 		"expires": chain.FirstToExpire().NotAfter.UTC().Format(time.RFC3339),
 	}}
 	return a.recorded(entry, func(prev *document.Sealed, key document.Key) (*document.Sealed, error) {
@@ -86,10 +87,14 @@ func (d *derived) workloadIssuer() *ca.Issuer {
 }
 
 // setKeyID signs a new root's certificate again if its key identifier is to be computed by another method. An empty
-// method means that of the old root, so that a corporate CA that suited the old root suits the new one.
+// method means that of the old root, so that a corporate CA that suited the old root suits the new one. The first root
+// has no old one, and gets the method of most CAs.
 func setKeyID(issuer *ca.Issuer, added *document.Key, old *x509.Certificate, method string) error {
 	template := *issuer.Certificate
-	id, err := crosscert.KeyID(&template, cmp.Or(method, crosscert.KeyIDMethod(old), crosscert.SHA256))
+	if method == "" && old != nil {
+		method = crosscert.KeyIDMethod(old)
+	}
+	id, err := crosscert.KeyID(&template, cmp.Or(method, crosscert.SHA1))
 	if err != nil || bytes.Equal(id, template.SubjectKeyId) {
 		return err
 	}

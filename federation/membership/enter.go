@@ -148,6 +148,9 @@ func (m *Membership) makeAuthority(r FoundRequest, key crypto.Signer, now time.T
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := setKeyID(issuer, root, nil, m.rootKeys.KeyID()); err != nil {
+		return nil, nil, err
+	}
 	cert, err := newIntermediate(issuer, r.Delegates, mesh.TrustDomainOf(r.Cluster, r.Federation), key.Public(), now)
 	if err != nil {
 		return nil, nil, err

@@ -69,7 +69,7 @@ func Build(cross *x509.Certificate, certs []*x509.Certificate, now time.Time) (C
 			return failure == nil
 		})
 		if i < 0 && failure != nil {
-			err := fmt.Errorf("the signature on %q does not verify with the certificate of %q: %w", last.Subject, last.Issuer, failure)
+			err := fmt.Errorf("the signature on %q does not verify with the certificate of %q: %w", Name(last.Subject), Name(last.Issuer), failure)
 			return nil, hint.Wrap(err, "include the CA certificate that issued it; the signature must use SHA-256 or stronger")
 		}
 		if i < 0 {
@@ -96,7 +96,7 @@ func (c Chain) Presented() []*x509.Certificate {
 }
 
 // Top names the corporate root, or the highest known issuer. The chain must not be empty.
-func (c Chain) Top() string { return c[len(c)-1].Issuer.String() }
+func (c Chain) Top() string { return Name(c[len(c)-1].Issuer) }
 
 // FirstToExpire returns the certificate that limits the chain's validity. The chain must not be empty.
 func (c Chain) FirstToExpire() *x509.Certificate {
@@ -110,7 +110,7 @@ func (c Chain) Valid(now time.Time) bool { return len(c) > 0 && !now.After(c.Fir
 func (c Chain) Fits(levels int) error {
 	for i, cert := range c {
 		if limit := pathLength(cert); limit < levels+i {
-			err := fmt.Errorf("the path length of %q is %d, but must be at least %d", cert.Subject, limit, levels+i)
+			err := fmt.Errorf("the path length of %q is %d, but must be at least %d", Name(cert.Subject), limit, levels+i)
 			if i == 0 {
 				return hint.Wrapf(err, "have the certificate issued with a path length of at least %d", levels)
 			}
@@ -131,15 +131,20 @@ func pathLength(c *x509.Certificate) int {
 	return c.MaxPathLen
 }
 
+// OmitsBridge reports whether the chain leaves no room for a bridge certificate. A planned rotation away from its root
+// must then have every verifier in the mesh trust the new root before that signs.
+func (c Chain) OmitsBridge(levels int) bool { return len(c) > 0 && c.Fits(levels+1) != nil }
+
 // Above returns what a workload presents after its intermediate CA, which has levels-1 CAs below it. Own is the chain of
 // the intermediate CA's root. During a rotation, bridge leads from that root to the previous one, whose chain is previous.
 //
 // OpenSSL and BoringSSL follow the first certificate that has the issuer's name, and never try a second. The bridge
 // certificate must be that one, because the mesh needs it. The path to a corporate root then goes through the previous
-// root. If that path is unusable, own follows for the verifiers that do try every path.
+// root. If that path is too long, the bridge certificate is omitted. If it is unusable otherwise, own follows for the
+// verifiers that do try every path.
 func Above(levels int, own Chain, bridge *x509.Certificate, previous Chain, now time.Time) []*x509.Certificate {
 	var out []*x509.Certificate
-	if bridge != nil {
+	if bridge != nil && (!previous.OmitsBridge(levels) || !own.Valid(now)) {
 		if out = append(out, bridge); previous.Valid(now) && previous.Fits(levels+1) == nil {
 			own = previous
 		}

@@ -37,17 +37,17 @@ func (c Chain) Check(n Needs, now time.Time) error {
 	if err := checkIdentity(c[0], n.Root); err != nil {
 		return err
 	}
-	for _, cert := range c {
+	for i, cert := range c {
 		if err := checkValidity(cert, now); err != nil {
 			return err
 		}
-		if err := checkUsage(cert); err != nil {
-			return hint.Wrap(fmt.Errorf("the certificate of %q %w", cert.Subject, err),
+		if err := checkUsage(cert, i < len(c.Presented())); err != nil {
+			return hint.Wrap(fmt.Errorf("the certificate of %q %w", Name(cert.Subject), err),
 				"use a CA and a profile for subordinate CAs that may issue TLS client and server certificates")
 		}
 		if err := checkNames(cert, n.TrustDomains); err != nil {
-			return hint.Wrapf(fmt.Errorf("the name constraints of %q %w", cert.Subject, err),
-				"use a CA and a profile that permit the URI subtree .%s and do not constrain directory names", n.Federation)
+			return hint.Wrapf(fmt.Errorf("the name constraints of %q %w", Name(cert.Subject), err),
+				"use a CA and a profile that permit the URI subtree .%s and constrain only DNS, IP, email and URI names", n.Federation)
 		}
 	}
 	return c.Fits(n.Levels)
@@ -55,7 +55,7 @@ func (c Chain) Check(n Needs, now time.Time) error {
 
 func checkIdentity(cross, root *x509.Certificate) error {
 	if !bytes.Equal(cross.RawSubject, root.RawSubject) {
-		err := fmt.Errorf("the certificate has the subject %q instead of %q", cross.Subject, root.Subject)
+		err := fmt.Errorf("the certificate has the subject %q instead of %q", Name(cross.Subject), root.Subject)
 		if cross.Subject.String() == root.Subject.String() {
 			err = fmt.Errorf("the certificate's subject %q has another ASN.1 string type than the request's", cross.Subject)
 		}
@@ -80,22 +80,23 @@ func checkIdentity(cross, root *x509.Certificate) error {
 
 func checkValidity(c *x509.Certificate, now time.Time) error {
 	if now.After(c.NotAfter) {
-		return hint.Wrap(fmt.Errorf("the certificate of %q expired at %s", c.Subject, c.NotAfter.UTC().Format(time.RFC3339)),
+		return hint.Wrap(fmt.Errorf("the certificate of %q expired at %s", Name(c.Subject), c.NotAfter.UTC().Format(time.RFC3339)),
 			"get a current certificate from the CA")
 	}
 	if now.Add(clockSkew).Before(c.NotBefore) {
-		return hint.Wrap(fmt.Errorf("the certificate of %q is not valid before %s", c.Subject, c.NotBefore.UTC().Format(time.RFC3339)),
+		return hint.Wrap(fmt.Errorf("the certificate of %q is not valid before %s", Name(c.Subject), c.NotBefore.UTC().Format(time.RFC3339)),
 			"import it after that time, or check the clocks")
 	}
 	return nil
 }
 
-func checkUsage(c *x509.Certificate) error {
+// checkUsage requires a key usage of a presented certificate, because go-spiffe otherwise rejects the application's own identity.
+func checkUsage(c *x509.Certificate, presented bool) error {
 	permits := func(u x509.ExtKeyUsage) bool { return slices.Contains(c.ExtKeyUsage, u) }
 	restricted := len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) > 0
 	key, _ := c.PublicKey.(*rsa.PublicKey)
 	switch {
-	case c.KeyUsage != 0 && c.KeyUsage&x509.KeyUsageCertSign == 0:
+	case (presented || c.KeyUsage != 0) && c.KeyUsage&x509.KeyUsageCertSign == 0:
 		return errors.New("lacks the key usage keyCertSign")
 	case restricted && (!permits(x509.ExtKeyUsageServerAuth) || !permits(x509.ExtKeyUsageClientAuth)):
 		return errors.New("has an extended key usage that lacks serverAuth or clientAuth")
@@ -132,17 +133,16 @@ func checkNames(c *x509.Certificate, trustDomains []string) error {
 	if permitsDirectoryNames(c) {
 		return errors.New("permit only certain directory names, which the subjects of Isthmus certificates are not below")
 	}
+	if slices.ContainsFunc(c.UnhandledCriticalExtensions, oidNameConstraints.Equal) {
+		return errors.New("are critical and have a type of name that Go rejects, such as a user principal name")
+	}
 	return nil
 }
 
 // permitsDirectoryNames reports whether c has a permitted subtree of that type, which crypto/x509 does not parse.
 func permitsDirectoryNames(c *x509.Certificate) bool {
-	const directoryName = 4 // RFC 5280, section 4.2.1.6
-	type subtree struct{ Base asn1.RawValue }
 	for _, e := range c.Extensions {
-		var constraints struct {
-			Permitted []subtree `asn1:"optional,tag:0"`
-		}
+		var constraints nameConstraints
 		if !e.Id.Equal(oidNameConstraints) {
 			continue
 		}

@@ -22,14 +22,20 @@ var (
 	oidKeyUsage         = asn1.ObjectIdentifier{2, 5, 29, 15}
 	oidBasicConstraints = asn1.ObjectIdentifier{2, 5, 29, 19}
 	oidNameConstraints  = asn1.ObjectIdentifier{2, 5, 29, 30}
+	oidExtKeyUsage      = asn1.ObjectIdentifier{2, 5, 29, 37}
+	oidServerAuth       = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 1}
+	oidClientAuth       = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 3, 2}
 )
 
-// CSR returns the request for root's cross-certificate, as PEM.
-func CSR(root *x509.Certificate, key crypto.Signer) ([]byte, error) {
+// CSR returns the request for root's cross-certificate, as PEM. It asks for a CA that is limited to TLS and to the
+// federation's SPIFFE IDs.
+func CSR(root *x509.Certificate, key crypto.Signer, federation string) ([]byte, error) {
 	constraints, err1 := asn1.Marshal(struct{ IsCA bool }{true})
 	usage, err2 := asn1.Marshal(asn1.BitString{Bytes: []byte{0x86}, BitLength: 7}) // digitalSignature, keyCertSign, cRLSign
 	id, err3 := asn1.Marshal(root.SubjectKeyId)
-	if err := errors.Join(err1, err2, err3); err != nil {
+	names, err4 := asn1.Marshal(onlySPIFFE(federation))
+	purposes, err5 := asn1.Marshal([]asn1.ObjectIdentifier{oidServerAuth, oidClientAuth})
+	if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 		return nil, err
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
@@ -38,6 +44,8 @@ func CSR(root *x509.Certificate, key crypto.Signer) ([]byte, error) {
 			{Id: oidBasicConstraints, Critical: true, Value: constraints},
 			{Id: oidKeyUsage, Critical: true, Value: usage},
 			{Id: oidSubjectKeyID, Value: id},
+			{Id: oidNameConstraints, Critical: true, Value: names},
+			{Id: oidExtKeyUsage, Value: purposes},
 		},
 	}, key)
 	if err != nil {

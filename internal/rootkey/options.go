@@ -16,6 +16,8 @@ type Options struct {
 	// Location is where new keys are created: Local, Vault or Command. Empty means the one store that is configured,
 	// so that a scheduled rotation cannot move a key into the cluster by omission.
 	Location string
+	// KeyID is the hash of the key identifier of a new federation's root CA: sha1, sha256, or empty for the default.
+	KeyID string
 	// Command is the absolute path of a signer command.
 	Command string
 	Vault   VaultOptions
@@ -55,6 +57,8 @@ func (o Options) Validate() error {
 	switch {
 	case o.Location != "" && o.Location != Local && o.Location != Vault && o.Location != Command:
 		return fmt.Errorf("--root-key is %q, expected local, vault or command", o.Location)
+	case o.KeyID != "" && o.KeyID != "sha1" && o.KeyID != "sha256":
+		return fmt.Errorf("--root-key-id is %q, expected sha1 or sha256", o.KeyID)
 	case o.Location == Vault && !transit:
 		return errors.New("--root-key vault needs --vault-transit-key")
 	case o.Location == Command && o.Command == "":

@@ -60,6 +60,8 @@ type Config struct {
 	Target string
 	// BeforeReference runs before a reference is stored, to raise the data format. It may be nil.
 	BeforeReference func() error
+	// KeyID is Options.KeyID.
+	KeyID string
 	// Timeout limits one signature; 0 means 5 s.
 	Timeout time.Duration
 }
@@ -78,6 +80,9 @@ func New(c Config) *Keys {
 	c.Target, c.Timeout = cmp.Or(c.Target, Local), cmp.Or(c.Timeout, signTimeout)
 	return &Keys{config: c}
 }
+
+// KeyID returns how the key identifier of a new federation's root CA is computed, or "" for the default.
+func (k *Keys) KeyID() string { return k.config.KeyID }
 
 // referenced is a key of which only the location is known here. Package trust/store reads and writes such keys.
 type referenced interface{ Reference() string }

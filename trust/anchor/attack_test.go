@@ -167,7 +167,7 @@ func attacks(t testing.TB, w *world) []attack {
 		{why: "a DNS name that reads like another member's identity", cert: forge(t, w.west, names(uri(good), dns("spiffe://east.fed.test/ns/shop/sa/admin")))},
 		{why: "only a DNS name", cert: forge(t, w.west, names(dns("west.fed.test")))},
 		{why: "an address beside the URI", cert: forge(t, w.west, names(uri(good), ip("10.0.0.1")))},
-		{why: "an email address beside the URI", cert: forge(t, w.west, names(uri(good), email("a@b.test"))), envoyAccepts: true},
+		{why: "an email address beside the URI", cert: forge(t, w.west, names(uri(good), email("a@b.test")))},
 		{why: "a name type nobody reads beside the URI", cert: forge(t, w.west, names(uri(good), sanOf(8, []byte{0x2a, 3}))), envoyAccepts: true},
 		{why: "no name", cert: forge(t, w.west, shape{})},
 		{why: "identity in the common name only", cert: forge(t, w.west, shape{subject: good})},

@@ -2,8 +2,8 @@
 //
 // The shapes are those that real verifiers were measured to enforce: the root has no path length (a bridge certificate
 // of a rotation needs the room), an intermediate has path length 0 (1 where SPIRE signs below it) and a critical name
-// constraint that permits exactly its cluster's URI host and no DNS name or IP address at all, a leaf has one URI SAN and
-// nothing else. Every life is clamped to the issuer's. Private keys are used through crypto.Signer only.
+// constraint that permits exactly its cluster's URI host and no DNS name, IP or email address at all, a leaf has one URI SAN
+// and nothing else. Every life is clamped to the issuer's. Private keys are used through crypto.Signer only.
 package ca
 
 import (
@@ -137,6 +137,8 @@ func (i *Issuer) intermediate(td mesh.TrustDomain, pub crypto.PublicKey, now tim
 	template.Subject = pkix.Name{CommonName: "isthmus intermediate " + hex.EncodeToString(hash[:4])}
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign
 	Constrain(template, []mesh.TrustDomain{td})
+	// A domain that cannot exist (RFC 6761), because OpenSSL ignores an empty exclusion of email names.
+	template.PermittedEmailAddresses = []string{"invalid"}
 	i.clamp(template, IntermediateLife, now)
 	cert, err := sign(template, i.Certificate, pub, i.Signer)
 	if err != nil {
@@ -154,9 +156,10 @@ func Constrain(template *x509.Certificate, hosts []mesh.TrustDomain) {
 		template.PermittedURIDomains = append(template.PermittedURIDomains, string(h))
 	}
 	template.ExcludedDNSDomains = []string{""}
+	// In the other order, Java fails to merge these with the exclusions of a CA above.
 	template.ExcludedIPRanges = []*net.IPNet{
-		{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)},
 		{IP: net.IPv6zero, Mask: net.CIDRMask(0, 128)},
+		{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)},
 	}
 }
 

@@ -139,7 +139,7 @@ func (o Order) Paused(g Gate) bool {
 //
 // Who is absent delays no other root from signing, for the bridge (see the document) lets its certificates pass where
 // the new root is not known; it delays the end of the old one, since its certificates may be in use until the last of them
-// ends.
+// ends. In an Unbridged rotation it delays both.
 func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 	r := o.Rotation
 	if r == nil {
@@ -163,7 +163,7 @@ func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 	for _, m := range members {
 		if !m.Follows.IsZero() {
 			// The bridge helps those who have not seen the new root, as long as the old one is there.
-			if r.Phase == Soak && now.Before(m.Follows) {
+			if (r.Phase == Soak || o.needsAll()) && now.Before(m.Follows) {
 				g.wait(m.Name, Laggard{Reason: Client, Until: m.Follows, Message: "a linked trust domain, which polls for new root CAs periodically"})
 				if m.Follows.After(g.Look) {
 					g.Look = m.Follows
@@ -171,7 +171,7 @@ func (o Order) Gate(since time.Time, members []Member, now time.Time) Gate {
 			}
 			continue
 		}
-		if o.ends() && !m.Connected && !m.released(now) {
+		if (o.ends() || o.needsAll()) && !m.Connected && !m.released(now) {
 			until := m.until()
 			g.wait(m.Name, Laggard{Reason: Absent, Until: until, Message: "unreachable; the rotation waits until the cluster's certificates expire, the cluster is evicted, or the deadline passes"})
 			if until.After(g.Look) {
@@ -224,6 +224,9 @@ func (g *Gate) waitForKeys(members []Member, now time.Time) {
 // ends tells whether a root ceases to be trusted after the present phase.
 func (o Order) ends() bool { return o.Phase() == Switch || o.Phase() == Soak || o.Phase() == Rollback }
 
+// needsAll reports whether those who are offline must trust the new root too before the present phase ends.
+func (o Order) needsAll() bool { return o.Unbridged && o.Unsigned() }
+
 // judge adds what a connected cluster is waited for.
 func (o Order) judge(g *Gate, m Member, released func(mesh.ClusterName) bool) {
 	root, epoch := o.Issuer(m.Name)
@@ -249,7 +252,9 @@ func (o Order) judge(g *Gate, m Member, released func(mesh.ClusterName) bool) {
 	missing := p.Total - p.Drained
 	switch o.Phase() {
 	case Distribute, Keys, Canary:
-		missing -= p.Away
+		if !o.needsAll() {
+			missing -= p.Away
+		}
 	case Switch: // the drain goes on while it soaks
 		missing = p.Total - min(p.Acked, p.Reissued)
 	case Retire:
@@ -291,7 +296,7 @@ const maxOldCatalogues = 10
 func (o Order) counts(l Laggard) bool {
 	switch l.Reason {
 	case Absent:
-		return o.ends()
+		return o.ends() || o.needsAll()
 	case Draining:
 		return o.Phase() != Switch && o.Phase() != Retire
 	}

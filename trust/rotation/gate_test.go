@@ -105,6 +105,24 @@ func TestGate(t *testing.T) {
 	}
 }
 
+func TestUnbridgedRotationWaitsForThoseOffline(t *testing.T) {
+	o := begin(t, Rotation{})
+	away := done(o, "west", 5)
+	away.Report.Proxies = Proxies{Total: 5, Acked: 4, Reissued: 4, Drained: 4, Away: 1, Laggards: []Laggard{{Proxy: "shop/x", Reason: Absent}}}
+	for name, m := range map[string]Member{
+		"a proxy": away, "a cluster": {Name: "west", Heard: start}, "a link": {Name: "partner", Follows: start.Add(time.Hour)},
+	} {
+		for _, o.Unbridged = range []bool{false, true} {
+			if g := o.Gate(start, []Member{done(o, "east", 3), m}, start); g.Open == o.Unbridged {
+				t.Errorf("%s is offline, unbridged %v: gate %+v", name, o.Unbridged, g)
+			}
+		}
+	}
+	if g := o.Gate(start, []Member{done(o, "east", 3), done(o, "west", 5)}, start); !g.Open {
+		t.Errorf("everybody trusts the new root, but the gate is %+v", g)
+	}
+}
+
 // TestUnkept: no deadline lets a root sign whose key is in one place only.
 func TestUnkept(t *testing.T) {
 	o := begin(t, Rotation{Deadline: start.Add(time.Minute)})

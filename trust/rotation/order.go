@@ -108,6 +108,8 @@ type Order struct {
 	Epoch    uint64
 	Roots    []Root
 	Rotation *Rotation // nil: none
+	// Unbridged means that some workloads will not present the bridge certificate. Only [Order.Gate] reads it, and it is not stored.
+	Unbridged bool
 }
 
 // Phase of the rotation; Idle if there is none.

@@ -43,7 +43,7 @@ func (r Roots) ImportRootChain(ctx context.Context, q *rootadmin.ImportRootChain
 		return nil, err
 	}
 	return &rootadmin.ImportRootChainResponse{
-		RootId: done.Root.String(), Issuer: done.Chain[0].Issuer.String(), CorporateRoot: done.Chain.Top(),
+		RootId: done.Root.String(), Issuer: crosscert.Name(done.Chain[0].Issuer), CorporateRoot: done.Chain.Top(),
 		NotAfterUnix: done.Chain.FirstToExpire().NotAfter.Unix(), Warnings: done.Warnings,
 	}, nil
 }
@@ -64,7 +64,7 @@ func (r Trust) describeCAs(d *document.Sealed, out *adminpb.TrustStatusResponse)
 		}
 		for _, c := range root.Cross() {
 			out.Roots[i].Chain = append(out.Roots[i].Chain, &adminpb.TrustCertificate{
-				Subject: c.Subject.String(), Issuer: c.Issuer.String(), NotAfterUnix: c.NotAfter.Unix(),
+				Subject: crosscert.Name(c.Subject), Issuer: crosscert.Name(c.Issuer), NotAfterUnix: c.NotAfter.Unix(),
 			})
 		}
 	}

@@ -88,10 +88,9 @@ func (c *Certifier) Import(user audit.User, certs []*x509.Certificate) (*Importe
 	if err != nil {
 		return nil, hint.Code(fmt.Errorf("import the root CA's certificate: %w", err), "invalid_certificate")
 	}
-	out := &Imported{Root: root.ID, Chain: chain}
-	if err := chain.Fits(Needs(d.Document, root).Levels + 1); err != nil {
-		out.Warnings = append(out.Warnings, fmt.Sprintf(
-			"OpenSSL clients outside the mesh will reject workloads during the switch and soak phases of a rotation, in which %v", err))
+	out := &Imported{Root: root.ID, Chain: chain, Warnings: chain.Caveats(Needs(d.Document, root))}
+	if open := chain.Unconstrained(string(d.Federation)); open != "" {
+		out.Warnings = append(out.Warnings, open+"; have the CA copy the request's name constraints and extended key usage")
 	}
 	if c.Issuer != nil {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s will replace this certificate as soon as it can", c.Issuer))
@@ -132,7 +131,7 @@ func verifyChain(d *document.Sealed, root *document.Root, certs []*x509.Certific
 	if err != nil {
 		return nil, err
 	}
-	return chain, chain.Check(Needs(d.Document, root), now)
+	return chain, checkChain(chain, Needs(d.Document, root), now)
 }
 
 // Remove removes all cross-certificates.

@@ -167,6 +167,9 @@ func TestImportRejectsUnusableCertificates(t *testing.T) {
 		return slices.Concat(issuing.Sign(csr, ""), issuing.Chain)
 	}
 	lone := root.NewIntermediate("lone", openssltest.ECDSA)
+	otherID, err := crosscert.KeyID(before.Roots[0].Certificate, crosscert.SHA256)
+	must(t, err)
+	noUsage := root.Sign(csr, "-copy_extensions none", "basicConstraints=critical,CA:true")
 	for _, row := range []struct {
 		file []byte
 		want string
@@ -174,7 +177,7 @@ func TestImportRejectsUnusableCertificates(t *testing.T) {
 		{lone.Chain, "no certificate from a corporate CA has the key"},
 		{store.CertificatesPEM(before.Trusted()), "no certificate from a corporate CA has the key"},
 		{direct("-subj /CN=other"), `has the subject "CN=other"`},
-		{direct("", "subjectKeyIdentifier=hash"), "--key-id sha1"},
+		{direct("", "subjectKeyIdentifier="+crosscert.FormatKeyID(otherID)), "--key-id sha256"},
 		{direct("", "basicConstraints=CA:false"), "is not a CA certificate"},
 		{direct("", "basicConstraints=CA:true,pathlen:0"), "is 0, but must be at least 1"},
 		{below(root, "basicConstraints=CA:true,pathlen:1"), "is 1, but must be at least 2"},
@@ -184,6 +187,9 @@ func TestImportRejectsUnusableCertificates(t *testing.T) {
 		{below(root, "nameConstraints=critical,permitted;dirName:names", "[names]", "O=Example"), "directory names"},
 		{direct("", "extendedKeyUsage=serverAuth"), "lacks serverAuth or clientAuth"},
 		{direct("", "keyUsage=digitalSignature"), "keyCertSign"},
+		{slices.Concat(noUsage, root.Chain), "keyCertSign"},
+		{below(root, "nameConstraints=critical,permitted;otherName:msUPN;UTF8:@example.com"), "user principal name"},
+		{below(root, "certificatePolicies=2.5.29.32.0", "policyMappings=2.5.29.32.0:1.2.3"), "a trial workload does not verify"},
 		{direct("-days -1"), "expired at"},
 		{direct("-sha1"), "SHA-256 or stronger"},
 		{slices.Concat(lone.Sign(csr, ""), root.Chain), `"CN=lone,O=Example" is missing`},
@@ -215,11 +221,11 @@ func TestRotationMovesToAnotherCorporateCA(t *testing.T) {
 	c.certify(first.NewIntermediate("issuing", openssltest.ECDSA))
 	old := store.CertificatesPEM(c.document().Trusted())
 
-	c.rotate(rotation.Rotation{KeyID: crosscert.SHA1, Deadline: time.Now().Add(time.Minute)})
+	c.rotate(rotation.Rotation{KeyID: crosscert.SHA256, Deadline: time.Now().Add(time.Minute)})
 	if !c.waits() {
 		t.Fatal("the rotation does not wait for the new root's certificate")
 	}
-	c.certify(second.NewIntermediate("issuing", openssltest.ECDSA), "subjectKeyIdentifier=hash")
+	c.certify(second.NewIntermediate("issuing", openssltest.ECDSA))
 	if c.waits() {
 		t.Fatal("the rotation still waits after the import")
 	}
@@ -232,8 +238,8 @@ func TestRotationMovesToAnotherCorporateCA(t *testing.T) {
 	c.finish()
 
 	c.rotate(rotation.Rotation{})
-	if method := crosscert.KeyIDMethod(lasting(c.document()).Certificate); method != crosscert.SHA1 || !c.waits() {
-		t.Errorf("the next root has a key identifier by %q and waits %v, want sha1 and true", method, c.waits())
+	if method := crosscert.KeyIDMethod(lasting(c.document()).Certificate); method != crosscert.SHA256 || !c.waits() {
+		t.Errorf("the next root has a key identifier by %q and waits %v, want sha256 and true", method, c.waits())
 	}
 	must(t, c.certifier.Remove(audit.User{}))
 	if n := len(c.workload()); n != 2 || c.waits() {
@@ -273,11 +279,10 @@ func TestChainsBelowSPIREStayWithinFiveCertificates(t *testing.T) {
 	}
 	c.certify(issuing)
 	must(t, openssltest.Verify(t, root.Certificate, store.CertificatesPEM(chain())))
-	old := store.CertificatesPEM(c.document().Trusted())
 	c.rotate(rotation.Rotation{})
 	c.certify(issuing)
 	c.advance()
-	must(t, openssltest.Verify(t, old, store.CertificatesPEM(chain()))) // the bridge certificate has precedence
+	must(t, openssltest.Verify(t, root.Certificate, store.CertificatesPEM(chain()))) // without the bridge certificate
 	c.finish()
 	must(t, openssltest.Verify(t, root.Certificate, store.CertificatesPEM(chain())))
 }

@@ -201,7 +201,11 @@ func (c *Controller) judge(now time.Time) (rotation.Gate, []rotation.Member) {
 			members = append(members, rotation.Member{Name: l.Name, Follows: d.Rotation.Started.Add(link.FollowsWithin)})
 		}
 	}
-	gate := d.Order().Gate(began.Issued, members, now)
+	order := d.Order()
+	if from, ok := d.Root(d.Rotation.From[:]); ok && !d.Rotation.Forced {
+		order.Unbridged = from.Cross().OmitsBridge(Needs(d.Document, from).Levels)
+	}
+	gate := order.Gate(began.Issued, members, now)
 	if why := c.unkept(d, reports); why != "" {
 		gate = gate.Unkept(d.Authority().Name, why)
 	}

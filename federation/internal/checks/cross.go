@@ -3,10 +3,12 @@ package checks
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/internal/authority"
+	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -45,7 +47,8 @@ func checkCross(d *document.Document, now time.Time) health.Check {
 		check.Hint = fmt.Sprintf("isthmus check on the authority cluster (%s) shows why %s has not renewed it",
 			d.Authority().Name, root.CrossSource)
 	}
-	if err := root.Cross().Check(authority.Needs(d, root), now); err != nil { // a member may have joined that it does not cover
+	needs := authority.Needs(d, root)
+	if err := root.Cross().Check(needs, now); err != nil { // a member may have joined that it does not cover
 		if check.Message = err.Error() + effect; root.Cross().Valid(now) {
 			check.Hint = hint.Of(err)
 		}
@@ -55,9 +58,26 @@ func checkCross(d *document.Document, now time.Time) health.Check {
 	end := first.NotAfter.UTC().Format(time.RFC3339)
 	if now.After(root.Cross().WarnAt(root.CrossSource != "")) {
 		check.Status = health.Warn
-		check.Message = fmt.Sprintf("the certificate of %q from %q expires at %s", first.Subject, first.Issuer, end)
+		check.Message = fmt.Sprintf("the certificate of %q from %q expires at %s",
+			crosscert.Name(first.Subject), crosscert.Name(first.Issuer), end)
 		return check
 	}
-	return health.Check{ID: idCross, Status: health.OK, Message: fmt.Sprintf(
-		"root CA %s is certified by %q under %q until %s", root.ID, root.Cross()[0].Issuer, root.Cross().Top(), end)}
+	if open := root.Cross().Unconstrained(needs.Federation); open != "" {
+		return health.Check{ID: idCross, Status: health.Warn, Message: open, Hint: replaceHint(d, root)}
+	}
+	certified := fmt.Sprintf("root CA %s is certified by %q under %q until %s",
+		root.ID, crosscert.Name(root.Cross()[0].Issuer), root.Cross().Top(), end)
+	facts := append([]string{certified}, root.Cross().Caveats(needs)...)
+	return health.Check{ID: idCross, Status: health.OK, Message: strings.Join(facts, "; ")}
+}
+
+// replaceHint says how to replace a certificate that lacks constraints. A rotation also ends the use of its key, and
+// renews the intermediate CAs of 0.4.0, which Java rejects below the constraints.
+func replaceHint(d *document.Document, root *document.Root) string {
+	steps := "isthmus trust rotate, isthmus trust root csr and isthmus trust root import -f FILE"
+	if root.CrossSource != "" {
+		steps = "isthmus trust rotate"
+	}
+	return fmt.Sprintf("on the upgraded authority cluster (%s), run %s; the CA must copy the request's name constraints and extended "+
+		"key usage; then have it revoke the serial number %s", d.Authority().Name, steps, root.Cross()[0].SerialNumber.Text(16))
 }

@@ -2,6 +2,8 @@ package checks
 
 import (
 	"crypto/x509"
+	"math/big"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +18,15 @@ import (
 func TestCorporateCheckWarnsBeforeExpiry(t *testing.T) {
 	now := time.Now()
 	valid := func(from, to int, permitted ...string) *x509.Certificate {
-		return &x509.Certificate{IsCA: true, NotBefore: now.AddDate(0, 0, from), NotAfter: now.AddDate(0, 0, to), PermittedURIDomains: permitted}
+		if permitted == nil {
+			permitted = []string{".fed.test"}
+		}
+		return &x509.Certificate{
+			IsCA: true, NotBefore: now.AddDate(0, 0, from), NotAfter: now.AddDate(0, 0, to), SerialNumber: big.NewInt(0xabc),
+			KeyUsage: x509.KeyUsageCertSign, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+			PermittedURIDomains: permitted, ExcludedDNSDomains: []string{""}, PermittedEmailAddresses: []string{"invalid"},
+			PermittedIPRanges: []*net.IPNet{{IP: net.IP{192, 0, 2, 0}, Mask: net.CIDRMask(32, 32)}},
+		}
 	}
 	type chain = []*x509.Certificate
 	for _, c := range []struct {
@@ -32,6 +42,7 @@ func TestCorporateCheckWarnsBeforeExpiry(t *testing.T) {
 		{chain{valid(-8, 2)}, "issuer", health.Warn, "expires at"},
 		{chain{valid(-300, -1)}, "", health.Fail, "expired at"},
 		{chain{valid(-1, 300, "west.fed.test")}, "", health.Fail, "do not permit spiffe://east.fed.test"},
+		{chain{valid(-1, 300, ".test")}, "", health.Warn, "for URIs outside the federation"},
 		{nil, "", health.Fail, "has no certificate"},
 	} {
 		got := checkCross(&document.Document{

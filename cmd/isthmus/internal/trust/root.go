@@ -55,8 +55,8 @@ func newRootCSR(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "csr",
 		Short: "Print a certificate request for the root CA",
-		Long: `Prints a PEM request for the root CA's name and key. The corporate CA must copy its subject and
-its subject key identifier. Run this command on the authority cluster.`,
+		Long: `Prints a PEM request for the root CA's name and key. The corporate CA must copy its subject, subject
+key identifier, name constraints and key usages. Run this command on the authority cluster.`,
 		Example: "  isthmus --context east trust root csr > root.csr",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -68,7 +68,8 @@ its subject key identifier. Run this command on the authority cluster.`,
 				doc := csrDoc{r.GetRootId(), r.GetSubject(), r.GetKeyId(), r.GetPathLength(), string(r.GetCsr())}
 				return g.Printer.Print(output.View{Doc: doc, Names: []string{"root/" + doc.RootID}, Text: func(p *output.Printer) {
 					p.Progressf("root %s needs a CA certificate with the subject %s and the subject key identifier %s", doc.RootID, doc.Subject, doc.KeyID)
-					p.Progressf("its path length must be at least %d, and %d to cover rotations too", doc.PathLength, doc.PathLength+1)
+					p.Progressf("request a path length of %d; the minimum is %d", doc.PathLength+1, doc.PathLength)
+					p.Progressf("have the CA copy the name constraints and key usages, which limit it to TLS and the federation's SPIFFE IDs")
 					p.Printf("%s", doc.CSR)
 				}})
 			})

@@ -35,6 +35,12 @@ var (
 // maxReference keeps the issuer's name within the limit of the federation document.
 const maxReference = 240
 
+// BuiltIn reports whether ref names one of cert-manager's own issuers, and not an external one.
+func BuiltIn(ref string) bool {
+	kind, _, ok := strings.Cut(ref, "/")
+	return ok && !strings.Contains(strings.TrimSuffix(kind, "."+group), ".")
+}
+
 // Validate checks the reference to an issuer.
 func Validate(ref string) error {
 	if len(ref) > maxReference || !reference.MatchString(ref) {
@@ -104,7 +110,7 @@ func (i issuer) request(r crosscert.Request) *unstructured.Unstructured {
 		"spec": map[string]any{
 			"request": base64.StdEncoding.EncodeToString(r.CSR), "duration": r.Lifetime.String(), "isCA": true,
 			// cert-manager's webhook rejects usages that differ from those in the CSR.
-			"usages":    []any{"digital signature", "cert sign", "crl sign"},
+			"usages":    []any{"digital signature", "cert sign", "crl sign", "server auth", "client auth"},
 			"issuerRef": map[string]any{"group": cmp.Or(issuerGroup, group), "kind": kind, "name": name},
 		},
 	}}

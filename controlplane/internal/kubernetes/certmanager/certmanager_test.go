@@ -122,7 +122,7 @@ func TestCertificateRequestsFollowTheCRD(t *testing.T) {
 	must(t, err)
 	root, err := ca.NewRoot("fed.test", key, time.Now())
 	must(t, err)
-	csr, err := crosscert.CSR(root.Certificate, key)
+	csr, err := crosscert.CSR(root.Certificate, key, "fed.test")
 	must(t, err)
 	request := crosscert.Request{CSR: csr, KeyID: root.Certificate.SubjectKeyId, Lifetime: time.Hour}
 	var issued []byte
