@@ -24,8 +24,8 @@ RACE := ./discovery/etcd/... ./controlplane/world/... ./controlplane/allocate/co
 RACE_SHORT := ./federation/tunnel/... ./federation/gossip/... ./federation/streams/... ./xds/... ./proxy/dns/... ./proxy/internal/ondemand \
 	./proxy/internal/relay ./controlplane/world ./controlplane/xdsserver ./controlplane/proxies ./controlplane/allocate/commit
 # The end-to-end tests that take minutes each. make test-all runs them.
-LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|EnvoyStillHasBugs|Books|CorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes)$$
-UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e '/test/scenarios$$')
+LONG := ^Test(Rules|FailoverOfEveryCall|Dashboard|Guides|Rotation|ChangeUnderLoad|StandsStill|Upgrade|RotationGoesOn|LongTCP|Collector|CollectorTakes|Databases|SlowPeerLosesNothing|RollingRestartFailsNoRequest|SlowPostOutlastsDefaultTimers|BackupAndRestore|SessionsSurviveIdleLimit|ShopUnderFaults|SilentPeerIsAvoidedButNotCut|ObjectThatEnvoyRejectsFailsAlone|GlobalNames|ClusterDrain|Flood|WebSockets|EnvoyStillHasBugs|Books|CorporateCA|UpgradeConstrainsCorporateCA|LongAbsenceOfTheAuthority|RestoredAuthorityDeniesMembersUntilConfirmed|TransferBesideAnOlderRelease|SharedDashboard|HealthReportsDenialsAndCauses|SuggestedPolicyAdmitsObservedClients|FortyControlPlanes)$$
+UNIT = $(shell go list ./... | grep -v -e /test/e2e -e /test/spire -e /test/release -e /test/machines -e /test/replicas -e /test/networks -e /test/rootkey -e /test/verifiers -e '/test/scenarios$$')
 
 .PHONY: help
 help: ## list the targets
@@ -66,7 +66,7 @@ test: build capabilities verify-dashboard unit e2e ## unit tests and the shorter
 
 # The release gate and the searches, quickest stages first. Each is a target that builds what it needs; hack/testall records its result.
 GATE_STAGES = compat lint-new verify-dashboard unit e2e scenarios-short race test-spire test-networks test-root-key test-replicas \
-	test-federation scenarios-long e2e-long compat-guides test-release test-machines $(KUBE_STAGES)
+	test-verifiers test-federation scenarios-long e2e-long compat-guides test-release test-machines $(KUBE_STAGES)
 SEARCH_STAGES = scenarios mutants soak-trust fuzz soak
 # A stage that STAGES names must pass at this commit. Otherwise its pass at an earlier one is enough.
 STAGES =
@@ -161,6 +161,10 @@ test-networks: build ## federate through firewalls, a hub and an HTTP proxy
 .PHONY: test-root-key
 test-root-key: build ## keep the root CA key in a real Vault and in SoftHSM (root, micromamba)
 	go test ./test/rootkey -vet=off -count=1 -parallel 4 -timeout 20m
+
+.PHONY: test-verifiers
+test-verifiers: ## verify workloads under corporate CAs with OpenSSL, Go, go-spiffe, Java, Node and Python
+	go test ./test/verifiers -vet=off -count=1 -v
 
 .PHONY: soak-trust
 soak-trust: build ## rotate the root CA 60 times (ISTHMUS_TRUST_ROUNDS) under 100,000 requests; takes 20 minutes

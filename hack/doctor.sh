@@ -89,6 +89,13 @@ tests() {
 	else
 		warn "no Valgrind; make bench counts instructions with it" "install valgrind"
 	fi
+	for tool in openssl javac node; do
+		if command -v "$tool" >/dev/null; then
+			ok "$tool (make test-verifiers)"
+		else
+			warn "no $tool; make test-verifiers verifies certificates with it" "install openssl, default-jdk-headless and nodejs"
+		fi
+	done
 	if [ -x "$root/.tools/redis/redis-server" ] || command -v redis-server >/dev/null; then
 		ok "Redis (global rate limit tests)"
 	elif command -v apt-get >/dev/null; then

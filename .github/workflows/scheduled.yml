@@ -37,6 +37,8 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
       - run: .ci/install bzip2 jq mmdebstrap rpm unzip xz-utils
+      - if: matrix.stage == 'test-verifiers'
+        run: .ci/install default-jdk-headless nodejs openssl
       - uses: mamba-org/setup-micromamba@v2
       - if: matrix.stage == 'fuzz'
         uses: actions/cache@v5

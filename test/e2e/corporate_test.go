@@ -63,6 +63,13 @@ func upWithOldNorth(t *testing.T) corporateDemo {
 		d.fault(t, "kill", cluster)
 		d.fault(t, "restore", cluster)
 	}
+	d.spread(t)
+	return d
+}
+
+// spread applies corporateYAML, and waits until every cluster reaches both west and north.
+func (d corporateDemo) spread(t *testing.T) {
+	t.Helper()
 	for _, c := range d.doc.Clusters {
 		d.apply(t, c.Name, fmt.Sprintf(corporateYAML, "reviews"))
 	}
@@ -74,7 +81,6 @@ func upWithOldNorth(t *testing.T) corporateDemo {
 			return ""
 		})
 	}
-	return d
 }
 
 // restartAuthority restarts the control plane of east with more flags.
