@@ -13,6 +13,7 @@ var guarantees = []guarantee{
 	{"change another machine's workloads", "cmd/internal/machine.TestEnrollment"},
 	{"Register workloads away from its address",
 		"controlplane/internal/machines.TestMachineRegistersOnlyItsOwnAddress cmd/internal/machine.TestEnrollment"},
+	{"Obtain a certificate for a DNS name", "test/verifiers.TestVerifiersAcceptOnlyWorkloads"},
 	{"Use the admin API", "controlplane/app.TestPortForMachinesServesNoAdminAPI"},
 	{"Impersonate another cluster", "trust/anchor.TestAttacks trust/anchor.TestEnvoy"},
 	{"call services that are not exported to it", "controlplane/translate.TestLive"},
