@@ -14,12 +14,14 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"isthmus.dev/isthmus/dashboard/internal/scope"
+	"isthmus.dev/isthmus/internal/backoff"
 )
 
 // Audience is the audience of Kubernetes tokens that work only for the dashboard.
@@ -29,6 +31,8 @@ const (
 	accountDirectory = "/var/run/secrets/kubernetes.io/serviceaccount/"
 	reviewsAtOnce    = 16
 	longestResponse  = 64 << 20
+	// throttledRetries is how often a request is repeated after status 429.
+	throttledRetries = 3
 )
 
 // Kubernetes is an API server, which reviews tokens and permissions.
@@ -76,13 +80,7 @@ func (k *Kubernetes) call(ctx context.Context, path string, spec, response any) 
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, method, k.URL+path, bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	request.Header.Set("Content-Type", "application/json")
-	got, err := k.Client.Do(request)
+	got, err := k.send(ctx, method, path, strings.TrimSpace(string(token)), body)
 	if err != nil {
 		return err
 	}
@@ -91,6 +89,31 @@ func (k *Kubernetes) call(ctx context.Context, path string, spec, response any) 
 		return fmt.Errorf("%s %s: the API server responded with %s", method, path, got.Status)
 	}
 	return json.NewDecoder(io.LimitReader(got.Body, longestResponse)).Decode(response)
+}
+
+// send repeats a request that the API server has throttled, unless it asks for a longer pause than a user would wait.
+func (k *Kubernetes) send(ctx context.Context, method, path, token string, body []byte) (*http.Response, error) {
+	pause := backoff.Backoff{Min: 200 * time.Millisecond, Max: time.Second}
+	for attempt := 0; ; attempt++ {
+		request, err := http.NewRequestWithContext(ctx, method, k.URL+path, bytes.NewReader(body))
+		if err != nil {
+			return nil, err
+		}
+		request.Header.Set("Authorization", "Bearer "+token)
+		request.Header.Set("Content-Type", "application/json")
+		got, err := k.Client.Do(request)
+		if err != nil || got.StatusCode != http.StatusTooManyRequests || attempt == throttledRetries {
+			return got, err
+		}
+		seconds, _ := strconv.Atoi(got.Header.Get("Retry-After")) // 0 if it is absent
+		if seconds > int(requestTimeout.Seconds()) {
+			return got, nil
+		}
+		_ = got.Body.Close()
+		if !backoff.Sleep(ctx, time.Duration(seconds)*time.Second+pause.Next()) {
+			return nil, ctx.Err()
+		}
+	}
 }
 
 // reviewToken accepts a token for [Audience] or for the API server itself.
