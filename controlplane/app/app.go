@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/replica"
 	"isthmus.dev/isthmus/controlplane/internal/replica/mirror"
 	"isthmus.dev/isthmus/controlplane/internal/standalone"
+	"isthmus.dev/isthmus/controlplane/internal/vault"
 	"isthmus.dev/isthmus/controlplane/metric"
 	"isthmus.dev/isthmus/controlplane/tap"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -72,6 +73,8 @@ type process struct {
 	state    *mirror.State
 	platform platform.Replica
 	server   *proxyserver.Server
+	// vault renews the Vault token, if there is one.
+	vault *vault.Client
 	// ready calls Config.Ready, once.
 	ready func()
 	// replicas and follower are zero if there can be no other replica. leader is set once this one leads others.
@@ -111,7 +114,8 @@ func serve(ctx context.Context, c Config, p platform.Platform) (err error) {
 		serving.ExposeMetrics(metric.OfCluster(r.clusterName, r.server.Meter, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{})))
 	}
 	parts := []platform.Part{platform.AnyReplica(r.owner.Run), platform.AnyReplica(r.platform.Watch), platform.AnyReplica(r.server.Run)}
-	parts = append(parts, platform.AnyReplica(c.renewVaultToken))
+	r.vault = vault.New(c.RootKey.Vault)
+	parts = append(parts, platform.AnyReplica(r.renewVaultToken))
 	if serving.Replicas == nil {
 		return platform.Run(ctx, r.platform, append(parts, platform.LeaderOnly(r.lead))...)
 	}

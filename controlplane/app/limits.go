@@ -31,6 +31,7 @@ func (r *process) newMonitor(cluster platform.Cluster, local *observability.Clus
 	}
 	m := &limitwatch.Monitor{Probe: local.Membership.ProbeRootKeys, Sources: []limitwatch.Source{
 		cluster.Limits, enrollment.Limits, inMemory(core.Limits), inMemory(allocator.Limits), inMemory(local.Limits),
+		inMemory(r.vault.TokenLimits),
 	}}
 	// Without a listener no credential is in use, and opening the credentials would create their CA.
 	if admins != nil && r.AdminListen != "" {

@@ -37,8 +37,8 @@ func (c Config) rootKeys(ctx context.Context, settings platform.Settings) *rootk
 }
 
 // renewVaultToken runs until ctx ends.
-func (c Config) renewVaultToken(ctx context.Context) error {
-	vault.New(c.RootKey.Vault).RenewToken(ctx, levels.Of(c.Log, "federation"))
+func (r *process) renewVaultToken(ctx context.Context) error {
+	r.vault.RenewToken(ctx, levels.Of(r.Log, "federation"))
 	<-ctx.Done()
 	return nil
 }

@@ -12,12 +12,18 @@ import (
 // Issuer obtains cross-certificates without a user.
 type Issuer interface {
 	// Issue returns the certificate and the CAs above it, as PEM in any order, with the corporate root if it is known.
-	// The caller verifies the result, limits the call through ctx, and retries after an error.
+	// The caller verifies the result, limits the call through ctx, and retries after any error but a Rejection.
 	Issue(ctx context.Context, r Request) ([]byte, error)
 	// String names the issuer for users, in at most 256 bytes and without secrets. The federation document stores it,
 	// and the root CAs are certified again when it changes.
 	String() string
 }
+
+// Rejection is an error that repeating the request would not change.
+type Rejection struct{ Err error }
+
+func (r Rejection) Error() string { return r.Err.Error() }
+func (r Rejection) Unwrap() error { return r.Err }
 
 // Request asks for the cross-certificate of one root CA.
 type Request struct {

@@ -11,7 +11,7 @@ const (
 var All = []*Limit{
 	RootCA, IntermediateCA, CorporateChain, RootKeyStore, ProxyCertificate, GatewayCertificate, GatewayCA, GatewayCRL,
 	WebhookCertificate, EtcdClientCertificate, EtcdServerCertificate, EtcdCA, Credential, CredentialCA, LinkRoot, BundleCertificate,
-	ReusableToken,
+	ReusableToken, VaultToken, VaultTokenLifetime,
 	EmbeddedEtcd, ExternalEtcd, MachineSpace, Disk, StateSecret, AuditLog, WorkloadCertificates, StoredSecrets, Credentials,
 	Enrollments, EnrollmentTokens, MachineObjects, VirtualIPs, ClusterIPs, EdgePorts, SharedSlots, Exports, Members, ReservedNames,
 	Links, DocumentSize, MetricSeries, TokenMachines,
@@ -36,6 +36,14 @@ var (
 		ID: "root-key-store", What: "Vault or signer command", Kind: Stops,
 		Check: "root-key", Worded: true, Alert: "IsthmusRootKeyUnavailable",
 		Fix: "check that the key store is running and that this control plane may use the key",
+	}
+	VaultToken = &Limit{
+		ID: "vault-token", What: "renewal of the Vault token", Kind: Stops,
+		Fix: "check that Vault is available, and replace the token in --vault-token-file if it has ended; that needs no restart",
+	}
+	VaultTokenLifetime = &Limit{
+		ID: "vault-token-lifetime", What: "Vault token", Kind: Expires, Margin: 7 * day, Check: "vault-token",
+		Fix: "replace the token in --vault-token-file with a periodic one; that needs no restart",
 	}
 	ProxyCertificate = &Limit{
 		ID: "proxy-certificate", What: "proxy certificate", Kind: Expires, Margin: 2 * time.Hour, Alert: "IsthmusLeafExpires",

@@ -11,6 +11,7 @@ import (
 
 	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/limits"
 )
 
 const (
@@ -89,8 +90,14 @@ func (c *Client) RenewToken(ctx context.Context, log *slog.Logger) {
 		return
 	}
 	retry, failing := backoff.Backoff{Min: time.Second, Max: renewTimeout}, false
+	var expiry []limits.Reading // retained after a failure, which it may explain
 	for {
-		pause, err := c.renew(ctx)
+		pause, ends, err := c.renew(ctx)
+		if err == nil {
+			expiry = ends
+		}
+		readings := append([]limits.Reading{{Limit: limits.VaultToken, Err: err}}, expiry...)
+		c.tokenLimits.Store(&readings)
 		switch {
 		case ctx.Err() != nil:
 			return
@@ -109,31 +116,65 @@ func (c *Client) RenewToken(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// renew extends the token if it can be extended, and returns the time until the next renewal.
-func (c *Client) renew(ctx context.Context) (time.Duration, error) {
+// TokenLimits returns the result of RenewToken's last attempt.
+func (c *Client) TokenLimits() []limits.Reading {
+	if readings := c.tokenLimits.Load(); readings != nil {
+		return *readings
+	}
+	return nil
+}
+
+// renew extends the token if it can be extended. It returns the time until the next renewal, and the token's final
+// expiry if that is known.
+func (c *Client) renew(ctx context.Context) (pause time.Duration, expiry []limits.Reading, err error) {
 	ctx, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	token, _, err := c.token(ctx)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	client, err := c.connect(token)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	self, err := client.Auth().Token().LookupSelfWithContext(ctx)
 	if err != nil {
-		return 0, c.explain("auth/token/lookup-self", err)
+		return 0, nil, c.explain("auth/token/lookup-self", err)
 	}
-	if renewable, err := self.TokenIsRenewable(); err != nil || !renewable {
-		return renewEvery, err
+	var l lease
+	if self == nil || decode(self.Data, &l) != nil {
+		return 0, nil, errors.New("the response of Vault to auth/token/lookup-self does not describe a token")
+	}
+	if !l.Renewable {
+		return renewEvery, l.expiry(time.Now()), nil
 	}
 	renewed, err := client.Auth().Token().RenewSelfWithContext(ctx, 0)
 	if err != nil {
-		return 0, c.explain("auth/token/renew-self", err)
+		return 0, nil, c.explain("auth/token/renew-self", err)
 	}
 	if renewed == nil || renewed.Auth == nil {
-		return 0, errors.New("the response of Vault to auth/token/renew-self contains no lease")
+		return 0, nil, errors.New("the response of Vault to auth/token/renew-self contains no lease")
 	}
-	return min(max(time.Duration(renewed.Auth.LeaseDuration)*time.Second/3, time.Second), renewEvery), nil
+	l.Left = int64(renewed.Auth.LeaseDuration)
+	return min(max(time.Duration(l.Left)*time.Second/3, time.Second), renewEvery), l.expiry(time.Now()), nil
+}
+
+// lease is the part of Vault's description of a token that is used here. Times are in seconds.
+type lease struct {
+	Renewable bool  `json:"renewable"`
+	Created   int64 `json:"creation_time"`
+	First     int64 `json:"creation_ttl"` // 0 if the token never expires
+	Left      int64 `json:"ttl"`
+	Max       int64 `json:"explicit_max_ttl"`
+}
+
+// expiry returns when the token ends despite renewals. The maximum of its auth method shows only in a shortened renewal.
+func (l lease) expiry(now time.Time) (out []limits.Reading) {
+	if l.Max > 0 {
+		out = append(out, limits.VaultTokenLifetime.Until("", time.Unix(l.Created, 0), time.Unix(l.Created+l.Max, 0)))
+	}
+	if end := now.Unix() + l.Left; l.First > 0 && (!l.Renewable || l.Left < l.First) {
+		out = append(out, limits.VaultTokenLifetime.Until("", time.Unix(end-l.First, 0), time.Unix(end, 0)))
+	}
+	return limits.Worst(limits.VaultTokenLifetime, out, now)[:min(len(out), 1)]
 }

@@ -3,6 +3,7 @@ package vault
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -28,7 +29,9 @@ func (p PKI) Issue(ctx context.Context, r crosscert.Request) ([]byte, error) {
 		"skid": hex.EncodeToString(r.KeyID),
 		"ttl":  fmt.Sprintf("%ds", int64(r.Lifetime.Seconds())), "format": "pem",
 	})
-	if err != nil {
+	if errors.As(err, new(badRequest)) {
+		return nil, crosscert.Rejection{Err: err}
+	} else if err != nil {
 		return nil, err
 	}
 	var issued struct {

@@ -32,13 +32,7 @@ type transitKey struct {
 func (t Transit) Create(ctx context.Context) (string, crypto.PublicKey, error) {
 	key := t.options.TransitKeys[0]
 	at := path.Dir(key) + "/keys/" + path.Base(key)
-	if _, err := t.describe(ctx, at); err != nil { // never rotate a key that serves another purpose
-		return "", nil, err
-	}
-	if _, err := t.write(ctx, at+"/rotate", nil); err != nil {
-		return "", nil, err
-	}
-	described, err := t.describe(ctx, at)
+	described, err := t.rotate(ctx, at)
 	if err != nil {
 		return "", nil, err
 	}
@@ -52,6 +46,33 @@ func (t Transit) Create(ctx context.Context) (string, crypto.PublicKey, error) {
 	}
 	public, err := x509.ParsePKIXPublicKey(block.Bytes)
 	return fmt.Sprintf("%s:%d", key, described.Latest), public, err
+}
+
+// rotate returns the key with its new version. A read that follows the rotation may be stale on a standby node.
+func (t Transit) rotate(ctx context.Context, at string) (*transitKey, error) {
+	before, err := t.describe(ctx, at) // never rotate a key that serves another purpose
+	if err != nil {
+		return nil, err
+	}
+	data, err := t.write(ctx, at+"/rotate", nil)
+	if err != nil {
+		return nil, err
+	}
+	key := new(transitKey)
+	if err := decode(data, key); err != nil {
+		return nil, fmt.Errorf("decode the response of Vault to %s/rotate: %w", at, err)
+	}
+	// Older servers respond to a rotation without data.
+	for attempt, pause := 0, lagPauses(); key.Latest <= before.Latest; attempt++ {
+		if attempt > lagRetries || !pause.Wait(ctx) {
+			return nil, hint.Wrap(fmt.Errorf("the key %s still has version %d after its rotation", at, before.Latest),
+				"repeat the command, or set --vault-address to the active node")
+		}
+		if key, err = t.describe(ctx, at); err != nil {
+			return nil, err
+		}
+	}
+	return key, nil
 }
 
 func (t Transit) describe(ctx context.Context, at string) (*transitKey, error) {

@@ -16,16 +16,31 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/vault/api"
 
+	"isthmus.dev/isthmus/internal/backoff"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/limits"
 	"isthmus.dev/isthmus/internal/rootkey"
 )
 
 // maxResponse limits a response, in bytes. A Transit key lists about 500 bytes for each version.
 const maxResponse = 8 << 20
+
+// lagRetries is how often a request to a lagging standby node is repeated. The pauses add up to 1.5 s.
+const lagRetries = 4
+
+func lagPauses() *backoff.Backoff {
+	return &backoff.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
+}
+
+// badRequest marks a request that Vault found invalid. It does not mark a failed login.
+type badRequest struct{ error }
+
+func (e badRequest) Unwrap() error { return e.error }
 
 // Client sends authenticated requests to one Vault server. It is safe for concurrent use.
 type Client struct {
@@ -35,6 +50,8 @@ type Client struct {
 	// login is the token of the last Kubernetes login, which is used until loginUntil.
 	login      string
 	loginUntil time.Time
+
+	tokenLimits atomic.Pointer[[]limits.Reading] // written by RenewToken
 }
 
 // New returns a client for valid options. It reads no file and opens no connection.
@@ -50,7 +67,7 @@ func (c *Client) write(ctx context.Context, path string, body map[string]any) (m
 }
 
 func (c *Client) do(ctx context.Context, path string, send func(*api.Logical) (*api.Secret, error)) (map[string]any, error) {
-	for first := true; ; first = false {
+	for attempt, pause := 0, lagPauses(); ; attempt++ {
 		token, cached, err := c.token(ctx)
 		if err != nil {
 			return nil, err
@@ -61,8 +78,11 @@ func (c *Client) do(ctx context.Context, path string, send func(*api.Logical) (*
 		}
 		secret, err := send(client.Logical())
 		switch {
-		case first && cached && statusOf(err) == http.StatusForbidden:
+		case attempt == 0 && cached && statusOf(err) == http.StatusForbidden:
 			c.forgetLogin() // the token was revoked, or Vault was restored
+		case attempt < lagRetries && lagging(err) && pause.Wait(ctx):
+		case statusOf(err) == http.StatusBadRequest:
+			return nil, badRequest{c.explain(path, err)}
 		case err != nil:
 			return nil, c.explain(path, err)
 		case secret == nil:
@@ -71,6 +91,11 @@ func (c *Client) do(ctx context.Context, path string, send func(*api.Logical) (*
 			return secret.Data, nil
 		}
 	}
+}
+
+// lagging reports whether a standby node may not have applied a recent write, such as a login or a key rotation.
+func lagging(err error) bool {
+	return statusOf(err) == http.StatusPreconditionFailed || err != nil && strings.Contains(err.Error(), "higher than the latest key version")
 }
 
 // connect returns a client for one request. Requests are rare, so each reads the CA file again and has its own connection.
