@@ -22,6 +22,12 @@ func addCAFlags(cmd *cobra.Command, config *app.Config) {
 	})
 	f.BoolVar(&config.RejectOldProxies, "reject-old-proxies", false,
 		"issue no certificates to proxies of 0.4.0 or earlier, which need their instance name as the common name")
+	f.Func("root-certificate-lifetime", "`duration` of the root CA's certificate that is requested from --vault-pki or "+
+		"--cert-manager-issuer, such as 90d (default 1y)", func(text string) error {
+		lifetime, err := model.ParseDuration(text)
+		config.RootCertificateLifetime = time.Duration(lifetime)
+		return err
+	})
 	f.StringVar(&config.SPIREDir, "spire-dir", "", "directory shared with a SPIRE server that serves only this replica and issues "+
 		"its proxy certificates, as the Helm value spire.enabled sets it up; see the command spire-init")
 	cmd.AddCommand(&cobra.Command{

@@ -54,6 +54,8 @@ type Config struct {
 	Drain bool
 	// RootRotationInterval is the age at which the authority cluster replaces the root CA; 0 means never.
 	RootRotationInterval time.Duration
+	// RootCertificateLifetime is requested from Vault PKI or cert-manager for a root CA's certificate; 0 means a year.
+	RootCertificateLifetime time.Duration
 	// SPIREDir, if set, is shared with a SPIRE server that belongs to this replica. The cluster then founds or joins with SPIRE.
 	SPIREDir string
 	// RejectOldProxies denies certificates to proxies of 0.4.0 or earlier, so that no workload chooses a common name.

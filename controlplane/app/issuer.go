@@ -2,6 +2,8 @@ package app
 
 import (
 	"errors"
+	"fmt"
+	"time"
 
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -18,6 +20,9 @@ func (c Config) rootIssuer(settings platform.Settings) crosscert.Issuer {
 }
 
 func (c Config) validateRootIssuer() error {
+	if l := c.RootCertificateLifetime; l != 0 && l < time.Hour { // cert-manager's minimum
+		return fmt.Errorf("--root-certificate-lifetime is %s, expected at least 1h", l)
+	}
 	if c.Kubernetes == nil || c.Kubernetes.CertManagerIssuer == "" {
 		return nil
 	}

@@ -206,7 +206,8 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 	return peers.New(peers.Config{
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
 		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer, PreviewDrain: drain.For,
-		RootIssuer: c.rootIssuer(settings), ListClients: inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
+		RootIssuer: c.rootIssuer(settings), RootCertificateLifetime: c.RootCertificateLifetime,
+		ListClients: inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
 		View: func() (catalog.View, bool) {
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{

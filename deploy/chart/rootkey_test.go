@@ -23,6 +23,8 @@ func TestRootKeyValues(t *testing.T) {
 		{set: vault + "vault.tokenSecret=t,rootCA.keyLocation=local", want: map[string]int{
 			`"--vault-token-file=/etc/isthmus/vault/token"`: 1, `"--root-key=local"`: 1, "--vault-kubernetes": 0, `audience: "vault"`: 0,
 		}},
+		{set: "rootCA.certificateLifetime=90d", want: map[string]int{`"--root-certificate-lifetime=90d"`: 1}},
+		{set: "rootCA.certificateLifetime=30m", wantError: "rootCA.certificateLifetime"},
 		{set: vault + "vault.pki=pki", wantError: "exactly one of"},
 		{set: vault + "vault.tokenSecret=t,rootCA.signerCommand=/signer", wantError: "are both set"},
 		{set: vault + "vault.tokenSecret=hvs.CAESIAbc", wantError: "vault.tokenSecret"},

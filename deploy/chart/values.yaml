@@ -112,6 +112,10 @@ rootCA:
   # See docs/operations/certificates.md#rotate-on-a-schedule.
   # @schema {pattern: "^([1-9][0-9]{0,4}[hdwy])?$"}
   rotationInterval: ""
+  # The lifetime to request from `certManager` or `vault.pki` for the root CA's certificate, such as `90d`. Empty means `1y`.
+  # See docs/operations/root-key.md#when-an-issuer-fails.
+  # @schema {pattern: "^([1-9][0-9]{0,4}[hdwy])?$"}
+  certificateLifetime: ""
   # Have cert-manager certify the root CA.
   # See docs/tasks/corporate-ca.md#certify-automatically.
   certManager:
@@ -133,7 +137,7 @@ spire:
   # Run it. Set this before the cluster creates or joins a federation. It needs `federation.name` and `federation.cluster`.
   enabled: false
   # The image of the SPIRE server. Its entrypoint must be `spire-server run`.
-  image: ghcr.io/spiffe/spire-server:1.13.3
+  image: ghcr.io/spiffe/spire-server:1.15.3
   # SPIRE's log level: debug, info, warn or error.
   # @schema {pattern: "^(debug|info|warn|error)$"}
   logLevel: info

@@ -93,6 +93,7 @@ type Membership struct {
 	// unconfirmed is true while unconfirmedFile exists; see restored.go.
 	unconfirmed atomic.Bool
 	transfers   transfers
+	retired     retiredKeys
 
 	// sealed is the recovery file held, nil if there is none; backup what the newest backup has.
 	sealed  atomic.Pointer[sealedFile]
@@ -174,7 +175,7 @@ func Open(c Config) (*Membership, error) {
 	m.onLoopback = c.OnLoopback
 	m.rootKeys = cmp.Or(c.RootKeys, rootkey.New(rootkey.Config{}))
 	tokens.Record = m.recordToken
-	if err := errors.Join(m.loadUnconfirmed(), m.loadTransfer()); err != nil {
+	if err := errors.Join(m.loadUnconfirmed(), m.loadTransfer(), m.loadRetired()); err != nil {
 		return nil, err
 	}
 	if err := m.loadDistrust(); err != nil {

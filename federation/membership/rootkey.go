@@ -89,9 +89,15 @@ func (m *Membership) RootKeyLocation(id mesh.RootID) string {
 	return ""
 }
 
-// CheckRootKeys reports whether the authority's external keys can sign, and whether the key is where the configuration
-// puts new ones. It may make a test signature with each, and takes no lock.
+// CheckRootKeys reports whether the authority's external keys can sign, whether the key is where the configuration
+// puts new ones, and whether retired keys still sign. It may make a test signature with each, and does not wait for m.mu.
 func (m *Membership) CheckRootKeys() []health.Check {
+	retired := make(chan []health.Check, 1)
+	go func() { retired <- m.checkRetiredKeys() }()
+	return append(m.checkCurrentKeys(), <-retired...)
+}
+
+func (m *Membership) checkCurrentKeys() []health.Check {
 	a, d := m.Authority(), m.roster.Current()
 	if a == nil || d == nil {
 		return nil

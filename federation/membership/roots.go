@@ -85,6 +85,9 @@ func (m *Membership) destroyRoots() error {
 		if listed(id) {
 			return nil
 		}
+		if authority {
+			m.retire(id, key)
+		}
 		m.logRemovedKey(id, key)
 		return m.secrets.Remove(name)
 	})

@@ -96,6 +96,8 @@ type Config struct {
 	Progressed func(ctx context.Context) <-chan struct{}
 	// RootIssuer certifies the root CAs while this cluster is the authority. Nil: users import the certificates.
 	RootIssuer crosscert.Issuer
+	// RootCertificateLifetime is requested from RootIssuer; 0 means a year.
+	RootCertificateLifetime time.Duration
 	// Peering decides with which members this cluster streams in a large federation.
 	Peering peering.Options
 	// Calls are what clusters tell each other of calls.
@@ -220,7 +222,7 @@ func New(config Config) (*Core, error) {
 	c.authority = authority.New(authority.Config{
 		Membership: m, Subscribers: c.publisher, Members: c.members, Reports: c.reporter.Reports, Reported: c.reporter.Watch, Document: c.document, Log: c.log,
 	})
-	c.certifier = &authority.Certifier{Membership: m, Issuer: config.RootIssuer, Log: c.log}
+	c.certifier = &authority.Certifier{Membership: m, Issuer: config.RootIssuer, Lifetime: config.RootCertificateLifetime, Records: records, Log: c.log}
 	c.checker = &checks.Checker{
 		Membership: m, Refusals: &c.refused, Document: c.document, Exports: c.exporter.exports, Contacts: c.members.Contacts, Metrics: c.Telling,
 		Links: c.links, Authority: c.authority, CatchUpFailures: c.catchUp.Failures, Unresolved: c.gateways.Failed, OneWay: c.relay.OneWay,

@@ -90,11 +90,16 @@ func status(t *testing.T, c *meshtest.Cluster) *adminpb.TrustStatusResponse {
 // A missing check has the status "".
 func awaitCheck(t *testing.T, c *meshtest.Cluster, want string, words ...string) {
 	t.Helper()
+	awaitCheckOf(t, c, "root-key", want, words...)
+}
+
+func awaitCheckOf(t *testing.T, c *meshtest.Cluster, id, want string, words ...string) {
+	t.Helper()
 	last := "?"
-	until(t, "the check root-key to be "+want+" with "+strings.Join(words, ", "), func() bool {
+	until(t, "the check "+id+" to be "+want+" with "+strings.Join(words, ", "), func() bool {
 		var check *adminpb.Check
 		for _, one := range must(c.Mesh().Check(t.Context(), &adminpb.CheckRequest{}))(t).GetChecks() {
-			if one.GetId() == "root-key" {
+			if one.GetId() == id {
 				check = one
 			}
 		}

@@ -53,6 +53,24 @@ func (r Roots) RemoveRootChains(ctx context.Context, _ *rootadmin.RemoveRootChai
 	return &rootadmin.RemoveRootChainsResponse{}, r.Peers.Certifier().Remove(audit.UserFrom(ctx))
 }
 
+// RetryRootRequest has the automatic issuer try again.
+func (r Roots) RetryRootRequest(ctx context.Context, _ *rootadmin.RetryRootRequestRequest) (*rootadmin.RetryRootRequestResponse, error) {
+	issuer, _ := r.Peers.Certifier().Automatic()
+	repeated, err := r.Peers.Certifier().Retry(audit.UserFrom(ctx))
+	return &rootadmin.RetryRootRequestResponse{Issuer: issuer, Repeated: repeated}, err
+}
+
+// DescribeRetiredRoot returns what remains of a root CA that a rotation on this cluster has just retired.
+func (r Roots) DescribeRetiredRoot(_ context.Context,
+	q *rootadmin.DescribeRetiredRootRequest) (*rootadmin.DescribeRetiredRootResponse, error) {
+	out := &rootadmin.DescribeRetiredRootResponse{KeyLocation: r.Peers.Membership().RetiredKeyLocation(q.GetRootId())}
+	for _, c := range r.Peers.Certifier().Issued(q.GetRootId()) {
+		one := &rootadmin.IssuedCertificate{Issuer: c.Issuer, Serial: c.Serial, NotAfterUnix: c.NotAfter.Unix()}
+		out.Certificates = append(out.Certificates, one)
+	}
+	return out, nil
+}
+
 // describeCAs adds issuers, key locations and expiry times to a status, which lists the roots of d in order.
 func (r Trust) describeCAs(d *document.Sealed, out *adminpb.TrustStatusResponse) {
 	m := r.Membership()

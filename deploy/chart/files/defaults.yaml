@@ -226,11 +226,12 @@ resourceQuota.enabled: {"default":true,"type":"boolean"}
 rootCA.certManager.issuerRef.group: {"default":"cert-manager.io","type":"string"}
 rootCA.certManager.issuerRef.kind: {"default":"Issuer","type":"string"}
 rootCA.certManager.issuerRef.name: {"default":"","type":"string"}
+rootCA.certificateLifetime: {"default":"","type":"string"}
 rootCA.keyLocation: {"default":"","type":"string"}
 rootCA.rotationInterval: {"default":"","type":"string"}
 rootCA.signerCommand: {"default":"","type":"string"}
 spire.enabled: {"default":false,"type":"boolean"}
-spire.image: {"default":"ghcr.io/spiffe/spire-server:1.13.3","type":"string"}
+spire.image: {"default":"ghcr.io/spiffe/spire-server:1.15.3","type":"string"}
 spire.logLevel: {"default":"info","type":"string"}
 spire.resources: {"mergedByHelm":true,"type":"object"}
 validation.mode: {"default":"reject","type":"string"}

@@ -9,7 +9,7 @@
 {{- else if and $vault.transitKeys $ca.signerCommand (not $ca.keyLocation) }}
 {{- fail "vault.transitKeys and rootCA.signerCommand are both set: choose where new keys are created with rootCA.keyLocation" }}
 {{- end }}
-{{- $flags := dict "root-key" $ca.keyLocation "root-key-command" $ca.signerCommand }}
+{{- $flags := dict "root-key" $ca.keyLocation "root-key-command" $ca.signerCommand "root-certificate-lifetime" $ca.certificateLifetime }}
 {{- with $vault }}
 {{- if .address }}
 {{- if not (or .transitKeys .pki) }}

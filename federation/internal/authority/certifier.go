@@ -12,6 +12,7 @@ import (
 	"isthmus.dev/isthmus/federation/audit"
 	"isthmus.dev/isthmus/federation/document"
 	"isthmus.dev/isthmus/federation/membership"
+	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/mesh"
@@ -23,9 +24,13 @@ type Certifier struct {
 	Membership *membership.Membership
 	// Issuer is nil if users import the certificates.
 	Issuer crosscert.Issuer
-	Log    *slog.Logger
+	// Lifetime is the validity that is requested from the issuer; 0 means a year.
+	Lifetime time.Duration
+	Records  *Records
+	Log      *slog.Logger
 
 	failure atomic.Pointer[error] // written by Run
+	retried bell.Bell
 }
 
 // Needs returns what the federation requires of a root's cross-certificate.

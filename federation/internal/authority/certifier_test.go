@@ -40,7 +40,8 @@ func newCertified(t *testing.T) *certified {
 	var running sync.WaitGroup
 	running.Go(func() { _ = c.Membership.Run(ctx, nil) })
 	t.Cleanup(func() { cancel(); running.Wait() })
-	return &certified{cluster: c, t: t, certifier: &Certifier{Membership: c.Membership, Log: slog.New(slog.DiscardHandler)}}
+	certifier := &Certifier{Membership: c.Membership, Records: c.Records, Log: slog.New(slog.DiscardHandler)}
+	return &certified{cluster: c, t: t, certifier: certifier}
 }
 
 func (c *certified) document() *document.Sealed { return c.Membership.Roster().Current() }

@@ -1,7 +1,10 @@
 package authority
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"time"
 
@@ -16,7 +19,7 @@ import (
 const (
 	// issueTimeout limits one call of the issuer.
 	issueTimeout = 30 * time.Second
-	// crossLifetime is the validity that is requested from the issuer.
+	// crossLifetime is the default of Certifier.Lifetime.
 	crossLifetime = 365 * 24 * time.Hour
 	// issueRetryMax is the longest pause after a failure, and issueLook the longest one otherwise.
 	issueRetryMax, issueLook = 5 * time.Minute, time.Hour
@@ -30,6 +33,10 @@ type attempts struct {
 	retry     backoff.Backoff
 	notBefore time.Time // of the next attempt
 	err       error
+	// rejected stops further attempts; see rejection.go.
+	rejected bool
+	// issued is a verified chain that could not be published yet.
+	issued crosscert.Chain
 }
 
 // Run certifies the active and the next root through the automatic issuer, and renews their certificates, whenever
@@ -39,11 +46,19 @@ func (c *Certifier) Run(ctx context.Context) error {
 		return nil
 	}
 	documents, state := c.Membership.Roster().Watch(ctx), map[mesh.RootID]*attempts{}
+	retries := c.retried.Watch(ctx)
+	<-retries
 	for ctx.Err() == nil {
 		var wait time.Duration
 		state, wait = c.certifyDue(ctx, state)
 		select {
 		case <-documents:
+		case <-retries:
+			for _, s := range state {
+				if s.err != nil {
+					s.rejected, s.notBefore = false, time.Time{}
+				}
+			}
 		case <-time.After(wait):
 		case <-ctx.Done():
 		}
@@ -59,7 +74,7 @@ func (c *Certifier) certifyDue(ctx context.Context, before map[mesh.RootID]*atte
 	if a == nil || d == nil {
 		return nil, issueLook
 	}
-	if c.Membership.Unconfirmed() {
+	if c.Membership.Suspended() != nil {
 		return before, leadAgain
 	}
 	state, wait, signer := map[mesh.RootID]*attempts{}, issueLook, d.Order().Signer()
@@ -70,16 +85,19 @@ func (c *Certifier) certifyDue(ctx context.Context, before map[mesh.RootID]*atte
 		}
 		s := before[root.ID]
 		if s == nil {
-			s = &attempts{retry: backoff.Backoff{Min: time.Second, Max: issueRetryMax}}
+			s = &attempts{retry: backoff.Backoff{Min: time.Second, Max: issueRetryMax}, err: c.storedRejection(root.ID)}
+			s.rejected = s.err != nil
 		}
 		state[root.ID] = s
 		due := c.renewal(root)
 		if time.Now().Before(due) {
-			s.err = nil
-		} else if !time.Now().Before(s.notBefore) {
+			s.err, s.rejected = nil, false
+		} else if !s.rejected && !time.Now().Before(s.notBefore) {
 			c.attempt(ctx, a, d, root, s)
 		}
-		if s.notBefore.After(due) {
+		if s.rejected {
+			due = time.Now().Add(issueLook)
+		} else if s.notBefore.After(due) {
 			due = s.notBefore
 		}
 		if wait = min(wait, time.Until(due)); failure == nil {
@@ -102,8 +120,12 @@ func (c *Certifier) attempt(ctx context.Context, a *membership.Authority, d *doc
 	err := c.issue(ctx, a, d, root, s)
 	if err == nil {
 		s.retry.Reset()
-		s.err, s.notBefore = nil, time.Now().Add(renewApart)
+		s.err, s.issued, s.notBefore = nil, nil, time.Now().Add(renewApart)
 		c.Log.Info("root CA certified", "root", root.ID.String(), "issuer", c.Issuer.String())
+		return
+	}
+	if errors.As(err, new(crosscert.Rejection)) {
+		s.err, s.rejected = c.reject(root.ID, err), true
 		return
 	}
 	err = fmt.Errorf("%s did not certify root CA %s: %w", c.Issuer, root.ID, err)
@@ -115,6 +137,9 @@ func (c *Certifier) attempt(ctx context.Context, a *membership.Authority, d *doc
 
 // issue holds the membership's lock only to publish the result.
 func (c *Certifier) issue(ctx context.Context, a *membership.Authority, d *document.Sealed, root *document.Root, s *attempts) (err error) {
+	if s.issued != nil && time.Now().Before(s.issued.FirstToExpire().NotAfter) {
+		return a.CrossCertify(root.ID, s.issued, c.Issuer.String())
+	}
 	if s.csr == nil {
 		if s.csr, err = a.RootCSR(root.ID); err != nil {
 			return err
@@ -123,23 +148,33 @@ func (c *Certifier) issue(ctx context.Context, a *membership.Authority, d *docum
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
 	response, err := c.Issuer.Issue(ctx, crosscert.Request{
-		CSR: s.csr, CommonName: root.Certificate.Subject.CommonName, KeyID: root.Certificate.SubjectKeyId, Lifetime: crossLifetime,
+		CSR: s.csr, CommonName: root.Certificate.Subject.CommonName, KeyID: root.Certificate.SubjectKeyId, Lifetime: c.lifetime(),
 	})
 	if err != nil {
 		return err
 	}
 	certs, err := crosscert.Read(response)
 	if err != nil {
-		return fmt.Errorf("read the response: %w", err)
+		return crosscert.Rejection{Err: fmt.Errorf("read the response: %w", err)}
 	}
+	if s.issued, err = c.usableChain(d, root, certs); err != nil {
+		return crosscert.Rejection{Err: discarded{err, crosscert.Of(root.Certificate, certs)}}
+	}
+	return a.CrossCertify(root.ID, s.issued, c.Issuer.String())
+}
+
+func (c *Certifier) lifetime() time.Duration { return cmp.Or(c.Lifetime, crossLifetime) }
+
+// usableChain returns root's chain from the issuer's response, if it is valid and an improvement.
+func (c *Certifier) usableChain(d *document.Sealed, root *document.Root, certs []*x509.Certificate) (crosscert.Chain, error) {
 	chain, err := verifyChain(d, root, certs, time.Now())
 	if err != nil {
-		return err
+		return nil, err
 	}
 	first := chain.FirstToExpire()
 	if !c.renewal(root).IsZero() && !first.NotAfter.After(root.Cross().FirstToExpire().NotAfter) {
-		return hint.Wrap(fmt.Errorf("the new chain is valid no longer than the current one: %q expires at %s",
+		return nil, hint.Wrap(fmt.Errorf("the new chain is valid no longer than the current one: %q expires at %s",
 			first.Subject, first.NotAfter.UTC().Format(time.RFC3339)), "renew the certificate of the issuing CA")
 	}
-	return a.CrossCertify(root.ID, chain, c.Issuer.String())
+	return chain, nil
 }

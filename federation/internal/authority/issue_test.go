@@ -51,7 +51,7 @@ func TestIssuerCertifiesAndRenewsRoots(t *testing.T) {
 		c, issuer := newCertified(t), &dayIssuer{name: "first"}
 		start := func(issuer *dayIssuer) (stop func()) {
 			ctx, cancel := context.WithCancel(t.Context())
-			c.certifier = &Certifier{Membership: c.Membership, Issuer: issuer, Log: c.certifier.Log}
+			c.certifier = &Certifier{Membership: c.Membership, Records: c.Records, Issuer: issuer, Log: c.certifier.Log}
 			go func() { _ = c.certifier.Run(ctx) }()
 			return func() { cancel(); synctest.Wait() }
 		}

@@ -335,6 +335,253 @@ func (*RemoveRootChainsResponse) Descriptor() ([]byte, []int) {
 	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{5}
 }
 
+type RetryRootRequestRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryRootRequestRequest) Reset() {
+	*x = RetryRootRequestRequest{}
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryRootRequestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryRootRequestRequest) ProtoMessage() {}
+
+func (x *RetryRootRequestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryRootRequestRequest.ProtoReflect.Descriptor instead.
+func (*RetryRootRequestRequest) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{6}
+}
+
+type RetryRootRequestResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Issuer string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	// False if no request had failed, so that none is repeated.
+	Repeated      bool `protobuf:"varint,2,opt,name=repeated,proto3" json:"repeated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetryRootRequestResponse) Reset() {
+	*x = RetryRootRequestResponse{}
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetryRootRequestResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetryRootRequestResponse) ProtoMessage() {}
+
+func (x *RetryRootRequestResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetryRootRequestResponse.ProtoReflect.Descriptor instead.
+func (*RetryRootRequestResponse) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *RetryRootRequestResponse) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *RetryRootRequestResponse) GetRepeated() bool {
+	if x != nil {
+		return x.Repeated
+	}
+	return false
+}
+
+type DescribeRetiredRootRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RootId        string                 `protobuf:"bytes,1,opt,name=root_id,json=rootId,proto3" json:"root_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeRetiredRootRequest) Reset() {
+	*x = DescribeRetiredRootRequest{}
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeRetiredRootRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeRetiredRootRequest) ProtoMessage() {}
+
+func (x *DescribeRetiredRootRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeRetiredRootRequest.ProtoReflect.Descriptor instead.
+func (*DescribeRetiredRootRequest) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DescribeRetiredRootRequest) GetRootId() string {
+	if x != nil {
+		return x.RootId
+	}
+	return ""
+}
+
+type DescribeRetiredRootResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Where the key remains. Empty: the control plane held the key, and has deleted it.
+	KeyLocation string `protobuf:"bytes,1,opt,name=key_location,json=keyLocation,proto3" json:"key_location,omitempty"`
+	// The unexpired certificates that corporate CAs issued for the key.
+	Certificates  []*IssuedCertificate `protobuf:"bytes,2,rep,name=certificates,proto3" json:"certificates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeRetiredRootResponse) Reset() {
+	*x = DescribeRetiredRootResponse{}
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeRetiredRootResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeRetiredRootResponse) ProtoMessage() {}
+
+func (x *DescribeRetiredRootResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeRetiredRootResponse.ProtoReflect.Descriptor instead.
+func (*DescribeRetiredRootResponse) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *DescribeRetiredRootResponse) GetKeyLocation() string {
+	if x != nil {
+		return x.KeyLocation
+	}
+	return ""
+}
+
+func (x *DescribeRetiredRootResponse) GetCertificates() []*IssuedCertificate {
+	if x != nil {
+		return x.Certificates
+	}
+	return nil
+}
+
+type IssuedCertificate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Issuer        string                 `protobuf:"bytes,1,opt,name=issuer,proto3" json:"issuer,omitempty"`
+	Serial        string                 `protobuf:"bytes,2,opt,name=serial,proto3" json:"serial,omitempty"` // hexadecimal
+	NotAfterUnix  int64                  `protobuf:"varint,3,opt,name=not_after_unix,json=notAfterUnix,proto3" json:"not_after_unix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IssuedCertificate) Reset() {
+	*x = IssuedCertificate{}
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IssuedCertificate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IssuedCertificate) ProtoMessage() {}
+
+func (x *IssuedCertificate) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_root_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IssuedCertificate.ProtoReflect.Descriptor instead.
+func (*IssuedCertificate) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_root_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *IssuedCertificate) GetIssuer() string {
+	if x != nil {
+		return x.Issuer
+	}
+	return ""
+}
+
+func (x *IssuedCertificate) GetSerial() string {
+	if x != nil {
+		return x.Serial
+	}
+	return ""
+}
+
+func (x *IssuedCertificate) GetNotAfterUnix() int64 {
+	if x != nil {
+		return x.NotAfterUnix
+	}
+	return 0
+}
+
 var File_api_rpc_adminrpc_root_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_root_proto_rawDesc = "" +
@@ -358,11 +605,26 @@ const file_api_rpc_adminrpc_root_proto_rawDesc = "" +
 	"\x0enot_after_unix\x18\x04 \x01(\x03R\fnotAfterUnix\x12\x1a\n" +
 	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\x19\n" +
 	"\x17RemoveRootChainsRequest\"\x1a\n" +
-	"\x18RemoveRootChainsResponse2\xc8\x02\n" +
+	"\x18RemoveRootChainsResponse\"\x19\n" +
+	"\x17RetryRootRequestRequest\"N\n" +
+	"\x18RetryRootRequestResponse\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x1a\n" +
+	"\brepeated\x18\x02 \x01(\bR\brepeated\"5\n" +
+	"\x1aDescribeRetiredRootRequest\x12\x17\n" +
+	"\aroot_id\x18\x01 \x01(\tR\x06rootId\"\x89\x01\n" +
+	"\x1bDescribeRetiredRootResponse\x12!\n" +
+	"\fkey_location\x18\x01 \x01(\tR\vkeyLocation\x12G\n" +
+	"\fcertificates\x18\x02 \x03(\v2#.isthmus.admin.v1.IssuedCertificateR\fcertificates\"i\n" +
+	"\x11IssuedCertificate\x12\x16\n" +
+	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x12\x16\n" +
+	"\x06serial\x18\x02 \x01(\tR\x06serial\x12$\n" +
+	"\x0enot_after_unix\x18\x03 \x01(\x03R\fnotAfterUnix2\xa7\x04\n" +
 	"\x11RootCertification\x12`\n" +
 	"\rCreateRootCSR\x12&.isthmus.admin.v1.CreateRootCSRRequest\x1a'.isthmus.admin.v1.CreateRootCSRResponse\x12f\n" +
 	"\x0fImportRootChain\x12(.isthmus.admin.v1.ImportRootChainRequest\x1a).isthmus.admin.v1.ImportRootChainResponse\x12i\n" +
-	"\x10RemoveRootChains\x12).isthmus.admin.v1.RemoveRootChainsRequest\x1a*.isthmus.admin.v1.RemoveRootChainsResponseB6Z4isthmus.dev/isthmus/internal/rpc/rootadmin;rootadminb\x06proto3"
+	"\x10RemoveRootChains\x12).isthmus.admin.v1.RemoveRootChainsRequest\x1a*.isthmus.admin.v1.RemoveRootChainsResponse\x12i\n" +
+	"\x10RetryRootRequest\x12).isthmus.admin.v1.RetryRootRequestRequest\x1a*.isthmus.admin.v1.RetryRootRequestResponse\x12r\n" +
+	"\x13DescribeRetiredRoot\x12,.isthmus.admin.v1.DescribeRetiredRootRequest\x1a-.isthmus.admin.v1.DescribeRetiredRootResponseB6Z4isthmus.dev/isthmus/internal/rpc/rootadmin;rootadminb\x06proto3"
 
 var (
 	file_api_rpc_adminrpc_root_proto_rawDescOnce sync.Once
@@ -376,27 +638,37 @@ func file_api_rpc_adminrpc_root_proto_rawDescGZIP() []byte {
 	return file_api_rpc_adminrpc_root_proto_rawDescData
 }
 
-var file_api_rpc_adminrpc_root_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_api_rpc_adminrpc_root_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_api_rpc_adminrpc_root_proto_goTypes = []any{
-	(*CreateRootCSRRequest)(nil),     // 0: isthmus.admin.v1.CreateRootCSRRequest
-	(*CreateRootCSRResponse)(nil),    // 1: isthmus.admin.v1.CreateRootCSRResponse
-	(*ImportRootChainRequest)(nil),   // 2: isthmus.admin.v1.ImportRootChainRequest
-	(*ImportRootChainResponse)(nil),  // 3: isthmus.admin.v1.ImportRootChainResponse
-	(*RemoveRootChainsRequest)(nil),  // 4: isthmus.admin.v1.RemoveRootChainsRequest
-	(*RemoveRootChainsResponse)(nil), // 5: isthmus.admin.v1.RemoveRootChainsResponse
+	(*CreateRootCSRRequest)(nil),        // 0: isthmus.admin.v1.CreateRootCSRRequest
+	(*CreateRootCSRResponse)(nil),       // 1: isthmus.admin.v1.CreateRootCSRResponse
+	(*ImportRootChainRequest)(nil),      // 2: isthmus.admin.v1.ImportRootChainRequest
+	(*ImportRootChainResponse)(nil),     // 3: isthmus.admin.v1.ImportRootChainResponse
+	(*RemoveRootChainsRequest)(nil),     // 4: isthmus.admin.v1.RemoveRootChainsRequest
+	(*RemoveRootChainsResponse)(nil),    // 5: isthmus.admin.v1.RemoveRootChainsResponse
+	(*RetryRootRequestRequest)(nil),     // 6: isthmus.admin.v1.RetryRootRequestRequest
+	(*RetryRootRequestResponse)(nil),    // 7: isthmus.admin.v1.RetryRootRequestResponse
+	(*DescribeRetiredRootRequest)(nil),  // 8: isthmus.admin.v1.DescribeRetiredRootRequest
+	(*DescribeRetiredRootResponse)(nil), // 9: isthmus.admin.v1.DescribeRetiredRootResponse
+	(*IssuedCertificate)(nil),           // 10: isthmus.admin.v1.IssuedCertificate
 }
 var file_api_rpc_adminrpc_root_proto_depIdxs = []int32{
-	0, // 0: isthmus.admin.v1.RootCertification.CreateRootCSR:input_type -> isthmus.admin.v1.CreateRootCSRRequest
-	2, // 1: isthmus.admin.v1.RootCertification.ImportRootChain:input_type -> isthmus.admin.v1.ImportRootChainRequest
-	4, // 2: isthmus.admin.v1.RootCertification.RemoveRootChains:input_type -> isthmus.admin.v1.RemoveRootChainsRequest
-	1, // 3: isthmus.admin.v1.RootCertification.CreateRootCSR:output_type -> isthmus.admin.v1.CreateRootCSRResponse
-	3, // 4: isthmus.admin.v1.RootCertification.ImportRootChain:output_type -> isthmus.admin.v1.ImportRootChainResponse
-	5, // 5: isthmus.admin.v1.RootCertification.RemoveRootChains:output_type -> isthmus.admin.v1.RemoveRootChainsResponse
-	3, // [3:6] is the sub-list for method output_type
-	0, // [0:3] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	10, // 0: isthmus.admin.v1.DescribeRetiredRootResponse.certificates:type_name -> isthmus.admin.v1.IssuedCertificate
+	0,  // 1: isthmus.admin.v1.RootCertification.CreateRootCSR:input_type -> isthmus.admin.v1.CreateRootCSRRequest
+	2,  // 2: isthmus.admin.v1.RootCertification.ImportRootChain:input_type -> isthmus.admin.v1.ImportRootChainRequest
+	4,  // 3: isthmus.admin.v1.RootCertification.RemoveRootChains:input_type -> isthmus.admin.v1.RemoveRootChainsRequest
+	6,  // 4: isthmus.admin.v1.RootCertification.RetryRootRequest:input_type -> isthmus.admin.v1.RetryRootRequestRequest
+	8,  // 5: isthmus.admin.v1.RootCertification.DescribeRetiredRoot:input_type -> isthmus.admin.v1.DescribeRetiredRootRequest
+	1,  // 6: isthmus.admin.v1.RootCertification.CreateRootCSR:output_type -> isthmus.admin.v1.CreateRootCSRResponse
+	3,  // 7: isthmus.admin.v1.RootCertification.ImportRootChain:output_type -> isthmus.admin.v1.ImportRootChainResponse
+	5,  // 8: isthmus.admin.v1.RootCertification.RemoveRootChains:output_type -> isthmus.admin.v1.RemoveRootChainsResponse
+	7,  // 9: isthmus.admin.v1.RootCertification.RetryRootRequest:output_type -> isthmus.admin.v1.RetryRootRequestResponse
+	9,  // 10: isthmus.admin.v1.RootCertification.DescribeRetiredRoot:output_type -> isthmus.admin.v1.DescribeRetiredRootResponse
+	6,  // [6:11] is the sub-list for method output_type
+	1,  // [1:6] is the sub-list for method input_type
+	1,  // [1:1] is the sub-list for extension type_name
+	1,  // [1:1] is the sub-list for extension extendee
+	0,  // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_api_rpc_adminrpc_root_proto_init() }
@@ -410,7 +682,7 @@ func file_api_rpc_adminrpc_root_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_rpc_adminrpc_root_proto_rawDesc), len(file_api_rpc_adminrpc_root_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,9 +19,11 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	RootCertification_CreateRootCSR_FullMethodName    = "/isthmus.admin.v1.RootCertification/CreateRootCSR"
-	RootCertification_ImportRootChain_FullMethodName  = "/isthmus.admin.v1.RootCertification/ImportRootChain"
-	RootCertification_RemoveRootChains_FullMethodName = "/isthmus.admin.v1.RootCertification/RemoveRootChains"
+	RootCertification_CreateRootCSR_FullMethodName       = "/isthmus.admin.v1.RootCertification/CreateRootCSR"
+	RootCertification_ImportRootChain_FullMethodName     = "/isthmus.admin.v1.RootCertification/ImportRootChain"
+	RootCertification_RemoveRootChains_FullMethodName    = "/isthmus.admin.v1.RootCertification/RemoveRootChains"
+	RootCertification_RetryRootRequest_FullMethodName    = "/isthmus.admin.v1.RootCertification/RetryRootRequest"
+	RootCertification_DescribeRetiredRoot_FullMethodName = "/isthmus.admin.v1.RootCertification/DescribeRetiredRoot"
 )
 
 // RootCertificationClient is the client API for RootCertification service.
@@ -33,6 +35,8 @@ type RootCertificationClient interface {
 	CreateRootCSR(ctx context.Context, in *CreateRootCSRRequest, opts ...grpc.CallOption) (*CreateRootCSRResponse, error)
 	ImportRootChain(ctx context.Context, in *ImportRootChainRequest, opts ...grpc.CallOption) (*ImportRootChainResponse, error)
 	RemoveRootChains(ctx context.Context, in *RemoveRootChainsRequest, opts ...grpc.CallOption) (*RemoveRootChainsResponse, error)
+	RetryRootRequest(ctx context.Context, in *RetryRootRequestRequest, opts ...grpc.CallOption) (*RetryRootRequestResponse, error)
+	DescribeRetiredRoot(ctx context.Context, in *DescribeRetiredRootRequest, opts ...grpc.CallOption) (*DescribeRetiredRootResponse, error)
 }
 
 type rootCertificationClient struct {
@@ -73,6 +77,26 @@ func (c *rootCertificationClient) RemoveRootChains(ctx context.Context, in *Remo
 	return out, nil
 }
 
+func (c *rootCertificationClient) RetryRootRequest(ctx context.Context, in *RetryRootRequestRequest, opts ...grpc.CallOption) (*RetryRootRequestResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetryRootRequestResponse)
+	err := c.cc.Invoke(ctx, RootCertification_RetryRootRequest_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *rootCertificationClient) DescribeRetiredRoot(ctx context.Context, in *DescribeRetiredRootRequest, opts ...grpc.CallOption) (*DescribeRetiredRootResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeRetiredRootResponse)
+	err := c.cc.Invoke(ctx, RootCertification_DescribeRetiredRoot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // RootCertificationServer is the server API for RootCertification service.
 // All implementations must embed UnimplementedRootCertificationServer
 // for forward compatibility.
@@ -82,6 +106,8 @@ type RootCertificationServer interface {
 	CreateRootCSR(context.Context, *CreateRootCSRRequest) (*CreateRootCSRResponse, error)
 	ImportRootChain(context.Context, *ImportRootChainRequest) (*ImportRootChainResponse, error)
 	RemoveRootChains(context.Context, *RemoveRootChainsRequest) (*RemoveRootChainsResponse, error)
+	RetryRootRequest(context.Context, *RetryRootRequestRequest) (*RetryRootRequestResponse, error)
+	DescribeRetiredRoot(context.Context, *DescribeRetiredRootRequest) (*DescribeRetiredRootResponse, error)
 	mustEmbedUnimplementedRootCertificationServer()
 }
 
@@ -100,6 +126,12 @@ func (UnimplementedRootCertificationServer) ImportRootChain(context.Context, *Im
 }
 func (UnimplementedRootCertificationServer) RemoveRootChains(context.Context, *RemoveRootChainsRequest) (*RemoveRootChainsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveRootChains not implemented")
+}
+func (UnimplementedRootCertificationServer) RetryRootRequest(context.Context, *RetryRootRequestRequest) (*RetryRootRequestResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RetryRootRequest not implemented")
+}
+func (UnimplementedRootCertificationServer) DescribeRetiredRoot(context.Context, *DescribeRetiredRootRequest) (*DescribeRetiredRootResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeRetiredRoot not implemented")
 }
 func (UnimplementedRootCertificationServer) mustEmbedUnimplementedRootCertificationServer() {}
 func (UnimplementedRootCertificationServer) testEmbeddedByValue()                           {}
@@ -176,6 +208,42 @@ func _RootCertification_RemoveRootChains_Handler(srv interface{}, ctx context.Co
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RootCertification_RetryRootRequest_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetryRootRequestRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RootCertificationServer).RetryRootRequest(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RootCertification_RetryRootRequest_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RootCertificationServer).RetryRootRequest(ctx, req.(*RetryRootRequestRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _RootCertification_DescribeRetiredRoot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeRetiredRootRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RootCertificationServer).DescribeRetiredRoot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RootCertification_DescribeRetiredRoot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RootCertificationServer).DescribeRetiredRoot(ctx, req.(*DescribeRetiredRootRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // RootCertification_ServiceDesc is the grpc.ServiceDesc for RootCertification service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -194,6 +262,14 @@ var RootCertification_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveRootChains",
 			Handler:    _RootCertification_RemoveRootChains_Handler,
+		},
+		{
+			MethodName: "RetryRootRequest",
+			Handler:    _RootCertification_RetryRootRequest_Handler,
+		},
+		{
+			MethodName: "DescribeRetiredRoot",
+			Handler:    _RootCertification_DescribeRetiredRoot_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

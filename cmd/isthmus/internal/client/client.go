@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/output"
 	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
+	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 )
 
 // Client is the admin API of one control plane.
@@ -34,6 +35,7 @@ type Client struct {
 	Program    adminrpc.ProgramClient
 	Observers  adminrpc.ObserversClient
 	Inspection inspectadmin.InspectionClient
+	Roots      rootadmin.RootCertificationClient
 }
 
 // With connects to the control plane that the flags name, calls fn with a context that ends after --timeout, and
@@ -52,7 +54,7 @@ func Connected(ctx context.Context, g *cli.Globals, fn func(context.Context, Cli
 	}
 	defer conn.Close()
 	then := asof.Conn(conn, g.At)
-	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then), inspectadmin.NewInspectionClient(conn)})
+	return fn(ctx, Client{adminrpc.NewConfigClient(then), adminrpc.NewFederationClient(then), adminrpc.NewMeshClient(then), adminrpc.NewTrustClient(then), adminrpc.NewSecretsClient(then), adminrpc.NewProgramClient(then), adminrpc.NewObserversClient(then), inspectadmin.NewInspectionClient(conn), rootadmin.NewRootCertificationClient(conn)})
 }
 
 // Each passes the messages of a stream to take, until the stream ends or take fails.

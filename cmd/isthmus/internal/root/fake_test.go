@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/api/rpc/adminrpc"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/hint/wire"
+	"isthmus.dev/isthmus/internal/rpc/rootadmin"
 )
 
 // fake is a control plane with canned answers that writes down what it was asked.
@@ -66,6 +67,7 @@ func serveFake(socket, log string, cleanup func(func())) error {
 	adminrpc.RegisterFederationServer(server, f)
 	adminrpc.RegisterMeshServer(server, f)
 	adminrpc.RegisterTrustServer(server, f)
+	rootadmin.RegisterRootCertificationServer(server, fakeRoots{})
 	adminrpc.RegisterSecretsServer(server, f)
 	adminrpc.RegisterProgramServer(server, f)
 	adminrpc.RegisterObserversServer(server, f)

@@ -22,7 +22,7 @@ func newTrustRoot(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{
 		Use: "root", Short: "Have a corporate CA certify the root CA", Example: "  isthmus --context east trust root csr > root.csr",
 	}
-	c.AddCommand(newRootCSR(g), newRootImport(g), newRootRemove(g))
+	c.AddCommand(newRootCSR(g), newRootImport(g), newRootRemove(g), newRootRetry(g))
 	return c
 }
 

@@ -29,6 +29,8 @@ type courseDoc struct {
 	HandshakesDrainedMs float64   `json:"handshakesDrainedMs"`
 	Lost                []lostDoc `json:"lost"`
 	Needs               string    `json:"needs,omitempty"` // what a paused rotation needs from the corporate CA
+	// Retired is absent until the rotation ends, and if the control plane cannot describe that root CA.
+	Retired *retiredDoc `json:"retired,omitempty"`
 }
 
 type tookDoc struct {
@@ -67,9 +69,12 @@ func newTrustRotate(g *cli.Globals) *cobra.Command {
 		Use:   "rotate",
 		Short: "Rotate the federation's root CA without downtime",
 		Long: `Creates a new root CA, distributes it to every proxy, reissues all certificates, then retires the
-old root and destroys its key. Each phase waits until every Envoy has acknowledged the previous
-phase, so no connection fails. Run this command on the authority cluster. The control plane drives
-the rotation; interrupting this command does not stop it.
+old root. Each phase waits until every Envoy has acknowledged the previous phase, so no connection
+fails. Run this command on the authority cluster. The control plane drives the rotation;
+interrupting this command does not stop it.
+
+The old root's key is destroyed, unless it is in Vault or an HSM. The command names such a key for
+you to disable, and the old root's certificates from a corporate CA for you to revoke.
 
 An unreachable cluster or proxy delays only retiring the old root CA: until it reconnects or is
 evicted, its certificates expire, or --deadline passes. Its old certificates are then no longer
@@ -229,6 +234,7 @@ func (w *rotating) watch(ctx context.Context, cp client.Client, id string, patie
 	if err != nil {
 		return err
 	}
+	doc.Retired = w.describeRetired(ctx, cp, doc)
 	if err := printCourse(&w.g.Printer, doc); err != nil {
 		return err
 	}
@@ -273,9 +279,11 @@ func printCourse(p *output.Printer, doc courseDoc) error {
 	return p.Print(output.View{Doc: doc, Names: []string{"rotation/" + doc.ID}, Text: func(p *output.Printer) {
 		switch doc.State {
 		case "done":
-			p.Printf("root %s is active; root %s is no longer trusted, and its key is destroyed\n", doc.To, doc.From)
+			p.Printf("root %s is active; root %s is no longer trusted%s\n", doc.To, doc.From, doc.Retired.fate())
+			doc.Retired.printTasks(p)
 		case "aborted":
-			p.Printf("root %s is active again; the key of root %s is destroyed\n", doc.From, doc.To)
+			p.Printf("root %s is active again; root %s is no longer trusted%s\n", doc.From, doc.To, doc.Retired.fate())
+			doc.Retired.printTasks(p)
 		case "paused":
 			if doc.Needs != "" {
 				p.Printf("rotation %s is paused until the import\n%s\n", doc.ID, doc.Needs)

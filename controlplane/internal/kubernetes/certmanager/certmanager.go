@@ -87,7 +87,10 @@ func (i issuer) Issue(ctx context.Context, r crosscert.Request) ([]byte, error) 
 			if err := i.api.Delete(ctx, name, metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
 				return nil, errors.Join(problem, fmt.Errorf("delete CertificateRequest %s: %w", name, err))
 			}
-			return chain, hint.Wrapf(problem, "check %s and the approval policy; the request is repeated", i.ref)
+			if problem != nil {
+				return nil, hint.Wrapf(crosscert.Rejection{Err: problem}, "check %s, the approval policy and rootCA.certificateLifetime", i.ref)
+			}
+			return chain, nil
 		}
 		if !backoff.Sleep(ctx, pause.Next()) {
 			return nil, hint.Wrapf(problem, "kubectl -n %s describe certificaterequest %s", mesh.SystemNamespace, name)
@@ -97,11 +100,11 @@ func (i issuer) Issue(ctx context.Context, r crosscert.Request) ([]byte, error) 
 	return nil, fmt.Errorf("CertificateRequest %s/%s: %w", mesh.SystemNamespace, name, err)
 }
 
-// request builds the object. Its name depends only on the root and the issuer.
+// request builds the object. Its name depends only on the root, the issuer and the lifetime.
 func (i issuer) request(r crosscert.Request) *unstructured.Unstructured {
 	kind, name, _ := strings.Cut(i.ref, "/")
 	kind, issuerGroup, _ := strings.Cut(kind, ".")
-	id := sha256.Sum256(fmt.Appendf(nil, "%s %x", i.ref, r.KeyID))
+	id := sha256.Sum256(fmt.Appendf(nil, "%s %x %s", i.ref, r.KeyID, r.Lifetime))
 	return &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": group + "/v1", "kind": "CertificateRequest",
 		"metadata": map[string]any{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -132,8 +133,12 @@ func TestCertificateRequestsFollowTheCRD(t *testing.T) {
 		s := signer{New(client, "PCAIssuer.pca.example.com/corporate").(issuer), t, crd}
 		fails := func(want string, remaining int) {
 			t.Helper()
-			if _, err := s.issue(request); err == nil || !strings.Contains(err.Error(), want) || len(s.list()) != remaining {
+			_, err := s.issue(request)
+			if err == nil || !strings.Contains(err.Error(), want) || len(s.list()) != remaining {
 				t.Fatalf("error %v and %d requests, want %q and %d", err, len(s.list()), want, remaining)
+			}
+			if final := errors.As(err, new(crosscert.Rejection)); final != (remaining == 0) {
+				t.Errorf("%v is a rejection: %v", err, final)
 			}
 		}
 		for want, status := range map[string]map[string]any{
