@@ -46,7 +46,8 @@ func TestUpgradeConstrainsCorporateCA(t *testing.T) {
 	released := buildRelease(t, "733aa107")
 	programs := oldDemo{bin: t.TempDir(), dir: filepath.Join(t.TempDir(), "demo")}
 	d := corporateDemo{&demo{dir: programs.dir}, programs}
-	programs.install(t, released, "isthmus", "isthmus-controlplane", "isthmus-proxy", "isthmus-shop")
+	programs.install(t, bin(""), "isthmus", "isthmus-shop")
+	programs.install(t, released, "isthmus-controlplane", "isthmus-proxy")
 	t.Cleanup(func() { d.down(t) })
 	decode(t, "demo up", programs.isthmus(t, "demo", "up", "--detach", "-o", "json"), &d.doc)
 	d.certify(t, sign)
