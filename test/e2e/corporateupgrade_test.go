@@ -66,7 +66,7 @@ func TestUpgradeConstrainsCorporateCA(t *testing.T) {
 	defer d.load(t)()
 	restart("east", bin(""))
 	d.shows(t, "east", `warn +corporate-ca: .* for DNS names`, "check")
-	d.shows(t, "east", `(?s)north +ready.*west +ready`, "trust", "status")
+	d.shows(t, "east", `(?s)west +ready.*north +ready`, "trust", "status")
 
 	d.isthmus(t, "east", "trust", "rotate", "--soak", "1s", "--pause-after", "soak")
 	d.certify(t, sign)
