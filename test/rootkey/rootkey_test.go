@@ -129,8 +129,8 @@ func wantError(t *testing.T, err error, code string, words ...string) {
 
 func rotate(t *testing.T, c *meshtest.Cluster) {
 	t.Helper()
-	to := must(c.Trust().RotateRoot(t.Context(), &adminpb.RotateRootRequest{SoakMs: 1}))(t).GetRotation()
 	epoch := status(t, c).GetEpoch()
+	to := must(c.Trust().RotateRoot(t.Context(), &adminpb.RotateRootRequest{SoakMs: 1}))(t).GetRotation()
 	until(t, "the end of rotation "+to.GetId(), func() bool {
 		s := status(t, c)
 		return s.GetPhase() == "idle" && s.GetEpoch() > epoch
