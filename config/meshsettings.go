@@ -80,7 +80,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		m.invalid([]any{"spec", "rootNamespace"}, "namespace %q is not a DNS-1123 label", spec.RootNamespace)
 	}
 	m.tenancy(spec, out)
-	out.HostOwners = m.hostOwners()
+	out.HostOwners, out.Istio = m.hostOwners(), m.istioTrust()
 	out.Protocols, out.FailureDetection = m.protocolSettings(spec), resilience.Profile(m.setting(settings.FailureDetection).Text)
 	out.Localities.Spill, out.Localities.Boundaries = m.spill(), m.meshBoundaries(spec)
 	out.LoadAllHosts = m.setting(settings.LoadHosts).Text == "All"

@@ -5,6 +5,7 @@ import (
 
 	istio "istio.io/api/networking/v1alpha3"
 
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/settings"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -21,7 +22,10 @@ const (
 )
 
 // labelTLSMode is Istio's label for whether a workload accepts mesh mTLS: "istio" or "disabled".
-const labelTLSMode = "security.istio.io/tlsMode"
+const labelTLSMode = istiotrust.Label
+
+// istioProxy is the value of [settings.Proxy] for a workload that has Istio's sidecar, and so none of ours.
+const istioProxy mesh.ProxyKind = "istio"
 
 // DefaultAccount is the service account of a workload that names none.
 const DefaultAccount = "default"
@@ -47,6 +51,9 @@ func lowerWorkload(m *maker) any {
 		}
 	}
 	w.UID, w.Ingress, w.Bare = m.meta.Annotations[AnnotationEnrollment], kind == mesh.Ingress, kind == "" && !e.declaresSidecar()
+	if kind == istioProxy {
+		w.Bare, w.Labels = true, mergeLabels(w.Labels, map[string]string{labelTLSMode: istiotrust.Mutual})
+	}
 	w.Entry, w.Since = true, m.item.Created
 	switch {
 	case m.bad:

@@ -14,6 +14,8 @@ type DialledPort struct {
 	Account string // NAMESPACE/NAME
 	// Workload is what calls are counted for, as of a [Slot].
 	Workload string
+	// IstioDomain is the trust domain of the instances if they have Istio's sidecar.
+	IstioDomain TrustDomain `json:",omitempty"`
 	// Addresses are those of the instances, sorted.
 	Addresses []netip.Addr
 }

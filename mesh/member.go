@@ -85,6 +85,10 @@ type Trust struct {
 	Links []Link
 	// LinkedPEM are the local anchors of their roots, each of which permits the hosts of its links alone.
 	LinkedPEM []byte
+	// IstioDomain is the trust domain of an Istio mesh in this cluster, and IstioPEM are the anchors that permit only it.
+	// They come from MeshSettings, so only the Trust by which proxies are served has them.
+	IstioDomain TrustDomain `json:",omitempty"`
+	IstioPEM    []byte      `json:",omitempty"`
 }
 
 // Member gives the member of that name.

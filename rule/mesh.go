@@ -2,6 +2,7 @@ package rule
 
 import (
 	"isthmus.dev/isthmus/internal/hostowners"
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule/resilience"
 )
@@ -18,6 +19,8 @@ type Mesh struct {
 	Exports ExportDefaults
 	// HostOwners reserves hosts for namespaces.
 	HostOwners hostowners.Table `json:",omitempty"`
+	// Istio is the Istio mesh whose workloads count as this cluster's; nil if there is none.
+	Istio *istiotrust.Setting `json:",omitempty"`
 	// Closed says that connections to what no service names are refused; else they pass.
 	Closed bool
 	// Open says that calls come encrypted or in clear text where no object says in which form: so in Kubernetes, where callers without

@@ -80,7 +80,8 @@ func (s *meshServer) checkRegistry(ctx context.Context) (check health.Check, pro
 		return health.Check{ID: "registry", Status: health.Fail, Message: err.Error(), Hint: "check the control plane's log, and the disk that holds its data directory"}, 0
 	}
 	for _, o := range objects {
-		if o.Name.Kind == config.KindWorkloadEntry && bytes.Contains(o.JSON, []byte(`"`+config.AnnotationProxy+`"`)) {
+		if o.Name.Kind == config.KindWorkloadEntry && bytes.Contains(o.JSON, []byte(`"`+config.AnnotationProxy+`"`)) &&
+			!bytes.Contains(o.JSON, []byte(`"`+config.AnnotationProxy+`":"istio"`)) {
 			proxies++
 		}
 	}

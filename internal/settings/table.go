@@ -45,6 +45,9 @@ var (
 	HostOwners = row(Setting{Field: "hostOwners", Type: ListMap, Restricts: true, Default: "none",
 		Doc: "Maps host suffixes to the namespaces that [own them](namespaces.md#host-owners). " +
 			"Other namespaces' objects for such a host apply only to their own clients, and not at shared gateways."})
+	TrustIstio = row(Setting{Field: "trustIstio", Type: ListMap, Default: "none",
+		Doc: "Maps the trust domain of an Istio mesh in this cluster to its root certificates, in PEM. " +
+			"The sidecars of both meshes then [use mTLS with each other](../from-istio.md#trust-istio)."})
 
 	// Lenient, because rejecting a stored ServiceExport would withdraw the service from other clusters.
 	AcceptRoutes = row(Setting{Key: "isthmus.dev/accept-routes-from", On: onExport, Type: List, Lenient: true, Default: "none",
@@ -99,9 +102,10 @@ var (
 	WorkloadAPI = row(Setting{Key: "isthmus.dev/workload-api", On: onPod, Values: []string{"enabled", "disabled"}, Exact: true,
 		Lenient: true, Default: "enabled", Doc: "`disabled` omits the [SPIFFE Workload API](workload-api.md) socket from the pod."})
 	Proxy = row(Setting{Key: "isthmus.dev/proxy", On: []string{"WorkloadEntry"},
-		Values: []string{"sidecar", "ingress", "gateway"}, Exact: true, Default: "none",
+		Values: []string{"sidecar", "ingress", "gateway", "istio"}, Exact: true, Default: "none",
 		Hint: "for a workload without a sidecar, remove the annotation and spec.serviceAccount",
-		Doc:  "The workload's proxy; `gateway` is east-west. Registration sets it. On Kubernetes, only `sidecar` is accepted."})
+		Doc: "The workload's proxy; `gateway` is east-west. Registration sets it. On Kubernetes, only `sidecar` and `istio` are accepted. " +
+			"Set `istio` for a machine that still runs [Istio's sidecar](../from-istio.md#trust-istio)."})
 	Addresses = row(Setting{Key: "isthmus.dev/addresses", On: []string{"Service"}, Type: List, Default: "those of the Service",
 		Doc: "On `isthmus-gateway` and `isthmus-machines`: the `HOST:PORT` addresses that other clusters or machines connect to. " +
 			"The chart sets it from `gateway.addresses` and `machines.address`."})

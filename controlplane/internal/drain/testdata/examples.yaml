@@ -424,6 +424,23 @@
 - about: the owners of an unused host
   kind: MeshSettings
   spec: {hostOwners: {reserved.test: [shop]}}
+- about: trust in Istio's sidecars
+  kind: MeshSettings
+  spec:
+    trustIstio:
+      cluster.local:
+      - |
+        -----BEGIN CERTIFICATE-----
+        MIIBlzCCAT2gAwIBAgIUfvVq2TVeVFEsdG+m3YN0GDdDGQowCgYIKoZIzj0EAwIw
+        GDEWMBQGA1UECgwNY2x1c3Rlci5sb2NhbDAgFw0yNjEyMzEyMzE5MDRaGA8yMTI2
+        MTIwNzIzMTkwNFowGDEWMBQGA1UECgwNY2x1c3Rlci5sb2NhbDBZMBMGByqGSM49
+        AgEGCCqGSM49AwEHA0IABJmHy82sDwA+iTJP++OQIIU9wHnqinvplXsryV7wM+Q2
+        ppQ2xe9pXD72fuX/8RtwMHIEd9s/f97MhazcbYXsFLyjYzBhMB0GA1UdDgQWBBTx
+        4Pu56uSBaIWoVYVT9JDk1wiLUjAfBgNVHSMEGDAWgBTx4Pu56uSBaIWoVYVT9JDk
+        1wiLUjAPBgNVHRMBAf8EBTADAQH/MA4GA1UdDwEB/wQEAwICBDAKBggqhkjOPQQD
+        AgNIADBFAiB8YIucqo9pBnDNwyFW18vXXjZwJisEmJOf94lh+CLaCgIhANu3aYPt
+        338eDd47ONsRD5YR90eF/orJRM7BMil5MgaZ
+        -----END CERTIFICATE-----
 - about: boundaries of the mesh
   kind: MeshSettings
   annotations: {isthmus.dev/boundary: cluster/east}

@@ -1,0 +1,79 @@
+// Package istiotrust describes an Istio mesh in the same cluster, with whose sidecars this mesh uses mTLS during a migration.
+package istiotrust
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+)
+
+// Istio's proxies use mTLS only with pods whose Label is Mutual.
+const Label, Mutual = "security.istio.io/tlsMode", "istio"
+
+// MaxRoots leaves room for a rotation of Istio's root CA.
+const MaxRoots = 4
+
+// Setting is the field trustIstio of MeshSettings.
+type Setting struct {
+	// Domain is Istio's trust domain.
+	Domain string
+	// Roots are its root certificates in DER, at least one.
+	Roots [][]byte
+}
+
+// Certificates returns the parsed Roots.
+func (s *Setting) Certificates() (out []*x509.Certificate) {
+	for _, der := range s.Roots {
+		if c, err := x509.ParseCertificate(der); err == nil { // ParseRoots has accepted it
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// ParseRoots reads the CA certificates in a PEM text, and returns them in DER. Text around the blocks is ignored.
+func ParseRoots(text string) (roots [][]byte, err error) {
+	rest := []byte(text)
+	blocks := bytes.Count(rest, []byte("-----BEGIN "))
+	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" {
+			return nil, fmt.Errorf("a PEM block has the type %.32q instead of CERTIFICATE", block.Type)
+		}
+		c, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil, err
+		}
+		if err := checkRoot(c); err != nil {
+			return nil, fmt.Errorf("certificate %.64q %w", c.Subject, err)
+		}
+		roots = append(roots, c.Raw)
+	}
+	switch {
+	case len(roots) < blocks:
+		return nil, errors.New("a PEM block is damaged, or has lost its line breaks")
+	case len(roots) == 0:
+		return nil, errors.New("the text has no PEM certificate")
+	}
+	return roots, nil
+}
+
+func checkRoot(c *x509.Certificate) error {
+	if !c.IsCA {
+		return errors.New("is not a CA certificate")
+	}
+	switch key := c.PublicKey.(type) {
+	case *rsa.PublicKey:
+		if key.N.BitLen() >= 2048 {
+			return nil
+		}
+	case *ecdsa.PublicKey:
+		if key.Curve.Params().BitSize >= 256 {
+			return nil
+		}
+	}
+	return errors.New("needs an RSA key of at least 2048 bits, or an ECDSA key of at least 256")
+}
