@@ -254,7 +254,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			cluster.CheckStorage(ctx), checks.Ledger(p.Ledger), checks.Store(local.Telemetry.Metrics.Gaps(), p.Lost()), checks.Logs(p.Signals.Unwritten(), now),
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
-			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), hostcheck.Checks(s), cluster.Checks(ctx),
+			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), hostcheck.Checks(s), checks.IstioTrust(s, now), cluster.Checks(ctx),
 			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now))))
 	}
 }

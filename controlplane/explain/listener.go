@@ -62,7 +62,7 @@ func (q *question) listen(to netip.AddrPort) (*flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.tcp.GetCluster() == translate.Dialled {
+	if strings.HasPrefix(f.tcp.GetCluster(), translate.Dialled) {
 		q.step(Listener, Origin{}, nil, "original destination", fmt.Sprintf("%s is a workload's IP address, so the connection goes directly to it over mTLS", to))
 		q.out.Verdict, q.out.Chosen = Forwarded, true
 		q.out.Shares = []Share{{Host: q.out.Host, Cluster: q.Snapshot.Identity.Self, Predicted: 1, Endpoints: []Endpoint{{Name: to.String(), Healthy: true, Weight: 1}}}}

@@ -85,6 +85,10 @@ func (c connection) satisfies(p *xdsmatcherv3.Matcher_MatcherList_Predicate) (bo
 		}
 		return true, nil
 	}
+	if opposite := p.GetNotMatcher(); opposite != nil {
+		ok, err := c.satisfies(opposite)
+		return !ok, err
+	}
 	single := p.GetSinglePredicate()
 	input, err := single.GetInput().GetTypedConfig().UnmarshalNew()
 	if err != nil {

@@ -293,5 +293,10 @@ func (v *view) identities(c *rule.Callers) []string {
 }
 
 func (v *view) identity(c *rule.Identity, wide bool) []string {
-	return policysummary.Patterns(v.trust.Federation, mesh.TrustDomainOf(v.self, v.trust.Federation), c, wide)
+	out := policysummary.Patterns(v.trust.Federation, mesh.TrustDomainOf(v.self, v.trust.Federation), c, wide)
+	if v.istio != "" {
+		out = append(out, v.istioPatterns(c, wide, out)...)
+		slices.Sort(out)
+	}
+	return slices.Compact(out)
 }

@@ -191,6 +191,7 @@ func emptyCluster(name string) *clusterv3.Cluster {
 func (h *Host) writeTLS(l *linker, p mesh.Port, of []mesh.ClusterName, bare bool, speech rule.Fragment) {
 	if bare {
 		l.fragment(clearMatch)
+		h.writeIstioTLS(l, p)
 	}
 	for i, name := range of {
 		sni := ""

@@ -86,7 +86,11 @@ func opaqueALPN(to []Resolved) []*listenerv3.Filter {
 	if !slices.ContainsFunc(to, func(r Resolved) bool { return r.detected && !r.Host.SkipsMTLS(r.Said) }) {
 		return nil
 	}
+	offer := alpnMesh
+	if slices.ContainsFunc(to, func(r Resolved) bool { return r.detected && r.Host.Self.istio != "" }) {
+		offer += "," + alpnIstio // without it, a PERMISSIVE sidecar of Istio passes the handshake to its application
+	}
 	return []*listenerv3.Filter{filter("envoy.filters.network.set_filter_state", &statev3.Config{
-		OnNewConnection: []*setfilterstatev3.FilterStateValue{stateValue("envoy.network.application_protocols", alpnMesh)},
+		OnNewConnection: []*setfilterstatev3.FilterStateValue{stateValue("envoy.network.application_protocols", offer)},
 	})}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -40,28 +39,35 @@ const (
 // DialledCluster is the Envoy cluster of all such connections. Every chain names the one identity that is meant; without it any workload
 // of this cluster would do.
 func DialledCluster(self mesh.TrustDomain) xds.Resource {
-	common := commonContext(alpnMesh)
-	own := uriMatcher(regex(`spiffe://` + regexp.QuoteMeta(string(self)) + workloadPath))
-	common.ValidationContextType = combined(AnchorSecret, []*tlsv3.SubjectAltNameMatcher{own})
-	return resource(Dialled, &clusterv3.Cluster{
-		Name:                      Dialled,
+	return resource(Dialled, dialledCluster(Dialled, self, AnchorSecret, alpnMesh))
+}
+
+func dialledCluster(name string, domain mesh.TrustDomain, anchors, alpn string) *clusterv3.Cluster {
+	common := commonContext(alpn)
+	common.ValidationContextType = combined(anchors, []*tlsv3.SubjectAltNameMatcher{uriMatcher(regex(workloadsOf(domain)))})
+	return &clusterv3.Cluster{
+		Name:                      name,
 		ClusterDiscoveryType:      &clusterv3.Cluster_Type{Type: clusterv3.Cluster_ORIGINAL_DST},
 		LbPolicy:                  clusterv3.Cluster_CLUSTER_PROVIDED,
 		ConnectTimeout:            duration(resilience.GiveUpTimeout),
 		UpstreamConnectionOptions: resilience.KeptAlive(),
 		CircuitBreakers:           resilience.Breakers(),
 		TransportSocket:           transportSocket(&tlsv3.UpstreamTlsContext{CommonTlsContext: common, MaxSessionKeys: u32(0)}),
-	})
+	}
 }
 
 // dialledChain leads to the instances of one workload, for one port of a service.
 func dialledChain(self mesh.ClusterName, f mesh.FederationName, p *mesh.DialledPort) *listenerv3.FilterChain {
 	host := p.Service.LocalHost()
-	id, ok := remoteIdentity(mesh.TrustDomainOf(self, f), p.Account)
+	domain, cluster := mesh.TrustDomainOf(self, f), Dialled
+	if p.IstioDomain != "" {
+		domain, cluster = p.IstioDomain, dialledIstio
+	}
+	id, ok := remoteIdentity(domain, p.Account)
 	if !ok {
 		id = nobody
 	}
-	proxy := tcpTo(mesh.StatName(p.Port, "", host), Dialled)
+	proxy := tcpTo(mesh.StatName(p.Port, "", host), cluster)
 	counting(proxy, atCaller(askedFor(mesh.TCP, host)).by(slotPeer(self, p.Service.Namespace, mesh.Slot{Workload: p.Workload})).connections())
 	return &listenerv3.FilterChain{Name: dialledName(p), Filters: []*listenerv3.Filter{
 		filter("envoy.filters.network.set_filter_state", &statev3.Config{
@@ -72,7 +78,11 @@ func dialledChain(self mesh.ClusterName, f mesh.FederationName, p *mesh.DialledP
 }
 
 func dialledName(p *mesh.DialledPort) string {
-	return ClusterName(p.Port, "", p.Service.LocalHost()) + "|" + strconv.FormatUint(uint64(p.Target), 10) + "|" + p.Account + "|" + p.Workload
+	name := ClusterName(p.Port, "", p.Service.LocalHost()) + "|" + strconv.FormatUint(uint64(p.Target), 10) + "|" + p.Account + "|" + p.Workload
+	if p.IstioDomain != "" {
+		name += "|" + istioKey
+	}
+	return name
 }
 
 // chosen says which chain a connection takes, by the address and port that it is for: the default one where nothing is said.

@@ -171,9 +171,8 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidat
 		return nil
 	}
 	out := make([]candidate, 0, len(e.Backends.Instances))
-	var last traffic.Party // with bare, of the endpoint before
-	var bare bool
-	var facts rule.Fragment // of both
+	var last traffic.Party // of the endpoint before
+	var peer rule.Fragment // its facts
 	for _, w := range e.Backends.Instances {
 		if h.ClientNode != "" && w.Node != h.ClientNode {
 			continue
@@ -193,11 +192,12 @@ func localEndpoints(h *Host, e *Exporter, p mesh.Port, part selector) []candidat
 			}
 			continue
 		}
-		if of := traffic.Of(e.Cluster, w); facts == nil || of != last || bare != w.Bare {
-			last, bare, facts = of, w.Bare, peerFacts(of.String())
-			if bare {
-				facts = append(facts, inTheClear...)
-			}
+		if of := traffic.Of(e.Cluster, w); peer == nil || of != last {
+			last, peer = of, peerFacts(of.String())
+		}
+		facts := peer
+		if w.Bare {
+			facts = slices.Concat(peer, h.Self.bareSocket(w))
 		}
 		c.ready, c.weight = 1, max(w.Weight, 1)
 		c.endpoint = lbEndpoint(socketAddress(w.Address.String(), port), "", facts, c.weight)

@@ -33,11 +33,14 @@ type Self struct {
 	Protocols rule.Protocols
 	// FailureDetection is the mesh's profile.
 	FailureDetection resilience.Profile
+
+	// istio is [mesh.Trust.IstioDomain].
+	istio mesh.TrustDomain
 }
 
 // SelfOf reads it from the federation document; the others are the fields of their names.
 func SelfOf(t *mesh.Trust, root string, scopes *rule.Scopes) Self {
-	s := Self{Cluster: t.Self, Federation: t.Federation, Root: root, Scopes: scopes}
+	s := Self{Cluster: t.Self, Federation: t.Federation, Root: root, Scopes: scopes, istio: t.IstioDomain}
 	if m, ok := t.Member(t.Self); ok {
 		s.Region = m.Region
 	}

@@ -1,6 +1,8 @@
 package translate
 
 import (
+	"slices"
+
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
@@ -26,13 +28,17 @@ const (
 // inboundTCP adds the mTLS filter chains for opaque connections. Exports and trust-domain links do not affect the clients of a
 // Service's local name, so those have chains of their own.
 func (in *inbound) inboundTCP(p *appPort) *choice {
-	all := in.callers(p.tcp(), nil)
+	both := in.withIstio()
 	if p.inspects(in.guard, in.at(p.number)) {
-		in.inspectPort(p, all)
+		both.inspectPort(p, both.callers(p.tcp(), nil))
 	}
-	exported := in.exportChains(p, all)
+	exported := in.exportChains(p, in.callers(p.tcp(), nil))
 	local := in.opaqueChains(p, p.name(mesh.TCP)+localSuffix, in.callers(nil, nil))
-	return nested(firstOf(exported, when(inputContains(&networkv3.ServerNameInput{}, ".svc.cluster.local"), local)))
+	branches := []*branch{when(inputContains(&networkv3.ServerNameInput{}, ".svc.cluster.local"), local)}
+	if both.istio != "" {
+		branches = slices.Insert(branches, 0, when(isIstio(), both.opaqueChains(p, p.name(mesh.TCP)+istioKey, callers{istio: both.istio})))
+	}
+	return nested(firstOf(exported, branches...))
 }
 
 // opaqueChains adds the chains for some callers. Policies apply there, or at the port's internal listener.

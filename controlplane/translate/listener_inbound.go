@@ -120,7 +120,7 @@ func (in *inbound) serve(p *appPort) {
 	}
 	var http, tcp *choice
 	if p.detects || p.declaresHTTP() {
-		in.out.add(xds.RouteType, InboundName(p.number), in.inboundRoutes(p))
+		in.out.add(xds.RouteType, InboundName(p.number), in.withIstio().inboundRoutes(p))
 		http = in.mtlsChain(p.name(p.httpProtocol()), in.httpContext(p), in.inboundHTTP(p))
 	}
 	if p.detects || p.declares(mesh.TCP) {
@@ -133,7 +133,11 @@ func (in *inbound) serve(p *appPort) {
 		to = nested(firstOf(closed, when(isHTTP(), http), when(isTLS(), tcp)))
 	}
 	if mode, _ := in.guard.Mode(p.number); mode == rule.Permissive {
-		to = nested(firstOf(in.plaintext(p), when(isSidecar(), to)))
+		meshed := isSidecar()
+		if in.trust.IstioDomain != "" {
+			meshed = either(meshed, isIstio()) // a DestinationRule can set another SNI
+		}
+		to = nested(firstOf(in.plaintext(p), when(meshed, to)))
 	}
 	in.ports[fmt.Sprint(p.number)] = to
 }
@@ -176,6 +180,9 @@ func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *
 	common, anchors := commonContext(), AnchorSecret
 	if len(c.links) > 0 {
 		anchors = LinkedSecret
+	}
+	if c.istio != "" {
+		anchors = istioSecret
 	}
 	common.ValidationContextType = combined(anchors, []*tlsv3.SubjectAltNameMatcher{uriMatcher(admitted)})
 	return downstreamContext(common)

@@ -28,6 +28,8 @@ type callers struct {
 	refused []mesh.ClusterName
 	// links are the trust domains of others whose workloads may call.
 	links []mesh.Link
+	// istio is the trust domain of Istio's sidecars in this cluster, if they may call.
+	istio mesh.TrustDomain
 	// noEdge denies edge proxies, except those among edges, which may be nil.
 	noEdge bool
 	edges  *callers
@@ -43,7 +45,7 @@ func (v *view) callersAt(strict bool, services []*mesh.Service, refused []mesh.C
 	names := map[mesh.ClusterName]bool{}
 	self, _ := v.trust.Member(v.self)
 	exports := slices.DeleteFunc(slices.Clone(services), func(s *mesh.Service) bool { return self == nil || !self.Exports(s) })
-	c := callers{links: v.linked(exports)}
+	c := callers{links: v.linked(exports), istio: v.istio}
 	accepting := slices.DeleteFunc(slices.Clone(exports), func(s *mesh.Service) bool { return !edgeproxy.Admitted(s.Export, strict) })
 	c.noEdge = len(accepting) < len(exports)
 	if c.noEdge && len(accepting) > 0 {
@@ -81,6 +83,9 @@ func (v *view) callerRegex(c callers) string {
 	for _, l := range c.links {
 		all += "|" + linkRegex(l)
 	}
+	if c.istio != "" {
+		all += "|" + workloadsOf(c.istio)
+	}
 	return all
 }
 
@@ -97,6 +102,9 @@ func (v *view) callerIdentities(c callers) []string {
 	for _, l := range c.links {
 		out = append(out, string(l.TrustDomain)+"/**")
 	}
+	if c.istio != "" {
+		out = append(out, string(c.istio)+workload)
+	}
 	return out
 }
 
@@ -105,6 +113,10 @@ const CallersPolicy = "callers"
 
 // rbac allows the callers' workloads and nobody else.
 func (v *view) rbac(c callers) *rbacv3.RBAC {
+	policies := map[string]*rbacv3.Policy{}
+	if c.istio != "" {
+		policies[istioKey], c.istio = istioPolicy(c.istio), ""
+	}
 	principal := peer(v.callerRegex(c))
 	ids := []*rbacv3.Principal{principal}
 	deny := func(re string) {
@@ -119,13 +131,11 @@ func (v *view) rbac(c callers) *rbacv3.RBAC {
 	if len(ids) > 1 {
 		principal = &rbacv3.Principal{Identifier: &rbacv3.Principal_AndIds{AndIds: &rbacv3.Principal_Set{Ids: ids}}}
 	}
-	return &rbacv3.RBAC{
-		Action: rbacv3.RBAC_ALLOW,
-		Policies: map[string]*rbacv3.Policy{CallersPolicy: {
-			Permissions: []*rbacv3.Permission{{Rule: &rbacv3.Permission_Any{Any: true}}},
-			Principals:  []*rbacv3.Principal{principal},
-		}},
+	policies[CallersPolicy] = &rbacv3.Policy{
+		Permissions: []*rbacv3.Permission{{Rule: &rbacv3.Permission_Any{Any: true}}},
+		Principals:  []*rbacv3.Principal{principal},
 	}
+	return &rbacv3.RBAC{Action: rbacv3.RBAC_ALLOW, Policies: policies}
 }
 
 // peer matches the whole of the client's URI SANs.

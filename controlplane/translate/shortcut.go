@@ -23,7 +23,7 @@ func (v *view) withShortcuts(c callers, routes []*routev3.Route) []*routev3.Rout
 	if len(c.refused) > 0 {
 		return routes // a route cannot negate a match
 	}
-	c.links = nil
+	c.links, c.istio = nil, ""
 	allowed := []*matcherv3.FilterStateMatcher{peerMatch(v.callerRegex(c))}
 	if c.noEdge {
 		allowed = append(allowed, peerMatch(`spiffe://[^/]*/ns/`+anythingBut(mesh.SystemNamespace+"/sa/"+mesh.EdgeAccount)))

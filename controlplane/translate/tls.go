@@ -64,7 +64,11 @@ func (v *view) secrets(out Resources) {
 	for _, l := range v.trust.Links {
 		sans = append(sans, uriMatcher(regex(linkRegex(l))))
 	}
-	validation(out, RootSecret, linked, sans...)
+	if v.trust.IstioDomain != "" {
+		sans = append(sans, uriMatcher(regex(workloadsOf(v.trust.IstioDomain))))
+		validation(out, istioSecret, v.trust.IstioPEM)
+	}
+	validation(out, RootSecret, slices.Concat(linked, v.trust.IstioPEM), sans...)
 	validation(out, AnchorSecret, v.trust.AnchorPEM)
 	if len(v.trust.Links) > 0 {
 		validation(out, LinkedSecret, linked)
@@ -156,6 +160,7 @@ var (
 
 	uriName     = rule.Encode(&tlsv3.SubjectAltNameMatcher{SanType: tlsv3.SubjectAltNameMatcher_URI})
 	byAnchor    = rule.Encode(&tlsv3.CommonTlsContext_CombinedCertificateValidationContext{ValidationContextSdsSecretConfig: sds(AnchorSecret)})
+	byIstio     = rule.Encode(&tlsv3.CommonTlsContext_CombinedCertificateValidationContext{ValidationContextSdsSecretConfig: sds(istioSecret)})
 	noSessions  = rule.Encode(&tlsv3.UpstreamTlsContext{MaxSessionKeys: u32(0)})
 	hostAsSNI   = rule.Encode(&tlsv3.UpstreamTlsContext{MaxSessionKeys: u32(0), AutoHostSni: true})
 	upstreamURL = "type.googleapis.com/" + string(proto.MessageName(&tlsv3.UpstreamTlsContext{}))
@@ -174,6 +179,11 @@ var (
 // upstreamSocket appends a transport socket that is mTLS to a sidecar with one of the identities. It asks for the server
 // name, or for that of the endpoint where it is empty. Speech is one of the common contexts, which differ in what is spoken.
 func (l *linker) upstreamSocket(identities []string, speech rule.Fragment, sni string) {
+	l.verifyingSocket(byAnchor, identities, speech, sni)
+}
+
+// verifyingSocket is [linker.upstreamSocket] with a choice of trust anchors.
+func (l *linker) verifyingSocket(anchors rule.Fragment, identities []string, speech rule.Fragment, sni string) {
 	rest := noSessions
 	if sni == "" {
 		rest = hostAsSNI
@@ -193,7 +203,7 @@ func (l *linker) upstreamSocket(identities []string, speech rule.Fragment, sni s
 		l.identity(id)
 	}
 	l.close(own)
-	l.fragment(byAnchor)
+	l.fragment(anchors)
 	l.close(combined)
 	l.close(at)
 	l.text(upstream.sni, sni)

@@ -60,6 +60,8 @@ func (r Resources) add(typeURL, name string, m proto.Message) {
 type view struct {
 	trust *mesh.Trust
 	self  mesh.ClusterName
+	// istio is a further trust domain that policies treat as this cluster's; see [inbound.withIstio].
+	istio mesh.TrustDomain
 }
 
 func newView(t *mesh.Trust) *view { return &view{trust: t, self: t.Self} }
@@ -73,6 +75,9 @@ func Common(t *mesh.Trust) Resources {
 	out.add(xds.ClusterType, BlackHole, emptyCluster(BlackHole))
 	v.egress(out)
 	addMirrorQueue(out)
+	if t.IstioDomain != "" {
+		out.add(xds.ClusterType, dialledIstio, dialledCluster(dialledIstio, t.IstioDomain, istioSecret, alpnIstio))
+	}
 	return out
 }
 

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -15,7 +16,7 @@ import (
 // joinDialled finds where workloads are called by their own addresses, if a headless service was touched. It costs what the headless
 // services of the cluster have of workloads.
 func (f *folding) joinDialled() {
-	s, changed := &f.state, !f.old.Owners.Ranges.Same(f.state.Owners.Ranges)
+	s, changed := &f.state, !f.old.Owners.Ranges.Same(f.state.Owners.Ranges) || f.old.istioDomain() != f.state.istioDomain()
 	edit := s.headless.Edit()
 	for name := range f.touched {
 		_, was := edit.Get(name)
@@ -81,7 +82,7 @@ func (s *state) dialledEndpoints(services []mesh.ServiceName) iter.Seq[dialledEn
 		for _, name := range services {
 			service := s.Services.At(name)
 			for _, w := range s.Backends.At(name).Instances {
-				if w.Bare || !w.Address.IsValid() {
+				if w.Bare && (s.istioDomain() == "" || !istiopeers.Is(w)) || !w.Address.IsValid() {
 					continue
 				}
 				claim := s.endpointClaim(service, w)
@@ -113,30 +114,37 @@ func (s *state) dialledFrom(namespace string, services []mesh.ServiceName) *mesh
 	}
 	out := &mesh.Dialled{}
 	for _, name := range services {
-		out.Ports = append(out.Ports, dialled(name, byService[name])...)
+		out.Ports = append(out.Ports, dialled(name, byService[name], s.istioDomain())...)
 	}
 	return out
 }
 
 // dialled groups the endpoints of one service.
-func dialled(service mesh.ServiceName, endpoints []dialledEndpoint) []mesh.DialledPort {
+func dialled(service mesh.ServiceName, endpoints []dialledEndpoint, istio mesh.TrustDomain) []mesh.DialledPort {
 	type key struct {
 		port, target      uint32
 		account, workload string
+		istio             mesh.TrustDomain
 	}
 	by := map[key][]netip.Addr{}
 	for _, e := range endpoints {
 		w := e.instance
-		k := key{e.port, uint32(e.at.Port()), w.Name.Namespace + "/" + w.ServiceAccount, traffic.Of("", w).Name()}
+		k := key{e.port, uint32(e.at.Port()), w.Name.Namespace + "/" + w.ServiceAccount, traffic.Of("", w).Name(), ""}
+		if w.Bare {
+			k.istio = istio
+		}
 		by[k] = append(by[k], w.Address)
 	}
 	var out []mesh.DialledPort
 	for k, addresses := range maps.All(by) {
 		slices.SortFunc(addresses, netip.Addr.Compare)
-		out = append(out, mesh.DialledPort{Service: service, Port: k.port, Target: k.target, Account: k.account, Workload: k.workload, Addresses: addresses})
+		out = append(out, mesh.DialledPort{
+			Service: service, Port: k.port, Target: k.target, Account: k.account, Workload: k.workload, IstioDomain: k.istio, Addresses: addresses,
+		})
 	}
 	slices.SortFunc(out, func(a, b mesh.DialledPort) int {
-		return cmp.Or(cmp.Compare(a.Target, b.Target), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Workload, b.Workload), cmp.Compare(a.Port, b.Port))
+		return cmp.Or(cmp.Compare(a.Target, b.Target), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Workload, b.Workload), cmp.Compare(a.Port, b.Port),
+			cmp.Compare(a.IstioDomain, b.IstioDomain))
 	})
 	return out
 }

@@ -13,6 +13,7 @@ import (
 
 // finish joins what the updates have changed: each index is computed here and nowhere else.
 func (f *folding) finish() (state, bool) {
+	f.joinIstio()
 	f.joinGatewayAPI()
 	f.joinLists()
 	s := &f.state

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -123,7 +124,10 @@ func endpoint(service *mesh.Service, e *mesh.Listed, known *mesh.Workload, expec
 	w.Node = e.Node
 	if known != nil {
 		w = *known
-		w.Bare = w.Bare || !expected // its sidecar knows nothing of the service
+		if !w.Bare && !expected { // its sidecar knows nothing of the service, and is not Istio's either
+			w.Bare, w.Labels = true, maps.Clone(w.Labels)
+			delete(w.Labels, istiotrust.Label)
+		}
 	}
 	w.Address, w.Ready, w.Down = e.Address, e.Ready, nil
 	if w.Ports = maps.Clone(w.Ports); w.Ports == nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/internal/podslot"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -394,7 +395,7 @@ func sameShape(a, b *translate.Host) bool {
 		if x.Local != nil && (x.Local.Address != y.Local.Address || !slices.Equal(x.Local.Ports, y.Local.Ports)) || a.Bare() != b.Bare() || !reflect.DeepEqual(accounts(x), accounts(y)) {
 			return false
 		}
-		if !slices.Equal(acceptedRoutes(x), acceptedRoutes(y)) {
+		if !slices.Equal(acceptedRoutes(x), acceptedRoutes(y)) || !slices.Equal(istiopeers.Accounts(x.Backends), istiopeers.Accounts(y.Backends)) {
 			return false
 		}
 	}

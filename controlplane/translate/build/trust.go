@@ -7,14 +7,14 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// sameSelf reports whether two versions of the federation agree on this cluster's name, region and grants.
+// sameSelf reports whether two versions of the federation agree on this cluster's name, region and grants, and on Istio's trust domain.
 func sameSelf(a, b *mesh.Trust) bool {
 	if a == nil || b == nil || a == b {
 		return a == b
 	}
 	x, inA := a.Member(a.Self)
 	y, inB := b.Member(b.Self)
-	return a.Federation == b.Federation && a.Self == b.Self && inA == inB &&
+	return a.Federation == b.Federation && a.Self == b.Self && a.IstioDomain == b.IstioDomain && inA == inB &&
 		(!inA || x.Region == y.Region && slices.Equal(x.Namespaces, y.Namespaces))
 }
 

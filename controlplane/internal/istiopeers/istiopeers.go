@@ -1,0 +1,68 @@
+// Package istiopeers decides which workloads have Istio's sidecar, and how far this cluster trusts Istio's CA.
+package istiopeers
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"isthmus.dev/isthmus/internal/istiotrust"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/trust/ca"
+)
+
+// Is reports whether a workload has Istio's sidecar, by the label that Istio's own clients use.
+func Is(w *mesh.Workload) bool {
+	return w.Bare && w.Labels[istiotrust.Label] == istiotrust.Mutual && w.ServiceAccount != ""
+}
+
+// Accounts returns the service accounts of the instances that have Istio's sidecar, as NAMESPACE/NAME, sorted. b may be nil.
+func Accounts(b *mesh.Backends) (accounts []string) {
+	if b == nil || !b.Bare {
+		return nil
+	}
+	for _, w := range b.Instances {
+		if Is(w) {
+			accounts = append(accounts, w.Name.Namespace+"/"+w.ServiceAccount)
+		}
+	}
+	slices.Sort(accounts)
+	return slices.Compact(accounts)
+}
+
+// Anchors returns, in PEM, a trust anchor for each of Istio's roots that permits only Istio's trust domain.
+// It fails if that domain has another owner, whose workloads Istio's CA could then impersonate.
+//
+// The result depends only on the arguments, so replicas and restarts give proxies the same secret.
+func Anchors(s *istiotrust.Setting, t *mesh.Trust) ([]byte, error) {
+	if federation := string(t.Federation); s.Domain == federation || strings.HasSuffix(s.Domain, "."+federation) {
+		return nil, fmt.Errorf("trust domain %s belongs to federation %s", s.Domain, federation)
+	}
+	if i := slices.IndexFunc(t.Links, func(l mesh.Link) bool { return string(l.TrustDomain) == s.Domain }); i >= 0 {
+		return nil, fmt.Errorf("trust domain %s belongs to the link %s", s.Domain, t.Links[i].Name)
+	}
+	// Nothing verifies the signature of an anchor or trusts its issuer, so this key protects nothing.
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: "isthmus anchor for Istio"}}
+	var anchors []byte
+	for i, root := range s.Certificates() {
+		template := &x509.Certificate{
+			SerialNumber: big.NewInt(int64(i + 1)), RawSubject: root.RawSubject, SubjectKeyId: root.SubjectKeyId,
+			NotBefore: root.NotBefore, NotAfter: root.NotAfter,
+			IsCA: true, BasicConstraintsValid: true, MaxPathLen: root.MaxPathLen, MaxPathLenZero: root.MaxPathLenZero,
+			KeyUsage: x509.KeyUsageCertSign,
+		}
+		ca.Constrain(template, []mesh.TrustDomain{mesh.TrustDomain(s.Domain)})
+		der, err := x509.CreateCertificate(nil, template, issuer, root.PublicKey, key)
+		if err != nil {
+			return nil, fmt.Errorf("create a trust anchor for %q: %w", root.Subject, err)
+		}
+		anchors = append(anchors, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	return anchors, nil
+}
