@@ -101,6 +101,8 @@ func play(role string, args []string) error {
 		return playFailover(role, args)
 	case "websocket":
 		return playWebSocket(args[0], args[1:])
+	case "istio-server":
+		return playIstioServer(args)
 	case "evicted":
 		return playEvicted(args)
 	}

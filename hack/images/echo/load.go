@@ -48,6 +48,10 @@ func load(args []string) error {
 	// Slow responses add connections. If those stayed open, the soak test would report them as a leak in the sidecar.
 	transport := &http.Transport{MaxIdleConnsPerHost: *rps, IdleConnTimeout: 30 * time.Second}
 	client := http.Client{Timeout: 10 * time.Second, Transport: transport}
+	call, err := caller(&client, *method, flags.Arg(0), *body)
+	if err != nil {
+		return err
+	}
 	out, took := result{Why: map[string]int{}, Clusters: map[string]int{}}, []float64{}
 	var mu sync.Mutex
 	var sent sync.WaitGroup
@@ -65,7 +69,7 @@ func load(args []string) error {
 			fmt.Fprintln(os.Stderr, "load is running")
 		}
 		sent.Go(func() {
-			by, err := ask(&client, *method, flags.Arg(0), *body)
+			by, err := call()
 			seconds := time.Since(start).Seconds()
 			mu.Lock()
 			defer mu.Unlock()

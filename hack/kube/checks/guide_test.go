@@ -33,7 +33,7 @@ func TestGuide(t *testing.T) {
 		return
 	}
 	for _, page := range pages {
-		if _, err := os.Stat(filepath.Join(command.Dir, "scripts", page)); page != "install.md" && page != helmPage && page != replacePage && !errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(command.Dir, "scripts", page)); page != "install.md" && page != helmPage && page != replacePage && page != istioPage && !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("docs/%s did not run: name it in a run_pages line of the page that precedes it", page)
 		}
 	}
@@ -141,7 +141,7 @@ func writePageCommands(t *testing.T, dir, continuation string) string {
 func writeContexts(t *testing.T, path string) string {
 	t.Helper()
 	config := api.NewConfig()
-	for i, name := range []string{"east", "west"} {
+	for i, name := range []string{"east", "west"}[:min(2, len(clusters))] {
 		own, err := clientcmd.LoadFromFile(clusters[i].Kubeconfig)
 		if err != nil {
 			t.Fatal(err)

@@ -1,0 +1,270 @@
+package e2e
+
+import (
+	"bufio"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// The ports declare HTTP, TCP and nothing. Istio's server has the account old, so the Service liar names the wrong one.
+const istioObjects = `
+{apiVersion: v1, kind: Service, metadata: {name: new, namespace: shop}, spec: {selector: {app: new}, ports:
+  [{name: http, port: 8000}, {name: tcp, port: 8001}, {name: any, port: 8002}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: mixed, namespace: shop}, spec: {selector: {tier: web}, ports:
+  [{name: http, port: 8000}, {name: tcp, port: 8001}, {name: any, port: 8002}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: liar, namespace: shop}, spec: {selector: {app: liar}, ports: [{name: http, port: 8003}]}}
+---
+{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: old, namespace: shop, annotations: {isthmus.dev/proxy: istio}},
+  spec: {address: 10.244.0.1, serviceAccount: old, labels: {tier: web}}}
+---
+{apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: liar, namespace: shop, annotations: {isthmus.dev/proxy: istio}},
+  spec: {address: 10.244.0.1, serviceAccount: liar, labels: {app: liar}}}
+---
+{apiVersion: security.istio.io/v1, kind: PeerAuthentication, metadata: {name: default, namespace: shop}, spec: {mtls: {mode: STRICT}}}
+---
+{apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, metadata: {name: good, namespace: shop},
+  spec: {rules: [{from: [{source: {principals: [cluster.local/ns/shop/sa/good]}}]}]}}
+`
+
+const istioSettings = "{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: %s}"
+
+// istioOffers are the application protocols of Istio's client, by port.
+var istioOffers = map[int][]string{
+	8000: {"istio-http/1.1", "istio", "http/1.1"}, 8001: {"istio-peer-exchange", "istio"}, 8002: {"istio-http/1.1", "istio", "http/1.1"},
+}
+
+// TestMutualTLSWithIstio has Go's TLS stand in for Istio's sidecars, with their certificates, SNI and ALPN.
+func TestMutualTLSWithIstio(t *testing.T) {
+	t.Parallel()
+	d, dir, ca := up(t, "--clusters", "1", "--no-app"), t.TempDir(), newIstioCA(t)
+	own := "east." + d.doc.Federation
+	if err := os.WriteFile(filepath.Join(dir, "old.pem"), ca.issue(t, "cluster.local", "old"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d.machine(t, "east", "istio-server", filepath.Join(dir, "old.pem"))
+	d.machine(t, "east", "failover-dialer", "east", dir)
+	d.apply(t, "east", istioObjects)
+	server := d.workload(t, "east", "istio-server", "--name", "new", "-n", "shop", "--service-account", "new", "--label", "app=new",
+		"--label", "tier=web", "--drain", "1s", "--", program(t))
+	d.workload(t, "east", "", "--name", clientPodName, "-n", "shop", "--service-account", "good", "--drain", "1s",
+		"--", "sh", "-c", "echo ready; exec sleep 3600").says(t, "ready")
+	server.says(t, "ready")
+	var entry struct{ Spec struct{ Address string } }
+	decode(t, "the entry", d.isthmus(t, "east", "get", "workloadentry", "new", "-n", "shop", "-o", "json"), &entry)
+	fromIstio := func(pair []byte, zone string, port int) (string, error) {
+		name := fmt.Sprintf("outbound_.%d_._.new.shop.svc.%s", port, zone)
+		return callAsIstio(filepath.Join(dir, "dialer-east"), fmt.Sprint(entry.Spec.Address, ":", port), name, istioOffers[port], pair)
+	}
+	good := ca.issue(t, "cluster.local", "good")
+	roots, err := json.Marshal(string(ca.pem))
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.apply(t, "east", fmt.Sprintf(istioSettings, "{trustIstio: {cluster.local: ["+string(roots)+"]}}"))
+
+	for port := range istioOffers {
+		want := "plain spiffe://cluster.local/ns/shop/sa/good"
+		if port == 8001 {
+			want = "plain "
+		}
+		eventuallyReturns(t, want, func() (string, error) { return fromIstio(good, "cluster.local", port) })
+		for why, call := range map[string]func() (string, error){
+			"another account":     func() (string, error) { return fromIstio(ca.issue(t, "cluster.local", "other"), "cluster.local", port) },
+			"a member's identity": func() (string, error) { return fromIstio(ca.issue(t, own, "good"), "cluster.local", port) },
+			"another CA": func() (string, error) {
+				return fromIstio(newIstioCA(t).issue(t, "cluster.local", "good"), "cluster.local", port)
+			},
+			"the east-west gateway": func() (string, error) { return fromIstio(good, "clusterset.local", port) },
+		} {
+			if got, err := call(); err == nil {
+				t.Errorf("port %d serves Istio's client with %s: %q", port, why, got)
+			}
+		}
+	}
+	callIstio(t, clientPod{d, "east"}, "spiffe://"+own+"/ns/shop/sa/good")
+	if status, message := d.checked(t, "east", "istio-trust"); status != "ok" {
+		t.Errorf("check istio-trust: %s %s", status, message)
+	}
+
+	for why, spec := range map[string]string{"a member's domain": "{trustIstio: {" + own + ": [" + string(roots) + "]}}", "no setting": "{}"} {
+		d.apply(t, "east", fmt.Sprintf(istioSettings, spec))
+		eventually(t, time.Minute, func() string {
+			for port := range istioOffers {
+				for _, pair := range [][]byte{good, ca.issue(t, own, "good")} {
+					if got, err := fromIstio(pair, "cluster.local", port); err == nil {
+						return fmt.Sprintf("with %s, port %d serves Istio's client: %q", why, port, got)
+					}
+				}
+			}
+			if status, _ := d.checked(t, "east", "istio-trust"); (status == "fail") != (spec != "{}") {
+				return fmt.Sprintf("with %s, check istio-trust is %q", why, status)
+			}
+			return ""
+		})
+	}
+}
+
+// callIstio calls a Service that has one endpoint in each mesh, and one whose endpoint has the wrong identity.
+func callIstio(t *testing.T, pod clientPod, identity string) {
+	for port, offer := range map[int]string{8000: "istio-http/1.1,istio", 8001: "istio", 8002: "istio-http/1.1,istio"} {
+		seen := map[string]bool{}
+		eventually(t, time.Minute, func() string {
+			got, err := pod.curl(t, "--fail", fmt.Sprintf("http://mixed.shop:%d", port))
+			seen[strings.Replace(got, "plain "+identity, "plain ", 1)] = true
+			if !seen[offer+" "+identity] || !seen["plain "] {
+				return fmt.Sprintf("port %d: responses %v (last error: %v), want one from each mesh", port, seen, err)
+			}
+			return ""
+		})
+	}
+	for range 4 { // opaque bytes on the undeclared port, to both endpoints
+		if got, err := pod.converse(t, "mixed.shop:8002", "\x00\x01\r\n\r\n"); !strings.Contains(got, "400 Bad Request") {
+			t.Errorf("opaque bytes: got %q, %v; want the application's response", got, err)
+		}
+	}
+	if got, err := pod.curl(t, "http://liar.shop:8003"); err != nil || !strings.Contains(got, "upstream connect error") {
+		t.Errorf("a server with another account: got %q, %v; want a connection error", got, err)
+	}
+}
+
+// callAsIstio sends one request through the dialer on the node. It fails unless the response is 200.
+func callAsIstio(dialer, address, serverName string, offer []string, pair []byte) (string, error) {
+	certificate, err := tls.X509KeyPair(pair, pair)
+	if err != nil {
+		return "", err
+	}
+	raw, err := net.Dial("unix", dialer)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = raw.Close() }()
+	_, err = fmt.Fprintln(raw, address)
+	c := tls.Client(raw, &tls.Config{
+		ServerName: serverName, NextProtos: offer, InsecureSkipVerify: true, // the lab's stand-in verifies our chain
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificate, nil },
+	})
+	if err := errors.Join(err, raw.SetDeadline(time.Now().Add(10*time.Second)), c.Handshake()); err != nil {
+		return "", err
+	}
+	if selected := c.ConnectionState().NegotiatedProtocol; selected != "" {
+		return "selected " + selected, nil
+	}
+	if _, err := io.WriteString(c, "GET / HTTP/1.1\r\nHost: new.shop\r\n\r\n"); err != nil {
+		return "", err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(c), nil)
+	if err != nil {
+		return "", err
+	}
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		err = errors.New(response.Status)
+	}
+	return string(body), errors.Join(err, response.Body.Close())
+}
+
+// playIstioServer responds with the client's application protocols and identity. With a key pair it is Istio's sidecar and
+// its application; without one it is the application behind our sidecar.
+func playIstioServer(args []string) error {
+	var offered sync.Map // by the client's address
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, peer, _ := strings.Cut(r.Header.Get("X-Forwarded-Client-Cert"), "URI=")
+		protocols, _ := offered.LoadOrStore(r.RemoteAddr, "plain")
+		if r.TLS != nil {
+			peer = r.TLS.PeerCertificates[0].URIs[0].String()
+		}
+		_, _ = fmt.Fprint(w, protocols, " ", peer)
+	})}
+	failed := make(chan error)
+	for port := 8000; port <= 8003; port++ {
+		l, err := net.Listen("tcp4", fmt.Sprint(":", port))
+		if err != nil {
+			return err
+		}
+		if len(args) > 0 {
+			l = tls.NewListener(l, &tls.Config{ClientAuth: tls.RequireAnyClientCert, GetCertificate: func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
+				if !slices.Contains(h.SupportedProtos, "istio") || slices.Contains(h.SupportedProtos, "istio-peer-exchange") {
+					return nil, fmt.Errorf("the client offers %v", h.SupportedProtos)
+				}
+				offered.Store(h.Conn.RemoteAddr().String(), strings.Join(h.SupportedProtos, ","))
+				pair, err := tls.LoadX509KeyPair(args[0], args[0])
+				return &pair, err
+			}})
+		}
+		go func() { failed <- server.Serve(l) }()
+	}
+	fmt.Println("ready")
+	return <-failed
+}
+
+// istioCA has the shape of istiod's self-signed CA.
+type istioCA struct {
+	root *x509.Certificate
+	key  *ecdsa.PrivateKey
+	pem  []byte
+}
+
+func newIstioCA(t *testing.T) *istioCA {
+	ca := &istioCA{root: &x509.Certificate{
+		Subject: pkix.Name{Organization: []string{"cluster.local"}}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
+	}}
+	ca.root, ca.key = ca.sign(t, ca.root)
+	ca.pem = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.root.Raw})
+	return ca
+}
+
+// issue returns a workload's certificate and key, in PEM.
+func (ca *istioCA) issue(t *testing.T, domain, account string) []byte {
+	leaf, key := ca.sign(t, &x509.Certificate{
+		URIs: []*url.URL{{Scheme: "spiffe", Host: domain, Path: "/ns/shop/sa/" + account}}, KeyUsage: x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	})
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: leaf.Raw}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})...)
+}
+
+func (ca *istioCA) sign(t *testing.T, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	signer := ca.key
+	if signer == nil {
+		signer = key
+	}
+	template.NotBefore, template.NotAfter = time.Now().Add(-time.Minute), time.Now().AddDate(1, 0, 0)
+	der, err := x509.CreateCertificate(rand.Reader, template, ca.root, key.Public(), signer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	certificate, err := x509.ParseCertificate(der)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return certificate, key
+}
