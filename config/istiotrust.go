@@ -14,7 +14,8 @@ func (m *maker) istioTrust() *istiotrust.Setting {
 	const fix = "copy root-cert.pem from the ConfigMap istio-ca-root-cert as a block scalar (|); isthmus migrate prints the setting"
 	value := m.setting(settings.TrustIstio)
 	if len(value.Map) > 1 {
-		m.invalid(value.at, "%d trust domains are listed, but only one is allowed", len(value.Map))("list only the trustDomain of Istio's meshConfig")
+		m.invalid(value.at, "%d trust domains are listed, but only one is allowed", len(value.Map))(
+			"list only the trustDomain of Istio's meshConfig")
 		return nil
 	}
 	for domain, texts := range value.Map {

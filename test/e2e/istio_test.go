@@ -47,7 +47,8 @@ const istioObjects = `
   spec: {rules: [{from: [{source: {principals: [cluster.local/ns/shop/sa/good]}}]}]}}
 `
 
-const istioSettings = "{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: %s}"
+const istioSettings = `{apiVersion: isthmus.dev/v1alpha1, kind: MeshSettings, metadata: {name: default, namespace: isthmus-system},
+  spec: %s}`
 
 // istioOffers are the application protocols of Istio's client, by port.
 var istioOffers = map[int][]string{
@@ -89,16 +90,17 @@ func TestMutualTLSWithIstio(t *testing.T) {
 			want = "plain "
 		}
 		eventuallyReturns(t, want, func() (string, error) { return fromIstio(good, "cluster.local", port) })
-		for why, call := range map[string]func() (string, error){
-			"another account":     func() (string, error) { return fromIstio(ca.issue(t, "cluster.local", "other"), "cluster.local", port) },
-			"a member's identity": func() (string, error) { return fromIstio(ca.issue(t, own, "good"), "cluster.local", port) },
-			"another CA": func() (string, error) {
-				return fromIstio(newIstioCA(t).issue(t, "cluster.local", "good"), "cluster.local", port)
-			},
-			"the east-west gateway": func() (string, error) { return fromIstio(good, "clusterset.local", port) },
+		for _, c := range []struct {
+			why, zone string
+			pair      []byte
+		}{
+			{"another account", "cluster.local", ca.issue(t, "cluster.local", "other")},
+			{"a member's identity", "cluster.local", ca.issue(t, own, "good")},
+			{"another CA", "cluster.local", newIstioCA(t).issue(t, "cluster.local", "good")},
+			{"the SNI of the east-west gateway", "clusterset.local", good},
 		} {
-			if got, err := call(); err == nil {
-				t.Errorf("port %d serves Istio's client with %s: %q", port, why, got)
+			if got, err := fromIstio(c.pair, c.zone, port); err == nil {
+				t.Errorf("port %d serves Istio's client with %s: %q", port, c.why, got)
 			}
 		}
 	}
@@ -203,14 +205,15 @@ func playIstioServer(args []string) error {
 			return err
 		}
 		if len(args) > 0 {
-			l = tls.NewListener(l, &tls.Config{ClientAuth: tls.RequireAnyClientCert, GetCertificate: func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			greet := func(h *tls.ClientHelloInfo) (*tls.Certificate, error) {
 				if !slices.Contains(h.SupportedProtos, "istio") || slices.Contains(h.SupportedProtos, "istio-peer-exchange") {
 					return nil, fmt.Errorf("the client offers %v", h.SupportedProtos)
 				}
 				offered.Store(h.Conn.RemoteAddr().String(), strings.Join(h.SupportedProtos, ","))
 				pair, err := tls.LoadX509KeyPair(args[0], args[0])
 				return &pair, err
-			}})
+			}
+			l = tls.NewListener(l, &tls.Config{ClientAuth: tls.RequireAnyClientCert, GetCertificate: greet})
 		}
 		go func() { failed <- server.Serve(l) }()
 	}
