@@ -255,6 +255,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 			checks.Applications(s.Workloads, p.Tracker.All()), checks.Addresses(allocator.Without()), checks.Secrets(s.Certificates(), now),
 		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), hostcheck.Checks(s), checks.IstioTrust(s, now), cluster.Checks(ctx),
-			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now))))
+			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now),
+			checks.OldProxies(local.Membership.Roster().Current(), r.RejectOldProxies))))
 	}
 }

@@ -1,0 +1,46 @@
+package checks
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"isthmus.dev/isthmus/controlplane/world"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/istiotrust"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+func TestIstioTrustReportsExpiryAndConflicts(t *testing.T) {
+	text, err := os.ReadFile("../../../config/testdata/istio-root.pem")
+	if err != nil {
+		t.Fatal(err)
+	}
+	roots, err := istiotrust.ParseRoots(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	identity := &mesh.Trust{Federation: "mesh.test", Links: []mesh.Link{{Name: "partner", TrustDomain: "partner.test"}}}
+	const day = 24 * time.Hour
+	for _, c := range []struct {
+		why, domain string
+		left        time.Duration
+		want        health.Status
+	}{
+		{"a valid root", "cluster.local", 31 * day, health.OK},
+		{"a root that expires soon", "cluster.local", 29 * day, health.Warn},
+		{"an expired root", "cluster.local", -time.Second, health.Fail},
+		{"a member's domain", "west.mesh.test", 31 * day, health.Fail},
+		{"a link's domain", "partner.test", 31 * day, health.Fail},
+	} {
+		setting := &istiotrust.Setting{Domain: c.domain, Roots: roots}
+		s := &world.Snapshot{Identity: identity, Mesh: &rule.Mesh{Istio: setting}}
+		if got := IstioTrust(s, setting.Certificates()[0].NotAfter.Add(-c.left)); len(got) != 1 || got[0].Status != c.want {
+			t.Errorf("%s: got %+v, want %v", c.why, got, c.want)
+		}
+	}
+	if got := IstioTrust(&world.Snapshot{Identity: identity}, time.Now()); got != nil {
+		t.Errorf("without the setting: got %+v", got)
+	}
+}
