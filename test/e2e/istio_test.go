@@ -36,7 +36,7 @@ const istioObjects = `
 {apiVersion: v1, kind: Service, metadata: {name: liar, namespace: shop}, spec: {selector: {app: liar}, ports: [{name: http, port: 8003}]}}
 ---
 {apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: old, namespace: shop, annotations: {isthmus.dev/proxy: istio}},
-  spec: {address: 10.244.0.1, serviceAccount: old, labels: {tier: web}}}
+  spec: {address: 10.244.0.1, serviceAccount: old, locality: eu/eu-a, labels: {tier: web}}}
 ---
 {apiVersion: networking.istio.io/v1, kind: WorkloadEntry, metadata: {name: liar, namespace: shop, annotations: {isthmus.dev/proxy: istio}},
   spec: {address: 10.244.0.1, serviceAccount: liar, labels: {app: liar}}}
