@@ -1,0 +1,64 @@
+// Package meshverdict says what Isthmus does with each field of Istio's MeshConfig.
+package meshverdict
+
+import (
+	"slices"
+	"strings"
+)
+
+// Verdict is what becomes of a field in MeshSettings.
+type Verdict int
+
+const (
+	// Applied fields have the effect that they have in Istio. Package config may still reject a value.
+	Applied Verdict = iota
+	// AlreadySo fields ask for what Isthmus does anyway, and are skipped.
+	AlreadySo
+	// NoMeaning fields concern Istio's own components, or something that is configured elsewhere, and are skipped.
+	NoMeaning
+	// Unsupported fields are rejected.
+	Unsupported
+)
+
+func (v Verdict) String() string {
+	return [...]string{"applied", "already so", "no meaning here", "unsupported"}[v]
+}
+
+// Row is the verdict on a field and on everything below it that has no row of its own.
+type Row struct {
+	// Path has JSON names, without list indexes and map keys.
+	Path    string
+	Verdict Verdict
+	// Note gives the reason or the alternative, as a clause. It is empty for most applied fields.
+	Note string
+	// Protects marks a field whose loss opens a service.
+	Protects bool
+	// Except lists the values that are [AlreadySo] although the field is not.
+	Except []string
+}
+
+// For returns the verdict on one scalar value of the field.
+func (r Row) For(value string) Verdict {
+	if slices.Contains(r.Except, value) {
+		return AlreadySo
+	}
+	return r.Verdict
+}
+
+// All returns the rows.
+func All() []Row { return slices.Clone(rows) }
+
+// Of returns the row of a path such as defaultConfig.concurrency, or of its nearest listed ancestor. A message whose fields have
+// different verdicts, such as defaultConfig, may have no row.
+func Of(path string) (Row, bool) {
+	for {
+		if i := slices.IndexFunc(rows, func(r Row) bool { return r.Path == path }); i >= 0 {
+			return rows[i], true
+		}
+		dot := strings.LastIndexByte(path, '.')
+		if dot < 0 {
+			return Row{}, false
+		}
+		path = path[:dot]
+	}
+}
