@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,7 +21,7 @@ const maxListeners = 64 // also of one listener's certificates
 const listenerTest = "controlplane/internal/attach TestListeners"
 
 var apiGatewayFields = fieldTable([]field{
-	{path: "spec.gatewayClassName", note: "`isthmus`, or a GatewayClass whose `controllerName` is `" + mesh.GatewayController + "`. Gateways of other classes are ignored.", test: "controlplane/internal/attach TestOtherControllerIsLeftAlone"},
+	{path: "spec.gatewayClassName", note: "`isthmus`, or a GatewayClass whose `controllerName` is `" + mesh.GatewayController + "`. Gateways of other classes are ignored; `istio` can be [adopted](../tasks/gateway-api.md#adopt-istios-gateways).", test: "controlplane/internal/attach TestOtherControllerIsLeftAlone"},
 	{path: "spec.addresses.type", standard: "IPAddress", note: "Any other type rejects the Gateway.", test: listenerTest},
 	{path: "spec.addresses.value", standard: "any", note: "At most one, which becomes the Service's `loadBalancerIP`.", test: listenerTest},
 	{path: "spec.infrastructure.labels", note: "Copied to the Deployment, its pods, the Service and the ServiceAccount.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
@@ -32,6 +33,8 @@ var apiGatewayFields = fieldTable([]field{
 	{path: "spec.listeners.port", note: "A port serves either HTTP, or HTTPS and TLS.", test: listenerTest},
 	{path: "spec.listeners.protocol", note: "HTTP, HTTPS or TLS. A listener with another protocol is rejected, and the others are served.", test: listenerTest},
 	{path: "spec.listeners.tls.mode", values: []string{"Terminate", "Passthrough"}, standard: "Terminate", test: listenerTest},
+	{path: "spec.listeners.tls.options", test: "config TestListenerOptions",
+		note: "Options of other implementations are ignored with a note. Istio's, which can require client certificates, are not supported."},
 }, beneath([]string{"spec.listeners.tls.certificateRefs"}, []field{
 	{path: "group", test: listenerTest},
 	{path: "kind", standard: "Secret", note: "Only Secret. On plain machines, create it with `isthmus secret create tls`.", test: listenerTest},
@@ -102,6 +105,7 @@ func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
 		out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol), fmt.Sprintf("protocol %.64q is not supported; use HTTP, HTTPS or TLS", in.Protocol))
 		return out
 	}
+	m.listenerOptions(tls.Options, at.at("tls", "options"))
 	if in.Protocol != gatewayv1.HTTPProtocolType && !passes {
 		m.certificates(&out, tls.CertificateRefs, at.at("tls", "certificateRefs"))
 	}
@@ -112,6 +116,21 @@ func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
 		m.allowedRoutes(&out, in.AllowedRoutes, at.at("allowedRoutes"))
 	}
 	return out
+}
+
+// listenerOptions rejects Istio's options, because tls-terminate-mode can require client certificates, and notes the others.
+func (m *maker) listenerOptions(options map[gatewayv1.AnnotationKey]gatewayv1.AnnotationValue, at step) {
+	var ignored []string
+	for _, key := range slices.Sorted(maps.Keys(options)) {
+		if domain, _, _ := strings.Cut(string(key), "/"); strings.HasSuffix("."+domain, ".istio.io") {
+			m.unsupported(at, "option %s is not supported yet", key)("remove it; to verify clients, use a Gateway of networking.istio.io")
+		} else {
+			ignored = append(ignored, string(key))
+		}
+	}
+	if len(ignored) > 0 {
+		m.info(mesh.CodeNoEffect, at, "options of other implementations are ignored: %s", strings.Join(ignored, ", "))("no change is needed")
+	}
 }
 
 // certificates makes a listener terminate TLS.

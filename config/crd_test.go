@@ -77,6 +77,9 @@ func writeSchema(t *testing.T, b *bytes.Buffer, k *kind, indent, path string, s 
 	if openAPITypes[s.shape()] == "" || k.support.of(path) == opaque {
 		return
 	}
+	if _, istios := s.(protoSchema); istios && k.Name == KindMeshSettings && (s.shape() == shapeInt || s.shape() == shapeNumber) {
+		return // MeshConfig allows numbers in quotes
+	}
 	line("type: %s", openAPITypes[s.shape()])
 	switch s.shape() {
 	case shapeList:
@@ -138,6 +141,14 @@ var crdSummaries = map[string]string{
 	"limits.match": "The requests that count. Without it, all do.",
 	"limits.per":   "Keys that give each client a limit of its own.",
 	"shared":       "Counts the requests of all sidecars together, at a rate limit server.",
+
+	"tcpKeepalive":          "TCP keepalive for connections to services.",
+	"tcpKeepalive.interval": "The time between probes.",
+	"tcpKeepalive.probes":   "The number of unanswered probes that closes a connection.",
+	"defaultConfig.tracing": "Defaults for traces.",
+	"customTags":            "Attributes of every span, by name.",
+	"customTags.literal":    "A fixed value.",
+	"environment":           "A value from the proxy's environment.",
 
 	"accessLogEncoding":              "The encoding of access logs.",
 	"accessLogFormat":                "The format of access log entries.",

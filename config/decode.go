@@ -46,6 +46,8 @@ type maker struct {
 	root  *yaml.Node
 	r     *report
 	bad   bool
+	// stored is set for an object that a registry has accepted already.
+	stored bool
 	// producer is set for a rule that came along with an export; patterns is what its regular expressions come to.
 	producer *producer
 	patterns int
@@ -142,11 +144,11 @@ func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *i
 	} else if doc.kubernetes && k.Name == KindWorkloadEntry {
 		k.lower = lowerKubernetesWorkload
 	}
-	m := &maker{item: it, root: doc.root, r: r, producer: by}
+	m := &maker{item: it, root: doc.root, r: r, producer: by, stored: doc.stored}
 	if !m.checkName() {
 		return nil
 	}
-	w := &walker{r: r, object: it.ID().String(), support: k.support, security: k.Group == securityGroup}
+	w := &walker{r: r, object: it.ID().String(), support: k.support, security: k.Group == securityGroup, meshConfig: k.Name == KindMeshSettings}
 	if by != nil {
 		w.support = k.support.forProducers()
 	}
@@ -166,6 +168,7 @@ func decodeBy(doc document, defaultNamespace string, by *producer, r *report) *i
 		return nil
 	}
 	m.advise()
+	w.reportSkipped()
 	it.JSON, it.Value = written, value
 	return it
 }

@@ -35,7 +35,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.servers.defaultEndpoint", refused: "Istio ignores it too", instead: "set the destination in a VirtualService for these hosts"},
 	{path: "spec.servers.hosts", note: "`NAMESPACE/HOST` accepts only VirtualServices from that namespace, and `./HOST` only those from the Gateway's own namespace. If Gateways claim the same port or host, the oldest wins; see [namespaces](namespaces.md).", test: "translate testdata/ingress.txtar"},
 	{path: "spec.servers.tls.httpsRedirect", standard: "false", note: "Behind a load balancer that terminates TLS, also set `numTrustedProxies`; see [redirects](http.md#redirects).", test: "translate TestGatewayRedirects"},
-	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH", ours: "required",
+	{path: "spec.servers.tls.mode", standard: "PASSTHROUGH",
 		note: "SIMPLE, MUTUAL and OPTIONAL_MUTUAL terminate TLS. PASSTHROUGH routes by SNI with the `tls` routes of VirtualServices. ISTIO_MUTUAL accepts only mesh workloads. AUTO_PASSTHROUGH is rejected, because east-west gateways are configured automatically.",
 		test: "translate testdata/egress.txtar"},
 	{path: "spec.servers.tls.credentialName", note: "A secret in the namespace of the gateway's pods: an ordinary [TLS Secret](../tasks/ingress.md#certificates) on Kubernetes, otherwise one created with `isthmus secret create tls`.", test: "translate testdata/ingress.txtar"},
@@ -46,7 +46,7 @@ var gatewayFields = fieldTable([]field{
 	{path: "spec.servers.tls.verifyCertificateHash", standard: "any", test: "config TestGateway"},
 	{path: "spec.servers.tls.minProtocolVersion", standard: "TLSV1_2", test: "config TestGateway"},
 	{path: "spec.servers.tls.maxProtocolVersion", standard: "TLSV1_3", test: "config TestGateway"},
-	{path: "spec.servers.tls.cipherSuites", standard: "Envoy's", note: "Applies to TLS 1.2 and earlier.", test: "config TestGateway"},
+	{path: "spec.servers.tls.cipherSuites", standard: "Envoy's", note: "Applies to TLS 1.2 and earlier. An unknown name is ignored with a warning, as in Istio.", test: "config TestGateway"},
 	{path: "spec.servers.tls.serverCertificate", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE`, then set credentialName: NAME"},
 	{path: "spec.servers.tls.privateKey", refused: gatewayFiles, instead: "run `isthmus secret create tls NAME --cert FILE --key FILE`, then set credentialName: NAME"},
 	{path: "spec.servers.tls.tlsCertificates", refused: gatewayFiles, instead: "store each certificate with `isthmus secret create tls`, and list them in credentialNames"},
@@ -162,9 +162,10 @@ func (m *maker) passes(tls *istio.ServerTLSSettings, at func(...any) []any) bool
 	if tls.GetMode() != istio.ServerTLSSettings_PASSTHROUGH {
 		return false
 	}
-	if n, _ := m.locate(at("tls")); tls == nil || childOf(n, "mode") == nil {
+	certified := tls.GetCredentialName() != "" || len(tls.GetCredentialNames()) > 0
+	if n, _ := m.locate(at("tls")); tls == nil || certified && childOf(n, "mode") == nil {
 		m.invalid(at("tls", "mode"), "tls.mode is required for this server")("set mode: SIMPLE with credentialName, or mode: PASSTHROUGH")
-	} else if tls.CredentialName != "" || len(tls.CredentialNames) > 0 {
+	} else if certified {
 		m.invalid(at("tls", "credentialName"), "a PASSTHROUGH server does not terminate TLS, so it cannot have a certificate")("remove credentialName, or set mode: SIMPLE")
 	}
 	return true
@@ -203,7 +204,7 @@ func (m *maker) terminate(tls *istio.ServerTLSSettings, whole bool, at func(...a
 		}
 	}
 	params := &tlsv3.TlsParameters{
-		TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3, CipherSuites: tls.CipherSuites,
+		TlsMinimumProtocolVersion: tlsv3.TlsParameters_TLSv1_2, TlsMaximumProtocolVersion: tlsv3.TlsParameters_TLSv1_3,
 	}
 	if v, ok := versions[tls.MinProtocolVersion]; ok {
 		params.TlsMinimumProtocolVersion = v
@@ -215,9 +216,16 @@ func (m *maker) terminate(tls *istio.ServerTLSSettings, whole bool, at func(...a
 		m.invalid(at("tls", "minProtocolVersion"), "minProtocolVersion is higher than maxProtocolVersion")
 	}
 	for i, suite := range tls.CipherSuites {
-		if !slices.Contains(suites, suite) {
-			m.invalid(at("tls", "cipherSuites", i), "unknown cipher suite %q", suite)("supported cipher suites: %s", strings.Join(suites, ", "))
+		if slices.Contains(suites, suite) {
+			params.CipherSuites = append(params.CipherSuites, suite)
+			continue
 		}
+		effect := "it is ignored, as in Istio"
+		if !slices.ContainsFunc(tls.CipherSuites, func(other string) bool { return slices.Contains(suites, other) }) {
+			effect = "no listed suite is known, so Envoy's defaults apply, as in Istio"
+		}
+		m.warning(mesh.CodeNoEffect, at("tls", "cipherSuites", i), "unknown cipher suite %q: %s", suite, effect)(
+			"those of TLS 1.3 are not configurable; supported cipher suites: %s", strings.Join(suites, ", "))
 	}
 	context := &tlsv3.DownstreamTlsContext{CommonTlsContext: &tlsv3.CommonTlsContext{TlsParams: params}}
 	if !whole {

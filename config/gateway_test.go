@@ -54,7 +54,7 @@ func TestGateway(t *testing.T) {
 		{"a secret of another namespace", https("mode: SIMPLE, credentialName: ns/c"), "spec.servers[0].tls.credentialName", "gateway's namespace"},
 		{"clients, and nobody is asked", https("mode: SIMPLE, credentialName: c, subjectAltNames: [a]"), "spec.servers[0].tls.mode", "MUTUAL"},
 		{"versions the wrong way round", https("mode: SIMPLE, credentialName: c, minProtocolVersion: TLSV1_3, maxProtocolVersion: TLSV1_2"), "spec.servers[0].tls.minProtocolVersion", "is higher than"},
-		{"a suite that Envoy does not know", https("mode: SIMPLE, credentialName: c, cipherSuites: [RC4]"), "spec.servers[0].tls.cipherSuites[0]", "RC4"},
+		{"a suite that Envoy does not know", https("mode: SIMPLE, credentialName: c, cipherSuites: [RC4]"), "", `"RC4": no listed suite is known`},
 		{"a hash that is none", https("mode: MUTUAL, credentialName: c, verifyCertificateHash: [x]"), "spec.servers[0].tls.verifyCertificateHash[0]", "SHA-256"},
 	} {
 		objects, findings := Decode([]File{{Data: []byte(gatewayOf(test.server))}}, "")

@@ -150,10 +150,10 @@ func TestAcceptedAsInIstio(t *testing.T) {
 	)
 	keys := func(uri string) string { return "{jwtRules: [{issuer: a, jwksUri: '" + uri + "'}]}" }
 	for _, c := range []struct{ kind, spec, want, warning string }{
-		{KindAuthorizationPolicy, "{" + refs + "}", "nothing", mesh.CodeNoTarget},
-		{KindAuthorizationPolicy, "{" + ref + ", action: DENY, rules: [{}]}", "nothing", mesh.CodeNoTarget},
+		{KindAuthorizationPolicy, "{" + refs + "}", "nothing", mesh.CodeUnenforcedGuard},
+		{KindAuthorizationPolicy, "{" + ref + ", action: DENY, rules: [{}]}", "nothing", mesh.CodeUnenforcedGuard},
 		{KindAuthorizationPolicy, "{targetRefs: []}", "admit", ""},
-		{KindRequestAuthentication, "{" + ref + ", jwtRules: [{issuer: 'https://a.example'}]}", "nothing", mesh.CodeNoTarget},
+		{KindRequestAuthentication, "{" + ref + ", jwtRules: [{issuer: 'https://a.example'}]}", "nothing", mesh.CodeUnenforcedGuard},
 		{KindTelemetry, "{" + refs + ", accessLogging: [{disabled: true}]}", "nothing", mesh.CodeNoTarget},
 
 		{KindSidecar, "{outboundTrafficPolicy: {mode: REGISTRY_ONLY}, egress: [{" + port + ", hosts: [bank/*]}, {hosts: [./*]}]}", "REGISTRY_ONLY true, hosts [{bank *} {. *}]", ""},

@@ -31,13 +31,13 @@ const MeshSettingsName = "default"
 const patterns = "Header names. `x*` matches a prefix and `*x` a suffix."
 
 // meshSettingsFields says what is done with each field of isthmus.dev MeshSettings: our own, and those of Istio's MeshConfig.
-var meshSettingsFields = fieldTable(settingFields(), sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, serviceSettingsFields, []field{
+var meshSettingsFields = fieldTable(settingFields(), sinkFields, protocolFields, gatewaySettingsFields, meshLocalityFields, serviceSettingsFields, meshDefaultFields, []field{
 	{path: "spec.rootNamespace", standard: "istio-system", ours: "`isthmus-system`, then `istio-system`", note: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. If you set this field, that namespace replaces both default root namespaces.", test: "explain TestIstioSystemIsARootNamespace"},
 	{path: "spec.trustDomainAliases", note: "Authorization policies treat these trust domains as the cluster's own. Adding an alias does not make proxies trust another CA.", test: "explain TestTrustDomainAliases"},
 	{path: "spec.defaultServiceExportTo", standard: "*", note: "Applies to imported services, ServiceEntries without `exportTo`, and Services without the annotation " + annotationNamespaces + ". Accepts " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.defaultVirtualServiceExportTo", standard: "*", note: "Applies to VirtualServices without `exportTo`. Accepts " + exportNote, test: "explain TestDefaultExportTo"},
 	{path: "spec.defaultDestinationRuleExportTo", standard: "*", note: "Applies to DestinationRules without `exportTo`. Accepts " + exportNote, test: "explain TestDefaultExportTo"},
-	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to destinations that are not a known service, including pod IPs.", test: "translate/build TestMeshSettings"},
+	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "ALLOW_ANY", note: "REGISTRY_ONLY resets connections to destinations that are not a known service, including pod IPs. An empty `outboundTrafficPolicy: {}` means REGISTRY_ONLY, as in Istio.", test: "translate/build TestMeshSettings"},
 	{path: "spec.pathNormalization.normalization", values: []string{"DEFAULT", "BASE", "MERGE_SLASHES", "DECODE_AND_MERGE_SLASHES"}, standard: "BASE", note: "This cluster's proxies normalize paths before routing and authorization. With DECODE_AND_MERGE_SLASHES, a DENY on `/admin*` also matches `/x/..%2fadmin`.", test: "translate TestPathNormalization"},
 	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "The number of trusted proxies in front of the ingress gateways. `remoteIpBlocks` then uses the client address that those proxies recorded in `x-forwarded-for`. The gateways also accept `x-forwarded-proto` and `traceparent`. With 0, none of these headers is trusted.", test: "translate TestDoor"},
 	{path: "spec.extensionProviders.name", note: "The name that an AuthorizationPolicy or Telemetry refers to.", test: "config testdata/settings.txtar"},
@@ -85,12 +85,11 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	out.Localities.Spill, out.Localities.Boundaries = m.spill(), m.meshBoundaries(spec)
 	out.LoadAllHosts = m.setting(settings.LoadHosts).Text == "All"
 	out.TrustEdge = m.setting(settings.TrustEdge).Optional()
+	out.RequireGuards, out.Tracing = m.setting(settings.RequireGuards).Optional(), m.meshTracing(spec.GetDefaultConfig().GetTracing())
+	out.Protocols.TCPKeepalive = m.meshKeepalive(spec)
 	out.Global = m.setting(settings.Global).Bool
 	if spec.OutboundTrafficPolicy != nil {
-		at := []any{"spec", "outboundTrafficPolicy"}
-		if n, _ := m.locate(at); childOf(n, "mode") == nil { // the API's zero is the strict one, its default is not
-			m.invalid(at, "outboundTrafficPolicy has no mode")("set mode: ALLOW_ANY or mode: REGISTRY_ONLY")
-		}
+		m.emptyOutboundPolicy()
 		out.Closed = spec.OutboundTrafficPolicy.Mode == meshconfig.MeshConfig_OutboundTrafficPolicy_REGISTRY_ONLY
 	}
 	switch spec.GetPathNormalization().GetNormalization() {

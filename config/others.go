@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/internal/nearest"
 	"isthmus.dev/isthmus/mesh"
 )
@@ -139,6 +140,13 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	case group == multiclusterGroup && o.Kind == "ServiceImport":
 		report(mesh.CodeNotSupported, "kind", "kind ServiceImport cannot be applied: on Kubernetes, the control plane writes ServiceImports")(
 			"remove the object, and create a ServiceExport in the cluster that runs the Service")
+	case slices.Contains(laterKinds[group], o.Kind) && guard.IsExtension(o.Kind):
+		if !isGuard(o.ID(), doc.root) {
+			skip("is waived or concerns only Istio's telemetry,")("delete it once Istio no longer runs")
+			break
+		}
+		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet; it may guard the pods that it selects, "+
+			"so delete it or annotate it with %s before they move", o.Kind, group, guard.Waiver())("%s", alternativeTo(o.Kind, doc.root))
 	case slices.Contains(laterKinds[group], o.Kind):
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", alternativeTo(o.Kind, doc.root))
 	case group != gatewayAPIGroup && othersKind(group, o.Kind):

@@ -145,6 +145,7 @@ func (m *maker) poolUnder(profile resilience.Profile, p limits, at []any) *rule.
 		}
 	}
 	out := &rule.Part{Origin: m.origin(at...), HTTP: rule.Encode(forHTTP), TCP: rule.Encode(forTCP), Proxy: rule.Encode(proxy), Idle: idle}
+	out.OwnKeepalive = tcp.GetTcpKeepalive() != nil
 	switch {
 	case http.GetUseClientProtocol():
 		out.Speech = rule.AsCalled

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
+	"isthmus.dev/isthmus/internal/meshverdict"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -48,6 +49,10 @@ func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 		fmt.Fprintf(&b, "\n## Rejected fields\n\nAn object with one of these fields is rejected with %s.\n\n| Field | Reason | Alternative |\n|---|---|---|\n", findingLink(mesh.CodeRefused))
 		writeRefusals(&b, refusals)
 	}
+	if k.Name == KindMeshSettings {
+		writeVerdicts(&b)
+		return b.Bytes()
+	}
 	var later []field
 	for _, path := range k.later("", k.schema) {
 		later = append(later, field{path: path})
@@ -61,6 +66,32 @@ func referencePage(t *testing.T, k *kind, source *txtar.Archive) []byte {
 		fmt.Fprintf(&b, "%s.\n", codeList(pathsOf(later)))
 	}
 	return b.Bytes()
+}
+
+// writeVerdicts lists the fields of MeshConfig that are not applied, with one row for those that have the same note.
+func writeVerdicts(b *bytes.Buffer) {
+	fmt.Fprintf(b, "\n## Other fields of MeshConfig\n\nThe supported fields are applied. A field that is already so, or has no meaning here, "+
+		"is skipped with the note %s. An unsupported one is rejected with %s, unless it is empty.\n\n| Field | Verdict | Note |\n|---|---|---|\n",
+		findingLink(mesh.CodeMeshConfigSkipped), findingLink(mesh.CodeNotSupported))
+	rows := slices.DeleteFunc(meshverdict.All(), func(r meshverdict.Row) bool {
+		return r.Verdict == meshverdict.Applied || meshSettingsFields.of("spec."+r.Path) == refused
+	})
+	slices.SortStableFunc(rows, func(a, b meshverdict.Row) int { return int(a.Verdict - b.Verdict) })
+	for len(rows) > 0 {
+		first, paths := rows[0], []string(nil)
+		rows = slices.DeleteFunc(rows, func(r meshverdict.Row) bool {
+			alike := r.Verdict == first.Verdict && r.Note == first.Note && slices.Equal(r.Except, first.Except)
+			if alike {
+				paths = append(paths, r.Path)
+			}
+			return alike
+		})
+		verdict := first.Verdict.String()
+		if first.Except != nil {
+			verdict += "; " + codeList(first.Except) + " is already so"
+		}
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", strings.Join(paths, "`<br>`"), verdict, sentence(first.Note))
+	}
 }
 
 // withoutBackendFilters omits the fields of a backend's filters that equal those of a rule's filters.

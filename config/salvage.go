@@ -148,7 +148,8 @@ func (s *salvage) requestAuthentication() (out *rule.Object, effect string) {
 // sidecar keeps REGISTRY_ONLY and the valid egress hosts.
 func (s *salvage) sidecar() *rule.Object {
 	scope := &rule.Scope{Origin: rule.Origin{Object: s.ID()}, Since: s.Created, Labels: s.labels("workloadSelector", "labels")}
-	if registryOnly := lookup(s.spec, "outboundTrafficPolicy", "mode") == "REGISTRY_ONLY"; registryOnly {
+	policy, set := lookup(s.spec, "outboundTrafficPolicy").(map[string]any)
+	if registryOnly := set && (policy["mode"] == nil || policy["mode"] == "REGISTRY_ONLY"); registryOnly {
 		scope.Closed = &registryOnly
 	}
 	m := &maker{item: &item{Object: s.Object}, root: &yaml.Node{}, r: &report{}} // its findings were reported already

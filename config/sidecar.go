@@ -14,7 +14,7 @@ import (
 var sidecarFields = fieldTable([]field{
 	{path: "spec.workloadSelector.labels", note: "Without a selector, the Sidecar applies to every workload in its namespace. In the root namespace it is the default for namespaces without a Sidecar. If several select a workload, the oldest applies.", test: "translate/build TestScopes"},
 	{path: "spec.egress.hosts", note: "`NAMESPACE/HOST`, with `.`, `*` and `~` as in Istio. A `cluster.local` name also covers the `clusterset.local` name. The sidecar's DNS does not answer for hosts that this list excludes. The routes of a listed host also reach backends that are not listed, unless `~` excludes them. Every entry other than `*/*` is [preloaded](../operations/load-on-demand.md#preload-hosts).", test: "translate/build TestScopes"},
-	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "the mode in MeshSettings", note: "A host that `egress.hosts` excludes is treated as an unknown destination.", test: "translate/build TestScopes"},
+	{path: "spec.outboundTrafficPolicy.mode", values: []string{"ALLOW_ANY", "REGISTRY_ONLY"}, standard: "the mode in MeshSettings", note: "A host that `egress.hosts` excludes is treated as an unknown destination. An empty `outboundTrafficPolicy: {}` means REGISTRY_ONLY, as in Istio.", test: "translate/build TestScopes"},
 	{path: "spec.egress.port.number", note: "Limits the listener's hosts to this port.", test: "translate/build TestEgressListenerLimitsPorts"},
 	{path: "spec.egress.port.protocol", note: "No effect: each service's port determines the protocol. For HTTP_PROXY, warning " + mesh.CodeListenerIgnored + " says so.", test: "config TestAcceptedAsInIstio"},
 	{path: "spec.egress.port.name", note: "No effect.", test: "config TestAcceptedAsInIstio"},
@@ -32,10 +32,7 @@ var sidecarFields = fieldTable([]field{
 func lowerSidecar(m *maker, spec *istio.Sidecar) *rule.Object {
 	out := &rule.Scope{Origin: m.origin(), Since: m.item.Created, Labels: spec.GetWorkloadSelector().GetLabels(), Everything: len(spec.Egress) == 0}
 	if spec.OutboundTrafficPolicy != nil {
-		at := []any{"spec", "outboundTrafficPolicy"}
-		if n, _ := m.locate(at); childOf(n, "mode") == nil {
-			m.invalid(at, "outboundTrafficPolicy has no mode")("set mode: ALLOW_ANY or mode: REGISTRY_ONLY")
-		}
+		m.emptyOutboundPolicy()
 		closed := spec.OutboundTrafficPolicy.Mode == istio.OutboundTrafficPolicy_REGISTRY_ONLY
 		out.Closed = &closed
 	}
@@ -48,6 +45,15 @@ func lowerSidecar(m *maker, spec *istio.Sidecar) *rule.Object {
 		}
 	}
 	return &rule.Object{Name: m.item.ID(), Scope: out, Source: m.whole}
+}
+
+// emptyOutboundPolicy notes a policy without a mode. REGISTRY_ONLY is the enum's zero value, so Istio's Go types omit it.
+func (m *maker) emptyOutboundPolicy() {
+	at := []any{"spec", "outboundTrafficPolicy"}
+	if n, _ := m.locate(at); childOf(n, "mode") == nil {
+		m.info(mesh.CodeSuspicious, at, "outboundTrafficPolicy has no mode, which means REGISTRY_ONLY, as in Istio")(
+			"to allow unknown destinations, set mode: ALLOW_ANY")
+	}
 }
 
 func (m *maker) egressListener(l *istio.IstioEgressListener, i int) rule.Egress {

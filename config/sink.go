@@ -15,10 +15,6 @@ import (
 )
 
 const (
-	// sentOn is why no server can be named for logs and traces.
-	sentOn = "proxies send logs and traces to their control plane, which forwards them"
-	// sendOn is what does it instead.
-	sendOn = "remove it, and start the control plane with --otlp-endpoint HOST:PORT"
 	// operatorsNote says of which operators formats are made.
 	operatorsNote = "Accepts only the Envoy command operators listed for `accessLogFormat`."
 )
@@ -30,7 +26,7 @@ var sinkFields = []field{
 	{path: "spec.accessLogFormat", standard: "Istio's", note: "Accepts these Envoy command operators: " + strings.Join(accesslog.Operators, ", "), test: "config testdata/sinks.txtar"},
 	{path: "spec.defaultProviders.accessLogging", note: "Used when no Telemetry applies to a workload, or when the Telemetry that applies lists no provider.", test: "rule TestLogs"},
 	{path: "spec.defaultProviders.metrics", values: []string{"prometheus"}, test: "config testdata/sinks.txtar"},
-	{path: "spec.defaultProviders.tracing", note: "A provider of type `opentelemetry`.", test: "config testdata/sinks.txtar"},
+	{path: "spec.defaultProviders.tracing", note: "A provider of traces.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.path", standard: "/dev/stdout", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.logFormat.text", standard: "Istio's", note: operatorsNote, test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyFileAccessLog.logFormat.labels", note: "Writes JSON lines with these fields. `{}` selects Istio's default fields.", test: "config testdata/sinks.txtar"},
@@ -38,11 +34,7 @@ var sinkFields = []field{
 	{path: "spec.extensionProviders.envoyOtelAls.logName", standard: "otel_envoy_accesslog", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyOtelAls.logFormat.text", standard: "Istio's", note: "The body of the log record.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.envoyOtelAls.logFormat.labels", note: "The attributes of the log record.", test: "config testdata/sinks.txtar"},
-	{path: "spec.extensionProviders.envoyOtelAls.service", refused: sentOn, instead: sendOn},
-	{path: "spec.extensionProviders.envoyOtelAls.port", refused: sentOn, instead: sendOn},
-	{path: "spec.extensionProviders.opentelemetry", note: "Must be empty: `{}`.", test: "config testdata/sinks.txtar"},
-	{path: "spec.extensionProviders.opentelemetry.service", refused: sentOn, instead: sendOn},
-	{path: "spec.extensionProviders.opentelemetry.port", refused: sentOn, instead: sendOn},
+	{path: "spec.extensionProviders.opentelemetry", note: "Needs no fields: spans go to the control plane's `--otlp-endpoint`.", test: "config testdata/sinks.txtar"},
 	{path: "spec.extensionProviders.prometheus", note: "Built in; it need not be declared.", test: "config testdata/sinks.txtar"},
 }
 
@@ -112,7 +104,8 @@ func (m *maker) sink(p *meshconfig.MeshConfig_ExtensionProvider, out *rule.Mesh,
 		}
 		m.formats(s, append(at, "logFormat"))
 		out.Sinks[p.Name] = s
-	case p.GetOpentelemetry() != nil:
+	case p.GetOpentelemetry() != nil, p.GetZipkin() != nil, p.GetDatadog() != nil, p.GetSkywalking() != nil, p.GetStackdriver() != nil,
+		m.hasField(below("lightstep")), m.hasField(below("opencensus")): // their getters are deprecated
 		out.Tracers = append(out.Tracers, p.Name)
 	case p.GetPrometheus() != nil:
 	default:
@@ -158,4 +151,10 @@ func (m *maker) file(name string, at ...any) string {
 		m.invalid(at, "%q is not a valid file path", name)("use an absolute path, or /dev/stdout for the proxy's output")
 	}
 	return name
+}
+
+// hasField reports whether the object has the field at a path.
+func (m *maker) hasField(at []any) bool {
+	parent, _ := m.locate(at[:len(at)-1])
+	return childOf(parent, at[len(at)-1].(string)) != nil
 }

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 	typev1 "istio.io/api/type/v1beta1"
 
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -11,7 +13,7 @@ import (
 // targetFields attach a policy to Gateways of the Gateway API.
 var targetFields = beneath([]string{"spec.targetRef", "spec.targetRefs"}, []field{
 	{path: "group", note: "`gateway.networking.k8s.io`.", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
-	{path: "kind", note: "`Gateway`. Any other target has no effect, as in Istio's sidecars, and gets warning " + mesh.CodeNoTarget + ".", test: "config TestAcceptedAsInIstio"},
+	{path: "kind", note: "`Gateway`. Any other target needs a waypoint, so it has no effect: error " + mesh.CodeUnenforcedGuard + " for a security policy, and otherwise warning " + mesh.CodeNoTarget + ".", test: "config TestAcceptedAsInIstio"},
 	{path: "name", note: "See [Policies](gateway-api.md#policies).", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
 	{path: "namespace", note: "Must be the policy's own.", test: "controlplane/internal/attach TestPoliciesTargetGateways"},
 })
@@ -41,6 +43,15 @@ func (m *maker) attachPolicy(spec proto.Message, o *rule.Object) bool {
 	var gateways []string
 	for _, ref := range refs {
 		switch {
+		case ref.GetKind() != KindGateway && isGuard(m.item.ID(), m.root):
+			level := mesh.LevelError
+			if m.stored {
+				level = mesh.LevelWarning // its Gateways still enforce it; package analyze reports the error
+			}
+			n, path := m.locate(at)
+			m.r.at(n, m.item.ID().String()).level(level, mesh.CodeUnenforcedGuard, "", path,
+				"nothing would enforce the %s for %s %s: such a target needs a waypoint, which Isthmus does not run", m.item.Kind, ref.GetKind(), ref.GetName())(
+				"write it with selector.matchLabels; then remove this target, or annotate the policy with %s", guard.Waiver())
 		case ref.GetKind() != KindGateway:
 			m.warning(mesh.CodeNoTarget, at, "the %s has no effect on %s %s: such a target needs a waypoint, which Isthmus does not run", m.item.Kind, ref.GetKind(), ref.GetName())(
 				"use selector.matchLabels with the labels of the Service's selector, or target a Gateway")
@@ -59,6 +70,12 @@ func (m *maker) attachPolicy(spec proto.Message, o *rule.Object) bool {
 		o.Telemetry.Gateways, o.Telemetry.TargetField, o.Telemetry.Labels = gateways, field, gatewayLabel(gateways)
 	}
 	return true
+}
+
+// isGuard reports whether a document may restrict traffic, and is not waived.
+func isGuard(name mesh.ObjectName, root *yaml.Node) bool {
+	object, err := toJSON(root)
+	return err != nil || guard.Of(name, object) != nil
 }
 
 func gatewayLabel(gateways []string) map[string]string {

@@ -30,12 +30,20 @@ func (m *maker) tenancy(spec *meshconfig.MeshConfig, out *rule.Mesh) {
 		m.invalid([]any{"spec", "trustDomainAliases"}, "%d aliases, at most %d are allowed", n, maxAliases)
 		return
 	}
-	for i, alias := range spec.TrustDomainAliases {
+	add := func(alias string, at ...any) {
 		if alias == "" || len(alias) > 255 || !identityOnly(alias, "") || alias != strings.ToLower(alias) {
-			m.invalid([]any{"spec", "trustDomainAliases", i}, "%q is not a trust domain", alias)("use a lower-case name without spiffe://, path or wildcard, such as old.example.com")
+			m.invalid(at, "%q is not a trust domain", alias)("use a lower-case name without spiffe://, path or wildcard, such as old.example.com")
 		}
+		out.Aliases = append(out.Aliases, alias)
 	}
-	out.Aliases = slices.Compact(slices.Sorted(slices.Values(spec.TrustDomainAliases)))
+	for i, alias := range spec.TrustDomainAliases {
+		add(alias, "spec", "trustDomainAliases", i)
+	}
+	if domain := spec.TrustDomain; domain != "" && domain != "cluster.local" { // which always means this cluster
+		add(domain, "spec", "trustDomain")
+	}
+	slices.Sort(out.Aliases)
+	out.Aliases = slices.Compact(out.Aliases)
 }
 
 func isExportTarget(name string) bool {

@@ -21,6 +21,9 @@ type walker struct {
 	support support
 	// security is set for an authentication or authorization policy.
 	security bool
+	// meshConfig is set for MeshSettings, and skipped collects its fields that have no effect.
+	meshConfig bool
+	skipped    []skippedField
 }
 
 // value checks n against its type. path is for people (spec.http[0].match), plain is without indexes and map keys and
@@ -87,6 +90,10 @@ func (w *walker) objectValue(n *yaml.Node, s schema, path, plain string) {
 		}
 		switch fieldPlain := join(plain, name); w.support.of(fieldPlain) {
 		case notSupported:
+			if w.meshConfig && strings.HasPrefix(fieldPlain, "spec.") {
+				w.judge(key, child, field, fieldPath, fieldPlain)
+				continue
+			}
 			w.r.at(key, w.object).add(mesh.CodeNotSupported, "", fieldPath, "field %q is not supported yet", key.Value)(
 				"remove it: Isthmus rejects fields that it would otherwise ignore")
 		case refused:
@@ -121,6 +128,8 @@ func (w *walker) scalar(n *yaml.Node, s schema, path, plain string) {
 	}
 	if want == shapeBool {
 		asBool(n)
+	} else if want == shapeInt || want == shapeNumber {
+		w.unquote(n, s)
 	}
 	if n.Kind != yaml.ScalarNode || !fits(n, want) {
 		w.wrongShape(n, want, path)

@@ -97,6 +97,9 @@ const (
 
 	CodeLostRestriction = "ISM0136"
 
+	CodeUnenforcedGuard   = "ISM0150"
+	CodeMeshConfigSkipped = "ISM0151"
+
 	CodeExportNotGranted = "ISM0301"
 	CodeExportInvalid    = "ISM0302"
 	CodeExportReduced    = "ISM0303"
@@ -262,6 +265,13 @@ func analyzerCodes() []Code {
 	return []Code{
 		{CodeDeprecated, "Deprecated field", "IST0002, IST0133", "The object uses a field that Istio has deprecated. The field still works.", "Use the replacement that the finding names."},
 		{CodeSuspicious, "Valid but probably unintended", "IST0133", "A value is valid but rarely does what its author intends. Examples are a selector without labels, a duplicate list entry, an IP address as SNI, and a private key in `jwks`. The object is accepted.", "Change the value as the finding describes."},
+		{CodeUnenforcedGuard, "Nothing would enforce the policy", "",
+			"An AuthorizationPolicy or RequestAuthentication targets a waypoint, or a kind such as Service that needs one. " +
+				"Isthmus runs no waypoints. On Kubernetes, it [denies the pods](../security.md#unenforced-guards) that the policy protects.",
+			"Write the policy with `selector.matchLabels`. Then delete this one, or annotate it with `isthmus.dev/waive-guard=true`."},
+		{CodeMeshConfigSkipped, "Field of Istio's MeshConfig is skipped", "",
+			"The field asks for what Isthmus does anyway, concerns Istio's own components, or is configured elsewhere.",
+			"Follow the [note on the field](meshsettings.md#other-fields-of-meshconfig). You can keep the field or remove it."},
 		{CodeLostRestriction, "Restriction is misspelt or misplaced", "",
 			"A key resembles a [setting that restricts access](ports.md#isthmus-settings), such as `isthmus.dev/export-to`, but is misspelt, " +
 				"is a label, or is on the wrong kind. It restricts nothing. An edit that adds or changes the key is rejected. " +

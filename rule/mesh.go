@@ -50,6 +50,10 @@ type Mesh struct {
 	Global bool `json:",omitempty"`
 	// TrustEdge overrides the installation's default for [Principals.TrustEdge]; nil keeps it.
 	TrustEdge *bool `json:",omitempty"`
+	// RequireGuards overrides the installation's default for denying the pods of unenforced guards; nil keeps it.
+	RequireGuards *bool `json:",omitempty"`
+	// Tracing applies where no Telemetry overrides it; it may be nil.
+	Tracing *Tracing `json:",omitempty"`
 	// Sinks of access logs, by name; beside them there is [StandardSink], unless it is among them.
 	Sinks map[string]*Sink
 	// Logged is where the calls of workloads are logged of which no object says anything; nil: nowhere.

@@ -22,6 +22,8 @@ type Protocols struct {
 	NoCodeStats bool
 	// WideGateways gives ingress and egress gateways the sidecars' HTTP/2 stream window for responses.
 	WideGateways bool
+	// TCPKeepalive is the time and interval in seconds, and the number of probes, for pools without their own; all 0 if not set.
+	TCPKeepalive [3]uint32 `json:",omitzero"`
 }
 
 // DetectionTimeout is how long a client may stay silent before its connection is treated as TCP.

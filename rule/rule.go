@@ -395,6 +395,8 @@ type Part struct {
 	Fast *Part
 	// KeepsLocality is set if hashing applies within the nearest locality, instead of across all.
 	KeepsLocality bool
+	// OwnKeepalive is set for a pool that overrides [Protocols.TCPKeepalive].
+	OwnKeepalive bool `json:",omitempty"`
 }
 
 // Same tells whether two parts say the same, wherever they were written.
@@ -402,5 +404,6 @@ func (p *Part) Same(o *Part) bool {
 	if p == nil || o == nil {
 		return p == o
 	}
-	return bytes.Equal(p.HTTP, o.HTTP) && bytes.Equal(p.TCP, o.TCP) && bytes.Equal(p.Route, o.Route) && bytes.Equal(p.Proxy, o.Proxy) && p.Fast.Same(o.Fast)
+	return bytes.Equal(p.HTTP, o.HTTP) && bytes.Equal(p.TCP, o.TCP) && bytes.Equal(p.Route, o.Route) && bytes.Equal(p.Proxy, o.Proxy) && p.Fast.Same(o.Fast) &&
+		p.OwnKeepalive == o.OwnKeepalive
 }

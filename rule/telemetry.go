@@ -172,6 +172,12 @@ type Uncounted struct {
 // all that there are.
 func (s Said) Told(m *Mesh, metrics []string) Told {
 	var out Told
+	if m != nil && m.Tracing != nil {
+		out.Sampling = m.Tracing.Sampling
+		if tags := m.Tracing.Tags; tags != nil {
+			out.Caller.Tags, out.Server.Tags = *tags, *tags
+		}
+	}
 	for _, side := range []struct {
 		of  *ToldSide
 		has func(Sides) bool

@@ -12,10 +12,8 @@ import (
 
 func provisionerCommand() *cobra.Command {
 	var (
-		replicas   int
-		namespaces []string
-		balancer   string
-		level      slog.Level
+		provisioner app.Provisioner
+		level       slog.Level
 	)
 	cmd := &cobra.Command{
 		Use:   "provisioner",
@@ -25,13 +23,14 @@ its listeners name. The Helm chart runs it under a service account of its own. I
 		Example: "  isthmus-controlplane provisioner --namespaces ingress,certificates",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return app.RunProvisioner(cmd.Context(), replicas, namespaces, balancer, levels.New(os.Stderr, level).Logger("controlplane"))
+			return provisioner.Run(cmd.Context(), levels.New(os.Stderr, level).Logger("controlplane"))
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&replicas, "replicas", 2, "number of pods with which a Gateway starts")
-	f.StringSliceVar(&namespaces, "namespaces", nil, "namespaces of the Gateways and their Secrets (default: all)")
-	f.StringVar(&balancer, "load-balancer", "{}", "JSON with annotations, minReadySeconds and deregistrationSeconds; the chart sets it")
+	f.IntVar(&provisioner.Replicas, "replicas", 2, "number of pods with which a Gateway starts")
+	f.StringSliceVar(&provisioner.Namespaces, "namespaces", nil, "namespaces of the Gateways and their Secrets (default: all)")
+	f.StringVar(&provisioner.Balancer, "load-balancer", "{}", "JSON with annotations, minReadySeconds and deregistrationSeconds; the chart sets it")
+	f.BoolVar(&provisioner.AdoptIstioClass, "adopt-istio-class", false, "take over the GatewayClass istio once no istiod runs")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error")
 	return cmd
 }

@@ -68,6 +68,11 @@ func (z *Analyzer) Object(name mesh.ObjectName) []mesh.Finding {
 	a := &analysis{Analyzer: z, object: name}
 	if own := z.snapshot.Findings.At(name); own != nil {
 		a.out = slices.Clone(*own)
+		for i := range a.out {
+			if a.out[i].Code == mesh.CodeUnenforcedGuard {
+				a.out[i].Level = mesh.LevelError // a warning when compiled, so that the policy's other targets keep it
+			}
+		}
 	}
 	if value := z.snapshot.Objects.At(name); value != nil {
 		a.out = append(a.out, rejected(z.snapshot, name, false)...)

@@ -13,11 +13,13 @@ import (
 func (z *Analyzer) foreign(name mesh.ObjectName) (out []mesh.Finding, ok bool) {
 	api, a := z.snapshot.GatewayAPI, &analysis{Analyzer: z, object: name}
 	if g := api.Gateways.At(name); g != nil && g.Class != "" && api.Own(name) == nil {
-		level := mesh.LevelInfo
+		level, fix := mesh.LevelInfo, "to have Isthmus serve it, set gatewayClassName: "+mesh.DefaultGatewayClass
 		if z.snapshot.Trust != nil && !z.onKubernetes() { // plain machines have no other controller
 			level = mesh.LevelWarning
+		} else if g.Class == "istio" {
+			level, fix = mesh.LevelWarning, fix+", or set the Helm value gatewayAPI.adoptIstioClass=true, which applies once istiod is gone"
 		}
-		a.add(level, mesh.CodeListener, at(g.Origin, "spec.gatewayClassName"), "to have Isthmus serve it, set gatewayClassName: "+mesh.DefaultGatewayClass,
+		a.add(level, mesh.CodeListener, at(g.Origin, "spec.gatewayClassName"), fix,
 			"class %q does not belong to Isthmus, so the Gateway and its routes are ignored", g.Class)
 		return a.out, true
 	}

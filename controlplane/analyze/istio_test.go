@@ -22,7 +22,7 @@ Many messages that are errors in Istio are warnings here, because a problem that
 
 // Reasons that several messages share.
 const (
-	noEnvoyFilter = "EnvoyFilter is not supported, and every such object gets [ISM0102](findings.md#ism0102)."
+	noEnvoyFilter = "EnvoyFilter is not supported, and gets [ISM0102](findings.md#ism0102) unless it is waived or harmless."
 	noGatewayAPI  = "Isthmus reads every served version that a kind's reference page lists."
 	noAutoImage   = "´isthmus analyze´ does not check the images of pods and Deployments."
 	noExternal    = "Every cluster runs its own control plane."

@@ -1,7 +1,10 @@
 package analyze
 
 import (
+	"encoding/json"
+
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -22,7 +25,8 @@ func (a *analysis) targeted(policy rule.Origin, field string, gateways []string)
 	all := &selection{}
 	for i, selector := range selectorsOf(nil, gateways) {
 		s := a.selected(a.object.Namespace, selector)
-		if len(s.workloads) == 0 {
+		gateway := a.snapshot.GatewayAPI.Gateways.At(mesh.ObjectName{Kind: config.KindAPIGateway, Namespace: a.object.Namespace, Name: gateways[i]})
+		if len(s.workloads) == 0 || gateway != nil && guard.IsWaypointClass(gateway.Class) { // a waypoint's pods are Istio's
 			a.targetWithoutProxy(at(policy, "spec."+field), gateways[i])
 		}
 		all.workloads, all.gateways = append(all.workloads, s.workloads...), append(all.gateways, s.gateways...)
@@ -38,6 +42,14 @@ func (a *analysis) targetWithoutProxy(field rule.Origin, name string) {
 		a.absent(a.objectAbsence(gateway), mesh.CodeNoTarget, field, gateway.String(), func() {
 			a.warn(mesh.CodeNoTarget, field, "correct the name, or move the policy to the Gateway's namespace", "%s does not exist, so this target has no effect", gateway)
 		})
+	case guard.IsWaypointClass(api.Gateways.At(gateway).Class):
+		if !a.isGuard() {
+			a.warn(mesh.CodeNoTarget, field, "delete the object once Istio no longer runs", "%s is a waypoint, so this target has no effect", gateway)
+			return
+		}
+		a.add(mesh.LevelError, mesh.CodeUnenforcedGuard, field,
+			"write it with selector.matchLabels; then remove this target, or annotate the policy with "+guard.Waiver(),
+			"nothing would enforce the %s: %s is a waypoint, which Isthmus does not run", a.object.Kind, gateway)
 	case a.snapshot.Trust == nil: // files do not tell the platform, or which classes are ours
 	case api.Own(gateway) == nil:
 		a.warn(mesh.CodeNoTarget, field, "set the Gateway's gatewayClassName: "+mesh.DefaultGatewayClass, "Isthmus does not serve %s, so this target has no effect", gateway)
@@ -45,4 +57,11 @@ func (a *analysis) targetWithoutProxy(field rule.Origin, name string) {
 		a.warn(mesh.CodeNoTarget, field, "move the policy to "+mesh.SystemNamespace+", and either use a selector or label an ingress gateway with "+mesh.LabelGatewayName+"="+name,
 			"on plain machines, %s has no proxies of its own, so this target has no effect", gateway)
 	}
+}
+
+// isGuard reports whether the analyzed policy may restrict traffic, and is not waived.
+func (a *analysis) isGuard() bool {
+	var object any
+	o, ok := (*a.snapshot.Objects.At(a.object)).(*rule.Object)
+	return !ok || json.Unmarshal(o.Source, &object) != nil || guard.Of(a.object, object) != nil
 }

@@ -13,17 +13,33 @@ import (
 // RunProvisioner gives each Gateway API Gateway a Service and a Deployment that starts with replicas pods, until ctx ends.
 // It writes only in namespaces, or in all if there are none. balancer is the JSON of the flag --load-balancer.
 func RunProvisioner(ctx context.Context, replicas int, namespaces []string, balancer string, log *slog.Logger) error {
-	if replicas < 1 {
-		return fmt.Errorf("--replicas is %d, expected at least 1", replicas)
+	return Provisioner{Replicas: replicas, Namespaces: namespaces, Balancer: balancer}.Run(ctx, log)
+}
+
+// Provisioner has the arguments of [RunProvisioner], and further settings.
+type Provisioner struct {
+	Replicas   int
+	Namespaces []string
+	Balancer   string
+	// AdoptIstioClass takes over the GatewayClass istio once no istiod runs.
+	AdoptIstioClass bool
+}
+
+// Run provisions until ctx ends.
+func (p Provisioner) Run(ctx context.Context, log *slog.Logger) error {
+	if p.Replicas < 1 {
+		return fmt.Errorf("--replicas is %d, expected at least 1", p.Replicas)
 	}
-	for _, namespace := range namespaces {
+	for _, namespace := range p.Namespaces {
 		if !mesh.IsLabel(namespace) {
 			return fmt.Errorf("--namespaces has %q, expected names of namespaces; omit the flag to select all", namespace)
 		}
 	}
-	settings, err := gatewayapi.ParseBalancer(balancer)
+	settings, err := gatewayapi.ParseBalancer(p.Balancer)
 	if err != nil {
 		return fmt.Errorf("--load-balancer: %w", err)
 	}
-	return kubernetes.RunProvisioner(ctx, gatewayapi.ProvisionerConfig{Replicas: replicas, Namespaces: namespaces, Balancer: settings}, log)
+	return kubernetes.RunProvisioner(ctx, gatewayapi.ProvisionerConfig{
+		Replicas: p.Replicas, Namespaces: p.Namespaces, Balancer: settings, AdoptIstioClass: p.AdoptIstioClass,
+	}, log)
 }

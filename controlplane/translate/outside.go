@@ -69,7 +69,7 @@ func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules r
 	said, pool, ejection := h.Settings(rules, p, subset), plainPool, &plainEjection
 	resolution := mesh.Static
 	if h.Plain() {
-		resolution, pool = h.Outside.Resolution, cmp.Or(said.Pool, pool)
+		resolution, pool = h.Outside.Resolution, h.withMeshKeepalive(cmp.Or(said.Pool, pool))
 	} else {
 		pool, ejection = h.pool(said.Pool, rules), defaultEjection
 	}

@@ -2,8 +2,11 @@ package translate
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
+	clusterv3 "github.com/envoyproxy/go-control-plane/envoy/config/cluster/v3"
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	"google.golang.org/protobuf/proto"
 
@@ -28,9 +31,23 @@ func profilePool(p resilience.Profile, connect time.Duration) *rule.Part {
 func (h *Host) pool(set *rule.Part, rules rule.Effective) *rule.Part {
 	pool := cmp.Or(set, defaultPool)
 	if cmp.Or(rules.FailureDetection(), h.Self.FailureDetection) == resilience.Fast && pool.Fast != nil {
-		return pool.Fast
+		pool = pool.Fast
 	}
-	return pool
+	return h.withMeshKeepalive(pool)
+}
+
+// withMeshKeepalive gives a pool the TCP keepalive of MeshSettings, unless it has its own.
+func (h *Host) withMeshKeepalive(pool *rule.Part) *rule.Part {
+	k := h.Self.Protocols.TCPKeepalive
+	if k == [3]uint32{} || pool.OwnKeepalive {
+		return pool
+	}
+	later := rule.Encode(&clusterv3.Cluster{UpstreamConnectionOptions: &clusterv3.UpstreamConnectionOptions{
+		TcpKeepalive: &corev3.TcpKeepalive{KeepaliveTime: u32(k[0]), KeepaliveInterval: u32(k[1]), KeepaliveProbes: u32(k[2])},
+	}})
+	out := *pool
+	out.HTTP, out.TCP = slices.Concat(pool.HTTP, later), slices.Concat(pool.TCP, later)
+	return &out
 }
 
 // withIdleLimit gives an ingress gateway's TCP route an idle timeout, unless a DestinationRule sets one. Its listener has no

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -165,4 +166,21 @@ func readWithPause(address string, size, pauseAt int64) error {
 		return fmt.Errorf("pause after %d bytes: got %d of %d bytes, %v", pauseAt, first+rest, size, err)
 	}
 	return nil
+}
+
+func TestMeshKeepalive(t *testing.T) {
+	settings := strings.Replace(meshWithProfile("Fast"), "spec: {}", "spec: {tcpKeepalive: {time: 7s, probes: 3}}", 1)
+	pool := func(tcp string) string { return reviewsRule("", "trafficPolicy: {connectionPool: {tcp: {"+tcp+"}}}") }
+	for _, c := range []struct{ why, rules, want string }{
+		{"default", meshWithProfile(""), "20 10 11"},
+		{"the mesh's", settings, "7 10 3"},
+		{"a pool without its own", settings + pool("maxConnections: 5"), "7 10 3"},
+		{"a pool's own, although it is the default", settings + pool("tcpKeepalive: {time: 20s}"), "20 10 11"},
+	} {
+		cluster, _ := clusterUnder(t, c.rules, translate.ClusterName(8080, "", reviews.ClusterSetHost()))
+		k := cluster.GetUpstreamConnectionOptions().GetTcpKeepalive()
+		if got := fmt.Sprint(k.KeepaliveTime.GetValue(), k.KeepaliveInterval.GetValue(), k.KeepaliveProbes.GetValue()); got != c.want {
+			t.Errorf("%s: time, interval and probes are %s, want %s", c.why, got, c.want)
+		}
+	}
 }

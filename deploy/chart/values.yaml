@@ -551,6 +551,9 @@ gatewayAPI:
   # has the control plane's node selection, priority class, extra labels and annotations.
   # See docs/reference/gateway-api.md#gateways.
   gateways: true
+  # Serve the Gateways of the class `istio` too, once no istiod runs. The provisioner then replaces that GatewayClass with its own.
+  # See docs/tasks/gateway-api.md#adopt-istios-gateways.
+  adoptIstioClass: false
   # The namespaces in which the provisioner may manage Deployments and read Secrets. List those of your Gateways and of their certificates; they must exist. Empty means all.
   # @schema {items: {type: string, pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}}
   namespaces: []

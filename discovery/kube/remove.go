@@ -160,19 +160,22 @@ func (c *Client) Purge(ctx context.Context, each func(object string)) error {
 	return c.Remove(ctx, []byte("apiVersion: v1\nkind: Namespace\nmetadata: {name: "+mesh.SystemNamespace+"}"), each)
 }
 
-// removeGatewayClass deletes the GatewayClass that the leader created, which would keep its CRD in use.
+// removeGatewayClass deletes the GatewayClasses that the provisioner created, which would keep their CRD in use.
 func (c *Client) removeGatewayClass(ctx context.Context, each func(object string)) error {
 	classes := c.dynamic.Resource(schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"})
-	class, err := classes.Get(ctx, mesh.DefaultGatewayClass, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return nil
-	} else if err != nil {
-		return explain(err, c.connection.Host, "read GatewayClass "+mesh.DefaultGatewayClass)
+	var ours []*unstructured.Unstructured
+	for _, name := range []string{mesh.DefaultGatewayClass, "istio"} {
+		class, err := classes.Get(ctx, name, metav1.GetOptions{})
+		if apierrors.IsNotFound(err) {
+			continue
+		} else if err != nil {
+			return explain(err, c.connection.Host, "read GatewayClass "+name)
+		}
+		if controller, _, _ := unstructured.NestedString(class.Object, "spec", "controllerName"); controller == mesh.GatewayController {
+			ours = append(ours, class)
+		}
 	}
-	if controller, _, _ := unstructured.NestedString(class.Object, "spec", "controllerName"); controller != mesh.GatewayController {
-		return nil
-	}
-	return c.removeAll(ctx, []*unstructured.Unstructured{class}, each)
+	return c.removeAll(ctx, ours, each)
 }
 
 // undefine deletes the definitions that install has made, but for those of which there are objects: they would go with them.

@@ -31,7 +31,7 @@ const (
 	provider    = "extensionProviders."
 
 	collector = "proxies send spans and OpenTelemetry logs to the control plane, which forwards them by OTLP; " +
-		"set the Helm value controlPlane.otlpEndpoint to your collector"
+		"add --otlp-endpoint with your collector to the Helm value controlPlane.args"
 	ownAgent   = "it configures Istio's agent or its Envoy bootstrap"
 	fixedTags  = "spans have a fixed set of attributes, in addition to literal and environment tags"
 	useHeaders = "set or remove the header with headers in a VirtualService"
@@ -56,7 +56,7 @@ var rows = slices.Concat(
 		{Path: "enableAutoMtls", Verdict: NoMeaning, Except: []string{"true"},
 			Note: "sidecars use mTLS with each other unless a PeerAuthentication or DestinationRule turns it off"},
 		{Path: "enablePrometheusMerge", Verdict: NoMeaning, Except: []string{"true"},
-			Note: "the injector merges metrics unless the Helm value proxy.enablePrometheusMerge is false"},
+			Note: "the injector merges metrics unless the Helm value proxy.mergeMetrics is false"},
 	},
 
 	skipped("", "configSources certificates ca", "it configures istiod"),

@@ -48,6 +48,12 @@ var (
 	TrustIstio = row(Setting{Field: "trustIstio", Type: ListMap, Default: "none",
 		Doc: "Maps the trust domain of an Istio mesh in this cluster to its root certificates, in PEM. " +
 			"The sidecars of both meshes then [use mTLS with each other](../from-istio.md#trust-istio)."})
+	RequireGuards = row(Setting{Field: "requireGuards", Type: Bool,
+		Default: "true, except in [upgraded clusters](../security.md#defaults-of-upgraded-clusters)",
+		Doc:     "`true` denies the pods that an [unenforced guard](../security.md#unenforced-guards) selects."})
+	WaiveGuard = row(Setting{Key: "isthmus.dev/waive-guard", Type: Bool, Lenient: true, Default: "false",
+		On:  []string{"EnvoyFilter", "WasmPlugin", "TrafficExtension", "AuthorizationPolicy", "RequestAuthentication"},
+		Doc: "`true` lets pods run although Isthmus [does not enforce the object](../security.md#unenforced-guards)."})
 
 	// Lenient, because rejecting a stored ServiceExport would withdraw the service from other clusters.
 	AcceptRoutes = row(Setting{Key: "isthmus.dev/accept-routes-from", On: onExport, Type: List, Lenient: true, Default: "none",

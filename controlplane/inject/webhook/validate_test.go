@@ -47,7 +47,7 @@ func TestValidate(t *testing.T) {
 		{why: "an info is not shown", operation: create, new: policy("", "{action: DENY}")},
 		{why: "advice", operation: create, new: export("west"), warned: "advice for ServiceExport shop/web"},
 		{why: "an error", operation: create, new: policy("", bad), rejected: "AuthorizationPolicy shop/web is invalid: ISM0104 spec.rules[0].when[0].key"},
-		{why: "a warning", operation: create, new: policy("", "{targetRefs: [{kind: Service, name: web}]}"), warned: mesh.CodeNoTarget + " spec.targetRefs"},
+		{why: "a warning", operation: create, new: policy("", "{targetRefs: [{kind: Service, name: web}]}"), warned: mesh.CodeUnenforcedGuard + " spec.targetRefs"},
 		{why: "a Service in the cluster's domain", operation: create, new: object("security.istio.io/v1", "RequestAuthentication", "", "{jwtRules: [{issuer: 'http://dex.auth.svc.k8s.example.com'}]}")},
 		{why: "an unsupported kind", operation: create, new: object("networking.istio.io/v1alpha3", "EnvoyFilter", "", "{}"), rejected: mesh.CodeNotSupported},
 		{why: "an edit that breaks it", operation: update, old: policy("", good), new: policy("", bad), rejected: mesh.CodeInvalid},

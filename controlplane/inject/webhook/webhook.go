@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	admissionv1 "k8s.io/api/admission/v1"
@@ -19,6 +20,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/internal/hint"
 	"isthmus.dev/isthmus/internal/httpserver"
+	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -42,6 +44,10 @@ type Config struct {
 	Level func(ctx context.Context, namespace string) (string, error)
 	// Namespace returns the labels and resource policies of a namespace. It may be nil.
 	Namespace func(ctx context.Context, name string) inject.Namespace
+	// Guard returns an error for a pod that must not run with a proxy of Isthmus. It may be nil.
+	Guard func(context.Context, inject.Request) error
+	// TrustsIstio reports whether MeshSettings has trustIstio. It may be nil.
+	TrustsIstio func() bool
 	// Advise returns warnings about a valid, compiled object that depend on other objects. It may be nil.
 	Advise func(name mesh.ObjectName, value any) []mesh.Finding
 	Log    *slog.Logger
@@ -105,8 +111,14 @@ func (c Config) decide(ctx context.Context, q *admissionv1.AdmissionRequest) *ad
 	}
 	request.Namespace.Name, request.Nonce = q.Namespace, string(q.UID)
 	decision, err := c.admit(ctx, request)
+	if err == nil && decision.Skipped == "" && c.Guard != nil {
+		err = c.Guard(ctx, request) // skipping the pod instead would lose mTLS as well as the guard
+	}
 	if err != nil {
 		return refuse(err)
+	}
+	if decision.Skipped == "" && !inject.WantsGateway(request.Pod) && c.TrustsIstio != nil && c.TrustsIstio() {
+		decision.Patch = append(decision.Patch, labelForIstio(request.Pod.Labels)...)
 	}
 	if decision.Skipped == inject.SkippedAlone {
 		out.Warnings = []string{"isthmus: this cluster is not in a federation yet, so the pod gets no sidecar; run isthmus cluster init or isthmus cluster join, then restart the pod"}
@@ -126,6 +138,17 @@ func (c Config) decide(ctx context.Context, q *admissionv1.AdmissionRequest) *ad
 	kind := admissionv1.PatchTypeJSONPatch
 	out.PatchType = &kind
 	return out
+}
+
+// labelForIstio adds the label without which Istio's proxies send plaintext, unless the pod sets it.
+func labelForIstio(labels map[string]string) []inject.Operation {
+	if _, set := labels[istiotrust.Label]; set {
+		return nil
+	}
+	if len(labels) == 0 {
+		return []inject.Operation{{Op: "add", Path: "/metadata/labels", Value: map[string]string{istiotrust.Label: istiotrust.Mutual}}}
+	}
+	return []inject.Operation{{Op: "add", Path: "/metadata/labels/" + strings.ReplaceAll(istiotrust.Label, "/", "~1"), Value: istiotrust.Mutual}}
 }
 
 // admit is the injector's decision, unless the cluster or the namespace does not allow a new sidecar.

@@ -7,6 +7,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/analyze"
 	"isthmus.dev/isthmus/controlplane/translate/build"
+	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -68,6 +69,35 @@ func TestMissingTargetIsReportedAtTheFieldAsWritten(t *testing.T) {
 			if !slices.ContainsFunc(found, func(f mesh.Finding) bool { return f.Code == mesh.CodeNoTarget && f.Path == "spec."+field }) {
 				t.Errorf("%s: findings %+v, want %s at spec.%s", kind, found, mesh.CodeNoTarget, field)
 			}
+		}
+	}
+}
+
+func TestWhatOnlyIstioServesIsReported(t *testing.T) {
+	of := func(class string) string {
+		return strings.Replace(gateway("{name: mesh, port: 15008, protocol: HBONE}"), "gatewayClassName: isthmus", "gatewayClassName: "+class, 1)
+	}
+	deny := targeting("AuthorizationPolicy", "edge/p", "action: DENY, rules: [{}]", "web")
+	waived := strings.Replace(deny, "metadata: {", "metadata: {annotations: {isthmus.dev/waive-guard: 'true'}, ", 1)
+	stored := mesh.ObjectName{Kind: "AuthorizationPolicy", Namespace: "edge", Name: "q"}
+	atService := mesh.SetObject{Name: stored, Findings: []mesh.Finding{{Code: mesh.CodeUnenforcedGuard, Level: mesh.LevelWarning}}}
+	for _, c := range []struct {
+		reason, documents, code, fix string
+		level                        mesh.Level
+		updates                      []mesh.Update
+	}{
+		{"a policy at a waypoint", of("istio-waypoint") + deny, mesh.CodeUnenforcedGuard, "waive-guard", mesh.LevelError, nil},
+		{"the waypoint has pods", of("istio-waypoint") + deny, mesh.CodeUnenforcedGuard, "", mesh.LevelError,
+			[]mesh.Update{mesh.SetWorkload{Workload: podOf("edge", "web")}}},
+		{"the policy is waived", of("istio-waypoint") + waived, mesh.CodeNoTarget, "", mesh.LevelWarning, nil},
+		{"a stored policy at a Service", of("other"), mesh.CodeUnenforcedGuard, "", mesh.LevelError, []mesh.Update{atService}},
+		{"Istio's class", of("istio"), mesh.CodeListener, "gatewayAPI.adoptIstioClass", mesh.LevelWarning, nil},
+	} {
+		found := analyze.All(apply(t, world.Folded{}.Apply(c.updates...), c.documents).Snapshot())
+		if !slices.ContainsFunc(found, func(f mesh.Finding) bool {
+			return f.Code == c.code && f.Level == c.level && strings.Contains(f.Fix, c.fix)
+		}) {
+			t.Errorf("%s: findings %+v, want %s %s", c.reason, found, c.level, c.code)
 		}
 	}
 }

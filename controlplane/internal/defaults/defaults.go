@@ -1,5 +1,5 @@
-// Package defaults decides which security defaults a cluster has. A new installation requires the admin permission and
-// treats edge proxies as clients without identity. An upgraded cluster does neither until its user chooses to.
+// Package defaults decides which security defaults a cluster has. A new installation requires the admin permission, treats
+// edge proxies as clients without identity, and denies the pods of unenforced guards. An upgraded cluster does not until its user chooses to.
 //
 // The decision comes from the stored state, because Helm and GitOps tools cannot tell an installation from an upgrade alike.
 package defaults
@@ -22,11 +22,26 @@ import (
 // Directory, below the data directory, holds the decision.
 const Directory = "defaults"
 
-// The file holds the generation of the defaults that the cluster was installed with.
+// The file holds the generation of the defaults that the cluster was installed with. Release 0.4.0 wrote unguarded.
 const (
-	file              = "generation"
-	original, current = "1", "2"
+	file                         = "generation"
+	original, unguarded, current = "1", "2", "3"
 )
+
+// RequireGuards reports whether the cluster was installed with the default that denies the pods of unenforced guards. Any replica
+// may call it. read returns a file below the data directory, or nil.
+func RequireGuards(ctx context.Context, read func(ctx context.Context, path string) ([]byte, error)) (bool, error) {
+	stored, err := read(ctx, Directory+"/"+file)
+	if err != nil {
+		return false, err
+	}
+	if stored == nil { // the leader is yet to decide
+		member, err := read(ctx, membership.MemberFile)
+		return member == nil, err
+	}
+	generation := strings.TrimSpace(string(stored))
+	return generation != original && generation != unguarded, nil
+}
 
 // Load applies the cluster's defaults to the settings and the mesh state. The leader calls it after it has opened the
 // federation state in dataDir, and before the cluster can join a federation or serve a proxy.

@@ -115,3 +115,18 @@ func TestCheckCatalogueAndFindingFollowEdgeTrust(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyNewInstallationsRequireGuards(t *testing.T) {
+	const generation = Directory + "/" + file
+	for _, c := range []struct {
+		path, content string
+		want          bool
+	}{{generation, "1\n", false}, {generation, "2\n", false}, {generation, current + "\n", true}, {membership.MemberFile, "{}", false}, {"", "", true}} {
+		got, err := RequireGuards(t.Context(), func(_ context.Context, path string) ([]byte, error) {
+			return map[string][]byte{c.path: []byte(c.content)}[path], nil
+		})
+		if err != nil || got != c.want {
+			t.Errorf("with %q in %q: got %t, %v; want %t", c.content, c.path, got, err, c.want)
+		}
+	}
+}

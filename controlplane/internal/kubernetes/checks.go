@@ -15,7 +15,7 @@ import (
 
 func (c *cluster) Checks(ctx context.Context) []health.Check {
 	return slices.Concat(c.declared.checks(ctx), c.source.Checks(), []health.Check{c.writes.Check()}, c.imports.Checks(),
-		c.checkSidecars(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
+		c.checkSidecars(ctx), c.guards.Checks(ctx), c.machines.checks(ctx), c.client.Checks(ctx))
 }
 
 // CheckStorage is the check of the disk, where that is Secrets.

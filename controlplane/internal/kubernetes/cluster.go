@@ -17,6 +17,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/gatewaysecrets"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/certmanager"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/gatewayapi"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/guards"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/mcs"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes/reconcile"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
@@ -56,6 +57,7 @@ type cluster struct {
 	metrics   *ownMetrics
 	state     platform.State
 	secrets   *kube.State
+	guards    *guards.Cache
 	revision  uint64
 	copies    *succession.Copies
 	allocated *succession.Allocated
@@ -76,7 +78,7 @@ func (r *replica) Open(ctx context.Context) (platform.Cluster, error) {
 		return nil, err
 	}
 	c := &cluster{Config: p.config, client: p.client, log: p.log, dir: p.dir, metrics: &p.probes.metrics, state: state, secrets: p.client.State(p.dir)}
-	c.renewal = &p.renewal
+	c.renewal, c.guards = &p.renewal, p.guards
 	leaders, err := store.OpenKept(filepath.Join(p.dir, leadersDir), c.secrets)
 	if err == nil {
 		err = claimSecrets(leaders)

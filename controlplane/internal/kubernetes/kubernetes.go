@@ -14,6 +14,7 @@ import (
 
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/guards"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/internal/hint"
@@ -49,6 +50,7 @@ type Platform struct {
 	log    *slog.Logger
 	client *kube.Client
 	probes probes
+	guards *guards.Cache
 	// renewal is set once the webhook serves.
 	renewal atomic.Pointer[webhook.Renewal]
 	// connected is set once the registry is connected; never on a replica that serves only the webhooks.
@@ -64,6 +66,7 @@ func New(c Config, dir string, log *slog.Logger) (*Platform, error) {
 	}
 	p := &Platform{config: c, dir: dir, log: log, client: client}
 	p.probes.serving.Store(c.WebhookOnly)
+	p.guards = p.newGuards()
 	return p, nil
 }
 

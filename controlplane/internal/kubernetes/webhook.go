@@ -8,16 +8,21 @@ import (
 	"net"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/inject"
 	"isthmus.dev/isthmus/controlplane/inject/webhook"
+	"isthmus.dev/isthmus/controlplane/internal/defaults"
 	"isthmus.dev/isthmus/controlplane/internal/exportcheck"
+	"isthmus.dev/isthmus/controlplane/internal/kubernetes/guards"
 	"isthmus.dev/isthmus/discovery/kube"
 	"isthmus.dev/isthmus/federation/membership"
 	"isthmus.dev/isthmus/internal/backoff"
+	"isthmus.dev/isthmus/internal/guard"
 	"isthmus.dev/isthmus/internal/levels"
 	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/trust/store"
 )
 
@@ -37,10 +42,14 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	defer stop()
 	namespaces := p.client.NewNamespaces()
 	running.Go(func() { namespaces.Run(ctx) })
+	running.Go(func() { p.guards.Run(ctx) })
 	listing, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
 	if !namespaces.AwaitListed(listing) && ctx.Err() == nil {
 		log.Warn("namespaces, LimitRanges and ResourceQuotas are not listed yet, so injection may ignore them; check the control plane's ClusterRole")
+	}
+	if !p.guards.AwaitListed(listing) && ctx.Err() == nil {
+		log.Warn("EnvoyFilters, WasmPlugins and policies are not listed yet, so pods may be denied; check the control plane's ClusterRole")
 	}
 	var listen net.ListenConfig
 	listener, err := listen.Listen(ctx, "tcp", p.config.WebhookListen)
@@ -54,7 +63,13 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 	running.Go(func() { renewal.Run(ctx) })
 	return webhook.Serve(ctx, listener, webhook.Config{
 		Certificate: renewal.Shown.Load, Sidecar: p.config.Sidecar, ClusterDomain: p.config.ClusterDomain, Log: log, Level: namespaces.Level,
-		Alone: p.unlessDeclared(func(ctx context.Context) bool { return namespaces.Alone(ctx, membership.MemberFile) }),
+		Alone:       p.unlessDeclared(func(ctx context.Context) bool { return namespaces.Alone(ctx, membership.MemberFile) }),
+		TrustsIstio: func() bool { return p.guards.Settings().Istio != nil },
+		Guard: func(ctx context.Context, r inject.Request) error {
+			return p.guards.Admit(ctx, guard.Pod{
+				Namespace: r.Namespace.Name, NamespaceLabels: r.Namespace.Labels, Labels: r.Pod.Labels, Gateway: inject.WantsGateway(r.Pod),
+			})
+		},
 		Advise: func(name mesh.ObjectName, value any) []mesh.Finding {
 			if state := p.connected.Load(); state != nil {
 				return exportcheck.Planned((*state).Snapshot(), name, value)
@@ -64,6 +79,31 @@ func (p *Platform) serveWebhook(ctx context.Context) error {
 		Namespace: func(ctx context.Context, name string) inject.Namespace {
 			meta := namespaces.Metadata(ctx, name)
 			return inject.Namespace{Name: name, Labels: meta.Labels, Annotations: meta.Annotations, LimitRanges: namespaces.LimitRanges(name), Quotas: namespaces.Quotas(name)}
+		},
+	})
+}
+
+func (p *Platform) newGuards() *guards.Cache {
+	var decided atomic.Pointer[bool] // the default never changes
+	return guards.New(guards.Config{
+		Client: p.client.Dynamic(),
+		Settings: func() *rule.Mesh {
+			if state := p.connected.Load(); state != nil {
+				if s := (*state).Snapshot(); s != nil && s.Ready {
+					return s.Mesh
+				}
+			}
+			return nil
+		},
+		RequiredByDefault: func(ctx context.Context) (bool, error) {
+			if known := decided.Load(); known != nil {
+				return *known, nil
+			}
+			required, err := defaults.RequireGuards(ctx, p.client.StateFile)
+			if err == nil {
+				decided.Store(&required)
+			}
+			return required, err
 		},
 	})
 }

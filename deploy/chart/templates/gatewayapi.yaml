@@ -1,3 +1,6 @@
+{{- if and .Values.gatewayAPI.adoptIstioClass (not .Values.gatewayAPI.gateways) }}
+{{- fail "gatewayAPI.adoptIstioClass needs the provisioner: set gatewayAPI.gateways=true" }}
+{{- end }}
 {{- if .Values.gatewayAPI.gateways }}
 {{- $namespaces := .Values.gatewayAPI.namespaces | uniq }}
 {{- if has .Release.Namespace $namespaces }}
@@ -33,6 +36,19 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways/status]
   verbs: [update]
+{{- if .Values.gatewayAPI.adoptIstioClass }}
+# It replaces Istio's class once no istiod runs.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses]
+  resourceNames: [istio]
+  verbs: [delete]
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list, watch]
+{{- end }}
 # The owner of the Roles that it creates.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterrolebindings]
@@ -124,6 +140,9 @@ spec:
         - {{ print "--load-balancer=" (toJson $balancer) | quote }}
         {{- with $namespaces }}
         - --namespaces={{ join "," . }}
+        {{- end }}
+        {{- if .Values.gatewayAPI.adoptIstioClass }}
+        - --adopt-istio-class
         {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         terminationMessagePolicy: FallbackToLogsOnError

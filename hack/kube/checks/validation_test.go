@@ -49,7 +49,7 @@ func validated(t *testing.T, c *cluster) {
 	}
 	eventually(t, "a policy that targets a Service is admitted with a warning", func() error {
 		err := create(denyPolicy("for-a-service", `targetRefs: [{group: "", kind: Service, name: reviews}]`, "{}"))
-		return wants(warnings.String(), err, "ISM0124 spec.targetRefs")
+		return wants(warnings.String(), err, "ISM0150 spec.targetRefs")
 	})
 }
 

@@ -445,6 +445,13 @@
   kind: MeshSettings
   annotations: {isthmus.dev/boundary: cluster/east}
   spec: {serviceSettings: [{settings: {clusterLocal: true}, hosts: ["*"]}]}
+- about: defaults from Istio's MeshConfig
+  kind: MeshSettings
+  spec:
+    trustDomain: corp.example
+    requireGuards: true
+    tcpKeepalive: {time: 10s, interval: 5s, probes: 3}
+    defaultConfig: {tracing: {sampling: 5, customTags: {a: {literal: {value: b}}, c: {environment: {name: D, defaultValue: e}}}}}
 - about: the mesh's order of localities
   kind: MeshSettings
   spec: {localityLbSetting: {failoverPriority: [topology.kubernetes.io/region]}}
@@ -557,7 +564,7 @@
       hostname: a.example.org
       port: 9443
       protocol: HTTPS
-      tls: {mode: Terminate, certificateRefs: [{group: "", kind: Secret, name: cert, namespace: isthmus-system}]}
+      tls: {mode: Terminate, certificateRefs: [{group: "", kind: Secret, name: cert, namespace: isthmus-system}], options: {example.com/a: b}}
       allowedRoutes:
         kinds: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]
         namespaces: {from: Selector, selector: {matchLabels: {a: b}, matchExpressions: [{key: c, operator: In, values: [d]}]}}

@@ -46,7 +46,7 @@ func (c *Provisioner) applyAll(ctx context.Context, kinds []managedKind, desired
 
 // transient reports whether a request failed without the API server or the controller rejecting it.
 func transient(err error) bool {
-	return !errors.Is(err, errTaken) && !errors.Is(err, errUnlisted) && !errors.Is(err, errUnmanaged) &&
+	return !errors.Is(err, errTaken) && !errors.Is(err, errUnlisted) && !errors.Is(err, errUnmanaged) && !errors.Is(err, errNotAdopted) &&
 		!apierrors.IsForbidden(err) && !apierrors.IsInvalid(err) && !apierrors.IsBadRequest(err)
 }
 
@@ -107,15 +107,15 @@ func (c *Provisioner) remove(ctx context.Context, resource schema.GroupVersionRe
 	return nil
 }
 
-// createClass creates the default GatewayClass. Helm cannot, because the CRD may appear after the installation.
-func (c *Provisioner) createClass(ctx context.Context, resource schema.GroupVersionResource) error {
+// createClass creates a GatewayClass. Helm cannot, because the CRD may appear after the installation.
+func (c *Provisioner) createClass(ctx context.Context, resource schema.GroupVersionResource, name string) error {
 	class := &unstructured.Unstructured{Object: object{
-		"apiVersion": resource.GroupVersion().String(), "kind": classKind, "metadata": object{"name": mesh.DefaultGatewayClass},
+		"apiVersion": resource.GroupVersion().String(), "kind": classKind, "metadata": object{"name": name},
 		"spec": object{"controllerName": mesh.GatewayController, "description": "Ingress gateways of the Isthmus service mesh"},
 	}}
 	_, err := c.client.Resource(resource).Create(ctx, class, metav1.CreateOptions{FieldManager: manager})
 	if err != nil && !apierrors.IsAlreadyExists(err) {
-		return fmt.Errorf("create GatewayClass %s: %w", mesh.DefaultGatewayClass, err)
+		return fmt.Errorf("create GatewayClass %s: %w", name, err)
 	}
 	return nil
 }

@@ -47,6 +47,8 @@ type ProvisionerConfig struct {
 	// ShareSecrets lets the control plane read the Secrets of listeners. A provisioner inside the control plane need not.
 	ShareSecrets bool
 	Balancer     Balancer
+	// AdoptIstioClass takes over the GatewayClass istio once no istiod runs.
+	AdoptIstioClass bool
 }
 
 // Provisioner creates the GatewayClass and the objects of each Gateway. It decides from the specs of Gateways, classes and
@@ -73,6 +75,7 @@ func (c *Provisioner) Run(ctx context.Context) error {
 		c.follow(ctx, apiSources(config.KindReferenceGrant), c.sources(), func() {
 			if c.synced() && c.recheck.Swap(false) {
 				c.queue.Recheck(reconcile.Key{Kind: classKind, Name: mesh.DefaultGatewayClass})
+				c.queue.Recheck(reconcile.Key{Kind: classKind, Name: istioClass})
 				for _, kind := range []string{"RoleBinding", "Role", config.KindAPIGateway} {
 					for _, u := range c.list(kind) {
 						c.queue.Recheck(keyOf(kind, u))
@@ -87,6 +90,9 @@ func (c *Provisioner) Run(ctx context.Context) error {
 // sources returns what the provisioner watches outside the Gateway API.
 func (c *Provisioner) sources() []source {
 	out := []source{sourceOf(scope{"Pod", mesh.SystemNamespace}, corev1.SchemeGroupVersion.WithResource("pods"), injectorPods)}
+	if c.config.AdoptIstioClass {
+		out = append(out, istiodSources()...)
+	}
 	kinds, namespaces := provisioned, c.config.Namespaces
 	if c.config.ShareSecrets {
 		kinds = slices.Concat(provisioned, secretAccess)
@@ -114,7 +120,7 @@ func (c *Provisioner) queueChange(kind string, old, now *unstructured.Unstructur
 		c.applied.Delete(keyOf(kind, u))
 	}
 	switch kind {
-	case classKind, config.KindReferenceGrant, "Pod":
+	case classKind, config.KindReferenceGrant, "Pod", istiodDeployment, istiodPod:
 		c.recheck.Store(true)
 	case config.KindAPIGateway:
 		if old != nil && now != nil && !edited(old, now) {
@@ -155,8 +161,10 @@ func (c *Provisioner) sync(ctx context.Context, key reconcile.Key) error {
 	}
 	u, w := c.cached(key.Kind, key.Namespace, key.Name)
 	switch {
+	case key.Kind == classKind && key.Name == istioClass && w != nil:
+		return c.adoptClass(ctx, w.resource, u)
 	case key.Kind == classKind && u == nil && w != nil:
-		return c.createClass(ctx, w.resource)
+		return c.createClass(ctx, w.resource, mesh.DefaultGatewayClass)
 	case key.Kind == classKind || u == nil: // Kubernetes' garbage collector deletes the objects of deleted Gateways
 		return nil
 	case key.Kind != config.KindAPIGateway:
@@ -215,6 +223,9 @@ func (c *Provisioner) syncGateway(ctx context.Context, gateway *unstructured.Uns
 				err = errors.Join(err, c.remove(ctx, kind.resource, u))
 			}
 		}
+	}
+	if field[gatewayv1.GatewaySpec](gateway, "spec").GatewayClassName == istioClass && c.adoptable() {
+		err = errors.Join(err, c.istiodBlocks())
 	}
 	return err
 }

@@ -41,6 +41,11 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T) *cluster {
+	return startClusterWith(t, func(*cluster, *ProvisionerConfig) {})
+}
+
+// startClusterWith calls prepare before the controllers start.
+func startClusterWith(t *testing.T, prepare func(*cluster, *ProvisionerConfig)) *cluster {
 	c := &cluster{apiServer: newAPIServer(), t: t, monitor: reconcile.NewMonitor()}
 	for _, source := range mesh.Sources {
 		c.pending = append(c.pending, mesh.Synced{Source: source})
@@ -51,13 +56,15 @@ func startCluster(t *testing.T) *cluster {
 	if _, err := c.store(rbac.WithResource("clusterrolebindings"), binding); err != nil {
 		t.Fatal(err)
 	}
+	provisioner := ProvisionerConfig{ShareSecrets: true}
+	prepare(c, &provisioner)
 	log := slog.New(slog.DiscardHandler)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
 		_ = New(Config{Client: c.apiServer, Snapshot: c.snapshot.Load, Monitor: c.monitor, Log: log}).Run(ctx)
 	})
-	running.Go(func() { _ = NewProvisioner(c.apiServer, ProvisionerConfig{ShareSecrets: true}, log).Run(ctx) })
+	running.Go(func() { _ = NewProvisioner(c.apiServer, provisioner, log).Run(ctx) })
 	c.stop = func() { cancel(); running.Wait() }
 	t.Cleanup(c.stop)
 	c.pass(time.Second)

@@ -72,12 +72,10 @@ spec:
                         description: "The flow-control window of a connection, in bytes. Below twice the sum of the streams' windows, stalled uploads can delay a connection's other requests. Default: 2 GiB."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                        type: integer
                       http2InitialStreamWindowSize:
                         description: "The flow-control window of a stream, in bytes. From 8 MiB, gateways also use the sidecars' larger window for responses. Default: 64 KiB."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                        type: integer
                       httpDrainTimeout:
                         description: "How long a closing HTTP/2 connection accepts new requests. Default: 5s."
                         nullable: true
@@ -97,7 +95,6 @@ spec:
                         description: "Limits the concurrent requests of an HTTP/2 connection. Also applies to HTTP/3, as do the window sizes. Default: 100."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                        type: integer
                       httpMaxConnectionDuration:
                         description: "The maximum age of a connection. Default: none."
                         nullable: true
@@ -137,7 +134,6 @@ spec:
                         description: "The buffer size of a connection. At least 1024. Default: 32 KiB."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                        type: integer
                       profile:
                         description: "Values: `SIDECAR`, `EDGE`. `connectionSettings` applies only to ingress and egress gateways. EDGE selects Istio's defaults for that profile. Default: SIDECAR."
                         nullable: true
@@ -158,7 +154,6 @@ spec:
                         description: "The number of trusted proxies in front of the ingress gateways. `remoteIpBlocks` then uses the client address that those proxies recorded in `x-forwarded-for`. The gateways also accept `x-forwarded-proto` and `traceparent`. With 0, none of these headers is trusted. Default: 0."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                        type: integer
                   proxyHeaders:
                     description: "How proxies treat HTTP headers."
                     nullable: true
@@ -170,6 +165,53 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                         type: boolean
+                  tracing:
+                    description: "Defaults for traces."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    properties:
+                      customTags:
+                        description: "Attributes of every span, by name."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                        type: object
+                        additionalProperties:
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                          type: object
+                          properties:
+                            environment:
+                              description: "A value from the proxy's environment."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                              type: object
+                              properties:
+                                defaultValue:
+                                  description: "The value if the variable is not set."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                  type: string
+                                name:
+                                  description: "An environment variable of the proxy."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                  type: string
+                            literal:
+                              description: "A fixed value."
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                              type: object
+                              properties:
+                                value:
+                                  description: "As in a Telemetry, whose tags replace these."
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                  type: string
+                      sampling:
+                        description: "The percentage of requests that are traced, unless a Telemetry sets one. 0 means the default, as in Istio. Default: 1."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
               defaultDestinationRuleExportTo:
                 description: "The namespaces that see a DestinationRule. Applies to DestinationRules without `exportTo`. Accepts namespace names, . for the object's own, * for all, or ~ for none. Default: *."
                 nullable: true
@@ -204,7 +246,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                       type: string
                   tracing:
-                    description: "A provider of type `opentelemetry`."
+                    description: "A provider of traces."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                     type: array
@@ -281,7 +323,6 @@ spec:
                               description: "The largest body that is buffered. At most 1 MiB."
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
-                              type: integer
                             packAsBytes:
                               description: "Sends the body as bytes instead of UTF-8 text. No effect with `envoyExtAuthzHttp`. Default: false."
                               nullable: true
@@ -291,7 +332,6 @@ spec:
                           description: "The service's port."
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
-                          type: integer
                         service:
                           description: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host."
                           nullable: true
@@ -383,7 +423,6 @@ spec:
                               description: "The largest body that is buffered. At most 1 MiB."
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
-                              type: integer
                             packAsBytes:
                               description: "Sends the body as bytes instead of UTF-8 text. No effect with `envoyExtAuthzHttp`. Default: false."
                               nullable: true
@@ -407,7 +446,6 @@ spec:
                           description: "The service's port."
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
-                          type: integer
                         service:
                           description: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host."
                           nullable: true
@@ -486,7 +524,7 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                       type: string
                     opentelemetry:
-                      description: "The provider of traces. Must be empty: `{}`."
+                      description: "The provider of traces. Needs no fields: spans go to the control plane's `--otlp-endpoint`."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -581,7 +619,6 @@ spec:
                           additionalProperties:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
-                            type: integer
                   enabled:
                     description: "`true` makes clients prefer their own zone, also without `outlierDetection`. `false` spreads requests over all zones; other clusters remain a fallback. A DestinationRule's `localityLbSetting` and a Service's `trafficDistribution` take precedence. Default: no zone preference on Kubernetes."
                     nullable: true
@@ -623,7 +660,7 @@ spec:
                 type: object
                 properties:
                   mode:
-                    description: "Values: `ALLOW_ANY`, `REGISTRY_ONLY`. REGISTRY_ONLY resets connections to destinations that are not a known service, including pod IPs. Default: ALLOW_ANY."
+                    description: "Values: `ALLOW_ANY`, `REGISTRY_ONLY`. REGISTRY_ONLY resets connections to destinations that are not a known service, including pod IPs. An empty `outboundTrafficPolicy: {}` means REGISTRY_ONLY, as in Istio. Default: ALLOW_ANY."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                     type: string
@@ -648,6 +685,11 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: string
+              requireGuards:
+                description: "`true` denies the pods that an unenforced guard selects. Default: true, except in upgraded clusters."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: boolean
               rootNamespace:
                 description: "Policies, DestinationRules, Sidecars, Telemetries and ObserverGrants in the root namespace apply to all namespaces. If you set this field, that namespace replaces both default root namespaces. Default: `isthmus-system`, then `istio-system`."
                 nullable: true
@@ -688,6 +730,31 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: boolean
+              tcpKeepalive:
+                description: "TCP keepalive for connections to services."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: object
+                properties:
+                  interval:
+                    description: "The time between probes. Default: 10s."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                    type: string
+                  probes:
+                    description: "The number of unanswered probes that closes a connection. Default: 11."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  time:
+                    description: "Applies where a DestinationRule's `tcpKeepalive` would, unless one sets it. Default: 20s."
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                    type: string
+              trustDomain:
+                description: "Istio's trust domain. It counts as one of `trustDomainAliases`, so that principals keep matching. It changes no identity. Default: cluster.local."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: string
               trustDomainAliases:
                 description: "Authorization policies treat these trust domains as the cluster's own. Adding an alias does not make proxies trust another CA."
                 nullable: true
@@ -702,6 +769,19 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: boolean
+              trustIstio:
+                description: "Maps the trust domain of an Istio mesh in this cluster to its root certificates, in PEM. The sidecars of both meshes then use mTLS with each other. Default: none."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: object
+                additionalProperties:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                  type: array
+                  items:
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                    type: string
               unreachableExporters:
                 description: "What happens to the endpoints of an unreachable exporter. Values: `Serve`, `Demote`, `Withdraw`. Default: demoted only if its gateway is down too."
                 nullable: true

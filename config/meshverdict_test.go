@@ -1,0 +1,224 @@
+package config
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+	meshconfig "istio.io/api/mesh/v1alpha1"
+	istio "istio.io/api/networking/v1alpha3"
+	security "istio.io/api/security/v1beta1"
+	telemetry "istio.io/api/telemetry/v1alpha1"
+
+	"isthmus.dev/isthmus/internal/meshverdict"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+func TestEveryMeshConfigFieldHasAVerdict(t *testing.T) {
+	paths := map[string]bool{}
+	var visit func(path string, s schema)
+	visit = func(path string, s schema) {
+		for s.shape() == shapeList || s.shape() == shapeMap {
+			s = s.elem()
+		}
+		if paths[path] = true; s.shape() == shapeObject && len(s.fields()) > 0 {
+			for _, name := range s.fields() {
+				below, _, _ := s.field(name)
+				visit(join(path, name), below)
+			}
+			return
+		}
+		row, ok := meshverdict.Of(path)
+		switch applied := meshSettingsFields.of("spec."+path) == supported; {
+		case !ok:
+			t.Errorf("%s needs a row in internal/meshverdict", path)
+		case applied != (row.Verdict == meshverdict.Applied):
+			t.Errorf("%s has the verdict %q, but its being in the table of MeshSettings is %t", path, row.Verdict, applied)
+		case !applied && row.Note == "":
+			t.Errorf("%s needs a note", path)
+		}
+	}
+	visit("", protoSchema{message: (&meshconfig.MeshConfig{}).ProtoReflect().Descriptor()})
+	for _, row := range meshverdict.All() {
+		if !paths[row.Path] {
+			t.Errorf("the row %s is a duplicate, or names no field of MeshConfig", row.Path)
+		}
+		delete(paths, row.Path)
+	}
+}
+
+func listFindings(findings []mesh.Finding) string {
+	var out []string
+	for _, f := range findings {
+		if f.Code != mesh.CodeClosed {
+			out = append(out, fmt.Sprint(f.Level, " ", f.Code, " ", strings.TrimPrefix(f.Path, "spec.")))
+		}
+	}
+	return strings.Join(out, "; ")
+}
+
+func TestMeshConfigIsJudgedByField(t *testing.T) {
+	for spec, want := range map[string]string{
+		"{enableAutoMtls: true, trustDomain: cluster.local}":                            "info ISM0151 enableAutoMtls",
+		"{meshMTLS: {minProtocolVersion: TLSV1_3}}":                                     "info ISM0151 meshMTLS.minProtocolVersion",
+		"{defaultConfig: {proxyMetadata: {A: b}, tracing: {}}}":                         "info ISM0151 defaultConfig.proxyMetadata",
+		"{inboundTrafficPolicy: {mode: PASSTHROUGH}, discoverySelectors: []}":           "info ISM0151 inboundTrafficPolicy.mode",
+		"{inboundTrafficPolicy: {mode: LOCALHOST}}":                                     "error ISM0102 inboundTrafficPolicy.mode",
+		"{defaultConfig: {concurrency: 2, gatewayTopology: {proxyProtocol: {}}}}":       "error ISM0102 defaultConfig.gatewayTopology.proxyProtocol",
+		"{defaultConfig: {holdApplicationUntilProxyStarts: [1]}}":                       "error ISM0104 spec",
+		"{defaultConfig: {tracing: {sampling: 101}}}":                                   "error ISM0104 defaultConfig.tracing.sampling",
+		"{extensionProviders: [{name: a, envoyExtAuthzGrpc: {service: a.b, port: x}}]}": "error ISM0104 extensionProviders[0].envoyExtAuthzGrpc.port",
+		"{extensionProviders: [{name: z, zipkin: {service: z.b, port: '9411'}}], defaultProviders: {tracing: [z]}}": "info ISM0151 " +
+			"extensionProviders[0].zipkin",
+	} {
+		if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec)); listFindings(findings) != want {
+			t.Errorf("%s: got %q, want %q", spec, listFindings(findings), want)
+		}
+	}
+}
+
+func TestManySkippedFieldsHideNoError(t *testing.T) {
+	var providers []string
+	for i := range 2 * maxOfObject {
+		providers = append(providers, fmt.Sprintf("{name: p%d, zipkin: {}}", i))
+	}
+	spec := "{extensionProviders: [" + strings.Join(providers, ", ") + "]"
+	if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec+"}")); HasError(findings) || len(findings) >= maxOfObject {
+		t.Errorf("got %s, want a limited number of notes", listFindings(findings))
+	}
+	if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec+", tlsDefaults: {}}")); listFindings(findings) != "error ISM0102 tlsDefaults" {
+		t.Errorf("got %s, want the error", listFindings(findings))
+	}
+}
+
+func TestMeshConfigIsApplied(t *testing.T) {
+	value, findings := Compile(storedObject(t, KindMeshSettings, "", `{trustDomain: corp.example, trustDomainAliases: [old.example],
+		extensionProviders: [{name: a, envoyExtAuthzGrpc: {service: a.example, port: "9000"}}],
+		defaultConfig: {tracing: {sampling: "2.5", customTags: {a: {literal: {value: b}}, c: {environment: {name: D, defaultValue: e}}}}}}`))
+	if len(findings) > 0 {
+		t.Fatal(findings)
+	}
+	m := value.(*rule.Object).Mesh
+	if !slices.Equal(m.Aliases, []string{"corp.example", "old.example"}) || m.Authorizer("a").Server.Port != 9000 {
+		t.Errorf("got the aliases %v and the server %v", m.Aliases, m.Authorizer("a").Server)
+	}
+	own := &rule.Telemetry{Tracing: []rule.Tracing{{Sides: rule.Sides{Caller: true, Server: true}, Sampling: new(uint32(7))}}}
+	for sampling, said := range map[uint32]rule.Said{250: {}, 7: {own}} {
+		if told := said.Told(m, nil); *told.Sampling != sampling || fmt.Sprint(told.Caller.Tags, told.Server.Tags) != "[{a b } {c e D}] [{a b } {c e D}]" {
+			t.Errorf("got sampling %d and %+v, want %d and both tags", *told.Sampling, told, sampling)
+		}
+	}
+}
+
+func TestListenerOptions(t *testing.T) {
+	for option, want := range map[string]string{"example.com/profile": "info " + mesh.CodeNoEffect, "gateway.istio.io/tls-terminate-mode": "error ISM0102"} {
+		o := storedObject(t, KindAPIGateway, "", "{gatewayClassName: isthmus, listeners: [{name: a, port: 443, protocol: HTTPS, "+
+			"tls: {certificateRefs: [{name: a}], options: {"+option+": MUTUAL}}}]}")
+		if _, findings := Compile(o); listFindings(findings) != want+" listeners[0].tls.options" {
+			t.Errorf("%s: got %q, want %q", option, listFindings(findings), want)
+		}
+	}
+}
+
+// zeroValueSpecs has an object of each of Istio's kinds that relies on the zero values of enums, numbers and messages.
+func zeroValueSpecs() map[string]proto.Message {
+	route := func(weight int32) *istio.HTTPRouteDestination {
+		return &istio.HTTPRouteDestination{Destination: &istio.Destination{Host: fmt.Sprint("web-", weight)}, Weight: weight}
+	}
+	ring := &istio.LoadBalancerSettings_ConsistentHashLB{
+		HashKey: &istio.LoadBalancerSettings_ConsistentHashLB_UseSourceIp{UseSourceIp: true},
+		HashAlgorithm: &istio.LoadBalancerSettings_ConsistentHashLB_RingHash_{
+			RingHash: &istio.LoadBalancerSettings_ConsistentHashLB_RingHash{MinimumRingSize: 2048},
+		},
+	}
+	return map[string]proto.Message{
+		KindSidecar: &istio.Sidecar{OutboundTrafficPolicy: &istio.OutboundTrafficPolicy{Mode: istio.OutboundTrafficPolicy_REGISTRY_ONLY}},
+		KindMeshSettings: &meshconfig.MeshConfig{
+			OutboundTrafficPolicy: &meshconfig.MeshConfig_OutboundTrafficPolicy{Mode: meshconfig.MeshConfig_OutboundTrafficPolicy_REGISTRY_ONLY},
+			InboundTrafficPolicy:  &meshconfig.MeshConfig_InboundTrafficPolicy{}, PathNormalization: &meshconfig.MeshConfig_ProxyPathNormalization{},
+			MeshMTLS: &meshconfig.MeshConfig_TLSConfig{}, ProtocolDetectionTimeout: durationpb.New(0),
+		},
+		KindVirtualService: &istio.VirtualService{Hosts: []string{"web"}, Http: []*istio.HTTPRoute{{
+			Route: []*istio.HTTPRouteDestination{route(100), route(0)}, Retries: &istio.HTTPRetry{Attempts: 0}, Timeout: durationpb.New(0),
+			Mirror: &istio.Destination{Host: "copy"}, MirrorPercentage: &istio.Percent{Value: 0},
+		}}},
+		KindDestinationRule: &istio.DestinationRule{Host: "web", TrafficPolicy: &istio.TrafficPolicy{
+			Tls:              &istio.ClientTLSSettings{Mode: istio.ClientTLSSettings_DISABLE},
+			OutlierDetection: &istio.OutlierDetection{Consecutive_5XxErrors: wrapperspb.UInt32(0)},
+			LoadBalancer:     &istio.LoadBalancerSettings{LbPolicy: &istio.LoadBalancerSettings_ConsistentHash{ConsistentHash: ring}},
+		}},
+		KindServiceEntry: &istio.ServiceEntry{
+			Hosts: []string{"api.example.com"}, Location: istio.ServiceEntry_MESH_EXTERNAL, Resolution: istio.ServiceEntry_NONE,
+			Ports: []*istio.ServicePort{{Number: 443, Name: "tls", Protocol: "TLS"}},
+		},
+		KindGateway: &istio.Gateway{Selector: map[string]string{"istio": "ingressgateway"}, Servers: []*istio.Server{{
+			Hosts: []string{"a.example.com"}, Port: &istio.Port{Number: 443, Name: "tls", Protocol: "TLS"},
+			Tls: &istio.ServerTLSSettings{Mode: istio.ServerTLSSettings_PASSTHROUGH},
+		}}},
+		KindWorkloadEntry:         &istio.WorkloadEntry{Address: "192.0.2.1", Weight: 0},
+		KindWorkloadGroup:         &istio.WorkloadGroup{Metadata: &istio.WorkloadGroup_ObjectMeta{}, Template: &istio.WorkloadEntry{}},
+		KindPeerAuthentication:    &security.PeerAuthentication{Mtls: &security.PeerAuthentication_MutualTLS{}},
+		KindAuthorizationPolicy:   &security.AuthorizationPolicy{Action: security.AuthorizationPolicy_ALLOW, Rules: []*security.Rule{{}}},
+		KindRequestAuthentication: &security.RequestAuthentication{JwtRules: []*security.JWTRule{{Issuer: "https://a.example"}}},
+		KindTelemetry: &telemetry.Telemetry{
+			Tracing: []*telemetry.Tracing{{Match: &telemetry.Tracing_TracingSelector{}, RandomSamplingPercentage: wrapperspb.Double(0)}},
+			Metrics: []*telemetry.Metrics{{Overrides: []*telemetry.MetricsOverrides{{
+				Match: &telemetry.MetricSelector{MetricMatch: &telemetry.MetricSelector_Metric{}}, Disabled: wrapperspb.Bool(true),
+			}}}},
+		},
+	}
+}
+
+func TestObjectsFromIstiosGoTypesAreAccepted(t *testing.T) {
+	specs := zeroValueSpecs()
+	for _, k := range Kinds() {
+		if specs[k.Name] == nil {
+			if strings.HasSuffix(k.Group, ".istio.io") {
+				t.Errorf("%s needs an object in zeroValueSpecs", k.Name)
+			}
+			continue
+		}
+		spec, err := json.Marshal(specs[k.Name]) // as Istio's client does
+		if err != nil {
+			t.Fatal(err)
+		}
+		value, findings := Compile(storedObject(t, k.Name, "", string(spec)))
+		if HasError(findings) {
+			t.Errorf("%s %s: %v", k.Name, spec, findings)
+		}
+		if o, _ := value.(*rule.Object); k.Name == KindSidecar && !*o.Scope.Closed || k.Name == KindMeshSettings && !o.Mesh.Closed {
+			t.Errorf("%s %s does not mean REGISTRY_ONLY", k.Name, spec)
+		}
+	}
+	value, findings := Compile(storedObject(t, KindSidecar, "", "{outboundTrafficPolicy: {}, egress: [{}]}"))
+	if o, _ := value.(*rule.Object); !HasError(findings) || o == nil || !*o.Scope.Closed {
+		t.Errorf("an invalid stored Sidecar loses REGISTRY_ONLY: %+v, %v", value, findings)
+	}
+}
+
+func TestUnenforcedGuardsAreErrorsUntilWaived(t *testing.T) {
+	const (
+		filter = "apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, spec: {configPatches: [{patch: {value: {name: %s}}}]}"
+		policy = "apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, spec: {action: %s, rules: [{}], targetRef: {kind: Service, name: a}}"
+		waived = "isthmus.dev/waive-guard: 'true'"
+	)
+	for _, c := range []struct{ object, annotations, want string }{
+		{fmt.Sprintf(filter, "login"), "", "error ISM0102 kind"},
+		{fmt.Sprintf(filter, "login"), waived, "warning " + mesh.CodeSkipped + " kind"},
+		{fmt.Sprintf(filter, "istio.stats"), "", "warning " + mesh.CodeSkipped + " kind"},
+		{fmt.Sprintf(policy, "DENY"), "", "error ISM0150 targetRef"},
+		{fmt.Sprintf(policy, "DENY"), waived, "warning ISM0124 targetRef"},
+		{fmt.Sprintf(policy, "AUDIT"), "", "warning ISM0124 targetRef"},
+	} {
+		text := "{" + c.object + ", metadata: {name: a, annotations: {" + c.annotations + "}}}"
+		if _, findings := Decode([]File{{Name: "a.yaml", Data: []byte(text)}}, "shop"); listFindings(findings) != c.want {
+			t.Errorf("%s: got %q, want %q", text, listFindings(findings), c.want)
+		}
+	}
+}
