@@ -53,8 +53,8 @@ var (
 	portInText   = regexp.MustCompile(`:(15\d{3})$`)
 	qualifiedKey = regexp.MustCompile(`^[a-z0-9.-]+\.(io|dev)/[A-Za-z][\w.-]*$`)
 	inChart      = regexp.MustCompile(`\b(?:15\d{3}|10250)\b|(?:key: |")[a-z0-9.-]+\.(?:io|dev)/[A-Za-z][\w.-]*|app\.kubernetes\.io/[\w-]+`)
-	// notLabels look like qualified keys: API versions, appProtocol values and token claims.
-	notLabels = regexp.MustCompile(`/v\d\w*$|^kubernetes\.io/(h2c|wss?)$|^(authentication|addonmanager)\.kubernetes\.io/`)
+	// notLabels look like qualified keys: API versions, appProtocol values, controller names and token claims.
+	notLabels = regexp.MustCompile(`/v\d\w*$|^kubernetes\.io/(h2c|wss?)$|^(authentication|addonmanager)\.kubernetes\.io/|/gateway-controller$`)
 )
 
 // kubernetesKeys are the constants of Kubernetes' packages that the source uses in place of literals.
@@ -71,7 +71,7 @@ var kubernetesKeys = map[string]string{
 func namesInSource(t *testing.T) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	for _, dir := range []string{"cmd", "config", "controlplane", "discovery", "federation", "mesh", "proxy", "rule", "trust", "xds", "internal/cli", "deploy/chart/templates"} {
+	for _, dir := range []string{"cmd", "config", "controlplane", "discovery", "federation", "mesh", "proxy", "rule", "trust", "xds", "internal/cli", "internal/guard", "internal/istiotrust", "deploy/chart/templates"} {
 		err := filepath.WalkDir(filepath.Join("../..", dir), func(path string, d fs.DirEntry, err error) error {
 			switch {
 			case err != nil || d.IsDir():

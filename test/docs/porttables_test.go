@@ -54,6 +54,8 @@ var portTables = []struct {
 		{"istio-injection", "Namespace", "`enabled` turns injection on, unless the namespace has `isthmus.dev/inject`."},
 		{"istio.io/rev", "Namespace, Pod", "Any value turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`."},
 		{"sidecar.istio.io/inject", "Pod", "`true` turns injection on, unless the namespace has the label `isthmus.dev/inject` or `istio-injection`. `false`, as a label or an annotation, turns injection off unless the pod is labelled `isthmus.dev/inject=enabled`."},
+		{"istio.io/use-waypoint istio.io/use-waypoint-namespace", "Namespace, Service, Pod",
+			"Read only to find the pods of an [unenforced guard](../security.md#unenforced-guards)."},
 		{"istio.io/dataplane-mode", "Namespace, Pod", "`ambient` leaves pods to Istio. `none` on a pod overrides its namespace."},
 		{"kubernetes.io/os", "Node", "A pod that requires `windows` gets no sidecar."},
 		{"pod-security.kubernetes.io/enforce", "Namespace", "Without the [CNI plugin](../tasks/cni.md), must be unset or `privileged`, because the init container needs `NET_ADMIN`."},
@@ -87,7 +89,7 @@ var portTables = []struct {
 		{"service.kubernetes.io/topology-mode service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "`Auto` makes clients prefer their zone."},
 	}},
 	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
-		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none."},
+		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none. While MeshSettings has `trustIstio`, the injector sets `istio` on pods that lack the label."},
 		{"service.istio.io/workload-name", "Pod, WorkloadEntry", "The workload name in metrics. On Kubernetes, the default is the name of the pod's Deployment, Rollout, CronJob or other controller."},
 		{"service.istio.io/canonical-name app.kubernetes.io/name app", "Pod, WorkloadEntry", "The application name in metrics. The first that is set applies."},
 		{"service.istio.io/canonical-revision app.kubernetes.io/version version", "Pod, WorkloadEntry", "The version in metrics. The first that is set applies."},

@@ -149,6 +149,7 @@ gateway.topologySpreadConstraints: {"default":[],"type":"array"}
 gateway.type: {"default":"LoadBalancer","type":"string"}
 gateway.volumeMounts: {"default":[],"type":"array"}
 gateway.volumes: {"default":[],"type":"array"}
+gatewayAPI.adoptIstioClass: {"default":false,"type":"boolean"}
 gatewayAPI.annotations: {"default":{},"ofStrings":true,"type":"object"}
 gatewayAPI.deregistrationDelay: {"default":"10s","type":"string"}
 gatewayAPI.gateways: {"default":true,"type":"boolean"}
