@@ -98,6 +98,9 @@ func identityIfSkipped(n *yaml.Node) *yaml.Node {
 		return out
 	}
 	out := only(n, "apiVersion", "kind")
+	if field := istioField(n); field != "" {
+		out = only(n, "apiVersion", "kind", field)
+	}
 	if meta := child(n, "metadata"); meta != nil && meta.Kind == yaml.MappingNode {
 		out.Content = append(out.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "metadata"}, only(meta, "name", "namespace"))
 	}
@@ -149,6 +152,8 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 			"so delete it or annotate it with %s before they move", o.Kind, group, guard.Waiver())("%s", alternativeTo(o.Kind, doc.root))
 	case slices.Contains(laterKinds[group], o.Kind):
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet", o.Kind, group)("%s", alternativeTo(o.Kind, doc.root))
+	case istioField(doc.root) != "":
+		skip("configures Istio's installation")("isthmus migrate prints the MeshSettings and Helm values that match it")
 	case group != gatewayAPIGroup && othersKind(group, o.Kind):
 		if fix := skip("is not mesh configuration"); ok {
 			fix("apply it with kubectl; if you meant the mesh's %s, set apiVersion: %s", o.Kind, k.APIVersion())

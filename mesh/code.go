@@ -212,7 +212,7 @@ func Codes() []Code {
 		{CodeImportReduced, "Imported with fewer slots", "", "The exporting cluster exceeds its export budget: a limit on ports × slots × subsets, summed over its exported services. This cluster uses only one slot, and so one pod, per port and subset of this service.", "In the exporting cluster, unexport unused services, or reduce the ports or subsets of the largest ones."},
 		{CodeImportOverBudget, "Not imported: export budget exceeded", "", "The exporting cluster exceeds its export budget (see [ISM0313](#ism0313)) even with one slot per port and subset. This cluster does not import this service from that cluster.", "In the exporting cluster, unexport unused services, or reduce the ports or subsets of the largest ones."},
 		{CodeImportPatterns, "Exported routes have too many regular expressions", "", "The regular expressions in all the routes that one cluster exports exceed a limit on their total size. This cluster ignores the exported routing rules of this service.", "In the exporting cluster, use prefix or exact matches instead."},
-	}, tenancyCodes(), telemetryCodes(), admissionCodes(), analyzerCodes())
+	}, tenancyCodes(), migrationCodes(), telemetryCodes(), admissionCodes(), analyzerCodes())
 }
 
 // telemetryCodes are those about how calls are told about.

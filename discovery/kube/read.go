@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/tools/pager"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -38,6 +39,8 @@ type Contents struct {
 	Reported []mesh.Finding
 	// ClusterDomain is the domain that the objects were read with.
 	ClusterDomain mesh.ClusterDomain
+	// Meshed are the pods and WorkloadEntries that belong to Istio or have an Isthmus proxy.
+	Meshed []istioinstall.Pod
 
 	entries map[mesh.WorkloadName]entry
 }
@@ -69,7 +72,7 @@ func (c *Client) ReadWithDomain(ctx context.Context, namespace string, domain me
 		return nil, err
 	}
 	out.Updates = append(out.Updates, gateways...)
-	pods, err := c.readPods(ctx, out.Namespace)
+	pods, err := c.readPods(ctx, out.Namespace, out.notePod)
 	if out.NoPods = apierrors.IsForbidden(err); err != nil && !out.NoPods {
 		return nil, err
 	}
@@ -95,6 +98,7 @@ func (c *Client) readObjects(ctx context.Context, served []schema.GroupVersionRe
 			out.Reported = append(out.Reported, reported(u)...)
 			if entries {
 				out.entries[mesh.WorkloadName(cache.MetaObjectToName(u))] = entryOf(compiler, u)
+				out.noteEntry(u)
 			} else {
 				out.Updates = append(out.Updates, compiled(compiler, u))
 			}
@@ -109,7 +113,7 @@ func (c *Client) readObjects(ctx context.Context, served []schema.GroupVersionRe
 }
 
 // readPods returns the pods and the endpoints of Services.
-func (c *Client) readPods(ctx context.Context, namespace string) ([]mesh.Update, error) {
+func (c *Client) readPods(ctx context.Context, namespace string, visit func(*corev1.Pod)) ([]mesh.Update, error) {
 	each := func(api cache.Getter, resource string, use func(runtime.Object)) error {
 		list := cache.NewListWatchFromClient(api, resource, namespace, fields.Everything())
 		err := pager.New(list.ListWithContext).EachListItem(ctx, metav1.ListOptions{}, func(o runtime.Object) error { use(o); return nil })
@@ -121,6 +125,7 @@ func (c *Client) readPods(ctx context.Context, namespace string) ([]mesh.Update,
 	var out []mesh.Update
 	err := each(c.core(), "pods", func(o runtime.Object) {
 		p := o.(*corev1.Pod)
+		visit(p)
 		if w := workloadOf(p, ""); w != nil && isWorkload(p) {
 			w.Bare = w.Bare && !slices.ContainsFunc(slices.Concat(p.Spec.InitContainers, p.Spec.Containers), func(c corev1.Container) bool { return c.Name == istioProxy })
 			out = append(out, mesh.SetWorkload{Workload: w})

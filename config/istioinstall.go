@@ -1,0 +1,71 @@
+package config
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+
+	"go.yaml.in/yaml/v3"
+
+	"isthmus.dev/isthmus/internal/istioinstall"
+)
+
+// IstioConfiguration returns Istio's meshConfigs and root certificate in files. [Decode] skips these objects, and reports
+// the documents that cannot be read.
+func IstioConfiguration(files []File, defaultNamespace string) (out istioinstall.Configuration) {
+	in := reader{r: &report{}, each: func(doc document) {
+		field := istioField(doc.root)
+		if field == "" {
+			return
+		}
+		meta := child(doc.root, "metadata")
+		s := istioinstall.Source{
+			Kind: text(doc.root, "kind"), Namespace: cmp.Or(text(meta, "namespace"), defaultNamespace, "default"), Name: text(meta, "name"),
+			File: doc.file, Line: doc.root.Line,
+		}
+		value := child(doc.root, field)
+		switch {
+		case field == "spec":
+			s.Text, s.Err = jsonText(value)
+		case s.Name == istioinstall.RootMap:
+			s.Text, out.Root = text(value, istioinstall.RootKey), &s
+			return
+		case child(value, istioinstall.MeshKey).Kind != yaml.ScalarNode:
+			s.Err = errors.New("data.mesh must be a string; write it as a block scalar (mesh: |)")
+		default:
+			s.Text = text(value, istioinstall.MeshKey)
+		}
+		out.MeshConfigs = append(out.MeshConfigs, s)
+	}}
+	for _, f := range files {
+		in.read(f)
+	}
+	return out
+}
+
+// istioField returns the field in which an object configures an Istio installation, or "" for any other object.
+func istioField(root *yaml.Node) string {
+	group, _ := splitAPIVersion(text(root, "apiVersion"))
+	kind, name := text(root, "kind"), text(child(root, "metadata"), "name")
+	switch {
+	case group == "install.istio.io" && kind == "IstioOperator":
+		return "spec"
+	case group != "" || kind != "ConfigMap":
+		return ""
+	case name == istioinstall.RootMap, istioinstall.MayHoldMeshConfig(name) && child(child(root, "data"), istioinstall.MeshKey) != nil:
+		return "data"
+	}
+	return ""
+}
+
+func jsonText(n *yaml.Node) (string, error) {
+	if n == nil {
+		return "", nil
+	}
+	value, err := toJSON(n)
+	if err != nil {
+		return "", err
+	}
+	encoded, err := json.Marshal(value)
+	return string(encoded), err
+}

@@ -1,0 +1,72 @@
+// Package istioinstall describes what the CLI reads of an Istio installation, in a cluster or in files.
+package istioinstall
+
+import "strings"
+
+// Names that Istio gives its ConfigMaps and their keys.
+const (
+	MeshKey      = "mesh"
+	RootMap      = "istio-ca-root-cert"
+	RootKey      = "root-cert.pem"
+	SharedPrefix = "istio-shared-configmap-" // followed by a revision, on AKS
+)
+
+// MayHoldMeshConfig reports whether a ConfigMap is named like that of a revision. It is one only if it has MeshKey.
+func MayHoldMeshConfig(name string) bool {
+	return name == "istio" || strings.HasPrefix(name, "istio-") && name != RootMap && !strings.HasPrefix(name, "istio-sidecar-injector")
+}
+
+// Source is a ConfigMap or an IstioOperator.
+type Source struct {
+	Kind, Namespace, Name string
+	// File and Line are set for an object in a file.
+	File string
+	Line int
+	// Text is the value of MeshKey or RootKey, or the spec of an IstioOperator.
+	Text string
+	// Err says why the object, which exists, could not be read.
+	Err error
+}
+
+// ID names the object as findings do.
+func (s Source) ID() string { return s.Kind + " " + s.Namespace + "/" + s.Name }
+
+// Configuration is Istio's mesh-wide configuration, with what it is compared to.
+type Configuration struct {
+	MeshConfigs []Source
+	// Root is one copy of RootMap; nil if none was found.
+	Root *Source
+	// Unlisted says why MeshConfigs may be incomplete.
+	Unlisted error
+	// Settings is the MeshSettings object as JSON; nil if there is none, or if SettingsErr is set.
+	Settings    []byte
+	SettingsErr error
+	// Installed is set if the cluster has an Isthmus control plane.
+	Installed bool
+	// TrustDomain is CLUSTER.FEDERATION; empty until the cluster is in a federation.
+	TrustDomain string
+}
+
+// Role is what a pod is to a migration.
+type Role int
+
+// The roles. Pods of neither mesh have None.
+const (
+	None Role = iota
+	IstioSidecar
+	IstioAmbient
+	IstioIngress
+	IstioEgress
+	Istiod
+	IstioCNI
+	// Isthmus is a pod with Isthmus's sidecar or an injected gateway.
+	Isthmus
+	// IsthmusUnlabelled has Isthmus's sidecar, but not the label for which Istio's proxies use mTLS.
+	IsthmusUnlabelled
+)
+
+// Pod is a pod or a WorkloadEntry of either mesh.
+type Pod struct {
+	Namespace, Name string
+	Role            Role
+}

@@ -1,0 +1,28 @@
+package mesh
+
+// migrationCodes are those that the CLI reports about an Istio installation.
+func migrationCodes() []Code {
+	return []Code{
+		{"ISM0140", "Protection of Istio's meshConfig is missing", "",
+			"Istio's meshConfig has a setting that restricts traffic, such as `rootNamespace`, `outboundTrafficPolicy` or an external " +
+				"authorizer. MeshSettings lacks it or cannot express it, so a pod loses that protection when it moves to Isthmus.",
+			"Apply the MeshSettings that `isthmus migrate -o yaml` prints. Replace an unsupported setting as the finding says, " +
+				"and remove it from Istio's meshConfig."},
+		{"ISM0141", "Istio's configuration cannot be read", "",
+			"A meshConfig does not parse, or you may not read something that the comparison with MeshSettings needs. " +
+				"It is a warning if you may not list ConfigMaps, because the cluster may have no Istio. " +
+				"`isthmus migrate` then reports no namespace as ready.",
+			"Correct the meshConfig, or run the command as a user who may list ConfigMaps, pods and mesh objects in all namespaces."},
+		{"ISM0142", "Istio's revisions disagree", "",
+			"Two meshConfigs differ in a setting that restricts traffic. A cluster has one MeshSettings, which cannot match both.",
+			"Give the revisions the same value, or remove the revision that is no longer used."},
+		{"ISM0143", "Istio and Isthmus do not trust each other", "",
+			"Istio's root certificate has expired, cannot be read, or is not the one in `trustIstio`; or one mesh does not know " +
+				"the other's trust domain. Connections between the sidecars of the two meshes fail.",
+			"Renew an expired root in Istio. Then apply the output of `isthmus migrate -o yaml`, and change Istio as `isthmus migrate` says."},
+		{"ISM0144", "Workload cannot use mTLS with the other mesh", "",
+			"A PeerAuthentication turns mTLS off in Istio's sidecars, a pod is in Istio's ambient mesh, or a pod got its Isthmus " +
+				"sidecar before `trustIstio` was set. Only `isthmus migrate` reports it.",
+			"Use PERMISSIVE instead of DISABLE, switch ambient pods to Istio's sidecars, or restart the pod."},
+	}
+}
