@@ -23,7 +23,10 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-var _ client.Identifier = kubelist.Client{}
+var (
+	_ client.Identifier  = kubelist.Client{}
+	_ client.IstioReader = kubelist.Client{}
+)
 
 func main() {
 	runHelper()
@@ -54,7 +57,7 @@ func cliConfig() root.Config {
 	}
 }
 
-// readCluster reads a Kubernetes cluster for isthmus analyze.
+// readCluster reads a Kubernetes cluster for isthmus analyze and migrate.
 func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, domain mesh.ClusterDomain) (*resource.Cluster, error) {
 	api, err := kube.Open(kube.Config{Kubeconfig: from.Kubeconfig, Context: from.Context})
 	if err != nil {
@@ -66,6 +69,12 @@ func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, dom
 	}
 	cluster := analyze.Cluster{Updates: read.Updates, Namespace: read.Namespace, Reported: read.Reported}
 	out := &resource.Cluster{Objects: read.Objects, Domain: read.ClusterDomain, Findings: cluster.Findings, Planned: cluster.Planned}
+	out.Meshed, out.Istio = read.Meshed, api.IstioConfiguration
+	for _, u := range read.Updates {
+		if set, ok := u.(mesh.SetObject); ok {
+			out.Names = append(out.Names, set.Name)
+		}
+	}
 	if read.Namespace != "" {
 		out.Limits = append(out.Limits, "no permission to list other namespaces: references to them are not checked")
 	}

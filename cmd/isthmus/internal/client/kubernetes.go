@@ -11,6 +11,7 @@ import (
 	"isthmus.dev/isthmus/internal/cli"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/installation"
+	"isthmus.dev/isthmus/internal/istioinstall"
 )
 
 // Platform is a cluster of Kubernetes, with the rights of who runs the command.
@@ -65,6 +66,13 @@ type Platform interface {
 type Identifier interface {
 	// AdminIdentity returns the user's name and a proof of the admin permission. Either may be empty.
 	AdminIdentity(context.Context) (user, token string)
+}
+
+// IstioReader is a Platform that can read an Istio installation, and store the MeshSettings that matches it.
+type IstioReader interface {
+	IstioConfiguration(context.Context) istioinstall.Configuration
+	// Apply applies objects without recording them as part of the installation.
+	Apply(ctx context.Context, documents []byte, each func(object, outcome string)) error
 }
 
 // Opener opens a Kubernetes cluster.

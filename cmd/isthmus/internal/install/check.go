@@ -139,6 +139,7 @@ func checkBefore(ctx context.Context, g *cli.Globals, open client.Opener, files,
 		tried = []health.Check{{ID: "dry-run", Status: health.Warn, Message: "cannot run the dry runs: " + err.Error(), Hint: hint.Of(err)}}
 	}
 	tried = append(tried, platform.CheckEnvironment(ctx, documents)...)
+	tried = append(tried, compareIstio(ctx, platform).checks()...)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}

@@ -61,6 +61,9 @@ func previewUpgrade(ctx context.Context, g *cli.Globals, open client.Opener, fla
 	if err := prepared(ctx, &g.Printer, platform, plan.manifests()); err != nil {
 		return err
 	}
+	if err := compareIstio(ctx, platform).admit(&g.Printer); err != nil {
+		return err
+	}
 	return dns.check(ctx, &g.Printer, platform)
 }
 

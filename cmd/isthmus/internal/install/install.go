@@ -69,6 +69,9 @@ With --cluster and --federation, or the Helm values federation.cluster and feder
 creates a federation, as 'isthmus cluster init' does. With federation.joinTokenSecret, the command
 waits for the join if that Secret exists.
 
+If Istio's meshConfig has protections such as REGISTRY_ONLY, a first installation creates a MeshSettings
+with them. It stops if that is not possible, or if an existing MeshSettings lacks one.
+
 ` + dnsHelp
 
 func newInstall(g *cli.Globals, open client.Opener) *cobra.Command {
@@ -244,6 +247,13 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	if err := dns.check(ctx, &g.Printer, platform); err != nil {
 		return err
 	}
+	var istio istioComparison
+	if !apis.only {
+		istio = compareIstio(ctx, platform)
+		if err := istio.admit(&g.Printer); err != nil {
+			return err
+		}
+	}
 	rejections, err := platform.InstallCRDs(ctx, apis.documents(), each)
 	if err != nil {
 		return err
@@ -256,6 +266,9 @@ func install(ctx context.Context, g *cli.Globals, open client.Opener, apis defin
 	}
 	if apis.only {
 		return g.Printer.Print(output.View{Doc: doc, Names: doc.names(), Text: func(p *output.Printer) { p.Printf("%s\n", doc.counted()) }})
+	}
+	if err := istio.createSettings(ctx, &g.Printer, each); err != nil {
+		return err
 	}
 	if err := platform.Install(ctx, documents, each); err != nil {
 		return err

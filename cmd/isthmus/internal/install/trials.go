@@ -30,6 +30,11 @@ func checkKubernetes(ctx context.Context, g *cli.Globals, open client.Opener, se
 	defer cancel()
 	documents := platform.Workloads(inspecting)
 	checks := append(checkWorkloads(inspecting, platform, documents), platform.CheckEnvironment(inspecting, documents)...)
+	if len(documents) > 0 || serving { // otherwise the cluster is unreachable, or has no Isthmus
+		comparing, cancel := context.WithTimeout(ctx, g.Timeout)
+		defer cancel()
+		checks = append(checks, compareIstio(comparing, platform).checks()...)
+	}
 	if serving {
 		trying, cancel := context.WithTimeout(ctx, g.Timeout)
 		defer cancel()

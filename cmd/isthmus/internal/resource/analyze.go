@@ -29,7 +29,8 @@ Without files, it checks that configuration and the imported resources. Without 
 it checks the files alone, and Services as for Kubernetes.
 
 On Kubernetes, Isthmus need not be installed. The command lists Services, Istio resources, pods and
-EndpointSlices, and skips the checks that your RBAC permissions do not allow.
+EndpointSlices, and skips the checks that your RBAC permissions do not allow. It also reads Istio's
+meshConfig, from the cluster or the files: a protection that MeshSettings lacks is an error.
 
 The exit code is 79 if any finding is an error. docs/reference/findings.md explains each code.`,
 		Example: `  isthmus analyze canary.yaml
@@ -96,6 +97,7 @@ func filesOf(request *admin.ApplyRequest) []config.File {
 func analyzeAlone(g *cli.Globals, offline Config, request *admin.ApplyRequest, domain mesh.ClusterDomain, reason string) error {
 	g.Printer.Progressf("%s: checking the files without any cluster's configuration", reason)
 	objects, findings := decoded(request, domain)
+	findings = append(findings, compared(istioInFiles(request, objects))...)
 	return printAnalyzed(&g.Printer, docOfFound(append(findings, offline.Analyze(nil, objects)...)))
 }
 
@@ -116,10 +118,12 @@ func analyzeKubernetes(ctx context.Context, g *cli.Globals, offline Config, requ
 	}
 	if len(request.GetFiles()) > 0 {
 		objects, found := decoded(request, cluster.Domain)
+		found = append(found, comparedInCluster(ctx, istioInFiles(request, objects), cluster)...)
 		return printAnalyzed(&g.Printer, docOfFound(append(found, cluster.Planned(objects)...)))
 	}
 	g.Printer.Progressf("%s read", output.Count(cluster.Objects, "object"))
-	return printAnalyzed(&g.Printer, docOfFound(cluster.Findings(g.Namespace)))
+	istio := compared(cluster.istio(ctx))
+	return printAnalyzed(&g.Printer, docOfFound(append(istio, cluster.Findings(g.Namespace)...)))
 }
 
 func docOfFound(findings []mesh.Finding) []report.Finding {

@@ -1,4 +1,5 @@
-// Package resource implements the commands for configuration resources of any kind: `isthmus apply`, `analyze`, `get`, `delete` and `diff`.
+// Package resource implements the commands for configuration resources of any kind: `isthmus apply`, `analyze`, `migrate`, `get`,
+// `delete` and `diff`.
 package resource
 
 import (
@@ -8,6 +9,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -32,9 +34,22 @@ type Cluster struct {
 	Findings func(namespace string) []mesh.Finding
 	// Planned returns the findings that applying some objects would bring.
 	Planned func(set []config.Object) []mesh.Finding
+	// Names are those of the Services and configuration objects.
+	Names []mesh.ObjectName
+	// Meshed are the pods of Istio and of Isthmus.
+	Meshed []istioinstall.Pod
+	// Istio reads Istio's mesh-wide configuration; nil means that there is none.
+	Istio func(context.Context) istioinstall.Configuration
+}
+
+func (c *Cluster) istio(ctx context.Context) istioinstall.Configuration {
+	if c.Istio == nil {
+		return istioinstall.Configuration{}
+	}
+	return c.Istio(ctx)
 }
 
 // Commands returns the top-level commands of this package.
 func Commands(g *cli.Globals, offline Config) []*cobra.Command {
-	return []*cobra.Command{newApply(g), newAnalyze(g, offline), newGet(g), newDelete(g), newDiff(g)}
+	return []*cobra.Command{newApply(g), newAnalyze(g, offline), newMigrate(g, offline), newGet(g), newDelete(g), newDiff(g)}
 }

@@ -1,0 +1,109 @@
+package install
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
+	"isthmus.dev/isthmus/deploy/chart"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/internal/output"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// istioComparison is a cluster's Istio compared with its MeshSettings.
+type istioComparison struct {
+	istioinstall.Configuration
+	*migrate.Comparison
+	platform client.IstioReader
+}
+
+func compareIstio(ctx context.Context, platform client.Platform) istioComparison {
+	var c istioComparison
+	if c.platform, _ = platform.(client.IstioReader); c.platform != nil {
+		c.Configuration = c.platform.IstioConfiguration(ctx)
+	}
+	c.Comparison = migrate.Compare(c.Configuration, time.Now())
+	return c
+}
+
+// createsSettings reports whether install closes the gaps itself. It never changes a MeshSettings that a user wrote.
+func (c istioComparison) createsSettings() bool {
+	return !c.Installed && c.Configuration.Settings == nil && len(c.Gaps) > 0
+}
+
+// checks returns one check for each finding. Errors fail a first installation, and a cluster whose trustIstio shows that it
+// is migrating. Any other installation may have differed from Istio for a long time, and gets warnings.
+func (c istioComparison) checks() (out []health.Check) {
+	strict := !c.Installed && c.SettingsErr == nil || c.TrustsIstio()
+	add := func(f mesh.Finding, fails bool) {
+		check := health.Check{ID: "istio", Status: health.Warn, Message: f.Message, Hint: f.Fix}
+		if f.Object != "" {
+			check.Message = strings.TrimSpace(f.Object+" "+f.Path) + ": " + f.Message
+		}
+		if fails {
+			check.Status = health.Fail
+		}
+		out = append(out, check)
+	}
+	for _, f := range c.Problems {
+		if f.Level == mesh.LevelError || f.Object == "" { // analyze lists the settings that protect nothing
+			add(f, strict && f.Level == mesh.LevelError)
+		}
+	}
+	for _, f := range c.Gaps {
+		if c.createsSettings() {
+			f.Fix = "isthmus install creates it; with Helm, do this before any pod gets a sidecar: " + f.Fix
+		}
+		add(f, strict && !c.createsSettings())
+	}
+	if len(out) == 0 && len(c.MeshConfigs) > 0 {
+		out = append(out, health.Check{ID: "istio", Status: health.OK, Message: "MeshSettings has the protections of Istio's meshConfig"})
+	}
+	return out
+}
+
+// admit rejects a first installation in which pods would lose a protection. An upgrade only warns.
+func (c istioComparison) admit(p *output.Printer) error {
+	checks := c.checks()
+	if i := slices.IndexFunc(checks, func(c health.Check) bool { return c.Status == health.Fail }); i >= 0 && !c.Installed {
+		err := hint.Code(errors.New("install: "+checks[i].Message), "checks_failed")
+		return hint.Wrap(err, checks[i].Hint+"; isthmus analyze lists all such findings")
+	}
+	for _, check := range checks {
+		if check.Status != health.OK && !c.createsSettings() {
+			warn(p, check.Message, check.Hint)
+		}
+	}
+	return nil
+}
+
+// createSettings creates the MeshSettings before the control plane exists, so that no pod is injected without it. The object is
+// not recorded as part of the installation: it belongs to the user, and no upgrade changes it.
+func (c istioComparison) createSettings(ctx context.Context, p *output.Printer, each func(object, outcome string)) error {
+	if !c.createsSettings() {
+		return nil
+	}
+	settings, err := json.Marshal(c.Comparison.Settings())
+	if err != nil {
+		return fmt.Errorf("encode MeshSettings: %w", err)
+	}
+	namespace := "---\napiVersion: v1\nkind: Namespace\nmetadata:\n  name: " + chart.Namespace + "\n"
+	if err := c.platform.Apply(ctx, []byte(namespace), func(string, string) {}); err != nil {
+		return err
+	}
+	if err := c.platform.Apply(ctx, settings, each); err != nil {
+		return err
+	}
+	paths := slices.Compact(output.Map(c.Gaps, func(f mesh.Finding) string { return f.Path }))
+	p.Progressf("created MeshSettings from Istio's meshConfig, to keep %s; isthmus migrate shows the next step", strings.Join(paths, ", "))
+	return nil
+}

@@ -1,0 +1,60 @@
+package install_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"isthmus.dev/isthmus/internal/istioinstall"
+)
+
+type platformWithIstio struct {
+	*platform
+	istio istioinstall.Configuration
+}
+
+func (p platformWithIstio) IstioConfiguration(context.Context) istioinstall.Configuration {
+	return p.istio
+}
+
+func (p platformWithIstio) Apply(_ context.Context, documents []byte, _ func(object, outcome string)) error {
+	p.applied = append(p.applied, string(documents))
+	return nil
+}
+
+func TestInstallKeepsIstiosProtections(t *testing.T) {
+	istio := func(meshConfig string) []istioinstall.Source {
+		return []istioinstall.Source{{Kind: "ConfigMap", Namespace: "istio-system", Name: "istio", Text: meshConfig}}
+	}
+	closed, open := istio("outboundTrafficPolicy: {mode: REGISTRY_ONLY}"), []byte(`{"spec": {}}`)
+	matching := []byte(`{"spec": {"outboundTrafficPolicy": {"mode": "REGISTRY_ONLY"}}}`)
+	type cluster = istioinstall.Configuration
+	for name, c := range map[string]struct {
+		cluster
+		check, says      string
+		rejects, creates bool
+	}{
+		"no MeshSettings":  {cluster: cluster{MeshConfigs: closed}, check: "warn", says: "to keep outboundTrafficPolicy", creates: true},
+		"matching":         {cluster: cluster{MeshConfigs: closed, Settings: matching}, check: "ok  "},
+		"nothing to keep":  {cluster: cluster{MeshConfigs: istio("accessLogFile: /dev/stdout")}, check: "ok  "},
+		"the user's lacks": {cluster: cluster{MeshConfigs: closed, Settings: open}, check: "fail", says: "outboundTrafficPolicy", rejects: true},
+		"not YAML":         {cluster: cluster{MeshConfigs: istio("[")}, check: "fail", says: "does not parse", rejects: true},
+		"upgrade":          {cluster: cluster{MeshConfigs: closed, Installed: true}, check: "warn", says: "outboundTrafficPolicy"},
+		"upgrade, bad":     {cluster: cluster{MeshConfigs: istio("["), Installed: true}, check: "warn", says: "does not parse"},
+		"may not list":     {cluster: cluster{Unlisted: errors.New("forbidden")}, check: "warn", says: "forbidden"},
+	} {
+		p := platformWithIstio{&platform{}, c.cluster}
+		if out, _, code := run(t, p, "check", "--pre"); !strings.Contains(out, c.check+" istio: ") || (code != 0) != c.rejects {
+			t.Errorf("%s: check --pre exits with %d, want %s:\n%s", name, code, c.check, out)
+		}
+		_, errs, code := run(t, p, "install")
+		if (code != 0) != c.rejects || c.rejects && len(p.applied) > 0 || !strings.Contains(errs, c.says) {
+			t.Errorf("%s: install exits with %d after %d writes, want %q in: %s", name, code, len(p.applied), c.says, errs)
+		}
+		// The MeshSettings comes after the CRDs and the namespace, and before the chart.
+		if created := len(p.applied) == 4 && strings.Contains(p.applied[2], `"REGISTRY_ONLY"`); created != c.creates {
+			t.Errorf("%s: created MeshSettings: %v, want %v", name, created, c.creates)
+		}
+	}
+}

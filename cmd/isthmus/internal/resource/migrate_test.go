@@ -1,0 +1,352 @@
+package resource_test
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
+	"sigs.k8s.io/yaml"
+
+	"isthmus.dev/isthmus/cmd/isthmus/internal/clitest"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/migrate"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/report"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/resource"
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/controlplane/analyze"
+	"isthmus.dev/isthmus/internal/cli"
+	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/mesh"
+)
+
+const exitFindings = 79
+
+// istioCluster is a Kubernetes cluster with Istio. A nil one is not selected.
+type istioCluster struct {
+	istioinstall.Configuration
+	objects string // YAML
+	pods    []istioinstall.Pod
+	limits  []string
+}
+
+func (c *istioCluster) read(context.Context, cli.Kubernetes, string, mesh.ClusterDomain) (*resource.Cluster, error) {
+	objects, findings := config.DecodeForKubernetes([]config.File{{Data: []byte(c.objects)}}, "")
+	var analyzed analyze.Cluster
+	out := &resource.Cluster{Meshed: c.pods, Limits: c.limits}
+	for _, o := range objects {
+		analyzed.Updates, out.Names = append(analyzed.Updates, mesh.SetObject{Name: o.ID(), Value: o.Value}), append(out.Names, o.ID())
+	}
+	for _, p := range c.pods {
+		w := &mesh.Workload{Name: mesh.WorkloadName{Namespace: p.Namespace, Name: p.Name}, Labels: map[string]string{"app": p.Name}}
+		analyzed.Updates = append(analyzed.Updates, mesh.SetWorkload{Workload: w})
+	}
+	out.Findings = func(namespace string) []mesh.Finding { return append(findings, analyzed.Findings(namespace)...) }
+	out.Planned = analyzed.Planned
+	out.Istio = func(context.Context) istioinstall.Configuration { return c.Configuration }
+	return out, nil
+}
+
+func (c *istioCluster) run(t testing.TB, stdin string, args ...string) (stdout string, code int) {
+	if c != nil {
+		args = append(args, "--context", "east")
+	}
+	if stdin != "" {
+		args = append(args, "-")
+	}
+	var out, errs strings.Builder
+	streams := cli.Config{In: strings.NewReader(stdin), Out: &out, Err: &errs, Env: func(string) string { return "" }, DefaultSocket: "/none"}
+	code = cli.Run(t.Context(), streams, clitest.Root(func(g *cli.Globals) []*cobra.Command {
+		return resource.Commands(g, resource.Config{Analyze: analyze.Alone, Kubernetes: c.read})
+	}), args)
+	if code != 0 && code != exitFindings {
+		t.Fatalf("%v: exit %d: %s", args, code, errs.String())
+	}
+	return out.String(), code
+}
+
+// errors returns "CODE path" of each error of analyze.
+func (c *istioCluster) errors(t *testing.T, files string) (found []string) {
+	t.Helper()
+	out, code := c.run(t, files, "analyze", "-o", "json")
+	var doc struct{ Findings []report.Finding }
+	if err := json.NewDecoder(strings.NewReader(out)).Decode(&doc); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, f := range doc.Findings {
+		if f.Level == "error" && f.Fix != "" {
+			found = append(found, strings.TrimSpace(f.Code+" "+f.Path))
+		}
+	}
+	if (code == exitFindings) != (len(found) > 0) {
+		t.Errorf("exit %d with the errors %v", code, found)
+	}
+	return found
+}
+
+// plan returns the plan, and "NAME=STATE" of its namespaces.
+func (c *istioCluster) plan(t *testing.T, files string) (plan migrate.Plan, states string) {
+	t.Helper()
+	out, code := c.run(t, files, "migrate", "-o", "json")
+	if err := json.NewDecoder(strings.NewReader(out)).Decode(&plan); err != nil || (code == exitFindings) != (plan.BlockerCount() > 0) {
+		t.Fatalf("exit %d, %v: %s", code, err, out)
+	}
+	for _, n := range plan.Namespaces {
+		states += fmt.Sprintf(" %s=%s", n.Name, n.State)
+	}
+	return plan, strings.TrimSpace(states)
+}
+
+// apply stores the output of migrate -o yaml.
+func (c *istioCluster) apply(t *testing.T) {
+	t.Helper()
+	out, code := c.run(t, "", "migrate", "-o", "yaml")
+	objects, findings := config.Decode([]config.File{{Data: []byte(out)}}, "")
+	if code != 0 || len(objects) != 1 || config.HasError(findings) {
+		t.Fatalf("exit %d, %v:\n%s", code, findings, out)
+	}
+	c.Settings = objects[0].JSON
+}
+
+func istioRoot(t testing.TB, lifetime time.Duration) *istioinstall.Source {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, NotAfter: time.Now().Add(lifetime)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
+	return &istioinstall.Source{Kind: "ConfigMap", Namespace: "istio-system", Name: istioinstall.RootMap, Text: text}
+}
+
+func revision(name, meshConfig string) istioinstall.Source {
+	return istioinstall.Source{Kind: "ConfigMap", Namespace: "istio-system", Name: name, Text: meshConfig}
+}
+
+func configMap(namespace, name, meshConfig string) string {
+	return fmt.Sprintf("---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: %s, namespace: %s}, data: {mesh: %q}}\n",
+		name, namespace, meshConfig)
+}
+
+func meshSettings(spec string) string {
+	kind, _ := config.KindNamed(config.KindMeshSettings)
+	return "---\n{apiVersion: " + kind.APIVersion() + ", kind: MeshSettings, metadata: {name: default, namespace: isthmus-system}, spec: " +
+		spec + "}\n"
+}
+
+func istioObject(group, kind, namespace, name, spec string) string {
+	return fmt.Sprintf("---\n{apiVersion: %s.istio.io/v1, kind: %s, metadata: {name: %s, namespace: %s}, spec: %s}\n",
+		group, kind, name, namespace, spec)
+}
+
+func TestAnalyzeComparesMeshConfigWithMeshSettings(t *testing.T) {
+	const (
+		closed     = "outboundTrafficPolicy: {mode: REGISTRY_ONLY}"
+		authorizer = "extensionProviders: [{name: a, envoyExtAuthzGrpc: {service: a.b.svc.cluster.local, port: 1%s}}]"
+	)
+	istio := func(meshConfig string) string { return configMap("istio-system", "istio", meshConfig) }
+	for name, c := range map[string]struct {
+		files string
+		want  []string
+	}{
+		"Istio's defaults": {istio("{rootNamespace: istio-system, trustDomain: cluster.local, defaultServiceExportTo: ['*']}"), nil},
+		"empty":            {istio(""), nil},
+		"no protection":    {istio("{connectTimeout: 1s, newField: 1, pathNormalization: {normalization: NONE}}"), nil},
+		"another map":      {configMap("shop", "web", closed), nil},
+		"three settings": {istio("{rootNamespace: mesh, " + closed + ", pathNormalization: {normalization: MERGE_SLASHES}}"),
+			[]string{"ISM0140 rootNamespace", "ISM0140 outboundTrafficPolicy", "ISM0140 pathNormalization"}},
+		"protobuf spelling": {istio("root_namespace: mesh"), []string{"ISM0140 rootNamespace"}},
+		"other root here":   {istio("") + meshSettings("{rootNamespace: mesh}"), []string{"ISM0140 rootNamespace"}},
+		"stricter here": {istio("{pathNormalization: {normalization: MERGE_SLASHES}, defaultServiceExportTo: [., a]}") +
+			meshSettings("{"+closed+", pathNormalization: {normalization: DECODE_AND_MERGE_SLASHES}, defaultServiceExportTo: [.]}"), nil},
+		"wider export": {istio("defaultServiceExportTo: [.]") + meshSettings("{defaultServiceExportTo: [., a]}"),
+			[]string{"ISM0140 defaultServiceExportTo"}},
+		"trust domain":    {istio("trustDomain: corp.example"), []string{"ISM0140 trustDomain"}},
+		"same authorizer": {istio(fmt.Sprintf(authorizer, "")) + meshSettings("{"+fmt.Sprintf(authorizer, "")+"}"), nil},
+		"authorizer fails open": {istio(fmt.Sprintf(authorizer, "")) + meshSettings("{"+fmt.Sprintf(authorizer, ", failOpen: true")+"}"),
+			[]string{"ISM0140 extensionProviders"}},
+		"invalid authorizer": {istio(fmt.Sprintf(authorizer, "00000")), []string{"ISM0140 extensionProviders[0]"}},
+		"trusted proxies": {istio("defaultConfig: {gatewayTopology: {numTrustedProxies: 2}}"),
+			[]string{"ISM0140 defaultConfig.gatewayTopology.numTrustedProxies"}},
+		"misspelt mode": {istio("outboundTrafficPolicy: {mode: REGISTRYONLY}"), []string{"ISM0140 outboundTrafficPolicy.mode"}},
+		"not YAML":      {istio("a: [b"), []string{"ISM0141"}},
+		"not a mapping": {istio("- a"), []string{"ISM0141"}},
+		"revisions":     {istio("") + configMap("istio-system", "istio-canary", closed) + meshSettings("{"+closed+"}"), []string{"ISM0142"}},
+		"AKS merges two maps": {configMap("aks-istio-system", "istio-asm-1-27", "accessLogFile: /dev/stdout") +
+			configMap("aks-istio-system", "istio-shared-configmap-asm-1-27", closed),
+			[]string{"ISM0140 rootNamespace", "ISM0140 outboundTrafficPolicy"}},
+		"IstioOperator in a list": {"{apiVersion: v1, kind: List, items: [{apiVersion: install.istio.io/v1alpha1, kind: IstioOperator, " +
+			"spec: {meshConfig: {" + closed + "}, values: {meshConfig: {rootNamespace: mesh}}}}]}",
+			[]string{"ISM0140 rootNamespace", "ISM0140 outboundTrafficPolicy"}},
+	} {
+		if diff := cmp.Diff(c.want, (*istioCluster)(nil).errors(t, c.files)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestAnalyzeComparesTheClustersMeshConfig(t *testing.T) {
+	c := &istioCluster{}
+	c.MeshConfigs = []istioinstall.Source{revision("istio-asm-managed", "rootNamespace: mesh")}
+	for files, want := range map[string][]string{
+		"":                                    {"ISM0140 rootNamespace"},
+		meshSettings("{}"):                    {"ISM0140 rootNamespace"},
+		meshSettings("{rootNamespace: mesh}"): nil,
+		istioObject("security", "PeerAuthentication", "shop", "a", "{}"): nil,
+	} {
+		if diff := cmp.Diff(want, c.errors(t, files)); diff != "" {
+			t.Errorf("with the files %q (-want +got):\n%s", files, diff)
+		}
+	}
+}
+
+const strictIstio = "{trustDomain: corp.example, outboundTrafficPolicy: {mode: REGISTRY_ONLY}, defaultConfig: {concurrency: 2}"
+
+// beforeInstallation has Istio's sidecars in two namespaces.
+func beforeInstallation(t testing.TB) *istioCluster {
+	c := &istioCluster{pods: []istioinstall.Pod{
+		{Namespace: "bank", Name: "a", Role: istioinstall.IstioSidecar},
+		{Namespace: "shop", Name: "a", Role: istioinstall.IstioSidecar},
+		{Namespace: "shop", Name: "b", Role: istioinstall.IstioSidecar},
+	}}
+	c.MeshConfigs, c.Root = []istioinstall.Source{revision("istio", strictIstio+"}")}, istioRoot(t, time.Hour)
+	return c
+}
+
+func (c *istioCluster) install() { c.Installed, c.TrustDomain = true, "east.mesh.example" }
+
+func (c *istioCluster) addAlias() {
+	c.MeshConfigs[0].Text = strictIstio + ", trustDomainAliases: [east.mesh.example], caCertificates: [{pem: x}]}"
+}
+
+func TestMigrateFollowsAMove(t *testing.T) {
+	c := beforeInstallation(t)
+	expect := func(wantStates, wantNext string) migrate.Plan {
+		t.Helper()
+		plan, states := c.plan(t, "")
+		text, _ := c.run(t, "", "migrate")
+		removable := strings.Contains(text, "Istio can be removed")
+		if states != wantStates || !strings.Contains(plan.Next, wantNext) || removable != plan.IstioRemovable {
+			t.Fatalf("want %s and %q, got:\n%s", wantStates, wantNext, text)
+		}
+		return plan
+	}
+	plan := expect("bank=ready shop=ready", "Install Isthmus")
+	var want map[string]any
+	if err := yaml.Unmarshal(fmt.Appendf(nil, `{values: {injection: {istioLabel: false}, proxy: {concurrency: 2}}, spec: {
+		outboundTrafficPolicy: {mode: REGISTRY_ONLY}, trustDomainAliases: [corp.example], trustIstio: {corp.example: [%q]}}}`,
+		c.Root.Text), &want); err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, map[string]any{"values": plan.HelmValues, "spec": plan.MeshSettings["spec"]}); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	c.install()
+	c.Settings = []byte(`{"metadata": {"annotations": {"a": "b"}}, "spec": {"loadHosts": "All"}}`)
+	expect("bank=blocked shop=blocked", "Resolve")
+	c.apply(t)
+	if stored := string(c.Settings); !strings.Contains(stored, `"loadHosts":"All"`) || !strings.Contains(stored, `{"a":"b"}`) {
+		t.Errorf("the user's settings are lost: %s", stored)
+	}
+	if plan = expect("bank=blocked shop=blocked", "Resolve"); !strings.Contains(plan.IstioChanges[0], "add east.mesh.example to") {
+		t.Errorf("changes in Istio: %q", plan.IstioChanges)
+	}
+	c.addAlias()
+	expect("bank=ready shop=ready", "Move 1 pod in bank")
+	c.pods[1].Role = istioinstall.Isthmus
+	expect("bank=ready shop=moving", "Move 1 pod in shop")
+	c.pods[2].Role = istioinstall.IsthmusUnlabelled
+	expect("bank=ready shop=blocked", "bank")
+	c.pods[2].Role, c.pods[0].Role = istioinstall.Isthmus, istioinstall.IstioIngress
+	expect("bank=ready shop=moved", "gateways")
+	c.pods[0].Role = istioinstall.Isthmus
+	expect("bank=moved shop=moved", "Istio can be removed")
+	c.MeshConfigs = nil
+	expect("bank=moved shop=moved", "Stop trusting")
+	c.apply(t)
+	if expect("bank=moved shop=moved", "None"); !strings.Contains(string(c.Settings), "REGISTRY_ONLY") {
+		t.Errorf("the protection left with Istio: %s", c.Settings)
+	}
+}
+
+func TestMigrateIsNeverReadyOnBadInput(t *testing.T) {
+	forbidden := errors.New("forbidden")
+	invalid := func(namespace string) string {
+		return istioObject("security", "AuthorizationPolicy", namespace, "a", "{action: PERMIT}")
+	}
+	for name, c := range map[string]struct {
+		change     func(*istioCluster)
+		message    string
+		noSettings bool // -o yaml must print nothing
+	}{
+		"not YAML":        {func(c *istioCluster) { c.MeshConfigs[0].Text = "a: [" }, "does not parse", true},
+		"may not get":     {func(c *istioCluster) { c.MeshConfigs[0].Err = forbidden }, "forbidden", true},
+		"may not list":    {func(c *istioCluster) { c.Unlisted = forbidden }, "forbidden", true},
+		"no MeshSettings": {func(c *istioCluster) { c.Settings, c.SettingsErr = nil, forbidden }, "forbidden", true},
+		"no pods":         {func(c *istioCluster) { c.limits = []string{"no permission"} }, "no permission", true},
+		"no meshConfig":   {func(c *istioCluster) { c.MeshConfigs = nil }, "no meshConfig", true},
+		"revisions": {func(c *istioCluster) { c.MeshConfigs = append(c.MeshConfigs, revision("istio-next", "")) },
+			"differ in outboundTrafficPolicy, trustDomain", true},
+		"expired root":  {func(c *istioCluster) { c.Root = istioRoot(t, -time.Hour) }, "expired on", true},
+		"damaged root":  {func(c *istioCluster) { c.Root.Text = "x" }, "no PEM certificate", true},
+		"replaced root": {func(c *istioCluster) { c.Root = istioRoot(t, time.Hour) }, "was replaced", false},
+		"no root":       {func(c *istioCluster) { c.Root = nil }, istioinstall.RootMap, false},
+		"no federation": {func(c *istioCluster) { c.TrustDomain = "" }, "no federation", false},
+		"root policy":   {func(c *istioCluster) { c.objects = invalid("istio-system") }, "PERMIT", false},
+		"DISABLE": {func(c *istioCluster) {
+			c.objects = istioObject("security", "PeerAuthentication", "shop", "a", "{mtls: {mode: DISABLE}}")
+		},
+			"with DISABLE", false},
+	} {
+		cluster := beforeInstallation(t)
+		cluster.install()
+		cluster.addAlias()
+		cluster.apply(t)
+		c.change(cluster)
+		plan, states := cluster.plan(t, "")
+		said := slices.ContainsFunc(plan.Blockers, func(f mesh.Finding) bool { return strings.Contains(f.Message, c.message) && f.Fix != "" })
+		if strings.Contains(states, "ready") || !said || plan.IstioRemovable {
+			t.Errorf("%s: %s, want a blocker with %q: %+v", name, states, c.message, plan.Blockers)
+		}
+		if out, code := cluster.run(t, "", "migrate", "-o", "yaml"); strings.Contains(out, "kind: MeshSettings") == c.noSettings {
+			t.Errorf("%s: -o yaml exits with %d and prints %q", name, code, out)
+		}
+	}
+	cluster := beforeInstallation(t)
+	cluster.objects = invalid("shop")
+	if _, states := cluster.plan(t, ""); states != "bank=ready shop=blocked" {
+		t.Errorf("an invalid policy in shop: %s", states)
+	}
+}
+
+func TestMigrateReadsAnIstioOperator(t *testing.T) {
+	plan, states := (*istioCluster)(nil).plan(t, `
+apiVersion: install.istio.io/v1alpha1
+kind: IstioOperator
+spec:
+  profile: minimal
+  namespace: mesh
+  components: {cni: {enabled: true}, egressGateways: [{name: e, enabled: true}]}
+  meshConfig: {accessLogFile: /dev/stdout, connectTimeout: 1s, enableAutoMtls: false}
+`+istioObject("security", "PeerAuthentication", "shop", "a", "{mtls: {mode: STRICT}}"))
+	got, _ := json.Marshal([]any{states, plan.HelmValues, plan.MeshSettings["spec"], plan.Warnings[0].Path})
+	const want = `["shop=ready",{"cni":{"enabled":true},"egress":{"enabled":true},"injection":{"istioLabel":false}},` +
+		`{"accessLogFile":"/dev/stdout","rootNamespace":"mesh"},"connectTimeout"]`
+	if notes := strings.Join(plan.Differences, "\n"); string(got) != want || !strings.Contains(notes, "enableAutoMtls") ||
+		!strings.Contains(notes, "egress gateway") || strings.Contains(notes, "JWKS") {
+		t.Errorf("got  %s\nwant %s\n%s", got, want, notes)
+	}
+}
