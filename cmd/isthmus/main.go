@@ -51,7 +51,7 @@ func cliConfig() root.Config {
 		BugReport: bugreport.Config{Kubernetes: kubelist.Raw, DemoLogs: demoLogs, Root: "/"},
 		Platform: func(at cli.Kubernetes) (client.Platform, error) {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
-			return kubelist.Client{Client: api}, err
+			return kubelist.Client{Client: api, At: at}, err
 		},
 		Commands: []func(*cli.Globals) *cobra.Command{dashboardCommand, manifest.Command, manifest.UninjectCommand, workloadCommand, demoCommand},
 	}
@@ -69,7 +69,7 @@ func readCluster(ctx context.Context, from cli.Kubernetes, namespace string, dom
 	}
 	cluster := analyze.Cluster{Updates: read.Updates, Namespace: read.Namespace, Reported: read.Reported}
 	out := &resource.Cluster{Objects: read.Objects, Domain: read.ClusterDomain, Findings: cluster.Findings, Planned: cluster.Planned}
-	out.Meshed, out.Istio = read.Meshed, api.IstioConfiguration
+	out.Meshed, out.Istio = read.Meshed, kubelist.Client{Client: api, At: from}.IstioConfiguration
 	for _, u := range read.Updates {
 		if set, ok := u.(mesh.SetObject); ok {
 			out.Names = append(out.Names, set.Name)

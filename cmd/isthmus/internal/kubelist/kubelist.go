@@ -14,13 +14,18 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"isthmus.dev/isthmus/discovery/kube"
+	"isthmus.dev/isthmus/internal/cli"
 )
 
 // versions are tried in order, because another project may have installed an older CRD.
 var versions = []string{"v1", "v1beta1", "v1alpha3", "v1alpha2", "v1alpha1"}
 
 // Client adds List to a Kubernetes client.
-type Client struct{ *kube.Client }
+type Client struct {
+	*kube.Client
+	// At selects the same cluster.
+	At cli.Kubernetes
+}
 
 // List visits the objects of a resource, PLURAL[.GROUP], in all namespaces. A resource without a CRD has none.
 // The name is "KIND NAMESPACE/NAME". The JSON has sorted keys, and neither the status nor records of earlier applies.

@@ -20,14 +20,10 @@ import (
 // Raw returns a function that writes the API server's response to a GET request, as kubectl get --raw does.
 // Its error for status 404 is fs.ErrNotExist.
 func Raw(at cli.Kubernetes) (func(ctx context.Context, pathAndQuery string, w io.Writer) error, error) {
-	rules := clientcmd.NewDefaultClientConfigLoadingRules()
-	rules.ExplicitPath = at.Kubeconfig
-	overrides := &clientcmd.ConfigOverrides{CurrentContext: at.Context}
-	connection, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, overrides).ClientConfig()
+	connection, err := connectionTo(at)
 	if err != nil {
-		return nil, fmt.Errorf("find the API server: %w", err)
+		return nil, err
 	}
-	connection.UserAgent = "isthmus"
 	server, _, err := rest.DefaultServerUrlFor(connection)
 	if err != nil {
 		return nil, fmt.Errorf("find the API server: %w", err)
@@ -47,6 +43,18 @@ func Raw(at cli.Kubernetes) (func(ctx context.Context, pathAndQuery string, w io
 		}
 		return errors.Join(copyResponse(w, response), response.Body.Close())
 	}, nil
+}
+
+func connectionTo(at cli.Kubernetes) (*rest.Config, error) {
+	rules := clientcmd.NewDefaultClientConfigLoadingRules()
+	rules.ExplicitPath = at.Kubeconfig
+	overrides := &clientcmd.ConfigOverrides{CurrentContext: at.Context}
+	connection, err := clientcmd.NewNonInteractiveDeferredLoadingClientConfig(rules, overrides).ClientConfig()
+	if err != nil {
+		return nil, fmt.Errorf("find the API server: %w", err)
+	}
+	connection.UserAgent = "isthmus"
+	return connection, nil
 }
 
 func copyResponse(w io.Writer, response *http.Response) error {

@@ -187,7 +187,7 @@ func (p *planner) checkConfiguration() {
 // meshWideKinds apply to all namespaces when they are in the root namespace.
 var meshWideKinds = []string{
 	config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication, config.KindDestinationRule,
-	config.KindSidecar, config.KindTelemetry, config.KindMeshSettings, "EnvoyFilter", "WasmPlugin", "ProxyConfig",
+	config.KindSidecar, config.KindServiceEntry, config.KindTelemetry, config.KindMeshSettings, "EnvoyFilter", "WasmPlugin", "ProxyConfig",
 }
 
 // checkObjects assigns the errors of analyze to namespaces.
@@ -199,7 +199,12 @@ func (p *planner) checkObjects() {
 	}
 	compiled, _ := compile(p.spec)
 	roots := append(compiled.Roots(), mesh.SystemNamespace)
+	usualFix := map[string]string{}
+	for _, code := range mesh.Codes() {
+		usualFix[code.ID] = code.Do
+	}
 	for _, f := range p.input.Findings {
+		f.Fix = cmp.Or(f.Fix, usualFix[f.Code])
 		kind, name, _ := strings.Cut(f.Object, " ")
 		namespace, _, named := strings.Cut(name, "/")
 		everywhere := !named || slices.Contains(roots, namespace) && slices.Contains(meshWideKinds, kind)
@@ -274,7 +279,8 @@ func (p *planner) decideStates() {
 		block := func(pods []string, message, fix string) {
 			if len(pods) > 0 {
 				n.Blockers = append(n.Blockers, mesh.Finding{
-					Code: codeWorkload, Level: mesh.LevelError, Object: "Pod " + name + "/" + pods[0], Message: message + ": " + several.Of(pods, 3), Fix: fix,
+					Code: codeWorkload, Level: mesh.LevelError, Object: "Pod " + name + "/" + pods[0],
+					Message: message + ": " + several.Of(pods, 3), Fix: fix,
 				})
 			}
 		}

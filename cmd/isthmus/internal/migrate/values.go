@@ -12,6 +12,7 @@ import (
 var helmCounterparts = map[string]string{
 	"injection.terminationDrainDuration": "meshConfig.defaultConfig.terminationDrainDuration",
 	"proxy.concurrency":                  "meshConfig.defaultConfig.concurrency",
+	"proxy.mergeMetrics":                 "meshConfig.enablePrometheusMerge",
 	"proxy.resources":                    "values.global.proxy.resources",
 	"proxy.includeIPRanges":              "values.global.proxy.includeIPRanges",
 	"proxy.excludeIPRanges":              "values.global.proxy.excludeIPRanges",
@@ -84,7 +85,7 @@ func (p *planner) differences() []string {
 		{has[config.KindRequestAuthentication], "The control plane fetches the JWKS, and jwksUri must use HTTPS unless it names a Service."},
 		{at(written, "enableAutoMtls") == false, "enableAutoMtls is false in Istio. Isthmus's sidecars use mTLS without a DestinationRule."},
 		{at(written, "defaultConfig.tracing.zipkin") != nil || len(list(written, "defaultProviders.tracing")) > 0,
-			"Traces go to the control plane, which forwards them to the OTLP collector in the Helm value controlPlane.otlpEndpoint."},
+			"Traces go to the control plane, which forwards them to the collector that --otlp-endpoint in controlPlane.args names."},
 		{has[config.KindGateway] || p.hasIngress(), "Istio's policies do not know the identities of Isthmus's gateways, so move gateways last."},
 		{p.hasEgress(), "An egress gateway serves only the sidecars of its own mesh, so run one in each mesh until the last client has moved."},
 	} {

@@ -1,0 +1,97 @@
+package kubelist
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/metadata"
+
+	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// istioNamespaces are searched by a user who may not list ConfigMaps in all namespaces.
+var istioNamespaces = []string{mesh.IstioNamespace, "aks-istio-system"}
+
+// IstioConfiguration reads Istio's meshConfigs and root certificate, and what they are compared to.
+// Failures are part of the result.
+func (c Client) IstioConfiguration(ctx context.Context) (out istioinstall.Configuration) {
+	maps, err := c.istioMaps(ctx, metav1.NamespaceAll)
+	out.Unlisted = err
+	if apierrors.IsForbidden(err) {
+		for _, namespace := range istioNamespaces {
+			more, _ := c.istioMaps(ctx, namespace) // Unlisted is set already
+			maps = append(maps, more...)
+		}
+	}
+	read := func(s *istioinstall.Source, key string) (found bool) {
+		var data map[string]string
+		data, s.Err = c.ConfigMap(ctx, s.Namespace, s.Name)
+		s.Text, found = data[key]
+		return found || s.Err != nil
+	}
+	istiods := map[string]bool{}
+	for _, s := range maps {
+		if s.Name != istioinstall.RootMap && read(&s, istioinstall.MeshKey) {
+			out.MeshConfigs, istiods[s.Namespace] = append(out.MeshConfigs, s), true
+		}
+	}
+	for _, s := range maps { // every namespace has a copy, which may be stale where istiod does not watch
+		if s.Name == istioinstall.RootMap && (out.Root == nil || istiods[s.Namespace] && !istiods[out.Root.Namespace]) {
+			out.Root = &s
+		}
+	}
+	if out.Root != nil {
+		read(out.Root, istioinstall.RootKey)
+	}
+	c.readInstalled(ctx, &out)
+	return out
+}
+
+// istioMaps lists the ConfigMaps that may be Istio's. It requests only metadata, because other ConfigMaps can be large.
+func (c Client) istioMaps(ctx context.Context, namespace string) (out []istioinstall.Source, err error) {
+	connection, err := connectionTo(c.At)
+	if err != nil {
+		return nil, err
+	}
+	connection.QPS = -1
+	api, err := metadata.NewForConfig(connection)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", connection.Host, err)
+	}
+	options := metav1.ListOptions{Limit: 2000}
+	for {
+		page, err := api.Resource(corev1.SchemeGroupVersion.WithResource("configmaps")).Namespace(namespace).List(ctx, options)
+		if err != nil {
+			return nil, fmt.Errorf("list ConfigMaps at %s: %w", connection.Host, err)
+		}
+		for _, item := range page.Items {
+			if item.Name == istioinstall.RootMap || istioinstall.MayHoldMeshConfig(item.Name) {
+				out = append(out, istioinstall.Source{Kind: "ConfigMap", Namespace: item.Namespace, Name: item.Name})
+			}
+		}
+		if options.Continue = page.Continue; options.Continue == "" {
+			return out, nil
+		}
+	}
+}
+
+// readInstalled adds what the cluster has of Isthmus.
+func (c Client) readInstalled(ctx context.Context, out *istioinstall.Configuration) {
+	kind, _ := config.KindNamed(config.KindMeshSettings)
+	object, err := c.Object(ctx, kind.APIVersion(), kind.Name, mesh.SystemNamespace, config.MeshSettingsName)
+	if object != nil {
+		out.Settings, err = json.Marshal(object)
+	}
+	deployment, deploymentErr := c.Object(ctx, "apps/v1", "Deployment", mesh.SystemNamespace, "isthmus-controlplane")
+	out.Installed, out.SettingsErr = deployment != nil, cmp.Or(err, deploymentErr)
+	root, _ := c.ConfigMap(ctx, mesh.SystemNamespace, mesh.RootMap) // without it, the trust domain is reported as unknown
+	out.TrustDomain, _, _ = strings.Cut(strings.TrimPrefix(root[mesh.ControlPlaneKey], "spiffe://"), "/")
+}
