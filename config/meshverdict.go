@@ -102,7 +102,8 @@ func (w *walker) reportSkipped() {
 			rest = append(rest, strings.TrimPrefix(f.path, "spec."))
 			continue
 		}
-		w.r.at(f.key, w.object).level(mesh.LevelInfo, mesh.CodeMeshConfigSkipped, "", f.path, "the field is skipped (%s)", f.verdict)("%s", f.note)
+		w.r.at(f.key, w.object).level(mesh.LevelInfo, mesh.CodeMeshConfigSkipped, "", f.path,
+			"the field is skipped (%s)", f.verdict)("%s", f.note)
 	}
 	if len(rest) > 0 {
 		w.r.at(w.skipped[single].key, w.object).level(mesh.LevelInfo, mesh.CodeMeshConfigSkipped, "", "spec",

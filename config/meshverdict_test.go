@@ -65,15 +65,17 @@ func listFindings(findings []mesh.Finding) string {
 
 func TestMeshConfigIsJudgedByField(t *testing.T) {
 	for spec, want := range map[string]string{
-		"{enableAutoMtls: true, trustDomain: cluster.local}":                            "info ISM0151 enableAutoMtls",
-		"{meshMTLS: {minProtocolVersion: TLSV1_3}}":                                     "info ISM0151 meshMTLS.minProtocolVersion",
-		"{defaultConfig: {proxyMetadata: {A: b}, tracing: {}}}":                         "info ISM0151 defaultConfig.proxyMetadata",
-		"{inboundTrafficPolicy: {mode: PASSTHROUGH}, discoverySelectors: []}":           "info ISM0151 inboundTrafficPolicy.mode",
-		"{inboundTrafficPolicy: {mode: LOCALHOST}}":                                     "error ISM0102 inboundTrafficPolicy.mode",
-		"{defaultConfig: {concurrency: 2, gatewayTopology: {proxyProtocol: {}}}}":       "error ISM0102 defaultConfig.gatewayTopology.proxyProtocol",
-		"{defaultConfig: {holdApplicationUntilProxyStarts: [1]}}":                       "error ISM0104 spec",
-		"{defaultConfig: {tracing: {sampling: 101}}}":                                   "error ISM0104 defaultConfig.tracing.sampling",
-		"{extensionProviders: [{name: a, envoyExtAuthzGrpc: {service: a.b, port: x}}]}": "error ISM0104 extensionProviders[0].envoyExtAuthzGrpc.port",
+		"{enableAutoMtls: true, trustDomain: cluster.local}":                  "info ISM0151 enableAutoMtls",
+		"{meshMTLS: {minProtocolVersion: TLSV1_3}}":                           "info ISM0151 meshMTLS.minProtocolVersion",
+		"{defaultConfig: {proxyMetadata: {A: b}, tracing: {}}}":               "info ISM0151 defaultConfig.proxyMetadata",
+		"{inboundTrafficPolicy: {mode: PASSTHROUGH}, discoverySelectors: []}": "info ISM0151 inboundTrafficPolicy.mode",
+		"{inboundTrafficPolicy: {mode: LOCALHOST}}":                           "error ISM0102 inboundTrafficPolicy.mode",
+
+		"{defaultConfig: {concurrency: 2, gatewayTopology: {proxyProtocol: {}}}}": "error ISM0102 defaultConfig.gatewayTopology.proxyProtocol",
+
+		"{defaultConfig: {holdApplicationUntilProxyStarts: [1]}}": "error ISM0104 spec",
+		"{defaultConfig: {tracing: {sampling: 101}}}":             "error ISM0104 defaultConfig.tracing.sampling",
+		"{extensionProviders: [{envoyExtAuthzGrpc: {port: x}}]}":  "error ISM0104 extensionProviders[0].envoyExtAuthzGrpc.port",
 		"{extensionProviders: [{name: z, zipkin: {service: z.b, port: '9411'}}], defaultProviders: {tracing: [z]}}": "info ISM0151 " +
 			"extensionProviders[0].zipkin",
 	} {
@@ -92,7 +94,8 @@ func TestManySkippedFieldsHideNoError(t *testing.T) {
 	if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec+"}")); HasError(findings) || len(findings) >= maxOfObject {
 		t.Errorf("got %s, want a limited number of notes", listFindings(findings))
 	}
-	if _, findings := Compile(storedObject(t, KindMeshSettings, "", spec+", tlsDefaults: {}}")); listFindings(findings) != "error ISM0102 tlsDefaults" {
+	_, findings := Compile(storedObject(t, KindMeshSettings, "", spec+", tlsDefaults: {}}"))
+	if listFindings(findings) != "error ISM0102 tlsDefaults" {
 		t.Errorf("got %s, want the error", listFindings(findings))
 	}
 }
@@ -110,14 +113,17 @@ func TestMeshConfigIsApplied(t *testing.T) {
 	}
 	own := &rule.Telemetry{Tracing: []rule.Tracing{{Sides: rule.Sides{Caller: true, Server: true}, Sampling: new(uint32(7))}}}
 	for sampling, said := range map[uint32]rule.Said{250: {}, 7: {own}} {
-		if told := said.Told(m, nil); *told.Sampling != sampling || fmt.Sprint(told.Caller.Tags, told.Server.Tags) != "[{a b } {c e D}] [{a b } {c e D}]" {
+		told := said.Told(m, nil)
+		if *told.Sampling != sampling || fmt.Sprint(told.Caller.Tags, told.Server.Tags) != "[{a b } {c e D}] [{a b } {c e D}]" {
 			t.Errorf("got sampling %d and %+v, want %d and both tags", *told.Sampling, told, sampling)
 		}
 	}
 }
 
 func TestListenerOptions(t *testing.T) {
-	for option, want := range map[string]string{"example.com/profile": "info " + mesh.CodeNoEffect, "gateway.istio.io/tls-terminate-mode": "error ISM0102"} {
+	for option, want := range map[string]string{
+		"example.com/profile": "info " + mesh.CodeNoEffect, "gateway.istio.io/tls-terminate-mode": "error ISM0102",
+	} {
 		o := storedObject(t, KindAPIGateway, "", "{gatewayClassName: isthmus, listeners: [{name: a, port: 443, protocol: HTTPS, "+
 			"tls: {certificateRefs: [{name: a}], options: {"+option+": MUTUAL}}}]}")
 		if _, findings := Compile(o); listFindings(findings) != want+" listeners[0].tls.options" {
@@ -205,7 +211,8 @@ func TestObjectsFromIstiosGoTypesAreAccepted(t *testing.T) {
 func TestUnenforcedGuardsAreErrorsUntilWaived(t *testing.T) {
 	const (
 		filter = "apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, spec: {configPatches: [{patch: {value: {name: %s}}}]}"
-		policy = "apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, spec: {action: %s, rules: [{}], targetRef: {kind: Service, name: a}}"
+		policy = "apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, " +
+			"spec: {action: %s, rules: [{}], targetRef: {kind: Service, name: a}}"
 		waived = "isthmus.dev/waive-guard: 'true'"
 	)
 	for _, c := range []struct{ object, annotations, want string }{

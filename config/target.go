@@ -75,7 +75,7 @@ func (m *maker) attachPolicy(spec proto.Message, o *rule.Object) bool {
 // isGuard reports whether a document may restrict traffic, and is not waived.
 func isGuard(name mesh.ObjectName, root *yaml.Node) bool {
 	object, err := toJSON(root)
-	return err != nil || guard.Of(name, object) != nil
+	return err != nil || guard.Of(name.Kind, name.Namespace, object) != nil
 }
 
 func gatewayLabel(gateways []string) map[string]string {

@@ -63,5 +63,5 @@ func (a *analysis) targetWithoutProxy(field rule.Origin, name string) {
 func (a *analysis) isGuard() bool {
 	var object any
 	o, ok := (*a.snapshot.Objects.At(a.object)).(*rule.Object)
-	return !ok || json.Unmarshal(o.Source, &object) != nil || guard.Of(a.object, object) != nil
+	return !ok || json.Unmarshal(o.Source, &object) != nil || guard.Of(a.object.Kind, a.object.Namespace, object) != nil
 }

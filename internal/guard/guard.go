@@ -10,7 +10,6 @@ import (
 
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/settings"
-	"isthmus.dev/isthmus/mesh"
 )
 
 // Waiver is the annotation that lets the pods of a guard run without it.
@@ -21,12 +20,10 @@ type Target struct{ Kind, Name string }
 
 // Guard is an extension, or a security policy with targets. Whether a target is a waypoint depends on other objects.
 type Guard struct {
-	Object mesh.ObjectName
+	Kind, Namespace, Name string
 	// Labels select pods if there are no Targets; none select all.
 	Labels  map[string]string
 	Targets []Target
-	// extension is set for kinds that Isthmus enforces nowhere.
-	extension bool
 	// noSidecars and noGateways are set if an EnvoyFilter patches no such proxy.
 	noSidecars, noGateways bool
 }
@@ -38,17 +35,17 @@ func IsExtension(kind string) bool {
 
 // Of returns the guard that an object is, or nil if it is waived, harmless or selects workloads that enforce it. object is
 // decoded JSON of any shape.
-func Of(name mesh.ObjectName, object any) *Guard {
+func Of(kind, namespace string, object any) *Guard {
 	if waived, _ := settings.WaiveGuard.Parse(text(object, "metadata", "annotations", settings.WaiveGuard.Key)); waived.Bool {
 		return nil
 	}
-	g, spec := &Guard{Object: name, extension: IsExtension(name.Kind)}, field(object, "spec")
+	g, spec := &Guard{Kind: kind, Namespace: namespace, Name: text(object, "metadata", "name")}, field(object, "spec")
 	for _, ref := range append(slices.Clip(list(spec, "targetRefs")), field(spec, "targetRef")) {
 		if ref != nil {
 			g.Targets = append(g.Targets, Target{text(ref, "kind"), text(ref, "name")})
 		}
 	}
-	switch name.Kind {
+	switch kind {
 	case "EnvoyFilter":
 		g.Labels = labels(spec, "workloadSelector", "labels")
 		patches := list(spec, "configPatches")
@@ -69,7 +66,7 @@ func Of(name mesh.ObjectName, object any) *Guard {
 		}
 	case "AuthorizationPolicy", "RequestAuthentication":
 		dryRun, _ := strconv.ParseBool(text(object, "metadata", "annotations", "istio.io/dry-run"))
-		if len(g.Targets) == 0 || name.Kind == "AuthorizationPolicy" && (dryRun || text(spec, "action") == "AUDIT") {
+		if len(g.Targets) == 0 || kind == "AuthorizationPolicy" && (dryRun || text(spec, "action") == "AUDIT") {
 			return nil
 		}
 	default:
@@ -96,7 +93,7 @@ func IsWaypointClass(class string) bool { return strings.HasSuffix(class, "waypo
 // Unenforced returns the guard without the targets at which Isthmus enforces it, or nil if none is left. classOf returns the class
 // of a Gateway in the guard's namespace.
 func (g *Guard) Unenforced(classOf func(gateway string) string) *Guard {
-	if g.extension {
+	if IsExtension(g.Kind) {
 		return g
 	}
 	out := *g
@@ -123,7 +120,7 @@ func (g *Guard) Selects(p Pod, roots []string) bool {
 	if len(g.Targets) > 0 {
 		return slices.ContainsFunc(g.Targets, func(t Target) bool { return g.targets(t, p) })
 	}
-	if p.Gateway && g.noGateways || !p.Gateway && g.noSidecars || g.Object.Namespace != p.Namespace && !slices.Contains(roots, g.Object.Namespace) {
+	if p.Gateway && g.noGateways || !p.Gateway && g.noSidecars || g.Namespace != p.Namespace && !slices.Contains(roots, g.Namespace) {
 		return false
 	}
 	// Istio's injector adds these labels, so selectors may rely on them.
@@ -132,14 +129,20 @@ func (g *Guard) Selects(p Pod, roots []string) bool {
 		"service.istio.io/canonical-name": cmp.Or(p.Labels["app.kubernetes.io/name"], p.Labels["app"]),
 	}
 	maps.Copy(all, p.Labels)
-	return len(g.Labels) == 0 || mesh.SelectedAny(g.Labels, []map[string]string{all})
+	for key, want := range g.Labels {
+		if value, set := all[key]; !set || value != want {
+			return false
+		}
+	}
+	return true
 }
 
 func (g *Guard) targets(t Target, p Pod) bool {
-	local := g.Object.Namespace == p.Namespace
+	local := g.Namespace == p.Namespace
 	switch t.Kind {
 	case "Gateway":
-		return local && p.Labels[mesh.LabelGatewayName] == t.Name || slices.Contains(p.waypoints(), g.Object.Namespace+"/"+t.Name)
+		isGateway := local && p.Labels["gateway.networking.k8s.io/gateway-name"] == t.Name
+		return isGateway || slices.Contains(p.waypoints(), g.Namespace+"/"+t.Name)
 	case "GatewayClass":
 		return len(p.waypoints()) > 0
 	case "Service":

@@ -333,8 +333,8 @@
   namespace: isthmus-system
   keep: true
   spec: {selector: {matchLabels: {istio: ingressgateway}}, jwtRules: [&issuer {issuer: a, jwksUri: "https://login.example.com/jwks.json"}]}
-- {about: JWT verification at a waypoint, kind: RequestAuthentication, keep: true, spec: {targetRef: *target, jwtRules: [*issuer]}}
-- {about: JWT verification at waypoints, kind: RequestAuthentication, keep: true, spec: {targetRefs: [*target], jwtRules: [*issuer]}}
+- {about: JWT verification at a waypoint, kind: RequestAuthentication, keep: true, annotations: &waived {isthmus.dev/waive-guard: "true"}, spec: {targetRef: *target, jwtRules: [*issuer]}}
+- {about: JWT verification at waypoints, kind: RequestAuthentication, keep: true, annotations: *waived, spec: {targetRefs: [*target], jwtRules: [*issuer]}}
 
 - about: rate limits
   adds: *inspected

@@ -131,7 +131,7 @@ func convert(kind string, u *unstructured.Unstructured) (*object, error) {
 	name := mesh.ObjectName{Kind: kind, Namespace: u.GetNamespace(), Name: u.GetName()}
 	out := &object{
 		ObjectMeta: metav1.ObjectMeta{Namespace: name.Namespace, Name: name.Name, ResourceVersion: u.GetResourceVersion()},
-		guard:      guard.Of(name, u.Object),
+		guard:      guard.Of(kind, name.Namespace, u.Object),
 	}
 	out.class, _, _ = unstructured.NestedString(u.Object, "spec", "gatewayClassName")
 	if kind != config.KindMeshSettings {
@@ -272,7 +272,7 @@ func fix() string {
 func named(all []*guard.Guard) string {
 	var names []string
 	for _, g := range all {
-		names = append(names, g.Object.String())
+		names = append(names, mesh.ObjectName{Kind: g.Kind, Namespace: g.Namespace, Name: g.Name}.String())
 	}
 	slices.Sort(names)
 	return several.Of(names, maxNamed)
