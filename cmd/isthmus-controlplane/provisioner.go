@@ -29,7 +29,8 @@ its listeners name. The Helm chart runs it under a service account of its own. I
 	f := cmd.Flags()
 	f.IntVar(&provisioner.Replicas, "replicas", 2, "number of pods with which a Gateway starts")
 	f.StringSliceVar(&provisioner.Namespaces, "namespaces", nil, "namespaces of the Gateways and their Secrets (default: all)")
-	f.StringVar(&provisioner.Balancer, "load-balancer", "{}", "JSON with annotations, minReadySeconds and deregistrationSeconds; the chart sets it")
+	f.StringVar(&provisioner.Balancer, "load-balancer", "{}",
+		"JSON with annotations, minReadySeconds and deregistrationSeconds; the chart sets it")
 	f.BoolVar(&provisioner.AdoptIstioClass, "adopt-istio-class", false, "take over the GatewayClass istio once no istiod runs")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: debug, info, warn, error")
 	return cmd

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -118,7 +119,7 @@ func (z *Analyzer) selected(namespace string, selector map[string]string) *selec
 		for _, w := range candidates {
 			switch {
 			case len(selector) > 0 && !mesh.SelectedAny(selector, w.LabelSets()):
-			case w.Bare:
+			case w.Bare && (z.snapshot.Mesh == nil || z.snapshot.Mesh.Istio == nil || !istiopeers.Is(w)): // Istio enforces policies too
 				s.bare++
 			default:
 				s.workloads = append(s.workloads, w)

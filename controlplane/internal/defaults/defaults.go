@@ -1,5 +1,6 @@
 // Package defaults decides which security defaults a cluster has. A new installation requires the admin permission, treats
-// edge proxies as clients without identity, and denies the pods of unenforced guards. An upgraded cluster does not until its user chooses to.
+// edge proxies as clients without identity, and denies the pods of unenforced guards.
+// An upgraded cluster does not until its user chooses to.
 //
 // The decision comes from the stored state, because Helm and GitOps tools cannot tell an installation from an upgrade alike.
 package defaults

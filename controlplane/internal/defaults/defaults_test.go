@@ -121,7 +121,10 @@ func TestOnlyNewInstallationsRequireGuards(t *testing.T) {
 	for _, c := range []struct {
 		path, content string
 		want          bool
-	}{{generation, "1\n", false}, {generation, "2\n", false}, {generation, current + "\n", true}, {membership.MemberFile, "{}", false}, {"", "", true}} {
+	}{
+		{generation, "1\n", false}, {generation, "2\n", false}, {generation, current + "\n", true},
+		{membership.MemberFile, "{}", false}, {"", "", true},
+	} {
 		got, err := RequireGuards(t.Context(), func(_ context.Context, path string) ([]byte, error) {
 			return map[string][]byte{c.path: []byte(c.content)}[path], nil
 		})
