@@ -121,7 +121,7 @@ func TestSettingsMatchConstants(t *testing.T) {
 		{settings.GatewayMaxHeadersKB.Max, resilience.HeaderKB}, {settings.GatewayMaxHeadersKB.Default, resilience.StrangerHeaderKB},
 		{settings.FailureDetection.Values, []any{resilience.Patient, resilience.Fast}},
 		{settings.UnreachableExporters.Values, []any{rule.UnreachableServe, rule.UnreachableDemote, rule.UnreachableWithdraw}},
-		{settings.Proxy.Values, []any{mesh.Sidecar, mesh.Ingress, mesh.EastWest}},
+		{settings.Proxy.Values, []any{mesh.Sidecar, mesh.Ingress, mesh.EastWest, istioProxy}},
 	} {
 		if fmt.Sprint(pair[0]) != fmt.Sprint(pair[1]) {
 			t.Errorf("the table has %v, the code %v", pair[0], pair[1])
