@@ -170,7 +170,7 @@ func (c *cluster) capturePlaintext(t *testing.T) (finish func()) {
 	for _, node := range c.Nodes {
 		onNode := []string{"exec", "--name", c.lab, c.Name + "/" + node.Name, "--"}
 		capture := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), append(onNode, "python3", "-c", countPlaintext)...)
-		capture.Stderr = t.Output()
+		capture.Stderr = os.Stderr
 		input, err := capture.StdinPipe()
 		output, err2 := capture.StdoutPipe()
 		if err := errors.Join(err, err2, capture.Start()); err != nil {
