@@ -1,8 +1,6 @@
 package translate
 
 import (
-	"slices"
-
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	rbacv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/rbac/v3"
 	statev3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/set_filter_state/v3"
@@ -36,7 +34,7 @@ func (in *inbound) inboundTCP(p *appPort) *choice {
 	local := in.opaqueChains(p, p.name(mesh.TCP)+localSuffix, in.callers(nil, nil))
 	branches := []*branch{when(inputContains(&networkv3.ServerNameInput{}, ".svc.cluster.local"), local)}
 	if both.istio != "" {
-		branches = slices.Insert(branches, 0, when(isIstio(), both.opaqueChains(p, p.name(mesh.TCP)+istioKey, callers{istio: both.istio})))
+		branches = append(both.istioChains(p), branches...)
 	}
 	return nested(firstOf(exported, branches...))
 }

@@ -10,6 +10,7 @@ import (
 	networkv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/matching/common_inputs/network/v3"
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 
+	"isthmus.dev/isthmus/controlplane/internal/edgeproxy"
 	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/internal/policysummary"
 	"isthmus.dev/isthmus/mesh"
@@ -108,18 +109,32 @@ func (v *view) istioPatterns(c *rule.Identity, wide bool, ours []string) []strin
 // isIstio holds for the TLS handshake of an Istio proxy in this cluster. One in a linked trust domain uses a clusterset name.
 func isIstio() *predicate {
 	other := either(offers("'"+alpnMesh), inputContains(&networkv3.ServerNameInput{}, clusterSetSuffix))
-	return bothHold(offers("'"+alpnIstio), &predicate{MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: other}})
+	return bothHold(offers("'"+alpnIstio), unless(other))
 }
 
-// istioPolicy admits Istio's workloads, unless they came through the east-west gateway or hid their SNI.
-func istioPolicy(domain mesh.TrustDomain) *rbacv3.Policy {
-	sni := func(m *matcherv3.StringMatcher) *rbacv3.Permission {
-		return &rbacv3.Permission{Rule: &rbacv3.Permission_RequestedServerName{RequestedServerName: m}}
+func unless(p *predicate) *predicate {
+	return &predicate{MatchType: &xdsmatcherv3.Matcher_MatcherList_Predicate_NotMatcher{NotMatcher: p}}
+}
+
+// istioChains adds the filter chains for Istio's TCP clients, and returns the branches that select them.
+// A slow client's ClientHello can miss the inspector's timeout. It may then be of either mesh, so its chain admits both.
+func (in *inbound) istioChains(p *appPort) []*branch {
+	name := p.name(mesh.TCP) + istioKey
+	late := in.callersAt(edgeproxy.Denied(in.guard, p.number), p.tcp(), nil)
+	return []*branch{
+		when(isIstio(), in.opaqueChains(p, name, callers{istio: in.istio})),
+		when(unless(isTLS()), in.opaqueChains(p, name+"|late", late)),
 	}
-	gateway := sni(&matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Contains{Contains: clusterSetSuffix}, IgnoreCase: true})
-	both := []*rbacv3.Permission{sni(regex(".+")), {Rule: &rbacv3.Permission_NotRule{NotRule: gateway}}}
+}
+
+// istioPolicy admits Istio's workloads, unless their SNI is one that the east-west gateway passes.
+// It cannot require an SNI, because Envoy knows none for a slow client.
+func istioPolicy(domain mesh.TrustDomain) *rbacv3.Policy {
+	gateway := &rbacv3.Permission{Rule: &rbacv3.Permission_RequestedServerName{RequestedServerName: &matcherv3.StringMatcher{
+		MatchPattern: &matcherv3.StringMatcher_Contains{Contains: clusterSetSuffix}, IgnoreCase: true,
+	}}}
 	return &rbacv3.Policy{
-		Permissions: []*rbacv3.Permission{{Rule: &rbacv3.Permission_AndRules{AndRules: &rbacv3.Permission_Set{Rules: both}}}},
+		Permissions: []*rbacv3.Permission{{Rule: &rbacv3.Permission_NotRule{NotRule: gateway}}},
 		Principals:  []*rbacv3.Principal{peer(workloadsOf(domain))},
 	}
 }

@@ -178,11 +178,8 @@ func (in *inbound) httpContext(p *appPort) *tlsv3.DownstreamTlsContext {
 // byte come too late.
 func (v *view) inboundTCPContext(c callers, admitted *matcherv3.StringMatcher) *tlsv3.DownstreamTlsContext {
 	common, anchors := commonContext(), AnchorSecret
-	if len(c.links) > 0 {
+	if len(c.links) > 0 || c.istio != "" {
 		anchors = LinkedSecret
-	}
-	if c.istio != "" {
-		anchors = istioSecret
 	}
 	common.ValidationContextType = combined(anchors, []*tlsv3.SubjectAltNameMatcher{uriMatcher(admitted)})
 	return downstreamContext(common)

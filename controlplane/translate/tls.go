@@ -27,7 +27,7 @@ const (
 	// AnchorSecret is the anchor alone. Envoy joins the SAN matchers of a secret with those of the context that refers
 	// to it by OR, so a context that names exact identities must not refer to RootSecret. Agents verify the control plane by it.
 	AnchorSecret = "ANCHOR"
-	// LinkedSecret is the anchor with those of links, where there are any. Only the server side of an application's port refers
+	// LinkedSecret is the anchor with those of links and of Istio, where there are any. Only the server side of an application's port refers
 	// to it: nothing else has to do with them.
 	LinkedSecret = "LINKED"
 )
@@ -60,7 +60,7 @@ const HandshakeTimeout = 5 * time.Second
 
 // secrets adds what a sidecar verifies its peers by.
 func (v *view) secrets(out Resources) {
-	sans, linked := []*tlsv3.SubjectAltNameMatcher{uriMatcher(regex(v.memberRegex()))}, slices.Concat(v.trust.AnchorPEM, v.trust.LinkedPEM)
+	sans, linked := []*tlsv3.SubjectAltNameMatcher{uriMatcher(regex(v.memberRegex()))}, slices.Concat(v.trust.AnchorPEM, v.trust.LinkedPEM, v.trust.IstioPEM)
 	for _, l := range v.trust.Links {
 		sans = append(sans, uriMatcher(regex(linkRegex(l))))
 	}
@@ -68,9 +68,9 @@ func (v *view) secrets(out Resources) {
 		sans = append(sans, uriMatcher(regex(workloadsOf(v.trust.IstioDomain))))
 		validation(out, istioSecret, v.trust.IstioPEM)
 	}
-	validation(out, RootSecret, slices.Concat(linked, v.trust.IstioPEM), sans...)
+	validation(out, RootSecret, linked, sans...)
 	validation(out, AnchorSecret, v.trust.AnchorPEM)
-	if len(v.trust.Links) > 0 {
+	if len(v.trust.Links) > 0 || v.trust.IstioDomain != "" {
 		validation(out, LinkedSecret, linked)
 	}
 }

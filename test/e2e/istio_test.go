@@ -73,9 +73,10 @@ func TestMutualTLSWithIstio(t *testing.T) {
 	server.says(t, "ready")
 	var entry struct{ Spec struct{ Address string } }
 	decode(t, "the entry", d.isthmus(t, "east", "get", "workloadentry", "new", "-n", "shop", "-o", "json"), &entry)
+	var late time.Duration // of the ClientHello
 	fromIstio := func(pair []byte, zone string, port int) (string, error) {
 		name := fmt.Sprintf("outbound_.%d_._.new.shop.svc.%s", port, zone)
-		return callAsIstio(filepath.Join(dir, "dialer-east"), fmt.Sprint(entry.Spec.Address, ":", port), name, istioOffers[port], pair)
+		return callAsIstio(filepath.Join(dir, "dialer-east"), fmt.Sprint(entry.Spec.Address, ":", port), name, istioOffers[port], pair, late)
 	}
 	good := ca.issue(t, "cluster.local", "good")
 	roots, err := json.Marshal(string(ca.pem))
@@ -90,6 +91,13 @@ func TestMutualTLSWithIstio(t *testing.T) {
 			want = "plain "
 		}
 		eventuallyReturns(t, want, func() (string, error) { return fromIstio(good, "cluster.local", port) })
+		if port != 8002 { // that port's protocol is unknown without a ClientHello in time
+			eventuallyReturns(t, want, func() (string, error) {
+				late = time.Second
+				defer func() { late = 0 }()
+				return fromIstio(good, "cluster.local", port)
+			})
+		}
 		for _, c := range []struct {
 			why, zone string
 			pair      []byte
@@ -151,7 +159,7 @@ func callIstio(t *testing.T, pod clientPod, identity string) {
 }
 
 // callAsIstio sends one request through the dialer on the node. It fails unless the response is 200.
-func callAsIstio(dialer, address, serverName string, offer []string, pair []byte) (string, error) {
+func callAsIstio(dialer, address, serverName string, offer []string, pair []byte, late time.Duration) (string, error) {
 	certificate, err := tls.X509KeyPair(pair, pair)
 	if err != nil {
 		return "", err
@@ -162,6 +170,7 @@ func callAsIstio(dialer, address, serverName string, offer []string, pair []byte
 	}
 	defer func() { _ = raw.Close() }()
 	_, err = fmt.Fprintln(raw, address)
+	time.Sleep(late)
 	c := tls.Client(raw, &tls.Config{
 		ServerName: serverName, NextProtos: offer, InsecureSkipVerify: true, // the lab's stand-in verifies our chain
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &certificate, nil },

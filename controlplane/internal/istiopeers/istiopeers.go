@@ -48,7 +48,7 @@ func Anchors(s *istiotrust.Setting, t *mesh.Trust) ([]byte, error) {
 	}
 	// Nothing verifies the signature of an anchor or trusts its issuer, so this key protects nothing.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: "isthmus anchor for Istio"}}
+	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: "Anchor for Istio"}}
 	var anchors []byte
 	for i, root := range s.Certificates() {
 		template := &x509.Certificate{

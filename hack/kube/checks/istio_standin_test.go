@@ -70,6 +70,7 @@ const standInPatch = `[
    "command": ["nft", "-f", "/etc/istio/rules"], "volumeMounts": [{"name": "istio", "mountPath": "/etc/istio"}]},
   {"name": "istio-proxy", "image": "isthmus.local/proxy:1", "restartPolicy": "Always", "securityContext": {"runAsUser": 1337},
    "command": ["envoy", "-c", "/etc/istio/envoy.yaml", "--concurrency", "1", "--disable-hot-restart", "-l", "warn"],
+   "resources": {"requests": {"cpu": "100m"}},
    "volumeMounts": [{"name": "istio", "mountPath": "/etc/istio"}]}]}]`
 
 const standInRules = `table ip istio {

@@ -45,6 +45,7 @@ spec:
       containers:
       - name: echo
         image: isthmus.local/echo:1
+        resources: {requests: {cpu: 30m}}
         env: [{name: CLUSTER, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
         readinessProbe: {httpGet: {port: 8080}, periodSeconds: 1, timeoutSeconds: 5}
         lifecycle: {preStop: {sleep: {seconds: 15}}}
@@ -148,6 +149,7 @@ func (c *cluster) loadDuringMove(t *testing.T, client, url string, allowed bool)
 }
 
 // countPlaintext reads the node's packets until its input ends. It counts those with data on the application's ports.
+// Its argument lists addresses to ignore.
 const countPlaintext = `
 import json, select, socket, struct, sys
 wire, n = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, socket.htons(3)), {"All": 0, "Plain": 0, "Control": 0}
@@ -155,6 +157,8 @@ print(flush=True)
 while wire in select.select([wire, sys.stdin], [], [])[0]:
     p = wire.recv(1 << 16)
     if len(p) < 40 or p[0] != 0x45 or p[9] != 6 or not {7000, 8080, 9090} & set(struct.unpack("!HH", p[20:24])):
+        continue
+    if {socket.inet_ntoa(p[12:16]), socket.inet_ntoa(p[16:20])} & set(sys.argv[1].split()):
         continue
     if data := p[20 + (p[32] >> 4) * 4:]:
         plain = any(text in data for text in (b"HTTP/1.1", b"HTTP/2.0", b"protocol"))
@@ -166,10 +170,11 @@ print(json.dumps(n))
 func (c *cluster) capturePlaintext(t *testing.T) (finish func()) {
 	t.Helper()
 	server := c.kubectl(t, "-n", "shop", "get", "pods", "-l", "app=web", "-o", "jsonpath={.items[0].status.podIP}")
+	dns := c.kubectl(t, "-n", "kube-system", "get", "pods", "-o", "jsonpath={.items[*].status.podIP}") // CoreDNS is probed on port 8080
 	var ends []func()
 	for _, node := range c.Nodes {
 		onNode := []string{"exec", "--name", c.lab, c.Name + "/" + node.Name, "--"}
-		capture := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), append(onNode, "python3", "-c", countPlaintext)...)
+		capture := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), append(onNode, "python3", "-c", countPlaintext, dns)...)
 		capture.Stderr = os.Stderr
 		input, err := capture.StdinPipe()
 		output, err2 := capture.StdoutPipe()
