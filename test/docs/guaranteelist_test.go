@@ -19,6 +19,7 @@ var guarantees = []guarantee{
 	{"call services that are not exported to it", "controlplane/translate.TestLive"},
 	{"another cluster's API server", "test/e2e.TestHostile federation/tunnel.TestServerRefuses"},
 	{"Impersonate a member or connect to a control plane", "test/e2e.TestLink"},
+	{"Issue an identity of a member's trust domain", "test/e2e.TestMutualTLSWithIstio"},
 	{"Export from namespaces that the token does not grant",
 		"federation/join.TestJoin federation/catalog.TestVerifyLeavesOutOneBadService"},
 	{"choose another region", "federation/join.TestTokenPinsRegion"},
