@@ -28,7 +28,7 @@ import (
 const (
 	// maxAnswer of one call, in bytes; and at least one document.
 	maxAnswer = 4 << 20
-	// askEvery and askAtOnce limit the calls of one member.
+	// askEvery and askAtOnce limit the calls of one member to each method.
 	askEvery, askAtOnce = 10 * time.Second, 12
 	// maxRequest in bytes: the hashes of 12 documents, or a request for a certificate.
 	maxRequest = 4 << 10
@@ -64,7 +64,13 @@ type Server struct {
 
 	mu sync.Mutex // guards limits
 	// limits are those of each member that ever called.
-	limits map[mesh.ClusterName]*rate.Limiter
+	limits map[callsOf]*rate.Limiter
+}
+
+// callsOf has the method, so that the requests with which a member answers offers cannot use up those for its renewal.
+type callsOf struct {
+	member mesh.ClusterName
+	method string
 }
 
 // NewServer makes the service.
@@ -72,11 +78,11 @@ func NewServer(c ServerConfig) *Server {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
-	return &Server{config: c, limits: map[mesh.ClusterName]*rate.Limiter{}}
+	return &Server{config: c, limits: map[callsOf]*rate.Limiter{}}
 }
 
 // caller is the member at the other end, verified now: it may have been thrown out since the handshake.
-func (s *Server) caller(ctx context.Context) (mesh.ClusterName, error) {
+func (s *Server) caller(ctx context.Context, method string) (mesh.ClusterName, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return "", status.Error(codes.Unauthenticated, "request has no peer information")
@@ -91,10 +97,11 @@ func (s *Server) caller(ctx context.Context) (mesh.ClusterName, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.limits[c] == nil {
-		s.limits[c] = rate.NewLimiter(rate.Every(askEvery), askAtOnce)
+	calls := callsOf{c, method}
+	if s.limits[calls] == nil {
+		s.limits[calls] = rate.NewLimiter(rate.Every(askEvery), askAtOnce)
 	}
-	if !s.limits[c].Allow() {
+	if !s.limits[calls].Allow() {
 		return "", status.Errorf(codes.ResourceExhausted, "cluster %q sends too many requests; retry in %v", c, askEvery)
 	}
 	return c, nil
@@ -102,7 +109,7 @@ func (s *Server) caller(ctx context.Context) (mesh.ClusterName, error) {
 
 // Missed implements joinrpc.CatchUpServer.
 func (s *Server) Missed(r *pb.MissedRequest, out grpc.ServerStreamingServer[docpb.Signed]) error {
-	c, err := s.caller(out.Context())
+	c, err := s.caller(out.Context(), "Missed")
 	if err != nil {
 		return err
 	}
@@ -128,7 +135,7 @@ func marksOf(r *pb.MissedRequest) (out [][32]byte) {
 // Renew implements joinrpc.CatchUpServer. Who has no more than a leaf, stolen perhaps, does not count as the member: its
 // renewals are left to whoever has the key of the intermediate.
 func (s *Server) Renew(ctx context.Context, r *pb.RenewRequest) (*pb.RenewResponse, error) {
-	c, err := s.caller(ctx)
+	c, err := s.caller(ctx, "Renew")
 	if err != nil {
 		return nil, err
 	}
