@@ -32,7 +32,7 @@ data: {mesh: "{rootNamespace: mesh-root, pathNormalization: {normalization: MERG
 ---
 {apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, metadata: {name: login, namespace: shop},
   spec: {workloadSelector: {labels: {app: web}}, configPatches: [{applyTo: HTTP_FILTER, match: {context: SIDECAR_INBOUND},
-    patch: {operation: INSERT_FIRST, value: {name: envoy.filters.http.ext_authz}}}]}}
+    patch: {operation: ADD, value: {name: envoy.filters.http.ext_authz}}}]}}
 `
 
 // TestIstiosProtectionsSurviveAnInstallation: Isthmus enforces each protection, or denies the pod until it is waived.
