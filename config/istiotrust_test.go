@@ -26,6 +26,7 @@ func TestTrustIstioRejectsWhatIsNoRoot(t *testing.T) {
 		{"a key beside the root", map[string][]string{"cluster.local": {istioRoot + key}}, "PRIVATE KEY"},
 		{"a constraint for subdomains", map[string][]string{".internal": {istioRoot}}, "not a trust domain"},
 		{"a SPIFFE ID", map[string][]string{"spiffe://cluster.local": {istioRoot}}, "not a trust domain"},
+		{"two domains", map[string][]string{"a.test": {istioRoot}, "b.test": {istioRoot}}, "only one"},
 	} {
 		encoded, _ := json.Marshal(c.value)
 		got, findings := storedSettings("", `"trustIstio": `+string(encoded))
@@ -33,10 +34,5 @@ func TestTrustIstioRejectsWhatIsNoRoot(t *testing.T) {
 		if text := fmt.Sprint(findings); trusted != (c.want == "") || HasError(findings) == trusted || !strings.Contains(text, c.want) {
 			t.Errorf("%s: trusted %v with findings %s; want %q", c.why, trusted, text, c.want)
 		}
-	}
-	// A stored object keeps its valid part, which is one of the domains.
-	two, _ := json.Marshal(map[string][]string{"a.test": {istioRoot}, "b.test": {istioRoot}})
-	if _, findings := storedSettings("", `"trustIstio": `+string(two)); !HasError(findings) {
-		t.Errorf("two trust domains: got %v, want an error", findings)
 	}
 }

@@ -181,6 +181,9 @@ func (s *salvage) meshSettings() *rule.Object {
 		if field == "hostOwners" {
 			value = validHostOwners(value)
 		}
+		if domains, _ := value.(map[string]any); field == "trustIstio" && len(domains) > 1 {
+			continue // keeping a part would trust an arbitrary one of the CAs
+		}
 		s.keep(spec, spec, field, value)
 	}
 	if len(spec) == 0 {
