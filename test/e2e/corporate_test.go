@@ -38,7 +38,7 @@ spec:
   http: [{retries: {attempts: 0}, route: [{destination: {host: %[1]s.shop.svc.clusterset.local}}]}]
 `
 
-// corporateDemo is a demo in which north runs release 0.3.0, and east and west run this build.
+// corporateDemo is a demo in which north runs an earlier release, and east and west run this build.
 type corporateDemo struct {
 	*demo
 	programs oldDemo
@@ -46,24 +46,25 @@ type corporateDemo struct {
 
 func upWithOldNorth(t *testing.T) corporateDemo {
 	t.Helper()
-	build := exec.Command("../../hack/compat/build.sh", "7f4d5442")
-	build.Stderr = os.Stderr
-	released, err := build.Output()
-	if err != nil {
-		t.Fatalf("build release 0.3.0: %v", err)
-	}
+	d := upWithNorthFrom(t, buildRelease(t, "7f4d5442"))
+	d.spread(t)
+	return d
+}
+
+// upWithNorthFrom starts a demo with the programs in the directory released, and upgrades east and west to this build.
+func upWithNorthFrom(t *testing.T, released string, args ...string) corporateDemo {
+	t.Helper()
 	programs := oldDemo{bin: t.TempDir(), dir: filepath.Join(t.TempDir(), "demo")}
 	d := corporateDemo{&demo{dir: programs.dir}, programs}
 	programs.install(t, bin(""), "isthmus", "isthmus-shop")
-	programs.install(t, strings.TrimSpace(string(released)), "isthmus-controlplane", "isthmus-proxy")
+	programs.install(t, released, "isthmus-controlplane", "isthmus-proxy")
 	t.Cleanup(func() { d.down(t) })
-	decode(t, "demo up", programs.isthmus(t, "demo", "up", "--detach", "-o", "json"), &d.doc)
+	decode(t, "demo up", programs.isthmus(t, append([]string{"demo", "up", "--detach", "-o", "json"}, args...)...), &d.doc)
 	programs.install(t, bin(""), "isthmus-controlplane", "isthmus-proxy")
 	for _, cluster := range []string{"east", "west"} {
 		d.fault(t, "kill", cluster)
 		d.fault(t, "restore", cluster)
 	}
-	d.spread(t)
 	return d
 }
 
