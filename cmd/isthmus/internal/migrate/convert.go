@@ -133,7 +133,12 @@ func (r *revision) convert(ownDomain string) {
 		delete(wanted, "rootNamespace") // the default, which also has isthmus-system
 	}
 	aliases := joined(list(wanted, aliasesKey), []any{r.domain()})
-	wanted[aliasesKey] = slices.DeleteFunc(aliases, func(a any) bool { return a == defaultDomain || a == ownDomain })
+	// Istio needs the members' trust domains as aliases. In MeshSettings they would make other clusters' workloads local.
+	_, federation, _ := strings.Cut(ownDomain, ".")
+	wanted[aliasesKey] = slices.DeleteFunc(aliases, func(a any) bool {
+		_, parent, _ := strings.Cut(fmt.Sprint(a), ".")
+		return a == defaultDomain || federation != "" && parent == federation
+	})
 	r.spec = fields{}
 	wanted = withEffect(wanted, "")
 	// Providers come first, because other fields refer to them.

@@ -229,7 +229,7 @@ func beforeInstallation(t testing.TB) *istioCluster {
 func (c *istioCluster) install() { c.Installed, c.TrustDomain = true, "east.mesh.example" }
 
 func (c *istioCluster) addAlias() {
-	c.MeshConfigs[0].Text = strictIstio + ", trustDomainAliases: [east.mesh.example], caCertificates: [{pem: x}]}"
+	c.MeshConfigs[0].Text = strictIstio + ", trustDomainAliases: [east.mesh.example, west.mesh.example], caCertificates: [{pem: x}]}"
 }
 
 func TestMigrateFollowsAMove(t *testing.T) {
@@ -265,7 +265,9 @@ func TestMigrateFollowsAMove(t *testing.T) {
 		t.Errorf("changes in Istio: %q", plan.IstioChanges)
 	}
 	c.addAlias()
-	expect("bank=ready shop=ready", "Move 1 pod in bank")
+	if plan = expect("bank=ready shop=ready", "Move 1 pod in bank"); strings.Contains(fmt.Sprint(plan.MeshSettings), "mesh.example") {
+		t.Errorf("a member's trust domain became an alias: %v", plan.MeshSettings)
+	}
 	c.pods[1].Role = istioinstall.Isthmus
 	expect("bank=ready shop=moving", "Move 1 pod in shop")
 	c.pods[2].Role = istioinstall.IsthmusUnlabelled
