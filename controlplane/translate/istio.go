@@ -23,8 +23,7 @@ import (
 const (
 	// istioSecret has only the anchors of Istio's roots.
 	istioSecret = "ISTIO"
-	// istioKey names the transport socket, the RBAC policy and the filter chains for Istio's sidecars.
-	istioKey = "istio"
+	istioKey    = istiopeers.Key
 	// dialledIstio is [Dialled] for pods with Istio's sidecar.
 	dialledIstio = Dialled + "_" + istioKey
 	// clusterSetSuffix ends every SNI name that an east-west gateway passes.

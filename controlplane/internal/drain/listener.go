@@ -11,6 +11,7 @@ import (
 	tcpproxyv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/tcp_proxy/v3"
 	"google.golang.org/protobuf/proto"
 
+	"isthmus.dev/isthmus/controlplane/internal/istiopeers"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/xds"
 )
@@ -113,6 +114,8 @@ func destination(side Side, l *listenerv3.Listener, c *listenerv3.FilterChain, h
 		return fmt.Sprintf("%s on port %d", hosts[0], port)
 	case len(hosts) > 1:
 		return fmt.Sprintf("%s (+%d more) on port %d", hosts[0], len(hosts)-1, port)
+	case side == Inbound && strings.Contains(c.GetName(), "|"+istiopeers.Key):
+		return fmt.Sprintf("port %d from Istio's proxies", port)
 	case translate.ServesExports(l, c):
 		return fmt.Sprintf("port %d by its clusterset name", port)
 	}

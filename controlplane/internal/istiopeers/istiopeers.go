@@ -16,6 +16,9 @@ import (
 	"isthmus.dev/isthmus/trust/ca"
 )
 
+// Key names the transport socket and the RBAC policy for Istio's sidecars, and is part of the names of their inbound filter chains.
+const Key = "istio"
+
 // Is reports whether a workload has Istio's sidecar, by the label that Istio's own clients use.
 func Is(w *mesh.Workload) bool {
 	return w.Bare && w.Labels[istiotrust.Label] == istiotrust.Mutual && w.ServiceAccount != ""

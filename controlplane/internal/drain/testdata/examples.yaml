@@ -426,9 +426,9 @@
   spec: {hostOwners: {reserved.test: [shop]}}
 - about: trust in Istio's sidecars
   kind: MeshSettings
-  # The inbound filter chains are those for Istio's clients. The outbound port declares no protocol.
+  # The outbound port declares no protocol.
   adds: outbound TCP connections to misc.shop.svc.cluster.local:7000
-  changes: outbound TCP connections to misc.shop.svc.cluster.local:7000|inbound TCP connections to port (5432|7000) by its clusterset name
+  changes: outbound TCP connections to misc.shop.svc.cluster.local:7000|inbound TCP connections to port (5432|7000) from Istio's proxies
   spec:
     trustIstio:
       cluster.local:
