@@ -50,6 +50,15 @@ const (
 // refusedCluster does not exist, so Envoy fails the traffic that a route sends there.
 var refusedCluster = ClusterName(0, "", "refused.invalid")
 
+// clusterOfShare is where a weighted HTTP route sends the target's requests. The Envoy cluster of a service that has gone stays
+// for the requests in flight, and its open connections may lead to an evicted member.
+func (r *Resolved) clusterOfShare() string {
+	if r.Missing == MissingService {
+		return refusedCluster
+	}
+	return r.Cluster
+}
+
 func (r *Resolved) lacks(what Missing, format string, args ...any) {
 	r.Missing, r.Problem = what, fmt.Sprintf(format, args...)
 }

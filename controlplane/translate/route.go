@@ -207,7 +207,7 @@ func (r *Linked) write(l *linker, list fieldNumber, port uint32, repeat bool) {
 		among := l.open(action.weighted)
 		for i := range r.Targets {
 			one := l.open(weighted)
-			l.text(share.name, r.Targets[i].Cluster)
+			l.text(share.name, r.Targets[i].clusterOfShare())
 			l.count(share.weight, r.Targets[i].Weight)
 			l.fragment(r.Targets[i].Target.Share)
 			writeBudget(l, share.filters, budget, &r.Targets[i])
