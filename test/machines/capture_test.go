@@ -276,12 +276,11 @@ func (l captureLab) ingress(t *testing.T) {
 }
 
 func (l captureLab) reload(t *testing.T) {
-	want := l.both.Run(t, "nft list table inet isthmus_sidecar_web-1")
+	const list = "nft list table inet isthmus_sidecar_web-1"
+	l.both.Await(t, list+" > /root/table; grep -A4 'set ipv6_open' /root/table | grep elements")
 	for _, damage := range []string{"systemctl reload nftables", "nft flush chain inet isthmus_sidecar_web-1 inbound"} {
 		l.both.Run(t, damage)
-		if got := l.both.Await(t, "nft list table inet isthmus_sidecar_web-1 | tee /root/table | grep 'dport 80 redirect' >/dev/null; cat /root/table"); got != want {
-			t.Errorf("after %s:\n%s\nwant:\n%s", damage, got, want)
-		}
+		l.both.Await(t, list+" | diff /root/table -") // the agent opens IPv6 again at its next health check
 		l.served(t)
 	}
 	l.both.Run(t, "systemctl stop isthmus-capture@web-1; nft delete table inet isthmus_sidecar_web-1")
