@@ -36,6 +36,8 @@ func closed(o Object, r *report) any {
 		}
 	case KindPeerAuthentication:
 		out, effect = s.peerAuthentication(), "only the settings that require STRICT mTLS are enforced"
+	case KindEnvoyFilter:
+		out, effect = s.envoyFilter(stored), "every request that its filters would guard is denied, unless the cluster does not require guards"
 	case KindSidecar:
 		out, effect = s.sidecar(), "only its valid egress hosts and, if it sets one, its REGISTRY_ONLY policy are enforced"
 	case KindMeshSettings:

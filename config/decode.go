@@ -72,6 +72,7 @@ var kinds = sync.OnceValue(func() map[string]kind {
 		KindVirtualService:  {schema: spec(&istio.VirtualService{}), support: virtualServiceFields, lower: message(lowerVirtualService)},
 		KindDestinationRule: {schema: spec(&istio.DestinationRule{}), support: destinationRuleFields, lower: message(lowerDestinationRule)},
 		KindGateway:         {schema: spec(&istio.Gateway{}), support: gatewayFields, lower: message(lowerGateway)},
+		KindEnvoyFilter:     {schema: spec(&istio.EnvoyFilter{}), support: envoyFilterFields, lower: message(lowerEnvoyFilter)},
 
 		KindPeerAuthentication:    {schema: spec(&security.PeerAuthentication{}), support: peerAuthenticationFields, lower: message(lowerPeerAuthentication)},
 		KindRequestAuthentication: {schema: spec(&security.RequestAuthentication{}), support: requestAuthenticationFields, lower: message(lowerRequestAuthentication)},

@@ -5,13 +5,15 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"isthmus.dev/isthmus/internal/guard"
 )
 
 // alternative is a supported feature that replaces a common use of an extension.
 type alternative struct {
 	// patch has parts of the names of Envoy filters and fields that indicate the use, as written by [allText].
 	patch []string
-	// code has words that indicate it in Lua code, or in the URL and settings of a WebAssembly module.
+	// code has words that indicate it in the URL and settings of a WebAssembly module.
 	code   []string
 	advice string
 }
@@ -22,7 +24,7 @@ var alternatives = []alternative{
 		"for local rate limiting, use a RateLimit (apiVersion: isthmus.dev/v1alpha1) with spec.limits"},
 	{[]string{"http.ratelimit", "network.ratelimit", "ratelimits", "ratelimitcluster"}, nil,
 		"for global rate limiting, use a RateLimit (apiVersion: isthmus.dev/v1alpha1) with spec.shared"},
-	{[]string{"extauthz", "oauth2", "basicauth", "apikeyauth"}, []string{"httpcall(", "oidc", "openid", "oauth", "authz", "basicauth", "basic-auth", "coraza", "modsecurity"},
+	{[]string{"extauthz", "oauth2", "basicauth", "apikeyauth"}, []string{"oidc", "openid", "oauth", "authz", "basicauth", "basic-auth", "coraza", "modsecurity"},
 		"for external authorization, use an AuthorizationPolicy with action: CUSTOM and an extension provider in MeshSettings"},
 	{[]string{"preservecase", "headerkeyformat", "propercasewords"}, nil,
 		"to preserve header case, set defaultConfig.proxyHeaders.preserveHttp1HeaderCase in MeshSettings"},
@@ -30,15 +32,15 @@ var alternatives = []alternative{
 		"to verify JWTs, use a RequestAuthentication; its outputClaimToHeaders copies claims to headers"},
 	{[]string{".rbac"}, nil, "to allow or deny requests, use an AuthorizationPolicy"},
 	{[]string{".cors"}, []string{"access-control-allow"}, "for CORS, use corsPolicy in a VirtualService"},
-	{[]string{"headerstoadd", "headerstoremove", "headermutation"}, []string{"):add(", "):replace(", "):remove("},
+	{[]string{"headerstoadd", "headerstoremove", "headermutation"}, nil,
 		"to add, set or remove headers, use headers in a VirtualService"},
-	{[]string{"directresponse", "localreplyconfig", "customresponse"}, []string{":respond("},
+	{[]string{"directresponse", "localreplyconfig", "customresponse"}, nil,
 		"for fixed responses, use directResponse or redirect in a VirtualService"},
 	{[]string{"http.fault"}, nil, "for fault injection, use fault in a VirtualService"},
 	{[]string{"xffnumtrustedhops", "useremoteaddress", "originalipdetection"}, nil,
 		"to get the client's address behind a proxy, set defaultConfig.gatewayTopology.numTrustedProxies in MeshSettings"},
 	{[]string{"normalizepath", "mergeslashes", "pathwithescapedslashes"}, nil, "to normalize paths, set pathNormalization in MeshSettings"},
-	{[]string{"accesslog"}, []string{":loginfo(", ":logwarn("}, "for access logs, use a Telemetry, and accessLogFormat in MeshSettings"},
+	{[]string{"accesslog"}, nil, "for access logs, use a Telemetry, and accessLogFormat in MeshSettings"},
 	{[]string{"tracing", "istio.stats", "stats.pluginconfig"}, []string{"attributegen"}, "for traces and metrics, use a Telemetry"},
 	{[]string{"statefulsession", "hashpolicy"}, nil, "for session affinity, use loadBalancer.consistentHash in a DestinationRule"},
 	{[]string{"retrypolicy", "maxstreamduration", "requesttimeout", "streamidletimeout"}, nil, "for timeouts and retries, use timeout and retries in a VirtualService"},
@@ -57,7 +59,7 @@ var alternatives = []alternative{
 const (
 	// maxAlternatives keeps the advice within the length of a finding.
 	maxAlternatives = 3
-	customCode      = "Isthmus runs no Lua or WebAssembly: change headers and routes with a VirtualService, " +
+	customCode      = "Isthmus runs no WebAssembly: change headers and routes with a VirtualService, " +
 		"and move other logic to an external authorization server (AuthorizationPolicy with action: CUSTOM)"
 )
 
@@ -67,39 +69,27 @@ func alternativeTo(kind string, root *yaml.Node) string {
 	switch kind {
 	case "ProxyConfig":
 		return "remove the object; set the sidecar's CPU and memory with the sidecar.istio.io/proxyCPU and proxyMemory annotations"
-	case "EnvoyFilter":
-		return envoyFilterAlternative(spec)
 	case "WasmPlugin", "TrafficExtension":
 		return advise(nil, allText(nil, spec), customCode)
 	}
 	return "remove the object: it would have no effect"
 }
 
-// envoyFilterAlternative chooses by the patches' values. A patch's match usually names only the filter to insert next to, so it
+// patchAlternative chooses by the value of an EnvoyFilter's patch. Its match usually names only the filter to insert next to, so it
 // counts only if the patch removes that filter.
-func envoyFilterAlternative(spec *yaml.Node) string {
-	var patched, code []string
-	if patches := childOf(spec, "configPatches"); patches != nil {
-		for _, p := range patches.Content {
-			subject := child(child(p, "patch"), "value")
-			if text(child(p, "patch"), "operation") == "REMOVE" {
-				subject = child(p, "match")
-			}
-			words := allText(nil, subject)
-			switch {
-			case containsAny(words, ".lua", ".wasm"):
-				code = append(code, words...)
-			case text(p, "applyTo") == "CLUSTER" && text(child(p, "patch"), "operation") == "ADD" && len(patches.Content) > 1:
-				// The cluster serves another patch, and its own settings say nothing about the purpose.
-			default:
-				patched = append(patched, words...)
-			}
-		}
+func patchAlternative(p *yaml.Node) string {
+	subject := child(child(p, "patch"), "value")
+	switch operation := text(child(p, "patch"), "operation"); {
+	case operation == "REMOVE":
+		subject = child(p, "match")
+	case operation == "ADD" && text(p, "applyTo") == "CLUSTER":
+		return "define the host with a ServiceEntry, and name its cluster outbound|PORT||HOST"
 	}
-	if len(code) > 0 {
-		return advise(patched, code, customCode)
+	words := allText(nil, subject)
+	if containsAny(words, ".wasm") {
+		return advise(nil, words, customCode)
 	}
-	return advise(patched, nil, "no supported feature matches these patches; the nearest are the settings of VirtualService, DestinationRule and MeshSettings")
+	return advise(words, nil, "see docs/reference/envoyfilter.md; if the pods can run without the object, annotate it with "+guard.Waiver())
 }
 
 // advise lists the alternatives that the words of patches and of custom code indicate, or returns fallback.
@@ -114,7 +104,7 @@ func advise(patched, code []string, fallback string) string {
 	case len(advice) == 0:
 		return fallback
 	case len(code) > 0:
-		return "Isthmus runs no Lua or WebAssembly; " + strings.Join(advice, "; ")
+		return "Isthmus runs no WebAssembly; " + strings.Join(advice, "; ")
 	}
 	return strings.Join(advice, "; ")
 }

@@ -47,6 +47,9 @@ var gatewaySettingsFields = append(beneath([]string{"spec.defaultConfig.connecti
 	{path: "listenerConnectionLimit", refused: connectionLimits, instead: descriptorLimit},
 	{path: "globalDownstreamConnectionLimit", refused: connectionLimits, instead: descriptorLimit},
 }), field{
+	path: "spec.defaultConfig.gatewayTopology.proxyProtocol", test: "translate TestGatewayReadsProxyProtocol",
+	note: "`{}` makes ingress gateways require the [PROXY protocol](../tasks/ingress.md#keep-the-clients-address), version 1 or 2.",
+}, field{
 	path: "spec.defaultConfig.gatewayTopology.forwardClientCertDetails", standard: "SANITIZE_SET", ours: "SANITIZE", test: "config TestGatewaySettings",
 	note: "Only SANITIZE is supported. To pass on a client's certificate, [set a header in the route](http.md#client-certificates).",
 })
@@ -88,6 +91,7 @@ func (m *maker) gatewaySettings(proxy *meshconfig.ProxyConfig) rule.GatewaySetti
 	count, size := m.setting(settings.GatewayMaxHeaders), m.setting(settings.GatewayMaxHeadersKB)
 	out.MaxHeaders = rule.Setting[uint32]{Value: uint32(count.Int), Set: count.Set}
 	out.MaxHeadersKB = rule.Setting[uint32]{Value: uint32(size.Int), Set: size.Set}
+	out.ProxyProtocol = topology.GetProxyProtocol() != nil
 	out.KeepTrace = topology.GetNumTrustedProxies() > 0
 	if kept := m.setting(settings.GatewayKeepHeaders); kept.Set {
 		out.KeepTrace, out.KeepRequestID = slices.Contains(kept.List, "traceparent"), slices.Contains(kept.List, "x-request-id")

@@ -16,6 +16,7 @@ const (
 	KindWorkloadEntry   = "WorkloadEntry"
 	KindWorkloadGroup   = "WorkloadGroup"
 	KindSidecar         = "Sidecar"
+	KindEnvoyFilter     = "EnvoyFilter"
 
 	KindPeerAuthentication    = "PeerAuthentication"
 	KindRequestAuthentication = "RequestAuthentication"
@@ -55,6 +56,7 @@ func Kinds() []Kind {
 		{Name: KindWorkloadEntry, Short: "we", Group: "networking.istio.io", Versions: istioVersions},
 		{Name: KindWorkloadGroup, Short: "wg", Group: "networking.istio.io", Versions: istioVersions},
 		{Name: KindSidecar, Short: "sdc", Group: "networking.istio.io", Versions: istioVersions},
+		{Name: KindEnvoyFilter, Short: "ef", Group: "networking.istio.io", Versions: []string{"v1alpha3"}},
 		{Name: KindPeerAuthentication, Short: "pa", Group: "security.istio.io", Versions: securityVersions},
 		{Name: KindRequestAuthentication, Short: "ra", Group: "security.istio.io", Versions: securityVersions},
 		{Name: KindAuthorizationPolicy, Short: "ap", Group: "security.istio.io", Versions: securityVersions},

@@ -86,6 +86,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 	out.LoadAllHosts = m.setting(settings.LoadHosts).Text == "All"
 	out.TrustEdge = m.setting(settings.TrustEdge).Optional()
 	out.RequireGuards, out.Tracing = m.setting(settings.RequireGuards).Optional(), m.meshTracing(spec.GetDefaultConfig().GetTracing())
+	out.LuaNamespaces = m.luaNamespaces()
 	out.Protocols.TCPKeepalive = m.meshKeepalive(spec)
 	out.Global = m.setting(settings.Global).Bool
 	if spec.OutboundTrafficPolicy != nil {

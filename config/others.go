@@ -24,7 +24,7 @@ var meshGroups = []string{"networking.istio.io", securityGroup, "telemetry.istio
 
 // laterKinds are known and not supported yet, by group.
 var laterKinds = map[string][]string{
-	"networking.istio.io": {"EnvoyFilter", "ProxyConfig"},
+	"networking.istio.io": {"ProxyConfig"},
 	"extensions.istio.io": {"WasmPlugin", "TrafficExtension"},
 	gatewayAPIGroup:       {"TCPRoute", "UDPRoute", "ListenerSet", "BackendTLSPolicy"},
 }
@@ -132,6 +132,8 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 	switch {
 	case isMeshNamespace(doc.root) && (doc.stored || !doc.kubernetes):
 		return namespaceKind(), true
+	case guard.IsExtension(o.Kind) && (k.Group == group || slices.Contains(laterKinds[group], o.Kind)) && !isGuard(o.ID(), doc.root):
+		skip("is waived or concerns only Istio's telemetry,")("delete it once Istio no longer runs")
 	case ok && k.Group == group && slices.Contains(k.Versions, version):
 		return k, true
 	case ok && k.Group == group:
@@ -144,10 +146,6 @@ func findKind(doc document, o Object, r *report) (kind, bool) {
 		report(mesh.CodeNotSupported, "kind", "kind ServiceImport cannot be applied: on Kubernetes, the control plane writes ServiceImports")(
 			"remove the object, and create a ServiceExport in the cluster that runs the Service")
 	case slices.Contains(laterKinds[group], o.Kind) && guard.IsExtension(o.Kind):
-		if !isGuard(o.ID(), doc.root) {
-			skip("is waived or concerns only Istio's telemetry,")("delete it once Istio no longer runs")
-			break
-		}
 		report(mesh.CodeNotSupported, "kind", "kind %s of %s is not supported yet; it may guard the pods that it selects, "+
 			"so delete it or annotate it with %s before they move", o.Kind, group, guard.Waiver())("%s", alternativeTo(o.Kind, doc.root))
 	case slices.Contains(laterKinds[group], o.Kind):

@@ -24,5 +24,16 @@ func migrationCodes() []Code {
 			"A PeerAuthentication turns mTLS off in Istio's sidecars, a pod is in Istio's ambient mesh, or a pod got its Isthmus " +
 				"sidecar before `trustIstio` was set. Only `isthmus migrate` reports it.",
 			"Use PERMISSIVE instead of DISABLE, switch ambient pods to Istio's sidecars, or restart the pod."},
+		{"ISM0160", "Lua is not enabled for the namespace", "",
+			"An EnvoyFilter has a Lua script, and `luaNamespaces` in MeshSettings does not list its namespace. The object is not applied. " +
+				"The proxies that it selects deny every request, unless the cluster [does not require guards](../security.md#unenforced-guards).",
+			"Review the script, which can read the keys of each proxy that runs it. Then add the namespace to `luaNamespaces`."},
+		{"ISM0161", "Header case is a setting of the mesh", "",
+			"An EnvoyFilter preserves the case of HTTP/1 headers. A request passes several proxies, so Isthmus does that for all or for none.",
+			"Set `defaultConfig.proxyHeaders.preserveHttp1HeaderCase: true` in MeshSettings."},
+		{"ISM0162", "EnvoyFilter names something that does not exist", "IST0151",
+			"A patch names an anchor filter, a port or an Envoy cluster that the selected proxies lack. " +
+				"A filter without its anchor runs last. Calls to a missing cluster fail.",
+			"Correct the name, or create what it refers to."},
 	}
 }

@@ -18,6 +18,11 @@ type SetUpgraded struct{ Upgraded bool }
 
 func (SetUpgraded) update() {}
 
+// SetUnguarded reports whether the cluster was installed with a release that let pods run without their guards.
+type SetUnguarded struct{ Unguarded bool }
+
+func (SetUnguarded) update() {}
+
 // Clients is which proxies of other clusters an exported service accepts.
 type Clients uint8
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 )
 
@@ -38,6 +39,8 @@ type Access struct {
 	Gateways []string
 	// TargetField is the field that names them, "targetRef" or "targetRefs". Findings point to it.
 	TargetField string
+	// Extension is set for an EnvoyFilter.
+	Extension *envoyfilter.Extension `json:",omitempty"`
 }
 
 // Effect is what becomes of a call. Those that Refuse means are refused; where there is any Admit, so are those that none means.

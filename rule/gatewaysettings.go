@@ -54,4 +54,6 @@ type GatewaySettings struct {
 
 	// KeepTrace accepts traceparent and tracestate from external clients, and KeepRequestID x-request-id.
 	KeepTrace, KeepRequestID bool
+	// ProxyProtocol requires a PROXY header on each TCP connection of an external client.
+	ProxyProtocol bool `json:",omitempty"`
 }

@@ -12,6 +12,9 @@ import (
 // access finds what is wrong with what is said of calls to workloads.
 func (a *analysis) access(said *rule.Access) {
 	at := rule.Origin{Object: said.Object, Path: "spec.selector", File: said.File, Line: said.Line}
+	if said.Extension != nil {
+		at.Path = "spec.workloadSelector"
+	}
 	everywhere := a.snapshot.IsRoot(said.Object.Namespace)
 	namespace := said.Object.Namespace
 	if everywhere {
@@ -39,6 +42,9 @@ func (a *analysis) access(said *rule.Access) {
 	}
 	if said.Effect == rule.Ask && a.snapshot.Services.Len() > 0 && a.knowsSettings() {
 		a.asked(said)
+	}
+	if said.Extension != nil {
+		a.extension(said, s)
 	}
 	if said.Shared != nil {
 		a.counter(said.Shared)

@@ -26,6 +26,7 @@ type ruling struct {
 	policy  string // of the RBAC filter; empty: none decided
 	origin  Origin // of the rule that decided, if one of this cluster's objects did
 	asks    string // servers that decide besides
+	filters string // of EnvoyFilters, which are not evaluated
 	// verified says that the call has brought a token that is taken, and kept that it goes on to who is called.
 	verified, kept bool
 }
@@ -33,7 +34,10 @@ type ruling struct {
 // says is the reason, with what is left open.
 func (r ruling) says() string {
 	if r.allowed && r.asks != "" {
-		return r.reason + ", subject to external authorization by " + r.asks
+		r.reason += ", subject to external authorization by " + r.asks
+	}
+	if r.filters != "" {
+		r.reason += "; filters of an EnvoyFilter may change this answer: " + r.filters
 	}
 	return r.reason
 }

@@ -12,6 +12,7 @@ import (
 	matcherv3 "github.com/envoyproxy/go-control-plane/envoy/type/matcher/v3"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/rule"
 )
 
@@ -24,6 +25,10 @@ func chained(chain *anypb.Any, brought map[string]any, c *caller, so ruling) (ru
 	}
 	meant := false
 	for _, f := range per.GetFilterChain().GetFilters() {
+		if name, ok := strings.CutPrefix(f.GetName(), envoyfilter.Prefix); ok {
+			so.filters = strings.TrimPrefix(so.filters+", "+name, ", ")
+			continue
+		}
 		m, err := f.GetTypedConfig().UnmarshalNew()
 		if err != nil {
 			return so, err

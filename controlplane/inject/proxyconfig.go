@@ -138,6 +138,12 @@ func (p *patch) warnOfProxyFields() {
 					p.warnf("annotation %s: %s.%s has no effect in Isthmus", proxyConfig, name, key)
 				}
 			}
+		case isField(name, "gatewayTopology") && json.Unmarshal(fields[name], &metadata) == nil:
+			for _, key := range slices.Sorted(maps.Keys(metadata)) {
+				if !isField(key, "proxyProtocol") {
+					p.warnf("annotation %s: %s.%s has no effect in Isthmus; set it in MeshSettings", proxyConfig, name, key)
+				}
+			}
 		default:
 			p.warnf("annotation %s: %s has no effect in Isthmus", proxyConfig, name)
 		}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"isthmus.dev/isthmus/controlplane/internal/policysummary"
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -75,7 +76,7 @@ func accessFilters() []rule.Filter {
 }
 
 // accessOfRoute is what a route to these services asks of these filters; byClaims says that routes are chosen by what tokens say.
-func (v *view) accessOfRoute(g rule.Guard, services []*mesh.Service, byClaims bool) map[string]*anypb.Any {
+func (v *view) accessOfRoute(g rule.Guard, services []*mesh.Service, byClaims bool, more *envoyfilter.Applied) map[string]*anypb.Any {
 	out := map[string]*anypb.Any{}
 	for _, e := range effects {
 		enforced, shadow := g.Of(e.effect), dryRunOf(g, e.dryRun)
@@ -83,14 +84,18 @@ func (v *view) accessOfRoute(g rule.Guard, services []*mesh.Service, byClaims bo
 			out[e.filter] = perRoute(v.rules(enforced, e.action, asRequest), v.rules(shadow, e.action, asRequest))
 		}
 	}
+	var verifies []*corev3.TypedExtensionConfig
 	if issuers := g.Issuers(); len(issuers) > 0 {
-		out[tokensFilter] = chainOf(tokens(issuers, byClaims))
+		verifies = append(verifies, tokens(issuers, byClaims))
 	}
-	if filters := v.asking(g); len(filters) > 0 {
-		out[askFilter] = chainOf(filters...)
-	}
-	if filters := limits(g, services); len(filters) > 0 {
-		out[limitFilter] = chainOf(filters...)
+	for name, filters := range map[string][]*corev3.TypedExtensionConfig{
+		askFilter:    slices.Concat(inserted(more, envoyfilter.First), v.asking(g), inserted(more, envoyfilter.AfterAuthorizer)),
+		tokensFilter: slices.Concat(verifies, inserted(more, envoyfilter.AfterJWT)),
+		limitFilter:  slices.Concat(inserted(more, envoyfilter.AfterPolicies), limits(g, services)),
+	} {
+		if len(filters) > 0 {
+			out[name] = chainOf(filters...)
+		}
 	}
 	return out
 }

@@ -90,5 +90,6 @@ func (in *inbound) plaintextManager(p *appPort, calls side, routes string) *hcmv
 	m.AccessLog, m.Tracing = slices.Concat(requestPolicyLogs, calls.requests(true)), ifTracing(in.guard.Protocols, calls.traced())
 	m.AccessLog = append(m.AccessLog, calls.deniedRequests())
 	m.HttpFilters = chain(append(p.httpFilters(), rule.Filter{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router(in.guard.Protocols))})...)
+	tuneManager(m, in.extensions(p))
 	return m
 }

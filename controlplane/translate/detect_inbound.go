@@ -30,7 +30,7 @@ type httpGuard struct {
 	applies bool
 	// waits is set if the port is known to be meant for HTTP.
 	waits bool
-	// closes is set if opaque bytes are denied. JWT rules and rate limits have no meaning for a connection, and the application
+	// closes is set if opaque bytes are denied. JWT rules, rate limits and HTTP filters have no meaning for a connection, and the application
 	// may accept as a request what Envoy does not.
 	closes bool
 }
@@ -38,7 +38,7 @@ type httpGuard struct {
 func httpGuardAt(g rule.Guard, at place) httpGuard {
 	var out httpGuard
 	for _, a := range g.Said {
-		if len(a.Limits) > 0 || len(a.Issuers) > 0 {
+		if len(a.Limits) > 0 || len(a.Issuers) > 0 || a.Extension.Guards(false) {
 			return httpGuard{applies: true, waits: true, closes: true}
 		}
 		for i := range a.Rules {
@@ -136,7 +136,7 @@ func (in *inbound) inspectPort(p *appPort, c callers) {
 	m.ForwardClientCertDetails = hcmv3.HttpConnectionManager_ALWAYS_FORWARD_ONLY
 	m.EarlyHeaderMutationExtensions = sanitize(slices.Concat(fromApplication(in.guard.Protocols), setHeader(keptVersionHeader, versionFromClient),
 		setHeader("x-forwarded-client-cert", "%FILTER_STATE("+xfccKey+":PLAIN)%")))
-	in.out.add(xds.RouteType, InsideName(p.number), in.appRoutes(p, InsideName(p.number), in.accessOfRoute(in.guard, p.http(), false)))
+	in.out.add(xds.RouteType, InsideName(p.number), in.appRoutes(p, InsideName(p.number), in.accessOfRoute(in.guard, p.http(), false, in.extensions(p))))
 
 	var tcp []*listenerv3.Filter
 	if !guard.closes {

@@ -77,7 +77,9 @@ func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Gua
 		EnableReusePort: no(),
 	}
 	inspect(l, encrypted)
-	if len(d.Services) > 0 {
+	// Sidecars send no PROXY header, so a port that requires one has no use for their filter chain.
+	proxy := d.proxyProtocol(guard)
+	if len(d.Services) > 0 && (proxy == nil || proxy.AllowRequestsWithoutProxyProtocol) {
 		strangers.route(sidecarNames(d.Services), strangers.add(v.fromMesh(d, guard)))
 		inspect(l, true)
 		// A silent client is no sidecar. It waits for a server that speaks first, or keeps a spare HTTP connection for later.
@@ -98,6 +100,7 @@ func (d *Door) Resources(t *mesh.Trust, labels map[string]string, guard rule.Gua
 		out.add(xds.ClusterType, inside.Name, insideCluster(d.Port))
 	}
 	d.install(l, strangers, strangersPlain)
+	d.extend(l, guard, proxy)
 	out.add(xds.ListenerType, l.Name, l)
 	if udp := d.http3(guard); udp != nil {
 		out.add(xds.ListenerType, udp.Name, udp)

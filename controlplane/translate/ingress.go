@@ -102,6 +102,7 @@ func (w *Way) context() *tlsv3.DownstreamTlsContext {
 	for _, name := range w.TLS.Credentials {
 		out.CommonTlsContext.TlsCertificateSdsSecretConfigs = append(out.CommonTlsContext.TlsCertificateSdsSecretConfigs, sds(credentialSecret(name)))
 	}
+	w.tuneTLS(out.CommonTlsContext)
 	if w.TLS.CA != "" {
 		out.CommonTlsContext.GetCombinedValidationContext().ValidationContextSdsSecretConfig = sds(authoritySecret(w.TLS.CA))
 	}
@@ -112,6 +113,7 @@ func (w *Way) context() *tlsv3.DownstreamTlsContext {
 func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnectionManager {
 	m := connectionManager(mesh.IngressStatName(w.Port), w.Name, guard.Paths, guard.Protocols)
 	limitClients(m, guard, client)
+	tuneManager(m, &w.extensions)
 	last, calls := router(guard.Protocols), gatewayCalls[mesh.HTTP]
 	last.UpstreamHttpFilters = budgetFilters
 	m.AccessLog, last.UpstreamLog = slices.Concat(requestPolicyLogs, calls.requests), calls.attempts
@@ -125,9 +127,9 @@ func (w *Way) manager(guard rule.Guard, client clientKind) *hcmv3.HttpConnection
 
 // gatewayPolicies is the per-filter configuration of a gateway's route configuration. Envoy decides by a request's first route
 // which filters run. If a policy can select another route, the filters of VirtualServices must therefore run for all routes.
-func (v *view) gatewayPolicies(guard rule.Guard) map[string]*anypb.Any {
-	out := v.accessOfRoute(guard, nil, true)
-	if out[tokensFilter] != nil || out[askFilter] != nil {
+func (v *view) gatewayPolicies(w *Way, guard rule.Guard) map[string]*anypb.Any {
+	out := v.accessOfRoute(guard, nil, true, &w.extensions)
+	if out[tokensFilter] != nil || out[askFilter] != nil || len(w.extensions.Filters()) > 0 {
 		for _, f := range routeFilters {
 			out[f.HTTP.Name] = filterEnabled
 		}
@@ -213,10 +215,11 @@ func VirtualHost(w *Way, s *Site, routes []Linked) rule.Fragment {
 	l.text(virtualHost.name, RouteName(s.Host, w.Port))
 	l.text(domains, string(s.Host))
 	l.fragment(siteOfAll)
+	l.fragment(w.extendSite(s, routes))
 	introduce(l, routes, gatewayIntroduction)
 	writeBudgetScript(l, routes)
 	var last rule.Fragment
-	if asksClaims(routes) {
+	if asksClaims(routes) || len(w.extensions.Filters()) > 0 { // Envoy runs no filter for a request without a route
 		last = unrouted
 	}
 	writeRoutes(l, w.ExposedPort(), routes, nil, last)
@@ -238,7 +241,8 @@ func IngressRoutes(t *mesh.Trust, w *Way, hosts []rule.Fragment, guard rule.Guar
 		if w.HTTP3 != 0 {
 			l.fragment(offered(w.HTTP3))
 		}
-		l.fragment(rule.Encode(&routev3.RouteConfiguration{TypedPerFilterConfig: newView(t).gatewayPolicies(guard)}))
+		l.fragment(rule.Encode(&routev3.RouteConfiguration{TypedPerFilterConfig: newView(t).gatewayPolicies(w, guard)}))
+		l.fragment(w.extendedConfiguration())
 	})
 }
 

@@ -196,6 +196,7 @@ func (in *inbound) inboundHTTP(p *appPort) []*listenerv3.Filter {
 		{Place: rule.AuthorizationPlace, HTTP: denyByDefault()},
 		{Place: rule.RouterPlace, HTTP: httpFilter(routerFilter, router(guard.Protocols))},
 	}, p.httpFilters()...)...)
+	tuneManager(m, in.extensions(p))
 	// Routes match the client's identity, so it is stored before the first request.
 	identify := filter("envoy.filters.network.set_filter_state", &statev3.Config{OnDownstreamTlsHandshake: setPeer()})
 	return append([]*listenerv3.Filter{identify}, managed(m)...)
@@ -274,7 +275,7 @@ func refused() *accesslogv3.AccessLogFilter {
 // inboundRoutes sends everything to the application, from whom may call it. It arrives by RDS, so that a revocation
 // acts on the next request of a connection that lives on.
 func (in *inbound) inboundRoutes(p *appPort) *routev3.RouteConfiguration {
-	asks := in.accessOfRoute(in.guard, p.http(), false)
+	asks := in.accessOfRoute(in.guard, p.http(), false, in.extensions(p))
 	allowed := in.callersAt(edgeproxy.Denied(in.guard, p.number), p.http(), in.trust.Refused)
 	hasPolicies := len(asks) > 0
 	asks[rbacFilter] = pack(&httprbacv3.RBACPerRoute{Rbac: &httprbacv3.RBAC{Rules: in.rbac(allowed)}})
@@ -293,8 +294,7 @@ func (in *inbound) appRoutes(p *appPort, name string, policies map[string]*anypb
 			routes = slices.Insert(routes, 0, tunnel)
 		}
 	}
-	return &routev3.RouteConfiguration{
-		Name: name, RequestHeadersToRemove: remove,
-		VirtualHosts: []*routev3.VirtualHost{{Name: name, Domains: []string{"*"}, TypedPerFilterConfig: policies, Routes: routes}},
-	}
+	host := &routev3.VirtualHost{Name: name, Domains: []string{"*"}, TypedPerFilterConfig: policies, Routes: routes}
+	extendInbound(host, in.extensions(p))
+	return &routev3.RouteConfiguration{Name: name, RequestHeadersToRemove: remove, VirtualHosts: []*routev3.VirtualHost{host}}
 }

@@ -94,9 +94,12 @@ func (in *inbound) detectOtherPorts(tcp []*listenerv3.Filter, opaque *choice) *c
 	if tunnel := in.inboundConnect(in.guard, inboundPassthrough); tunnel != nil {
 		routes = slices.Insert(routes, 0, tunnel)
 	}
-	in.out.add(xds.RouteType, name, &routev3.RouteConfiguration{Name: name, VirtualHosts: []*routev3.VirtualHost{{
-		Name: name, Domains: []string{"*"}, TypedPerFilterConfig: in.accessOfRoute(in.guard, nil, false), Routes: routes,
-	}}})
+	more := in.extensions(anyPort)
+	host := &routev3.VirtualHost{
+		Name: name, Domains: []string{"*"}, TypedPerFilterConfig: in.accessOfRoute(in.guard, nil, false, more), Routes: routes,
+	}
+	extendInbound(host, more)
+	in.out.add(xds.RouteType, name, &routev3.RouteConfiguration{Name: name, VirtualHosts: []*routev3.VirtualHost{host}})
 	guard := httpGuardAt(in.guard, in.at(0))
 	for _, a := range in.guard.Said { // a rule that lists ports may list one of these
 		guard.applies = guard.applies || slices.ContainsFunc(a.Rules, func(r rule.Calls) bool { return r.Unknowable.Path != "" || a.Effect == rule.Ask })

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"isthmus.dev/isthmus/controlplane/internal/owners"
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/internal/hostowners"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -39,6 +40,8 @@ type Way struct {
 	// owners are those of the hosts on its port.
 	owners *owners.Port
 	rights hostowners.Gateway
+	// extensions are set by [Extend].
+	extensions envoyfilter.Applied
 }
 
 // Encrypted tells whether clients speak TLS there.

@@ -159,6 +159,8 @@ func (f *folding) apply(u mesh.Update) {
 		f.setEdgePorts(u)
 	case mesh.SetUpgraded:
 		f.state.Upgraded = u.Upgraded
+	case mesh.SetUnguarded:
+		f.state.Unguarded = u.Unguarded
 	case mesh.SetDrained:
 		f.setDrained(u)
 	case mesh.SetKeys:

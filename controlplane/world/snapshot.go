@@ -43,6 +43,8 @@ type Snapshot struct {
 	Admissions pmap.Map[mesh.ServiceName, admission.Summary]
 	// Upgraded is that of [mesh.SetUpgraded].
 	Upgraded bool
+	// Unguarded is that of [mesh.SetUnguarded].
+	Unguarded bool
 	// Drained is set while this cluster is drained.
 	Drained bool
 	// Lingering are the servers that have just gone, of each service that has any.

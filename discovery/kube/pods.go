@@ -9,8 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protojson"
+	meshconfig "istio.io/api/mesh/v1alpha1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
 
 	"isthmus.dev/isthmus/mesh"
 )
@@ -32,6 +35,7 @@ func workloadOf(p *corev1.Pod, zone string) *mesh.Workload {
 		w.Bare, w.Edge = false, true
 	} else if w.Bare && isGateway(p) {
 		w.Bare, w.Ingress, w.SecretReader = false, true, w.Name
+		w.ProxyProtocol = asksForProxyProtocol(p)
 		if p.Namespace == mesh.SystemNamespace {
 			w.SecretReader = mesh.ControlPlaneReader()
 		}
@@ -70,6 +74,14 @@ func isGateway(p *corev1.Pod) bool {
 			return s.ServiceAccountToken != nil && s.ServiceAccountToken.Audience == mesh.TokenAudience
 		})
 	})
+}
+
+// asksForProxyProtocol reads a gateway's ProxyConfig. Injection has rejected one that does not parse.
+func asksForProxyProtocol(p *corev1.Pod) bool {
+	config := &meshconfig.ProxyConfig{}
+	text, err := yaml.YAMLToJSON([]byte(p.Annotations["proxy.istio.io/config"]))
+	return err == nil && protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text, config) == nil &&
+		config.GetGatewayTopology().GetProxyProtocol() != nil
 }
 
 // isEdge reports whether a pod is an edge proxy. A pod's service account cannot change.

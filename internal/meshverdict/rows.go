@@ -40,7 +40,8 @@ const (
 
 var rows = slices.Concat(
 	each(Row{Protects: true}, `rootNamespace trustDomain trustDomainAliases outboundTrafficPolicy pathNormalization
-		defaultServiceExportTo serviceSettings defaultConfig.gatewayTopology.numTrustedProxies`),
+		defaultServiceExportTo serviceSettings defaultConfig.gatewayTopology.numTrustedProxies
+		defaultConfig.gatewayTopology.proxyProtocol`),
 	each(Row{Path: connections, Protects: true}, "httpMergeSlashes httpPathWithEscapedSlashesAction httpHeadersWithUnderscoresAction"),
 	each(Row{}, `defaultVirtualServiceExportTo defaultDestinationRuleExportTo localityLbSetting protocolDetectionTimeout tcpKeepalive
 		enableTracing accessLogFile accessLogFormat accessLogEncoding defaultProviders`),
@@ -104,7 +105,6 @@ var rows = slices.Concat(
 	unsupported(proxy, "customConfigFile proxyBootstrapTemplatePath runtimeValues privateKeyProvider",
 		"remove it; Envoy's bootstrap is not configurable"),
 	unsupported(proxy, "interceptionMode", "to keep clients' addresses, annotate the pod with isthmus.dev/preserve-source", "REDIRECT"),
-	unsupported(proxy, "gatewayTopology.proxyProtocol", "let the load balancer set x-forwarded-for, and set numTrustedProxies"),
 	unsupported(headers, "server requestId attemptCount envoyDebugHeaders xForwardedHost xForwardedPort", useHeaders),
 	unsupported(headers, "forwardedClientCert setCurrentClientCertDetails",
 		"remove it; x-forwarded-client-cert carries only the identity that the sidecar verified"),

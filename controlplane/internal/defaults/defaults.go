@@ -55,7 +55,7 @@ func Load(ctx context.Context, dataDir string, settings *platform.Settings, stat
 	if settings.DefaultAdminAccess {
 		settings.AdminAccess.Required = !upgraded
 	}
-	return state.Send(ctx, mesh.SetUpgraded{Upgraded: upgraded})
+	return state.Send(ctx, mesh.SetUpgraded{Upgraded: upgraded}, mesh.SetUnguarded{Unguarded: upgraded || generation == unguarded})
 }
 
 // decide returns the stored generation, and stores one if there is none. Only an earlier release can have left a

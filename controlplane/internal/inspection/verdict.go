@@ -195,7 +195,8 @@ func (r *report) evaluate(t target, kind string, check explain.Check) ruling {
 	switch {
 	case result.Allowed:
 		out.verdict, out.suggest = allowed, len(allows) == 0 || matched != nil && !hasConditions(*matched)
-		if !out.suggest || haveConditions(t.guard.Of(rule.Refuse)) || len(t.guard.Of(rule.Ask)) > 0 {
+		if !out.suggest || haveConditions(t.guard.Of(rule.Refuse)) || len(t.guard.Of(rule.Ask)) > 0 ||
+			slices.ContainsFunc(t.guard.Said, func(a *rule.Access) bool { return a.Extension.Guards(false) }) {
 			out.verdict = conditional
 		}
 	case matched != nil && hasConditions(*matched):

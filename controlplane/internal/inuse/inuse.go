@@ -157,6 +157,9 @@ func named(s *world.Snapshot) map[mesh.Host]bool {
 			if access.Shared != nil {
 				out[access.Shared.Server.Host] = true
 			}
+			for _, host := range access.Extension.Hosts() {
+				out[mesh.Host(host)] = true
+			}
 		}
 	}
 	for _, host := range s.Mesh.AuthorizerHosts() {

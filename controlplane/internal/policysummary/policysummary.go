@@ -51,6 +51,11 @@ func summarize(p rule.Principals, g rule.Guard) (out admission.Guard) {
 	if issuers != nil { // the JWTs of all other issuers are rejected
 		out.Rules = []admission.Rule{{Deny: g.Issuers()[0].Object.String(), Condition: shortHash(issuers)}}
 	}
+	for _, a := range g.Said {
+		if a.Extension.Guards(false) {
+			out.Rules = append(out.Rules, admission.Rule{Deny: a.Object.String(), Condition: shortHash(fmt.Append(nil, a.Extension.Filters))})
+		}
+	}
 	for _, a := range slices.Concat(g.Of(rule.Admit), g.Of(rule.Refuse), g.Of(rule.Ask)) {
 		name := a.Object.String()
 		if a.Effect == rule.Admit {

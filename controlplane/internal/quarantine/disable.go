@@ -91,7 +91,8 @@ func failClosed(a *rule.Access) (next *rule.Access, effect string) {
 	case a.Effect == rule.Admit:
 		next.Effect = rule.Admit
 		return next, effectAllow
-	case a.Effect == rule.Refuse || a.Effect == rule.Ask || len(a.Issuers) > 0 || a.Shared != nil && a.Shared.Silence == rule.LetNone:
+	case a.Effect == rule.Refuse || a.Effect == rule.Ask || len(a.Issuers) > 0 || a.Shared != nil && a.Shared.Silence == rule.LetNone,
+		a.Extension.Guards(true) || a.Extension.Guards(false):
 		next.Effect, next.Rules = rule.Refuse, []rule.Calls{{Origin: a.Origin, HTTP: everything, TCP: everything}}
 		return next, effectDeny
 	}

@@ -8,6 +8,7 @@ import (
 
 	"isthmus.dev/isthmus/api/workload"
 	"isthmus.dev/isthmus/internal/denial"
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 	"isthmus.dev/isthmus/xds"
@@ -63,8 +64,20 @@ func reasonsOf(a *rule.Access) []denial.Reason {
 		return []denial.Reason{denial.JWT}
 	case len(a.Limits) > 0 || a.Shared != nil:
 		return []denial.Reason{denial.RateLimit}
+	case a.Extension != nil:
+		var reasons []denial.Reason
+		for _, f := range a.Extension.Filters {
+			if reason, ok := filterReasons[f.Kind]; ok && !slices.Contains(reasons, reason) {
+				reasons = append(reasons, reason)
+			}
+		}
+		return reasons
 	}
 	return nil
+}
+
+var filterReasons = map[envoyfilter.Kind]denial.Reason{
+	envoyfilter.Authorization: denial.External, envoyfilter.JWT: denial.JWT, envoyfilter.RateLimit: denial.RateLimit,
 }
 
 // withDenialNames adds the result of denialNames to the Telemetry resource in state, which may have none.

@@ -176,6 +176,7 @@ func (p Plan) wire(next *ingress) (secrets []resource) {
 	for _, way := range next.ways {
 		way.Settings, way.Namespace = next.guard.Gateway, next.workload.Name.Namespace
 	}
+	translate.Extend(next.ways, next.guard)
 	translate.OfferHTTP3(next.workload, next.services(), next.ways)
 	return secrets
 }
@@ -239,6 +240,8 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 	next.sites = make(map[site]*linkedSite, len(had.sites))
 	find := p.gatewayFinder(next.workload)
 	targets, names := map[mesh.Host]bool{}, map[string]bool{}
+	extended := slices.ContainsFunc(slices.Concat(had.guard.Said, next.guard.Said), func(a *rule.Access) bool { return a.Extension != nil })
+	relink := next.guard.Gateway != had.guard.Gateway || extended && (!next.guard.Same(had.guard) || !next.fronts.Same(had.fronts))
 	for _, way := range next.ways {
 		if way.Whole {
 			for i := range way.Sites {
@@ -254,7 +257,7 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 			s := &way.Sites[i]
 			key := site{way.Name, way.ExposedPort(), s.Host}
 			l := had.sites[key]
-			if l == nil || !l.of.Same(s) || next.guard.Gateway != had.guard.Gateway || slices.ContainsFunc(l.targets, func(h mesh.Host) bool { return reshaped[h] }) {
+			if l == nil || !l.of.Same(s) || relink || slices.ContainsFunc(l.targets, func(h mesh.Host) bool { return reshaped[h] }) {
 				l = link(way, s, next.labels, find)
 				changed++
 			}
@@ -278,6 +281,9 @@ func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool)
 		}
 		if a.Shared != nil {
 			targets[a.Shared.Server.Host] = true
+		}
+		for _, host := range a.Extension.Hosts() {
+			targets[mesh.Host(host)] = true
 		}
 	}
 	known := next.targets

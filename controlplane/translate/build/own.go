@@ -170,7 +170,9 @@ func gates(s *world.Snapshot, namespace string) rule.Levels[rule.Gate] {
 
 // Guard is what is in force for the calls to a workload.
 func Guard(s *world.Snapshot, w *mesh.Workload) rule.Guard {
-	return s.Principals().Resolve(rule.GuardFor(w.LabelSets(), gates(s, w.Name.Namespace), s.Mesh))
+	g := rule.GuardFor(w.LabelSets(), gates(s, w.Name.Namespace), s.Mesh)
+	g.Gateway.ProxyProtocol = g.Gateway.ProxyProtocol || w.ProxyProtocol
+	return s.Principals().Resolve(g.ForProxy(w.Ingress, s.Mesh, !s.Unguarded))
 }
 
 // sameServer tells whether two workloads have the same server side: health does not count.

@@ -221,6 +221,9 @@ func (s *Selection) wanted() map[mesh.Host]bool {
 		if a.Shared != nil {
 			all[a.Shared.Server.Host] = false
 		}
+		for _, host := range a.Extension.Hosts() {
+			all[mesh.Host(host)] = false
+		}
 	}
 	for name := range whole {
 		if b := s.hosts.At(name); b != nil && b.host.In(s.from.view).Sees(s.from.view) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/config"
+	"isthmus.dev/isthmus/internal/envoyfilter"
 	"isthmus.dev/isthmus/internal/istioinstall"
 	"isthmus.dev/isthmus/internal/istiotrust"
 	"isthmus.dev/isthmus/internal/output"
@@ -187,7 +188,7 @@ func (p *planner) checkConfiguration() {
 // meshWideKinds apply to all namespaces when they are in the root namespace.
 var meshWideKinds = []string{
 	config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication, config.KindDestinationRule,
-	config.KindSidecar, config.KindServiceEntry, config.KindTelemetry, config.KindMeshSettings, "EnvoyFilter", "WasmPlugin", "ProxyConfig",
+	config.KindSidecar, config.KindServiceEntry, config.KindTelemetry, config.KindMeshSettings, config.KindEnvoyFilter, "WasmPlugin", "ProxyConfig",
 }
 
 // checkObjects assigns the errors of analyze to namespaces.
@@ -216,6 +217,10 @@ func (p *planner) checkObjects() {
 				f.Message = "with DISABLE, Istio's sidecars reject the mTLS that Isthmus's sidecars send them"
 				p.Blockers = append(p.Blockers, f)
 			}
+		case f.Code == envoyfilter.CodeLua && p.hasIstio: // Istio ran the script; after the move, an administrator decides
+			p.enable(f, with(nil, settings.LuaNamespaces.Field, joined(list(p.spec, settings.LuaNamespaces.Field), []any{namespace})))
+		case f.Code == envoyfilter.CodeHeaderCase:
+			p.enable(f, with(nil, "defaultConfig.proxyHeaders.preserveHttp1HeaderCase", true))
 		case f.Level == mesh.LevelWarning && f.Code != mesh.CodeSkipped:
 			p.Warnings = append(p.Warnings, f)
 		case !isError(f):
@@ -224,6 +229,14 @@ func (p *planner) checkObjects() {
 		default:
 			p.namespace(namespace).Blockers = append(p.namespace(namespace).Blockers, f)
 		}
+	}
+}
+
+// enable adds what an EnvoyFilter needs to the printed MeshSettings. As with the other gaps, only an installation is blocked.
+func (p *planner) enable(f mesh.Finding, setting fields) {
+	p.spec = merged(p.spec, setting)
+	if f.Fix = applySettings; p.in.Installed {
+		p.Blockers = append(p.Blockers, f)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/internal/istioinstall"
+	"isthmus.dev/isthmus/internal/settings"
 )
 
 // helmCounterparts maps Helm values to the field of an IstioOperator's spec that has their meaning.
@@ -86,6 +87,8 @@ func (p *planner) differences() []string {
 		{at(written, "enableAutoMtls") == false, "enableAutoMtls is false in Istio. Isthmus's sidecars use mTLS without a DestinationRule."},
 		{at(written, "defaultConfig.tracing.zipkin") != nil || len(list(written, "defaultProviders.tracing")) > 0,
 			"Traces go to the control plane, which forwards them to the collector that --otlp-endpoint in controlPlane.args names."},
+		{len(list(p.spec, settings.LuaNamespaces.Field)) > 0, "Lua runs only for the namespaces in luaNamespaces. A script can read the " +
+			"keys of the proxies that run it, so check who may write EnvoyFilters there before you apply the MeshSettings."},
 		{has[config.KindGateway] || p.hasIngress(), "Istio's policies do not know the identities of Isthmus's gateways, so move gateways last."},
 		{p.hasEgress(), "An egress gateway serves only the sidecars of its own mesh, so run one in each mesh until the last client has moved."},
 	} {

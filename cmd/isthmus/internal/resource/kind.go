@@ -84,6 +84,9 @@ var columns = map[string]shown{
 		}
 		return []string{strings.Join(hosts, ","), jsontree.Pairs(o, "spec", "workloadSelector", "labels")}
 	}},
+	config.KindEnvoyFilter: {columns: []string{"PATCHES", "SELECTOR"}, cells: func(o map[string]any) []string {
+		return []string{strconv.Itoa(len(jsontree.List(o, "spec", "configPatches"))), jsontree.Pairs(o, "spec", "workloadSelector", "labels")}
+	}},
 	config.KindRateLimit: {columns: []string{"LIMITS", "SELECTOR"}, cells: func(o map[string]any) []string {
 		return []string{strconv.Itoa(len(jsontree.List(o, "spec", "limits"))), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
 	}},

@@ -42,7 +42,7 @@ const (
 )
 
 var kinds = []config.Kind{
-	{Name: "EnvoyFilter", Group: "networking.istio.io", Versions: []string{"v1alpha3"}},
+	{Name: config.KindEnvoyFilter, Group: "networking.istio.io", Versions: []string{"v1alpha3"}},
 	{Name: "WasmPlugin", Group: "extensions.istio.io", Versions: []string{"v1alpha1"}},
 	{Name: "TrafficExtension", Group: "extensions.istio.io", Versions: []string{"v1alpha1"}},
 	{Name: config.KindAuthorizationPolicy, Group: "security.istio.io", Versions: []string{"v1", "v1beta1"}},
@@ -134,13 +134,16 @@ func convert(kind string, u *unstructured.Unstructured) (*object, error) {
 		guard:      guard.Of(kind, name.Namespace, u.Object),
 	}
 	out.class, _, _ = unstructured.NestedString(u.Object, "spec", "gatewayClassName")
-	if kind != config.KindMeshSettings {
+	if kind != config.KindMeshSettings && kind != config.KindEnvoyFilter {
 		return out, nil
 	}
 	text, err := u.MarshalJSON()
-	value, _ := config.Compile(config.Object{Kind: kind, Namespace: name.Namespace, Name: name.Name, JSON: text})
+	value, findings := config.Compile(config.Object{Kind: kind, Namespace: name.Namespace, Name: name.Name, JSON: text})
 	if o, ok := value.(*rule.Object); ok {
 		out.settings = o.Mesh
+	}
+	if !config.HasError(findings) {
+		out.guard = nil // proxies enforce it
 	}
 	return out, err
 }

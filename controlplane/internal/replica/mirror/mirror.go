@@ -28,6 +28,7 @@ type Change struct {
 const (
 	kindTrust      = "trust"
 	kindUpgraded   = "upgraded"
+	kindUnguarded  = "unguarded"
 	kindDrained    = "drained"
 	kindVIP        = "vip"
 	kindSlots      = "slots"
@@ -86,6 +87,9 @@ func Diff(old, next *world.Snapshot, kubeletHealth bool) ([]Change, error) {
 	}
 	if !old.Ready || old.Upgraded != next.Upgraded { // a complete state always has this entry
 		put(&e, kindUpgraded, "", &next.Upgraded)
+	}
+	if !old.Ready || old.Unguarded != next.Unguarded {
+		put(&e, kindUnguarded, "", &next.Unguarded)
 	}
 	if old.Drained != next.Drained {
 		put(&e, kindDrained, "", &next.Drained)
