@@ -12,7 +12,7 @@ import (
 
 // serviceEntryFields says what is done with each field of networking.istio.io ServiceEntry. Its hosts become services as others are.
 var serviceEntryFields = fieldTable([]field{
-	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard covers only the matching names that are not defined as hosts of their own. Routes for the wildcard apply only to those names. If several ServiceEntries define a host, the one in the client's namespace applies. If that namespace has none, the oldest applies. ServiceEntries in the same namespace are merged (see [namespaces](namespaces.md)). Names of Services, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
+	{path: "spec.hosts", note: "Fully qualified names or `*.SUFFIX`. A wildcard covers only the matching names that are not defined as hosts of their own. Routes for the wildcard apply only to those names. If several ServiceEntries define a host, the one in the client's namespace applies. If that namespace has none, the oldest applies. ServiceEntries in the same namespace are merged (see [namespaces](namespaces.md)). The `cluster.local` name of a Service is ignored with a warning, because the Service takes precedence; it is an error if that Service does not exist. Other names in `cluster.local` and `clusterset.local`, and wildcards that cover them, are rejected.", test: "translate testdata/patterns.txtar"},
 	{path: "spec.addresses", note: "IPv4 addresses and CIDR ranges, for clients that connect by IP. Connections to them count for the first entry of `hosts`. " +
 		"With resolution NONE, a range, a link-local address or several addresses keep each connection's destination, and are proxied as TCP without routes or DestinationRules. " +
 		"With STATIC, a range leads to the endpoints, but only for clients in the ServiceEntry's namespace unless that is a root namespace. " +
@@ -23,7 +23,7 @@ var serviceEntryFields = fieldTable([]field{
 	{path: "spec.ports.targetPort", standard: "number", test: "translate testdata/outside.txtar"},
 	{path: "spec.location", note: "No effect. Traffic to `endpoints` does not use mesh mTLS, and traffic to workloads selected by `workloadSelector` always does.", test: "config testdata/entries.txtar"},
 	{path: "spec.resolution", values: []string{"NONE", "STATIC", "DNS", "DNS_ROUND_ROBIN", "DYNAMIC_DNS"}, standard: "NONE", ours: "NONE connects to the entry's address, or resolves the host", note: "The sidecar resolves names with the DNS server in its `--dns-upstream` flag. For a wildcard host, NONE and DYNAMIC_DNS connect to the name that the client resolved.", test: "translate testdata/outside.txtar"},
-	{path: "spec.endpoints.address", note: "An IPv4 address, or a host name if the ServiceEntry uses DNS resolution. Unix sockets are not supported.", test: "translate testdata/outside.txtar"},
+	{path: "spec.endpoints.address", note: "An IPv4 address, or a host name if the ServiceEntry uses DNS resolution. Unix sockets and loopback addresses are not supported.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.ports", note: "Keyed by the port name in `spec.ports`.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.labels", note: "Used by subsets.", test: "translate testdata/outside.txtar"},
 	{path: "spec.endpoints.locality", note: "`REGION/ZONE`. Only the zone is used.", test: "translate testdata/outside.txtar"},
@@ -45,6 +45,9 @@ func lowerServiceEntry(m *maker) any {
 	spec := &istio.ServiceEntry{}
 	if !m.message(spec) {
 		return nil
+	}
+	if ignored := m.onlyServiceHosts(spec.Hosts); ignored != nil {
+		return ignored
 	}
 	ports := m.enteredPorts(spec.Ports)
 	outside := mesh.Outside{Object: m.item.ID(), Since: m.item.Created, Namespaces: m.seenBy(spec.ExportTo, "spec", "exportTo"), Endpoints: m.endpoints(spec, ports), Names: spec.SubjectAltNames}
@@ -68,7 +71,7 @@ func lowerServiceEntry(m *maker) any {
 		if slices.Contains(spec.Hosts[:i], host) {
 			m.invalid([]any{"spec", "hosts", i}, "host %q is listed twice", host)("remove one of the two")
 		}
-		if !m.enterable(host, "spec", "hosts", i) {
+		if !isServiceHost(host) && !m.enterable(host, "spec", "hosts", i) {
 			continue
 		}
 		of := outside

@@ -20,7 +20,7 @@ A finding is a configuration diagnostic, like an Istio analyzer message. Finding
 'isthmus delete', in an object's status and, on Kubernetes, in the validating webhook's response.
 
 An **error** rejects the object. A **warning** or **info** does not. A problem that depends on other objects, such as a missing host, is
-not an error, so you can apply objects in any order. The exception is [ISM0231](#ism0231).
+not an error, so you can apply objects in any order. The exceptions are [ISM0231](#ism0231), and a ServiceEntry for the name of a Service that does not exist.
 [Istio analyzer messages](istio-analyzer.md) lists the counterpart of each of Istio's codes.
 
 ## Checking files without a cluster

@@ -2,6 +2,7 @@ package world
 
 import (
 	"cmp"
+	"slices"
 
 	"isthmus.dev/isthmus/mesh"
 )
@@ -15,10 +16,18 @@ func claims(s *mesh.Service) []string {
 	return out
 }
 
+// definedHosts returns the hosts that a ServiceEntry defines, and nil for any other value. Only a Service defines a Service's name.
+func definedHosts(value any) []*mesh.Service {
+	listed, _ := value.([]*mesh.Service)
+	return slices.DeleteFunc(slices.Clone(listed), func(s *mesh.Service) bool {
+		_, _, ofService := mesh.ParseHost(mesh.Host(s.Name.Name))
+		return ofService
+	})
+}
+
 // setEntry files the services outside that an object enters in the place of those that it did. Whoever claims the same is joined anew.
 func (f *folding) setEntry(was, is any) {
-	before, _ := was.([]*mesh.Service)
-	after, _ := is.([]*mesh.Service)
+	before, after := definedHosts(was), definedHosts(is)
 	for _, s := range before {
 		for _, claim := range claims(s) {
 			f.lists.entries.set(claim, entryKey(s), nil)
