@@ -42,7 +42,7 @@ var meshSettingsFields = fieldTable(settingFields(), sinkFields, protocolFields,
 	{path: "spec.defaultConfig.gatewayTopology.numTrustedProxies", standard: "0", note: "The number of trusted proxies in front of the ingress gateways. `remoteIpBlocks` then uses the client address that those proxies recorded in `x-forwarded-for`. The gateways also accept `x-forwarded-proto` and `traceparent`. With 0, none of these headers is trusted.", test: "translate TestDoor"},
 	{path: "spec.extensionProviders.name", note: "The name that an AuthorizationPolicy or Telemetry refers to.", test: "config testdata/settings.txtar"},
 }, beneath([]string{"spec.extensionProviders.envoyExtAuthzHttp", "spec.extensionProviders.envoyExtAuthzGrpc"}, []field{
-	{path: "service", note: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host.", test: "config testdata/settings.txtar"},
+	{path: "service", note: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host. As in Istio, a short name such as `authz` is not expanded: the provider is ignored with a warning, and its policies deny.", test: "config testdata/settings.txtar"},
 	{path: "port", test: "config testdata/settings.txtar"},
 	{path: "timeout", standard: "600s", test: "config testdata/settings.txtar"},
 	{path: "failOpen", standard: "false", test: "config testdata/settings.txtar"},
@@ -130,6 +130,7 @@ func lowerMeshSettings(m *maker, spec *meshconfig.MeshConfig) *rule.Object {
 		}
 		names[p.GetName()] = true
 	}
+	m.omitShortNamed(out.Authorizers)
 	m.oneNamespaceEach(out.Authorizers)
 	m.report(spec, out)
 	return &rule.Object{Name: m.item.ID(), Mesh: out, Source: m.whole}
@@ -205,7 +206,7 @@ func (m *maker) server(p provider, at []any) rule.Target {
 	steps := append(slices.Clone(at), "service")
 	service, _, ours := mesh.ParseHost(mesh.Host(host))
 	switch {
-	case !isHostName(host) || qualified && !mesh.IsLabel(namespace):
+	case !isHostName(host) && !isShortName(host) || qualified && !mesh.IsLabel(namespace):
 		m.invalid(steps, "%q is not a fully qualified service name", p.GetService())("for example authz.shop.%s, or shop/authz.example.com", mesh.ClusterLocalDomain)
 	case ours && qualified && namespace != service.Namespace:
 		m.invalid(steps, "service %s is in namespace %s, not in %s", host, service.Namespace, namespace)
