@@ -16,14 +16,14 @@ import (
 
 const (
 	// operatorsNote says of which operators formats are made.
-	operatorsNote = "Accepts only the Envoy command operators listed for `accessLogFormat`."
+	operatorsNote = "Supports the Envoy command operators listed for `accessLogFormat`."
 )
 
 // sinkFields are those of MeshSettings about where logs and traces go.
 var sinkFields = []field{
 	{path: "spec.accessLogFile", note: "Enables access logs for all workloads that no Telemetry configures. `/dev/stdout` is the proxy's output.", test: "rule TestLogs"},
 	{path: "spec.accessLogEncoding", standard: "TEXT", note: "Applies to `accessLogFile` and to the provider `envoy`.", test: "config testdata/sinks.txtar"},
-	{path: "spec.accessLogFormat", standard: "Istio's", note: "Accepts these Envoy command operators: " + strings.Join(accesslog.Operators, ", "), test: "config testdata/sinks.txtar"},
+	{path: "spec.accessLogFormat", standard: "Istio's", note: "An unsupported operator gets a warning and is logged as `-`; `START_TIME` ignores a custom format. These Envoy command operators are supported: " + strings.Join(accesslog.Operators, ", "), test: "config testdata/sinks.txtar"},
 	{path: "spec.defaultProviders.accessLogging", note: "Used when no Telemetry applies to a workload, or when the Telemetry that applies lists no provider.", test: "rule TestLogs"},
 	{path: "spec.defaultProviders.metrics", values: []string{"prometheus"}, test: "config testdata/sinks.txtar"},
 	{path: "spec.defaultProviders.tracing", note: "A provider of traces.", test: "config testdata/sinks.txtar"},
@@ -132,6 +132,7 @@ func (m *maker) labels(all *structpb.Struct, at []any) map[string]string {
 
 // formats checks that lines can be written so.
 func (m *maker) formats(s *rule.Sink, at []any) {
+	m.replaceUnsupportedOperators(s, at)
 	all := 0
 	for _, format := range append(slices.Sorted(maps.Values(s.Fields)), s.Text) {
 		all += len(format)
