@@ -150,6 +150,7 @@ func (r *revision) convert(ownDomain string) {
 		r.keep(name, wanted[name])
 	}
 	r.compiled, _ = compile(r.spec)
+	r.warnOfIgnoredValues()
 }
 
 // withEffect omits the fields that are empty, or that MeshSettings would skip.
