@@ -10,7 +10,9 @@ import (
 )
 
 // isShortName reports whether a host is one DNS label, and no number.
-func isShortName(host string) bool { return mesh.IsLabel(host) && strings.Trim(host, "0123456789") != "" }
+func isShortName(host string) bool {
+	return mesh.IsLabel(host) && strings.Trim(host, "0123456789") != ""
+}
 
 // omitShortNamed removes the authorizers whose service is a short name. Istio accepts such a provider, never finds its service, and
 // denies whatever failOpen says. A CUSTOM policy without a provider does the same here.
