@@ -33,7 +33,8 @@ func TestClusterDomainMeansWhatClusterLocalMeans(t *testing.T) {
 		{KindSidecar, "{egress: [{hosts: [shop/a.shop.svc.DOMAIN, '*/*.bank.svc.DOMAIN']}]}", false},
 		{KindRateLimit, "{limits: [{requests: 1}], shared: {server: 'limits.shop.svc.DOMAIN:8081'}}", false},
 		{KindMeshSettings, "{extensionProviders: [{name: a, envoyExtAuthzGrpc: {service: shop/a.shop.svc.DOMAIN, port: 1}}, {name: b, envoyExtAuthzHttp: {service: b.shop.svc.DOMAIN, port: 1}}]}", false},
-		{KindServiceEntry, "{hosts: [a.shop.svc.DOMAIN], ports: [{number: 80, name: http, protocol: HTTP}]}", true},
+		{KindServiceEntry, "{hosts: [a.shop.svc.DOMAIN], ports: [{number: 80, name: http, protocol: HTTP}]}", false},
+		{KindServiceEntry, "{hosts: ['*.shop.svc.DOMAIN'], ports: [{number: 80, name: http, protocol: HTTP}]}", true},
 	} {
 		got, gotFindings := Compile(inDomain(c.kind, c.spec, ownDomain))
 		want, wantFindings := Compile(inDomain(c.kind, c.spec, "cluster.local"))
