@@ -161,6 +161,7 @@ func TestKubernetesAcceptsEveryValidService(t *testing.T) {
 		ports + "publishNotReadyAddresses: true, trafficDistribution: PreferClose, externalIPs: [192.0.2.1]": "in the mesh",
 		"clusterIP: None": "outside", "type: ExternalName, externalName: example.com": "outside", "ports: [{port: 53, protocol: UDP}]": "outside",
 		ports + "sessionAffinity: ClientIP, sessionAffinityConfig: {clientIP: {timeoutSeconds: 5}}": "in the mesh", ports + "ipFamilies: [IPv6]": "outside",
+		ports + "ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4]": "in the mesh",
 		"selector: {a: b}": "rejected", ports + "type: Nodeport": "rejected", ports + "clusterIp: None": "rejected",
 	} {
 		objects, findings := DecodeForKubernetes([]File{{Data: []byte("{apiVersion: v1, kind: Service, metadata: {name: a}, spec: {" + spec + "}}")}}, "")

@@ -48,8 +48,8 @@ func lowerKubernetesService(m *maker) any {
 		return outside(mesh.LevelInfo, "ports", "the Service has no TCP port", "no change is needed")
 	case len(spec.Ports) > maxPorts:
 		return outside(mesh.LevelWarning, "ports", "the Service has too many ports", "split it into Services with at most 64 ports each")
-	case len(spec.IPFamilies) > 0 && spec.IPFamilies[0] != corev1.IPv4Protocol && !isHeadless(spec):
-		return outside(mesh.LevelWarning, "ipFamilies", "the Service's primary address is not IPv4", "list IPv4 first in ipFamilies")
+	case len(spec.IPFamilies) > 0 && !slices.Contains(spec.IPFamilies, corev1.IPv4Protocol) && !isHeadless(spec):
+		return outside(mesh.LevelWarning, "ipFamilies", "the Service has no IPv4 address", "add IPv4 to ipFamilies")
 	}
 	return m.service(spec)
 }

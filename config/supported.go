@@ -48,7 +48,7 @@ var serviceFields = fieldTable([]field{
 	{path: "spec.healthCheckNodePort", note: outside, test: "config testdata/kubectl.txtar"},
 	{path: "spec.publishNotReadyAddresses", values: []string{"false"}, standard: "false", test: "config testdata/kubectl.txtar"},
 	{path: "spec.ipFamilyPolicy", values: []string{"SingleStack", "PreferDualStack"}, standard: "SingleStack", note: "On Kubernetes, any value is accepted. The mesh uses only the IPv4 address.", test: "config testdata/kubectl.txtar"},
-	{path: "spec.ipFamilies", values: []string{"IPv4"}, note: "On Kubernetes, a Service with two families is in the mesh if IPv4 is first.", test: "config testdata/kubectl.txtar"},
+	{path: "spec.ipFamilies", values: []string{"IPv4"}, note: "On Kubernetes, a Service with two families is in the mesh with its IPv4 address, in either order.", test: "config testdata/kubectl.txtar"},
 })
 
 // exportFields: to whom is in an annotation, [AnnotationExportTo].

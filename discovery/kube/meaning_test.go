@@ -124,6 +124,27 @@ func TestServices(t *testing.T) {
 	}
 }
 
+func TestDualStackServiceHasItsIPv4Address(t *testing.T) {
+	for fields, want := range map[string]string{
+		"clusterIP: 10.96.0.9, clusterIPs: [10.96.0.9, 'fd00::9'], ipFamilies: [IPv4, IPv6]": "10.96.0.9",
+		"clusterIP: 'fd00::9', clusterIPs: ['fd00::9', 10.96.0.9], ipFamilies: [IPv6, IPv4]": "10.96.0.9",
+		"clusterIP: 'fd00::9', clusterIPs: ['fd00::9'], ipFamilies: [IPv6]":                  "outside the mesh",
+	} {
+		all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\n" +
+			"spec: {ports: [{port: 80}], " + fields + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := "outside the mesh"
+		if s, ok := compiled(&config.Compiler{}, all[0]).Value.(*mesh.Service); ok {
+			got = s.Address.String()
+		}
+		if got != want {
+			t.Errorf("%s: got %s, want %s", fields, got, want)
+		}
+	}
+}
+
 func TestRequestsSpreadOverZonesUnlessRequested(t *testing.T) {
 	all, err := parse([]byte("apiVersion: v1\nkind: Service\nmetadata: {name: web, namespace: shop}\nspec: {clusterIP: 10.96.0.9, ports: [{port: 80}], trafficDistribution: PreferClose}\n---\n" +
 		"apiVersion: isthmus.dev/v1alpha1\nkind: MeshSettings\nmetadata: {name: default, namespace: isthmus-system}\nspec: {localityLbSetting: {enabled: true}}"))

@@ -22,7 +22,7 @@ func compiledService(by *config.Compiler, u *unstructured.Unstructured) mesh.Set
 	if runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &spec) != nil {
 		return out
 	}
-	address, _ := netip.ParseAddr(spec.ClusterIP) // the zero value for a Service without one
+	address := clusterIPv4(&spec) // the zero value for a Service without one
 	if of := (mesh.ServiceName{Namespace: name.Namespace, Name: u.GetLabels()[mesh.LabelImport]}); of.Name != "" && of.Derived() == name {
 		if address.Is4() {
 			out.Value = &mesh.ClusterSetIP{Import: of, Address: address}
@@ -34,7 +34,7 @@ func compiledService(by *config.Compiler, u *unstructured.Unstructured) mesh.Set
 	traits := traitsOf(&spec)
 	service, _ := value.(*mesh.Service)
 	if service == nil || !traits.Headless && !address.Is4() {
-		out.Value = &mesh.Bypassed{Why: unexportable(&spec, traits), Address: clusterIPv4(&spec)}
+		out.Value = &mesh.Bypassed{Why: unexportable(&spec, traits), Address: address}
 		return out
 	}
 	service.Listed, service.Headless, service.Address, service.Traits = true, traits.Headless, address, traits
@@ -79,8 +79,8 @@ func unexportable(spec *corev1.ServiceSpec, t *mesh.Traits) string {
 		return "has type ExternalName"
 	case !slices.ContainsFunc(t.Ports, func(p mesh.DeclaredPort) bool { return p.Transport == mesh.TransportTCP }):
 		return "has no TCP port"
-	case len(spec.IPFamilies) > 0 && spec.IPFamilies[0] != corev1.IPv4Protocol:
-		return "has no primary IPv4 address"
+	case len(spec.IPFamilies) > 0 && !slices.Contains(spec.IPFamilies, corev1.IPv4Protocol):
+		return "has no IPv4 address"
 	}
 	return "has more than 64 ports, or a port that the mesh does not support"
 }
