@@ -49,13 +49,22 @@ func gateways(m mesh.Member) *clusterv3.Cluster {
 	return c
 }
 
+// gatewayEndpoints prefers a member's IPv4 addresses. Every proxy has IPv4, but an IPv6 route may end at the cluster's edge.
 func gatewayEndpoints(m mesh.Member) *endpointv3.ClusterLoadAssignment {
-	group := &endpointv3.LocalityLbEndpoints{}
-	for _, g := range m.Gateways {
-		group.LbEndpoints = append(group.LbEndpoints, lbEndpoint(socketAddress(g.Address.Addr().String(), uint32(g.Address.Port())), "", nil, 1))
+	var groups []*endpointv3.LocalityLbEndpoints
+	for _, ipv6 := range []bool{false, true} {
+		group := &endpointv3.LocalityLbEndpoints{Priority: uint32(len(groups))}
+		for _, g := range m.Gateways {
+			if ip := g.Address.Addr().Unmap(); ip.Is6() == ipv6 {
+				group.LbEndpoints = append(group.LbEndpoints, lbEndpoint(socketAddress(ip.String(), uint32(g.Address.Port())), "", nil, 1))
+			}
+		}
+		if len(group.LbEndpoints) > 0 {
+			groups = append(groups, group)
+		}
 	}
 	return &endpointv3.ClusterLoadAssignment{
-		ClusterName: GatewayClusterName(m.Name), Endpoints: []*endpointv3.LocalityLbEndpoints{group},
+		ClusterName: GatewayClusterName(m.Name), Endpoints: groups,
 		Policy: &endpointv3.ClusterLoadAssignment_Policy{OverprovisioningFactor: u32(noSpill)},
 	}
 }
