@@ -193,7 +193,7 @@ func (c *Client) lookAddresses(ctx context.Context) (health.Check, error) {
 	}
 	for _, n := range nodes.Items {
 		if slices.ContainsFunc(n.Spec.PodCIDRs, func(s string) bool { return strings.Contains(s, ":") }) {
-			return health.Check{ID: "addresses", Status: health.Warn, Message: "pods also have IPv6 addresses, but pods with a sidecar cannot send or receive IPv6 traffic", Hint: "use DNS names or IPv4 addresses"}, nil
+			return health.Check{ID: "addresses", Status: health.Warn, Message: "pods also have IPv6 addresses, but applications with a sidecar cannot send or receive IPv6 traffic", Hint: "use DNS names or IPv4 addresses"}, nil
 		}
 	}
 	return health.Check{ID: "addresses", Status: health.OK, Message: "pods have IPv4 addresses"}, nil

@@ -216,10 +216,9 @@ func dynamicResources() *bootstrapv3.Bootstrap_DynamicResources {
 
 // markedBind marks every connection that Envoy opens, in one place for all clusters. A gateway needs no mark: where it
 // lives nothing is redirected, and it has no capability to set one. 1 and 36 are SOL_SOCKET and SO_MARK of Linux on every
-// architecture Envoy is built for.
+// architecture Envoy is built for. It has no source address, which would limit Envoy to one IP family.
 func markedBind() *corev3.BindConfig {
 	return &corev3.BindConfig{
-		SourceAddress: &corev3.SocketAddress{Address: "0.0.0.0", PortSpecifier: &corev3.SocketAddress_PortValue{PortValue: 0}},
 		SocketOptions: []*corev3.SocketOption{{
 			Description: "leave the sidecar's own connections alone",
 			Level:       1,

@@ -24,7 +24,8 @@ func CloseIPv6Except(interfaces []string) error {
 	return closeIPv6For(Config{ExcludeInterfaces: interfaces})
 }
 
-// closeIPv6For is [CloseIPv6], but leaves open the interfaces and ports that bypass the sidecar over IPv4.
+// closeIPv6For is [CloseIPv6], but leaves open the interfaces and ports that bypass the sidecar over IPv4. The sidecar that c
+// identifies may still connect, because another member's gateway can have an IPv6 address.
 func closeIPv6For(c Config) error {
 	err := closeIPv6(c, &expr.Reject{Type: unix.NFT_REJECT_TCP_RST})
 	if err == nil || closeIPv6(c, &expr.Verdict{Kind: expr.VerdictDrop}) == nil { // dropping needs no module
@@ -70,6 +71,9 @@ func closeIPv6(c Config, verdict expr.Any) error {
 		{"input", nftables.ChainHookInput, expr.MetaKeyIIFNAME, c.ExcludeInbound, c.IncludeInbound, c.LimitInbound},
 	} {
 		chain := conn.AddChain(&nftables.Chain{Table: closed, Name: way.name, Type: nftables.ChainTypeFilter, Hooknum: way.hook, Priority: nftables.ChainPriorityFilter})
+		if way.hook == nftables.ChainHookOutput && (c.User != 0 || c.Mark != 0) {
+			conn.AddRule(&nftables.Rule{Table: closed, Chain: chain, Exprs: expressions(Rule{Mark: c.Mark, User: c.User})})
+		}
 		elsewhere := []expr.Any{&expr.Meta{Key: way.beside, Register: register}}
 		for _, name := range append([]string{"lo"}, c.ExcludeInterfaces...) {
 			elsewhere = append(elsewhere, &expr.Cmp{Op: expr.CmpOpNeq, Register: register, Data: interfaceName(name)})
