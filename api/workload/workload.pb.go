@@ -837,7 +837,9 @@ type HealthReport struct {
 	// Set by an east-west gateway that drains. It increases each time the gateway needs other clusters to reconnect.
 	DrainRound uint32 `protobuf:"varint,6,opt,name=drain_round,json=drainRound,proto3" json:"drain_round,omitempty"`
 	// The latest host that a sidecar could not load on demand, if any.
-	LoadFailure   *LoadFailure `protobuf:"bytes,7,opt,name=load_failure,json=loadFailure,proto3" json:"load_failure,omitempty"`
+	LoadFailure *LoadFailure `protobuf:"bytes,7,opt,name=load_failure,json=loadFailure,proto3" json:"load_failure,omitempty"`
+	// The proxy has IPv6, and a route to each member in its configuration whose gateways have only IPv6 addresses.
+	Ipv6          bool `protobuf:"varint,8,opt,name=ipv6,proto3" json:"ipv6,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -919,6 +921,13 @@ func (x *HealthReport) GetLoadFailure() *LoadFailure {
 		return x.LoadFailure
 	}
 	return nil
+}
+
+func (x *HealthReport) GetIpv6() bool {
+	if x != nil {
+		return x.Ipv6
+	}
+	return false
 }
 
 // LoadFailure describes a DNS query or a connection that failed because its host was not loaded in time.
@@ -1436,7 +1445,7 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\x04port\x18\x03 \x01(\rR\x04port\"C\n" +
 	"\x06Bundle\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12#\n" +
-	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xab\x02\n" +
+	"\rtrust_domains\x18\x02 \x03(\tR\ftrustDomains\"\xbf\x02\n" +
 	"\fHealthReport\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x125\n" +
@@ -1445,7 +1454,8 @@ const file_api_workload_workload_proto_rawDesc = "" +
 	"\asecrets\x18\x05 \x01(\v2\x1c.isthmus.workload.v1.SecretsR\asecrets\x12\x1f\n" +
 	"\vdrain_round\x18\x06 \x01(\rR\n" +
 	"drainRound\x12C\n" +
-	"\fload_failure\x18\a \x01(\v2 .isthmus.workload.v1.LoadFailureR\vloadFailure\"Z\n" +
+	"\fload_failure\x18\a \x01(\v2 .isthmus.workload.v1.LoadFailureR\vloadFailure\x12\x12\n" +
+	"\x04ipv6\x18\b \x01(\bR\x04ipv6\"Z\n" +
 	"\vLoadFailure\x12\x16\n" +
 	"\x06target\x18\x01 \x01(\tR\x06target\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1b\n" +

@@ -51,6 +51,8 @@ type Facts struct {
 	Secrets *Secrets
 	// LoadFailure is the latest failure to load a host on demand; nil if there was none.
 	LoadFailure *LoadFailure
+	// IPv6 is set if the proxy can connect to gateways over IPv6. Agents up to release 0.4.0 never set it.
+	IPv6 bool
 }
 
 // LoadFailure is a DNS query or a connection that failed because a sidecar could not load its host.
@@ -77,7 +79,7 @@ func (s *Secrets) equal(o *Secrets) bool {
 }
 
 func factsOf(r *workload.HealthReport) Facts {
-	facts := Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets())}
+	facts := Facts{Behind: r.GetBehind(), Ports: portsOf(r), Secrets: secretsOf(r.GetSecrets()), IPv6: r.GetIpv6()}
 	if f := r.GetLoadFailure(); f != nil {
 		facts.LoadFailure = &LoadFailure{foreign.Clip(f.GetTarget(), mesh.MaxObjectName), foreign.Clip(f.GetReason(), maxNack), time.Unix(f.GetTimeUnix(), 0)}
 	}

@@ -2,7 +2,7 @@
 // and Envoy can restart during that time.
 //
 // This package only wires the parts together. They are below proxy/internal: identity, envoy, xdsproxy, health, telemetry,
-// drain, external, ondemand, revocation, suspect, deadport and sourcelimit.
+// drain, external, ondemand, revocation, suspect, deadport, dualstack and sourcelimit.
 package agent
 
 import (
@@ -30,6 +30,7 @@ import (
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/proxy/bootstrap"
 	"isthmus.dev/isthmus/proxy/internal/deadport"
+	"isthmus.dev/isthmus/proxy/internal/dualstack"
 	"isthmus.dev/isthmus/proxy/internal/envoy"
 	"isthmus.dev/isthmus/proxy/internal/external"
 	"isthmus.dev/isthmus/proxy/internal/gatewaysecrets"
@@ -59,6 +60,7 @@ type Agent struct {
 	telemetry   *telemetry.Pipeline
 	suspects    *suspect.Detector
 	deadPorts   *deadport.Guard
+	families    *dualstack.Adapter
 	secrets     *gatewaysecrets.Store // nil unless the proxy reads Kubernetes Secrets
 	external    *external.Hosts       // nil unless the proxy resolves external names
 	loader      *ondemand.Loader
@@ -136,7 +138,8 @@ func (a *Agent) wire() error {
 		return err
 	}
 	a.telemetry = telemetry.New(telemetry.Config{Instance: cfg.Instance, Party: a.identity.Party, Runtime: a.envoy.Runtime, Log: cfg.Log})
-	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, Log: cfg.Log})
+	a.families = dualstack.New(cfg.Kind, cfg.Log)
+	a.suspects = suspect.New(suspect.Config{Marked: cfg.Kind == mesh.Sidecar && !cfg.Unmarked, IPv6: a.families.Dialed, Log: cfg.Log})
 	a.deadPorts = deadport.New(cfg.Log)
 	a.wireExternal(state)
 	updateIPv6, captured := wireIPv6(cfg)
@@ -144,11 +147,11 @@ func (a *Agent) wire() error {
 	a.xds = xdsproxy.New(xdsproxy.Config{
 		Kind: cfg.Kind, StateDir: cfg.StateDir, Identity: a.identity, Envoy: a.envoy, Suspects: a.suspects, Secrets: a.wireSecrets(state), Log: cfg.Log,
 		PortOffset: cfg.PortOffset, Demand: a.wireLoader(), Names: cfg.Names, Subscribers: []func(xds.State){updateIPv6, a.updateExternal, a.application.SetBundles, a.telemetry.Apply},
-		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link,
+		DeadPorts: a.deadPorts, Loopback: a.wireLoopback(), Uplink: link, Families: a.families,
 	})
 	a.health = health.New(health.Config{
 		Kind: cfg.Kind, Probe: cfg.Probe, Kubelet: cfg.Kubelet != "", Envoy: a.envoy.Admin, XDS: a.xds, Loads: a.loader, InUse: a.application.InUse, Log: cfg.Log,
-		Captured: captured,
+		Captured: captured, IPv6: a.families,
 	})
 	inspector := envoy.Inspector{Admin: a.envoy.Admin, Levels: levels.From(cfg.Log)}
 	a.reporter = health.Reporter{
@@ -198,7 +201,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	}
 	parts := []func(context.Context) error{
 		a.identity.Run, a.envoy.Run, a.telemetry.Run, a.xds.Run, a.health.Run, a.reporter.Run, a.limitSources, a.findSuspects, a.followSecrets,
-		a.loader.Run, a.runExternal, a.deadPorts.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
+		a.loader.Run, a.runExternal, a.deadPorts.Run, a.families.Run, func(ctx context.Context) error { return a.serveAdmin(ctx, admin) },
 	}
 	for _, server := range []struct {
 		enabled bool
@@ -287,7 +290,8 @@ func (a *Agent) limitSources(ctx context.Context) error {
 	if a.cfg.Kind != mesh.EastWest || a.cfg.NoSourceLimit {
 		return nil
 	}
-	return sourcelimit.Run(ctx, sourcelimit.Config{Ports: a.xds.ListenerPorts, Capacity: int(a.envoy.Limits.Connections), Log: a.cfg.Log})
+	capacity := int(a.envoy.Limits.Connections)
+	return sourcelimit.Run(ctx, sourcelimit.Config{Listeners: a.xds.ListenerAddresses, Capacity: capacity, Log: a.cfg.Log})
 }
 
 // findSuspects steers requests away from silent peers, until ctx ends. An east-west gateway chooses no peers: its clients do.

@@ -29,7 +29,7 @@ const (
 // ErrGone is a connection that has ended already.
 var ErrGone = errors.New("no such connection")
 
-// Close ends the TCP connection of IPv4 whose socket has these addresses. It needs CAP_NET_ADMIN in the network namespace
+// Close ends the TCP connection whose socket has these addresses. It needs CAP_NET_ADMIN in the network namespace
 // of the calling thread, and a kernel with CONFIG_INET_DIAG_DESTROY.
 func Close(local, remote netip.AddrPort) error {
 	request, err := encode(local, remote)
@@ -78,16 +78,20 @@ func end(conn *netlink.Conn, request []byte) error {
 // encode is a struct inet_diag_req_v2 that matches one socket by its addresses alone.
 func encode(local, remote netip.AddrPort) ([]byte, error) {
 	from, to := local.Addr().Unmap(), remote.Addr().Unmap()
-	if !from.Is4() || !to.Is4() {
-		return nil, fmt.Errorf("close connection of %s to %s: not an IPv4 connection", remote, local)
+	if !from.IsValid() || from.BitLen() != to.BitLen() {
+		return nil, fmt.Errorf("close connection of %s to %s: the addresses are not of one IP family", remote, local)
+	}
+	family := byte(unix.AF_INET)
+	if from.Is6() {
+		family = unix.AF_INET6
 	}
 	b := make([]byte, 0, cookieOffset+cookieSize)
-	b = append(b, unix.AF_INET, unix.IPPROTO_TCP, 0, 0)
+	b = append(b, family, unix.IPPROTO_TCP, 0, 0)
 	b = binary.NativeEndian.AppendUint32(b, ^uint32(0)) // in any state
 	b = binary.BigEndian.AppendUint16(b, local.Port())
 	b = binary.BigEndian.AppendUint16(b, remote.Port())
 	for _, a := range []netip.Addr{from, to} {
-		b = append(append(b, a.AsSlice()...), make([]byte, 12)...)
+		b = append(append(b, a.AsSlice()...), make([]byte, 16-a.BitLen()/8)...)
 	}
 	b = binary.NativeEndian.AppendUint32(b, 0)                   // on any interface
 	return append(b, "\xff\xff\xff\xff\xff\xff\xff\xff"...), nil // INET_DIAG_NOCOOKIE

@@ -115,7 +115,8 @@ func TestAddresses(t *testing.T) {
 	}{
 		{"IPv4", four, four, true},
 		{"IPv4 as a socket of IPv6 shows it", netip.MustParseAddrPort("[::ffff:10.0.0.1]:1"), four, true},
-		{"IPv6", six, six, false},
+		{"IPv6", six, six, true},
+		{"two families", four, six, false},
 		{"no address", four, netip.AddrPort{}, false},
 	} {
 		b, err := encode(test.local, test.remote)

@@ -45,6 +45,12 @@ type Loads interface {
 	WatchFailures(context.Context) <-chan struct{}
 }
 
+// IPv6 reports whether the proxy can connect to gateways over IPv6. *dualstack.Adapter implements and documents it.
+type IPv6 interface {
+	Usable() bool
+	Watch(context.Context) <-chan struct{}
+}
+
 // Config configures a Monitor.
 type Config struct {
 	Kind    mesh.ProxyKind
@@ -53,6 +59,7 @@ type Config struct {
 	Envoy   *envoy.Admin
 	XDS     XDS
 	Loads   Loads // may be nil
+	IPv6    IPv6  // may be nil
 	// InUse returns the certificates and bundles that the application has from the Workload API.
 	InUse func() (serials, bundles []string)
 	// Captured fails while clients would reach the application without the proxy. It may be nil.
@@ -92,6 +99,10 @@ func (h *Monitor) Run(ctx context.Context) error {
 	if h.cfg.Loads != nil {
 		loadFailed = h.cfg.Loads.WatchFailures(ctx)
 	}
+	var routed <-chan struct{}
+	if h.cfg.IPv6 != nil {
+		routed = h.cfg.IPv6.Watch(ctx)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	why := errors.New("the proxy is starting")
@@ -112,6 +123,7 @@ func (h *Monitor) Run(ctx context.Context) error {
 			draining, why = nil, errDraining // said once, at once
 		case <-rounds:
 		case <-loadFailed:
+		case <-routed:
 		case _, open := <-doubted:
 			if !open {
 				return ctx.Err()
@@ -197,7 +209,7 @@ func (h *Monitor) secrets() *workload.Secrets {
 
 // compose makes a report of what was found.
 func (h *Monitor) compose(why error) *workload.HealthReport {
-	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets()}
+	report := &workload.HealthReport{Behind: h.cfg.XDS.Behind(), Secrets: h.secrets(), Ipv6: h.cfg.IPv6 != nil && h.cfg.IPv6.Usable()}
 	if h.cfg.Loads != nil {
 		report.LoadFailure = h.cfg.Loads.LastFailure()
 	}

@@ -56,11 +56,11 @@ func TestSocketTotalIsReadRepeatedly(t *testing.T) {
 	}
 	defer func() { _ = unix.Close(sockstat) }()
 	for range 2 {
-		if got := socketsInUse(sockstat); got < 1 {
+		if got := socketsInUse(sockstat, -1); got < 1 {
 			t.Errorf("got %d sockets, want at least the listener", got)
 		}
 	}
-	if got := socketsInUse(-1); got != -1 {
+	if got := socketsInUse(-1, -1); got != -1 {
 		t.Errorf("got %d sockets without the file, want -1", got)
 	}
 }

@@ -23,6 +23,15 @@ type connection struct {
 	local, remote netip.AddrPort
 }
 
+// source returns what counts as one client: an IPv4 address, or the first address of an IPv6 /64 network, because a host can
+// use any address of its network (RFC 8981).
+func (c connection) source() netip.Addr {
+	if c.remote.Addr().Is6() {
+		return netip.PrefixFrom(c.remote.Addr(), 64).Masked().Addr()
+	}
+	return c.remote.Addr()
+}
+
 // shares decides which sources hold too much. A whole cluster may be behind one NAT address, so the share is generous:
 // a source is limited while it holds more connections than remain free, or more than burst that are younger than window.
 type shares struct {
@@ -43,10 +52,10 @@ func (s *shares) update(now time.Time, open []connection) (limited []netip.Addr,
 	}
 	sources, since := map[netip.Addr]*usage{}, make(map[connection]time.Time, len(open))
 	for _, c := range open {
-		u := sources[c.remote.Addr()]
+		u := sources[c.source()]
 		if u == nil {
 			u = &usage{}
-			sources[c.remote.Addr()] = u
+			sources[c.source()] = u
 		}
 		first, known := s.since[c]
 		if !known {

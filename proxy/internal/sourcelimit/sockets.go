@@ -21,8 +21,10 @@ const (
 	replyLocalAddress, replyRemoteAddress = 8, 24
 )
 
-// listSockets returns the connections that a process holds on a local TCP port, and the sorted inodes of its listeners.
-func listSockets(port uint16) (open []connection, listeners []uint32, err error) {
+// listSockets returns the connections that a process holds on a local TCP port in the IP family of at, and
+// the sorted inodes of its listeners.
+func listSockets(at netip.AddrPort) (open []connection, listeners []uint32, err error) {
+	port := at.Port()
 	conn, err := netlink.Dial(unix.NETLINK_SOCK_DIAG, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the sockets of port %d: %w", port, err)
@@ -30,6 +32,9 @@ func listSockets(port uint16) (open []connection, listeners []uint32, err error)
 	defer conn.Close()
 	request := make([]byte, requestSize)
 	request[0], request[1] = unix.AF_INET, unix.IPPROTO_TCP
+	if at.Addr().Is6() {
+		request[0] = unix.AF_INET6
+	}
 	binary.NativeEndian.PutUint32(request[requestStates:], ^uint32(1<<unix.BPF_TCP_TIME_WAIT|1<<unix.BPF_TCP_SYN_RECV|1<<unix.BPF_TCP_NEW_SYN_RECV))
 	binary.BigEndian.PutUint16(request[requestPort:], port)
 	replies, err := conn.Execute(netlink.Message{
@@ -44,7 +49,8 @@ func listSockets(port uint16) (open []connection, listeners []uint32, err error)
 			continue
 		}
 		address := func(ip, port int) netip.AddrPort {
-			return netip.AddrPortFrom(netip.AddrFrom4([4]byte(d[ip:])), binary.BigEndian.Uint16(d[port:]))
+			a, _ := netip.AddrFromSlice(d[ip : ip+at.Addr().BitLen()/8])
+			return netip.AddrPortFrom(a, binary.BigEndian.Uint16(d[port:]))
 		}
 		c := connection{binary.NativeEndian.Uint32(d[replyInode:]), address(replyLocalAddress, replyLocalPort), address(replyRemoteAddress, replyRemotePort)}
 		switch {
@@ -60,12 +66,22 @@ func listSockets(port uint16) (open []connection, listeners []uint32, err error)
 }
 
 // socketsInUse returns the number of TCP sockets in the network namespace, or -1 if it is unknown. Unlike a listing, its
-// cost does not grow with that number. sockstat is /proc/net/sockstat, which costs more to open than to read.
-func socketsInUse(sockstat int) int {
+// cost does not grow with that number. The files are /proc/net/sockstat and sockstat6, which cost more to open than to read.
+func socketsInUse(sockstat, sockstat6 int) int {
+	total := readCount(sockstat, "TCP: inuse ")
+	if total < 0 {
+		return -1
+	}
+	return total + max(readCount(sockstat6, "TCP6: inuse "), 0) // the kernel may lack IPv6
+}
+
+// readCount returns the number after a label in a file, or -1.
+func readCount(sockstat int, label string) int {
 	var text [256]byte
 	n, _ := unix.Pread(sockstat, text[:], 0)
-	_, rest, _ := bytes.Cut(text[:max(n, 0)], []byte("TCP: inuse "))
-	number, _, _ := bytes.Cut(rest, []byte(" "))
+	_, rest, _ := bytes.Cut(text[:max(n, 0)], []byte(label))
+	line, _, _ := bytes.Cut(rest, []byte("\n"))
+	number, _, _ := bytes.Cut(line, []byte(" "))
 	total, err := strconv.Atoi(string(number))
 	if err != nil {
 		return -1

@@ -22,8 +22,8 @@ import (
 
 // Config describes the listener to protect.
 type Config struct {
-	// Ports returns the ports on which Envoy listens now, on every IPv4 address and with SO_REUSEPORT.
-	Ports func() []uint16
+	// Listeners returns the ports on which Envoy listens now with SO_REUSEPORT, each with the address 0.0.0.0 or ::.
+	Listeners func() []netip.AddrPort
 	// Capacity is the number of connections that Envoy accepts.
 	Capacity int
 	Log      *slog.Logger
@@ -31,7 +31,7 @@ type Config struct {
 
 // Run limits sources until ctx ends. If the kernel lacks a feature, it logs that and the gateway runs unlimited.
 func Run(ctx context.Context, config Config) error {
-	l := &limiter{config: config, shares: newShares(config.Capacity), sinks: map[uint16]*sink{}}
+	l := &limiter{config: config, shares: newShares(config.Capacity), sinks: map[netip.AddrPort]*sink{}}
 	defer func() {
 		for _, s := range l.sinks {
 			s.close()
@@ -41,10 +41,14 @@ func Run(ctx context.Context, config Config) error {
 	if err == nil {
 		defer func() { _ = unix.Close(sockstat) }()
 	}
+	sockstat6, err := unix.Open("/proc/net/sockstat6", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err == nil {
+		defer func() { _ = unix.Close(sockstat6) }()
+	}
 	pace, warnings := pace{burst: l.shares.burst}, rate.Sometimes{Interval: time.Hour}
 	for total := -1; backoff.Sleep(ctx, pace.pause(total)); {
 		now := time.Now()
-		if total = socketsInUse(sockstat); !pace.due(now, total, len(l.limited) > 0) {
+		if total = socketsInUse(sockstat, sockstat6); !pace.due(now, total, len(l.limited) > 0) {
 			continue
 		}
 		if err := l.recount(now); err != nil {
@@ -58,14 +62,14 @@ func Run(ctx context.Context, config Config) error {
 type limiter struct {
 	config  Config
 	shares  *shares
-	sinks   map[uint16]*sink // by port, while a source is limited
+	sinks   map[netip.AddrPort]*sink // by listener, while a source is limited
 	limited []netip.Addr
 }
 
 func (l *limiter) recount(now time.Time) error {
 	var open []connection
-	listeners := map[uint16][]uint32{}
-	for _, port := range l.config.Ports() {
+	listeners := map[netip.AddrPort][]uint32{}
+	for _, port := range l.config.Listeners() {
 		connections, inodes, err := listSockets(port)
 		if err != nil {
 			return err
@@ -90,7 +94,7 @@ func (l *limiter) recount(now time.Time) error {
 }
 
 // steer gives each port a sink for the limited sources, or none if there are none.
-func (l *limiter) steer(listeners map[uint16][]uint32) error {
+func (l *limiter) steer(listeners map[netip.AddrPort][]uint32) error {
 	for port, s := range l.sinks {
 		listeners[port] = slices.DeleteFunc(listeners[port], func(inode uint32) bool { return inode == s.inode })
 		if len(l.limited) == 0 || !slices.Equal(s.after, listeners[port]) {

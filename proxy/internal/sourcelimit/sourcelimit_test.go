@@ -78,7 +78,9 @@ func TestKernelDropsOnlyTheLimitedSource(t *testing.T) {
 	first := reusePort(t, 0, accepted)
 	port := uint16(first.Addr().(*net.TCPAddr).Port)
 	reusePort(t, port, accepted)
-	l := &limiter{config: Config{Ports: func() []uint16 { return []uint16{port} }, Log: slog.New(slog.DiscardHandler)}, shares: newShares(400), sinks: map[uint16]*sink{}}
+	listeners := func() []netip.AddrPort { return []netip.AddrPort{netip.AddrPortFrom(netip.IPv4Unspecified(), port)} }
+	l := &limiter{config: Config{Listeners: listeners, Log: slog.New(slog.DiscardHandler)}, shares: newShares(400)}
+	l.sinks = map[netip.AddrPort]*sink{}
 	dial := func(source string, timeout time.Duration) error {
 		c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}, Timeout: timeout}).Dial("tcp4", fmt.Sprint("127.0.0.1:", port))
 		if err == nil {

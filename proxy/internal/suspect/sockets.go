@@ -42,15 +42,16 @@ const (
 	sourcePortAtLeast = 2 // INET_DIAG_BC_S_GE
 )
 
-// lister lists the outgoing IPv4 connections of the network namespace with sock_diag(7), which needs no capability.
+// lister lists the outgoing connections of the network namespace with sock_diag(7), which needs no capability.
 type lister struct {
 	request []byte
+	ipv6    bool          // list IPv6 connections too
 	conn    *netlink.Conn // nil until the first use, and after an error
 }
 
 func newLister() *lister {
 	request := make([]byte, requestSize)
-	request[0], request[1], request[requestExtensions] = unix.AF_INET, unix.IPPROTO_TCP, 1<<(attributeInfo-1)
+	request[1], request[requestExtensions] = unix.IPPROTO_TCP, 1<<(attributeInfo-1)
 	binary.NativeEndian.PutUint32(request[requestStates:], 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_SYN_SENT)
 
 	// A server's many incoming connections are of no interest. They have local ports below those that the kernel assigns.
@@ -73,7 +74,16 @@ func (l *lister) close() {
 	}
 }
 
-func (l *lister) list() (sockets []socket, err error) {
+func (l *lister) list() ([]socket, error) {
+	sockets, err := l.appendFamily(nil, unix.AF_INET)
+	if err != nil || !l.ipv6 {
+		return sockets, err
+	}
+	return l.appendFamily(sockets, unix.AF_INET6)
+}
+
+func (l *lister) appendFamily(sockets []socket, family byte) (_ []socket, err error) {
+	l.request[0] = family
 	if l.conn == nil {
 		if l.conn, err = netlink.Dial(unix.NETLINK_SOCK_DIAG, nil); err != nil {
 			return nil, fmt.Errorf("list TCP sockets: %w", err)
@@ -124,7 +134,11 @@ func decodeSocket(d []byte) (s socket, ok bool) {
 		}
 	}
 	address := func(ip, port int) netip.AddrPort {
-		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(d[ip:])), binary.BigEndian.Uint16(d[port:]))
+		at := netip.AddrFrom4([4]byte(d[ip:]))
+		if d[0] == unix.AF_INET6 {
+			at = netip.AddrFrom16([16]byte(d[ip:]))
+		}
+		return netip.AddrPortFrom(at, binary.BigEndian.Uint16(d[port:]))
 	}
 	s = socket{
 		ends:       ends{address(replyLocalAddress, replyLocalPort), address(replyRemoteAddress, replyRemotePort)},

@@ -30,7 +30,9 @@ const maxFailures = 64
 type Config struct {
 	// Marked is set if probes need Envoy's packet mark to bypass the traffic redirection.
 	Marked bool
-	Log    *slog.Logger
+	// IPv6 reports whether Envoy may have IPv6 connections. Listing them doubles the cost of a scan. It may be nil.
+	IPv6 func() bool
+	Log  *slog.Logger
 }
 
 // Detector finds the silent peers of one Envoy, which must run in the agent's network namespace.
@@ -132,6 +134,7 @@ func (d *Detector) Run(ctx context.Context) error {
 			if state := d.config.Load(); state != nil {
 				peers.use(*state)
 			}
+			lister.ipv6 = d.cfg.IPv6 != nil && d.cfg.IPv6()
 			var sockets []socket
 			var err error
 			pace.record(cpuTime(func() { sockets, err = lister.list() }))

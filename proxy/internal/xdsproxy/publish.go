@@ -3,9 +3,11 @@ package xdsproxy
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
+	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 
 	"isthmus.dev/isthmus/internal/backoff"
@@ -164,18 +166,22 @@ func (p *publisher) PublishedAt() time.Time { return cmp.Or(p.published.Load(), 
 // State returns the configuration that Envoy was last given. It is empty before the first.
 func (p *publisher) State() xds.State { return cmp.Or(p.published.Load(), &publication{}).state }
 
-// ListenerPorts returns the ports of the listeners that Envoy was last given.
-func (p *publisher) ListenerPorts() []uint16 {
-	var ports []uint16
-	for r := range p.State().All(xds.ListenerType) {
-		var l listenerv3.Listener
-		if r.Body.UnmarshalTo(&l) != nil || l.GetAddress().GetSocketAddress() == nil {
-			continue
-		}
-		ports = append(ports, uint16(l.GetAddress().GetSocketAddress().GetPortValue()))
-		for _, more := range l.GetAdditionalAddresses() {
-			ports = append(ports, uint16(more.GetAddress().GetSocketAddress().GetPortValue()))
+// ListenerAddresses returns the IP addresses and ports of the listeners that Envoy was last given.
+func (p *publisher) ListenerAddresses() (all []netip.AddrPort) {
+	add := func(a *corev3.Address) {
+		if ip, err := netip.ParseAddr(a.GetSocketAddress().GetAddress()); err == nil {
+			all = append(all, netip.AddrPortFrom(ip, uint16(a.GetSocketAddress().GetPortValue())))
 		}
 	}
-	return ports
+	for r := range p.State().All(xds.ListenerType) {
+		var l listenerv3.Listener
+		if r.Body.UnmarshalTo(&l) != nil {
+			continue
+		}
+		add(l.GetAddress())
+		for _, more := range l.GetAdditionalAddresses() {
+			add(more.GetAddress())
+		}
+	}
+	return all
 }

@@ -34,6 +34,8 @@ func (p *publisher) rewrites() []Rewrite {
 		rewriteFunc(p.files.apply),
 		// Moves the proxy's own ports. It precedes every rewrite that copies a listener or a cluster.
 		rewriteFunc(p.ports.apply),
+		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
+		p.cfg.Families,
 		// Marks the endpoints of silent peers.
 		p.cfg.Suspects,
 		// Leads TCP to other clusters over loopback. It copies the listeners with the access log that Suspects adds.

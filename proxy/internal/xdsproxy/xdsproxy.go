@@ -60,6 +60,8 @@ type Config struct {
 	Suspects, DeadPorts, Secrets Overlay
 	Demand                       Demand  // nil: the proxy requests every host
 	Loopback                     Rewrite // may be nil
+	// Families adapts listeners and gateway addresses to the proxy's IP families. It may be nil.
+	Families Overlay
 	// PortOffset, at most MaxPortOffset, is added to the ports of a sidecar's two listeners and of the agent's resolver.
 	PortOffset uint16
 	// Names receives the DNS name table, with all records if it is a recordServer. It may be nil.
