@@ -256,6 +256,7 @@ func (r *process) allChecks(cluster platform.Cluster, local *observability.Clust
 		}, checks.HostLoads(p.Tracker.All(), now), p.CheckSPIRE(), checks.Collector(local.Telemetry.Collector), core.Checks(),
 			defaults.Checks(s, cluster.Settings()), clusterdrain.Checks(s), hostcheck.Checks(s), checks.IstioTrust(s, now), cluster.Checks(ctx),
 			enrollment.Checks(ctx), newRestores(local, core).Checks(), local.Membership.CheckRootKeys(), local.Schedule.Checks(now),
+			checks.GatewayIPv6(s.Identity, s.Workloads, p.Tracker.All()),
 			checks.OldProxies(local.Membership.Roster().Current(), r.RejectOldProxies))))
 	}
 }

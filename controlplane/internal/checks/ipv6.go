@@ -1,0 +1,49 @@
+package checks
+
+import (
+	"fmt"
+	"slices"
+
+	"isthmus.dev/isthmus/controlplane/proxies"
+	"isthmus.dev/isthmus/internal/health"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/internal/several"
+	"isthmus.dev/isthmus/mesh"
+)
+
+// GatewayIPv6 fails if a member has only IPv6 gateway addresses and the proxy of a registered workload cannot use them. The
+// control plane may still reach that member, so no other check notices. It returns no check if there is no such member.
+// t may be nil, and has the addresses of DNS names.
+func GatewayIPv6(t *mesh.Trust, registered pmap.Map[mesh.WorkloadName, mesh.Workload],
+	reports map[mesh.WorkloadName]proxies.Facts) []health.Check {
+	if t == nil {
+		return nil
+	}
+	var members, lacking []string
+	for _, m := range t.Members {
+		other := slices.ContainsFunc(m.Gateways, func(g mesh.Gateway) bool { return !g.Address.Addr().Unmap().Is6() })
+		if m.Name != t.Self && len(m.Gateways) > 0 && !other {
+			members = append(members, fmt.Sprintf("%s (%s)", m.Name, m.Gateways[0]))
+		}
+	}
+	if len(members) == 0 {
+		return nil
+	}
+	for name, facts := range reports {
+		if !facts.IPv6 && registered.At(name) != nil {
+			lacking = append(lacking, name.String())
+		}
+	}
+	slices.Sort(lacking)
+	check := health.Check{
+		ID: "gateway-ipv6", Status: health.OK, Message: "every proxy has IPv6, which it needs for " + several.Of(members, 3),
+	}
+	if len(lacking) > 0 {
+		check.Status = health.Fail
+		check.Message = fmt.Sprintf("the gateway addresses of %s are all IPv6, but these proxies report no IPv6 address or route: %s",
+			several.Of(members, 3), several.Of(lacking, 5))
+		check.Hint = "add an IPv4 address with 'isthmus cluster set-gateway' in that cluster, or give these workloads IPv6; " +
+			"restart proxies of release 0.4.0 or earlier"
+	}
+	return []health.Check{check}
+}
