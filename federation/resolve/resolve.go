@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -20,6 +19,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"isthmus.dev/isthmus/federation/internal/dialout"
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/trust/store"
@@ -43,7 +43,7 @@ type Config struct {
 	// Trust has the members as the document names them; nil while alone. Watch gives a value at the start and when it is another.
 	Trust func() *mesh.Trust
 	Watch func(context.Context) <-chan struct{}
-	// Lookup gives the addresses of a name; nil asks the system's name servers, for IPv4.
+	// Lookup gives the addresses of a name; nil asks the system's name servers, for IPv6 only if the name has no IPv4 address.
 	Lookup func(ctx context.Context, name string) ([]netip.Addr, error)
 	Log    *slog.Logger
 }
@@ -65,7 +65,7 @@ type Book struct {
 func Open(c Config) *Book {
 	if c.Lookup == nil {
 		c.Lookup = func(ctx context.Context, name string) ([]netip.Addr, error) {
-			return net.DefaultResolver.LookupNetIP(ctx, "ip4", name+".") // no search domain: others may make names there
+			return dialout.LookupGateway(ctx, name+".") // no search domain: others may make names there
 		}
 	}
 	b := &Book{config: c, found: map[string][]netip.Addr{}, failed: map[string]error{}}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"net"
 	"net/netip"
 	"sync"
 	"time"
@@ -174,7 +173,7 @@ func (q *Inquiry) addresses(ctx context.Context, member mesh.Member) (out []mesh
 	for _, g := range member.Gateways {
 		found := []netip.Addr{g.Address.Addr()}
 		if g.Name != "" {
-			found, _ = net.DefaultResolver.LookupNetIP(ctx, "ip4", g.Name) // a failure leaves the name to the HTTP proxy
+			found, _ = dialout.LookupGateway(ctx, g.Name) // a failure leaves the name to the HTTP proxy
 			if len(found) == 0 && dialout.Proxied(g.String()) {
 				out = append(out, g)
 			}
