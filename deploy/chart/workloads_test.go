@@ -149,9 +149,14 @@ gateway:
   nodePort: 31443`, map[string]string{
 			"Deployment/isthmus-gateway spec.replicas":     "",
 			"HorizontalPodAutoscaler/isthmus-gateway spec": "maxReplicas:9",
-			gatewayService + "spec":                        "externalTrafficPolicy:Cluster loadBalancerClass:example.com/lb loadBalancerIP:192.0.2.1 loadBalancerSourceRanges:[192.0.2.0/24]",
+			gatewayService + "spec":                        "externalTrafficPolicy:Cluster ipFamilyPolicy:SingleStack loadBalancerClass:example.com/lb loadBalancerIP:192.0.2.1 loadBalancerSourceRanges:[192.0.2.0/24]",
 			gatewayService + "spec.ports.0.nodePort":       "31443",
 		}},
+		{"gateways are dual-stack", "", map[string]string{gatewayService + "spec.ipFamilyPolicy": "PreferDualStack"}},
+		{"IPv4 source ranges do not leave IPv6 open", "gateway: {loadBalancerSourceRanges: [192.0.2.0/24]}",
+			map[string]string{gatewayService + "spec.ipFamilyPolicy": "SingleStack"}},
+		{"source ranges of both families", "gateway: {loadBalancerSourceRanges: [192.0.2.0/24, '2001:db8::/32']}",
+			map[string]string{gatewayService + "spec.ipFamilyPolicy": "PreferDualStack"}},
 		{"every replica serves", "", map[string]string{
 			"Deployment/isthmus-controlplane spec.template.metadata":    "isthmus.dev/serves-proxies:true",
 			"Deployment/isthmus-controlplane spec.selector.matchLabels": "map[app.kubernetes.io/component:controlplane app.kubernetes.io/name:isthmus]", // immutable

@@ -16,3 +16,13 @@ externalTrafficPolicy: {{ .externalTrafficPolicy | default "Local" }}
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/*
+isthmus.ipFamilyPolicy is the ipFamilyPolicy of a gateway's Service, for the same argument. A fixed address is of one family.
+Source ranges restrict only their own family, so without an IPv6 range every IPv6 client would be admitted.
+*/}}
+{{- define "isthmus.ipFamilyPolicy" -}}
+{{- $annotated := get (.annotations | default dict) "service.beta.kubernetes.io/load-balancer-source-ranges" }}
+{{- $ranges := join "," (.loadBalancerSourceRanges | default list) | default $annotated | toString }}
+{{- if or .loadBalancerIP (and $ranges (not (contains ":" $ranges))) }}SingleStack{{ else }}PreferDualStack{{ end }}
+{{- end }}

@@ -43,6 +43,7 @@ metadata:
   {{- end }}
 spec:
   {{- include "isthmus.serviceOptions" .Values.gateway | nindent 2 }}
+  ipFamilyPolicy: {{ include "isthmus.ipFamilyPolicy" .Values.gateway }}
   selector: {app.kubernetes.io/name: isthmus, app.kubernetes.io/component: gateway}
   ports:
   - name: tls-clusters

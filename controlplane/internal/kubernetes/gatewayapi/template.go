@@ -109,8 +109,15 @@ func (t Template) objects(gateway *unstructured.Unstructured, listeners []rule.L
 			out[p.kind]["spec"] = specs[p.kind]
 		}
 	}
+	service["ipFamilyPolicy"] = "PreferDualStack"
 	if service["type"] == "LoadBalancer" {
-		out["Service"]["metadata"].(object)["annotations"] = stringMap(t.Annotations, stringMap(infrastructure.Annotations))
+		annotations := stringMap(t.Annotations, stringMap(infrastructure.Annotations))
+		out["Service"]["metadata"].(object)["annotations"] = annotations
+		// A fixed address is of one family. Source ranges restrict only their own, so IPv6 would be open to every client.
+		ranges, _ := annotations["service.beta.kubernetes.io/load-balancer-source-ranges"].(string)
+		if service["loadBalancerIP"] != nil || ranges != "" && !strings.Contains(ranges, ":") {
+			service["ipFamilyPolicy"] = "SingleStack"
+		}
 	}
 	return out
 }

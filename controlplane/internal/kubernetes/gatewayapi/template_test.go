@@ -35,3 +35,19 @@ func TestServiceInheritsGatewayMetadataAsInIstio(t *testing.T) {
 		}
 	}
 }
+
+func TestServiceIsDualStackUnlessRestrictedToIPv4(t *testing.T) {
+	const ranges = "infrastructure: {annotations: {service.beta.kubernetes.io/load-balancer-source-ranges: "
+	for fields, want := range map[string]string{
+		"":                                 "PreferDualStack",
+		"addresses: [{value: 192.0.2.1}],": "SingleStack",
+		ranges + "192.0.2.0/24}},":         "SingleStack",
+		ranges + "'192.0.2.0/24,2001:db8::/32'}},": "PreferDualStack",
+	} {
+		gateway, _ := stored(t, config.KindAPIGateway, "spec: {"+fields+" gatewayClassName: isthmus}")
+		got, _, _ := unstructured.NestedString(Template{}.objects(gateway, nil)["Service"], "spec", "ipFamilyPolicy")
+		if got != want {
+			t.Errorf("%q: ipFamilyPolicy is %q, want %q", fields, got, want)
+		}
+	}
+}
