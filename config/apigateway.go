@@ -93,14 +93,14 @@ func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
 	}
 	tls := valueOr(in.TLS, gatewayv1.ListenerTLSConfig{})
 	passes := valueOr(tls.Mode, gatewayv1.TLSModeTerminate) == gatewayv1.TLSModePassthrough
+	out.Kinds = routeKindsFor(in.Protocol)
 	switch in.Protocol {
 	case gatewayv1.HTTPProtocolType, gatewayv1.HTTPSProtocolType:
-		out.Kinds = []string{KindHTTPRoute, KindGRPCRoute}
 		if passes || in.Protocol == gatewayv1.HTTPProtocolType && in.TLS != nil {
 			m.invalid(at.at("tls"), "tls does not fit protocol %s", in.Protocol)("use HTTPS to terminate TLS, or TLS with mode: Passthrough")
 		}
 	case gatewayv1.TLSProtocolType:
-		out.Kinds, out.Whole, out.Passes = []string{KindTLSRoute}, true, passes
+		out.Whole, out.Passes = true, passes
 	default:
 		out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol), fmt.Sprintf("protocol %.64q is not supported; use HTTP, HTTPS or TLS", in.Protocol))
 		return out

@@ -22,24 +22,49 @@ const (
 	KindReferenceGrant = "ReferenceGrant"
 )
 
-func gatewayAPIKinds() []Kind {
-	return []Kind{
-		{Name: KindAPIGateway, Short: "gtw", Group: gatewayAPIGroup, Versions: []string{"v1", "v1beta1"}},
-		{Name: KindHTTPRoute, Short: "httpr", Group: gatewayAPIGroup, Versions: []string{"v1", "v1beta1"}},
-		{Name: KindGRPCRoute, Short: "grpcr", Group: gatewayAPIGroup, Versions: []string{"v1"}},
-		{Name: KindTLSRoute, Short: "tlsr", Group: gatewayAPIGroup, Versions: []string{"v1", "v1alpha3", "v1alpha2"}},
-		{Name: KindReferenceGrant, Short: "refgrant", Group: gatewayAPIGroup, Versions: []string{"v1beta1", "v1"}},
+// apiKind is a supported kind of the Gateway API.
+type apiKind struct {
+	name, short string
+	// versions and protocols are separated by spaces. Only a route has protocols: those of the listeners that it attaches to.
+	versions, protocols string
+	compiler            kind
+}
+
+// gatewayAPITable is the one list of the supported kinds. Watches, attachment, the status of routes, the features of the
+// GatewayClass and the CLI follow it, and the chart covers the whole API group.
+func gatewayAPITable() []apiKind {
+	return []apiKind{
+		{KindAPIGateway, "gtw", "v1 v1beta1", "", typedKind(apiGatewayFields, lowerAPIGateway)},
+		{KindHTTPRoute, "httpr", "v1 v1beta1", "HTTP HTTPS", typedKind(httpRouteFields, lowerHTTPRoute)},
+		{KindGRPCRoute, "grpcr", "v1", "HTTP HTTPS", typedKind(grpcRouteFields, lowerGRPCRoute)},
+		{KindTLSRoute, "tlsr", "v1 v1alpha3 v1alpha2", "TLS", typedKind(tlsRouteFields, lowerTLSRoute)},
+		{KindReferenceGrant, "refgrant", "v1beta1 v1", "", typedKind(referenceGrantFields, lowerReferenceGrant)},
 	}
 }
 
-func gatewayAPIFields() map[string]kind {
-	return map[string]kind{
-		KindAPIGateway:     typedKind(apiGatewayFields, lowerAPIGateway),
-		KindHTTPRoute:      typedKind(httpRouteFields, lowerHTTPRoute),
-		KindGRPCRoute:      typedKind(grpcRouteFields, lowerGRPCRoute),
-		KindTLSRoute:       typedKind(tlsRouteFields, lowerTLSRoute),
-		KindReferenceGrant: typedKind(referenceGrantFields, lowerReferenceGrant),
+func gatewayAPIKinds() (all []Kind) {
+	for _, k := range gatewayAPITable() {
+		all = append(all, Kind{Name: k.name, Short: k.short, Group: gatewayAPIGroup, Versions: strings.Fields(k.versions)})
 	}
+	return all
+}
+
+func gatewayAPIFields() map[string]kind {
+	all := map[string]kind{}
+	for _, k := range gatewayAPITable() {
+		all[k.name] = k.compiler
+	}
+	return all
+}
+
+// routeKindsFor returns the kinds of routes that attach to the listeners of a protocol.
+func routeKindsFor(protocol gatewayv1.ProtocolType) (names []string) {
+	for _, k := range gatewayAPITable() {
+		if slices.Contains(strings.Fields(k.protocols), string(protocol)) {
+			names = append(names, k.name)
+		}
+	}
+	return names
 }
 
 // typedKind is a kind whose objects are decoded into a Go type.
@@ -70,7 +95,14 @@ func (k Kind) IsGatewayAPI() bool { return k.Group == gatewayAPIGroup }
 func IsRoute(kind string) bool { return slices.Contains(RouteKinds(), kind) }
 
 // RouteKinds lists the supported routes of the Gateway API.
-func RouteKinds() []string { return []string{KindHTTPRoute, KindGRPCRoute, KindTLSRoute} }
+func RouteKinds() (names []string) {
+	for _, k := range gatewayAPITable() {
+		if k.protocols != "" {
+			names = append(names, k.name)
+		}
+	}
+	return names
+}
 
 // qualifiedKind returns the name of a document's kind. Only Istio's Gateway has servers, so with them the group is a mistake.
 func qualifiedKind(doc document) string {

@@ -22,7 +22,7 @@ const (
 // meshGroups are the groups of the supported kinds and of Istio's extensions.
 var meshGroups = []string{"networking.istio.io", securityGroup, "telemetry.istio.io", "extensions.istio.io", "isthmus.dev", multiclusterGroup}
 
-// laterKinds are known and not supported yet, by group.
+// laterKinds are known and not supported yet, by group. An entry has no effect once [Kinds] has the kind.
 var laterKinds = map[string][]string{
 	"networking.istio.io": {"ProxyConfig"},
 	"extensions.istio.io": {"WasmPlugin", "TrafficExtension"},

@@ -41,6 +41,9 @@ func (c Config) review(q *admissionv1.AdmissionRequest, reject bool) *admissionv
 	if q.Operation != admissionv1.Create && q.Operation != admissionv1.Update || q.SubResource != "" || q.Kind.Group == "" {
 		return out
 	}
+	if unsupportedGatewayAPI(q.Kind) {
+		return out // only another controller can implement it
+	}
 	object, findings := c.check(q.Object.Raw, q.Namespace)
 	if object == nil || object.GetDeletionTimestamp() != nil {
 		return out
@@ -78,6 +81,12 @@ func (c Config) review(q *admissionv1.AdmissionRequest, reject bool) *admissionv
 		out.Allowed, out.Result = false, &metav1.Status{Message: message, Code: http.StatusBadRequest, Reason: metav1.StatusReasonBadRequest}
 	}
 	return out
+}
+
+// unsupportedGatewayAPI reports whether a kind belongs to the Gateway API, and Isthmus does not act on it.
+func unsupportedGatewayAPI(kind metav1.GroupVersionKind) bool {
+	same := func(k config.Kind) bool { return k.Group == kind.Group && k.Written() == kind.Kind }
+	return config.Kind{Group: kind.Group}.IsGatewayAPI() && !slices.ContainsFunc(config.Kinds(), same)
 }
 
 // check returns an object and the findings that the control plane would report if it were stored; nil if raw is no object.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -35,19 +34,19 @@ func (s State) RouteStatus(r *rule.Route, in Mesh) (out []ParentStatus) {
 		if p.Host == "" {
 			_, status.Rejected = s.attach(r, p)
 		} else {
-			status.Rejected = attachToService(p, in)
+			status.Rejected = attachToService(r, p, in)
 		}
 		out = append(out, status)
 	}
 	return out
 }
 
-func attachToService(p rule.Parent, in Mesh) rule.Problem {
+func attachToService(r *rule.Route, p rule.Parent, in Mesh) rule.Problem {
 	match := rule.Match{Port: p.Port, PortName: p.Section}
 	ports, why := in.PortsOf(p.Host)
 	switch {
-	case p.Object.Kind == config.KindTLSRoute:
-		return rule.Problem{Origin: p.Origin, Reason: UnsupportedValue, Message: "a TLSRoute attaches only to Gateways"}
+	case len(r.TCP) > 0:
+		return rule.Problem{Origin: p.Origin, Reason: UnsupportedValue, Message: "a " + p.Object.Kind + " attaches only to Gateways"}
 	case why != "":
 	case !slices.ContainsFunc(ports, match.ForPort):
 		why = fmt.Sprintf("%s has no port with this sectionName and number", p.Host)

@@ -27,11 +27,11 @@ const (
 
 // describable are the kinds that Describe reads. MeshSettings and Telemetry are not among them, because their providers
 // can carry credentials.
-var describable = []string{
+var describable = append([]string{
 	config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication, config.KindRateLimit,
 	config.KindService, config.KindWorkloadEntry, config.KindGateway, config.KindAPIGateway,
-	config.KindVirtualService, config.KindHTTPRoute, config.KindGRPCRoute, config.KindTLSRoute,
-}
+	config.KindVirtualService,
+}, config.RouteKinds()...)
 
 // ListWorkloads implements inspectadmin.InspectionServer.
 func (s *Server) ListWorkloads(context.Context, *inspectadmin.ListWorkloadsRequest) (*inspectadmin.ListWorkloadsResponse, error) {

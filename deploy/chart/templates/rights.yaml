@@ -36,7 +36,7 @@ rules:
   resources: ["*/status"]
   verbs: [update]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status, tlsroutes/status]
+  resources: ["*/status"]
   verbs: [update]
 - apiGroups: [""]
   resources: [events]

@@ -7,7 +7,7 @@
   {{- if .own }}
   - {apiGroups: [isthmus.dev], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE], scope: Namespaced}
   {{- else if .gatewayAPI }}
-  - {apiGroups: [gateway.networking.k8s.io], apiVersions: ["*"], resources: [gateways, httproutes, grpcroutes, tlsroutes, referencegrants], operations: [CREATE, UPDATE], scope: Namespaced}
+  - {apiGroups: [gateway.networking.k8s.io], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE], scope: Namespaced}
   {{- else }}
   - {apiGroups: [networking.istio.io, security.istio.io, telemetry.istio.io, extensions.istio.io], apiVersions: ["*"], resources: ["*"], operations: [CREATE, UPDATE], scope: Namespaced}
   - {apiGroups: [multicluster.x-k8s.io], apiVersions: ["*"], resources: [serviceexports], operations: [CREATE, UPDATE], scope: Namespaced}

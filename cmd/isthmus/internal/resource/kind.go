@@ -26,7 +26,7 @@ type shown struct {
 }
 
 // columns by the name of a kind.
-var columns = map[string]shown{
+var columns = withRoutes(map[string]shown{
 	config.KindService: {columns: []string{"PORTS", "SELECTOR"}, cells: func(o map[string]any) []string {
 		var ports []string
 		for _, port := range jsontree.List(o, "spec", "ports") {
@@ -57,7 +57,6 @@ var columns = map[string]shown{
 	config.KindAPIGateway: {columns: []string{"CLASS", "LISTENERS"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Text(o, "spec", "gatewayClassName"), jsontree.Texts(jsontree.List(o, "spec", "listeners"), "name")}
 	}},
-	config.KindHTTPRoute: routeColumns, config.KindGRPCRoute: routeColumns, config.KindTLSRoute: routeColumns,
 	config.KindReferenceGrant: {columns: []string{"FROM", "TO"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Texts(jsontree.List(o, "spec", "from"), "namespace"), jsontree.Texts(jsontree.List(o, "spec", "to"), "kind")}
 	}},
@@ -110,6 +109,14 @@ var columns = map[string]shown{
 	config.KindWorkloadEntry: {columns: []string{"ADDRESS", "LOCALITY", "ACCOUNT"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Text(o, "spec", "address"), jsontree.Text(o, "spec", "locality"), jsontree.Text(o, "spec", "serviceAccount")}
 	}},
+})
+
+// withRoutes adds the columns of the Gateway API's routes.
+func withRoutes(all map[string]shown) map[string]shown {
+	for _, name := range config.RouteKinds() {
+		all[name] = routeColumns
+	}
+	return all
 }
 
 var routeColumns = shown{columns: []string{"PARENTS", "HOSTNAMES"}, cells: func(o map[string]any) []string {

@@ -35,7 +35,13 @@ func newAPIServer() *apiServer {
 	a := &apiServer{resources: map[string]schema.GroupVersionResource{}, writes: map[string]int{}}
 	lists := map[schema.GroupVersionResource]string{}
 	provisioner := NewProvisioner(nil, ProvisionerConfig{ShareSecrets: true}, nil)
-	for _, s := range append(apiSources(append(config.RouteKinds(), config.KindReferenceGrant)...), provisioner.sources()...) {
+	var kinds []string
+	for _, k := range config.Kinds() {
+		if k.IsGatewayAPI() {
+			kinds = append(kinds, k.Name)
+		}
+	}
+	for _, s := range append(apiSources(kinds...), provisioner.sources()...) {
 		a.resources[s.kind] = s.resource.WithVersion(s.versions[0])
 		lists[a.resources[s.kind]] = config.Kind{Name: s.kind}.Written() + "List"
 	}

@@ -30,14 +30,26 @@ const (
 )
 
 // features are those that the conformance suite tests, sorted as the API requires.
-var features = strings.Fields(`
-	GRPCRoute GRPCRouteNamedRouteRule Gateway GatewayAddressEmpty GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
-	GatewayInfrastructure GatewayPort8080 HTTPRoute HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode
+var features = withKinds(`
+	GRPCRouteNamedRouteRule GatewayAddressEmpty GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
+	GatewayInfrastructure GatewayPort8080 HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode
 	HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteBackendTimeout HTTPRouteCORS
 	HTTPRouteDestinationPortMatching HTTPRouteHostRewrite HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRouteParentRefPort HTTPRoutePathRedirect
 	HTTPRoutePathRewrite HTTPRoutePortRedirect HTTPRouteQueryParamMatching HTTPRouteRequestMirror HTTPRouteRequestMultipleMirrors
-	HTTPRouteRequestPercentageMirror HTTPRouteRequestTimeout HTTPRouteResponseHeaderModification HTTPRouteSchemeRedirect ReferenceGrant
-	TLSRoute TLSRouteModeMixed TLSRouteModeTerminate`)
+	HTTPRouteRequestPercentageMirror HTTPRouteRequestTimeout HTTPRouteResponseHeaderModification HTTPRouteSchemeRedirect
+	TLSRouteModeMixed TLSRouteModeTerminate`)
+
+// withKinds adds to a list of features the core feature of each supported kind, which has the kind's name.
+func withKinds(extended string) []string {
+	all := strings.Fields(extended)
+	for _, k := range config.Kinds() {
+		if k.IsGatewayAPI() {
+			all = append(all, k.Written())
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
 
 // conditions edits a list of conditions for one generation.
 type conditions struct {
