@@ -30,8 +30,8 @@ var apiGatewayFields = fieldTable([]field{
 	{path: "spec.allowedListeners.namespaces.from", values: []string{"None"}, standard: "None", test: listenerTest},
 	{path: "spec.listeners.name", note: "Renaming an HTTPS or TLS listener closes its connections.", test: listenerTest},
 	{path: "spec.listeners.hostname", standard: "any", note: "A request belongs to the listener with the most specific hostname. Listeners with the same port and hostname are all rejected.", test: listenerTest},
-	{path: "spec.listeners.port", note: "A port serves either HTTP, or HTTPS and TLS.", test: listenerTest},
-	{path: "spec.listeners.protocol", note: "HTTP, HTTPS or TLS. A listener with another protocol is rejected, and the others are served.", test: listenerTest},
+	{path: "spec.listeners.port", note: "A port serves HTTP, or HTTPS and TLS, or one TCP listener.", test: listenerTest},
+	{path: "spec.listeners.protocol", note: "HTTP, HTTPS, TLS or TCP. A listener with another protocol is rejected, and the others are served.", test: listenerTest},
 	{path: "spec.listeners.tls.mode", values: []string{"Terminate", "Passthrough"}, standard: "Terminate", test: listenerTest},
 	{path: "spec.listeners.tls.options", test: "config TestListenerOptions",
 		note: "Options of other implementations are ignored with a note. Istio's, which can require client certificates, are not supported."},
@@ -42,7 +42,7 @@ var apiGatewayFields = fieldTable([]field{
 	{path: "namespace", standard: "the Gateway's", note: "Another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
 }), beneath([]string{"spec.listeners.allowedRoutes"}, []field{
 	{path: "kinds.group", test: listenerTest},
-	{path: "kinds.kind", standard: "all that fit the protocol", note: "HTTPRoute and GRPCRoute for HTTP and HTTPS, TLSRoute for TLS.", test: listenerTest},
+	{path: "kinds.kind", standard: "all that fit the protocol", note: "HTTPRoute and GRPCRoute for HTTP and HTTPS, TLSRoute for TLS, TCPRoute for TCP.", test: listenerTest},
 	{path: "namespaces.from", values: []string{"Same", "All", "Selector"}, standard: "Same", test: "controlplane/internal/attach TestAttachment"},
 	{path: "namespaces.selector.matchLabels", note: "On plain machines, a namespace has only the label `kubernetes.io/metadata.name`.", test: "controlplane/internal/attach TestAttachment"},
 	{path: "namespaces.selector.matchExpressions.key", test: "controlplane/internal/attach TestAttachment"},
@@ -101,12 +101,17 @@ func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
 		}
 	case gatewayv1.TLSProtocolType:
 		out.Whole, out.Passes = true, passes
+	case gatewayv1.TCPProtocolType:
+		out.Whole = true
+		if in.TLS != nil || in.Hostname != nil {
+			m.invalid(at.at("protocol"), "a TCP listener has no tls and no hostname")("remove them, or use protocol TLS with a TLSRoute")
+		}
 	default:
-		out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol), fmt.Sprintf("protocol %.64q is not supported; use HTTP, HTTPS or TLS", in.Protocol))
+		out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol), fmt.Sprintf("protocol %.64q is not supported; use HTTP, HTTPS, TLS or TCP", in.Protocol))
 		return out
 	}
 	m.listenerOptions(tls.Options, at.at("tls", "options"))
-	if in.Protocol != gatewayv1.HTTPProtocolType && !passes {
+	if (in.Protocol == gatewayv1.HTTPSProtocolType || in.Protocol == gatewayv1.TLSProtocolType) && !passes {
 		m.certificates(&out, tls.CertificateRefs, at.at("tls", "certificateRefs"))
 	}
 	if why := out.Unbindable(&mesh.Workload{SecretReader: mesh.ControlPlaneReader()}, out.Port); why != "" {
@@ -193,9 +198,9 @@ func rejectConflicts(all []rule.Listener) {
 		for _, other := range usable {
 			switch {
 			case l.Rejected.Reason != "" || other.PortName == l.PortName || other.Port != l.Port:
-			case other.Encrypted() != l.Encrypted():
+			case other.Form() != l.Form():
 				l.Rejected = rule.Problem{Origin: l.Origin, Reason: string(gatewayv1.ListenerReasonProtocolConflict),
-					Message: fmt.Sprintf("listener %s also uses port %d, which cannot serve both plaintext and TLS", other.PortName, l.Port)}
+					Message: fmt.Sprintf("listener %s also uses port %d, which cannot serve both %s and %s", other.PortName, l.Port, other.Form(), l.Form())}
 			case other.Hosts[0] == l.Hosts[0]:
 				l.Rejected = rule.Problem{Origin: l.Origin, Reason: string(gatewayv1.ListenerReasonHostnameConflict),
 					Message: fmt.Sprintf("listener %s also has port %d and hostname %s", other.PortName, l.Port, l.Hosts[0].Host)}

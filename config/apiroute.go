@@ -47,13 +47,19 @@ var backendFields = []field{
 	{path: "port", producer: allow, test: routeTest},
 }
 
-var tlsRouteFields = fieldTable(func() []field {
-	all := slices.Clone(routeFields)
+var (
+	tlsRouteFields = connectionRouteFields()
+	tcpRouteFields = connectionRouteFields("spec.hostnames")
+)
+
+// connectionRouteFields returns the fields of a route for connections, which no export carries.
+func connectionRouteFields(without ...string) support {
+	all := slices.DeleteFunc(slices.Clone(routeFields), func(f field) bool { return slices.Contains(without, f.path) })
 	for i := range all {
 		all[i].producer, all[i].note = quarantine, strings.TrimPrefix(all[i].note, siblingsNote)
 	}
-	return all
-}())
+	return fieldTable(all)
+}
 
 // apiRoute starts a route with what all kinds have in common.
 func (m *maker) apiRoute(spec gatewayv1.CommonRouteSpec, hostnames []gatewayv1.Hostname, rules int) (out *rule.Route, ok bool) {
@@ -148,17 +154,41 @@ func hasWeight(targets []rule.Target) bool {
 // lowerTLSRoute gives the route's rules for listeners that pass TLS through, and the same for those that terminate it.
 func lowerTLSRoute(m *maker, in *gatewayv1.TLSRoute) *rule.Object {
 	out, ok := m.apiRoute(in.Spec.CommonRouteSpec, in.Spec.Hostnames, len(in.Spec.Rules))
-	if len(in.Spec.Rules) != 1 {
-		m.invalid(step{"spec", "rules"}, "a TLSRoute needs exactly one rule")("list all backends in one rule")
-	} else if at := (step{"spec", "rules", 0}); ok && m.within(len(in.Spec.Rules[0].BackendRefs), maxRouteItems, at.at("backendRefs")) {
-		r := rule.TCP{Origin: m.origin(at...), Names: []string{"*"}}
-		for i, ref := range in.Spec.Rules[0].BackendRefs {
-			r.Targets = append(r.Targets, m.backend(ref.BackendObjectReference, valueOr(ref.Weight, 1), at.at("backendRefs", i)))
-		}
-		if !hasWeight(r.Targets) {
-			r.Targets = nil
-		}
-		out.TLS, out.TCP = []rule.TCP{r}, []rule.TCP{r}
+	if m.oneRule(len(in.Spec.Rules)) && ok {
+		out.TLS = m.connectionRule(in.Spec.Rules[0].BackendRefs, "*")
+		out.TCP = out.TLS
 	}
 	return &rule.Object{Route: out}
+}
+
+func lowerTCPRoute(m *maker, in *gatewayv1.TCPRoute) *rule.Object {
+	out, ok := m.apiRoute(in.Spec.CommonRouteSpec, nil, len(in.Spec.Rules))
+	if m.oneRule(len(in.Spec.Rules)) && ok {
+		out.TCP = m.connectionRule(in.Spec.Rules[0].BackendRefs)
+	}
+	return &rule.Object{Route: out}
+}
+
+// oneRule reports whether a route for connections has one rule, and adds an error if not. No match could select a second one.
+func (m *maker) oneRule(rules int) bool {
+	if rules != 1 {
+		m.invalid(step{"spec", "rules"}, "a %s needs exactly one rule", m.item.Kind)("list all backends in one rule")
+	}
+	return rules == 1
+}
+
+// connectionRule compiles the only rule of a route for connections. names are the SNI names that it matches.
+func (m *maker) connectionRule(backends []gatewayv1.BackendRef, names ...string) []rule.TCP {
+	at := step{"spec", "rules", 0}
+	if !m.within(len(backends), maxRouteItems, at.at("backendRefs")) {
+		return nil
+	}
+	r := rule.TCP{Origin: m.origin(at...), Names: names}
+	for i, ref := range backends {
+		r.Targets = append(r.Targets, m.backend(ref.BackendObjectReference, valueOr(ref.Weight, 1), at.at("backendRefs", i)))
+	}
+	if !hasWeight(r.Targets) {
+		r.Targets = nil
+	}
+	return []rule.TCP{r}
 }

@@ -149,8 +149,8 @@ func TestOtherProjectsAreSkippedAndTyposAreErrors(t *testing.T) {
 	if _, findings := decodeText("{apiVersion: gateway.networking.k8s.io/v1, kind: Gateway, spec: {servers: []}}"); !strings.Contains(findings, "set apiVersion: networking.istio.io/v1") {
 		t.Errorf("Istio's Gateway in the group of the Gateway API: %s", findings)
 	}
-	if _, findings := Compile(Object{JSON: []byte(`{"apiVersion":"gateway.networking.k8s.io/v1","kind":"TCPRoute"}`)}); len(findings) != 1 || findings[0].Code != mesh.CodeNotSupported {
-		t.Errorf("a stored TCPRoute has findings %v, want %s", findings, mesh.CodeNotSupported)
+	if _, findings := Compile(Object{JSON: []byte(`{"apiVersion":"gateway.networking.k8s.io/v1","kind":"UDPRoute"}`)}); len(findings) != 1 || findings[0].Code != mesh.CodeNotSupported {
+		t.Errorf("a stored UDPRoute has findings %v, want %s", findings, mesh.CodeNotSupported)
 	}
 }
 

@@ -19,6 +19,7 @@ const (
 	KindHTTPRoute      = "HTTPRoute"
 	KindGRPCRoute      = "GRPCRoute"
 	KindTLSRoute       = "TLSRoute"
+	KindTCPRoute       = "TCPRoute"
 	KindReferenceGrant = "ReferenceGrant"
 )
 
@@ -38,6 +39,7 @@ func gatewayAPITable() []apiKind {
 		{KindHTTPRoute, "httpr", "v1 v1beta1", "HTTP HTTPS", typedKind(httpRouteFields, lowerHTTPRoute)},
 		{KindGRPCRoute, "grpcr", "v1", "HTTP HTTPS", typedKind(grpcRouteFields, lowerGRPCRoute)},
 		{KindTLSRoute, "tlsr", "v1 v1alpha3 v1alpha2", "TLS", typedKind(tlsRouteFields, lowerTLSRoute)},
+		{KindTCPRoute, "tcpr", "v1 v1alpha2", "TCP", typedKind(tcpRouteFields, lowerTCPRoute)},
 		{KindReferenceGrant, "refgrant", "v1beta1 v1", "", typedKind(referenceGrantFields, lowerReferenceGrant)},
 	}
 }

@@ -105,6 +105,7 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		config.KindHTTPRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
 		config.KindGRPCRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
 		config.KindTLSRoute:              "{parentRefs: [{name: web}], hostnames: [a.example], rules: [{backendRefs: [{name: web, port: 443}]}]}",
+		config.KindTCPRoute:              "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 5432}]}]}",
 		config.KindReferenceGrant:        "{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: a}], to: [{group: '', kind: Service}]}",
 		config.KindMeshSettings:          "{rootNamespace: mesh, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
 	}

@@ -155,7 +155,7 @@ func TestWatchedKinds(t *testing.T) {
 	defer func() { utilruntime.ErrorHandlers = handlers }()
 	for name, test := range map[string]func(*testing.T, *kindsLab){
 		"unused kinds do not block start-up": func(t *testing.T, l *kindsLab) {
-			l.serve("gateway.networking.k8s.io", "v1", "tcproutes", http.StatusForbidden)
+			l.serve("gateway.networking.k8s.io", "v1", "udproutes", http.StatusForbidden)
 			l.responses["/apis/extensions.istio.io"] = http.StatusServiceUnavailable
 			l.servePolicies("v1", "a")
 			l.start(t)

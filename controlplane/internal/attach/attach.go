@@ -201,7 +201,7 @@ func withTargets(t rule.Traffic, edit func(*rule.Target)) rule.Traffic {
 		}
 		return targets
 	}
-	t.HTTP, t.TLS = slices.Clone(t.HTTP), slices.Clone(t.TLS)
+	t.HTTP, t.TLS, t.TCP = slices.Clone(t.HTTP), slices.Clone(t.TLS), slices.Clone(t.TCP)
 	for i := range t.HTTP {
 		r := &t.HTTP[i]
 		r.Targets, r.Mirrors = each(r.Targets), slices.Clone(r.Mirrors)
@@ -212,6 +212,8 @@ func withTargets(t rule.Traffic, edit func(*rule.Target)) rule.Traffic {
 	for i := range t.TLS {
 		t.TLS[i].Targets = each(t.TLS[i].Targets)
 	}
-	t.TCP = t.TLS // a TLSRoute has the same rules in both
+	for i := range t.TCP {
+		t.TCP[i].Targets = each(t.TCP[i].Targets)
+	}
 	return t
 }

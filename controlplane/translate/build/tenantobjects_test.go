@@ -70,6 +70,7 @@ var tenantSpecs = map[string][]string{
 	config.KindGRPCRoute: {"{" + anyParent + ", " + anyHostnames +
 		", rules: [{matches: [<{method: {service: a.B}}|>], " + toOwnService + "}]}"},
 	config.KindTLSRoute: {"{" + anyParent + ", hostnames: [www.example.com], rules: [{" + toOwnService + "}]}"},
+	config.KindTCPRoute: {"{" + anyParent + ", rules: [{" + toOwnService + "}]}"},
 	config.KindReferenceGrant: {"{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: <shop|aaa>}], " +
 		"to: [{group: '', kind: Service}]}"},
 }

@@ -24,7 +24,7 @@ yet a destination is added to the catch-all route, which starts a canary. A rout
 conditions and a single destination is not changed. Name a destination without a subset by its
 Service.
 
-For an HTTPRoute, GRPCRoute or TLSRoute, name its backends instead of subsets: SERVICE,
+For a Gateway API route, such as an HTTPRoute, name its backends instead of subsets: SERVICE,
 SERVICE.NAMESPACE or serviceimport/NAME. The route must list them already. A name without KIND/ means
 a VirtualService if there is one.
 

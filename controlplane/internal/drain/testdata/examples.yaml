@@ -554,6 +554,12 @@
     parentRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: api, namespace: shop, sectionName: tls, port: 8443}]
     hostnames: [db.example.org]
     rules: [{name: db, backendRefs: [{group: "", kind: Service, name: db, namespace: shop, port: 5432, weight: 2}]}]
+- about: a TCPRoute
+  changes: gateway TCP connections to .*port 8444
+  kind: TCPRoute
+  spec:
+    parentRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: api, namespace: shop, sectionName: tcp, port: 8444}]
+    rules: [{name: db, backendRefs: [{group: "", kind: Service, name: db, namespace: shop, port: 5432, weight: 2}]}]
 - about: a Gateway API Gateway
   changes: gateway WebSockets and HTTP streams to (a.example.org on )?port 9443
   kind: Gateway.gateway.networking.k8s.io

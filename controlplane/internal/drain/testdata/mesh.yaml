@@ -85,3 +85,4 @@ spec:
   listeners:
   - {name: http, port: 8081, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}
   - {name: tls, port: 8443, protocol: TLS, tls: {mode: Passthrough}}
+  - {name: tcp, port: 8444, protocol: TCP}

@@ -158,6 +158,8 @@ func servicePorts(listeners []rule.Listener) (ports []any) {
 		prefix, protocol := "http", "http"
 		if l.Encrypted() {
 			prefix, protocol = "tls", "https"
+		} else if l.Whole {
+			prefix = "tcp"
 		}
 		byNumber[l.Port]["name"] = fmt.Sprint(prefix, "-", l.Port)
 		if !l.Passes && !l.Whole {
