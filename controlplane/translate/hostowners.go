@@ -29,14 +29,15 @@ func (a *assembly) mayUse(at rule.Origin, host mesh.Host, whole bool) bool {
 func (a *assembly) reservePorts(fronts []*rule.Front) {
 	for _, exempt := range []bool{true, false} {
 		for _, front := range fronts {
-			namespace := front.Listen.Object.Namespace
-			table := a.rights.For(namespace)
-			listed := func(host string) bool { return table.Lists(namespace, host) }
-			owns := func(p rule.Pattern) bool {
-				return listed(string(p.Host)) || slices.ContainsFunc(table.Within(string(p.Host)), listed)
-			}
 			for i := range front.Listen.Servers {
-				if s := &front.Listen.Servers[i]; exempt && table == nil || !exempt && slices.ContainsFunc(s.Hosts, owns) {
+				s := &front.Listen.Servers[i]
+				namespace := s.Object.Namespace // a ListenerSet does not have the rights of its Gateway's namespace
+				table := a.rights.For(namespace)
+				listed := func(host string) bool { return table.Lists(namespace, host) }
+				owns := func(p rule.Pattern) bool {
+					return listed(string(p.Host)) || slices.ContainsFunc(table.Within(string(p.Host)), listed)
+				}
+				if exempt && table == nil || !exempt && slices.ContainsFunc(s.Hosts, owns) {
 					a.owners.ClaimPort(s)
 				}
 			}
