@@ -20,16 +20,19 @@ const maxListeners = 64 // also of one listener's certificates
 
 const listenerTest = "controlplane/internal/attach TestListeners"
 
-var apiGatewayFields = fieldTable([]field{
+var apiGatewayFields = fieldTable(slices.Concat([]field{
 	{path: "spec.gatewayClassName", note: "`isthmus`, or a GatewayClass whose `controllerName` is `" + mesh.GatewayController + "`. Gateways of other classes are ignored; `istio` can be [adopted](../tasks/gateway-api.md#adopt-istios-gateways).", test: "controlplane/internal/attach TestOtherControllerIsLeftAlone"},
 	{path: "spec.addresses.type", standard: "IPAddress", note: "Any other type rejects the Gateway.", test: listenerTest},
 	{path: "spec.addresses.value", standard: "any", note: "At most one, which becomes the Service's `loadBalancerIP`.", test: listenerTest},
 	{path: "spec.infrastructure.labels", note: "Copied to the Deployment, its pods, the Service and the ServiceAccount.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
 	{path: "spec.infrastructure.annotations", note: "Like `labels`. Use them for load balancer settings and for injection annotations such as `sidecar.istio.io/proxyCPU`.", test: "controlplane/internal/kubernetes/gatewayapi TestProvisioning"},
 	{path: "spec.infrastructure.parametersRef.*", note: "Not supported. It rejects the Gateway with reason `InvalidParameters`.", test: listenerTest},
-	{path: "spec.allowedListeners.namespaces.from", values: []string{"None"}, standard: "None", test: listenerTest},
+}, allowedListenersFields, listenerFields))
+
+// listenerFields are those of a Gateway's and of a ListenerSet's listeners.
+var listenerFields = slices.Concat([]field{
 	{path: "spec.listeners.name", note: "Renaming an HTTPS or TLS listener closes its connections.", test: listenerTest},
-	{path: "spec.listeners.hostname", standard: "any", note: "A request belongs to the listener with the most specific hostname. Listeners with the same port and hostname are all rejected.", test: listenerTest},
+	{path: "spec.listeners.hostname", standard: "any", note: "A request belongs to the listener with the most specific hostname. Listeners of one object with the same port and hostname are all rejected.", test: listenerTest},
 	{path: "spec.listeners.port", note: "A port serves HTTP, or HTTPS and TLS, or one TCP listener.", test: listenerTest},
 	{path: "spec.listeners.protocol", note: "HTTP, HTTPS, TLS or TCP. A listener with another protocol is rejected, and the others are served.", test: listenerTest},
 	{path: "spec.listeners.tls.mode", values: []string{"Terminate", "Passthrough"}, standard: "Terminate", test: listenerTest},
@@ -39,7 +42,7 @@ var apiGatewayFields = fieldTable([]field{
 	{path: "group", test: listenerTest},
 	{path: "kind", standard: "Secret", note: "Only Secret. On plain machines, create it with `isthmus secret create tls`.", test: listenerTest},
 	{path: "name", test: listenerTest},
-	{path: "namespace", standard: "the Gateway's", note: "Another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
+	{path: "namespace", standard: "the object's", note: "Another namespace must have a ReferenceGrant.", test: "controlplane/internal/attach TestGrants"},
 }), beneath([]string{"spec.listeners.allowedRoutes"}, []field{
 	{path: "kinds.group", test: listenerTest},
 	{path: "kinds.kind", standard: "all that fit the protocol", note: "HTTPRoute and GRPCRoute for HTTP and HTTPS, TLSRoute for TLS, TCPRoute for TCP.", test: listenerTest},
@@ -57,16 +60,8 @@ func lowerAPIGateway(m *maker, in *gatewayv1.Gateway) *rule.Object {
 	if g.Class == "" || len(in.Spec.Listeners) == 0 {
 		m.invalid(spec, "a Gateway needs a gatewayClassName and at least one listener")("set gatewayClassName: %s, and add listeners", mesh.DefaultGatewayClass)
 	}
-	if !m.within(len(in.Spec.Listeners), maxListeners, spec.at("listeners")) {
-		return &rule.Object{}
-	}
-	for i := range in.Spec.Listeners {
-		l := m.apiListener(&in.Spec.Listeners[i], spec.at("listeners", i))
-		if slices.ContainsFunc(g.Listeners, func(o rule.Listener) bool { return o.PortName == l.PortName }) {
-			m.invalid(spec.at("listeners", i, "name"), "two listeners have the name %q", l.PortName)("rename one of them")
-		}
-		g.Listeners = append(g.Listeners, l)
-	}
+	g.Listeners = m.apiListeners(in.Spec.Listeners)
+	m.allowedListeners(g, in.Spec.AllowedListeners)
 	rejectConflicts(g.Listeners)
 	for i, a := range in.Spec.Addresses {
 		if ip, _ := netip.ParseAddr(a.Value); i > 0 || valueOr(a.Type, gatewayv1.IPAddressType) != gatewayv1.IPAddressType || a.Value != "" && !ip.Is4() {
@@ -80,6 +75,22 @@ func lowerAPIGateway(m *maker, in *gatewayv1.Gateway) *rule.Object {
 		g.Rejected = m.trouble(step{"metadata", "name"}, string(gatewayv1.GatewayReasonInvalid), "the name becomes a label value, so it must have at most 63 characters")
 	}
 	return &rule.Object{Gateway: g}
+}
+
+// apiListeners compiles the listeners of a Gateway or a ListenerSet.
+func (m *maker) apiListeners(in []gatewayv1.Listener) (out []rule.Listener) {
+	at := step{"spec", "listeners"}
+	if !m.within(len(in), maxListeners, at) {
+		return nil
+	}
+	for i := range in {
+		l := m.apiListener(&in[i], at.at(i))
+		if slices.ContainsFunc(out, func(o rule.Listener) bool { return o.PortName == l.PortName }) {
+			m.invalid(at.at(i, "name"), "two listeners have the name %q", l.PortName)("rename one of them")
+		}
+		out = append(out, l)
+	}
+	return out
 }
 
 func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
@@ -104,7 +115,8 @@ func (m *maker) apiListener(in *gatewayv1.Listener, at step) rule.Listener {
 	case gatewayv1.TCPProtocolType:
 		out.Whole = true
 		if in.TLS != nil || in.Hostname != nil {
-			m.invalid(at.at("protocol"), "a TCP listener has no tls and no hostname")("remove them, or use protocol TLS with a TLSRoute")
+			out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol),
+				"a TCP listener has no tls and no hostname; remove them, or use protocol TLS with a TLSRoute")
 		}
 	default:
 		out.Rejected = m.trouble(at.at("protocol"), string(gatewayv1.ListenerReasonUnsupportedProtocol), fmt.Sprintf("protocol %.64q is not supported; use HTTP, HTTPS, TLS or TCP", in.Protocol))
@@ -174,20 +186,23 @@ func (m *maker) allowedRoutes(l *rule.Listener, in *gatewayv1.AllowedRoutes, at 
 	}
 	namespaces := valueOr(in.Namespaces, gatewayv1.RouteNamespaces{})
 	from := valueOr(namespaces.From, gatewayv1.NamespacesFromSame)
-	if l.AnyNamespace = from != gatewayv1.NamespacesFromSame; from != gatewayv1.NamespacesFromSelector {
-		return
+	if l.AnyNamespace = from != gatewayv1.NamespacesFromSame; from == gatewayv1.NamespacesFromSelector {
+		l.Namespaces = m.namespaceSelector(namespaces.Selector, at.at("namespaces", "selector"))
 	}
-	selector, at := namespaces.Selector, at.at("namespaces", "selector")
+}
+
+func (m *maker) namespaceSelector(selector *metav1.LabelSelector, at step) (terms []rule.Requirement) {
 	if _, err := metav1.LabelSelectorAsSelector(selector); err != nil || selector == nil {
 		m.invalid(at, "the selector is missing or invalid")("set matchLabels or matchExpressions, or use from: All")
-		return
+		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(selector.MatchLabels)) {
-		l.Namespaces = append(l.Namespaces, rule.Requirement{Key: key, Values: []string{selector.MatchLabels[key]}})
+		terms = append(terms, rule.Requirement{Key: key, Values: []string{selector.MatchLabels[key]}})
 	}
 	for _, e := range selector.MatchExpressions {
-		l.Namespaces = append(l.Namespaces, rule.Requirement{Key: e.Key, Values: e.Values, Not: e.Operator == metav1.LabelSelectorOpNotIn || e.Operator == metav1.LabelSelectorOpDoesNotExist})
+		terms = append(terms, rule.Requirement{Key: e.Key, Values: e.Values, Not: e.Operator == metav1.LabelSelectorOpNotIn || e.Operator == metav1.LabelSelectorOpDoesNotExist})
 	}
+	return terms
 }
 
 // rejectConflicts rejects the listeners that a gateway cannot tell apart. The API forbids choosing a winner.
@@ -195,15 +210,9 @@ func rejectConflicts(all []rule.Listener) {
 	usable := slices.DeleteFunc(slices.Clone(all), func(l rule.Listener) bool { return l.Rejected.Reason != "" })
 	for i := range all {
 		l := &all[i]
-		for _, other := range usable {
-			switch {
-			case l.Rejected.Reason != "" || other.PortName == l.PortName || other.Port != l.Port:
-			case other.Form() != l.Form():
-				l.Rejected = rule.Problem{Origin: l.Origin, Reason: string(gatewayv1.ListenerReasonProtocolConflict),
-					Message: fmt.Sprintf("listener %s also uses port %d, which cannot serve both %s and %s", other.PortName, l.Port, other.Form(), l.Form())}
-			case other.Hosts[0] == l.Hosts[0]:
-				l.Rejected = rule.Problem{Origin: l.Origin, Reason: string(gatewayv1.ListenerReasonHostnameConflict),
-					Message: fmt.Sprintf("listener %s also has port %d and hostname %s", other.PortName, l.Port, l.Hosts[0].Host)}
+		for k := range usable {
+			if other := &usable[k]; other.PortName != l.PortName {
+				l.Rejected = cmp.Or(l.Rejected, l.Conflict(other))
 			}
 		}
 	}

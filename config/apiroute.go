@@ -27,7 +27,7 @@ const (
 
 var routeFields = slices.Concat(beneath([]string{"spec.parentRefs"}, []field{
 	{path: "group", producer: allow, note: "`\"\"` for a Service, `multicluster.x-k8s.io` for a ServiceImport.", standard: gatewayAPIGroup, test: attachTest},
-	{path: "kind", producer: allow, standard: "Gateway", note: "A Gateway. HTTPRoute and GRPCRoute also attach to a Service or a ServiceImport; see [Gateway API](gateway-api.md#parents).", test: attachTest},
+	{path: "kind", producer: allow, standard: "Gateway", note: "A Gateway or a ListenerSet. HTTPRoute and GRPCRoute also attach to a Service or a ServiceImport; see [Gateway API](gateway-api.md#parents).", test: attachTest},
 	{path: "name", producer: allow, test: attachTest},
 	{path: "namespace", producer: allow, standard: "the route's", test: attachTest},
 	{path: "sectionName", producer: allow, standard: "all", note: "The name of a listener, or of a Service port.", test: attachTest},

@@ -16,6 +16,7 @@ import (
 // The kinds of the Gateway API. Istio has a Gateway too, so this one's name includes its group, as in kubectl.
 const (
 	KindAPIGateway     = KindGateway + "." + gatewayAPIGroup
+	KindListenerSet    = "ListenerSet"
 	KindHTTPRoute      = "HTTPRoute"
 	KindGRPCRoute      = "GRPCRoute"
 	KindTLSRoute       = "TLSRoute"
@@ -36,6 +37,7 @@ type apiKind struct {
 func gatewayAPITable() []apiKind {
 	return []apiKind{
 		{KindAPIGateway, "gtw", "v1 v1beta1", "", typedKind(apiGatewayFields, lowerAPIGateway)},
+		{KindListenerSet, "lset", "v1", "", typedKind(listenerSetFields, lowerListenerSet)},
 		{KindHTTPRoute, "httpr", "v1 v1beta1", "HTTP HTTPS", typedKind(httpRouteFields, lowerHTTPRoute)},
 		{KindGRPCRoute, "grpcr", "v1", "HTTP HTTPS", typedKind(grpcRouteFields, lowerGRPCRoute)},
 		{KindTLSRoute, "tlsr", "v1 v1alpha3 v1alpha2", "TLS", typedKind(tlsRouteFields, lowerTLSRoute)},
@@ -158,7 +160,7 @@ func (m *maker) trouble(at step, reason, message string) rule.Problem {
 
 var referenceGrantFields = fieldTable([]field{
 	{path: "spec.from.group", test: "controlplane/internal/attach TestGrants"},
-	{path: "spec.from.kind", note: "`Gateway`, or the kind of a route. A route needs a grant only for its Gateway parents.", test: "controlplane/internal/attach TestGrants"},
+	{path: "spec.from.kind", note: "`Gateway`, `ListenerSet`, or the kind of a route. A route needs a grant only for its Gateway parents.", test: "controlplane/internal/attach TestGrants"},
 	{path: "spec.from.namespace", test: "controlplane/internal/attach TestGrants"},
 	{path: "spec.to.group", test: "controlplane/internal/attach TestGrants"},
 	{path: "spec.to.kind", note: "`Secret`, `Service` or `ServiceImport`.", test: "controlplane/internal/attach TestGrants"},
@@ -185,13 +187,16 @@ func lowerReferenceGrant(m *maker, in *gatewayv1.ReferenceGrant) *rule.Object {
 	return &rule.Object{Grant: g}
 }
 
-// gatewayAPI keeps of an invalid Gateway or route what decides whether Isthmus reports its status. It returns nil for other kinds.
+// gatewayAPI keeps of an invalid Gateway, ListenerSet or route what decides whether Isthmus reports its status. It returns nil for other kinds.
 func (s *salvage) gatewayAPI() *rule.Object {
 	origin := rule.Origin{Object: s.ID(), Path: "spec", File: s.File}
 	if s.Kind == KindAPIGateway {
 		class, _ := lookup(s.spec, "gatewayClassName").(string)
 		rejected := rule.Problem{Origin: origin, Reason: string(gatewayv1.GatewayReasonInvalid), Message: "the Gateway is invalid"}
 		return &rule.Object{Name: s.ID(), Source: s.JSON, Gateway: &rule.Gateway{Origin: origin, Class: class, Rejected: rejected}}
+	}
+	if s.Kind == KindListenerSet {
+		return s.listenerSet(origin)
 	}
 	if !IsRoute(s.Kind) {
 		return nil
@@ -214,6 +219,8 @@ func parentOf(ref gatewayv1.ParentReference, origin rule.Origin) rule.Parent {
 	to.Group, to.Namespace = groupOf(gatewayv1.Group(to.Group)), cmp.Or(to.Namespace, origin.Object.Namespace)
 	if to.Group == gatewayAPIGroup && to.Kind == KindGateway {
 		p.Gateway = mesh.ObjectName{Kind: KindAPIGateway, Namespace: to.Namespace, Name: to.Name}
+	} else if to.Group == gatewayAPIGroup && to.Kind == KindListenerSet {
+		p.Gateway = mesh.ObjectName{Kind: KindListenerSet, Namespace: to.Namespace, Name: to.Name}
 	} else {
 		p.Host = hostOf(to)
 	}

@@ -34,9 +34,11 @@ func TestGatewayAPIErrorsNameTheField(t *testing.T) {
 		{"TLSRoute", "{rules: []}", "spec.rules"},
 		{"TCPRoute", "{rules: [{}, {}]}", "spec.rules"},
 		{"TCPRoute", "{rules: [{backendRefs: [{name: a}]}]}", "spec.rules[0].backendRefs[0].port"},
-		{"Gateway", "{gatewayClassName: isthmus, listeners: [{name: a, port: 1, protocol: TCP, hostname: a.test}]}", "spec.listeners[0].protocol"},
 		{"Gateway", "{gatewayClassName: isthmus, listeners: [{name: a, port: 0, protocol: HTTP}]}", "spec.listeners[0].port"},
 		{"Gateway", "{gatewayClassName: isthmus, listeners: [{name: a, port: 1, protocol: HTTP}], tls: {frontend: {}}}", "spec.tls"},
+		{"Gateway", "{gatewayClassName: isthmus, listeners: [{name: a, port: 1, protocol: HTTP}], allowedListeners: {namespaces: {from: Selector}}}", "spec.allowedListeners.namespaces.selector"},
+		{"ListenerSet", "{listeners: [{name: a, port: 1, protocol: HTTP}]}", "spec"},
+		{"ListenerSet", "{parentRef: {name: a}, listeners: [{name: a, port: 1, protocol: HTTP}, {name: a, port: 2, protocol: HTTP}]}", "spec.listeners[1].name"},
 		{"ReferenceGrant", "{from: [{group: a, kind: b, namespace: c}], to: [{group: '', kind: Secret, name: ''}]}", "spec.to[0].name"},
 	} {
 		objects, findings := Decode([]File{{Data: []byte(apiDocument(c.kind, "a", c.spec))}}, "")

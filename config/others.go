@@ -26,7 +26,7 @@ var meshGroups = []string{"networking.istio.io", securityGroup, "telemetry.istio
 var laterKinds = map[string][]string{
 	"networking.istio.io": {"ProxyConfig"},
 	"extensions.istio.io": {"WasmPlugin", "TrafficExtension"},
-	gatewayAPIGroup:       {"TCPRoute", "UDPRoute", "ListenerSet", "BackendTLSPolicy"},
+	gatewayAPIGroup:       {"UDPRoute", "BackendTLSPolicy"},
 }
 
 // coreKinds are those of Kubernetes' own group that are not the mesh's affair. They are listed, because a kind of this group that

@@ -22,7 +22,7 @@ var policyPlaces = []string{
 // describedWith names, for a kind, the kind whose page describes the fields that both have alike.
 var describedWith = map[string]string{
 	"GRPCRoute": "HTTPRoute", "TLSRoute": "HTTPRoute", "RequestAuthentication": "AuthorizationPolicy", "Telemetry": "AuthorizationPolicy",
-	"TCPRoute": "HTTPRoute",
+	"TCPRoute": "HTTPRoute", "ListenerSet": KindAPIGateway,
 }
 
 // referencePage renders a kind's page: the introduction and example from source, then the kind's field table.

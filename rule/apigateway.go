@@ -1,13 +1,14 @@
 package rule
 
 import (
+	"fmt"
 	"slices"
 
 	"isthmus.dev/isthmus/mesh"
 )
 
 // Gateway is a Gateway of the Gateway API. Which of its listeners are served depends on its class and on grants, so it becomes
-// a [Listen] only when it is linked.
+// a [Listen] only when it is linked. A ListenerSet has this type too, with a Parent instead of a Class.
 type Gateway struct {
 	Origin
 	// Since is the object's age, see [mesh.CompareAge].
@@ -16,6 +17,11 @@ type Gateway struct {
 	Listeners []Listener
 	// Rejected is set if no listener may be served.
 	Rejected Problem
+	// Parent is the Gateway of a ListenerSet.
+	Parent mesh.ObjectName
+	// SetsFrom is Same, All or Selector if the Gateway admits ListenerSets. Their namespaces must also meet SetNamespaces.
+	SetsFrom      string
+	SetNamespaces []Requirement
 }
 
 // Listener is a server with the routes that it admits.
@@ -29,6 +35,20 @@ type Listener struct {
 	Namespaces   []Requirement
 	// Rejected is set if the listener cannot be served. Certificates and OtherKinds are problems of its references.
 	Rejected, Certificates, OtherKinds Problem
+}
+
+// Conflict returns the problem of l if a gateway cannot tell it from another listener of the same object.
+func (l *Listener) Conflict(other *Listener) Problem {
+	switch {
+	case other.Port != l.Port:
+	case other.Form() != l.Form():
+		return Problem{Origin: l.Origin, Reason: "ProtocolConflict",
+			Message: fmt.Sprintf("listener %s also uses port %d, which cannot serve both %s and %s", other.PortName, l.Port, other.Form(), l.Form())}
+	case other.Hosts[0] == l.Hosts[0]:
+		return Problem{Origin: l.Origin, Reason: "HostnameConflict",
+			Message: fmt.Sprintf("listener %s also has port %d and hostname %s", other.PortName, l.Port, l.Hosts[0].Host)}
+	}
+	return Problem{}
 }
 
 // Requirement is one term of a label selector. Without Values it is about the presence of the label.

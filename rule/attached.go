@@ -29,6 +29,7 @@ type Parent struct {
 	Origin
 	// Written is the reference as the route has it, which the route's status repeats. An omitted namespace is empty.
 	Written Reference
+	// Gateway is a Gateway or a ListenerSet.
 	Gateway mesh.ObjectName
 	Host    mesh.Host
 	// Section names a listener or a Service port, and Port is its number. Both are optional.

@@ -107,8 +107,16 @@ func (c *change) rules(o *rule.Object) {
 		}
 	}
 	if o.Gateway != nil || o.Grant != nil {
-		for name, r := range c.snapshot.GatewayAPI.Routes.All() {
-			if slices.ContainsFunc(r.Parents, func(p rule.Parent) bool { return p.Gateway == o.Name || o.Grant != nil && p.Host == "" }) {
+		api := c.snapshot.GatewayAPI
+		for name, set := range api.Gateways.All() {
+			if set.Parent.Name != "" && (o.Grant != nil || set.Parent == api.GatewayOf(o.Name)) {
+				c.found[name] = true
+			}
+		}
+		for name, r := range api.Routes.All() {
+			if slices.ContainsFunc(r.Parents, func(p rule.Parent) bool {
+				return p.Gateway == o.Name || api.GatewayOf(p.Gateway) == o.Name || o.Grant != nil && p.Host == ""
+			}) {
 				c.found[name] = true
 			}
 		}

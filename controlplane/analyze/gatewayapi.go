@@ -9,7 +9,7 @@ import (
 	"isthmus.dev/isthmus/rule"
 )
 
-// foreign returns the only findings about a Gateway or route that belongs to another controller. ok is false for any other object.
+// foreign returns the only findings about a Gateway, ListenerSet or route that belongs to another controller. ok is false for any other object.
 func (z *Analyzer) foreign(name mesh.ObjectName) (out []mesh.Finding, ok bool) {
 	api, a := z.snapshot.GatewayAPI, &analysis{Analyzer: z, object: name}
 	if g := api.Gateways.At(name); g != nil && g.Class != "" && api.Own(name) == nil {
@@ -23,16 +23,24 @@ func (z *Analyzer) foreign(name mesh.ObjectName) (out []mesh.Finding, ok bool) {
 			"class %q does not belong to Isthmus, so the Gateway and its routes are ignored", g.Class)
 		return a.out, true
 	}
+	if set := api.Gateways.At(name); set != nil && attach.IsSet(name) {
+		return nil, set.Parent.Kind == "" || api.Gateways.At(set.Parent) != nil && api.Own(set.Parent) == nil
+	}
 	r := api.Routes.At(name)
 	return nil, r != nil && len(r.Parents) > 0 && !slices.ContainsFunc(r.Parents, func(p rule.Parent) bool {
 		return api.Concerns(p) || p.Gateway.Name != "" && api.Gateways.At(p.Gateway) == nil || p.Written.Kind == "Service"
 	})
 }
 
-// apiGateway reports the listeners of one of our Gateways that are not served.
+// apiGateway reports the listeners of one of our Gateways or ListenerSets that are not served.
 func (a *analysis) apiGateway(g *rule.Gateway) {
 	if len(g.Listeners) == 0 {
 		return // it is invalid, and has a finding
+	}
+	if attach.IsSet(g.Object) {
+		if g = a.linkedSet(g); g == nil {
+			return
+		}
 	}
 	if p := g.Rejected; p.Reason != "" {
 		a.warn(mesh.CodeListener, p.Origin, "correct the field", "%s: no listener is served", p.Message)
@@ -49,10 +57,26 @@ func (a *analysis) apiGateway(g *rule.Gateway) {
 	if a.snapshot.Trust == nil || a.onKubernetes() {
 		return // on Kubernetes it has gateways of its own
 	}
-	if len(a.proxiesOf(g.Object)) == 0 {
+	if !attach.IsSet(g.Object) && len(a.proxiesOf(g.Object)) == 0 {
 		a.warn(mesh.CodeNobodyListens, g.Origin, "run 'isthmus-proxy ingress'", "this cluster has no ingress gateway, so the Gateway has no effect")
 	}
 	a.refusedAtGateways("keep the host or port in only one Gateway", "listener")
+}
+
+// linkedSet returns a ListenerSet as its Gateway has it. If it is not attached, linkedSet reports why, and returns nil.
+func (a *analysis) linkedSet(set *rule.Gateway) *rule.Gateway {
+	linked, origin := a.snapshot.GatewayAPI.Own(set.Object), at(set.Origin, "spec.parentRef")
+	switch {
+	case linked == nil:
+		a.absent(a.objectAbsence(set.Parent), mesh.CodeNoGateway, origin, set.Parent.String(), func() {
+			a.warn(mesh.CodeNoGateway, origin, "create the Gateway, or correct name and namespace", "%s does not exist, so no listener is served", set.Parent)
+		})
+	case linked.Rejected.Reason != "":
+		a.warn(mesh.CodeListener, origin, "correct the Gateway, and admit this namespace in its spec.allowedListeners", "%s: no listener is served", linked.Rejected.Message)
+	default:
+		return linked
+	}
+	return nil
 }
 
 // apiRoute reports the parents that a route is not attached to, and its backends that fail.
@@ -67,7 +91,7 @@ func (a *analysis) apiRoute(r *rule.Route) {
 	for _, p := range r.Parents {
 		if p.Gateway.Name != "" && api.Gateways.At(p.Gateway) == nil {
 			a.absent(a.objectAbsence(p.Gateway), mesh.CodeNoGateway, p.Origin, p.Gateway.String(), func() {
-				a.warn(mesh.CodeNoGateway, p.Origin, "create the Gateway, or correct name and namespace", "%s does not exist, so this route gets no traffic from it", p.Gateway)
+				a.warn(mesh.CodeNoGateway, p.Origin, "create the "+p.Written.Kind+", or correct name and namespace", "%s does not exist, so this route gets no traffic from it", p.Gateway)
 			})
 		}
 	}
@@ -80,6 +104,8 @@ func (a *analysis) apiRoute(r *rule.Route) {
 		}
 		if p := s.Unresolved; p.Reason == attach.InvalidKind || p.Reason == attach.RefNotPermitted && !a.coverage.partial {
 			a.warn(mesh.CodeNoDestination, p.Origin, "correct the reference, or create a ReferenceGrant in the backend's namespace", "%s: the affected requests fail", p.Message)
+		} else if p.Reason == attach.UnsupportedProtocol {
+			a.warn(mesh.CodeNoDestination, p.Origin, "correct the kind of route, or the port's protocol", "%s: its connections are closed", p.Message)
 		}
 	}
 	a.shadowedAtGateways("attach the routes to one Gateway whose allowedRoutes admits both namespaces")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"isthmus.dev/isthmus/controlplane/internal/attach"
 	"isthmus.dev/isthmus/internal/pmap"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
@@ -87,7 +88,7 @@ func (f *folding) setNamespace(u mesh.SetNamespace) {
 	f.state.GatewayAPI.Namespaces = with(f.state.GatewayAPI.Namespaces, u.Name, labels)
 }
 
-// setGatewayAPI files a route, Gateway or grant. is may be nil or of any other kind.
+// setGatewayAPI files a route, Gateway, ListenerSet or grant. is may be nil or of any other kind.
 func (f *folding) setGatewayAPI(name mesh.ObjectName, was, is *rule.Object) {
 	if was == nil && is == nil {
 		return
@@ -109,14 +110,18 @@ func (f *folding) setGatewayAPI(name mesh.ObjectName, was, is *rule.Object) {
 // change less often, and make it look at every route.
 func (f *folding) joinGatewayAPI() {
 	old, now := f.old.GatewayAPI, f.state.GatewayAPI
-	if old.Same(now) {
+	ownersChanged := f.old.Mesh != f.state.Mesh && now.Sets.Len() > 0
+	if old.Same(now) && !ownersChanged {
 		return
 	}
 	gateways, namespaces, routes := changedKeys(old.Gateways, now.Gateways), changedKeys(old.Namespaces, now.Namespaces), changedKeys(old.Routes, now.Routes)
-	if !old.Grants.Same(now.Grants) || !old.Classes.Same(now.Classes) || (old.Namespaces.Len() == 0) != (now.Namespaces.Len() == 0) {
+	if ownersChanged || !old.Grants.Same(now.Grants) || !old.Classes.Same(now.Classes) || (old.Namespaces.Len() == 0) != (now.Namespaces.Len() == 0) {
 		for name := range now.Gateways.Keys() {
 			gateways[name] = true
 		}
+	}
+	if len(gateways)+len(namespaces) > 0 {
+		now = f.linkSets(gateways, namespaces)
 	}
 	for name := range gateways {
 		if next := now.Listen(name); !reflect.DeepEqual(next, cmp.Or(f.old.Fronts.At(name), &rule.Front{}).Listen) {
@@ -125,7 +130,8 @@ func (f *folding) joinGatewayAPI() {
 	}
 	if len(gateways)+len(namespaces) > 0 {
 		for name, r := range now.Routes.All() {
-			if namespaces[name.Namespace] || slices.ContainsFunc(r.Parents, func(p rule.Parent) bool { return gateways[p.Gateway] }) {
+			changed := func(p rule.Parent) bool { return gateways[p.Gateway] || gateways[now.GatewayOf(p.Gateway)] }
+			if namespaces[name.Namespace] || slices.ContainsFunc(r.Parents, changed) {
 				routes[name] = true
 			}
 		}
@@ -133,11 +139,35 @@ func (f *folding) joinGatewayAPI() {
 	for name := range routes {
 		next := now.Routes.At(name)
 		for _, p := range slices.Concat(cmp.Or(old.Routes.At(name), &rule.Route{}).Parents, cmp.Or(next, &rule.Route{}).Parents) {
-			if gated := now.Gated(next, p.Gateway); !reflect.DeepEqual(gated, f.old.gatedAt(p.Gateway, name)) {
-				f.lists.routes.set(p.Gateway, name, gated)
+			// A ListenerSet can move to another Gateway.
+			for _, gateway := range slices.Compact([]mesh.ObjectName{old.GatewayOf(p.Gateway), now.GatewayOf(p.Gateway)}) {
+				if gated := now.Gated(next, gateway); !reflect.DeepEqual(gated, f.old.gatedAt(gateway, name)) {
+					f.lists.routes.set(gateway, name, gated)
+				}
 			}
 		}
 	}
+}
+
+// linkSets links the ListenerSets of the changed Gateways, and returns the new state. It first adds to changed the Gateways of
+// the ListenerSets that are among them, or in a changed namespace.
+func (f *folding) linkSets(changed map[mesh.ObjectName]bool, namespaces map[string]bool) attach.State {
+	api, sets := &f.state.GatewayAPI, map[mesh.ObjectName][]*rule.Gateway{}
+	for _, name := range slices.Collect(maps.Keys(changed)) {
+		changed[f.old.GatewayAPI.GatewayOf(name)] = true
+	}
+	for name, set := range api.Gateways.All() {
+		if attach.IsSet(name) {
+			if sets[set.Parent] = append(sets[set.Parent], set); changed[name] || namespaces[name.Namespace] {
+				changed[set.Parent] = true
+			}
+		}
+	}
+	delete(changed, mesh.ObjectName{}) // a parent that is no Gateway
+	for name := range changed {
+		api.Sets = with(api.Sets, name, api.LinkSets(name, sets[name], f.state.Mesh))
+	}
+	return *api
 }
 
 func changedKeys[K comparable, V any](old, now pmap.Map[K, V]) map[K]bool {

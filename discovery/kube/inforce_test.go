@@ -102,6 +102,7 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		config.KindRateLimit:             "{limits: [{requests: 5, unit: HOUR}]}",
 		config.KindObserverGrant:         "{clusters: [east], namespaces: [shop]}",
 		config.KindAPIGateway:            "{gatewayClassName: isthmus, listeners: [{name: http, port: 80, protocol: HTTP}]}",
+		config.KindListenerSet:           "{parentRef: {name: web}, listeners: [{name: http, port: 80, protocol: HTTP}]}",
 		config.KindHTTPRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
 		config.KindGRPCRoute:             "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 80}]}]}",
 		config.KindTLSRoute:              "{parentRefs: [{name: web}], hostnames: [a.example], rules: [{backendRefs: [{name: web, port: 443}]}]}",

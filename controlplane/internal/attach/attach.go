@@ -28,12 +28,17 @@ const (
 	InvalidKind        = "InvalidKind"
 	InvalidCertificate = "InvalidCertificateRef"
 	UnsupportedValue   = "UnsupportedValue"
+
+	UnsupportedProtocol = "UnsupportedProtocol"
 )
 
 // State is the compiled objects and what else linking depends on. It is immutable.
 type State struct {
+	// Gateways has the ListenerSets too.
 	Gateways pmap.Map[mesh.ObjectName, rule.Gateway]
-	Routes   pmap.Map[mesh.ObjectName, rule.Route]
+	// Sets has the linked ListenerSets of each of our Gateways; see [State.LinkSets].
+	Sets   pmap.Map[mesh.ObjectName, []*rule.Gateway]
+	Routes pmap.Map[mesh.ObjectName, rule.Route]
 	// Grants are by namespace and name.
 	Grants pmap.Map[string, pmap.Map[string, rule.Grant]]
 	// Classes has the controller of each GatewayClass, and Namespaces the labels of each namespace. Only Kubernetes has them.
@@ -43,14 +48,18 @@ type State struct {
 
 // Same reports whether two states hold the same objects.
 func (s State) Same(o State) bool {
-	return s.Gateways.Same(o.Gateways) && s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces)
+	return s.Gateways.Same(o.Gateways) && s.Sets.Same(o.Sets) &&
+		s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces)
 }
 
-// Own returns a Gateway if its class is ours, and otherwise nil.
+// Own returns a Gateway if its class is ours, a linked ListenerSet if its Gateway is ours, and otherwise nil.
 func (s State) Own(name mesh.ObjectName) *rule.Gateway {
 	g := s.Gateways.At(name)
 	if g == nil {
 		return nil
+	}
+	if IsSet(name) {
+		return s.linked(g)
 	}
 	if controller := s.Classes.At(g.Class); controller == nil && g.Class == mesh.DefaultGatewayClass || controller != nil && *controller == mesh.GatewayController {
 		return g
@@ -58,7 +67,7 @@ func (s State) Own(name mesh.ObjectName) *rule.Gateway {
 	return nil
 }
 
-// Concerns reports whether a parent is a service or one of our Gateways.
+// Concerns reports whether a parent is a service, or one of our Gateways or ListenerSets.
 func (s State) Concerns(p rule.Parent) bool { return p.Host != "" || s.Own(p.Gateway) != nil }
 
 // denied returns why an object may not refer to another, or no problem.
@@ -106,15 +115,27 @@ func (s State) deniedCertificates(l *rule.Listener) rule.Problem {
 	return rule.Problem{}
 }
 
-// Listen returns the servers of a Gateway, or nil if it is not ours. It omits the listeners whose Secrets may not be read.
+// permitted returns the valid listeners of a Gateway or ListenerSet whose Secrets may be read.
+func (s State) permitted(g *rule.Gateway) (out []rule.Listener) {
+	for i := range g.Listeners {
+		if l := &g.Listeners[i]; g.Rejected.Reason == "" && l.Rejected.Reason == "" && s.deniedCertificates(l).Reason == "" {
+			out = append(out, *l)
+		}
+	}
+	return out
+}
+
+// Listen returns the servers of a Gateway and of its ListenerSets, or nil if name is not one of our Gateways. It omits the
+// listeners whose Secrets may not be read.
 func (s State) Listen(name mesh.ObjectName) *rule.Listen {
 	g := s.Own(name)
-	if g == nil {
+	if g == nil || IsSet(name) {
 		return nil
 	}
 	out := &rule.Listen{Origin: g.Origin, Since: g.Since, Dedicated: true}
-	for i := range g.Listeners {
-		if l := &g.Listeners[i]; g.Rejected.Reason == "" && l.Rejected.Reason == "" && s.deniedCertificates(l).Reason == "" {
+	for _, part := range append([]*rule.Gateway{g}, s.SetsOf(name)...) {
+		for _, l := range s.permitted(part) {
+			l.PortName = serverName(&l)
 			out.Servers = append(out.Servers, l.Server)
 		}
 	}
@@ -129,18 +150,26 @@ func (s State) admits(l *rule.Listener, route mesh.ObjectName) bool {
 	if !l.AnyNamespace {
 		return route.Namespace == l.Object.Namespace
 	}
-	labels := map[string]string{namespaceName: route.Namespace}
-	if known := s.Namespaces.At(route.Namespace); known != nil {
-		labels = *known
-	} else if s.Namespaces.Len() > 0 {
-		return len(l.Namespaces) == 0 // its labels have not arrived, and a negated term must not admit it meanwhile
-	}
-	return !slices.ContainsFunc(l.Namespaces, func(r rule.Requirement) bool { return !r.MetBy(labels) })
+	return s.selects(l.Namespaces, route.Namespace)
 }
 
-// attach returns the listeners that one parent reference attaches a route to, or why there are none. The Gateway must be ours.
+// selects reports whether a namespace meets all terms of a selector.
+func (s State) selects(terms []rule.Requirement, namespace string) bool {
+	labels := map[string]string{namespaceName: namespace}
+	if known := s.Namespaces.At(namespace); known != nil {
+		labels = *known
+	} else if s.Namespaces.Len() > 0 {
+		return len(terms) == 0 // its labels have not arrived, and a negated term must not admit it meanwhile
+	}
+	return !slices.ContainsFunc(terms, func(r rule.Requirement) bool { return !r.MetBy(labels) })
+}
+
+// attach returns the listeners that one parent reference attaches a route to, or why there are none. The parent must be ours.
 func (s State) attach(r *rule.Route, p rule.Parent) (listeners []string, problem rule.Problem) {
 	g, named, admitted := s.Own(p.Gateway), false, false
+	if IsSet(p.Gateway) && g.Rejected.Reason != "" {
+		return nil, rule.Problem{Origin: p.Origin, Reason: NoMatchingParent, Message: fmt.Sprintf("%s is not accepted", p.Gateway)}
+	}
 	for i := range g.Listeners {
 		l := &g.Listeners[i]
 		if p.Section != "" && p.Section != l.PortName || p.Port != 0 && p.Port != l.Port {
@@ -150,7 +179,7 @@ func (s State) attach(r *rule.Route, p rule.Parent) (listeners []string, problem
 			continue
 		}
 		if admitted = true; slices.ContainsFunc(r.Hosts, func(h mesh.Host) bool { _, ok := rule.Meet(h, l.Hosts[0].Host); return ok }) {
-			listeners = append(listeners, l.PortName)
+			listeners = append(listeners, serverName(l))
 		}
 	}
 	reason, format := "", ""
@@ -158,23 +187,23 @@ func (s State) attach(r *rule.Route, p rule.Parent) (listeners []string, problem
 	case len(listeners) > 0:
 		return listeners, rule.Problem{}
 	case admitted:
-		reason, format = NoMatchingHostname, "no hostname of the route matches a listener of Gateway %s/%s"
+		reason, format = NoMatchingHostname, "no hostname of the route matches a listener of %s %s/%s"
 	case named:
-		reason, format = NotAllowed, "no listener of Gateway %s/%s allows this kind of route from this namespace; see its allowedRoutes"
+		reason, format = NotAllowed, "no listener of %s %s/%s allows this kind of route from this namespace; see its allowedRoutes"
 	default:
-		reason, format = NoMatchingParent, "Gateway %s/%s has no listener with this sectionName and port"
+		reason, format = NoMatchingParent, "%s %s/%s has no listener with this sectionName and port"
 	}
-	return nil, rule.Problem{Origin: p.Origin, Reason: reason, Message: fmt.Sprintf(format, p.Gateway.Namespace, p.Gateway.Name)}
+	return nil, rule.Problem{Origin: p.Origin, Reason: reason, Message: fmt.Sprintf(format, p.Written.Kind, p.Gateway.Namespace, p.Gateway.Name)}
 }
 
 // Gated returns a route as a Gateway serves it, or nil if it is not attached there. r may be nil.
 func (s State) Gated(r *rule.Route, gateway mesh.ObjectName) *rule.Gated {
-	if r == nil || r.Invalid || s.Own(gateway) == nil {
+	if r == nil || r.Invalid || IsSet(gateway) || s.Own(gateway) == nil {
 		return nil
 	}
 	out := &rule.Gated{Traffic: r.Traffic, Gateways: []mesh.ObjectName{gateway}}
 	for _, p := range r.Parents {
-		if p.Gateway == gateway {
+		if s.GatewayOf(p.Gateway) == gateway {
 			listeners, _ := s.attach(r, p)
 			out.Listeners = append(out.Listeners, listeners...)
 		}

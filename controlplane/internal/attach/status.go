@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/rule"
 )
@@ -72,6 +73,10 @@ func (s State) unresolved(r *rule.Route, p rule.Parent, in Mesh) rule.Problem {
 			first = rule.Problem{Origin: t.Origin, Reason: InvalidKind, Message: t.Refused}
 		} else if ports, why := in.PortsOf(t.Host); !slices.ContainsFunc(ports, func(port mesh.Port) bool { return port.Number == t.Port }) {
 			first = rule.Problem{Origin: t.Origin, Reason: BackendNotFound, Message: cmp.Or(why, fmt.Sprintf("%s has no port %d", t.Host, t.Port))}
+		} else if r.Object.Kind == config.KindTCPRoute &&
+			!slices.ContainsFunc(ports, func(port mesh.Port) bool { return port.Number == t.Port && port.CarriesTCP() }) {
+			first = rule.Problem{Origin: t.Origin, Reason: UnsupportedProtocol,
+				Message: fmt.Sprintf("port %d of %s is declared as HTTP or gRPC; use an HTTPRoute, or name the port tcp-…", t.Port, t.Host)}
 		}
 	})
 	return first
@@ -88,7 +93,7 @@ type ListenerStatus struct {
 	Served, Reading bool
 }
 
-// ListenerStatuses returns the status of each listener of one of our Gateways. routes are those attached to the Gateway.
+// ListenerStatuses returns the status of each listener of one of our Gateways or ListenerSets. routes are those attached to the Gateway.
 func (s State) ListenerStatuses(g *rule.Gateway, routes []*rule.Gated, in Mesh) []ListenerStatus {
 	out := make([]ListenerStatus, len(g.Listeners))
 	for i := range g.Listeners {
@@ -99,8 +104,9 @@ func (s State) ListenerStatuses(g *rule.Gateway, routes []*rule.Gated, in Mesh) 
 			status.readSecrets(in)
 		}
 		status.Unresolved = cmp.Or(status.Unresolved, l.OtherKinds)
+		name := serverName(l)
 		for _, r := range routes {
-			if slices.Contains(r.Listeners, l.PortName) {
+			if slices.Contains(r.Listeners, name) {
 				status.Routes++
 			}
 		}

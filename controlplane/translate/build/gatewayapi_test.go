@@ -29,20 +29,24 @@ func apiObject(t rapid.TB, kind, id, spec string) mesh.SetObject {
 func anyGatewayAPI(t *rapid.T) (key string, update mesh.Update) {
 	one := func(of ...string) string { return rapid.SampledFrom(of).Draw(t, "choice") }
 	var o mesh.SetObject
-	switch what := one("Gateway", "HTTPRoute", "HTTPRoute", "GRPCRoute", "ReferenceGrant", "class", "namespace"); what {
+	switch what := one("Gateway", "ListenerSet", "HTTPRoute", "HTTPRoute", "GRPCRoute", "ReferenceGrant", "class", "namespace"); what {
 	case "class":
 		return what, mesh.SetGatewayClass{Name: "isthmus", Controller: one("", "other", mesh.GatewayController)}
 	case "namespace":
 		name := one("shop", "bank")
 		return name, mesh.SetNamespace{Name: name, Labels: rapid.SampledFrom([]map[string]string{nil, {}, {"team": "a"}}).Draw(t, "labels")}
 	case "Gateway":
-		o = apiObject(t, what, one("shop/a", "shop/b"), fmt.Sprintf("{gatewayClassName: isthmus, listeners: [{name: a, port: 80, protocol: HTTP, allowedRoutes: {namespaces: %s}}, {name: b, port: %s, protocol: HTTP, hostname: '*.a.test'}]}",
+		o = apiObject(t, what, one("shop/a", "shop/b"), fmt.Sprintf("{gatewayClassName: isthmus, allowedListeners: {namespaces: %s}, listeners: [{name: a, port: 80, protocol: HTTP, allowedRoutes: {namespaces: %s}}, {name: b, port: %s, protocol: HTTP, hostname: '*.a.test'}]}",
+			one("{from: Same}", "{from: All}", "{from: Selector, selector: {matchLabels: {team: a}}}"),
 			one("{}", "{from: All}", "{from: Selector, selector: {matchExpressions: [{key: team, operator: DoesNotExist}]}}"), one("80", "81")))
+	case "ListenerSet":
+		o = apiObject(t, what, one("shop/l", "bank/l"), fmt.Sprintf("{parentRef: {namespace: shop, name: %s}, listeners: [{name: a, port: %s, protocol: %s}]}",
+			one("a", "b"), one("80", "82"), one("HTTP", "HTTP, hostname: x.a.test", "TCP")))
 	case "ReferenceGrant":
 		o = apiObject(t, what, "shop/g", "{from: [{group: gateway.networking.k8s.io, kind: "+one("HTTPRoute", "GRPCRoute")+", namespace: bank}], to: [{group: '', kind: Service}]}")
 	default:
 		parent := func() string {
-			return one("{namespace: shop, name: a}", "{namespace: shop, name: b, sectionName: b}", "{group: '', kind: Service, namespace: shop, name: a}", "{group: multicluster.x-k8s.io, kind: ServiceImport, namespace: shop, name: a}")
+			return one("{namespace: shop, name: a}", "{kind: ListenerSet, name: l}", "{namespace: shop, name: b, sectionName: b}", "{group: '', kind: Service, namespace: shop, name: a}", "{group: multicluster.x-k8s.io, kind: ServiceImport, namespace: shop, name: a}")
 		}
 		o = apiObject(t, what, one("shop/r", "shop/s", "bank/r"), fmt.Sprintf("{parentRefs: [%s, %s], hostnames: [%s], rules: [{matches: [%s], backendRefs: [{namespace: shop, name: %s, port: 80}]}]}",
 			parent(), parent(), one("", "x.a.test", "'*.test'"), one("", "{headers: [{name: a, value: b}]}"), one("a", "b")))

@@ -63,8 +63,11 @@ var tenantSpecs = map[string][]string{
 	config.KindRateLimit:             {"{limits: [{requests: 1, unit: MINUTE}], " + anySelector + "}"},
 	config.KindObserverGrant:         {"{clusters: [west], namespaces: [shop], include: [services]}"},
 	config.KindMeshSettings:          {"{<rootNamespace: aaa|defaultServiceExportTo: ['~']>}"},
-	config.KindAPIGateway: {"{gatewayClassName: isthmus, listeners: [{name: a, port: 80, " +
+	config.KindAPIGateway: {"{gatewayClassName: isthmus, allowedListeners: {namespaces: {from: <None|Same>}}, " +
+		"listeners: [{name: a, port: 80, " +
 		"protocol: <HTTP|TLS, tls: {mode: Passthrough}>, <|hostname: www.example.com|hostname: '*.example.com'>}]}"},
+	config.KindListenerSet: {"{parentRef: {<name: base|name: o0|name: o1|namespace: shop, name: own>}, listeners: [{name: a, port: 80, " +
+		"protocol: <TCP|HTTP|HTTP, hostname: www.example.com|TLS, tls: {mode: Passthrough}, hostname: '*.example.com'>}]}"},
 	config.KindHTTPRoute: {"{" + anyParent + ", " + anyHostnames +
 		", rules: [{matches: [<{path: {value: /api}}|>], " + toOwnService + "}]}"},
 	config.KindGRPCRoute: {"{" + anyParent + ", " + anyHostnames +

@@ -28,7 +28,11 @@ metadata:
   labels: {{- include "isthmus.labels" $workload | nindent 4 }}
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, referencegrants]
+  resources: [gatewayclasses, gateways, listenersets, referencegrants]
+  verbs: [list, watch]
+# A Gateway admits ListenerSets by the labels of their namespaces.
+- apiGroups: [""]
+  resources: [namespaces]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses]

@@ -57,6 +57,9 @@ var columns = withRoutes(map[string]shown{
 	config.KindAPIGateway: {columns: []string{"CLASS", "LISTENERS"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Text(o, "spec", "gatewayClassName"), jsontree.Texts(jsontree.List(o, "spec", "listeners"), "name")}
 	}},
+	config.KindListenerSet: {columns: []string{"GATEWAY", "LISTENERS"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Text(o, "spec", "parentRef", "name"), jsontree.Texts(jsontree.List(o, "spec", "listeners"), "name")}
+	}},
 	config.KindReferenceGrant: {columns: []string{"FROM", "TO"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Texts(jsontree.List(o, "spec", "from"), "namespace"), jsontree.Texts(jsontree.List(o, "spec", "to"), "kind")}
 	}},

@@ -567,8 +567,8 @@
     gatewayClassName: isthmus
     addresses: [{type: IPAddress, value: 192.0.2.7}]
     infrastructure: {labels: {a: b}, annotations: {a: b}}
-    allowedListeners: {namespaces: {from: None}}
-    listeners:
+    allowedListeners: {namespaces: {from: Selector, selector: {matchLabels: {a: b}, matchExpressions: [{key: c, operator: In, values: [d]}]}}}
+    listeners: &listeners
     - name: https
       hostname: a.example.org
       port: 9443
@@ -577,6 +577,12 @@
       allowedRoutes:
         kinds: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]
         namespaces: {from: Selector, selector: {matchLabels: {a: b}, matchExpressions: [{key: c, operator: In, values: [d]}]}}
+- about: a ListenerSet
+  changes: gateway WebSockets and HTTP streams to (a.example.org on )?port 9443
+  kind: ListenerSet
+  spec:
+    parentRef: {group: gateway.networking.k8s.io, kind: Gateway, name: api, namespace: shop}
+    listeners: *listeners
 - about: a Gateway with parameters, which is not accepted
   changes: gateway WebSockets and HTTP streams to port 9080
   kind: Gateway.gateway.networking.k8s.io

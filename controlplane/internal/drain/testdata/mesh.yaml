@@ -82,6 +82,7 @@ kind: Gateway
 metadata: {name: api}
 spec:
   gatewayClassName: isthmus
+  allowedListeners: {namespaces: {from: Same}}
   listeners:
   - {name: http, port: 8081, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}
   - {name: tls, port: 8443, protocol: TLS, tls: {mode: Passthrough}}

@@ -3,7 +3,6 @@ package gatewayapi
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -46,9 +45,8 @@ func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructur
 	if o == nil || s.GatewayAPI.Own(o.Name) == nil || u.GetDeletionTimestamp() != nil {
 		return nil
 	}
-	if w := (*c.watches.Load())[scope{kind: "Service"}]; w == nil || !w.HasSynced() {
-		c.recheck.Store(true)
-		return nil // a new leader must not withdraw the addresses
+	if !c.knowsServices() {
+		return nil
 	}
 	front := s.Fronts.At(o.Name)
 	listeners := s.GatewayAPI.ListenerStatuses(o.Gateway, front.Routes, s)
@@ -67,14 +65,30 @@ func (c *Controller) gatewayStatus(s *world.Snapshot, u *unstructured.Unstructur
 			pending = c.awaitProxies(s, front.Listen, listeners, next, u.GetGeneration())
 		}
 	}
-	if rejected = cmp.Or(invalid(s, o.Name, string(gatewayv1.GatewayReasonInvalid)), rejected); rejected.Reason == "" && len(usable) < len(listeners) {
-		own.set(accepted, true, string(gatewayv1.GatewayReasonListenersNotValid), "some listeners are not valid; see their conditions")
-	} else {
-		own.unless(accepted, rejected)
-	}
+	own.accept(cmp.Or(invalid(s, o.Name, string(gatewayv1.GatewayReasonInvalid)), rejected), listeners)
+	next.AttachedListenerSets = attachedSets(s, o.Gateway)
 	own.unless(programmed, pending)
 	next.Listeners = listenerStatuses(listeners, next.Listeners, pending, u.GetGeneration())
 	return ifChanged(u, next)
+}
+
+// knowsServices reports whether the provisioned Services are cached. Until then, a new leader must not withdraw a status.
+func (c *Controller) knowsServices() bool {
+	w := (*c.watches.Load())[scope{kind: "Service"}]
+	if w == nil || !w.HasSynced() {
+		c.recheck.Store(true)
+		return false
+	}
+	return true
+}
+
+// accept sets the condition Accepted of a Gateway or a ListenerSet.
+func (c conditions) accept(rejected rule.Problem, listeners []attach.ListenerStatus) {
+	if rejected.Reason == "" && slices.ContainsFunc(listeners, func(l attach.ListenerStatus) bool { return l.Rejected.Reason != "" }) {
+		c.set(accepted, true, attach.ListenersNotValid, "some listeners are not valid; see their conditions")
+	} else {
+		c.unless(accepted, rejected)
+	}
 }
 
 // awaitService returns the addresses of a Gateway's Service, which may be nil, and why that does not lead to all listeners yet.
@@ -174,12 +188,14 @@ func listenerStatuses(listeners []attach.ListenerStatus, old []gatewayv1.Listene
 		c := conditions{&next.Conditions, generation}
 		c.unless(accepted, l.Rejected)
 		c.unless(resolved, l.Unresolved)
-		if strings.HasSuffix(l.Rejected.Reason, "Conflict") {
+		if attach.IsConflict(l.Rejected) {
 			c.set(conflicted, true, l.Rejected.Reason, l.Rejected.Message)
 		} else {
 			c.set(conflicted, false, string(gatewayv1.ListenerReasonNoConflicts), "")
 		}
 		switch {
+		case attach.IsSet(l.Object) && attach.IsConflict(l.Rejected):
+			c.unless(programmed, l.Rejected)
 		case !l.Served && !l.Reading:
 			c.unless(programmed, trouble(gatewayv1.GatewayReasonInvalid, "the listener is not served; see the other conditions"))
 		case pending.Reason != "":

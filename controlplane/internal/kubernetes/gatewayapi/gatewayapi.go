@@ -1,5 +1,5 @@
 // Package gatewayapi is the Kubernetes side of the Gateway API. The [Controller] runs in the leader, and writes the status of
-// classes, Gateways and routes; package attach decides what that status says. The [Provisioner] runs under a service account of
+// classes, Gateways, ListenerSets and routes; package attach decides what that status says. The [Provisioner] runs under a service account of
 // its own, and gives each Gateway its Deployment and Service. The two communicate only through the API server.
 package gatewayapi
 
@@ -61,11 +61,11 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer running.Wait()
 	running.Go(func() { gateways.Run(ctx, nil) })
 	running.Go(func() { routes.Run(ctx, nil) })
-	seen := &world.Snapshot{}
-	c.follow(ctx, apiSources(config.RouteKinds()...), []source{sourceOf(scope{kind: "Service"}, services, managedSelector)}, func() {
+	seen, attached := &world.Snapshot{}, append(config.RouteKinds(), config.KindListenerSet)
+	c.follow(ctx, apiSources(attached...), []source{sourceOf(scope{kind: "Service"}, services, managedSelector)}, func() {
 		if s := c.Snapshot(); s != nil && s.Ready && (c.recheck.Swap(false) || !sameInputs(seen, s)) {
 			c.queueStale(s, gateways, classKind, config.KindAPIGateway)
-			c.queueStale(s, routes, config.RouteKinds()...)
+			c.queueStale(s, routes, attached...)
 			seen = s
 		}
 	})
@@ -108,6 +108,8 @@ func (c *Controller) status(s *world.Snapshot, kind string, u *unstructured.Unst
 		return classStatus(u)
 	case config.KindAPIGateway:
 		return c.gatewayStatus(s, u)
+	case config.KindListenerSet:
+		return c.listenerSetStatus(s, u)
 	}
 	if o := compiled(s, kind, u); o != nil {
 		return routeStatus(s, o, u)

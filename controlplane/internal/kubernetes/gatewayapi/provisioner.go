@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -51,14 +52,17 @@ type ProvisionerConfig struct {
 	AdoptIstioClass bool
 }
 
-// Provisioner creates the GatewayClass and the objects of each Gateway. It decides from the specs of Gateways, classes and
-// grants, none of which the control plane may write, so a compromised control plane cannot direct it.
+// Provisioner creates the GatewayClass and the objects of each Gateway. It decides from the specs of Gateways, ListenerSets,
+// classes and grants, and from namespaces. The control plane may write none of them, so a compromised one cannot direct it.
 type Provisioner struct {
 	*caches
 	config ProvisionerConfig
 	queue  *reconcile.Queue
 	// applied has the last application by the key of a provisioned object.
 	applied sync.Map
+	// plans has a knownPlan by the key of a Gateway. changes counts the events of the other objects that plans depend on.
+	plans   sync.Map
+	changes atomic.Uint64
 }
 
 // NewProvisioner returns a provisioner. It starts nothing.
@@ -72,7 +76,7 @@ func NewProvisioner(client dynamic.Interface, c ProvisionerConfig, log *slog.Log
 func (c *Provisioner) Run(ctx context.Context) error {
 	c.queue = reconcile.New(reconcile.Config{Name: "provisioner", Sync: c.sync, Timeout: applyTimeout + reportTimeout, Log: c.log})
 	c.queue.Run(ctx, func() {
-		c.follow(ctx, apiSources(config.KindReferenceGrant), c.sources(), func() {
+		c.follow(ctx, apiSources(config.KindReferenceGrant, config.KindListenerSet), c.sources(), func() {
 			if c.synced() && c.recheck.Swap(false) {
 				c.queue.Recheck(reconcile.Key{Kind: classKind, Name: mesh.DefaultGatewayClass})
 				c.queue.Recheck(reconcile.Key{Kind: classKind, Name: istioClass})
@@ -90,6 +94,7 @@ func (c *Provisioner) Run(ctx context.Context) error {
 // sources returns what the provisioner watches outside the Gateway API.
 func (c *Provisioner) sources() []source {
 	out := []source{sourceOf(scope{"Pod", mesh.SystemNamespace}, corev1.SchemeGroupVersion.WithResource("pods"), injectorPods)}
+	out = append(out, sourceOf(scope{kind: config.KindNamespace}, corev1.SchemeGroupVersion.WithResource("namespaces"), ""))
 	if c.config.AdoptIstioClass {
 		out = append(out, istiodSources()...)
 	}
@@ -118,10 +123,17 @@ func (c *Provisioner) queueChange(kind string, old, now *unstructured.Unstructur
 	u := cmp.Or(now, old)
 	if now == nil {
 		c.applied.Delete(keyOf(kind, u))
+		c.plans.Delete(keyOf(kind, u))
 	}
 	switch kind {
 	case classKind, config.KindReferenceGrant, "Pod", istiodDeployment, istiodPod:
+		c.changes.Add(1)
 		c.recheck.Store(true)
+	case config.KindListenerSet, config.KindNamespace:
+		if old == nil || now == nil || edited(old, now) {
+			c.changes.Add(1)
+			c.recheck.Store(true)
+		}
 	case config.KindAPIGateway:
 		if old != nil && now != nil && !edited(old, now) {
 			c.queue.Recheck(keyOf(kind, u))
@@ -146,7 +158,7 @@ func (c *Provisioner) queueChange(kind string, old, now *unstructured.Unstructur
 	}
 }
 
-// edited reports whether a Gateway has changed in more than its status.
+// edited reports whether an object has changed in more than its status.
 func edited(old, now *unstructured.Unstructured) bool {
 	return old.GetUID() != now.GetUID() || old.GetGeneration() != now.GetGeneration() ||
 		!maps.Equal(old.GetLabels(), now.GetLabels()) || !maps.Equal(old.GetAnnotations(), now.GetAnnotations())
@@ -179,18 +191,20 @@ func (c *Provisioner) sync(ctx context.Context, key reconcile.Key) error {
 	return errors.Join(failure, c.report(ctx, u, failure))
 }
 
-// plan is what a Gateway's spec, its class and the grants ask for.
+// plan is what a Gateway's spec, its ListenerSets, its class and the grants ask for.
 type plan struct {
 	// frozen is set for an invalid Gateway. The control plane serves its last valid version, so its objects stay as they are.
 	frozen bool
 	// foreign is set if its class has another controller.
 	foreign bool
+	// hasSets is set if ListenerSets name it.
+	hasSets bool
 	// listeners is empty unless it is accepted. secrets are the names to share, by namespace.
 	listeners []rule.Listener
 	secrets   map[string][]string
 }
 
-func (c *Provisioner) planFor(gateway *unstructured.Unstructured) (plan, error) {
+func (c *Provisioner) newPlan(gateway *unstructured.Unstructured) (plan, error) {
 	s, err := c.link(gateway)
 	if err != nil {
 		return plan{}, err
@@ -206,7 +220,11 @@ func (c *Provisioner) planFor(gateway *unstructured.Unstructured) (plan, error) 
 		return plan{foreign: controller != nil && *controller != mesh.GatewayController}, nil
 	}
 	if listeners, rejected := accept(g); rejected.Reason == "" {
-		return plan{listeners: listeners, secrets: c.secretsOf(s.GatewayAPI.Listen(name))}, nil
+		listen, requested := s.GatewayAPI.Listen(name), s.GatewayAPI.Requested(name)
+		for i := range requested {
+			listen.Servers = append(listen.Servers, requested[i].Server)
+		}
+		return plan{hasSets: len(s.GatewayAPI.SetsOf(name)) > 0, listeners: withSets(listeners, requested), secrets: c.secretsOf(listen)}, nil
 	}
 	return plan{}, nil
 }
@@ -230,18 +248,21 @@ func (c *Provisioner) syncGateway(ctx context.Context, gateway *unstructured.Uns
 	return err
 }
 
-// link compiles a Gateway with the cached classes and the grants for its Secrets, as the control plane does.
+// link compiles a Gateway with its ListenerSets, the cached classes and the grants for their Secrets, as the control plane does.
 func (c *Provisioner) link(gateway *unstructured.Unstructured) (*world.Snapshot, error) {
-	var updates []mesh.Update
+	sets := c.setsOf(gateway)
+	updates := c.namespacesOf(sets)
 	for _, u := range c.list(classKind) {
 		controller := field[gatewayv1.GatewayClassSpec](u, "spec").ControllerName
 		updates = append(updates, mesh.SetGatewayClass{Name: u.GetName(), Controller: string(controller)})
 	}
-	referenced := secretNamespaces(gateway)
+	referenced := secretNamespaces(append(sets, gateway))
 	grants := slices.DeleteFunc(c.list(config.KindReferenceGrant), func(u *unstructured.Unstructured) bool {
 		return !referenced[u.GetNamespace()]
 	})
-	byKind := map[string][]*unstructured.Unstructured{config.KindAPIGateway: {gateway}, config.KindReferenceGrant: grants}
+	byKind := map[string][]*unstructured.Unstructured{
+		config.KindAPIGateway: {gateway}, config.KindListenerSet: sets, config.KindReferenceGrant: grants,
+	}
 	for kind, all := range byKind {
 		for _, u := range all {
 			u = u.DeepCopy()
@@ -250,7 +271,7 @@ func (c *Provisioner) link(gateway *unstructured.Unstructured) (*world.Snapshot,
 			if err != nil {
 				return nil, fmt.Errorf("encode %s %s/%s: %w", u.GetKind(), u.GetNamespace(), u.GetName(), err)
 			}
-			o := config.Object{Kind: kind, Namespace: u.GetNamespace(), Name: u.GetName(), JSON: text}
+			o := config.Object{Kind: kind, Namespace: u.GetNamespace(), Name: u.GetName(), JSON: text, Created: u.GetCreationTimestamp().Unix()}
 			value, findings := config.Compile(o)
 			updates = append(updates, mesh.SetObject{Name: o.ID(), Value: value, Findings: findings})
 		}

@@ -48,16 +48,18 @@ func (c *Provisioner) gatewayOfRole(name string) *unstructured.Unstructured {
 	return nil
 }
 
-// secretNamespaces returns the namespaces that a Gateway's listeners name for their Secrets.
-func secretNamespaces(gateway *unstructured.Unstructured) map[string]bool {
+// secretNamespaces returns the namespaces that the listeners of Gateways or ListenerSets name for their Secrets.
+func secretNamespaces(objects []*unstructured.Unstructured) map[string]bool {
 	out := map[string]bool{}
-	for _, l := range field[gatewayv1.GatewaySpec](gateway, "spec").Listeners {
-		if l.TLS == nil {
-			continue
-		}
-		for _, ref := range l.TLS.CertificateRefs {
-			if ref.Namespace != nil {
-				out[string(*ref.Namespace)] = true
+	for _, u := range objects {
+		for _, l := range field[gatewayv1.GatewaySpec](u, "spec").Listeners {
+			if l.TLS == nil {
+				continue
+			}
+			for _, ref := range l.TLS.CertificateRefs {
+				if ref.Namespace != nil {
+					out[string(*ref.Namespace)] = true
+				}
 			}
 		}
 	}
@@ -88,8 +90,12 @@ func (c *Provisioner) secretsOf(gateway *rule.Listen) map[string][]string {
 // shareSecrets applies a Gateway's Roles and RoleBindings.
 func (c *Provisioner) shareSecrets(ctx context.Context, gateway *unstructured.Unstructured, secrets map[string][]string) error {
 	var failure error
+	var owner *unstructured.Unstructured
 	for _, namespace := range slices.Sorted(maps.Keys(secrets)) {
-		owner, err := c.binding(ctx, namespace)
+		var err error
+		if owner == nil || len(c.config.Namespaces) > 0 { // otherwise one binding serves all namespaces
+			owner, err = c.binding(ctx, namespace)
+		}
 		if err == nil {
 			err = c.applyAll(ctx, secretAccess, roleObjects(namespace, roleFor(gateway), secrets[namespace], owner), owner)
 		}
