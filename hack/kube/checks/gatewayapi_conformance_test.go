@@ -43,7 +43,7 @@ func TestGatewayAPIConformance(t *testing.T) {
 	command := exec.CommandContext(t.Context(), os.Getenv("KUBELAB"), slices.Concat([]string{
 		"exec", "--name", c.lab, "link", "--", suite, "-test.v", "-test.run=^TestConformance$", "-test.timeout=40m", "-kubeconfig=" + c.Kubeconfig,
 		"-gateway-class=isthmus", "-supported-features=" + strings.Join(features, ","), "-namespace-labels=isthmus.dev/inject=enabled",
-		"-conformance-profiles=MESH-HTTP,MESH-GRPC,GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS", "-report-output=" + reportFile,
+		"-conformance-profiles=MESH-HTTP,MESH-GRPC,GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP", "-report-output=" + reportFile,
 		"-organization=Isthmus", "-project=Isthmus", "-url=https://isthmus.dev", "-contact=SECURITY.md",
 		"-version=" + output(t, exec.Command("git", "rev-parse", "--short=8", "HEAD")),
 	})...)
@@ -75,8 +75,8 @@ func checkConformanceReport(t *testing.T, text []byte) {
 			Core, Extended part
 		}
 	}
-	if err := yaml.Unmarshal(text, &report); err != nil || len(report.Profiles) != 5 {
-		t.Fatalf("want 5 profiles: %v\n%s", err, text)
+	if err := yaml.Unmarshal(text, &report); err != nil || len(report.Profiles) != 6 {
+		t.Fatalf("want 6 profiles: %v\n%s", err, text)
 	}
 	for _, p := range report.Profiles {
 		core, extended := p.Core.Statistics, p.Extended.Statistics
