@@ -2,6 +2,7 @@ package secretwatch
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/internal/incluster"
+	"isthmus.dev/isthmus/internal/secretwatch/configmap"
 )
 
 const (
@@ -24,6 +26,7 @@ const (
 )
 
 // API is the Secrets at an API server. A name is in Namespace unless it has the form NAMESPACE/NAME.
+// One from [configmap.Name] is that of a ConfigMap.
 type API struct {
 	incluster.Client
 	Namespace string
@@ -33,7 +36,27 @@ type API struct {
 func InCluster(namespace string) API { return API{Client: incluster.New(), Namespace: namespace} }
 
 type secret struct {
-	Data map[string][]byte `json:"data"`
+	Data map[string]string `json:"data"`
+}
+
+// decoded returns the data of the Secret or ConfigMap that is followed by a name. Only a Secret's values are in base64.
+func (s *secret) decoded(name string) (map[string][]byte, error) {
+	if s.Data == nil {
+		return nil, nil
+	}
+	_, _, plain := configmap.Parse(name)
+	out := make(map[string][]byte, len(s.Data))
+	for key, value := range s.Data {
+		data, err := []byte(value), error(nil)
+		if !plain {
+			data, err = base64.StdEncoding.DecodeString(value)
+		}
+		if err != nil {
+			return nil, errors.New("the API server's response is not in base64")
+		}
+		out[key] = data
+	}
+	return out, nil
 }
 
 // open sends a request for the Secrets that have a name, and returns the body of a successful response.
@@ -42,8 +65,12 @@ func (a API) open(ctx context.Context, name string, query url.Values) (io.ReadCl
 	if !qualified {
 		namespace, short = a.Namespace, name
 	}
+	resource := "secrets"
+	if _, configMap, ok := configmap.Parse(name); ok {
+		resource, short = "configmaps", configMap
+	}
 	query.Set("fieldSelector", "metadata.name="+short)
-	response, err := a.Get(ctx, "/api/v1/namespaces/"+namespace+"/secrets?"+query.Encode())
+	response, err := a.Get(ctx, "/api/v1/namespaces/"+namespace+"/"+resource+"?"+query.Encode())
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +127,7 @@ func (a API) watch(ctx context.Context, name, version string, emit func(map[stri
 		}
 		switch event.Type {
 		case "ADDED", "MODIFIED":
-			emit(event.Object.Data, nil)
+			emit(event.Object.decoded(name))
 		case "DELETED":
 			emit(nil, fs.ErrNotExist)
 		case "ERROR":

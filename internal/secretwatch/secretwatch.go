@@ -85,7 +85,7 @@ func (w *Watcher) follow(ctx context.Context, name string) {
 			if failures = 0; found == nil {
 				emit(nil, fs.ErrNotExist)
 			} else {
-				emit(found.Data, nil)
+				emit(found.decoded(name))
 			}
 			w.api.watch(ctx, name, version, emit)
 		}

@@ -1,4 +1,4 @@
-// Package secrettest is a fake API server for the Secrets of one namespace.
+// Package secrettest is a fake API server for the Secrets and ConfigMaps of one namespace.
 package secrettest
 
 import (
@@ -19,6 +19,7 @@ import (
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/incluster"
 	"isthmus.dev/isthmus/internal/secretwatch"
+	"isthmus.dev/isthmus/internal/secretwatch/configmap"
 )
 
 // Server serves lists and watches that select one Secret by name.
@@ -37,6 +38,7 @@ func New(t testing.TB, namespace string) *Server {
 	s := &Server{secrets: map[string]map[string][]byte{}, listed: map[string]map[string][]byte{}}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /api/v1/namespaces/"+namespace+"/secrets", s.serve)
+	mux.HandleFunc("GET /api/v1/namespaces/"+namespace+"/configmaps", s.serve)
 	server := httptest.NewServer(mux)
 	t.Cleanup(server.Close)
 	s.API = secretwatch.API{Namespace: namespace, Client: incluster.Client{HTTP: server.Client(), Server: server.URL, Token: func() (string, error) { return "token", nil }}}
@@ -70,6 +72,9 @@ type object = map[string]any
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	name, selected := strings.CutPrefix(r.FormValue("fieldSelector"), "metadata.name=")
+	if strings.HasSuffix(r.URL.Path, "/configmaps") {
+		name = configmap.Name(s.API.Namespace, name)
+	}
 	watching := r.FormValue("watch") == "true"
 	s.mu.Lock()
 	status := s.status
@@ -88,8 +93,20 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	case sent == nil:
 		_ = json.NewEncoder(w).Encode(object{})
 	default:
-		_ = json.NewEncoder(w).Encode(object{"items": []object{{"data": sent}}})
+		_ = json.NewEncoder(w).Encode(object{"items": []object{{"data": encoded(name, sent)}}})
 	}
+}
+
+// encoded returns the data of a ConfigMap as text. That of a Secret stays bytes, which JSON has in base64.
+func encoded(name string, data map[string][]byte) any {
+	if _, _, ok := configmap.Parse(name); !ok {
+		return data
+	}
+	text := map[string]string{}
+	for key, value := range data {
+		text[key] = string(value)
+	}
+	return text
 }
 
 func (s *Server) watch(w http.ResponseWriter, r *http.Request, name string, sent map[string][]byte) {
@@ -102,7 +119,7 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, name string, sent
 			if sent = now; now == nil {
 				kind = "DELETED"
 			}
-			_ = json.NewEncoder(w).Encode(object{"type": kind, "object": object{"data": now}})
+			_ = json.NewEncoder(w).Encode(object{"type": kind, "object": object{"data": encoded(name, now)}})
 		}
 		_ = http.NewResponseController(w).Flush()
 	}
