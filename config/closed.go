@@ -38,6 +38,8 @@ func closed(o Object, r *report) any {
 		out, effect = s.peerAuthentication(), "only the settings that require STRICT mTLS are enforced"
 	case KindEnvoyFilter:
 		out, effect = s.envoyFilter(stored), "every request that its filters would guard is denied, unless the cluster does not require guards"
+	case KindBackendTLSPolicy:
+		out, effect = s.backendTLSPolicy(), "requests from Gateways to its targets fail"
 	case KindSidecar:
 		out, effect = s.sidecar(), "only its valid egress hosts and, if it sets one, its REGISTRY_ONLY policy are enforced"
 	case KindMeshSettings:

@@ -43,6 +43,7 @@ func gatewayAPITable() []apiKind {
 		{KindTLSRoute, "tlsr", "v1 v1alpha3 v1alpha2", "TLS", typedKind(tlsRouteFields, lowerTLSRoute)},
 		{KindTCPRoute, "tcpr", "v1 v1alpha2", "TCP", typedKind(tcpRouteFields, lowerTCPRoute)},
 		{KindReferenceGrant, "refgrant", "v1beta1 v1", "", typedKind(referenceGrantFields, lowerReferenceGrant)},
+		{KindBackendTLSPolicy, "btlspolicy", "v1 v1alpha3", "", typedKind(backendTLSPolicyFields, lowerBackendTLSPolicy)},
 	}
 }
 

@@ -40,6 +40,8 @@ func effectOf(value any) string {
 	switch {
 	case value == nil, o != nil && o.Route != nil && len(o.Route.HTTP)+len(o.Route.TLS) == 0, o != nil && o.Gateway != nil && len(o.Gateway.Listeners) == 0:
 		return "nothing"
+	case o != nil && o.BackendTLS != nil && o.BackendTLS.TLS == nil:
+		return fmt.Sprint("fails ", o.BackendTLS.Targets[0].Host)
 	case o != nil && o.Access != nil:
 		a := o.Access
 		add(a.Effect != "", "%s", a.Effect)
@@ -125,6 +127,8 @@ func TestInvalidStoredObjectOfEveryKind(t *testing.T) {
 		{"no routes", KindHTTPRoute, "", "{new: 1}", "nothing"},
 		{"no routes", KindGRPCRoute, "", "{rules: [{}], new: 1}", "nothing"},
 		{"no routes", KindTLSRoute, "", "{rules: [{}], new: 1}", "nothing"},
+		{"no target", KindBackendTLSPolicy, "", "{new: 1}", "nothing"},
+		{"no plaintext", KindBackendTLSPolicy, "", "{targetRefs: [{kind: Service, name: web}], new: 1}", "fails web.shop.svc.cluster.local"},
 		{"no grant", KindReferenceGrant, "", "{new: 1}", "nothing"},
 	} {
 		tested[c.kind] = true

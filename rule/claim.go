@@ -26,6 +26,8 @@ func (o *Object) since() int64 {
 		return o.Route.Since
 	case o.Gateway != nil:
 		return o.Gateway.Since
+	case o.BackendTLS != nil:
+		return o.BackendTLS.Since
 	}
 	return 0
 }
@@ -53,6 +55,10 @@ func (o *Object) Replacing(stored *Object) *Object {
 	if o.Gateway != nil {
 		gateway := *o.Gateway
 		gateway.Since, next.Gateway = since, &gateway
+	}
+	if o.BackendTLS != nil {
+		policy := *o.BackendTLS
+		policy.Since, next.BackendTLS = since, &policy
 	}
 	return &next
 }

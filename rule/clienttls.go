@@ -15,6 +15,10 @@ type ClientTLS struct {
 	// CAFile, CertificateFile and KeyFile are paths in the client's proxy, as an alternative to Credential. Without CAFile the
 	// system CAs verify the server. The other two are set together, and only for MutualTLS.
 	CAFile, CertificateFile, KeyFile string
+	// CAs verify the server in place of the system CAs, as PEM.
+	CAs []byte `json:",omitempty"`
+	// Unusable is set if the server cannot be verified as required. No connection is made then.
+	Unusable bool `json:",omitempty"`
 }
 
 // ClientMode is a form of connections.

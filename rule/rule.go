@@ -73,7 +73,9 @@ type Object struct {
 	Route   *Route
 	Gateway *Gateway
 	Grant   *Grant
-	// Revision is the Kubernetes UID and generation of a Route or Gateway, for the status that is written about it.
+	// BackendTLS is a BackendTLSPolicy.
+	BackendTLS *BackendTLS `json:",omitempty"`
+	// Revision is the Kubernetes UID and generation of a Route, Gateway or BackendTLS, for the status that is written about it.
 	Revision string
 }
 

@@ -114,6 +114,8 @@ type Effective struct {
 	zonePreference *Origin
 	affinity       *Part
 	global         bool
+	// tls is that of [Effective.WithTLS].
+	tls map[uint32]*ClientTLS
 }
 
 type produced struct {
@@ -264,6 +266,9 @@ func (e *Effective) subsets() []*Subset {
 func (e *Effective) Settings(port uint32, subset string, of mesh.ClusterName) Settings {
 	out := settings(e.own, port, subset)
 	out.Locality, out.Global = e.localities.resolve(out, e.zonePreference), e.global
+	if t := e.tls[port]; t != nil {
+		out.TLS = t
+	}
 	for _, p := range e.produced {
 		if p.by == of {
 			out = out.Over(settings(p.policies, port, subset))

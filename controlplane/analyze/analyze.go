@@ -104,6 +104,9 @@ func (a *analysis) rules(o *rule.Object) {
 	if o.Gateway != nil {
 		a.apiGateway(o.Gateway)
 	}
+	if o.BackendTLS != nil {
+		a.backendTLSPolicy(o.BackendTLS)
+	}
 	if o.Policy != nil {
 		a.policy(o.Policy)
 		a.boundaryEntries(o.Policy.Boundary)

@@ -79,6 +79,7 @@ func (h *Host) plainCluster(p mesh.Port, destination, name, stat string, rules r
 	all, versions := candidates(h, p, destination, rules), applicationVersions(p, pool, atGateway(rules))
 	// A pattern has no subsets; and without what a rule has callers show, nobody is reached.
 	closed := h.Dynamic() && len(all) == 0 || said.TLS != nil && said.TLS.Credential != "" && h.shown(said.TLS) == nil
+	closed = closed || said.TLS != nil && said.TLS.Unusable
 	return link(name, (*clusterv3.Cluster)(nil), func(l *linker) {
 		l.text(cluster.name, name)
 		l.text(cluster.stat, stat)

@@ -118,6 +118,12 @@ func (h *Host) plainTLS(alpn []string, said rule.Settings) *tlsv3.UpstreamTlsCon
 		}
 		sans = append(sans, &tlsv3.SubjectAltNameMatcher{SanType: kind, Matcher: &matcherv3.StringMatcher{MatchPattern: &matcherv3.StringMatcher_Exact{Exact: name}}})
 	}
+	if len(t.CAs) > 0 {
+		out.CommonTlsContext.ValidationContextType = &tlsv3.CommonTlsContext_ValidationContext{
+			ValidationContext: &tlsv3.CertificateValidationContext{TrustedCa: inline(t.CAs), MatchTypedSubjectAltNames: sans},
+		}
+		return out
+	}
 	verify := combined(authorities, sans)
 	if t.CAFile != "" {
 		verify.CombinedValidationContext.ValidationContextSdsSecretConfig = fileSDS(certfile.CASecret(t.CAFile))

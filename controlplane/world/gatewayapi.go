@@ -95,6 +95,7 @@ func (f *folding) setGatewayAPI(name mesh.ObjectName, was, is *rule.Object) {
 	}
 	api, next := &f.state.GatewayAPI, cmp.Or(is, &rule.Object{})
 	api.Routes, api.Gateways = with(api.Routes, name, next.Route), with(api.Gateways, name, next.Gateway)
+	api.BackendTLS = with(api.BackendTLS, name, next.BackendTLS)
 	if next.Grant == nil && (was == nil || was.Grant == nil) {
 		return
 	}

@@ -124,9 +124,9 @@ func (c *Client) readGatewayContext(ctx context.Context, served []schema.GroupVe
 	return out, nil
 }
 
-// withRevision notes in a newly compiled Gateway or route which generation it stands for.
+// withRevision notes in a newly compiled Gateway, route or policy which generation it stands for.
 func withRevision(update mesh.SetObject, u *unstructured.Unstructured) mesh.SetObject {
-	if o, _ := update.Value.(*rule.Object); o != nil && (o.Route != nil || o.Gateway != nil) {
+	if o, _ := update.Value.(*rule.Object); o != nil && (o.Route != nil || o.Gateway != nil || o.BackendTLS != nil) {
 		o.Revision = rule.Revision(string(u.GetUID()), u.GetGeneration())
 	}
 	return update

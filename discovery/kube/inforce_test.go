@@ -108,6 +108,7 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		config.KindTLSRoute:              "{parentRefs: [{name: web}], hostnames: [a.example], rules: [{backendRefs: [{name: web, port: 443}]}]}",
 		config.KindTCPRoute:              "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 5432}]}]}",
 		config.KindReferenceGrant:        "{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: a}], to: [{group: '', kind: Service}]}",
+		config.KindBackendTLSPolicy:      "{targetRefs: [{group: '', kind: Service, name: web}], validation: {hostname: a, wellKnownCACertificates: System}}",
 		config.KindMeshSettings:          "{rootNamespace: mesh, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
 	}
 	for _, kind := range config.Kinds() {

@@ -39,6 +39,8 @@ type State struct {
 	// Sets has the linked ListenerSets of each of our Gateways; see [State.LinkSets].
 	Sets   pmap.Map[mesh.ObjectName, []*rule.Gateway]
 	Routes pmap.Map[mesh.ObjectName, rule.Route]
+	// BackendTLS has the BackendTLSPolicies, which package backendtls links.
+	BackendTLS pmap.Map[mesh.ObjectName, rule.BackendTLS]
 	// Grants are by namespace and name.
 	Grants pmap.Map[string, pmap.Map[string, rule.Grant]]
 	// Classes has the controller of each GatewayClass, and Namespaces the labels of each namespace. Only Kubernetes has them.
@@ -48,7 +50,7 @@ type State struct {
 
 // Same reports whether two states hold the same objects.
 func (s State) Same(o State) bool {
-	return s.Gateways.Same(o.Gateways) && s.Sets.Same(o.Sets) &&
+	return s.Gateways.Same(o.Gateways) && s.Sets.Same(o.Sets) && s.BackendTLS.Same(o.BackendTLS) &&
 		s.Routes.Same(o.Routes) && s.Grants.Same(o.Grants) && s.Classes.Same(o.Classes) && s.Namespaces.Same(o.Namespaces)
 }
 

@@ -8,6 +8,7 @@ import (
 	"context"
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/backendtls"
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/mesh"
@@ -24,12 +25,13 @@ type demand struct {
 // refresh updates names, and withdraws the reader's results for all other Secrets. It reports whether the reader needs to be told.
 func (d *demand) refresh(ctx context.Context) (changed bool, err error) {
 	s, old := d.state.Snapshot(), d.seen
-	if !s.Ready || old != nil && old.Fronts.Same(s.Fronts) && old.Originating.Same(s.Originating) && old.Gateways.Same(s.Gateways) {
+	if !s.Ready || old != nil && old.Fronts.Same(s.Fronts) && old.Originating.Same(s.Originating) && old.Gateways.Same(s.Gateways) &&
+		old.GatewayAPI.BackendTLS.Same(s.GatewayAPI.BackendTLS) {
 		return false, nil
 	}
 	var names []string
 	if d.reader == mesh.ControlPlaneReader() {
-		names = s.ListenerSecrets(nil)
+		names = append(s.ListenerSecrets(nil), backendtls.ConfigMaps(s)...)
 	}
 	for _, w := range s.Gateways.All() {
 		if w.SecretReader == d.reader {

@@ -9,14 +9,14 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/platform"
 	"isthmus.dev/isthmus/internal/secretwatch"
 	"isthmus.dev/isthmus/mesh"
-	"isthmus.dev/isthmus/trust/credential"
 )
 
 // statePrefix begins the names of the Secrets that hold the control plane's state, including the CA keys.
 const statePrefix = "isthmus-state."
 
-// Read follows the Secrets of Gateway API listeners and of the control plane's gateways, until ctx ends. Only certificates and
-// their keys reach the state, and the control plane's own Secrets are never read.
+// Read follows the Secrets of Gateway API listeners and of the control plane's gateways, and the ConfigMaps of
+// BackendTLSPolicies, until ctx ends. Only certificates and their keys reach the state, and the control plane's own Secrets
+// are never read.
 func Read(ctx context.Context, state platform.State, api secretwatch.API) error {
 	watcher := secretwatch.New(api)
 	defer watcher.Close()
@@ -28,7 +28,7 @@ func Read(ctx context.Context, state platform.State, api secretwatch.API) error 
 		case <-ctx.Done():
 			return nil
 		case e := <-watcher.Events():
-			known[e.Name] = credential.NextState(known[e.Name], credentialName(e.Name), e.Data, e.Err)
+			known[e.Name] = nextState(known[e.Name], e)
 			updates = append(updates, mesh.SetSecret{Reader: d.reader, Name: e.Name, State: known[e.Name]})
 		case <-changes:
 			if changed, err := d.refresh(ctx); err != nil {

@@ -136,7 +136,7 @@ func (c Comparison) Inbound(name mesh.WorkloadName) (before, after xds.State) {
 func (c Comparison) GatewayDiffers(name mesh.WorkloadName) bool {
 	a, b := c.before.seen, c.after.seen
 	return !a.Fronts.Same(b.Fronts) || !a.Credentials.Same(b.Credentials) || !a.Secrets.Same(b.Secrets) || !a.Rules.Same(b.Rules) || !a.Services.Same(b.Services) ||
-		!a.Imports.Same(b.Imports) || a.Mesh != b.Mesh || c.InboundDiffers(name)
+		!a.Imports.Same(b.Imports) || a.Mesh != b.Mesh || !a.GatewayAPI.BackendTLS.Same(b.GatewayAPI.BackendTLS) || c.InboundDiffers(name)
 }
 
 // Gateway returns two states with the listeners of an ingress or egress gateway. It links no routes.
@@ -148,6 +148,7 @@ func (c Comparison) Gateway(name mesh.WorkloadName) (before, after xds.State) {
 		}
 		next := &ingress{trust: p.seen.Identity, workload: w, serving: p.seen.Serving.At(name), guard: Guard(p.seen, w)}
 		p.wire(next)
+		p.originate(next, true)
 		p.listen(next, &ingress{}, edits)
 		return edits.apply(xds.State{})
 	}

@@ -35,6 +35,7 @@ type ingress struct {
 
 	// awaitsSecrets is [Own.Incomplete].
 	awaitsSecrets bool
+	originated    originated
 
 	ways []*translate.Way
 	// doors are the names of what the ports are made of, by type.
@@ -43,7 +44,7 @@ type ingress struct {
 	sites map[site]*linkedSite
 	// targets are the hosts that routes name, with the names of the resources that there are of each.
 	targets map[mesh.Host]map[string][]string
-	// selected are the targets for which a DestinationRule selects the gateway.
+	// selected are the targets for which a DestinationRule selects the gateway, or that have a BackendTLSPolicy.
 	selected map[mesh.Host]*forSome
 	// loaded are the targets that it shares with other proxies.
 	loaded map[mesh.Host]loaded
@@ -123,7 +124,7 @@ func (p Plan) ingress(w *mesh.Workload, had *ingress) *ingress {
 	if rewired || !next.originating.Same(had.originating) {
 		next.awaitsSecrets = awaitsSecrets(p.seen, w)
 	}
-	moved, reshaped := p.moved(had)
+	moved, reshaped := p.moved(had, p.originate(&next, rewired))
 	if !rewired && len(moved) == 0 && next.trust == had.trust {
 		next.state = had.state
 		return &next
@@ -181,11 +182,15 @@ func (p Plan) wire(next *ingress) (secrets []resource) {
 	return secrets
 }
 
-// moved are the hosts of the routes that changed since, and those of them that changed in more than their endpoints.
-func (p Plan) moved(had *ingress) (moved, reshaped map[mesh.Host]bool) {
+// moved are the hosts of the routes that changed since, and those of them that changed in more than their endpoints. Both
+// include those whose BackendTLSPolicy has changed.
+func (p Plan) moved(had *ingress, newTLS []mesh.Host) (moved, reshaped map[mesh.Host]bool) {
 	moved, reshaped = map[mesh.Host]bool{}, map[mesh.Host]bool{}
-	if had.hosts.Same(p.hosts) {
+	if had.hosts.Same(p.hosts) && len(newTLS) == 0 {
 		return nil, nil
+	}
+	for _, host := range newTLS {
+		moved[host], reshaped[host] = true, true
 	}
 	for host := range pmap.Diff(had.hosts, p.hosts) {
 		if _, named := had.targets[host]; !named {
@@ -212,7 +217,7 @@ func (next *ingress) services() []*mesh.Service {
 func (p Plan) listen(next, had *ingress, c *change) {
 	next.doors = map[string][]string{}
 	for _, door := range translate.Doors(next.workload, next.services(), next.ways) {
-		for t, list := range door.Resources(next.trust, next.labels, next.guard, p.gatewayFinder(next.workload)) {
+		for t, list := range door.Resources(next.trust, next.labels, next.guard, p.gatewayFinder(next)) {
 			c.put(t, list...)
 			for _, r := range list {
 				next.doors[t] = append(next.doors[t], r.Name)
@@ -238,7 +243,7 @@ func (next *ingress) show(c *change, had *ingress, secrets []resource) {
 // what the routes lead to.
 func (p Plan) routes(next, had *ingress, c *change, reshaped map[mesh.Host]bool) {
 	next.sites = make(map[site]*linkedSite, len(had.sites))
-	find := p.gatewayFinder(next.workload)
+	find := p.gatewayFinder(next)
 	targets, names := map[mesh.Host]bool{}, map[string]bool{}
 	extended := slices.ContainsFunc(slices.Concat(had.guard.Said, next.guard.Said), func(a *rule.Access) bool { return a.Extension != nil })
 	relink := next.guard.Gateway != had.guard.Gateway || extended && (!next.guard.Same(had.guard) || !next.fronts.Same(had.fronts))
@@ -347,7 +352,7 @@ func (p Plan) pick(next *ingress, c *change, host mesh.Host) {
 	had := next.loaded[host]
 	delete(next.selected, host)
 	delete(next.loaded, host)
-	if selected := p.selectedFor(next.workload, host); selected != nil {
+	if selected := p.ownBackend(next, host); selected != nil {
 		next.selected[host] = selected
 		for _, t := range []string{xds.ClusterType, xds.EndpointType} {
 			c.put(t, selected.resources[t]...)

@@ -68,4 +68,6 @@ func awaitsSecrets(s *world.Snapshot, w *mesh.Workload) bool {
 
 // Incomplete reports whether the state that [Plan.For] returned with o must not be sent yet. It lacks the servers whose Secrets
 // are still being read: a running gateway would close them, and a new one would become ready without them.
-func (o Own) Incomplete() bool { return o.ingress != nil && o.ingress.awaitsSecrets }
+func (o Own) Incomplete() bool {
+	return o.ingress != nil && (o.ingress.awaitsSecrets || o.ingress.originated.reading)
+}

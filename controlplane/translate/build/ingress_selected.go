@@ -22,9 +22,11 @@ func (p Plan) selectingLabels(w *mesh.Workload, host mesh.Host) map[string]strin
 }
 
 // gatewayFinder finds hosts as a gateway sees them.
-func (p Plan) gatewayFinder(w *mesh.Workload) translate.Lookup {
+func (p Plan) gatewayFinder(next *ingress) translate.Lookup {
+	w := next.workload
 	return forClient(func(host mesh.Host) (*translate.Host, rule.Effective) {
-		return finder(p.hosts, translate.GatewayView(w.Name.Namespace), p.selectingLabels(w, host))(host)
+		h, rules := finder(p.hosts, translate.GatewayView(w.Name.Namespace), p.selectingLabels(w, host))(host)
+		return h, rules.WithTLS(next.originated.settings[host])
 	}, w)
 }
 

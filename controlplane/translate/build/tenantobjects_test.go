@@ -76,6 +76,8 @@ var tenantSpecs = map[string][]string{
 	config.KindTCPRoute: {"{" + anyParent + ", rules: [{" + toOwnService + "}]}"},
 	config.KindReferenceGrant: {"{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: <shop|aaa>}], " +
 		"to: [{group: '', kind: Service}]}"},
+	config.KindBackendTLSPolicy: {"{targetRefs: [{group: '', kind: Service, name: <a|b>}], " +
+		"validation: {hostname: a.test, wellKnownCACertificates: System}}"},
 }
 
 func TestEveryKindHasATenantGenerator(t *testing.T) {

@@ -63,6 +63,9 @@ var columns = withRoutes(map[string]shown{
 	config.KindReferenceGrant: {columns: []string{"FROM", "TO"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Texts(jsontree.List(o, "spec", "from"), "namespace"), jsontree.Texts(jsontree.List(o, "spec", "to"), "kind")}
 	}},
+	config.KindBackendTLSPolicy: {columns: []string{"TARGETS", "HOSTNAME"}, cells: func(o map[string]any) []string {
+		return []string{jsontree.Texts(jsontree.List(o, "spec", "targetRefs"), "name"), jsontree.Text(o, "spec", "validation", "hostname")}
+	}},
 	config.KindPeerAuthentication: {columns: []string{"MODE", "SELECTOR"}, cells: func(o map[string]any) []string {
 		return []string{jsontree.Text(o, "spec", "mtls", "mode"), jsontree.Pairs(o, "spec", "selector", "matchLabels")}
 	}},

@@ -595,3 +595,17 @@
   spec:
     from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: other}]
     to: [{group: "", kind: Service, name: web}]
+- about: a BackendTLSPolicy
+  kind: BackendTLSPolicy
+  spec:
+    targetRefs: [{group: "", kind: Service, name: web, sectionName: http}]
+    options: {example.com/a: b}
+    validation:
+      hostname: web.example.org
+      subjectAltNames: [{type: Hostname, hostname: a.example.org}, {type: URI, uri: "spiffe://example.org/web"}]
+      caCertificateRefs: [{group: "", kind: ConfigMap, name: ca}]
+- about: a BackendTLSPolicy with the system CAs
+  kind: BackendTLSPolicy
+  spec:
+    targetRefs: [{group: "", kind: Service, name: web}]
+    validation: {hostname: web.example.org, wellKnownCACertificates: System}

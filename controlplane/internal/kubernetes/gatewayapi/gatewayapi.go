@@ -61,7 +61,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	defer running.Wait()
 	running.Go(func() { gateways.Run(ctx, nil) })
 	running.Go(func() { routes.Run(ctx, nil) })
-	seen, attached := &world.Snapshot{}, append(config.RouteKinds(), config.KindListenerSet)
+	seen, attached := &world.Snapshot{}, append(config.RouteKinds(), config.KindListenerSet, config.KindBackendTLSPolicy)
 	c.follow(ctx, apiSources(attached...), []source{sourceOf(scope{kind: "Service"}, services, managedSelector)}, func() {
 		if s := c.Snapshot(); s != nil && s.Ready && (c.recheck.Swap(false) || !sameInputs(seen, s)) {
 			c.queueStale(s, gateways, classKind, config.KindAPIGateway)
@@ -111,7 +111,9 @@ func (c *Controller) status(s *world.Snapshot, kind string, u *unstructured.Unst
 	case config.KindListenerSet:
 		return c.listenerSetStatus(s, u)
 	}
-	if o := compiled(s, kind, u); o != nil {
+	if o := compiled(s, kind, u); o != nil && o.BackendTLS != nil {
+		return policyStatus(s, o, u)
+	} else if o != nil {
 		return routeStatus(s, o, u)
 	}
 	return nil

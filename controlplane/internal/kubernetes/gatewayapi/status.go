@@ -31,6 +31,7 @@ const (
 
 // features are those that the conformance suite tests, sorted as the API requires.
 var features = withKinds(`
+	BackendTLSPolicySANValidation
 	GRPCRouteNamedRouteRule GatewayAddressEmpty GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
 	GatewayInfrastructure GatewayPort8080 HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode
 	HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteBackendTimeout HTTPRouteCORS

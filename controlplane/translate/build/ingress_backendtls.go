@@ -1,0 +1,53 @@
+package build
+
+import (
+	"reflect"
+
+	"isthmus.dev/isthmus/controlplane/internal/backendtls"
+	"isthmus.dev/isthmus/controlplane/translate"
+	"isthmus.dev/isthmus/internal/pmap"
+	"isthmus.dev/isthmus/mesh"
+	"isthmus.dev/isthmus/rule"
+)
+
+// originated is what BackendTLSPolicies mean for one gateway.
+type originated struct {
+	settings backendtls.Settings
+	// reading is set while a ConfigMap has not been read. A restarted control plane must not close its backends meanwhile.
+	reading bool
+	// policies and services are the inputs that do not rewire the gateway.
+	policies pmap.Map[mesh.ObjectName, rule.BackendTLS]
+	services pmap.Map[mesh.ServiceName, mesh.Service]
+}
+
+// originate renews the gateway's BackendTLSPolicies, and returns the backends whose settings have changed.
+func (p Plan) originate(next *ingress, rewired bool) (changed []mesh.Host) {
+	was, is := next.originated, originated{policies: p.seen.GatewayAPI.BackendTLS, services: p.seen.Services}
+	if !rewired && is.policies.Same(was.policies) && is.services.Same(was.services) {
+		return nil
+	}
+	is.settings, is.reading = backendtls.For(p.seen, next.workload)
+	next.originated = is
+	for _, settings := range []backendtls.Settings{was.settings, is.settings} {
+		for host := range settings {
+			if !reflect.DeepEqual(was.settings[host], is.settings[host]) {
+				changed = append(changed, host)
+			}
+		}
+	}
+	return changed
+}
+
+// ownBackend returns what a gateway has of a host because a BackendTLSPolicy or a DestinationRule applies to it alone, or nil.
+func (p Plan) ownBackend(next *ingress, host mesh.Host) *forSome {
+	if next.originated.settings[host] == nil {
+		return p.selectedFor(next.workload, host)
+	}
+	h, rules := p.gatewayFinder(next)(host)
+	if h == nil {
+		return nil
+	}
+	h.Credential = ClientCredentialsOf(p.seen, next.workload) // for the ports that a DestinationRule governs; h is a copy
+	resources := inZone(translate.DestinationsOf(h, rules, nil), next.workload.Zone)
+	return &forSome{resources: resources, names: namesByType(resources), shown: rules.Credentials()}
+}
