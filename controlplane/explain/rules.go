@@ -3,6 +3,7 @@ package explain
 import (
 	"slices"
 
+	"isthmus.dev/isthmus/controlplane/internal/backendtls"
 	"isthmus.dev/isthmus/controlplane/internal/topology"
 	"isthmus.dev/isthmus/controlplane/translate"
 	"isthmus.dev/isthmus/controlplane/translate/build"
@@ -52,7 +53,8 @@ func (q *question) withRules(h *translate.Host) (*translate.Host, rule.Effective
 	if h == nil {
 		return nil, rule.Effective{}
 	}
-	return h.ForClient(q.caller), h.ForWorkload(q.view(), topology.Of(q.Snapshot.Identity, q.caller))
+	originated, _ := backendtls.For(q.Snapshot, q.caller)
+	return h.ForClient(q.caller), h.ForWorkload(q.view(), topology.Of(q.Snapshot.Identity, q.caller)).WithTLS(originated[h.Name])
 }
 
 // view is the caller's, see rule.Scopes.
