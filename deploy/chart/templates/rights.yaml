@@ -53,6 +53,12 @@ rules:
   resources: [configmaps]
   resourceNames: [isthmus-root]
   verbs: [get, list, watch, patch, delete]
+{{- if .Values.gatewayAPI.gateways }}
+# The CAs of BackendTLSPolicies. Each request selects one ConfigMap by name.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [list, watch]
+{{- end }}
 # Set the webhooks' CA bundle.
 - apiGroups: [admissionregistration.k8s.io]
   resources: [mutatingwebhookconfigurations]
