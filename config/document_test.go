@@ -215,9 +215,9 @@ func TestListTooLargeToParseIsReadByItem(t *testing.T) {
 
 func TestExtensionFindingNamesNearestFeature(t *testing.T) {
 	filter := func(patch string) string {
-		return "{apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, spec: {configPatches: [" +
-			"{applyTo: CLUSTER, patch: {operation: ADD, value: {connect_timeout: 1s}}}, " +
-			"{match: {listener: {filterChain: {filter: {subFilter: {name: envoy.filters.http.jwt_authn}}}}}, patch: " + patch + "}]}}"
+		return "{apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, metadata: {name: a}, spec: {configPatches: [" +
+			"{applyTo: HTTP_FILTER, match: {listener: {filterChain: {filter: {subFilter: {name: envoy.filters.http.jwt_authn}}}}}, " +
+			"patch: " + strings.Replace(patch, "{value:", "{operation: MERGE, value:", 1) + "}]}}"
 	}
 	plugin := func(url string) string {
 		return "{apiVersion: extensions.istio.io/v1alpha1, kind: WasmPlugin, spec: {url: '" + url + "'}}"
@@ -229,11 +229,9 @@ func TestExtensionFindingNamesNearestFeature(t *testing.T) {
 		filter("{value: {http_protocol_options: {header_key_format: {}}}}"):                                         "preserveHttp1HeaderCase",
 		filter("{value: {xffNumTrustedHops: 1}}"):                                                                   "numTrustedProxies",
 		filter("{operation: REMOVE}"):                                                                               "RequestAuthentication",
-		filter("{value: {name: envoy.filters.http.lua, code: 'h:headers():add(a, b)'}}"):                            "no Lua or WebAssembly; to add, set or remove headers",
-		filter("{value: {name: envoy.filters.http.lua, code: 'return'}}"):                                           "no Lua or WebAssembly: ",
-		filter("{value: {name: envoy.filters.http.compressor}}"):                                                    "no supported feature matches",
+		filter("{value: {name: envoy.filters.http.compressor}}"):                                                    "docs/reference/envoyfilter.md",
 		plugin("oci://example.com/openid-connect"):                                                                  "for external authorization",
-		plugin("oci://example.com/a"):                                                                               "no Lua or WebAssembly: ",
+		plugin("oci://example.com/a"):                                                                               "no WebAssembly: ",
 	} {
 		if _, findings := decodeText(in); !strings.Contains(findings, "error "+mesh.CodeNotSupported) || !strings.Contains(findings, want) {
 			t.Errorf("%s: want %q in %s", in, want, findings)

@@ -49,7 +49,7 @@ func TestEnvoyFilterCompiles(t *testing.T) {
 		"routeConfiguration: {vhost: {name: 'shop.example:443'}}":                                     {Gateways: true, Port: 443, Host: "shop.example"},
 		"routeConfiguration: {vhost: {domainName: shop.example}}":                                     {Gateways: true, Sidecars: true, Host: "shop.example"},
 		"routeConfiguration: {vhost: {route: {action: REDIRECT}}}":                                    {Gateways: true, Sidecars: true, Action: "REDIRECT"},
-		"routeConfiguration: {vhost: {route: {name: r, action: 0}}}":                                  {Gateways: true, Sidecars: true, Route: "r"},
+		"routeConfiguration: {vhost: {route: {name: r, action: ANY}}}":                                {Gateways: true, Sidecars: true, Route: "r"},
 	} {
 		if got := compile(onePatch("HTTP_ROUTE", "MERGE", written, "response_headers_to_remove: [x]")).Extension.Routes[0].Match; got != want {
 			t.Errorf("%s: %+v, want %+v", written, got, want)
@@ -94,8 +94,8 @@ func TestEnvoyFilterRejectsTheRest(t *testing.T) {
 		{onePatch("CLUSTER", "ADD", "context: GATEWAY", "name: opa"), "patch.operation", "ServiceEntry"},
 		{onePatch("HTTP_FILTER", "INSERT_FIRST", "context: SIDECAR_OUTBOUND", filterOf("lua.v3.Lua", "")), "match.context", "SIDECAR_OUTBOUND"},
 		{onePatch("HTTP_ROUTE", "MERGE", "context: GATEWAY", "route: {cluster: other}"), "route.cluster", "not in the supported subset"},
-		{onePatch("HTTP_ROUTE", "MERGE", "context: GATEWAY", "request_headers_to_add: [{header: {key: x-forwarded-client-cert, value: x}}]"),
-			"header", "x-forwarded-client-cert"},
+		{onePatch("HTTP_ROUTE", "MERGE", "context: GATEWAY", "request_headers_to_add: [{header: {key: x-isthmus-cut, value: x}}]"),
+			"header", "reserved"},
 		{onePatch("LISTENER_FILTER", "INSERT_FIRST", "context: SIDECAR_INBOUND", "name: proxy_protocol"), "patch.value", "at a sidecar"},
 		{tune("GATEWAY", "normalize_path: false"), "normalize_path", "avoid a policy"},
 		{tune("GATEWAY", "forward_client_cert_details: ALWAYS_FORWARD_ONLY"), "forward_client_cert_details", "not in the supported subset"},

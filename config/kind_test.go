@@ -14,7 +14,7 @@ func TestKindNamed(t *testing.T) {
 		{"the plural of ay", "gateways", KindGateway},
 		{"short", "svc", KindService},
 		{"nothing", "", ""},
-		{"a kind that comes later", "envoyfilter", ""},
+		{"a kind that comes later", "wasmplugin", ""},
 		{"half a plural", "ies", ""},
 	} {
 		if got, ok := KindNamed(tc.typed); got.Name != tc.want || ok != (tc.want != "") {

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 	meshconfig "istio.io/api/mesh/v1alpha1"
 	istio "istio.io/api/networking/v1alpha3"
@@ -71,7 +72,7 @@ func TestMeshConfigIsJudgedByField(t *testing.T) {
 		"{inboundTrafficPolicy: {mode: PASSTHROUGH}, discoverySelectors: []}": "info ISM0151 inboundTrafficPolicy.mode",
 		"{inboundTrafficPolicy: {mode: LOCALHOST}}":                           "error ISM0102 inboundTrafficPolicy.mode",
 
-		"{defaultConfig: {concurrency: 2, gatewayTopology: {proxyProtocol: {}}}}": "error ISM0102 defaultConfig.gatewayTopology.proxyProtocol",
+		"{defaultConfig: {concurrency: 2, interceptionMode: TPROXY}}": "error ISM0102 defaultConfig.interceptionMode",
 
 		"{defaultConfig: {holdApplicationUntilProxyStarts: [1]}}": "error ISM0104 spec",
 		"{defaultConfig: {tracing: {sampling: 101}}}":             "error ISM0104 defaultConfig.tracing.sampling",
@@ -145,6 +146,10 @@ func zeroValueSpecs() map[string]proto.Message {
 	}
 	return map[string]proto.Message{
 		KindSidecar: &istio.Sidecar{OutboundTrafficPolicy: &istio.OutboundTrafficPolicy{Mode: istio.OutboundTrafficPolicy_REGISTRY_ONLY}},
+		KindEnvoyFilter: &istio.EnvoyFilter{ConfigPatches: []*istio.EnvoyFilter_EnvoyConfigObjectPatch{{
+			ApplyTo: istio.EnvoyFilter_VIRTUAL_HOST, Match: &istio.EnvoyFilter_EnvoyConfigObjectMatch{Context: istio.EnvoyFilter_ANY},
+			Patch: &istio.EnvoyFilter_Patch{Operation: istio.EnvoyFilter_Patch_MERGE, Value: &structpb.Struct{}},
+		}}},
 		KindMeshSettings: &meshconfig.MeshConfig{
 			OutboundTrafficPolicy: &meshconfig.MeshConfig_OutboundTrafficPolicy{Mode: meshconfig.MeshConfig_OutboundTrafficPolicy_REGISTRY_ONLY},
 			InboundTrafficPolicy:  &meshconfig.MeshConfig_InboundTrafficPolicy{}, PathNormalization: &meshconfig.MeshConfig_ProxyPathNormalization{},
@@ -210,13 +215,14 @@ func TestObjectsFromIstiosGoTypesAreAccepted(t *testing.T) {
 
 func TestUnenforcedGuardsAreErrorsUntilWaived(t *testing.T) {
 	const (
-		filter = "apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, spec: {configPatches: [{patch: {value: {name: %s}}}]}"
+		filter = "apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, " +
+			"spec: {configPatches: [{applyTo: HTTP_FILTER, match: {context: GATEWAY}, patch: {operation: MERGE, value: {name: %s}}}]}"
 		policy = "apiVersion: security.istio.io/v1, kind: AuthorizationPolicy, " +
 			"spec: {action: %s, rules: [{}], targetRef: {kind: Service, name: a}}"
 		waived = "isthmus.dev/waive-guard: 'true'"
 	)
 	for _, c := range []struct{ object, annotations, want string }{
-		{fmt.Sprintf(filter, "login"), "", "error ISM0102 kind"},
+		{fmt.Sprintf(filter, "login"), "", "error ISM0102 configPatches[0].patch.operation"},
 		{fmt.Sprintf(filter, "login"), waived, "warning " + mesh.CodeSkipped + " kind"},
 		{fmt.Sprintf(filter, "istio.stats"), "", "warning " + mesh.CodeSkipped + " kind"},
 		{fmt.Sprintf(policy, "DENY"), "", "error ISM0150 targetRef"},

@@ -22,7 +22,7 @@ Many messages that are errors in Istio are warnings here, because a problem that
 
 // Reasons that several messages share.
 const (
-	noEnvoyFilter = "EnvoyFilter is not supported, and gets [ISM0102](findings.md#ism0102) unless it is waived or harmless."
+	noEnvoyFilter = "A patch outside the [supported subset](envoyfilter.md) is rejected."
 	noGatewayAPI  = "Isthmus reads every served version that a kind's reference page lists."
 	noAutoImage   = "´isthmus analyze´ does not check the images of pods and Deployments."
 	noExternal    = "Every cluster runs its own control plane."
@@ -76,7 +76,7 @@ var istioMessages = []struct{ code, problem, note string }{
 	{"IST0148", "Namespace is injected by default", "Injection always needs a label."},
 	{"IST0149", "Route on a JWT claim without a RequestAuthentication", ""},
 	{"IST0150", "Port name of an ExternalName Service", "ExternalName Services are not part of the mesh."},
-	{"IST0151", "EnvoyFilter with a relative operation", noEnvoyFilter},
+	{"IST0151", "EnvoyFilter with a relative operation", "Reported only if the anchor does not exist."},
 	{"IST0152", "EnvoyFilter misuses REPLACE", noEnvoyFilter},
 	{"IST0153", "EnvoyFilter misuses ADD", noEnvoyFilter},
 	{"IST0154", "EnvoyFilter misuses REMOVE", noEnvoyFilter},

@@ -69,7 +69,7 @@ var portTables = []struct {
 		{"traffic.sidecar.istio.io/includeOutboundIPRanges", "`*`", "The only IPv4 ranges that are redirected, in addition to the mesh's virtual IPs."},
 		{"traffic.sidecar.istio.io/includeOutboundPorts", "none", "Outbound ports that are redirected even outside those ranges."},
 		{"traffic.sidecar.istio.io/excludeInterfaces", "none", "Comma-separated network interfaces that bypass the sidecar."},
-		{"proxy.istio.io/config", "none", "[`terminationDrainDuration`](../operations/production.md#sidecars) and [`concurrency`](../operations/production.md#envoy-workers) apply. A concurrency of 0 follows the CPU limit."},
+		{"proxy.istio.io/config", "none", "[`terminationDrainDuration`](../operations/production.md#sidecars) and [`concurrency`](../operations/production.md#envoy-workers) apply. A concurrency of 0 follows the CPU limit. A gateway also takes [`gatewayTopology.proxyProtocol`](../tasks/ingress.md#keep-the-clients-address)."},
 		{"sidecar.istio.io/logLevel sidecar.istio.io/agentLogLevel", "`warning`, `info`", "The log levels of Envoy and the agent."},
 		{"sidecar.istio.io/rewriteAppHTTPProbers", "`true`", "`false` leaves probes and HTTP lifecycle hooks unchanged. TCP probes then always pass, and the others fail under STRICT mTLS."},
 		{"readiness.status.sidecar.istio.io/initialDelaySeconds readiness.status.sidecar.istio.io/periodSeconds readiness.status.sidecar.istio.io/failureThreshold", "0, 10, 4", "The sidecar's readiness probe."},

@@ -49,7 +49,7 @@ func TestValidate(t *testing.T) {
 		{why: "an error", operation: create, new: policy("", bad), rejected: "AuthorizationPolicy shop/web is invalid: ISM0104 spec.rules[0].when[0].key"},
 		{why: "a warning", operation: create, new: policy("", "{targetRefs: [{kind: Service, name: web}]}"), warned: mesh.CodeUnenforcedGuard + " spec.targetRefs"},
 		{why: "a Service in the cluster's domain", operation: create, new: object("security.istio.io/v1", "RequestAuthentication", "", "{jwtRules: [{issuer: 'http://dex.auth.svc.k8s.example.com'}]}")},
-		{why: "an unsupported kind", operation: create, new: object("networking.istio.io/v1alpha3", "EnvoyFilter", "", "{}"), rejected: mesh.CodeNotSupported},
+		{why: "an unsupported kind", operation: create, new: object("extensions.istio.io/v1alpha1", "WasmPlugin", "", "{}"), rejected: mesh.CodeNotSupported},
 		{why: "an edit that breaks it", operation: update, old: policy("", good), new: policy("", bad), rejected: mesh.CodeInvalid},
 		{why: "an annotation that breaks it", operation: update, old: export("west"), new: export("A B"), rejected: mesh.CodeInvalid},
 		{why: "a misspelt restriction", operation: create, new: misspelt("west"), rejected: "did you mean", warned: "advice"},

@@ -74,7 +74,7 @@ spec: {hosts: [reviews], http: [{route: [{destination: {host: reviews, subset: v
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
 metadata: {name: lua, namespace: NS}
-spec: {workloadSelector: {labels: {app: reviews}}}
+spec: {workloadSelector: {labels: {app: reviews}}, configPatches: [{applyTo: CLUSTER, patch: {operation: REMOVE}}]}
 `)
 	code, found := analyze("-n", ns)
 	if code != 79 || found["VirtualService "+ns+"/reviews"] != "ISM0205" || found["EnvoyFilter "+ns+"/lua"] == "" || len(found) != 2 {

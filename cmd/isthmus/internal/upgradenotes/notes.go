@@ -56,6 +56,7 @@ var resources = map[string]string{
 	"virtualservices":        "virtualservices.networking.istio.io",
 	"workloadentries":        "workloadentries.networking.istio.io",
 	"authorizationpolicies":  "authorizationpolicies.security.istio.io",
+	"envoyfilters":           "envoyfilters.networking.istio.io",
 	"peerauthentications":    "peerauthentications.security.istio.io",
 	"requestauthentications": "requestauthentications.security.istio.io",
 	"telemetries":            "telemetries.telemetry.istio.io",

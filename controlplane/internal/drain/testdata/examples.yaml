@@ -349,6 +349,64 @@
       per: [{header: x-user}, {claim: sub}, {peerCluster: true}]
     shared: {server: "web.shop.svc.cluster.local:9090", timeout: 100ms, onFailure: allow}
 
+- about: filters at a gateway
+  kind: EnvoyFilter
+  namespace: isthmus-system
+  keep: true
+  spec:
+    workloadSelector: {labels: {istio: ingressgateway}}
+    priority: 1
+    configPatches:
+    - applyTo: HTTP_FILTER
+      match:
+        context: GATEWAY
+        listener:
+          portNumber: 443
+          name: 0.0.0.0_443
+          listenerFilter: a
+          filterChain:
+            destinationPort: 443
+            sni: chat.example.com
+            filter: {name: envoy.filters.network.http_connection_manager, subFilter: {name: envoy.filters.http.router}}
+      patch: &login
+        operation: ADD
+        filterClass: AUTHN
+        value:
+          name: login
+          typed_config:
+            "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
+            grpc_service: {envoy_grpc: {cluster_name: "outbound|9090||web.shop.svc.cluster.local"}}
+    - applyTo: HTTP_ROUTE
+      match:
+        routeConfiguration:
+          portNumber: 443
+          portName: https
+          gateway: shop/public
+          name: https.443.https.public.shop
+          vhost: {name: "chat.example.com:443", domainName: chat.example.com, route: {name: a, action: ROUTE}}
+      patch: {operation: MERGE, value: {response_headers_to_remove: [x-a]}}
+    - applyTo: CLUSTER
+      match: {context: GATEWAY, cluster: {service: web}}
+      patch: {operation: MERGE, value: {}}
+- about: a filter at a sidecar
+  adds: *inspected
+  changes: *inspected
+  kind: EnvoyFilter
+  keep: true
+  spec:
+    workloadSelector: {labels: {app: misc}}
+    configPatches: [{applyTo: HTTP_FILTER, match: {context: SIDECAR_INBOUND}, patch: *login}]
+- about: settings of a gateway's listeners
+  adds: gateway .*
+  changes: gateway .*
+  kind: EnvoyFilter
+  spec:
+    targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: api, namespace: shop}]
+    configPatches:
+    - applyTo: LISTENER
+      match: {context: GATEWAY}
+      patch: {operation: MERGE, value: {per_connection_buffer_limit_bytes: 65536}}
+
 - about: telemetry
   kind: Telemetry
   spec:
@@ -453,6 +511,7 @@
   spec:
     trustDomain: corp.example
     requireGuards: true
+    luaNamespaces: [shop]
     tcpKeepalive: {time: 10s, interval: 5s, probes: 3}
     defaultConfig: {tracing: {sampling: 5, customTags: {a: {literal: {value: b}}, c: {environment: {name: D, defaultValue: e}}}}}
 - about: the mesh's order of localities
@@ -472,7 +531,7 @@
     gatewayMaxHeadersKb: 32
     gatewayKeepHeaders: [x-request-id]
     defaultConfig:
-      gatewayTopology: {numTrustedProxies: 1, forwardClientCertDetails: SANITIZE}
+      gatewayTopology: {numTrustedProxies: 1, forwardClientCertDetails: SANITIZE, proxyProtocol: {}}
       connectionSettings:
         profile: EDGE
         listenerPerConnectionBufferLimitBytes: 65536

@@ -77,6 +77,9 @@ func TestPodsOfUnenforcedGuardsAreDenied(t *testing.T) {
 		objects        []string
 	}{
 		{"a filter's selector", "web", []string{webLogin}},
+		{"a filter that proxies enforce", "", []string{"EnvoyFilter shop/g apiVersion: networking.istio.io/v1alpha3, spec: {configPatches: " +
+			"[{applyTo: HTTP_FILTER, patch: {operation: ADD, value: {name: a, typed_config: " +
+			"{'@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, inlineCode: return}}}}]}"}},
 		{"a waiver", "", []string{webLogin + ", metadata: {annotations: {isthmus.dev/waive-guard: 'true'}}"}},
 		{"a root namespace's filter for sidecars", "web db", []string{"EnvoyFilter istio-system/g spec: {" + login + "}"}},
 		{"another namespace", "", []string{"EnvoyFilter other/g spec: {" + login + "}"}},

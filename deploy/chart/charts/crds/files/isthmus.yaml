@@ -43,7 +43,7 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
                 type: string
               accessLogFormat:
-                description: "The format of access log entries. Accepts these Envoy command operators: ACCESS_LOG_TYPE, BYTES_RECEIVED, BYTES_SENT, CONNECTION_TERMINATION_DETAILS, DOWNSTREAM_LOCAL_ADDRESS, DOWNSTREAM_PEER_URI_SAN, DOWNSTREAM_REMOTE_ADDRESS, DURATION, GRPC_STATUS_NUMBER, PROTOCOL, REQ(:AUTHORITY), REQ(:METHOD), REQ(:PATH), REQ(USER-AGENT), REQ(X-ENVOY-ORIGINAL-PATH), REQ(X-FORWARDED-FOR), REQ(X-REQUEST-ID), REQUESTED_SERVER_NAME, RESP(X-ENVOY-UPSTREAM-SERVICE-TIME), RESPONSE_CODE, RESPONSE_CODE_DETAILS, RESPONSE_FLAGS, ROUTE_NAME, START_TIME, TRACE_ID, UPSTREAM_CLUSTER, UPSTREAM_CLUSTER_RAW, UPSTREAM_HOST, UPSTREAM_LOCAL_ADDRESS, UPSTREAM_TRANSPORT_FAILURE_REASON. Default: Istio's."
+                description: "The format of access log entries. An unsupported operator gets a warning and is logged as `-`; `START_TIME` ignores a custom format. These Envoy command operators are supported: ACCESS_LOG_TYPE, BYTES_RECEIVED, BYTES_SENT, CONNECTION_TERMINATION_DETAILS, DOWNSTREAM_LOCAL_ADDRESS, DOWNSTREAM_PEER_URI_SAN, DOWNSTREAM_REMOTE_ADDRESS, DURATION, GRPC_STATUS_NUMBER, PROTOCOL, REQ(:AUTHORITY), REQ(:METHOD), REQ(:PATH), REQ(USER-AGENT), REQ(X-ENVOY-ORIGINAL-PATH), REQ(X-FORWARDED-FOR), REQ(X-REQUEST-ID), REQUESTED_SERVER_NAME, RESP(X-ENVOY-UPSTREAM-SERVICE-TIME), RESPONSE_CODE, RESPONSE_CODE_DETAILS, RESPONSE_FLAGS, ROUTE_NAME, START_TIME, TRACE_ID, UPSTREAM_CLUSTER, UPSTREAM_CLUSTER_RAW, UPSTREAM_HOST, UPSTREAM_LOCAL_ADDRESS, UPSTREAM_TRANSPORT_FAILURE_REASON. Default: Istio's."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: string
@@ -154,6 +154,11 @@ spec:
                         description: "The number of trusted proxies in front of the ingress gateways. `remoteIpBlocks` then uses the client address that those proxies recorded in `x-forwarded-for`. The gateways also accept `x-forwarded-proto` and `traceparent`. With 0, none of these headers is trusted. Default: 0."
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                      proxyProtocol:
+                        description: "`{}` makes ingress gateways require the PROXY protocol, version 1 or 2."
+                        nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
+                        type: object
                   proxyHeaders:
                     description: "How proxies treat HTTP headers."
                     nullable: true
@@ -333,7 +338,7 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         service:
-                          description: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host."
+                          description: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host. As in Istio, a short name such as `authz` is not expanded: the provider is ignored with a warning, and its policies deny."
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                           type: string
@@ -447,7 +452,7 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         service:
-                          description: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host."
+                          description: "`HOST` or `NAMESPACE/HOST` of a service, not an IP address. With the `NAMESPACE/` prefix, all clients use only the ServiceEntries of that namespace for this host. As in Istio, a short name such as `authz` is not expanded: the provider is ignored with a warning, and its policies deny."
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                           type: string
@@ -478,7 +483,7 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             text:
-                              description: "Accepts only the Envoy command operators listed for `accessLogFormat`. Default: Istio's."
+                              description: "Supports the Envoy command operators listed for `accessLogFormat`. Default: Istio's."
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                               type: string
@@ -653,6 +658,15 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                       type: string
+              luaNamespaces:
+                description: "The namespaces whose EnvoyFilters may have Lua, which can read the keys of the proxies that run it. Default: none."
+                nullable: true
+                x-kubernetes-preserve-unknown-fields: true
+                type: array
+                items:
+                  nullable: true
+                  x-kubernetes-preserve-unknown-fields: true
+                  type: string
               outboundTrafficPolicy:
                 description: "Whether workloads may reach destinations that the mesh does not know."
                 nullable: true
