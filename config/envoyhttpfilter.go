@@ -83,7 +83,10 @@ func (p *envoyPatch) filterConfig(config proto.Message, at step) proto.Message {
 			p.lua(source, at)
 		}
 	case *extauthzv3.ExtAuthz:
-		c.TransportApiVersion = corev3.ApiVersion_V3
+		if c.DecoderHeaderMutationRules != nil {
+			p.outsideSubset(at.at("decoder_header_mutation_rules"), "a choice of the headers that an authorizer may change")
+		}
+		c.TransportApiVersion, c.DecoderHeaderMutationRules = corev3.ApiVersion_V3, mayChange
 	}
 	eachField(config.ProtoReflect(), at, "", func(protoreflect.FieldDescriptor, step, string) bool { return true }, p.checkPart)
 	slices.SortFunc(p.out.Servers, func(a, b envoyfilter.Server) int {
@@ -206,18 +209,21 @@ func (p *envoyPatch) routeSettings(level envoyfilter.Level) {
 	case *routev3.Route:
 		actions = in.GetRoute().GetRateLimits()
 	}
+	disables := map[string]bool{}
 	for _, name := range slices.Sorted(maps.Keys(in.GetTypedPerFilterConfig())) {
-		config := p.perRoute(in.GetTypedPerFilterConfig()[name], p.value.at("typed_per_filter_config", name), &actions, true)
-		out.TypedPerFilterConfig[envoyfilter.Prefix+filterName(name)] = config
+		config, disabled := p.perRoute(in.GetTypedPerFilterConfig()[name], p.value.at("typed_per_filter_config", name), &actions, true)
+		if disables[filterName(name)] = disabled; config != nil {
+			out.TypedPerFilterConfig[envoyfilter.Prefix+filterName(name)] = config
+		}
 	}
 	if len(actions) > 0 {
 		p.outsideSubset(p.value, "rate_limits without the settings of a local_ratelimit filter in the same patch")
 	}
-	p.out.Routes = append(p.out.Routes, envoyfilter.Route{Match: p.match, Level: level, Fields: part(out)})
+	p.out.Routes = append(p.out.Routes, envoyfilter.Route{Match: p.match, Level: level, Fields: part(out), Disables: disables})
 }
 
-// perRoute compiles a route's settings for one filter. A local rate limit takes the actions.
-func (p *envoyPatch) perRoute(a *anypb.Any, at step, actions *[]*routev3.RateLimit, outermost bool) *anypb.Any {
+// perRoute compiles a route's settings for one filter, and unwraps a FilterConfig. A local rate limit takes the actions.
+func (p *envoyPatch) perRoute(a *anypb.Any, at step, actions *[]*routev3.RateLimit, outermost bool) (_ *anypb.Any, disabled bool) {
 	candidates := []proto.Message{&extauthzv3.ExtAuthzPerRoute{}, &jwtv3.PerRouteConfig{}, &localv3.LocalRateLimit{}, &luav3.LuaPerRoute{}}
 	if outermost {
 		candidates = append(candidates, &routev3.FilterConfig{})
@@ -225,11 +231,12 @@ func (p *envoyPatch) perRoute(a *anypb.Any, at step, actions *[]*routev3.RateLim
 	config, at := p.unpackAs(a, at, candidates...)
 	switch c := config.(type) {
 	case nil:
-		return nil
+		return nil, false
 	case *routev3.FilterConfig:
-		if c.Config != nil && c.Config.TypeUrl != "" {
-			c.Config = p.perRoute(c.Config, at.at("config"), actions, false)
+		if c.Disabled || c.GetConfig().GetTypeUrl() == "" {
+			return nil, c.Disabled
 		}
+		return p.perRoute(c.Config, at.at("config"), actions, false)
 	case *localv3.LocalRateLimit:
 		c.RateLimits, *actions = append(c.RateLimits, *actions...), nil
 		p.filterConfig(c, at)
@@ -237,7 +244,7 @@ func (p *envoyPatch) perRoute(a *anypb.Any, at step, actions *[]*routev3.RateLim
 		p.filterConfig(c, at)
 	}
 	m := encodedMessage(config)
-	return &anypb.Any{TypeUrl: m.TypeURL, Value: m.Value}
+	return &anypb.Any{TypeUrl: m.TypeURL, Value: m.Value}, false
 }
 
 func (p *envoyPatch) addedHeaders(all []*corev3.HeaderValueOption, toRequest bool, at step) (out []*corev3.HeaderValueOption) {

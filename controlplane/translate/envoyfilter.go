@@ -1,16 +1,22 @@
 package translate
 
 import (
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	corev3 "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	listenerv3 "github.com/envoyproxy/go-control-plane/envoy/config/listener/v3"
 	routev3 "github.com/envoyproxy/go-control-plane/envoy/config/route/v3"
 	extauthzv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/ext_authz/v3"
+	jwtv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/jwt_authn/v3"
+	localv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/local_ratelimit/v3"
+	luav3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/http/lua/v3"
 	proxyprotocolv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/listener/proxy_protocol/v3"
 	hcmv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/filters/network/http_connection_manager/v3"
 	tlsv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/transport_sockets/tls/v3"
+	typev3 "github.com/envoyproxy/go-control-plane/envoy/type/v3"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/anypb"
@@ -86,25 +92,40 @@ func withFailover(f *extauthzv3.ExtAuthz) *extauthzv3.ExtAuthz {
 	return f
 }
 
-// routeSettings returns the merged fields of the patches that keep selects. Those for the least specific level come first.
-func routeSettings(e *envoyfilter.Applied, keep func(envoyfilter.Route) bool, levels ...envoyfilter.Level) *routev3.Route {
-	out := &routev3.Route{}
-	for _, level := range levels {
-		for _, f := range e.Filters() {
-			if f.Disabled && level == envoyfilter.OfConfiguration {
-				proto.Merge(out, &routev3.Route{TypedPerFilterConfig: map[string]*anypb.Any{envoyfilter.Prefix + f.Name: filterDisabled}})
-			}
-		}
+// routeSettings returns the merged fields of the patches that keep selects, from one level to another.
+//
+// Within a route's chain, Envoy ignores a FilterConfig. A disabled filter therefore gets the setting that disables its own type.
+// Only routes get it, because a JWT filter has no setting with which a route could enable it again.
+func routeSettings(e *envoyfilter.Applied, keep func(envoyfilter.Route) bool, from, to envoyfilter.Level) *routev3.Route {
+	out, disabled := &routev3.Route{}, map[string]bool{}
+	for level := envoyfilter.OfConfiguration; level <= to; level++ {
 		for _, r := range e.Routes {
-			if r.Level == level && keep(r) {
+			if r.Level != level || !keep(r) {
+				continue
+			}
+			maps.Copy(disabled, r.Disables)
+			if level >= from {
 				proto.Merge(out, decoded(r.Fields, &routev3.Route{}))
 			}
+		}
+	}
+	for _, f := range e.Filters() {
+		if off, set := disabled[f.Name]; to == envoyfilter.OfRoute && (off || !set && f.Disabled) {
+			proto.Merge(out, &routev3.Route{TypedPerFilterConfig: map[string]*anypb.Any{envoyfilter.Prefix + f.Name: turnedOff[f.Kind]}})
 		}
 	}
 	return out
 }
 
-var filterDisabled = pack(&routev3.FilterConfig{Disabled: true})
+var turnedOff = map[envoyfilter.Kind]*anypb.Any{
+	envoyfilter.Authorization: pack(&extauthzv3.ExtAuthzPerRoute{Override: &extauthzv3.ExtAuthzPerRoute_Disabled{Disabled: true}}),
+	envoyfilter.JWT:           pack(&jwtv3.PerRouteConfig{RequirementSpecifier: &jwtv3.PerRouteConfig_Disabled{Disabled: true}}),
+	envoyfilter.Lua:           pack(&luav3.LuaPerRoute{Override: &luav3.LuaPerRoute_Disabled{Disabled: true}}),
+	// A limit without filter_enabled applies to no request, but must have a bucket.
+	envoyfilter.RateLimit: pack(&localv3.LocalRateLimit{
+		StatPrefix: "disabled", TokenBucket: &typev3.TokenBucket{MaxTokens: 1, FillInterval: duration(time.Hour)},
+	}),
+}
 
 func forHost(r *routev3.Route) *routev3.VirtualHost {
 	return &routev3.VirtualHost{
@@ -117,12 +138,12 @@ func forHost(r *routev3.Route) *routev3.VirtualHost {
 // extendInbound adds the settings of every level to a sidecar's virtual host, whose routes Istio knows as one.
 func extendInbound(host *routev3.VirtualHost, e *envoyfilter.Applied) {
 	keep := func(r envoyfilter.Route) bool { return r.OnHost("*") && r.OnRoute("default", "ROUTE") }
-	proto.Merge(host, forHost(routeSettings(e, keep, envoyfilter.OfConfiguration, envoyfilter.OfHost, envoyfilter.OfRoute)))
+	proto.Merge(host, forHost(routeSettings(e, keep, envoyfilter.OfConfiguration, envoyfilter.OfRoute)))
 }
 
 // extendedConfiguration returns fields of the way's route configuration.
 func (w *Way) extendedConfiguration() rule.Fragment {
-	r := routeSettings(&w.extensions, func(envoyfilter.Route) bool { return true }, envoyfilter.OfConfiguration)
+	r := routeSettings(&w.extensions, func(envoyfilter.Route) bool { return true }, envoyfilter.OfConfiguration, envoyfilter.OfConfiguration)
 	return rule.Encode(&routev3.RouteConfiguration{
 		RequestHeadersToAdd: r.RequestHeadersToAdd, RequestHeadersToRemove: r.RequestHeadersToRemove,
 		ResponseHeadersToAdd: r.ResponseHeadersToAdd, ResponseHeadersToRemove: r.ResponseHeadersToRemove,
@@ -130,12 +151,21 @@ func (w *Way) extendedConfiguration() rule.Fragment {
 	})
 }
 
-// extendSite adds their settings to the routes of a site, and returns fields of its virtual host.
-func (w *Way) extendSite(s *Site, routes []Linked) rule.Fragment {
-	if len(w.extensions.Routes) == 0 {
-		return nil
+// extendSite adds their settings to the routes of a site. It returns fields of its virtual host, and of the route for requests
+// that match no other.
+func (w *Way) extendSite(s *Site, routes []Linked) (host, last rule.Fragment) {
+	if len(w.extensions.Routes)+len(w.extensions.Filters()) == 0 {
+		return nil, nil
 	}
-	onHost := func(r envoyfilter.Route) bool { return r.OnHost(string(s.Host)) }
+	onHost := func(r envoyfilter.Route) bool {
+		return r.Level == envoyfilter.OfConfiguration || r.OnHost(string(s.Host))
+	}
+	forRoute := func(name, action string) rule.Fragment {
+		keep := func(r envoyfilter.Route) bool {
+			return onHost(r) && (r.Level != envoyfilter.OfRoute || r.OnRoute(name, action))
+		}
+		return rule.Encode(routeSettings(&w.extensions, keep, envoyfilter.OfRoute, envoyfilter.OfRoute))
+	}
 	for i := range routes {
 		r, action := routes[i].Rule, "ROUTE"
 		if decoded(r.Reply, &routev3.Route{}).GetRedirect() != nil {
@@ -143,10 +173,9 @@ func (w *Way) extendSite(s *Site, routes []Linked) rule.Fragment {
 		} else if r.Reply != nil {
 			action = "DIRECT_RESPONSE"
 		}
-		keep := func(patch envoyfilter.Route) bool { return onHost(patch) && patch.OnRoute(r.Name, action) }
-		withFilter(routes[i:i+1], rule.Filter{Route: rule.Encode(routeSettings(&w.extensions, keep, envoyfilter.OfRoute))})
+		withFilter(routes[i:i+1], rule.Filter{Route: forRoute(r.Name, action)})
 	}
-	return rule.Encode(forHost(routeSettings(&w.extensions, onHost, envoyfilter.OfHost)))
+	return rule.Encode(forHost(routeSettings(&w.extensions, onHost, envoyfilter.OfHost, envoyfilter.OfHost))), forRoute("", "")
 }
 
 // overlay sets the fields of a message that part has. Unlike [proto.Merge] it replaces lists, durations and wrappers, so a

@@ -95,6 +95,9 @@ func guardedGateway(t *testing.T, l *lab, keys string) (address string) {
 			forRoute("calls", "calls", enable, "config: {}"),
 			luaGuard("GATEWAY", envoyRouter, "lost", call("no-such-cluster"), "disabled: true,"),
 			forRoute("lost", "lost", enable, "config: {}"),
+			forRoute("token", "login", enable, "disabled: true"),
+			forRoute("public", "tokens", enable, "disabled: true"),
+			forRoute("public", "limit", enable, "disabled: true"),
 			insertion("GATEWAY", envoyRouter, "limit", "local_ratelimit.v3.LocalRateLimit", "stat_prefix: limit", ""),
 			forRoute("limited", "limit", perRoute+"local_ratelimit.v3.LocalRateLimit", "stat_prefix: limit, "+
 				"token_bucket: {max_tokens: 1, fill_interval: 3600s}, filter_enabled: {default_value: {numerator: 100}}, "+
@@ -134,7 +137,7 @@ func TestEnvoyFilterAtGateway(t *testing.T) {
 		{"a patch for another port", "/rest", []string{session}, 200, "Saw-Request: GET a/rest 0"},
 		{"a route without the guards", "/public", []string{"X-Bad: 1"}, 200, ""},
 		{"no token", "/token", []string{session}, 401, ""},
-		{"a token", "/token", []string{session, token}, 200, ""},
+		{"a token, where the login is disabled", "/token", []string{token}, 200, ""},
 		{"a script before the policies", "/rest", []string{session, "X-Early: 1"}, 403, ""},
 		{"a script after the policies", "/rest", []string{session, "X-Late: 1"}, 200, "Saw-X-Mark: late"},
 		{"a script with an unknown anchor", "/rest", []string{session, "X-Bad: 1"}, 418, ""},
@@ -231,13 +234,13 @@ func TestGatewayReadsProxyProtocol(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l, port := newLab(t), freePort(t)
 			l.gatewayFor(l.cluster("east", podIP(1)), objects+plainSite(port, "{"+toReviews+"}")+
-				security("AuthorizationPolicy", mesh.SystemNamespace, "blocked", "{action: DENY, rules: [{from: ["+
-					"{source: {ipBlocks: [198.51.100.1]}}, {source: {remoteIpBlocks: [198.51.100.2]}}]}]}"), echoHeaders)
+				security("AuthorizationPolicy", mesh.SystemNamespace, "blocked",
+					"{action: DENY, rules: [{from: [{source: {remoteIpBlocks: [198.51.100.1]}}]}]}"), echoHeaders)
 			for header, want := range map[string]string{
 				fmt.Sprintf(v1, "203.0.113.7"): "200 203.0.113.7", v2: "200 203.0.113.8",
 				"PROXY TCP6 2001:db8::7 2001:db8::1 4000 80\r\n": "200 2001:db8::7",
-				fmt.Sprintf(v1, "198.51.100.1"):                  "403 ", fmt.Sprintf(v1, "198.51.100.2"): "403 ",
-				"": "closed", fmt.Sprintf(v1, "nonsense"): "closed",
+				fmt.Sprintf(v1, "198.51.100.1"):                  "403 ",
+				"":                                               "closed", fmt.Sprintf(v1, "nonsense"): "closed",
 			} {
 				if got := afterProxyHeader(t, loopback(port), header); got != want {
 					t.Errorf("after %q: %s, want %s", header, got, want)

@@ -215,12 +215,13 @@ func VirtualHost(w *Way, s *Site, routes []Linked) rule.Fragment {
 	l.text(virtualHost.name, RouteName(s.Host, w.Port))
 	l.text(domains, string(s.Host))
 	l.fragment(siteOfAll)
-	l.fragment(w.extendSite(s, routes))
+	extended, ofLast := w.extendSite(s, routes)
+	l.fragment(extended)
 	introduce(l, routes, gatewayIntroduction)
 	writeBudgetScript(l, routes)
 	var last rule.Fragment
 	if asksClaims(routes) || len(w.extensions.Filters()) > 0 { // Envoy runs no filter for a request without a route
-		last = unrouted
+		last = slices.Concat(unrouted, ofLast)
 	}
 	writeRoutes(l, w.ExposedPort(), routes, nil, last)
 	l.close(at)

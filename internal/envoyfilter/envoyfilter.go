@@ -79,6 +79,8 @@ type Route struct {
 	Level Level
 	// Fields are those of a Route, at every level.
 	Fields []byte
+	// Disables has the filters that it configures, by name. The value is true for those that it disables with a FilterConfig.
+	Disables map[string]bool
 }
 
 // Tuning has settings of listeners. Each field is a part of the named message, or nil.
