@@ -33,18 +33,18 @@ var envoyFilterFields = fieldTable([]field{
 	{path: "name", test: "config TestEnvoyFilterCompiles"},
 	{path: "namespace", note: "Must be the object's own.", test: "config TestEnvoyFilterCompiles"},
 }), beneath([]string{"spec.configPatches"}, []field{
-	{path: "applyTo", test: envoyFilterTest, values: []string{
-		"HTTP_FILTER", "ROUTE_CONFIGURATION", "VIRTUAL_HOST", "HTTP_ROUTE", "LISTENER_FILTER", "LISTENER", "FILTER_CHAIN", "NETWORK_FILTER", "CLUSTER",
-	}},
-	{path: "patch.operation", test: envoyFilterTest, values: []string{"MERGE", "ADD", "INSERT_FIRST", "INSERT_BEFORE", "INSERT_AFTER"},
-		note: "Filters are inserted or added, and everything else is merged."},
+	{path: "applyTo", test: envoyFilterTest, note: "One of those in the tables above."},
+	{path: "patch.operation", test: envoyFilterTest,
+		note: "For HTTP and listener filters: ADD, INSERT_FIRST, INSERT_BEFORE or INSERT_AFTER. For everything else: MERGE."},
 	{path: "patch.filterClass", test: "config TestEnvoyFilterCompiles",
 		note: "With ADD, AUTHN puts the filter after JWT verification. Otherwise an added filter comes after the policies."},
 	{path: "patch.value.*", note: "See the tables above.", test: envoyFilterTest},
 	{path: "match.context", values: []string{"ANY", "GATEWAY", "SIDECAR_INBOUND"}, standard: "ANY", test: envoyFilterTest,
 		note: "ANY means ingress and egress gateways, and inbound sidecars. No patch applies to a sidecar's outbound traffic."},
-	{path: "match.proxy", refused: "the proxies have no Istio version or metadata", instead: "remove the field, and the patches for other versions"},
-	{path: "match.cluster.*", note: "Ignored: the only supported patch of a cluster needs a mesh-wide setting.", test: "config TestEnvoyFilterCompiles"},
+	{path: "match.proxy", refused: "the proxies have no Istio version or metadata",
+		instead: "remove the field, and the patches for other versions"},
+	{path: "match.cluster.*", note: "Ignored: the only supported patch of a cluster needs a mesh-wide setting.",
+		test: "config TestEnvoyFilterCompiles"},
 }), beneath([]string{"spec.configPatches.match.listener"}, []field{
 	{path: "portNumber", note: "The port of the gateway or application, or of a Service that leads to it.", test: envoyFilterTest},
 	{path: "name", note: "`virtualInbound`, or a gateway's `ADDRESS_PORT`.", test: "config TestEnvoyFilterCompiles"},
@@ -52,15 +52,19 @@ var envoyFilterFields = fieldTable([]field{
 	{path: "filterChain.destinationPort", note: "Like `portNumber`.", test: "config TestEnvoyFilterCompiles"},
 	{path: "filterChain.sni", note: "A host of a gateway's TLS server.", test: "internal/envoyfilter TestPatchesMatchPlaces"},
 	{path: "filterChain.filter.name", values: []string{managerName, "envoy.http_connection_manager"}, test: envoyFilterTest},
-	{path: "filterChain.filter.subFilter.name", note: "The [anchor](#order-of-filters).", test: "internal/envoyfilter TestFiltersKeepIstiosOrder"},
+	{path: "filterChain.filter.subFilter.name", note: "The [anchor](#order-of-filters).",
+		test: "internal/envoyfilter TestFiltersKeepIstiosOrder"},
 }), beneath([]string{"spec.configPatches.match.routeConfiguration"}, []field{
 	{path: "portNumber", note: "Like the listener's.", test: envoyFilterTest},
 	{path: "portName", note: "Of a gateway's TLS server.", test: "internal/envoyfilter TestPatchesMatchPlaces"},
-	{path: "gateway", note: "`NAMESPACE/NAME`. As in Istio, it matches only TLS servers.", test: "internal/envoyfilter TestPatchesMatchPlaces"},
-	{path: "name", note: "`http.PORT`, `https.PORT.PORT_NAME.GATEWAY.NAMESPACE`, or a sidecar's inbound name.", test: "config TestEnvoyFilterCompiles"},
+	{path: "gateway", note: "`NAMESPACE/NAME`. As in Istio, it matches only TLS servers.",
+		test: "internal/envoyfilter TestPatchesMatchPlaces"},
+	{path: "name", note: "`http.PORT`, `https.PORT.PORT_NAME.GATEWAY.NAMESPACE`, or a sidecar's inbound name.",
+		test: "config TestEnvoyFilterCompiles"},
 	{path: "vhost.name", note: "A gateway's `HOST:PORT`, or a sidecar's inbound name.", test: envoyFilterTest},
 	{path: "vhost.domainName", note: "A host at a gateway.", test: "config TestEnvoyFilterCompiles"},
-	{path: "vhost.route.name", note: "The `name` of a VirtualService's route or an HTTPRoute's rule. A sidecar has the route `default`.", test: envoyFilterTest},
+	{path: "vhost.route.name", note: "The `name` of a VirtualService's route or an HTTPRoute's rule. A sidecar has the route `default`.",
+		test: envoyFilterTest},
 	{path: "vhost.route.action", standard: "ANY", test: "config TestEnvoyFilterCompiles"},
 }))
 
@@ -107,6 +111,11 @@ func lowerEnvoyFilter(m *maker, spec *istio.EnvoyFilter) *rule.Object {
 	return &rule.Object{Name: m.item.ID(), Access: a, Source: m.whole}
 }
 
+var insertions = []istio.EnvoyFilter_Patch_Operation{
+	istio.EnvoyFilter_Patch_ADD, istio.EnvoyFilter_Patch_INSERT_FIRST,
+	istio.EnvoyFilter_Patch_INSERT_BEFORE, istio.EnvoyFilter_Patch_INSERT_AFTER,
+}
+
 func (p *envoyPatch) compile() {
 	p.readMatch()
 	applyTo, operation := p.in.ApplyTo, p.in.GetPatch().GetOperation()
@@ -114,7 +123,7 @@ func (p *envoyPatch) compile() {
 	switch {
 	case applyTo == istio.EnvoyFilter_INVALID || operation == istio.EnvoyFilter_Patch_INVALID:
 		p.invalid(p.at, "the patch needs applyTo and patch.operation")("set both")
-	case inserts == (operation == istio.EnvoyFilter_Patch_MERGE):
+	case inserts && !slices.Contains(insertions, operation), !inserts && operation != istio.EnvoyFilter_Patch_MERGE:
 		p.outsideSubset(p.at.at("patch", "operation"), "%s of %s", operation, applyTo)
 	case applyTo == istio.EnvoyFilter_HTTP_FILTER:
 		p.httpFilter()
@@ -205,10 +214,13 @@ func (s *salvage) envoyFilter(stored any) *rule.Object {
 		types, _ := cmp.Or(lookup(config, "typeUrl"), lookup(config, "@type")).(string)
 		name, _ := lookup(patch, "patch", "value", "name").(string)
 		guards := []envoyfilter.Kind{envoyfilter.Authorization, envoyfilter.JWT, envoyfilter.Lua}
-		has := func(k envoyfilter.Kind) bool { return strings.Contains(types+" "+filterName(name)+".", ".http."+string(k)+".") }
+		has := func(k envoyfilter.Kind) bool {
+			return strings.Contains(types+" "+filterName(name)+".", ".http."+string(k)+".")
+		}
 		if i := slices.IndexFunc(guards, has); i >= 0 {
 			context, _ := lookup(patch, "match", "context").(string)
-			m := envoyfilter.Match{Gateways: !strings.HasPrefix(context, "SIDECAR_"), Sidecars: context != "GATEWAY" && context != "SIDECAR_OUTBOUND"}
+			m := envoyfilter.Match{Gateways: !strings.HasPrefix(context, "SIDECAR_")}
+			m.Sidecars = context != "GATEWAY" && context != "SIDECAR_OUTBOUND"
 			e.Filters = append(e.Filters, envoyfilter.Filter{Match: m, Kind: guards[i]})
 		}
 	}

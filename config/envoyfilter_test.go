@@ -42,14 +42,16 @@ func TestEnvoyFilterCompiles(t *testing.T) {
 		"context: ANY":                     {Gateways: true, Sidecars: true},
 		"listener: {name: virtualInbound}": {Sidecars: true},
 		"listener: {name: 0.0.0.0_8443}":   {Gateways: true, Port: 8443},
+
 		"context: SIDECAR_INBOUND, listener: {listenerFilter: x, filterChain: {destinationPort: 80}}": {Sidecars: true, Port: 80},
-		"routeConfiguration: {name: http.8080}":                                                       {Gateways: true, Port: 8080},
-		"routeConfiguration: {name: https.443.tls.public.shop}":                                       {Gateways: true, Port: 443, PortName: "tls", Gateway: "shop/public"},
-		"routeConfiguration: {vhost: {name: 'inbound|http|9080'}}":                                    {Sidecars: true, Port: 9080},
-		"routeConfiguration: {vhost: {name: 'shop.example:443'}}":                                     {Gateways: true, Port: 443, Host: "shop.example"},
-		"routeConfiguration: {vhost: {domainName: shop.example}}":                                     {Gateways: true, Sidecars: true, Host: "shop.example"},
-		"routeConfiguration: {vhost: {route: {action: REDIRECT}}}":                                    {Gateways: true, Sidecars: true, Action: "REDIRECT"},
-		"routeConfiguration: {vhost: {route: {name: r, action: ANY}}}":                                {Gateways: true, Sidecars: true, Route: "r"},
+
+		"routeConfiguration: {name: http.8080}":                        {Gateways: true, Port: 8080},
+		"routeConfiguration: {name: https.443.tls.public.shop}":        {Gateways: true, Port: 443, PortName: "tls", Gateway: "shop/public"},
+		"routeConfiguration: {vhost: {name: 'inbound|http|9080'}}":     {Sidecars: true, Port: 9080},
+		"routeConfiguration: {vhost: {name: 'shop.example:443'}}":      {Gateways: true, Port: 443, Host: "shop.example"},
+		"routeConfiguration: {vhost: {domainName: shop.example}}":      {Gateways: true, Sidecars: true, Host: "shop.example"},
+		"routeConfiguration: {vhost: {route: {action: REDIRECT}}}":     {Gateways: true, Sidecars: true, Action: "REDIRECT"},
+		"routeConfiguration: {vhost: {route: {name: r, action: ANY}}}": {Gateways: true, Sidecars: true, Route: "r"},
 	} {
 		if got := compile(onePatch("HTTP_ROUTE", "MERGE", written, "response_headers_to_remove: [x]")).Extension.Routes[0].Match; got != want {
 			t.Errorf("%s: %+v, want %+v", written, got, want)
@@ -69,7 +71,8 @@ func TestEnvoyFilterCompiles(t *testing.T) {
 
 	a = compile(onePatch("CLUSTER", "MERGE", "cluster: {service: web}", "typed_extension_protocol_options: {o: {'@type': "+
 		envoyTypes+"upstreams.http.v3.HttpProtocolOptions, use_downstream_protocol_config: {http_protocol_options: {header_key_format: "+
-		"{stateful_formatter: {name: c, typed_config: {'@type': "+envoyTypes+"http.header_formatters.preserve_case.v3.PreserveCaseFormatterConfig}}}}}}}"))
+		"{stateful_formatter: {name: c, typed_config: {'@type': "+envoyTypes+
+		"http.header_formatters.preserve_case.v3.PreserveCaseFormatterConfig}}}}}}}"))
 	if a.Extension.HeaderCase != "spec.configPatches[0]" {
 		t.Errorf("the patch of header case is at %q", a.Extension.HeaderCase)
 	}
@@ -91,6 +94,7 @@ func TestEnvoyFilterRejectsTheRest(t *testing.T) {
 		{insert(filterOf("local_ratelimit.v3.LocalRateLimit", "stat_prefix: ''")), "value.typed_config", "Envoy would reject it"},
 		{onePatch("HTTP_FILTER", "MERGE", "context: GATEWAY", filterOf("lua.v3.Lua", "")), "patch.operation", "MERGE of HTTP_FILTER"},
 		{onePatch("HTTP_FILTER", "REMOVE", "context: GATEWAY", ""), "patch.operation", "REMOVE"},
+		{onePatch("BOOTSTRAP", "MERGE", "context: GATEWAY", "tracing: {}"), "applyTo", "use a Telemetry"},
 		{onePatch("CLUSTER", "ADD", "context: GATEWAY", "name: opa"), "patch.operation", "ServiceEntry"},
 		{onePatch("HTTP_FILTER", "INSERT_FIRST", "context: SIDECAR_OUTBOUND", filterOf("lua.v3.Lua", "")), "match.context", "SIDECAR_OUTBOUND"},
 		{onePatch("HTTP_ROUTE", "MERGE", "context: GATEWAY", "route: {cluster: other}"), "route.cluster", "not in the supported subset"},
@@ -112,8 +116,9 @@ func TestInvalidEnvoyFilterDenies(t *testing.T) {
 	const stored = `{"apiVersion": "networking.istio.io/v1alpha3", "kind": "EnvoyFilter", "metadata": {"name": "f", "namespace": "shop"},
 		"spec": {"configPatches": [{"applyTo": "HTTP_FILTER", "match": {"context": "GATEWAY"},
 		"patch": {"operation": "INSERT_FIRST", "value": {"name": "NAME"}}}]}}`
-	for name, denies := range map[string]bool{"envoy.ext_authz": true, "envoy.filters.http.lua": true, "envoy.filters.http.compressor": false} {
-		value, findings := Compile(Object{Kind: KindEnvoyFilter, Namespace: "shop", Name: "f", JSON: []byte(strings.Replace(stored, "NAME", name, 1))})
+	for name, denies := range map[string]bool{"envoy.ext_authz": true, "envoy.filters.http.lua": true, "envoy.filters.http.buffer": false} {
+		text := strings.Replace(stored, "NAME", name, 1)
+		value, findings := Compile(Object{Kind: KindEnvoyFilter, Namespace: "shop", Name: "f", JSON: []byte(text)})
 		var g rule.Guard
 		if o, ok := value.(*rule.Object); ok && o.Access != nil {
 			g.Said = append(g.Said, o.Access)

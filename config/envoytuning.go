@@ -51,8 +51,10 @@ func (p *envoyPatch) tuning() {
 		p.filterChain(&t)
 	case istio.EnvoyFilter_NETWORK_FILTER:
 		p.connectionManager(&t)
-	default:
+	case istio.EnvoyFilter_CLUSTER:
 		p.upstreamHeaderCase()
+	default:
+		p.outsideSubset(p.at.at("applyTo"), "%s", p.in.ApplyTo)
 	}
 	p.out.Tunings = append(p.out.Tunings, t)
 }
@@ -128,7 +130,8 @@ func (p *envoyPatch) filterChain(t *envoyfilter.Tuning) {
 		return
 	}
 	const params = "common_tls_context.tls_params."
-	p.only(context, at, params+"ecdh_curves", params+"cipher_suites", params+"tls_minimum_protocol_version", params+"tls_maximum_protocol_version")
+	p.only(context, at, params+"ecdh_curves", params+"cipher_suites",
+		params+"tls_minimum_protocol_version", params+"tls_maximum_protocol_version")
 	t.Match, t.TLSParameters = p.gatewaysOnly(at), part(context.GetCommonTlsContext().GetTlsParams())
 }
 
@@ -195,7 +198,8 @@ func (p *envoyPatch) upstreamHeaderCase() {
 		}
 		const format = ".http_protocol_options.header_key_format.stateful_formatter"
 		p.only(options, at, "explicit_http_config"+format, "use_downstream_protocol_config"+format)
-		http1 := cmp.Or(options.GetExplicitHttpConfig().GetHttpProtocolOptions(), options.GetUseDownstreamProtocolConfig().GetHttpProtocolOptions())
+		http1 := cmp.Or(options.GetExplicitHttpConfig().GetHttpProtocolOptions(),
+			options.GetUseDownstreamProtocolConfig().GetHttpProtocolOptions())
 		if !p.preservesCase(http1, at) && !p.bad {
 			p.outsideSubset(at, "a choice of the HTTP version")
 		}

@@ -26,11 +26,13 @@ func (a *analysis) extension(said *rule.Access, s *selection) {
 			effect = "the object has no effect"
 		}
 		a.add(mesh.LevelError, envoyfilter.CodeLua, at(e.Lua),
-			fmt.Sprintf("have an administrator add %s to %s in MeshSettings; Lua can read the proxy's keys", said.Object.Namespace, settings.LuaNamespaces.Field),
+			fmt.Sprintf("have an administrator add %s to %s in MeshSettings; Lua can read the proxy's keys",
+				said.Object.Namespace, settings.LuaNamespaces.Field),
 			"Lua is not enabled for namespace %s, so %s", said.Object.Namespace, effect)
 	}
 	if e.HeaderCase != "" && !m.ProtocolSettings().PreserveHeaderCase {
-		a.add(mesh.LevelError, envoyfilter.CodeHeaderCase, at(e.HeaderCase), "set defaultConfig.proxyHeaders.preserveHttp1HeaderCase: true in MeshSettings",
+		a.add(mesh.LevelError, envoyfilter.CodeHeaderCase, at(e.HeaderCase),
+			"set defaultConfig.proxyHeaders.preserveHttp1HeaderCase: true in MeshSettings",
 			"the patch has no effect, because the case of headers is a setting of the whole mesh")
 	}
 	for _, f := range e.Filters {
@@ -39,7 +41,8 @@ func (a *analysis) extension(said *rule.Access, s *selection) {
 				"no proxy has the filter %q, so %s runs after all others; Istio would skip it", f.Anchor, f.Name)
 		}
 		if f.Port != 0 && !f.Sidecars && len(s.gateways) > 0 && !slices.ContainsFunc(s.gateways, a.listensOn(f.Port)) {
-			a.warn(envoyfilter.CodeMisses, at(f.Path), "use the port of a Gateway's server", "no selected gateway has the port %d, so %s does not run", f.Port, f.Name)
+			a.warn(envoyfilter.CodeMisses, at(f.Path), "use the port of a Gateway's server",
+				"no selected gateway has the port %d, so %s does not run", f.Port, f.Name)
 		}
 	}
 	for _, server := range e.Servers {

@@ -48,9 +48,9 @@ func judge(rules *rbacv3.RBAC, c caller, so ruling) (ruling, error) {
 	}
 	names := slices.Sorted(maps.Keys(rules.GetPolicies()))
 	if len(names) == 0 {
-		return ruling{reason: "all requests are denied"}, nil
+		return ruling{reason: "all requests are denied", filters: so.filters}, nil
 	}
-	return ruling{reason: fmt.Sprintf("no policy allows %s (checked: %s)", c.name(), strings.Join(names, ", "))}, nil
+	return ruling{reason: fmt.Sprintf("no policy allows %s (checked: %s)", c.name(), strings.Join(names, ", ")), filters: so.filters}, nil
 }
 
 func policyMatches(p *rbacv3.Policy, c caller) (bool, error) {

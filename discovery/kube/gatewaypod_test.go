@@ -50,3 +50,15 @@ func TestEdgePodsAreKnownByNamespaceAndAccount(t *testing.T) {
 		}
 	}
 }
+
+func TestGatewayPodAsksForProxyProtocol(t *testing.T) {
+	for annotation, want := range map[string]bool{
+		`{"gatewayTopology": {"proxyProtocol": {}}}`: true, "gateway_topology:\n  proxy_protocol: {}\nother: 1": true,
+		"gatewayTopology: {numTrustedProxies: 1}": false, "": false,
+	} {
+		p := &corev1.Pod{}
+		if p.Annotations = map[string]string{"proxy.istio.io/config": annotation}; asksForProxyProtocol(p) != want {
+			t.Errorf("%q: got %t", annotation, !want)
+		}
+	}
+}

@@ -109,6 +109,7 @@ func TestLastValidVersionOfEveryKindStaysInForce(t *testing.T) {
 		config.KindTCPRoute:              "{parentRefs: [{name: web}], rules: [{backendRefs: [{name: web, port: 5432}]}]}",
 		config.KindReferenceGrant:        "{from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: a}], to: [{group: '', kind: Service}]}",
 		config.KindBackendTLSPolicy:      "{targetRefs: [{group: '', kind: Service, name: web}], validation: {hostname: a, wellKnownCACertificates: System}}",
+		config.KindEnvoyFilter:           "{configPatches: [{applyTo: VIRTUAL_HOST, patch: {operation: MERGE, value: {response_headers_to_remove: [a]}}}]}",
 		config.KindMeshSettings:          "{rootNamespace: mesh, outboundTrafficPolicy: {mode: REGISTRY_ONLY}}",
 	}
 	for _, kind := range config.Kinds() {

@@ -188,7 +188,8 @@ func (p *planner) checkConfiguration() {
 // meshWideKinds apply to all namespaces when they are in the root namespace.
 var meshWideKinds = []string{
 	config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication, config.KindDestinationRule,
-	config.KindSidecar, config.KindServiceEntry, config.KindTelemetry, config.KindMeshSettings, config.KindEnvoyFilter, "WasmPlugin", "ProxyConfig",
+	config.KindSidecar, config.KindServiceEntry, config.KindTelemetry, config.KindMeshSettings, config.KindEnvoyFilter,
+	"WasmPlugin", "ProxyConfig",
 }
 
 // checkObjects assigns the errors of analyze to namespaces.

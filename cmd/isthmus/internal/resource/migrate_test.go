@@ -352,3 +352,24 @@ spec:
 		t.Errorf("got  %s\nwant %s\n%s", got, want, notes)
 	}
 }
+
+func TestMigrateEnablesWhatEnvoyFiltersNeed(t *testing.T) {
+	const filters = `
+{apiVersion: networking.istio.io/v1alpha3, kind: EnvoyFilter, metadata: {name: f, namespace: shop}, spec: {configPatches: [
+  {applyTo: HTTP_FILTER, match: {context: SIDECAR_INBOUND}, patch: {operation: INSERT_FIRST, value: {name: f, typed_config: {
+    '@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, inlineCode: return}}}},
+  {applyTo: NETWORK_FILTER, match: {context: SIDECAR_INBOUND}, patch: {operation: MERGE, value: {typed_config: {
+    '@type': type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager,
+    http_protocol_options: {header_key_format: {stateful_formatter: {name: f, typed_config: {
+      '@type': type.googleapis.com/envoy.extensions.http.header_formatters.preserve_case.v3.PreserveCaseFormatterConfig}}}}}}}}]}}`
+	plan, states := (&istioCluster{}).plan(t, filters)
+	want := map[string]any{
+		"luaNamespaces": []any{"shop"}, "defaultConfig": map[string]any{"proxyHeaders": map[string]any{"preserveHttp1HeaderCase": true}},
+	}
+	if diff := cmp.Diff(want, plan.MeshSettings["spec"]); diff != "" || states != "shop=ready" {
+		t.Errorf("%s, with MeshSettings (-want +got):\n%s", states, diff)
+	}
+	if !strings.Contains(strings.Join(plan.Differences, "\n"), "can read the keys") {
+		t.Errorf("no word of what Lua can do: %q", plan.Differences)
+	}
+}
