@@ -87,6 +87,7 @@ var portTables = []struct {
 		{"istio.io/dry-run", "[AuthorizationPolicy](authorizationpolicy.md)", "`true` makes an ALLOW or DENY policy log its decisions without enforcing them."},
 		{"networking.istio.io/traffic-distribution", "[Service](service.md), [ServiceEntry](serviceentry.md)", "`PreferSameZone`, `PreferClose` or `PreferSameNode` makes clients [prefer their zone](../tasks/traffic.md#keep-requests-in-a-zone)."},
 		{"service.kubernetes.io/topology-mode service.kubernetes.io/topology-aware-hints", "[Service](service.md)", "`Auto` makes clients prefer their zone."},
+		{"service.beta.kubernetes.io/load-balancer-source-ranges", "A gateway's Service", "With only IPv4 ranges, the Service gets no IPv6 address."},
 	}},
 	{"## Workload and topology labels", "Label | On | Effect", [][3]string{
 		{"security.istio.io/tlsMode", "[WorkloadEntry](workloadentry.md)", "`istio` declares that the workload has a sidecar, and any other value that it has none. While MeshSettings has `trustIstio`, the injector sets `istio` on pods that lack the label."},
