@@ -63,6 +63,10 @@ var tenantSpecs = map[string][]string{
 	config.KindRateLimit:             {"{limits: [{requests: 1, unit: MINUTE}], " + anySelector + "}"},
 	config.KindObserverGrant:         {"{clusters: [west], namespaces: [shop], include: [services]}"},
 	config.KindMeshSettings:          {"{<rootNamespace: aaa|defaultServiceExportTo: ['~']>}"},
+	config.KindEnvoyFilter: {"{<|workloadSelector: {labels: {app: x}}, |workloadSelector: {labels: {istio: ingressgateway}}, >" +
+		"configPatches: [{applyTo: <HTTP_FILTER, patch: {operation: INSERT_FIRST, value: {name: f, typed_config: " +
+		"{'@type': type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua, inlineCode: return}}}|" +
+		"VIRTUAL_HOST, patch: {operation: MERGE, value: {response_headers_to_remove: [a]}}>}]}"},
 	config.KindAPIGateway: {"{gatewayClassName: isthmus, allowedListeners: {namespaces: {from: <None|Same>}}, " +
 		"listeners: [{name: a, port: 80, " +
 		"protocol: <HTTP|TLS, tls: {mode: Passthrough}>, <|hostname: www.example.com|hostname: '*.example.com'>}]}"},
