@@ -49,6 +49,7 @@ type publisher struct {
 	// Owned by the Proxy's goroutine.
 	files   *fileSecrets
 	ports   *relocator
+	sockets keepalives
 	tags    jointags.Joiner
 	padder  *priority.Padder
 	unpad   <-chan time.Time // fires when the padder needs another publication; nil: it does not

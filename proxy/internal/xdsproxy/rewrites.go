@@ -36,6 +36,8 @@ func (p *publisher) rewrites() []Rewrite {
 		rewriteFunc(p.ports.apply),
 		// Opens a gateway's ports over IPv6, and removes gateway addresses without a route, so that Suspects does not probe them.
 		p.cfg.Families,
+		// Keeps the socket options of a gateway's open listeners.
+		rewriteFunc(p.holdKeepalive),
 		// Marks the endpoints of silent peers.
 		p.cfg.Suspects,
 		// Leads TCP to other clusters over loopback. It copies the listeners with the access log that Suspects adds.
