@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -29,7 +30,7 @@ import (
 type serveFlags struct {
 	listen, external, secretFile, caFile string
 	kubernetes, allowTap, allowWrites    bool
-	grants                               []string
+	grants, userGrants                   []string
 	session                              time.Duration
 	oidc                                 signin.OIDC
 }
@@ -40,7 +41,7 @@ func serveCommand(g *cli.Globals) *cobra.Command {
 		Use:   "serve",
 		Short: "Serve the dashboard to a team",
 		Long: `Serves the dashboard to users who sign in by OIDC or with a Kubernetes token.
-Each user sees only the namespaces that RBAC or --grant allows. Sign-ins, writes and taps are logged to stderr.
+Each user sees only the namespaces that RBAC, --grant or --grant-user allows. Sign-ins, writes and taps are logged to stderr.
 
 The Helm value dashboard.enabled runs this command with --kubernetes. On a plain machine,
 isthmus-dashboard.service runs it with a read-only --credential. It serves plain HTTP, so put a gateway in front.`,
@@ -57,16 +58,19 @@ isthmus-dashboard.service runs it with a read-only --credential. It serves plain
 	flags.BoolVar(&f.kubernetes, "kubernetes", false, "run in a pod: accept Kubernetes tokens, and check permissions by RBAC")
 	flags.StringArrayVar(&f.grants, "grant", nil,
 		"permission of an OIDC group, as view|write|tap:GROUP=NAMESPACE,...; * means all (repeatable)")
+	flags.StringArrayVar(&f.userGrants, "grant-user", nil,
+		"like --grant, for one OIDC user, such as view:ann@example.com=shop; an email address must be verified (repeatable)")
 	flags.BoolVar(&f.allowWrites, "allow-writes", false, "let users with the write permission change routes; requires --kubernetes")
 	flags.BoolVar(&f.allowTap, "allow-tap", false, "let users with the tap permission watch live requests")
 	flags.DurationVar(&f.session, "session-duration", signin.DefaultSession, "how long a sign-in lasts")
 	flags.StringVar(&f.oidc.Issuer, "oidc-issuer", "", "issuer URL of the OIDC provider")
 	flags.StringVar(&f.oidc.ClientID, "oidc-client-id", "", "client ID of the dashboard")
-	flags.StringVar(&f.secretFile, "oidc-client-secret-file", "", "file containing the client secret; omit it for a public client")
+	flags.StringVar(&f.secretFile, "oidc-client-secret-file", "",
+		"file containing the client secret, read at each sign-in; omit it for a public client")
 	flags.StringVar(&f.caFile, "oidc-ca-file", "", "PEM file with the CA of the OIDC provider, if the system does not trust it")
 	flags.StringSliceVar(&f.oidc.Scopes, "oidc-scopes", []string{"email", "profile"}, "scopes to request in addition to openid")
-	flags.StringVar(&f.oidc.UsernameClaim, "oidc-username-claim", "email", "claim of the ID token that names the user")
-	flags.StringVar(&f.oidc.GroupsClaim, "oidc-groups-claim", "groups", "claim of the ID token that lists the user's groups")
+	flags.StringVar(&f.oidc.UsernameClaim, "oidc-username-claim", "email", "claim of the ID token or userinfo that names the user")
+	flags.StringVar(&f.oidc.GroupsClaim, "oidc-groups-claim", "groups", "claim of the ID token or userinfo that lists the user's groups")
 	flags.StringVar(&f.oidc.Prefix, "oidc-prefix", "oidc:", "prefix of OIDC users and groups in RBAC and the audit log")
 	return c
 }
@@ -114,6 +118,8 @@ func (f *serveFlags) config(g *cli.Globals, log *slog.Logger) (c Config, err err
 		return c, exit.Usagef("--allow-writes requires --kubernetes, because a read-only credential cannot change routes")
 	case f.oidc.Issuer == "" && len(f.grants) > 0:
 		return c, exit.Usagef("--grant applies to OIDC groups, so it requires --oidc-issuer")
+	case f.oidc.Issuer == "" && len(f.userGrants) > 0:
+		return c, exit.Usagef("--grant-user applies to OIDC users, so it requires --oidc-issuer")
 	case f.session < time.Minute:
 		return c, exit.Usagef("--session-duration is %s; the minimum is 1m", f.session)
 	}
@@ -132,8 +138,16 @@ func (f *serveFlags) config(g *cli.Globals, log *slog.Logger) (c Config, err err
 		}
 		users.Grants = append(users.Grants, grant)
 	}
+	for _, text := range f.userGrants {
+		grant, err := signin.ParseGrant(text)
+		if err != nil {
+			return c, exit.Usagef("--grant-user: %v", err)
+		}
+		grant.ForUser = true
+		users.Grants = append(users.Grants, grant)
+	}
 	if f.oidc.Issuer != "" {
-		if users.OIDC, err = f.provider(g); err != nil {
+		if users.OIDC, err = f.provider(g, log); err != nil {
 			return c, err
 		}
 	}
@@ -146,7 +160,7 @@ func (f *serveFlags) config(g *cli.Globals, log *slog.Logger) (c Config, err err
 	return c, nil
 }
 
-func (f *serveFlags) provider(g *cli.Globals) (*signin.OIDC, error) {
+func (f *serveFlags) provider(g *cli.Globals, log *slog.Logger) (*signin.OIDC, error) {
 	issuer, err := url.Parse(f.oidc.Issuer)
 	if err != nil || issuer.Scheme != "https" && (issuer.Scheme != "http" || !loopback.Means(issuer.Host)) {
 		return nil, exit.Usagef("--oidc-issuer %q must be an https URL", f.oidc.Issuer)
@@ -155,7 +169,7 @@ func (f *serveFlags) provider(g *cli.Globals) (*signin.OIDC, error) {
 		return nil, exit.Usagef("--oidc-issuer requires --oidc-client-id and --external-url")
 	}
 	if f.secretFile != "" {
-		if f.oidc.ClientSecret, err = g.ReadToken("OIDC client secret", f.secretFile); err != nil {
+		if f.oidc.ClientSecret, err = clientSecret(g, f.secretFile, log); err != nil {
 			return nil, err
 		}
 	}
@@ -163,6 +177,28 @@ func (f *serveFlags) provider(g *cli.Globals) (*signin.OIDC, error) {
 		return nil, exit.Usagef("--oidc-ca-file: %v", err)
 	}
 	return &f.oidc, nil
+}
+
+// clientSecret returns a function that reads the secret's file again, so that replacing it needs no restart.
+func clientSecret(g *cli.Globals, file string, log *slog.Logger) (func() string, error) {
+	const what = "OIDC client secret"
+	first, err := g.ReadToken(what, file)
+	if err != nil {
+		return nil, err
+	}
+	info, err := os.Stat(file)
+	rereadable := file != "-" && err == nil && info.Mode().IsRegular() // not a pipe
+	return func() string {
+		if !rereadable {
+			return first
+		}
+		current, err := g.ReadToken(what, file)
+		if err != nil {
+			log.Warn("using the OIDC client secret that was read at startup", "err", err)
+			return first
+		}
+		return current
+	}, nil
 }
 
 // connectPatiently waits for a control plane that starts together with the dashboard. It returns nil, nil if ctx ends.

@@ -148,8 +148,14 @@ func (k *Kubernetes) reviewToken(ctx context.Context, token string) (identity, e
 }
 
 type claims struct {
-	Issuer string  `json:"iss"`
-	Expiry float64 `json:"exp"`
+	Issuer   string  `json:"iss"`
+	Expiry   float64 `json:"exp"`
+	Audience any     `json:"aud"` // a string or a list
+}
+
+func (c claims) isFor(client string) bool {
+	list, _ := c.Audience.([]any)
+	return c.Audience == client || slices.Contains(list, any(client))
 }
 
 // unverifiedClaims returns the claims of a JWT, or none for another kind of token.

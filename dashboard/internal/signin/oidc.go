@@ -1,7 +1,6 @@
 package signin
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -31,7 +30,8 @@ const (
 // OIDC is an OpenID Connect provider and the dashboard's client there.
 type OIDC struct {
 	Issuer, ClientID string
-	ClientSecret     string // empty for a public client
+	// ClientSecret returns the current secret. It is nil for a public client.
+	ClientSecret func() string
 	// Scopes are requested in addition to openid.
 	Scopes                     []string
 	UsernameClaim, GroupsClaim string
@@ -47,9 +47,9 @@ func (o *OIDC) discover(ctx context.Context) (*oidc.Provider, error) {
 	if p := o.provider.Load(); p != nil {
 		return p, nil
 	}
-	client := *cmp.Or(o.Client, http.DefaultClient)
-	client.Transport = paced{cmp.Or(client.Transport, http.DefaultTransport), rate.NewLimiter(2, 10)}
-	p, err := oidc.NewProvider(oidc.ClientContext(ctx, &client), o.Issuer)
+	client := o.limitedClient()
+	client.Transport = paced{client.Transport, rate.NewLimiter(2, 10)}
+	p, err := oidc.NewProvider(oidc.ClientContext(ctx, client), o.Issuer)
 	if err != nil {
 		return nil, unavailable(fmt.Errorf("read the configuration of the OIDC provider %s: %w", o.Issuer, err))
 	}
@@ -78,7 +78,7 @@ func (s *Service) client(ctx context.Context) (*oauth2.Config, error) {
 		return nil, err
 	}
 	return &oauth2.Config{
-		ClientID: o.ClientID, ClientSecret: o.ClientSecret, Endpoint: p.Endpoint(), RedirectURL: s.config.ExternalURL + CallbackPath,
+		ClientID: o.ClientID, Endpoint: p.Endpoint(), RedirectURL: s.config.ExternalURL + CallbackPath,
 		Scopes: append([]string{oidc.ScopeOpenID}, o.Scopes...),
 	}, nil
 }
@@ -139,16 +139,20 @@ func (s *Service) exchange(r *http.Request, flow url.Values) (identity, error) {
 	if err != nil {
 		return identity{}, err
 	}
+	if secret := s.config.OIDC.ClientSecret; secret != nil {
+		client.ClientSecret = secret()
+	}
 	tokens, err := client.Exchange(ctx, r.URL.Query().Get("code"), oauth2.VerifierOption(flow.Get("verifier")))
 	if err != nil {
 		return identity{}, fmt.Errorf("exchange the authorization code: %w", err)
 	}
 	token, _ := tokens.Extra("id_token").(string)
-	return s.verifyIDToken(ctx, token, flow.Get("nonce"))
+	return s.verifyIDToken(ctx, token, flow.Get("nonce"), tokens)
 }
 
-// verifyIDToken checks the signature, issuer, audience and expiry, and the nonce unless it is empty.
-func (s *Service) verifyIDToken(ctx context.Context, text, nonce string) (identity, error) {
+// verifyIDToken checks the signature, issuer, audience and expiry, and the nonce unless it is empty. access is nil unless
+// the provider has just issued both tokens.
+func (s *Service) verifyIDToken(ctx context.Context, text, nonce string, access *oauth2.Token) (identity, error) {
 	o := s.config.OIDC
 	p, err := o.discover(ctx)
 	if err != nil {
@@ -160,7 +164,7 @@ func (s *Service) verifyIDToken(ctx context.Context, text, nonce string) (identi
 		err = errors.New("the nonce belongs to another sign-in")
 	}
 	if err == nil {
-		id, err = o.identify(token)
+		id, err = s.identifyUser(ctx, p, token, access)
 	}
 	if err != nil {
 		if s.rejections.Allow() {
@@ -171,22 +175,21 @@ func (s *Service) verifyIDToken(ctx context.Context, text, nonce string) (identi
 	return id, nil
 }
 
-func (o *OIDC) identify(token *oidc.IDToken) (identity, error) {
-	var all map[string]any
-	if err := token.Claims(&all); err != nil {
-		return identity{}, err
-	}
+func (o *OIDC) identify(all map[string]any) (identity, error) {
 	name, _ := all[o.UsernameClaim].(string)
-	verified, stated := all["email_verified"]
+	verified, stated := all[verifiedClaim]
 	switch {
 	case name == "":
 		return identity{}, fmt.Errorf("the token has no claim %q: change --oidc-username-claim or --oidc-scopes", o.UsernameClaim)
-	case o.UsernameClaim == "email" && stated && verified != true && verified != "true":
+	case o.UsernameClaim == emailClaim && stated && !isTrue(verified):
 		return identity{}, fmt.Errorf("the email address %.80q is not verified", name)
 	case reserved(o.Prefix + name):
 		return identity{}, fmt.Errorf("the user name %.80q is reserved by Kubernetes", name)
 	}
-	id := identity{Name: o.Prefix + name, expires: token.Expiry}
+	id := identity{Name: o.Prefix + name}
+	if o.UsernameClaim != emailClaim || isTrue(verified) {
+		id.User = name
+	}
 	groups, isList := all[o.GroupsClaim].([]any)
 	if !isList {
 		groups = []any{all[o.GroupsClaim]}

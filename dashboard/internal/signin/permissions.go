@@ -12,20 +12,22 @@ import (
 	"isthmus.dev/isthmus/mesh"
 )
 
-// Grant gives the members of an OIDC group a permission in some namespaces.
+// Grant gives the members of an OIDC group, or one user, a permission in some namespaces.
 type Grant struct {
 	// Permission is view, write or tap. The last two include the first.
 	Permission string
-	Group      string
+	// Name is the group or, with ForUser, the user, as the provider names them.
+	Name       string
+	ForUser    bool
 	Namespaces scope.Scope
 }
 
-// ParseGrant reads PERMISSION:GROUP=NAMESPACE[,NAMESPACE]. The group may contain any character.
+// ParseGrant reads PERMISSION:NAME=NAMESPACE[,NAMESPACE]. The name may contain any character.
 func ParseGrant(text string) (Grant, error) {
 	permission, rest, _ := strings.Cut(text, ":")
 	at := strings.LastIndexByte(rest, '=')
 	if at < 1 || !slices.Contains([]string{"view", "write", "tap"}, permission) {
-		return Grant{}, fmt.Errorf("%q must be view, write or tap, followed by :GROUP=NAMESPACES, such as view:team-a=shop,web", text)
+		return Grant{}, fmt.Errorf("%q must be view, write or tap, followed by :NAME=NAMESPACES, such as view:team-a=shop,web", text)
 	}
 	namespaces := strings.Split(rest[at+1:], ",")
 	for _, name := range namespaces {
@@ -33,7 +35,14 @@ func ParseGrant(text string) (Grant, error) {
 			return Grant{}, fmt.Errorf("%q names the invalid namespace %q: use a DNS label, or * for all", text, name)
 		}
 	}
-	return Grant{permission, rest[:at], scope.Of(namespaces...)}, nil
+	return Grant{Permission: permission, Name: rest[:at], Namespaces: scope.Of(namespaces...)}, nil
+}
+
+func (g Grant) appliesTo(id identity) bool {
+	if g.ForUser {
+		return id.User != "" && id.User == g.Name
+	}
+	return slices.Contains(id.Claimed, g.Name)
 }
 
 // permissions returns what the grants and RBAC allow a user. If RBAC cannot be checked, it allows nothing.
@@ -53,7 +62,7 @@ func (s *Service) permissions(ctx context.Context, id identity) (scope.Viewer, e
 		}
 	}
 	for _, g := range s.config.Grants {
-		if !slices.Contains(id.Claimed, g.Group) {
+		if !g.appliesTo(id) {
 			continue
 		}
 		viewer.View = viewer.View.Union(g.Namespaces)

@@ -43,7 +43,7 @@ type Config struct {
 	OIDC        *OIDC
 	// Kubernetes verifies tokens and decides permissions by RBAC.
 	Kubernetes *Kubernetes
-	// Grants add permissions for OIDC groups.
+	// Grants add permissions for OIDC groups and users.
 	Grants []Grant
 	// Session is how long a sign-in lasts; 0: [DefaultSession].
 	Session time.Duration
@@ -69,6 +69,8 @@ type identity struct {
 	Extra     map[string][]string
 	// Claimed are the groups as the OIDC provider names them.
 	Claimed []string
+	// User is the name as the OIDC provider gives it. It is empty for an email address that is not known to be verified.
+	User    string
 	expires time.Time // of the token; zero if it is not known
 }
 
@@ -139,8 +141,10 @@ func (s *Service) verify(ctx context.Context, token string) (identity, error) {
 	if token == "" || len(token) > longestToken {
 		return identity{}, ErrUnauthenticated
 	}
-	if o := s.config.OIDC; o != nil && unverifiedClaims(token).Issuer == o.Issuer {
-		return s.verifyIDToken(ctx, token, "")
+	// The API server may trust the same provider, with kubectl's client as the audience.
+	o, c := s.config.OIDC, unverifiedClaims(token)
+	if o != nil && c.Issuer == o.Issuer && (s.config.Kubernetes == nil || c.isFor(o.ClientID)) {
+		return s.verifyIDToken(ctx, token, "", nil)
 	}
 	if s.config.Kubernetes == nil {
 		return identity{}, ErrUnauthenticated
