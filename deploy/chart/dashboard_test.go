@@ -17,6 +17,9 @@ func TestDashboardValues(t *testing.T) {
 
 			"Deployment/isthmus-controlplane spec.template.spec.containers.0.args": "--require-admin-permission",
 		},
+		"dashboard: {enabled: true, env: [{name: HTTPS_PROXY, value: 'http://proxy.test:3128'}]}": {
+			"Deployment/isthmus-dashboard spec.template.spec.containers.0.env": "name:HTTPS_PROXY value:http://proxy.test:3128",
+		},
 		"dashboard: {enabled: true, allowWrites: true, " + oidc + ", groups: [{name: a, view: [shop, web], tap: ['*']}]}": {
 			args: "--grant=view:a=shop,web --grant=tap:a=*]", "ClusterRole/isthmus-dashboard rules": "[virtualservices] verbs:[get update]",
 			"Deployment/isthmus-dashboard spec.template.spec.volumes": "key:client-secret",

@@ -668,6 +668,8 @@ dashboard:
   # Extra arguments of `isthmus dashboard serve`.
   # @schema {items: {type: string}}
   args: []
+  # Extra environment variables, as in a container's `env`, such as `HTTPS_PROXY`.
+  env: []
   # The container's resource requests and limits.
   # @optional
   resources:

@@ -153,6 +153,9 @@ spec:
         {{- with $d.args }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+        {{- with $d.env }}
+        env: {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - {name: http, containerPort: 8080}
         readinessProbe:
