@@ -53,7 +53,9 @@ func cliConfig() root.Config {
 			api, err := kube.Open(kube.Config{Kubeconfig: at.Kubeconfig, Context: at.Context})
 			return kubelist.Client{Client: api, At: at}, err
 		},
-		Commands: []func(*cli.Globals) *cobra.Command{dashboardCommand, manifest.Command, manifest.UninjectCommand, workloadCommand, demoCommand},
+		Commands: []func(*cli.Globals) *cobra.Command{
+			dashboardCommand, vizCommand, manifest.Command, manifest.UninjectCommand, workloadCommand, demoCommand,
+		},
 	}
 }
 
@@ -88,4 +90,8 @@ func dashboardCommand(g *cli.Globals) *cobra.Command {
 	c := dashboard.Command(g)
 	c.AddCommand(observe.Dashboards(g)...)
 	return c
+}
+
+func vizCommand(g *cli.Globals) *cobra.Command {
+	return observe.Viz(g, dashboard.Command(g))
 }

@@ -12,6 +12,7 @@ import (
 // install, upgrade and uninstall name their context themselves.
 var changing = []string{
 	"apply", "delete", "log --level", "proxy log --level", "proxy-config log --level", "pc log --level", "dashboard --allow-writes",
+	"viz dashboard --allow-writes",
 	"admin credential create", "admin credential revoke", "observe credential", "observe credential revoke",
 	"cluster block", "cluster confirm", "cluster drain", "cluster evict", "cluster grant", "cluster init", "cluster join", "cluster leave",
 	"cluster set-gateway", "cluster token create", "cluster token revoke", "cluster unblock", "cluster undrain", "cluster ungrant",

@@ -43,8 +43,7 @@ func locate(dir, cluster string) (string, error) {
 	return filepath.Join(dir, "admin.sock"), nil
 }
 
-// foreign are commands as other packages add them.
-var foreign = []func(*cli.Globals) *cobra.Command{func(g *cli.Globals) *cobra.Command {
+func fakeDashboard(g *cli.Globals) *cobra.Command {
 	c := &cobra.Command{Use: "dashboard"}
 	page, port := c.Flags().String("page", "", ""), c.Flags().Uint16("port", 0, "")
 	c.Flags().String("show", "", "")
@@ -52,6 +51,11 @@ var foreign = []func(*cli.Globals) *cobra.Command{func(g *cli.Globals) *cobra.Co
 	c.Run = func(*cobra.Command, []string) { g.Printer.Printf("built-in page %s on port %d\n", *page, *port) }
 	c.AddCommand(observe.Dashboards(g)...)
 	return c
+}
+
+// foreign are commands as other packages add them.
+var foreign = []func(*cli.Globals) *cobra.Command{fakeDashboard, func(g *cli.Globals) *cobra.Command {
+	return observe.Viz(g, fakeDashboard(g))
 }, func(g *cli.Globals) *cobra.Command {
 	parent := &cobra.Command{Use: "workload", Short: "A command of another package"}
 	run := &cobra.Command{Use: "run CODE", Args: cobra.ExactArgs(1), RunE: func(_ *cobra.Command, args []string) error {
