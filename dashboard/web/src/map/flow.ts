@@ -1,4 +1,4 @@
-import type { Pages } from '../data'
+import type { Node, Pages } from '../data'
 import type { Shape } from './layout'
 
 /**
@@ -15,4 +15,11 @@ export function reshape(before: Shape | null, g: Pages['graph'], frozen: boolean
   // A new node needs a layout. The lost cluster's former edges keep it where it was, as far as possible.
   const all = new Map([...before.nodes, ...nodes].map((n) => [n.id, n]))
   return { nodes: [...all.values()].sort((a, b) => (a.id < b.id ? -1 : 1)), edges: [...before.edges, ...edges.filter((e) => !routed.has(String(e)))] }
+}
+
+/** stranded returns the IDs of the services in dead clusters that no other cluster runs. It needs the nodes of all clusters. */
+export function stranded(nodes: Node[], dead: (cluster: string) => boolean): Set<string> {
+  const services = nodes.filter((n) => n.kind === 'service' && n.total !== 0)
+  const running = new Set(services.filter((n) => !dead(n.cluster)).map((n) => n.namespace + '/' + n.name))
+  return new Set(services.filter((n) => !running.has(n.namespace + '/' + n.name)).map((n) => n.id))
 }

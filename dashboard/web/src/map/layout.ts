@@ -1,6 +1,7 @@
 import { Graph, layout } from '@dagrejs/dagre'
 import type { Point } from '../pen'
-import { box, edgeKey } from './scene'
+import { portGap, routed } from './routing'
+import { box, destination } from './scene'
 
 // Positions of the service graph. Each cluster is a group; nodes without a cluster are outside all groups.
 
@@ -12,14 +13,14 @@ export interface Frame extends Point { width: number; height: number }
 export interface Placed {
   width: number
   height: number
-  at: Map<string, Point>
+  at: Map<string, Frame>
   groups: Map<string, Frame>
   /** The edges that were routed around nodes, by edgeKey, each with a free place for its label. */
   routes: Map<string, { points: Point[]; label: Point }>
 }
 
 const gap = 12
-const label = { width: 64, height: 2 } // edgesep adds the rest of its height
+const label = { letter: 6, height: 2 } // edgesep adds the rest of its height
 // Dagre's time grows much faster than the graph, and routed edges cannot be followed beyond this size anyway.
 const mostRouted = 120
 // Dagre stacks the groups, and more would not fit on a screen.
@@ -31,8 +32,8 @@ const legible = { width: 4000, height: 2200 }
 export function place(shape: Shape): Placed {
   if (shape.edges.length === 0 || shape.edges.length > mostRouted || new Set(shape.nodes.map((n) => n.cluster)).size > mostStacked) return tiled(shape)
   try {
-    const roomy = layered(shape, 160)
-    const out = roomy.width > legible.width / 2 ? layered(shape, 56) : roomy
+    const roomy = layered(shape, 16, 120)
+    const out = roomy.width > legible.width / 2 ? layered(shape, 7, 64) : roomy
     return out.width > legible.width || out.height > legible.height ? tiled(shape) : out
   } catch (error) {
     console.warn('the layered layout failed; using a grid', error)
@@ -45,6 +46,7 @@ function block(ids: string[]) {
   const columns = Math.max(1, Math.round(Math.sqrt((ids.length * (box.height + gap)) / (box.width + gap))))
   const [width, height] = [columns * (box.width + gap) - gap, Math.ceil(ids.length / columns) * (box.height + gap) - gap]
   const put = (centre: Point, at: Placed['at']) => ids.forEach((id, i) => at.set(id, {
+    ...box,
     x: centre.x - width / 2 + (i % columns) * (box.width + gap) + box.width / 2,
     y: centre.y - height / 2 + Math.floor(i / columns) * (box.height + gap) + box.height / 2,
   }))
@@ -57,9 +59,10 @@ function blocks(nodes: Shape['nodes']) {
   return [...of].map(([cluster, ids]) => ({ cluster, ...block(ids) }))
 }
 
-function layered({ nodes, edges }: Shape, ranksep: number): Placed {
+/** layered puts laneGap between parallel edges, and reserves labelWidth for an edge's rate and failures. */
+function layered({ nodes, edges }: Shape, laneGap: number, labelWidth: number): Placed {
   const g = new Graph({ compound: true })
-  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 19, ranksep, marginx: 12, marginy: 20 })
+  g.setGraph({ rankdir: 'LR', nodesep: gap, edgesep: 19, ranksep: 40, marginx: 12, marginy: 20 })
   // The prefixes keep names apart: a cluster's clients have the cluster's name as their ID.
   const add = (key: string, cluster: string, size: { width: number; height: number }) => {
     g.setNode(key, { width: size.width, height: size.height })
@@ -69,9 +72,14 @@ function layered({ nodes, edges }: Shape, ranksep: number): Placed {
   }
   const busy = new Set(edges.flat())
   const idle = blocks(nodes.filter((n) => !busy.has(n.id)))
-  for (const n of nodes) if (busy.has(n.id)) add('node ' + n.id, n.cluster, box)
+  const degree = (id: string) => Math.max(...[0, 1].map((end) => edges.filter((e) => e[end] === id).length))
+  for (const n of nodes) if (busy.has(n.id)) add('node ' + n.id, n.cluster, { ...box, height: Math.max(box.height, portGap * degree(n.id)) })
   for (const b of idle) add('idle ' + b.cluster, b.cluster, b)
-  for (const [from, to] of edges) g.setEdge('node ' + from, 'node ' + to, { ...label, labelpos: 'c' })
+  const clusterOf = new Map(nodes.map((n) => [n.id, n.cluster]))
+  for (const [from, to] of edges) {
+    const width = labelWidth + label.letter * destination(clusterOf.get(from), clusterOf.get(to)).length
+    g.setEdge('node ' + from, 'node ' + to, { width, height: label.height, labelpos: 'c' })
+  }
   layout(g)
   const frame = (key: string): Frame => {
     const { x, y, width, height } = g.node(key) as Frame
@@ -82,33 +90,14 @@ function layered({ nodes, edges }: Shape, ranksep: number): Placed {
   for (const id of busy) out.at.set(id, frame('node ' + id))
   for (const b of idle) b.put(frame('idle ' + b.cluster), out.at)
   for (const { cluster } of nodes) if (cluster) out.groups.set(cluster, frame('group ' + cluster))
-  const routed = edges.map(([from, to]) => ({ from, to, ...(g.edge('node ' + from, 'node ' + to) as Point & { points: Point[] }) }))
-  const columns = new Map<number, number>() // widths by x
-  const frames = [...[...busy].map((id) => frame('node ' + id)), ...idle.map((b) => frame('idle ' + b.cluster)), ...routed.map(({ x }) => ({ x, ...label }))]
-  for (const f of frames) columns.set(f.x, Math.max(f.width, columns.get(f.x) ?? 0))
-  for (const { from, to, points, x, y } of routed) {
-    out.routes.set(edgeKey(from, to), { points: route([out.at.get(from)!, ...points.slice(1, -1), out.at.get(to)!], columns), label: { x, y } })
-  }
-  return out
-}
-
-/**
- * route connects dagre's waypoints, which are free only within their own column. The path crosses each column
- * horizontally and changes height between columns, so that it runs through no node or label.
- */
-function route(waypoints: Point[], columns: Map<number, number>): Point[] {
-  const [first, last] = [waypoints[0]!, waypoints.at(-1)!]
-  const side = Math.sign(last.x - first.x)
-  const stops = waypoints.filter((p) => columns.has(p.x))
-  const curves = stops.slice(1).flatMap((to, i) => {
-    const from = stops[i]!
-    const [begin, end] = [from.x + (side * columns.get(from.x)!) / 2, to.x - side * (columns.get(to.x)! / 2 + (to === last ? 10 : 0))]
-    return Array.from({ length: 17 }, (_, k) => { // a cubic Bézier curve with horizontal ends
-      const t = k / 16
-      return { x: begin + (end - begin) * t * (1.5 - 1.5 * t + t * t), y: from.y + (to.y - from.y) * t * t * (3 - 2 * t) }
-    })
+  const paths = edges.map(([from, to]) => {
+    const { points, x, y, width } = g.edge('node ' + from, 'node ' + to) as Frame & { points: Point[] }
+    return { from, to, via: points.slice(1, -1), label: { x, y, width } }
   })
-  return [{ x: first.x + (side * box.width) / 2, y: first.y }, ...curves, { x: last.x - side * (box.width / 2 + 2), y: last.y }]
+  const columns = new Map<number, number>() // widths by x
+  const frames = [...[...busy].map((id) => frame('node ' + id)), ...idle.map((b) => frame('idle ' + b.cluster)), ...paths.map((p) => p.label)]
+  for (const f of frames) columns.set(f.x, Math.max(f.width, columns.get(f.x) ?? 0))
+  return routed(out, paths, columns, laneGap)
 }
 
 /** tiled puts the clusters in rows, in the order of the nodes. */

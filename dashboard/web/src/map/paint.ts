@@ -1,6 +1,6 @@
 import { cut, type Pen, type Point } from '../pen'
 import type { Colours } from '../theme'
-import { through, type Line, type Scene, type Spot, type View } from './scene'
+import { destination, through, type Line, type Scene, type Spot, type View } from './scene'
 
 const fewLines = 24 // that have their rate written on them, though no layout has reserved space for it
 const broken = [6, 4] // lines of what fails
@@ -16,15 +16,18 @@ export function paint(pen: Pen, s: Scene, v: View, width: number, height: number
   for (const g of s.groups) {
     const ink = { colour: g.health === 'well' ? clusterColour(g, c) : c[g.health], width: g === chosen ? 3 : 1.5, dash: g.health === 'well' ? [] : broken }
     pen.box(at(g), 2 * g.radius * v.scale, g.height! * v.scale, ink.colour, { colour: ink.colour, alpha: 0.1 })
-    pen.box(at(g), 2 * g.radius * v.scale, g.height! * v.scale, 'transparent', ink)
+    if (g.dead) hatch(pen, at(g), 2 * g.radius * v.scale, g.height! * v.scale, width, height, c.down)
+    pen.box(at(g), 2 * g.radius * v.scale, g.height! * v.scale, 'transparent', g.dead ? { ...ink, width: ink.width + 1.5 } : ink)
   }
   const labels: Line[] = []
+  const colourOf = (l: Line) => (l.road.health !== 'well' ? c[l.road.health] : l.to.dead ? c.down : destination(l.from.cluster, l.to.cluster) ? clusterColour(l.to, c) : '')
   for (const l of s.lines) {
     const points = l.points.map(at)
-    if (!points.some((p) => seen(p, 200))) continue
-    const [well, near] = [l.road.health === 'well', !marked || marked.has(l)]
+    if (points.every((p) => p.x < 0) || points.every((p) => p.x > width) || points.every((p) => p.y < 0) || points.every((p) => p.y > height)) continue
+    const [well, near] = [l.road.health === 'well' && !l.to.dead, !marked || marked.has(l)]
     const crowded = s.lines.length > 100 && well ? 0.25 : 0.85
-    const ink = { colour: well ? c.quiet : c[l.road.health], width: (1 + 3 * Math.sqrt(l.road.rps / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near ? 0.1 : marked ? 1 : crowded }
+    const ink = { colour: colourOf(l) || c.quiet, width: (1 + (l.routed ? 2 : 3) * Math.sqrt(l.road.rps / busiest)) * Math.min(1, v.scale + 0.2), dash: well ? [] : broken, alpha: !near ? 0.1 : marked ? 1 : crowded }
+    if (l.routed && near) pen.line(points, { colour: c.surface, width: ink.width + 3 }) // where two edges cross, one passes over the other
     pen.line(points, ink)
     pen.shape(arrow(points.at(-2)!, points.at(-1)!, 5 + 1.5 * ink.width), ink)
     if (((few || l.routed) && v.scale > 0.55 && near) || l === chosen) labels.push(l)
@@ -35,9 +38,9 @@ export function paint(pen: Pen, s: Scene, v: View, width: number, height: number
     if (seen(p, o.radius * v.scale + 60)) spot(pen, o, p, v.scale, c, lit && !lit.has(o) ? 0.3 : 1, o === chosen)
   }
   const size = Math.min(14, Math.max(10, 11.5 * v.scale))
-  for (const l of labels) plate(pen, at(l.label), say(l), size, false, l.road.health === 'well' ? c.text : c[l.road.health], c.surface)
+  for (const l of labels) plate(pen, at(l.label), say(l) + destination(l.from.cluster, l.to.cluster), size, false, colourOf(l) || c.text, c.surface)
   for (const g of s.groups) {
-    const text = cut([g.label, g.health !== 'well' || v.scale > 0.55 ? g.sub : ''].filter(Boolean).join(' · '), Math.max(14, (g.radius * v.scale) / 3.4))
+    const text = cut([titleOf(g), g.health !== 'well' || v.scale > 0.55 ? g.sub : ''].filter(Boolean).join(' · '), Math.max(14, (g.radius * v.scale) / 3.4))
     const corner = at({ x: g.x - g.radius, y: g.y - g.height! / 2 })
     plate(pen, { x: corner.x + 8 + widthOf(text, size + 1) / 2, y: corner.y - (v.scale < 0.55 ? 3 : 0) }, text, size + 1, true, c.surface, g.health === 'well' ? clusterColour(g, c) : c[g.health])
   }
@@ -48,6 +51,18 @@ function highlighted(s: Scene, chosen: Spot | Line): Set<Line> | undefined {
   if ('road' in chosen) return new Set([chosen])
   if (s.groups.includes(chosen)) return undefined
   return s.groups.length > 0 ? through(s, chosen) : new Set(s.lines.filter((l) => l.from === chosen || l.to === chosen))
+}
+
+const titleOf = (o: Spot) => (o.dead ? '✕ ' : '') + o.label
+
+/** hatch draws diagonal lines over the part of a rectangle that is on the screen. */
+function hatch(pen: Pen, centre: Point, wide: number, high: number, width: number, height: number, colour: string) {
+  const [left, right] = [Math.max(0, centre.x - wide / 2), Math.min(width, centre.x + wide / 2)]
+  const [top, bottom] = [Math.max(0, centre.y - high / 2), Math.min(height, centre.y + high / 2)]
+  if (left >= right || top >= bottom) return
+  for (let sum = left + top + 12; sum < right + bottom; sum += 12) { // x + y is constant on each line
+    pen.line([Math.max(left, sum - bottom), Math.min(right, sum - top)].map((x) => ({ x, y: sum - x })), { colour, width: 1, alpha: 0.3 })
+  }
 }
 
 const clusterColour = (o: Spot, c: Colours) => c.clusters[(o.ink ?? -1) % c.clusters.length] ?? c.quiet
@@ -64,29 +79,33 @@ function plate(pen: Pen, at: Point, text: string, size: number, bold: boolean, c
 function spot(pen: Pen, o: Spot, p: Point, scale: number, c: Colours, alpha: number, chosen: boolean) {
   const well = o.health === 'well' || o.health === 'unknown'
   const ink = { colour: chosen || o.focused ? c.accent : c[o.health], width: chosen || o.focused ? 4 : well ? 2 : 3, dash: o.hidden ? dotted : well ? [] : broken, alpha }
+  const solid = o.dead === 'everywhere'
+  const [fill, text, quiet] = solid ? [c.down, c.surface, c.surface] : [c.surface, o.dead ? c.down : c.text, o.dead ? c.down : c.quiet]
+  if (solid) ink.dash = []
   if (o.height) {
     const size = 12 * scale
-    pen.box(p, o.radius * 2 * scale, o.height * scale, c.surface, { ...ink, width: ink.width * Math.min(0.8, scale + (well ? 0 : 0.3)) })
+    pen.box(p, o.radius * 2 * scale, o.height * scale, fill, { ...ink, width: ink.width * Math.min(0.8, scale + (well ? 0 : 0.3)) })
     if (size < 7.5) { // there is room for the name only
-      if (o.height * scale >= 10) pen.text(p, cut(o.label, (o.radius * scale) / 2.5), 8, false, { colour: c.text, alpha })
+      if (o.height * scale >= 10) pen.text(p, cut(titleOf(o), (o.radius * scale) / 2.5), 8, false, { colour: text, alpha })
       return
     }
-    pen.text({ x: p.x, y: p.y - (o.sub ? 7 * scale : 0) }, cut(o.label, o.radius / 3.7), size, true, { colour: o.hidden ? c.quiet : c.text, alpha })
-    if (o.sub) pen.text({ x: p.x, y: p.y + 8 * scale }, cut(o.sub, o.radius / 3), size * 0.9, false, { colour: c.quiet, alpha })
+    pen.text({ x: p.x, y: p.y - (o.sub ? 7 * scale : 0) }, cut(titleOf(o), o.radius / 3.7), size, true, { colour: o.hidden ? quiet : text, alpha })
+    if (o.sub) pen.text({ x: p.x, y: p.y + 8 * scale }, cut(o.sub, o.radius / 3), size * 0.9, false, { colour: quiet, alpha })
     return
   }
   const radius = o.radius * Math.min(2, Math.max(scale, 0.5))
-  pen.circle(p, radius, c.surface, { ...ink, width: Math.min(ink.width, radius / 2) })
+  pen.circle(p, radius, fill, { ...ink, width: Math.min(ink.width, radius / 2) })
   o.dots?.forEach((health, i) => { // as the seeds of a sunflower
     const [far, angle] = [(radius - 4) * Math.sqrt((i + 0.5) / o.dots!.length), i * 2.39996]
     pen.circle({ x: p.x + far * Math.cos(angle), y: p.y + far * Math.sin(angle) }, Math.max(1.2, Math.min(4, radius / Math.sqrt(o.dots!.length) / 1.8)), c[health], { colour: c[health], alpha })
   })
   const room = o.room * scale
-  if (o.inside && radius >= 17) pen.text(p, o.inside, 12, false, { colour: c.text, alpha })
+  if (o.dead) pen.text(p, '✕', radius, true, { colour: text, alpha })
+  else if (o.inside && radius >= 17) pen.text(p, o.inside, 12, false, { colour: c.text, alpha })
   if (room < 44 && !chosen) return
   const most = Math.max(6, room / 6.5)
-  pen.text({ x: p.x, y: p.y + radius + 11 }, chosen ? o.label : cut(o.label, most), room < 70 ? 11 : 13, true, { colour: o.ink === undefined ? c.text : clusterColour(o, c), alpha }, c.surface)
-  if (o.sub && room >= 80) pen.text({ x: p.x, y: p.y + radius + 27 }, cut(o.sub, most), 12, false, { colour: c.quiet, alpha }, c.surface)
+  pen.text({ x: p.x, y: p.y + radius + 11 }, chosen ? o.label : cut(o.label, most), room < 70 ? 11 : 13, true, { colour: o.dead ? c.down : o.ink === undefined ? c.text : clusterColour(o, c), alpha }, c.surface)
+  if (o.sub && room >= 80) pen.text({ x: p.x, y: p.y + radius + 27 }, cut(o.sub, most), 12, false, { colour: o.dead ? c.down : c.quiet, alpha }, c.surface)
 }
 
 function arrow(from: Point, to: Point, size: number): Point[] {

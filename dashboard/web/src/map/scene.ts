@@ -1,6 +1,6 @@
 import type { Health, Road } from '../data'
 import type { Route } from '../address'
-import type { Point } from '../pen'
+import { cut, type Point } from '../pen'
 
 // What is drawn: places and the lines between them, in the coordinates of a picture that is shown whole. Nothing here knows of a canvas.
 
@@ -28,6 +28,10 @@ export interface Spot extends Point {
   focused?: boolean
   /** A cluster's position in the palette. */
   ink?: number
+  /** The cluster of a node in the service graph. */
+  cluster?: string
+  /** It is a dead cluster, or is in one. A service is 'everywhere' dead if no other cluster runs it. */
+  dead?: 'here' | 'everywhere'
 }
 
 export interface Line { from: Spot; to: Spot; points: Point[]; label: Point; routed: boolean; road: Road }
@@ -38,6 +42,9 @@ export interface Scene { width: number; height: number; spots: Spot[]; lines: Li
 /** box is the size of a service. */
 export const box = { width: 156, height: 38 }
 export const edgeKey = (from: string, to: string) => from + ' → ' + to
+
+/** destination ends the label of an edge from one cluster to another. It is empty for other edges. */
+export const destination = (from = '', to = '') => (to && to !== from ? ' → ' + cut(to, 16) : '')
 
 /** sceneOf ties roads to the spots at their ends. A road without a route is a simple curve. */
 export function sceneOf(width: number, height: number, spots: Spot[], roads: Road[], routes?: Map<string, { points: Point[]; label: Point }>): Scene {

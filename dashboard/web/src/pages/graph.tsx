@@ -3,7 +3,7 @@ import type { Route } from '../address'
 import type { Node, Pages } from '../data'
 import { self } from '../feed'
 import { rate, whole } from '../format'
-import { reshape } from '../map/flow'
+import { reshape, stranded } from '../map/flow'
 import type { Placed, Shape } from '../map/layout'
 import { drawable, Picture } from '../map/picture'
 import { box, sceneOf, type Line, type Spot } from '../map/scene'
@@ -67,16 +67,19 @@ function noteOf(n: Node): string {
 
 const explained = (n: Node) => (!hidden(n) ? '' : t(n.name === redacted ? 'whyRedacted' : n.kind === 'clients' ? 'whyNamesHidden' : 'whyClientsHidden', { cluster: n.cluster }))
 
-function spotOf(n: Node, placed: Placed, focus: string): Spot[] {
+const dead = (cluster: string) => stateOf(cluster) === 'dead'
+
+function spotOf(n: Node, placed: Placed, focus: string, onlyHere: boolean): Spot[] {
   const at = placed.at.get(n.id)
   if (!at) return [] // its layout is being computed
   const lost = unreachable(n.cluster)
-  const state = lost ? known(stateOf(n.cluster)) : n.health === 'unknown' || n.health === 'well' ? n.rps > 0 && rate(n.rps, language.value) : t(n.health)
+  const state = lost ? known(stateOf(n.cluster)) + (onlyHere ? ' · ' + t('onlyHere') : '') : n.health === 'unknown' || n.health === 'well' ? n.rps > 0 && rate(n.rps, language.value) : t(n.health)
   const to = opens(n)
   return [{
-    x: at.x, y: at.y, id: n.id, label: labelOf(n), sub: noteOf(n) || [n.namespace, state].filter(Boolean).join(' · '), inside: '',
-    health: lost && !hidden(n) ? severityOf(stateOf(n.cluster)) : n.health, radius: box.width / 2, height: box.height, room: box.width,
+    x: at.x, y: at.y, id: n.id, label: labelOf(n), sub: noteOf(n) || [!onlyHere && n.namespace, state].filter(Boolean).join(' · '), inside: '',
+    health: lost && !hidden(n) ? severityOf(stateOf(n.cluster)) : n.health, radius: box.width / 2, height: at.height, room: box.width,
     told: explained(n) || [nameOf(n.id), lost ? state : n.health !== 'unknown' && t(n.health), n.rps > 0 && rate(n.rps, language.value)].filter(Boolean).join(' · '),
+    cluster: n.cluster, ink: inkOf(n.cluster), ...(dead(n.cluster) && !hidden(n) && { dead: onlyHere ? 'everywhere' : 'here' }),
     hidden: hidden(n), focused: n.namespace + '/' + n.name === focus, ...(to && { opens: to }),
   }]
 }
@@ -91,7 +94,7 @@ function groupsOf(data: Pages['graph'], placed: Placed, of: Selection): Spot[] {
     return {
       x: frame.x, y: frame.y, id: 'group ' + cluster, label: cluster, sub, inside: '', health: severityOf(state), radius: frame.width / 2, height: frame.height, room: frame.width,
       told: `${t('cluster')} ${cluster} · ${known(state)}` + (unseen > 0 ? '. ' + t('whyServicesHidden', { cluster, n: whole(unseen, language.value) }) : ''),
-      ink: inkOf(cluster), opens: { page: 'map', query: { cluster } },
+      ink: inkOf(cluster), opens: { page: 'map', query: { cluster } }, ...(dead(cluster) && { dead: 'here' }),
     }
   })
 }
@@ -112,8 +115,10 @@ function Drawn({ data, of }: { data: Pages['graph']; of: Selection }) {
   }, [data, frozen])
   const version = useMemo(() => ({}), [data, placed, members.value, self.value])
   if (!placed) return <figure class="map graph"><div class="stage" /></figure>
+  // A graph that is cut or narrowed to a cluster or a service may omit a service's other clusters.
+  const only = stranded(of.cluster || of.service || data.beyond ? [] : data.nodes, dead)
   const make = () => ({
-    ...sceneOf(placed.width, placed.height, data.nodes.flatMap((n) => spotOf(n, placed, of.service)), data.roads, placed.routes), groups: groupsOf(data, placed, of),
+    ...sceneOf(placed.width, placed.height, data.nodes.flatMap((n) => spotOf(n, placed, of.service, only.has(n.id))), data.roads, placed.routes), groups: groupsOf(data, placed, of),
   })
   const notes = [...more(data.rest), ...(data.beyond ? [t('moreNodes', { n: whole(data.beyond, language.value) })] : [])]
   return <Picture tall of={version} make={make} say={(l) => (unreachable(l.road.from.split('/')[0]!) ? '?' : onLine(l))} about={(what: Spot | Line) => ('told' in what && what.told) || about(what)} notes={notes} />

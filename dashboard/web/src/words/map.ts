@@ -1,6 +1,7 @@
 export const en = {
   allNamespaces: 'All namespaces', focus: 'Focus', noFocus: 'All services', clientsNode: 'clients', otherClients: 'other clients', namesHidden: 'names hidden', hiddenNode: 'hidden', hiddenServices: '{n} hidden',
   deniedOnEdge: '{n} denied', edgeDenied: '{n} denied by a policy.', edgeRateLimited: '{n} rate-limited.', edgeMtlsFailed: '{n} failed mTLS.',
+  onlyHere: 'only here',
   whyRedacted: 'Workloads in namespaces that you may not see.',
   whyNamesHidden: 'Clients in {cluster}. The serving cluster names HTTP and gRPC clients if its ObserverGrant includes callers and traces. The dashboard of {cluster} also shows the names.',
   whyClientsHidden: 'Clients that {cluster} hides from this cluster, or that are unauthenticated. An ObserverGrant in {cluster} that includes callers reveals their clusters.',
@@ -17,6 +18,7 @@ export const en = {
 export const zh: Record<keyof typeof en, string> = {
   allNamespaces: '所有命名空间', focus: '聚焦', noFocus: '所有服务', clientsNode: '客户端', otherClients: '其他客户端', namesHidden: '名称已隐藏', hiddenNode: '已隐藏', hiddenServices: '{n} 个已隐藏',
   deniedOnEdge: '拒绝 {n}', edgeDenied: '{n} 次被策略拒绝。', edgeRateLimited: '{n} 次被限流。', edgeMtlsFailed: '{n} 次 mTLS 失败。',
+  onlyHere: '仅在此集群',
   whyRedacted: '位于您无权查看的命名空间中的工作负载。',
   whyNamesHidden: '{cluster} 中的客户端。如果提供服务的集群的 ObserverGrant 包含 callers 和 traces，则会显示 HTTP 和 gRPC 客户端的名称。{cluster} 的控制台也会显示名称。',
   whyClientsHidden: '{cluster} 对本集群隐藏的客户端，或未认证的客户端。在 {cluster} 中创建包含 callers 的 ObserverGrant，即可看到它们所在的集群。',
