@@ -1,4 +1,4 @@
-import type { Calls, Health } from './data'
+import type { Calls, Health, Place } from './data'
 
 // How the API's values are shown, where a page shows something else than the API returns.
 
@@ -6,6 +6,14 @@ import type { Calls, Health } from './data'
 export function stateName(state: string): string {
   if (state === 'left') return 'dead' // its control plane announced that it stopped
   return state === 'absent' ? 'behind' : state // in a trust status: it has sent no report
+}
+
+export const inDeadCluster = (p: Pick<Place, 'unreachable'>) => stateName(p.unreachable ?? '') === 'dead'
+
+/** onlyInDeadClusters reports whether every cluster in which a service has endpoints is dead. */
+export function onlyInDeadClusters({ places }: { places: Pick<Place, 'unreachable' | 'total'>[] }): boolean {
+  const running = places.filter((p) => p.total !== 0)
+  return running.length > 0 && running.every(inDeadCluster)
 }
 
 const entered: Record<string, string> = { Lost: 'dead', Back: 'ready', Drained: 'drained', Blocked: 'blocked' }

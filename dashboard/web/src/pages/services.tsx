@@ -1,8 +1,8 @@
 import type { Calls, Health, Pages, Place, Service } from '../data'
 import { milliseconds, percent, rate, whole } from '../format'
-import { stateOf } from '../members'
+import { ClusterState, stateOf } from '../members'
 import { Chip, Command, Empty, Link } from '../parts'
-import { succeeded } from '../states'
+import { inDeadCluster, onlyInDeadClusters, succeeded } from '../states'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { denied } from './denials'
@@ -26,7 +26,8 @@ export function Services({ data }: { data: Pages['services'] }) {
   const columns: Shown<Service>[] = [
     { key: 'name', title: t('service'), value: (s) => s.namespace + '/' + s.name, cell: (s) => s.namespace
       ? <Link to={{ page: 'service', namespace: s.namespace, name: s.name }}><span class="quiet">{s.namespace}/</span>{s.name}</Link> : s.host },
-    { key: 'health', title: t('health'), value: (s) => worstFirst(s.health), cell: (s) => <Chip health={s.health} /> },
+    { key: 'health', title: t('health'), value: (s) => worstFirst(onlyInDeadClusters(s) ? 'down' : s.health),
+      cell: (s) => (s.health === 'stale' && onlyInDeadClusters(s) ? <ClusterState name="" otherwise="dead" /> : <Chip health={s.health} />) },
     ...callColumns<Service>(),
     { key: 'where', title: t('where'), minor: true, value: (s) => s.places.map((p) => p.cluster).join(' '), cell: (s) => <Places of={s} /> },
   ]
@@ -54,5 +55,5 @@ const mostPlaces = 8 // that are named in a row
 function Places({ of }: { of: Service }) {
   const rest = of.places.length - mostPlaces
   const shown = rest > 0 ? [...of.places].sort((a, b) => worstFirst(a.health) - worstFirst(b.health)).slice(0, mostPlaces) : of.places
-  return <>{shown.map((p) => <span key={p.cluster} class={'place ' + p.health} title={t(p.routing ? routingText[p.routing] : p.health)}>{placeText(p)}</span>)}{rest > 0 && <span class="quiet">+{rest}</span>}</>
+  return <>{shown.map((p) => <span key={p.cluster} class={'place ' + (inDeadCluster(p) ? 'down' : p.health)} title={t(p.routing ? routingText[p.routing] : p.health)}>{inDeadCluster(p) && <span aria-hidden="true">✕ </span>}{placeText(p)}</span>)}{rest > 0 && <span class="quiet">+{rest}</span>}</>
 }
