@@ -242,8 +242,7 @@ func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingSer
 	choice := stat.Choice{In: mesh.ClusterName(r.GetIn()), Namespace: r.GetNamespace(), Name: r.GetName(), Hops: int(min(r.GetHops(), mostHops))}
 	sums := s.sums.get(time.Now(), question{at: r.GetAtUnixMs(), window: window, level: level, choice: choice}, func(now time.Time) (sums, int) {
 		seen := stat.Look(m.traffic, m.asOf(now), window, apart)
-		seen.Window = choice.Narrow(seen.Window, level)
-		return sums{span: seen.Window.Span, edges: stat.Edges(seen, level)}, seen.Window.Most
+		return sums{span: seen.Window.Span, edges: choice.Edges(seen, level)}, seen.Window.Most
 	})
 	choice.Busiest = int(r.GetBusiest())
 	chosen, rest := choice.Of(sums.edges)

@@ -126,8 +126,13 @@ func (c Choice) Narrow(w telemetry.Window, level Level) telemetry.Window {
 				source.Workload = source.App
 			}
 			ends := nodesOf(&source, service, in)
-			if hop == 0 && !c.names(&source, service, in) || hop > 0 && !found[ends[0]] && !found[ends[1]] {
+			backend, routed := backendOf(&r.Series)
+			atBackend := routed && (hop == 0 && c.names(&source, backend, in) || found[node{in, backend}])
+			if !atBackend && (hop == 0 && !c.names(&source, service, in) || hop > 0 && !found[ends[0]] && !found[ends[1]]) {
 				continue
+			}
+			if routed { // a TCP server reports the backend
+				wanted[road{source.Cluster, in, backend}], next[node{in, backend}] = true, true
 			}
 			wanted[road{source.Cluster, in, service}] = true
 			for _, n := range ends {

@@ -1,6 +1,8 @@
 package stat
 
 import (
+	"cmp"
+	"iter"
 	"unique"
 
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -11,13 +13,40 @@ import (
 // finished rows and edges.
 
 // deniedRows returns the rows of the window that count denials.
-func (s *Seen) deniedRows() telemetry.Window {
-	return s.Window.Only(func(r *telemetry.Row) bool { return r.Denied > 0 })
+func (s *Seen) deniedRows() iter.Seq[*telemetry.Row] {
+	return andBackends(s.Window.Only(func(r *telemetry.Row) bool { return r.Denied > 0 }).Rows(), s.backends)
+}
+
+// clientKey is an identity's calls to one service in one cluster.
+type clientKey struct {
+	principal string
+	on        road
+}
+
+// clients returns the workload of each identity that opened TCP connections, because the server that denies one knows only
+// the identity. The workload is empty if several share the identity.
+func (s *Seen) clients() map[clientKey]traffic.Party {
+	out := map[clientKey]traffic.Party{}
+	for r := range s.Window.Rows() {
+		if r.Reporter != traffic.Source || r.Source.Principal == "" || r.Protocol.IsHTTP() {
+			continue
+		}
+		key := clientKey{r.Source.Principal, road{r.Source.Cluster, r.Destination.Cluster, ServiceOf(cmp.Or(r.Backend, r.Service))}}
+		client := r.Source
+		if known, found := out[key]; found && known.Workload != client.Workload {
+			client.Workload = ""
+		}
+		if known, found := out[key]; found && known.App != client.App {
+			client.App = ""
+		}
+		out[key] = client
+	}
+	return out
 }
 
 // addDenials adds denials to the rows of their subjects. A subject that only denied connections gets a row without calls.
 func addDenials(rows map[Subject]*Row, s *Seen, kind Kind) {
-	for r := range s.deniedRows().Rows() {
+	for r := range s.deniedRows() {
 		subject := kind.subject(&Edge{Destination: r.Destination, Service: ServiceOf(r.Service)})
 		if subject.Name == "" {
 			continue
@@ -33,8 +62,9 @@ func addDenials(rows map[Subject]*Row, s *Seen, kind Kind) {
 // withDenials adds denials to the edges of their calls. Denials that match no edge, or several, get an edge without calls.
 func withDenials(edges Set, s *Seen, level Level) Set {
 	var index map[road][]int
+	var clients map[clientKey]traffic.Party
 	places := map[ends]int{}
-	for r := range s.deniedRows().Rows() {
+	for r := range s.deniedRows() {
 		if index == nil {
 			index = map[road][]int{}
 			for i := range edges {
@@ -42,7 +72,16 @@ func withDenials(edges Set, s *Seen, level Level) Set {
 				index[on] = append(index[on], i)
 			}
 		}
-		k := level.ends(&r.Series)
+		series := r.Series
+		on := road{r.Source.Cluster, r.Destination.Cluster, ServiceOf(r.Service)}
+		if from := &series.Source; from.Workload == "" && from.Principal != "" {
+			if clients == nil {
+				clients = s.clients()
+			}
+			client := clients[clientKey{from.Principal, on}]
+			from.Workload, from.App = client.Workload, client.App
+		}
+		k := level.ends(&series)
 		at, found := places[k]
 		if !found {
 			at, found = edges.only(index[road{r.Source.Cluster, r.Destination.Cluster, k.service.Value()}], k)

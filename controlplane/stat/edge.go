@@ -7,6 +7,7 @@ import (
 	"unique"
 
 	"isthmus.dev/isthmus/controlplane/internal/denials"
+	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
 )
@@ -70,10 +71,11 @@ type ends struct {
 }
 
 // join puts together what callers and servers say of the same calls, in no order. Each edge is good only until the next.
-func join(s Seen, level Level) iter.Seq[*Edge] {
-	callers, servers := fold(s.Window, level)
+func join(s Seen, rows iter.Seq[*telemetry.Row], level Level) iter.Seq[*Edge] {
+	callers, servers, also := fold(rows, s.Window.Self, level)
 	refine(callers, servers)
 	var known roads
+	aliased := roadsOf(also)
 	for k, c := range servers {
 		same := []ends{k}
 		if callers[k] == nil {
@@ -81,6 +83,11 @@ func join(s Seen, level Level) iter.Seq[*Edge] {
 				known = roadsOf(callers)
 			}
 			same = known.like(k)
+		}
+		if len(same) == 0 {
+			for _, alias := range aliased.like(k) {
+				same = append(same, also[alias])
+			}
 		}
 		c.callers = len(same)
 		for _, one := range same {
@@ -120,6 +127,9 @@ func (s *Seen) called(e *drawn, k ends, c *side) {
 	if age, stale, heard := s.age(k.destination.Value().cluster); heard {
 		e.servers = Calls{} // until a row says otherwise, it has received nothing
 		e.Servers, e.Age, e.Stale = &e.servers, max(e.Age, age), e.Stale || stale
+	}
+	if c.routed && (len(c.servers) == 0 || k.destination.Value().cluster != s.Window.Self) {
+		e.Servers = nil // other clusters and older agents report these calls under the requested service
 	}
 	early := uint64(0)
 	for _, of := range c.servers {
@@ -169,7 +179,7 @@ type road struct {
 // roads are the calls that one side tells of.
 type roads map[road][]ends
 
-func roadsOf(told map[ends]*side) roads {
+func roadsOf[T any](told map[ends]T) roads {
 	out := roads{}
 	for k := range told {
 		r := road{k.source.Value().cluster, k.destination.Value().cluster, k.service.Value()}

@@ -7,6 +7,7 @@ import (
 	"unique"
 
 	"isthmus.dev/isthmus/controlplane/internal/denials"
+	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/sparse"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -53,12 +54,20 @@ func (f flags) when(so bool) flags {
 // Edges tells who has called whom.
 func Edges(s Seen, level Level) Set {
 	out := make(Set, 0, s.Window.Most) // for it to grow would take several times as much
-	for e := range join(s, level) {
+	routed := false
+	rows := s.Window.Only(func(r *telemetry.Row) bool { // saves a pass over all rows if none is routed
+		routed = routed || r.Backend != ""
+		return true
+	}).Rows()
+	for e := range join(s, andBackends(rows, s.backends), level) {
 		if c := e.Calls(); c.Number > 0 || c.Attempts > 0 { // else connections that are open yet, or what was before
 			out = append(out, keep(e))
 		}
 	}
 	out = withDenials(out, &s, level)
+	if level == ByService && routed {
+		out = append(out, routeEdges(&s)...)
+	}
 	slices.SortFunc(out, kept.compare)
 	if 4*len(out) < 3*cap(out) {
 		out = slices.Clone(out)

@@ -53,15 +53,19 @@ type Row struct {
 	Denials *denials.Sum
 }
 
-// Of adds up calls. There is also a row for each of known, which has no calls perhaps. The order is that of names.
+// Of adds up calls. A routed call counts for the requested service and for its backend.
+// There is also a row for each of known, which has no calls perhaps. The order is that of names.
 func Of(s Seen, kind Kind, known []Subject) []Row {
 	rows := map[Subject]*Row{}
 	served := map[Subject]*Calls{}
 	level := ByCluster // which both ends always know
-	if kind == Workloads {
+	switch kind {
+	case Workloads:
 		level = ByWorkload
+	case Services:
+		s.backends = func(Service) bool { return true }
 	}
-	for e := range join(s, level) {
+	for e := range join(s, andBackends(s.Window.Rows(), s.backends), level) {
 		subject := kind.subject(e)
 		if kind == Workloads && subject.Name == "" {
 			continue

@@ -7,6 +7,7 @@ package stat
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"time"
 	"unique"
@@ -32,6 +33,8 @@ type Seen struct {
 	Window telemetry.Window
 	// Apart is the time between two reports of each other cluster; one that is missing tells as often as proxies do.
 	Apart map[mesh.ClusterName]time.Duration
+
+	backends func(Service) bool // the backends at which routed requests count too; nil: none
 }
 
 // Look takes all that Edges looks at out of a store; apart is [Seen].Apart.
@@ -125,8 +128,9 @@ type side struct {
 	early, late         uint64         // see [telemetry.Row]
 	from                mesh.ClusterName
 	told                bool   // by another cluster
-	source, destination string // principals
+	routed              bool   // some calls asked for another service, see [andBackends]
 	certified, clear    bool   // there were calls with a certificate of the other end, and without
+	source, destination string // principals
 
 	// What the other end tells of the same calls: to callers their servers; to servers how many callers there are to whom it could belong.
 	servers []*side
@@ -148,9 +152,9 @@ func (s *side) mtls() *bool {
 }
 
 // fold adds up what each side of all calls has counted.
-func fold(w telemetry.Window, level Level) (callers, servers map[ends]*side) {
-	callers, servers = map[ends]*side{}, map[ends]*side{}
-	for r := range w.Rows() {
+func fold(rows iter.Seq[*telemetry.Row], self mesh.ClusterName, level Level) (callers, servers map[ends]*side, also aliases) {
+	callers, servers, also = map[ends]*side{}, map[ends]*side{}, aliases{}
+	for r := range rows {
 		if r.Denial.Reason != "" {
 			continue
 		}
@@ -164,8 +168,12 @@ func fold(w telemetry.Window, level Level) (callers, servers map[ends]*side) {
 		k := level.ends(&r.Series)
 		one := of[k]
 		if one == nil {
-			one = &side{from: r.From, told: r.From != w.Self}
+			one = &side{from: r.From, told: r.From != self}
 			of[k] = one
+		}
+		one.routed = one.routed || r.Backend != "" && r.Backend == r.Service
+		if r.Reporter == traffic.Source {
+			also.add(r, k)
 		}
 		number := r.Ended()
 		calls := Calls{Number: number, Attempts: r.Tried(&r.Counts), Pace: paceOf(r), Took: r.Buckets}
@@ -187,7 +195,7 @@ func fold(w telemetry.Window, level Level) (callers, servers map[ends]*side) {
 			one.clear = true
 		}
 	}
-	return callers, servers
+	return callers, servers, also
 }
 
 var noService = unique.Make(Service{})

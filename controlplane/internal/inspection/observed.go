@@ -113,6 +113,10 @@ func (r *report) observe(w telemetry.Window) {
 		switch to := row.Destination; {
 		case to.Cluster != r.self && canFailOver(r.mesh.Snapshot, r.self, row, r.name):
 			r.count(row.Source.Principal, to.Cluster, served, denied, own)
+		case row.From != r.self && denied > 0 && row.Denied > 0: // a TCP client's own proxy cannot tell that it was denied
+			if service, _ := serviceOf(row); service == r.name && row.Source.Cluster == r.self && row.Source.Principal != "" {
+				r.count(row.Source.Principal, to.Cluster, 0, denied, nil)
+			}
 		case row.From != r.self || row.Reporter != traffic.Destination:
 		case to.Namespace == "":
 			unnamed = true
