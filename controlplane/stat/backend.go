@@ -65,7 +65,8 @@ func routeEdges(s *Seen) (out Set) {
 			}
 			requested := ServiceOf(r.Service)
 			hop = *r
-			hop.Service, hop.Source = r.Backend, traffic.Party{Cluster: r.Source.Cluster, Namespace: requested.Namespace, App: requested.Name}
+			hop.Service = r.Backend
+			hop.Source = traffic.Party{Cluster: r.Source.Cluster, Namespace: requested.Namespace, App: requested.Name}
 			if requested.Namespace != "" && !yield(&hop) {
 				return
 			}

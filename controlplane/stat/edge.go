@@ -31,7 +31,7 @@ type Edge struct {
 	// Denials are the calls that a proxy denied; nil if none were reported.
 	Denials *denials.Sum
 
-	told bool // Callers are another cluster's
+	told bool // Callers are another cluster's, or saw only the connections of the requests
 }
 
 // Calls is the number that counts: each call once, by its caller's proxy where that tells us, else by the server's.
@@ -89,6 +89,9 @@ func join(s Seen, rows iter.Seq[*telemetry.Row], level Level) iter.Seq[*Edge] {
 				same = append(same, also[alias])
 			}
 		}
+		if len(same) == 0 && k.protocol.IsHTTP() {
+			same = known.inspected(k, callers)
+		}
 		c.callers = len(same)
 		for _, one := range same {
 			callers[one].servers = append(callers[one].servers, c)
@@ -123,7 +126,7 @@ type drawn struct {
 // called is an edge that callers tell of, and perhaps servers, too.
 func (s *Seen) called(e *drawn, k ends, c *side) {
 	e.Edge, e.callers = s.edge(k, c), callsOf(c.counted)
-	e.Callers, e.told = &e.callers, c.told
+	e.Callers, e.told = &e.callers, c.told || c.inspected
 	if age, stale, heard := s.age(k.destination.Value().cluster); heard {
 		e.servers = Calls{} // until a row says otherwise, it has received nothing
 		e.Servers, e.Age, e.Stale = &e.servers, max(e.Age, age), e.Stale || stale
@@ -199,6 +202,18 @@ func (r roads) like(k ends) (same []ends) {
 			same = append(same, one)
 		}
 	}
+	return same
+}
+
+// inspected returns the TCP client whose connections carried the requests of the server k, if only one can have, and marks it.
+// A client's sidecar treats a connection as TCP if its first bytes come late, and the server's may still detect HTTP.
+func (r roads) inspected(k ends, callers map[ends]*side) []ends {
+	k.protocol = mesh.TCP
+	same := r.like(k)
+	if len(same) != 1 || callers[same[0]].told {
+		return nil
+	}
+	callers[same[0]].inspected = true
 	return same
 }
 

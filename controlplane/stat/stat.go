@@ -129,6 +129,7 @@ type side struct {
 	from                mesh.ClusterName
 	told                bool   // by another cluster
 	routed              bool   // some calls asked for another service, see [andBackends]
+	inspected           bool   // the server saw requests in these connections
 	certified, clear    bool   // there were calls with a certificate of the other end, and without
 	source, destination string // principals
 

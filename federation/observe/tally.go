@@ -138,7 +138,11 @@ func NewTally(now time.Time) *Tally {
 // Add adds what proxies of this cluster have counted. Of what callers have counted only calls to other clusters are told: of the rest the
 // servers tell. An east-west gateway counts the same connections as the servers behind it, so its counts are ignored.
 func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
-	service, _, ok := mesh.ParseHost(s.Service)
+	host := s.Service
+	if s.Protocol == mesh.TCP { // the server of a routed connection knows only the backend
+		host = cmp.Or(s.Backend, host)
+	}
+	service, _, ok := mesh.ParseHost(host)
 	key := Key{service, s.Protocol, s.Source.Cluster, false}
 	if s.Reporter == traffic.Source {
 		key.Other, key.Used = s.Destination.Cluster, true
