@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/health"
 	"isthmus.dev/isthmus/internal/several"
@@ -33,10 +34,12 @@ func checkCalls(w telemetry.Window) []health.Check {
 		if row.From != w.Self || row.Service == "" || row.Reporter == traffic.Passing {
 			continue
 		}
-		key := side{row.Service, row.Reporter}
-		all[key] += row.Ended()
-		if unanswered(&row.Series) {
-			failed[key] += row.Ended()
+		for _, host := range countedHosts(&row.Series) {
+			key := side{host, row.Reporter}
+			all[key] += row.Ended()
+			if unanswered(&row.Series) {
+				failed[key] += row.Ended()
+			}
 		}
 	}
 	var hosts []string
@@ -54,6 +57,14 @@ func checkCalls(w telemetry.Window) []health.Check {
 		Message: fmt.Sprintf("in the last %v, calls got no response from %s", callsWindow, several.Of(slices.Compact(hosts), mostUnanswered)),
 		Hint:    "'isthmus edges' shows the clients, and 'isthmus explain route' their endpoints; check that those applications respond",
 	}}
+}
+
+// countedHosts returns the requested host, and the backend if a route chose another service.
+func countedHosts(s *traffic.Series) []mesh.Host {
+	if s.Backend == "" || stat.ServiceOf(s.Backend) == stat.ServiceOf(s.Service) {
+		return []mesh.Host{s.Service}
+	}
+	return []mesh.Host{s.Service, s.Backend}
 }
 
 // unanswered reports whether a proxy ended the calls of a series with an error, or their client gave up.

@@ -15,9 +15,11 @@ import (
 func checkDenials(w telemetry.Window) []health.Check {
 	all, denied := map[stat.Service]uint64{}, map[stat.Service]uint64{}
 	for row := range w.Rows() {
-		if service := stat.ServiceOf(row.Service); row.From == w.Self && row.Reporter == traffic.Destination && service.Namespace != "" {
-			all[service] += row.Ended()
-			denied[service] += row.Denied
+		for _, host := range countedHosts(&row.Series) {
+			if service := stat.ServiceOf(host); row.From == w.Self && row.Reporter == traffic.Destination && service.Namespace != "" {
+				all[service] += row.Ended()
+				denied[service] += row.Denied
+			}
 		}
 	}
 	var names []string
