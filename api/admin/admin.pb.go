@@ -2818,8 +2818,10 @@ type ServiceCluster struct {
 	// ones, and age_seconds is the time since the last contact.
 	Unreachable string `protobuf:"bytes,7,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
 	// How proxies treat the endpoints of an unreachable cluster: "served", "demoted" or "withdrawn". Empty with unreachable.
-	Routing       string `protobuf:"bytes,8,opt,name=routing,proto3" json:"routing,omitempty"`
-	Drained       bool   `protobuf:"varint,9,opt,name=drained,proto3" json:"drained,omitempty"`
+	Routing string `protobuf:"bytes,8,opt,name=routing,proto3" json:"routing,omitempty"`
+	Drained bool   `protobuf:"varint,9,opt,name=drained,proto3" json:"drained,omitempty"`
+	// The cluster is not known to be unreachable, but no stream to it is open. The counts are from age_seconds ago.
+	Outdated      bool `protobuf:"varint,10,opt,name=outdated,proto3" json:"outdated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2913,6 +2915,13 @@ func (x *ServiceCluster) GetRouting() string {
 func (x *ServiceCluster) GetDrained() bool {
 	if x != nil {
 		return x.Drained
+	}
+	return false
+}
+
+func (x *ServiceCluster) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
 	}
 	return false
 }
@@ -6029,7 +6038,7 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"\vServicePort\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04port\x18\x02 \x01(\rR\x04port\x12\x1a\n" +
-	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\xf2\x02\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\"\x8e\x03\n" +
 	"\x0eServiceCluster\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\rR\ahealthy\x12\x14\n" +
@@ -6042,7 +6051,9 @@ const file_api_admin_admin_proto_rawDesc = "" +
 	"ageSeconds\x12 \n" +
 	"\vunreachable\x18\a \x01(\tR\vunreachable\x12\x18\n" +
 	"\arouting\x18\b \x01(\tR\arouting\x12\x18\n" +
-	"\adrained\x18\t \x01(\bR\adrained\x1a=\n" +
+	"\adrained\x18\t \x01(\bR\adrained\x12\x1a\n" +
+	"\boutdated\x18\n" +
+	" \x01(\bR\boutdated\x1a=\n" +
 	"\x0fLocalitiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"t\n" +

@@ -113,6 +113,7 @@ type StatResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stats         []*Stat                `protobuf:"bytes,1,rep,name=stats,proto3" json:"stats,omitempty"`
 	SpanMs        int64                  `protobuf:"varint,2,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"` // the time in which all this was counted: what was asked for, as nearly as there are counts
+	Warning       string                 `protobuf:"bytes,90,opt,name=warning,proto3" json:"warning,omitempty"`             // why the counts may be too low; empty: no reason is known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -159,6 +160,13 @@ func (x *StatResponse) GetSpanMs() int64 {
 		return x.SpanMs
 	}
 	return 0
+}
+
+func (x *StatResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type Stat struct {
@@ -710,6 +718,7 @@ type EdgesResponse struct {
 	Edges         []*Edge                `protobuf:"bytes,1,rep,name=edges,proto3" json:"edges,omitempty"`
 	SpanMs        int64                  `protobuf:"varint,2,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"` // as in StatResponse
 	Rest          uint32                 `protobuf:"varint,80,opt,name=rest,proto3" json:"rest,omitempty"`                  // how many more there are
+	Warning       string                 `protobuf:"bytes,90,opt,name=warning,proto3" json:"warning,omitempty"`             // as in StatResponse
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +772,13 @@ func (x *EdgesResponse) GetRest() uint32 {
 		return x.Rest
 	}
 	return 0
+}
+
+func (x *EdgesResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 // Edge is the calls from one party for one service to another. What is not known is empty, or not set.
@@ -972,10 +988,11 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\twindow_ms\x18\x04 \x01(\x03R\bwindowMs\x12\x0e\n" +
 	"\x02in\x18P \x01(\tR\x02in\x12\x1c\n" +
 	"\n" +
-	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"U\n" +
+	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"o\n" +
 	"\fStatResponse\x12,\n" +
 	"\x05stats\x18\x01 \x03(\v2\x16.isthmus.admin.v1.StatR\x05stats\x12\x17\n" +
-	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\"\x89\x03\n" +
+	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\x12\x18\n" +
+	"\awarning\x18Z \x01(\tR\awarning\"\x89\x03\n" +
 	"\x04Stat\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1030,11 +1047,12 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\x04hops\x18S \x01(\rR\x04hops\x12\x18\n" +
 	"\abusiest\x18T \x01(\rR\abusiest\x12\x1c\n" +
 	"\n" +
-	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"j\n" +
+	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"\x84\x01\n" +
 	"\rEdgesResponse\x12,\n" +
 	"\x05edges\x18\x01 \x03(\v2\x16.isthmus.admin.v1.EdgeR\x05edges\x12\x17\n" +
 	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\x12\x12\n" +
-	"\x04rest\x18P \x01(\rR\x04rest\"\xd5\x03\n" +
+	"\x04rest\x18P \x01(\rR\x04rest\x12\x18\n" +
+	"\awarning\x18Z \x01(\tR\awarning\"\xd5\x03\n" +
 	"\x04Edge\x12/\n" +
 	"\x06source\x18\x01 \x01(\v2\x17.isthmus.admin.v1.PartyR\x06source\x129\n" +
 	"\vdestination\x18\x02 \x01(\v2\x17.isthmus.admin.v1.PartyR\vdestination\x12+\n" +
