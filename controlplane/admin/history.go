@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"isthmus.dev/isthmus/api/admin"
 	"isthmus.dev/isthmus/controlplane/telemetry"
 	"isthmus.dev/isthmus/internal/hint"
 )
@@ -54,4 +55,12 @@ func (s *meshServer) trafficOver(ctx context.Context, r interface {
 func (m *moment) estimated() bool {
 	_, is := m.traffic.(recorded)
 	return is
+}
+
+// marked adds the warning of Prometheus to a response.
+func (m *moment) marked(r *admin.StatResponse) *admin.StatResponse {
+	if history, is := m.traffic.(recorded); is {
+		r.Warning = history.window.Warning
+	}
+	return r
 }

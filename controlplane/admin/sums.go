@@ -24,6 +24,8 @@ type sums struct {
 	span  time.Duration
 	rows  []stat.Row
 	edges stat.Set
+
+	warning string // see telemetry.Window
 }
 
 const (

@@ -74,9 +74,9 @@ func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.Sta
 	kind := stat.Kind(r.GetKind())
 	switch kind {
 	case stat.Rules:
-		return s.routeStats(r, m, window), nil
+		return m.marked(s.routeStats(r, m, window)), nil
 	case stat.Passings:
-		return s.gatewayStats(ctx, r, m, window), nil
+		return m.marked(s.gatewayStats(ctx, r, m, window)), nil
 	}
 	known, err := callable(m.snapshot, kind)
 	if err != nil {
@@ -92,9 +92,9 @@ func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.Sta
 		if within != "" {
 			seen.Window = seen.Window.Only(func(row *telemetry.Row) bool { return stat.ServiceOf(row.Service).Namespace == within })
 		}
-		return sums{span: seen.Window.Span, rows: stat.Of(seen, kind, known)}, seen.Window.Most
+		return sums{span: seen.Window.Span, warning: seen.Window.Warning, rows: stat.Of(seen, kind, known)}, seen.Window.Most
 	})
-	out := &admin.StatResponse{SpanMs: sums.span.Milliseconds()}
+	out := &admin.StatResponse{SpanMs: sums.span.Milliseconds(), Warning: sums.warning}
 	for i := range sums.rows {
 		row := &sums.rows[i]
 		if ns != "" && row.Namespace != ns || r.GetName() != "" && row.Name != r.GetName() || r.GetIn() != "" && string(row.Cluster) != r.GetIn() {
@@ -242,12 +242,12 @@ func (s *meshServer) Edges(r *admin.EdgesRequest, stream grpc.ServerStreamingSer
 	choice := stat.Choice{In: mesh.ClusterName(r.GetIn()), Namespace: r.GetNamespace(), Name: r.GetName(), Hops: int(min(r.GetHops(), mostHops))}
 	sums := s.sums.get(time.Now(), question{at: r.GetAtUnixMs(), window: window, level: level, choice: choice}, func(now time.Time) (sums, int) {
 		seen := stat.Look(m.traffic, m.asOf(now), window, apart)
-		return sums{span: seen.Window.Span, edges: choice.Edges(seen, level)}, seen.Window.Most
+		return sums{span: seen.Window.Span, warning: seen.Window.Warning, edges: choice.Edges(seen, level)}, seen.Window.Most
 	})
 	choice.Busiest = int(r.GetBusiest())
 	chosen, rest := choice.Of(sums.edges)
 	part := func() *admin.EdgesResponse {
-		return &admin.EdgesResponse{SpanMs: sums.span.Milliseconds(), Rest: uint32(rest)}
+		return &admin.EdgesResponse{SpanMs: sums.span.Milliseconds(), Rest: uint32(rest), Warning: sums.warning}
 	}
 	parties := map[traffic.Party]*admin.Party{} // each is at the end of many edges
 	party := func(p traffic.Party) *admin.Party {

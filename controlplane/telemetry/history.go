@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"golang.org/x/sync/errgroup"
 
+	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
 	"isthmus.dev/isthmus/internal/denial"
 	"isthmus.dev/isthmus/mesh"
 	"isthmus.dev/isthmus/mesh/traffic"
@@ -51,15 +52,20 @@ func (q *Queries) History(ctx context.Context, now time.Time, d time.Duration) (
 		return w, false, nil
 	}
 	end := now.Add(-w.Span)
-	// The control plane labels its series with its cluster. A Prometheus that scrapes the proxies has no such label.
-	selector := fmt.Sprintf("%s=~%q", clusterLabel, string(w.Self)+"|")
-	start, err := q.recordedSince(ctx, selector, now.Add(-d), end)
-	if err != nil || end.Sub(start) < time.Second {
+	start, probed := q.recordedSince(ctx, w.Self, now.Add(-d), end)
+	if probed != nil && !partial.Is(probed) || end.Sub(start) < time.Second {
+		return w, false, probed
+	}
+	scraped := start
+	if start.After(now.Add(-d)) { // Prometheus's data begins within one probe of start
+		scraped = start.Add(d / probes)
+	}
+	older, err := q.olderRows(ctx, w.Self, start, scraped, end)
+	if err != nil && !partial.Is(err) {
 		return w, false, err
 	}
-	older, err := q.olderRows(ctx, w.Self, selector, end.Sub(start), end)
-	if err != nil {
-		return w, false, err
+	if warning := cmp.Or(err, probed); warning != nil {
+		w.Warning = warning.Error()
 	}
 	recent, self := w.Rows(), w.Self
 	w.Span, w.Most, w.Heard = now.Sub(start), w.Most+len(older), map[mesh.ClusterName]time.Time{self: cmp.Or(w.Heard[self], now)}
@@ -77,33 +83,68 @@ func (q *Queries) History(ctx context.Context, now time.Time, d time.Duration) (
 	return w, true, nil
 }
 
-// recordedSince returns the time after start from which Prometheus has traffic metrics, or end if it has none. Prometheus may
-// retain less than a window, which must then not claim the whole time.
-func (q *Queries) recordedSince(ctx context.Context, selector string, start, end time.Time) (time.Time, error) {
-	const probes = 100
-	each := max(time.Second, (end.Sub(start) / probes).Truncate(time.Second))
-	expression := fmt.Sprintf("count(present_over_time(%[1]s{%[3]s}[%[4]dms]) or present_over_time(%[2]s{%[3]s}[%[4]dms]))",
-		traffic.MetricRequests, traffic.MetricOpened, selector, each.Milliseconds())
-	found, err := q.Older.Range(ctx, expression, end.Add(-end.Sub(start).Truncate(each)), end, each)
-	if err != nil || len(found) == 0 {
-		return end, err
+// probes is the number of steps in which recordedSince searches a window.
+const probes = 100
+
+// forEachSide joins an expression for the series of self's clients with one for those of its servers. The label "cluster"
+// cannot select them, because many stores overwrite it.
+func forEachSide(self mesh.ClusterName, expression func(selector string) string) string {
+	side := func(r traffic.Reporter) string {
+		return expression(fmt.Sprintf("{reporter=%[1]q,%[1]s_cluster=%[2]q}", r, self))
 	}
-	return slices.MaxFunc([]time.Time{start, time.UnixMilli(found[0].Floats[0].T).Add(-each)}, time.Time.Compare), nil
+	return "(" + side(traffic.Source) + ") or (" + side(traffic.Destination) + ")"
 }
 
-// olderRows returns what the proxies of self counted in the time d before end.
-func (q *Queries) olderRows(ctx context.Context, self mesh.ClusterName, selector string, d time.Duration, end time.Time) ([]*Row, error) {
-	// increase extrapolates, and omits the first value of a new series, which can be all that a rare client sent. It is used only
-	// for counters that restarted. Two jobs may scrape the same counts, from the control plane and from the proxies.
-	const last = `last_over_time(%[2]s[%[3]dms])`
-	const increase = `max by (%[1]s) (sum by (%[1]s,job) ((` + last + ` - (%[2]s offset %[3]dms or 0 * ` + last + `) >= 0` +
-		` and resets(%[2]s[%[3]dms]) == 0) or increase(%[2]s[%[3]dms]))) > 0`
-	vectors := make([]promql.Vector, len(historyMetrics))
+// increaseOf returns an expression for how much each series of a selector grew in the last d.
+//
+// PromQL's increase extrapolates, and omits the first value of a new series, which can be all that a rare client sent. It is
+// used only for counters that restarted. A series without a sample at the start of the window began at 0 if it was absent
+// while its job was scraped, which is checked at the offset scraped. Otherwise its first value may be the counter's whole
+// life, and counts only if it is small.
+func increaseOf(series string, d, scraped time.Duration) string {
+	return strings.NewReplacer("LAST", "last_over_time("+series+"["+millis(d)+"])", "SERIES", series, "WINDOW", millis(d),
+		"SCRAPED", millis(scraped)).Replace(`(LAST - (SERIES offset WINDOW` +
+		` or 0 * (((LAST unless SERIES offset SCRAPED) and on (job) (up offset SCRAPED == 1))` +
+		` unless on (job,instance) (up offset SCRAPED == 0))` +
+		` or (min_over_time(SERIES[WINDOW]) > 1000) or 0 * LAST) >= 0` +
+		` and resets(SERIES[WINDOW]) == 0) or increase(SERIES[WINDOW])`)
+}
+
+func millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) + "ms" }
+
+// recordedSince returns the time after start from which Prometheus has traffic metrics, or end if it has none. Prometheus may
+// retain less than a window, which must then not claim the whole time.
+func (q *Queries) recordedSince(ctx context.Context, self mesh.ClusterName, start, end time.Time) (time.Time, error) {
+	each := max(time.Second, (end.Sub(start) / probes).Truncate(time.Second))
+	expression := "count(" + forEachSide(self, func(selector string) string {
+		return fmt.Sprintf("present_over_time(%[1]s%[3]s[%[4]s]) or present_over_time(%[2]s%[3]s[%[4]s])",
+			traffic.MetricRequests, traffic.MetricOpened, selector, millis(each))
+	}) + ")"
+	found, err := q.Older.Range(ctx, expression, end.Add(-end.Sub(start).Truncate(each)), end, each)
+	if len(found) == 0 {
+		return end, err
+	}
+	return slices.MaxFunc([]time.Time{start, time.UnixMilli(found[0].Floats[0].T).Add(-each)}, time.Time.Compare), err
+}
+
+// olderRows returns what the proxies of self counted from start to end. Prometheus had data at the time scraped.
+// The rows are valid with a [partial.Error].
+func (q *Queries) olderRows(ctx context.Context, self mesh.ClusterName, start, scraped, end time.Time) ([]*Row, error) {
+	vectors, warnings := make([]promql.Vector, len(historyMetrics)), make([]error, len(historyMetrics))
 	var group errgroup.Group
 	for i, m := range historyMetrics {
 		group.Go(func() error {
-			value, err := q.Older.Instant(ctx, fmt.Sprintf(increase, endLabels+","+m.labels, m.name+"{"+selector+"}", d.Milliseconds()), end)
+			increase := forEachSide(self, func(selector string) string {
+				return increaseOf(m.name+selector, end.Sub(start), max(end.Sub(scraped), time.Second))
+			})
+			// Several jobs or clusters may scrape the same counts, from control planes and from the proxies.
+			by := endLabels + "," + m.labels
+			expression := fmt.Sprintf("max by (%[1]s) (sum by (%[1]s,job,%[2]s) (%[3]s)) > 0", by, clusterLabel, increase)
+			value, err := q.Older.Instant(ctx, expression, end)
 			vectors[i], _ = value.(promql.Vector)
+			if partial.Is(err) {
+				warnings[i], err = err, nil
+			}
 			return err
 		})
 	}
@@ -137,7 +178,7 @@ func (q *Queries) olderRows(ctx context.Context, self mesh.ClusterName, selector
 			r.Buckets[i], below = n-min(n, below), max(n, below)
 		}
 	}
-	return rows, nil
+	return rows, cmp.Or(warnings...)
 }
 
 // seriesOfLabels reverses [traffic.Series.Labels]. It reports false for a series that no proxy of self can have counted.

@@ -11,9 +11,12 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 	"github.com/prometheus/prometheus/util/annotations"
+
+	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
 )
 
 // Older answers about what the store has forgotten, or never had: a Prometheus.
+// Instant and Range return a result together with a [partial.Error] if the result may lack data.
 type Older interface {
 	// Instant evaluates an expression at one time.
 	Instant(ctx context.Context, expression string, at time.Time) (parser.Value, error)
@@ -83,7 +86,15 @@ func bound(expression parser.Expr) (is bool) {
 }
 
 // missing is the warning of an answer that lacks what is older.
-func missing(err error) annotations.Annotations { return annotations.New().Add(Missing(err)) }
+func missing(err error) annotations.Annotations {
+	switch {
+	case err == nil:
+		return nil
+	case partial.Is(err):
+		return annotations.New().Add(err)
+	}
+	return annotations.New().Add(Missing(err))
+}
 
 // Missing is the warning, as text, of an answer without what is older.
 func Missing(err error) error {

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
 	"isthmus.dev/isthmus/internal/promparse"
 )
 
@@ -49,10 +50,9 @@ func (q *Queries) Instant(ctx context.Context, now time.Time, expression string,
 	var warnings annotations.Annotations
 	if q.reach(now, expression, at, at, 0) > 0 {
 		value, err := q.Older.Instant(ctx, expression, at)
-		if vector, ok := value.(promql.Vector); err == nil && (!ok || len(vector) > 0) {
-			return &promql.Result{Value: value}, nil
-		} else if err != nil {
-			warnings = missing(err)
+		warnings = missing(err)
+		if vector, ok := value.(promql.Vector); (err == nil || partial.Is(err)) && (!ok || len(vector) > 0) {
+			return &promql.Result{Value: value, Warnings: warnings}, nil
 		}
 	}
 	result, err := q.instant(ctx, now, expression, at)
@@ -78,11 +78,11 @@ func (q *Queries) Range(ctx context.Context, now time.Time, expression string, s
 	if n := q.reach(now, expression, start, end, step); n > 0 {
 		var err error
 		first := start.Add(time.Duration(n) * step)
-		if older, err = q.Older.Range(ctx, expression, start, first.Add(-step), step); err != nil {
-			warnings = missing(err)
-		} else if len(older) > 0 { // else the store may have a part of it
+		older, err = q.Older.Range(ctx, expression, start, first.Add(-step), step)
+		warnings = missing(err)
+		if len(older) > 0 { // else the store may have a part of it
 			if start = first; start.After(end) {
-				return &promql.Result{Value: older}, nil
+				return &promql.Result{Value: older, Warnings: warnings}, nil
 			}
 		}
 	}

@@ -22,6 +22,8 @@ type Window struct {
 	Most int
 	// Heard is when each cluster has last told something, even if it was that nothing has moved.
 	Heard map[mesh.ClusterName]time.Time
+	// Warning says why the counts from Prometheus may be too low; empty: it reported no reason.
+	Warning string
 }
 
 // Row is what one cluster has counted of one series in the window.

@@ -117,6 +117,9 @@ func (s *Server) ServiceAccess(ctx context.Context, q *inspectadmin.ServiceAcces
 func (s *Server) window(ctx context.Context, r *report, now time.Time, d time.Duration) telemetry.Window {
 	if s.History != nil && r.request.GetWindowMs() != 0 {
 		if w, ok, err := s.History(ctx, now, d); ok {
+			if w.Warning != "" {
+				r.note(noteIncomplete)
+			}
 			return w
 		} else if err != nil {
 			r.note(notePrometheus)

@@ -36,6 +36,7 @@ var (
 	notePartial    = note{"partial", "These clusters reported only some of their clients, or a shorter period: {names}."}
 	noteExporters  = note{"exporters", "These clusters also serve the service, and each needs its own policy: {names}."}
 	notePrometheus = note{"prometheus", "The query to Prometheus failed, so older traffic is missing."}
+	noteIncomplete = note{"incomplete", "Prometheus reported that its response is incomplete, so clients may be missing."}
 	noteIdleLimit  = note{"idleLimit", "Only some of the identities without traffic are listed. Use isthmus authz check for the others."}
 
 	notePlaintext = note{"plaintext", "Plaintext clients have no identity, so the policy denies them. Their calls in this period: {names}. " +

@@ -2,6 +2,7 @@
 package older
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"isthmus.dev/isthmus/controlplane/telemetry/internal/partial"
 	"isthmus.dev/isthmus/internal/hint"
 )
 
@@ -110,8 +112,8 @@ func ask[T any](ctx context.Context, p *Prometheus, question func(context.Contex
 	within, cancel := context.WithTimeout(ctx, late)
 	defer cancel()
 	answer, err := question(within)
-	if err == nil {
-		return answer, nil
+	if err == nil || partial.Is(err) {
+		return answer, err
 	}
 	err = fmt.Errorf("query Prometheus at %s: %w", p.address, err)
 	if refused := new(v1.Error); ctx.Err() == nil && (!errors.As(err, &refused) || refused.Type == v1.ErrServer) {
@@ -123,18 +125,19 @@ func ask[T any](ctx context.Context, p *Prometheus, question func(context.Contex
 // Instant implements telemetry.Older.
 func (p *Prometheus) Instant(ctx context.Context, expression string, at time.Time) (parser.Value, error) {
 	return ask(ctx, p, func(ctx context.Context) (parser.Value, error) {
-		value, _, _, err := p.api.Query(ctx, expression, at)
+		value, warnings, _, err := p.api.Query(ctx, expression, at)
 		if err != nil {
 			return nil, err
 		}
-		return valueOf(value)
+		result, err := valueOf(value)
+		return result, cmp.Or(err, partial.Of(warnings))
 	})
 }
 
 // Range implements telemetry.Older.
 func (p *Prometheus) Range(ctx context.Context, expression string, start, end time.Time, step time.Duration) (promql.Matrix, error) {
 	return ask(ctx, p, func(ctx context.Context) (promql.Matrix, error) {
-		value, _, _, err := p.api.QueryRange(ctx, expression, v1.Range{Start: start, End: end, Step: step})
+		value, warnings, _, err := p.api.QueryRange(ctx, expression, v1.Range{Start: start, End: end, Step: step})
 		if err != nil {
 			return nil, err
 		}
@@ -142,7 +145,7 @@ func (p *Prometheus) Range(ctx context.Context, expression string, start, end ti
 		if !ok {
 			return nil, fmt.Errorf("unexpected result type %s", value.Type())
 		}
-		return matrixOf(matrix), nil
+		return matrixOf(matrix), partial.Of(warnings)
 	})
 }
 

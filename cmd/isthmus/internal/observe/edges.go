@@ -82,6 +82,7 @@ seconds of traffic. "-" means unknown: other clusters report totals per service,
 				if err != nil {
 					return err
 				}
+				warnPartial(&g.Printer, r.GetWarning())
 				if r.GetRest() > 0 {
 					g.Printer.Progressf("%d more not shown", r.GetRest())
 				}
@@ -99,6 +100,13 @@ seconds of traffic. "-" means unknown: other clusters report totals per service,
 	c.Flags().Uint32Var(&request.Busiest, "busiest", 0, "show only this many of the busiest client-service pairs, plus those with errors")
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2 seconds until interrupted")
 	return g.Dated(c)
+}
+
+// warnPartial prints why counts may be too low, if the control plane gave a reason.
+func warnPartial(p *output.Printer, warning string) {
+	if warning != "" {
+		p.Progressf("warning: %s", warning)
+	}
 }
 
 func docOfEdge(e *admin.Edge) edgeDoc {

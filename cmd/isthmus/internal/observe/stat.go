@@ -128,7 +128,7 @@ SNI name. Bytes are counted only when a connection closes. Connections are long-
 				return err
 			}
 			return again(c.Context(), g, watch, func(ctx context.Context, cp client.Client) error {
-				docs, err := readStats(ctx, cp, &flags.request)
+				docs, err := readStats(ctx, cp, &flags.request, &g.Printer)
 				if err != nil {
 					return err
 				}
@@ -168,11 +168,12 @@ func again(ctx context.Context, g *cli.Globals, watch bool, fn func(context.Cont
 	})
 }
 
-func readStats(ctx context.Context, cp client.Client, request *admin.StatRequest) ([]statDoc, error) {
+func readStats(ctx context.Context, cp client.Client, request *admin.StatRequest, p *output.Printer) ([]statDoc, error) {
 	r, err := cp.Mesh.Stat(ctx, request)
 	if err != nil {
 		return nil, err
 	}
+	warnPartial(p, r.GetWarning())
 	docs := []statDoc{}
 	for _, s := range r.GetStats() {
 		docs = append(docs, docOfStat(request.GetKind(), s, float64(r.GetSpanMs())/1000))
@@ -320,7 +321,7 @@ func statNames(ctx context.Context, g *cli.Globals, args []string) (names []stri
 		return nil
 	}
 	_ = client.With(ctx, g, func(ctx context.Context, cp client.Client) error { // without a control plane there is nothing to complete
-		docs, err := readStats(ctx, cp, &flags.request)
+		docs, err := readStats(ctx, cp, &flags.request, &g.Printer)
 		for _, d := range docs {
 			names = append(names, d.Name)
 		}

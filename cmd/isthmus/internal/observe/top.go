@@ -48,7 +48,7 @@ terminal, the table updates in place. With --at, it is printed once.`,
 			place := screen.New(g.Printer.Out, g.Env)
 			defer place.Keep()
 			return again(c.Context(), g, g.At.IsZero(), func(ctx context.Context, cp client.Client) error {
-				docs, err := readStats(ctx, cp, &flags.request)
+				docs, err := readStats(ctx, cp, &flags.request, &g.Printer)
 				if err != nil {
 					return err
 				}

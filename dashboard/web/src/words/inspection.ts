@@ -47,6 +47,7 @@ export const notes: Record<string, string> = {
   silent: '以下集群没有响应，或运行 0.3.0 及更早的版本：{names}。缺少它们由其他导出集群处理的客户端。',
   partial: '以下集群只报告了部分客户端或更短的时段：{names}。',
   exporters: '以下集群也提供此服务，每个集群都需要自己的策略：{names}。',
+  incomplete: 'Prometheus 报告其响应不完整，因此可能缺少客户端。',
   idleLimit: '只列出了部分没有流量的身份。其他身份请用 isthmus authz check 检查。',
   plaintext: '明文客户端没有身份，因此会被此策略拒绝。它们在此时段内的调用次数：{names}。请在强制执行前为它们添加 Sidecar。',
   denied: '以下客户端曾被拒绝或当前被拒绝，因此不被允许：{names}。',
