@@ -85,6 +85,7 @@ func describeExporters(all []*admin.Service, snapshot *world.Snapshot, members *
 			if c.Unreachable = string(unreachable(states[c.GetName()], catalogue)); c.Unreachable != "" {
 				c.Routing = routingOf(exporter)
 			}
+			c.Outdated = c.Unreachable == "" && !catalogue.Reachable && catalogue.ReceivedUnixMs > 0
 		}
 	}
 }

@@ -39,3 +39,18 @@ func TestUnreachableExportersAreMarked(t *testing.T) {
 		}
 	}
 }
+
+func TestCountsWithoutStreamAreOutdated(t *testing.T) {
+	name := mesh.ServiceName{Namespace: "shop", Name: "ratings"}
+	for _, streaming := range []bool{true, false} {
+		s := world.Folded{}.Apply(mesh.SetTrust{Trust: member("shop").Trust}, mesh.SetRemote{Cluster: "west", Catalogue: &mesh.Catalogue{
+			Cluster: "west", Reachable: streaming, ReceivedUnixMs: 1,
+			Services: map[mesh.ServiceName]*mesh.ExportedService{name: {Name: name}},
+		}}).Snapshot()
+		all := services(s, namesOf(s, nil), time.Time{})
+		describeExporters(all, s, &admin.ListClustersResponse{})
+		if got := all[0].GetClusters()[0]; got.GetOutdated() == streaming {
+			t.Errorf("streaming %t: got %v", streaming, got)
+		}
+	}
+}

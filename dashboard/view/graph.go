@@ -86,6 +86,9 @@ func (all nodes) destination(e *admin.Edge, places map[serviceKey][]Place) *Node
 			n.Health, n.Healthy, n.Total = p.Health, p.Healthy, p.Total
 		}
 	}
+	if n.Health == Idle { // it gets requests after all, which its own row lacks
+		n.Health = Down
+	}
 	return n
 }
 

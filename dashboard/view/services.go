@@ -54,6 +54,8 @@ type Place struct {
 	// AgeSeconds is the time since the last contact, and Routing is served, demoted or withdrawn.
 	Unreachable string `json:"unreachable,omitempty"`
 	Routing     string `json:"routing,omitempty"`
+	// Outdated is set if no stream to the cluster is open, so that Healthy and Total may be old.
+	Outdated bool `json:"outdated,omitempty"`
 	Calls
 }
 
@@ -89,6 +91,7 @@ func serviceOf(s *admin.Service, called []*admin.Stat) Service {
 			p.take(rest[i], &all)
 			rest = slices.Delete(rest, i, i+1)
 		}
+		p.Outdated = c.GetOutdated()
 		if c.GetUnreachable() != "" {
 			p.Unreachable, p.Routing, p.AgeSeconds, p.Health = c.GetUnreachable(), c.GetRouting(), c.GetAgeSeconds(), Stale
 		}
@@ -106,8 +109,17 @@ func serviceOf(s *admin.Service, called []*admin.Stat) Service {
 	}
 	out.Calls = all.shown()
 	out.Health = together(out)
+	if all.Number == 0 && all.denials == (denials{}) && len(out.Places) > 0 && !slices.ContainsFunc(out.Places, Place.mayRun) {
+		out.Health = Idle
+		for i := range out.Places {
+			out.Places[i].Health = Idle
+		}
+	}
 	return out
 }
+
+// mayRun reports whether a place has instances, ready or not, or whether that is unknown.
+func (p Place) mayRun() bool { return p.Total == nil || *p.Total > 0 || p.Unreachable != "" }
 
 // together is how a service is as a whole: calls go where it is well, so that one place that is not makes it less and not bad.
 func together(s Service) Health {

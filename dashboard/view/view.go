@@ -80,12 +80,13 @@ const (
 	Stale    Health = "stale"    // what is known is old
 	Unknown  Health = "unknown"
 	Well     Health = "well"
+	Idle     Health = "idle" // a service has no instances and gets no calls
 )
 
 // failing is the part of calls from which on a service is Failing.
 const failing = 0.01
 
-var order = []Health{Down, Failing, Denying, Degraded, Stale, Unknown, Well}
+var order = []Health{Down, Failing, Denying, Degraded, Stale, Unknown, Well, Idle}
 
 // worst of some; Well without any.
 func worst(all ...Health) Health {

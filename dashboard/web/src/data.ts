@@ -2,7 +2,7 @@ import type { InspectionPages } from './inspection'
 
 // What the server tells, as package view has it. null is unknown.
 
-export type Health = 'well' | 'degraded' | 'denying' | 'failing' | 'down' | 'stale' | 'unknown'
+export type Health = 'well' | 'degraded' | 'denying' | 'failing' | 'down' | 'stale' | 'unknown' | 'idle'
 
 /** Denials count the calls that the mesh itself denied; absent means none. */
 export interface Denials { denied?: number; rateLimited?: number; mtlsFailed?: number }
@@ -25,6 +25,7 @@ export interface Place extends Calls {
   downSince?: string // there, too, if it is known
   unreachable?: 'suspect' | 'dead' // healthy is then the last known count
   routing?: 'served' | 'demoted' | 'withdrawn' // set with unreachable
+  outdated?: boolean // healthy and total may be old
   health: Health
   ageSeconds: number
 }

@@ -9,7 +9,7 @@ import { known, t } from './text'
 
 // Small pieces that all pages use.
 
-const marks: Record<Health, string> = { well: '●', degraded: '◐', denying: '⊘', failing: '▲', down: '✕', stale: '◌', unknown: '?' }
+const marks: Record<Health, string> = { well: '●', degraded: '◐', denying: '⊘', failing: '▲', down: '✕', stale: '◌', unknown: '?', idle: '○' }
 
 /** Chip says how something is: by a word and a shape, and by a colour too. */
 export function Chip({ health }: { health: Health }) {

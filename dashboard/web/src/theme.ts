@@ -22,7 +22,7 @@ export function coloursOf(e: Element): Colours {
   }
   const out = {
     text: of('text'), quiet: of('quiet'), surface: of('surface'), accent: of('accent'),
-    well: of('well'), degraded: of('degraded'), denying: of('degraded'), failing: of('failing'), down: of('down'), stale: of('stale'), unknown: of('quiet'),
+    well: of('well'), degraded: of('degraded'), denying: of('degraded'), failing: of('failing'), down: of('down'), stale: of('stale'), unknown: of('quiet'), idle: of('quiet'),
     clusters: [0, 1, 2, 3, 4, 5].map((i) => of('line' + i)),
   }
   probe.remove()

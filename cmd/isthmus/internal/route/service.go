@@ -55,6 +55,8 @@ type serviceClusterDoc struct {
 	// Routing is served, demoted or withdrawn.
 	Routing string `json:"routing"`
 	Drained bool   `json:"drained"`
+	// Outdated is set if no stream to a ready cluster is open. The counts are then from ageSeconds ago.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 const stateReady = "ready"
@@ -62,6 +64,10 @@ const stateReady = "ready"
 // summary is the cluster's entry in the table. An unreachable cluster's healthy endpoints are unknown.
 func (c serviceClusterDoc) summary() string {
 	switch {
+	case c.Outdated && c.Drained:
+		return fmt.Sprintf("%s %d/%d (drained, as of %s ago)", c.Name, c.Healthy, c.Total, output.Ago(c.AgeSeconds))
+	case c.Outdated:
+		return fmt.Sprintf("%s %d/%d (as of %s ago)", c.Name, c.Healthy, c.Total, output.Ago(c.AgeSeconds))
 	case c.State == stateReady && c.Drained:
 		return fmt.Sprintf("%s %d/%d (drained)", c.Name, c.Healthy, c.Total)
 	case c.State == stateReady:
@@ -118,6 +124,7 @@ func docOfService(s *admin.Service) serviceDoc {
 		doc.Clusters = append(doc.Clusters, serviceClusterDoc{
 			Name: c.GetName(), Healthy: c.GetHealthy(), Total: c.GetTotal(), Slots: c.GetSlots(), Localities: localities, AgeSeconds: c.GetAgeSeconds(),
 			State: cmp.Or(c.GetUnreachable(), stateReady), Routing: cmp.Or(c.GetRouting(), "served"), Drained: c.GetDrained(),
+			Outdated: c.GetOutdated(),
 		})
 	}
 	return doc

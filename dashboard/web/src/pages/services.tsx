@@ -7,7 +7,7 @@ import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { denied } from './denials'
 
-const severity: Health[] = ['down', 'failing', 'denying', 'degraded', 'stale', 'unknown', 'well']
+const severity: Health[] = ['down', 'failing', 'denying', 'degraded', 'stale', 'unknown', 'well', 'idle']
 export const worstFirst = (h: Health) => severity.indexOf(h)
 
 /** callColumns are those of anything that is called. */
@@ -47,7 +47,7 @@ export const routingText = { served: 'endpointsServed', demoted: 'endpointsDemot
 function placeText(p: Place): string {
   if (p.total === null) return p.cluster
   if (p.unreachable) return `${p.cluster} ${t(p.unreachable)}`
-  return `${p.cluster} ${p.healthy}/${p.total}` + (stateOf(p.cluster) === 'drained' ? ' ' + t('drained') : '')
+  return `${p.cluster} ${p.healthy}/${p.total}` + (p.outdated ? ` (${t('outdatedCount')})` : '') + (stateOf(p.cluster) === 'drained' ? ' ' + t('drained') : '')
 }
 
 const mostPlaces = 8 // that are named in a row

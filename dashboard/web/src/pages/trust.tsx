@@ -40,7 +40,7 @@ export function TrustPage({ data }: { data: Trust }) {
       <ol class="phases" aria-label={t('phase')}>
         {phases.map((p) => <li key={p} aria-current={p === data.phase ? 'step' : undefined} class={phases.indexOf(p) < phases.indexOf(data.phase as Key) ? 'done' : ''}>{t(p)}</li>)}
       </ol>
-      <p class="quiet">{data.rotation ? [t('rotating'), known(data.phase), data.rotation.paused && t('paused'), data.rotation.forced && t('forced'), t('begun', { time: moment(data.rotation.started, l) })].filter(Boolean).join(' · ') : t('idle')} · {t('document')} {data.document}</p>
+      <p class="quiet">{data.rotation ? [t('rotating'), known(data.phase), data.rotation.paused && t('paused'), data.rotation.forced && t('forced'), t('begun', { time: moment(data.rotation.started, l) })].filter(Boolean).join(' · ') : t('noRotation')} · {t('document')} {data.document}</p>
       {data.rotation && data.rotation.waitingFor.length > 0 && (
         <><h2>{t('blocking')}</h2><ul>{data.rotation.waitingFor.map((w) => <li key={w.cluster + w.proxy}><b>{[w.cluster, w.proxy].filter(Boolean).join('/')}</b> {unreachable(w.cluster) && <><ClusterState name={w.cluster} otherwise="" /> </>}{w.message}{w.until && <span class="quiet"> ({t('until', { time: moment(w.until, l) })})</span>}</li>)}</ul></>
       )}
