@@ -335,7 +335,9 @@ type Digest struct {
 	Denials []*Denial `protobuf:"bytes,9,rep,name=denials,proto3" json:"denials,omitempty"`
 	// The busiest client workloads of the services in this digest, for a viewer that has a grant for callers and traces.
 	// Always in the viewer's own part.
-	Clients       []*Client `protobuf:"bytes,10,rep,name=clients,proto3" json:"clients,omitempty"`
+	Clients []*Client `protobuf:"bytes,10,rep,name=clients,proto3" json:"clients,omitempty"`
+	// The most frequent failures, as far as an ObserverGrant shows them. Always in the viewer's own part.
+	Failures      []*Failure `protobuf:"bytes,20,rep,name=failures,proto3" json:"failures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -440,6 +442,148 @@ func (x *Digest) GetClients() []*Client {
 	return nil
 }
 
+func (x *Digest) GetFailures() []*Failure {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+// Failure counts calls that failed in the same way. Unlike the rest of a digest, it covers only the last minute.
+type Failure struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The sender's client proxies counted them; otherwise its server proxies did.
+	ByClient bool     `protobuf:"varint,1,opt,name=by_client,json=byClient,proto3" json:"by_client,omitempty"`
+	Host     string   `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Backend  string   `protobuf:"bytes,3,opt,name=backend,proto3" json:"backend,omitempty"` // the host that a route chose; empty: the same
+	Protocol Protocol `protobuf:"varint,4,opt,name=protocol,proto3,enum=isthmus.observe.v1.Protocol" json:"protocol,omitempty"`
+	// The cluster at the other end; empty: none, or hidden.
+	Cluster         string `protobuf:"bytes,5,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	ClientNamespace string `protobuf:"bytes,6,opt,name=client_namespace,json=clientNamespace,proto3" json:"client_namespace,omitempty"`
+	ClientApp       string `protobuf:"bytes,7,opt,name=client_app,json=clientApp,proto3" json:"client_app,omitempty"`
+	Version         string `protobuf:"bytes,8,opt,name=version,proto3" json:"version,omitempty"` // of the server
+	Code            uint32 `protobuf:"varint,9,opt,name=code,proto3" json:"code,omitempty"`
+	Grpc            string `protobuf:"bytes,10,opt,name=grpc,proto3" json:"grpc,omitempty"`
+	Flags           string `protobuf:"bytes,11,opt,name=flags,proto3" json:"flags,omitempty"`
+	Number          uint64 `protobuf:"varint,12,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Failure) Reset() {
+	*x = Failure{}
+	mi := &file_api_observe_observe_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Failure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Failure) ProtoMessage() {}
+
+func (x *Failure) ProtoReflect() protoreflect.Message {
+	mi := &file_api_observe_observe_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Failure.ProtoReflect.Descriptor instead.
+func (*Failure) Descriptor() ([]byte, []int) {
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Failure) GetByClient() bool {
+	if x != nil {
+		return x.ByClient
+	}
+	return false
+}
+
+func (x *Failure) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *Failure) GetBackend() string {
+	if x != nil {
+		return x.Backend
+	}
+	return ""
+}
+
+func (x *Failure) GetProtocol() Protocol {
+	if x != nil {
+		return x.Protocol
+	}
+	return Protocol_PROTOCOL_UNSPECIFIED
+}
+
+func (x *Failure) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *Failure) GetClientNamespace() string {
+	if x != nil {
+		return x.ClientNamespace
+	}
+	return ""
+}
+
+func (x *Failure) GetClientApp() string {
+	if x != nil {
+		return x.ClientApp
+	}
+	return ""
+}
+
+func (x *Failure) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
+func (x *Failure) GetCode() uint32 {
+	if x != nil {
+		return x.Code
+	}
+	return 0
+}
+
+func (x *Failure) GetGrpc() string {
+	if x != nil {
+		return x.Grpc
+	}
+	return ""
+}
+
+func (x *Failure) GetFlags() string {
+	if x != nil {
+		return x.Flags
+	}
+	return ""
+}
+
+func (x *Failure) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
 // Client counts one workload's calls to one service. They are also included in the Caller of its cluster.
 type Client struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -457,7 +601,7 @@ type Client struct {
 
 func (x *Client) Reset() {
 	*x = Client{}
-	mi := &file_api_observe_observe_proto_msgTypes[4]
+	mi := &file_api_observe_observe_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +613,7 @@ func (x *Client) String() string {
 func (*Client) ProtoMessage() {}
 
 func (x *Client) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[4]
+	mi := &file_api_observe_observe_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +626,7 @@ func (x *Client) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Client.ProtoReflect.Descriptor instead.
 func (*Client) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{4}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Client) GetService() uint32 {
@@ -563,7 +707,7 @@ type Denial struct {
 
 func (x *Denial) Reset() {
 	*x = Denial{}
-	mi := &file_api_observe_observe_proto_msgTypes[5]
+	mi := &file_api_observe_observe_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -575,7 +719,7 @@ func (x *Denial) String() string {
 func (*Denial) ProtoMessage() {}
 
 func (x *Denial) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[5]
+	mi := &file_api_observe_observe_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -588,7 +732,7 @@ func (x *Denial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Denial.ProtoReflect.Descriptor instead.
 func (*Denial) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{5}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Denial) GetService() uint32 {
@@ -697,7 +841,7 @@ type Service struct {
 
 func (x *Service) Reset() {
 	*x = Service{}
-	mi := &file_api_observe_observe_proto_msgTypes[6]
+	mi := &file_api_observe_observe_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +853,7 @@ func (x *Service) String() string {
 func (*Service) ProtoMessage() {}
 
 func (x *Service) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[6]
+	mi := &file_api_observe_observe_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +866,7 @@ func (x *Service) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Service.ProtoReflect.Descriptor instead.
 func (*Service) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{6}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Service) GetPlace() uint32 {
@@ -833,7 +977,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_api_observe_observe_proto_msgTypes[7]
+	mi := &file_api_observe_observe_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -845,7 +989,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[7]
+	mi := &file_api_observe_observe_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -858,7 +1002,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_api_observe_observe_proto_rawDescGZIP(), []int{7}
+	return file_api_observe_observe_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Caller) GetCluster() string {
@@ -910,7 +1054,7 @@ type Pulse_Services struct {
 
 func (x *Pulse_Services) Reset() {
 	*x = Pulse_Services{}
-	mi := &file_api_observe_observe_proto_msgTypes[8]
+	mi := &file_api_observe_observe_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1066,7 @@ func (x *Pulse_Services) String() string {
 func (*Pulse_Services) ProtoMessage() {}
 
 func (x *Pulse_Services) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[8]
+	mi := &file_api_observe_observe_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1121,7 @@ type Pulse_Proxies struct {
 
 func (x *Pulse_Proxies) Reset() {
 	*x = Pulse_Proxies{}
-	mi := &file_api_observe_observe_proto_msgTypes[9]
+	mi := &file_api_observe_observe_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1133,7 @@ func (x *Pulse_Proxies) String() string {
 func (*Pulse_Proxies) ProtoMessage() {}
 
 func (x *Pulse_Proxies) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[9]
+	mi := &file_api_observe_observe_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1175,7 @@ type Pulse_Calls struct {
 
 func (x *Pulse_Calls) Reset() {
 	*x = Pulse_Calls{}
-	mi := &file_api_observe_observe_proto_msgTypes[10]
+	mi := &file_api_observe_observe_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1187,7 @@ func (x *Pulse_Calls) String() string {
 func (*Pulse_Calls) ProtoMessage() {}
 
 func (x *Pulse_Calls) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[10]
+	mi := &file_api_observe_observe_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1090,7 +1234,7 @@ type Pulse_Findings struct {
 
 func (x *Pulse_Findings) Reset() {
 	*x = Pulse_Findings{}
-	mi := &file_api_observe_observe_proto_msgTypes[11]
+	mi := &file_api_observe_observe_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1246,7 @@ func (x *Pulse_Findings) String() string {
 func (*Pulse_Findings) ProtoMessage() {}
 
 func (x *Pulse_Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_api_observe_observe_proto_msgTypes[11]
+	mi := &file_api_observe_observe_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1315,7 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x06p99_ms\x18\x03 \x01(\rR\x05p99Ms\x1a>\n" +
 	"\bFindings\x12\x16\n" +
 	"\x06errors\x18\x01 \x01(\rR\x06errors\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\x97\x03\n" +
+	"\bwarnings\x18\x02 \x01(\rR\bwarnings\"\xd0\x03\n" +
 	"\x06Digest\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x04R\vincarnation\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x1c\n" +
@@ -1183,7 +1327,23 @@ const file_api_observe_observe_proto_rawDesc = "" +
 	"\x04used\x18\b \x03(\v2\x1b.isthmus.observe.v1.ServiceR\x04used\x124\n" +
 	"\adenials\x18\t \x03(\v2\x1a.isthmus.observe.v1.DenialR\adenials\x124\n" +
 	"\aclients\x18\n" +
-	" \x03(\v2\x1a.isthmus.observe.v1.ClientR\aclients\"\xcc\x01\n" +
+	" \x03(\v2\x1a.isthmus.observe.v1.ClientR\aclients\x127\n" +
+	"\bfailures\x18\x14 \x03(\v2\x1b.isthmus.observe.v1.FailureR\bfailures\"\xe2\x02\n" +
+	"\aFailure\x12\x1b\n" +
+	"\tby_client\x18\x01 \x01(\bR\bbyClient\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
+	"\abackend\x18\x03 \x01(\tR\abackend\x128\n" +
+	"\bprotocol\x18\x04 \x01(\x0e2\x1c.isthmus.observe.v1.ProtocolR\bprotocol\x12\x18\n" +
+	"\acluster\x18\x05 \x01(\tR\acluster\x12)\n" +
+	"\x10client_namespace\x18\x06 \x01(\tR\x0fclientNamespace\x12\x1d\n" +
+	"\n" +
+	"client_app\x18\a \x01(\tR\tclientApp\x12\x18\n" +
+	"\aversion\x18\b \x01(\tR\aversion\x12\x12\n" +
+	"\x04code\x18\t \x01(\rR\x04code\x12\x12\n" +
+	"\x04grpc\x18\n" +
+	" \x01(\tR\x04grpc\x12\x14\n" +
+	"\x05flags\x18\v \x01(\tR\x05flags\x12\x16\n" +
+	"\x06number\x18\f \x01(\x04R\x06number\"\xcc\x01\n" +
 	"\x06Client\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\rR\aservice\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1c\n" +
@@ -1246,40 +1406,43 @@ func file_api_observe_observe_proto_rawDescGZIP() []byte {
 }
 
 var file_api_observe_observe_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_observe_observe_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_api_observe_observe_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_api_observe_observe_proto_goTypes = []any{
 	(Protocol)(0),           // 0: isthmus.observe.v1.Protocol
 	(*ObserveRequest)(nil),  // 1: isthmus.observe.v1.ObserveRequest
 	(*ObserveResponse)(nil), // 2: isthmus.observe.v1.ObserveResponse
 	(*Pulse)(nil),           // 3: isthmus.observe.v1.Pulse
 	(*Digest)(nil),          // 4: isthmus.observe.v1.Digest
-	(*Client)(nil),          // 5: isthmus.observe.v1.Client
-	(*Denial)(nil),          // 6: isthmus.observe.v1.Denial
-	(*Service)(nil),         // 7: isthmus.observe.v1.Service
-	(*Caller)(nil),          // 8: isthmus.observe.v1.Caller
-	(*Pulse_Services)(nil),  // 9: isthmus.observe.v1.Pulse.Services
-	(*Pulse_Proxies)(nil),   // 10: isthmus.observe.v1.Pulse.Proxies
-	(*Pulse_Calls)(nil),     // 11: isthmus.observe.v1.Pulse.Calls
-	(*Pulse_Findings)(nil),  // 12: isthmus.observe.v1.Pulse.Findings
+	(*Failure)(nil),         // 5: isthmus.observe.v1.Failure
+	(*Client)(nil),          // 6: isthmus.observe.v1.Client
+	(*Denial)(nil),          // 7: isthmus.observe.v1.Denial
+	(*Service)(nil),         // 8: isthmus.observe.v1.Service
+	(*Caller)(nil),          // 9: isthmus.observe.v1.Caller
+	(*Pulse_Services)(nil),  // 10: isthmus.observe.v1.Pulse.Services
+	(*Pulse_Proxies)(nil),   // 11: isthmus.observe.v1.Pulse.Proxies
+	(*Pulse_Calls)(nil),     // 12: isthmus.observe.v1.Pulse.Calls
+	(*Pulse_Findings)(nil),  // 13: isthmus.observe.v1.Pulse.Findings
 }
 var file_api_observe_observe_proto_depIdxs = []int32{
 	3,  // 0: isthmus.observe.v1.ObserveResponse.pulse:type_name -> isthmus.observe.v1.Pulse
-	9,  // 1: isthmus.observe.v1.Pulse.services:type_name -> isthmus.observe.v1.Pulse.Services
-	10, // 2: isthmus.observe.v1.Pulse.proxies:type_name -> isthmus.observe.v1.Pulse.Proxies
-	11, // 3: isthmus.observe.v1.Pulse.calls:type_name -> isthmus.observe.v1.Pulse.Calls
-	12, // 4: isthmus.observe.v1.Pulse.findings:type_name -> isthmus.observe.v1.Pulse.Findings
-	7,  // 5: isthmus.observe.v1.Digest.services:type_name -> isthmus.observe.v1.Service
-	8,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
-	7,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
-	6,  // 8: isthmus.observe.v1.Digest.denials:type_name -> isthmus.observe.v1.Denial
-	5,  // 9: isthmus.observe.v1.Digest.clients:type_name -> isthmus.observe.v1.Client
-	0,  // 10: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
-	0,  // 11: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	10, // 1: isthmus.observe.v1.Pulse.services:type_name -> isthmus.observe.v1.Pulse.Services
+	11, // 2: isthmus.observe.v1.Pulse.proxies:type_name -> isthmus.observe.v1.Pulse.Proxies
+	12, // 3: isthmus.observe.v1.Pulse.calls:type_name -> isthmus.observe.v1.Pulse.Calls
+	13, // 4: isthmus.observe.v1.Pulse.findings:type_name -> isthmus.observe.v1.Pulse.Findings
+	8,  // 5: isthmus.observe.v1.Digest.services:type_name -> isthmus.observe.v1.Service
+	9,  // 6: isthmus.observe.v1.Digest.callers:type_name -> isthmus.observe.v1.Caller
+	8,  // 7: isthmus.observe.v1.Digest.used:type_name -> isthmus.observe.v1.Service
+	7,  // 8: isthmus.observe.v1.Digest.denials:type_name -> isthmus.observe.v1.Denial
+	6,  // 9: isthmus.observe.v1.Digest.clients:type_name -> isthmus.observe.v1.Client
+	5,  // 10: isthmus.observe.v1.Digest.failures:type_name -> isthmus.observe.v1.Failure
+	0,  // 11: isthmus.observe.v1.Failure.protocol:type_name -> isthmus.observe.v1.Protocol
+	0,  // 12: isthmus.observe.v1.Denial.protocol:type_name -> isthmus.observe.v1.Protocol
+	0,  // 13: isthmus.observe.v1.Service.protocol:type_name -> isthmus.observe.v1.Protocol
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_api_observe_observe_proto_init() }
@@ -1287,14 +1450,14 @@ func file_api_observe_observe_proto_init() {
 	if File_api_observe_observe_proto != nil {
 		return
 	}
-	file_api_observe_observe_proto_msgTypes[6].OneofWrappers = []any{}
+	file_api_observe_observe_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_observe_observe_proto_rawDesc), len(file_api_observe_observe_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
