@@ -72,6 +72,7 @@ func (m *Moment) For(viewer mesh.ClusterName) (digest *pb.ObserveResponse, whole
 	}
 	d.Denials = m.denials(viewer, common.served, seen)
 	d.Clients = m.visibleClients(viewer, common.served, seen)
+	d.Failures = m.visibleFailures(viewer)
 	used, left, cut := m.used(viewer)
 	if d.Used = used; left > 0 {
 		d.Rest = uint32(common.rest + left) // in the place of the common one

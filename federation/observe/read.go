@@ -39,6 +39,8 @@ type Reading struct {
 	Rest int
 	// Dropped are counts that cannot be right: of unknown services, or lower than before.
 	Dropped int
+	// Failures are the causes of the last minute's failures, with their numbers in Requests. They replace those of the last Reading.
+	Failures []Row
 }
 
 // Peer is who tells, and to whom.
@@ -97,6 +99,7 @@ func (r *Reader) Read(now time.Time, response *pb.ObserveResponse, from *Peer) (
 	r.clients = next.totals
 	next.late = r.begun && !r.past && out.At.Sub(r.at) > 3*max(r.period, Shortest)
 	next.used(d)
+	next.failures(d)
 	if d.Rest > 0 && !next.restarted && len(r.held)+len(next.held) <= maxKeys {
 		for _, of := range r.held {
 			if _, told := next.held[of.Key]; !told {

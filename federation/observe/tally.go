@@ -109,6 +109,7 @@ type Tally struct {
 	served, used map[Key]*row
 	denied       map[deniedKey]*row
 	clients      map[clientKey]*row
+	failures     map[traffic.Series]*row
 	// number is how often somebody has looked.
 	number uint64
 	swept  int64 // the slice of the last dropIdle
@@ -132,12 +133,14 @@ func NewTally(now time.Time) *Tally {
 	return &Tally{
 		Incarnation: uint64(now.UnixMilli()), begun: now,
 		served: map[Key]*row{}, used: map[Key]*row{}, denied: map[deniedKey]*row{}, clients: map[clientKey]*row{},
+		failures: map[traffic.Series]*row{},
 	}
 }
 
 // Add adds what proxies of this cluster have counted. Of what callers have counted only calls to other clusters are told: of the rest the
 // servers tell. An east-west gateway counts the same connections as the servers behind it, so its counts are ignored.
 func (t *Tally) Add(now time.Time, s *traffic.Series, c *traffic.Counts) {
+	t.addFailure(now, s, c.Ended())
 	host := s.Service
 	if s.Protocol == mesh.TCP { // the server of a routed connection knows only the backend
 		host = cmp.Or(s.Backend, host)
@@ -212,8 +215,9 @@ type Counted struct {
 	Served []Served // by name and protocol
 	Used   []Used   // by cluster, then likewise
 
-	denied  map[deniedKey]deniedCount
-	clients []clientCount // busiest first
+	denied   map[deniedKey]deniedCount
+	clients  []clientCount  // busiest first
+	failures []failureCount // most frequent first; only of the present
 }
 
 // Used is what clients here have seen of a service in another cluster. It has no callers.
@@ -249,7 +253,9 @@ func (t *Tally) Look(now time.Time) (Counted, uint64) {
 	t.number++
 	purge(t.denied, sliceOf(now))
 	purge(t.clients, sliceOf(now))
-	return t.before(now, 0), t.number
+	counted := t.before(now, 0)
+	counted.failures = t.recentFailures(sliceOf(now))
+	return counted, t.number
 }
 
 // Before gives the counts as they were before the last so many slices of time, of which the present one is the first. What
