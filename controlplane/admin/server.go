@@ -24,6 +24,7 @@ import (
 	"isthmus.dev/isthmus/config"
 	"isthmus.dev/isthmus/controlplane/event"
 	"isthmus.dev/isthmus/controlplane/internal/clusterdrain"
+	"isthmus.dev/isthmus/controlplane/internal/diagnosis"
 	"isthmus.dev/isthmus/controlplane/past"
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
@@ -133,6 +134,8 @@ type Config struct {
 	Plan   func() build.Plan
 	// Traffic is what has been counted of calls.
 	Traffic Traffic
+	// Failures are the causes of failures that other clusters report; nil: none.
+	Failures *diagnosis.Reports
 	// Look has the other clusters tell more of it until ctx ends, or they have. It gives the time between two reports of each.
 	Look func(ctx context.Context) map[mesh.ClusterName]time.Duration
 	// Traces are the requests that proxies have seen span by span.

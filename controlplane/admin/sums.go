@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"isthmus.dev/isthmus/controlplane/internal/diagnosis"
 	"isthmus.dev/isthmus/controlplane/stat"
 )
 
@@ -17,6 +18,8 @@ type question struct {
 	// Of edges.
 	level  stat.Level
 	choice stat.Choice
+	// Of failures and outbound calls.
+	why bool
 }
 
 // sums are the answer. Nobody changes them.
@@ -24,6 +27,7 @@ type sums struct {
 	span  time.Duration
 	rows  []stat.Row
 	edges stat.Set
+	index *diagnosis.Index
 
 	warning string // see telemetry.Window
 }

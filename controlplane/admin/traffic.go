@@ -71,6 +71,9 @@ func (s *meshServer) Stat(ctx context.Context, r *admin.StatRequest) (*admin.Sta
 	if err != nil {
 		return nil, err
 	}
+	if r.GetWhy() {
+		return s.diagnose(ctx, r, m, window), nil
+	}
 	kind := stat.Kind(r.GetKind())
 	switch kind {
 	case stat.Rules:

@@ -10,6 +10,7 @@ import (
 	adminpb "isthmus.dev/isthmus/api/admin"
 	tappb "isthmus.dev/isthmus/api/tap"
 	"isthmus.dev/isthmus/controlplane/admin"
+	"isthmus.dev/isthmus/controlplane/internal/diagnosis"
 	"isthmus.dev/isthmus/controlplane/otlp"
 	"isthmus.dev/isthmus/controlplane/tap"
 	"isthmus.dev/isthmus/controlplane/telemetry"
@@ -40,6 +41,8 @@ type Config struct {
 type Telemetry struct {
 	Metrics *telemetry.Store
 	Traces  *trace.Store
+	// Failures are the causes that other clusters report.
+	Failures diagnosis.Reports
 	// Tap shows single requests; nil: it is disabled.
 	Tap *tap.Hub
 	// Collector exports spans and logs; nil: there is no OTLP endpoint.
@@ -68,6 +71,7 @@ func (t *Telemetry) Run(ctx context.Context) error {
 
 // AddRemote takes what another cluster says of the calls to it.
 func (t *Telemetry) AddRemote(from mesh.ClusterName, told observe.Reading) {
+	t.Failures.Set(from, told.At, told.Failures)
 	t.Metrics.AddAll(told.At, from, func(yield func(traffic.Series, traffic.Counts) bool) {
 		for _, row := range told.Rows {
 			if !yield(row.Series, row.Counts) {
