@@ -244,7 +244,9 @@ func readService(ctx context.Context, c clients, a ask) (any, error) {
 	if detail == nil {
 		return nil, status.Errorf(codes.NotFound, "service %s/%s not found", a.namespace, a.name)
 	}
-	return detail, nil
+	why, err := c.mesh.Stat(ctx, &admin.StatRequest{Kind: "service", Namespace: a.namespace, Name: a.name, Why: true})
+	detail.SetDiagnosis(why.GetDiagnosis())
+	return detail, err
 }
 
 func readFindings(ctx context.Context, c clients, _ ask) (any, error) {

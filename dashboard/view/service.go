@@ -12,6 +12,7 @@ type Detail struct {
 	Service
 	Callers []Caller      `json:"callers"`
 	Denials []denialCause `json:"denials"`
+	diagnosis
 }
 
 // Caller is one workload that calls it, or all that is known of one.
@@ -42,7 +43,7 @@ func DetailOf(all Services, namespace, name string, edges *admin.EdgesResponse, 
 					p.DownSince = downSince(events, "Service "+namespace+"/"+name, p.Cluster)
 				}
 			}
-			return &Detail{s, callersOf(namespace, name, edges), causesOf(namespace, name, edges)}
+			return &Detail{Service: s, Callers: callersOf(namespace, name, edges), Denials: causesOf(namespace, name, edges)}
 		}
 	}
 	return nil

@@ -75,6 +75,10 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "Party":  {plain: "cluster namespace workload principal", keep: when(maskParty)},
 	v1 + "Denial": {plain: "reason", prose: "policy"},
 
+	v1 + "Failure":    {plain: "cluster version client_cluster backend_namespace backend", keep: when(maskBackend)},
+	v1 + "Cause":      {plain: "reason text status flags"},
+	v1 + "Dependency": {plain: "client_namespace client namespace name cluster", keep: when(keepDependency)},
+
 	v1 + "QueryResponse": {plain: "warnings"},
 	v1 + "QuerySeries":   {plain: "labels"}, // the query was rewritten
 	v1 + "Metric":        {plain: "name type help"},
@@ -153,6 +157,19 @@ func keepEdge(v view, e *admin.Edge) bool {
 	from := e.GetSource()
 	total := e.GetService() == "" && from.GetNamespace() == "" && from.GetWorkload() == ""
 	return total || v.Allows(from.GetNamespace()) && v.AllowsHost(e.GetService())
+}
+
+// maskBackend keeps the failures of a route to another namespace, but hides where they went.
+func maskBackend(v view, f *admin.Failure) bool {
+	if f.GetBackendNamespace() != "" && !v.Allows(f.GetBackendNamespace()) {
+		f.BackendNamespace, f.Backend, f.Version = "", Hidden, ""
+	}
+	return true
+}
+
+// keepDependency keeps calls from the viewer's services to the viewer's services and to external hosts.
+func keepDependency(v view, d *admin.Dependency) bool {
+	return v.Allows(d.GetClientNamespace()) && (v.Allows(d.GetNamespace()) || d.GetNamespace() == "" && v.AllowsHost(d.GetName()))
 }
 
 // maskParty keeps a hidden client as an anonymous one, so that the totals of a service stay correct.

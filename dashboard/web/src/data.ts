@@ -55,7 +55,13 @@ export interface Caller extends Calls {
   health: Health
 }
 
-export interface Detail extends Service { callers: Caller[]; denials: Denial[] }
+export interface Cause { reason: string; text: string; status: string; flags: string }
+export interface FailureCount { cause: Cause; cluster: string; version: string; clientCluster: string; backend: string; count: number }
+export interface Dependency {
+  hops: number; client: string; namespace: string; name: string; cluster: string
+  requests: number; errors: number; denied: number; p99Ms: number | null; cause: Cause; deepest: boolean
+}
+export interface Detail extends Service { callers: Caller[]; denials: Denial[]; failures: FailureCount[]; dependencies: Dependency[] }
 
 export interface Cluster extends Calls {
   name: string

@@ -110,7 +110,7 @@ async function numbers(page: Page, origin: string) {
   await ready(page)
   const said = JSON.parse(isthmus('--cluster', 'east', 'stat', 'service', 'ratings', '-n', 'shop', '-o', 'json')) as { items: { cluster: string; rps: number }[] }
   for (const { cluster, rps } of said.items) {
-    const row = page.locator('main .table').first().locator('tr', { hasText: cluster })
+    const row = page.getByRole('region', { name: 'clusters', exact: true }).locator('tr', { hasText: cluster })
     const text = await row.locator('td').nth(3).innerText()
     assert.ok(Math.abs(perSecond(text) - rps) <= Math.max(0.5, rps * 0.1), `${cluster}: the page says ${text}, isthmus stat ${rps}/s`)
   }

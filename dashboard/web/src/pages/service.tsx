@@ -8,6 +8,7 @@ import { route } from '../route'
 import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { DenialTable } from './denials'
+import { DeepestFailures, DependencyTable, FailureTable } from './failures'
 import { callColumns, routingText, worstFirst } from './services'
 import { Shares } from './shares'
 
@@ -42,9 +43,12 @@ export function ServicePage({ data: s }: { data: Detail }) {
         {s.namespace && <Link to={{ page: 'access', namespace: s.namespace, name: s.name }}>{t('access')}</Link>}
         <Link to={{ page: 'map', query: { service: s.namespace + '/' + s.name } }}>{t('map')}</Link> <Link to={{ page: 'explain', query: { host: s.host } }}>{t('explain')}</Link> <Link to={{ page: 'events', query: { q: s.name } }}>{t('events')}</Link>
       </p>
+      <DeepestFailures of={s.dependencies} />
+      <FailureTable of={s} />
+      <DenialTable of={s.denials} />
       <h2>{t('clusters')}</h2>
       <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />
-      <DenialTable of={s.denials} />
+      <DependencyTable of={s} />
       {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
       <CallCharts query={{ namespace: s.namespace, name: s.name }} />
       <h2>{t('callers')}</h2>
