@@ -93,7 +93,7 @@ func (f *statFlags) parse(g *cli.Globals, args []string) error {
 
 func newStat(g *cli.Globals) *cobra.Command {
 	var flags statFlags
-	var watch bool
+	var watch, why bool
 	c := &cobra.Command{
 		Use:   "stat service|workload|cluster|route|gateway [NAME]",
 		Short: "Show request rate, success rate and latency",
@@ -113,6 +113,10 @@ unknown, not 0. "stale" means that no report arrived for several seconds.
 DENIED appears when the mesh has denied calls: by a policy, by a rate limit, or because mTLS failed.
 A second table then names the clients and the policies. Denials do not lower SUCCESS.
 
+With --why, 'isthmus stat service NAME' adds two tables: the service's failures by cause, cluster
+and version, and its outbound calls. A failing call is followed by the failing calls of the service
+that it reaches. Other clusters report causes only with an ObserverGrant, and for the default window.
+
 'isthmus stat route' shows each route of the VirtualService NAME, as counted by clients in this
 cluster. Requests that match no route are omitted.
 
@@ -121,16 +125,23 @@ counts connections that found no endpoint. The row without a name counts connect
 SNI name. Bytes are counted only when a connection closes. Connections are long-lived, so use
 --window 1h to see them.`,
 		Example: `  isthmus --context east stat cluster
-  isthmus --context east stat service reviews -n shop --window 5m`,
+  isthmus --context east stat service reviews -n shop --window 5m
+  isthmus --context east stat service reviews -n shop --why`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := flags.parse(g, args); err != nil {
 				return err
 			}
+			if why && (flags.request.Kind != "service" || flags.request.Name == "" || flags.request.Namespace == "") {
+				return exit.Usagef("--why needs one service and its namespace: isthmus stat service NAME -n NAMESPACE --why")
+			}
 			return again(c.Context(), g, watch, func(ctx context.Context, cp client.Client) error {
 				docs, err := readStats(ctx, cp, &flags.request, &g.Printer)
 				if err != nil {
 					return err
+				}
+				if why {
+					return printWhy(ctx, &g.Printer, cp, &flags.request, docs)
 				}
 				return printStats(&g.Printer, docs)
 			})
@@ -138,6 +149,7 @@ SNI name. Bytes are counted only when a connection closes. Connections are long-
 	}
 	flags.add(g, c, time.Minute)
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every 2 seconds until interrupted")
+	c.Flags().BoolVar(&why, "why", false, "add the service's failures by cause, and its outbound calls")
 	return g.Dated(c)
 }
 
@@ -226,14 +238,16 @@ func quantile(calls *admin.Calls, q float64) *float64 {
 	return nil
 }
 
-func printStats(p *output.Printer, docs []statDoc) error {
+func printStats(p *output.Printer, docs []statDoc) error { return p.Print(statView(docs)) }
+
+func statView(docs []statDoc) output.View {
 	names := output.Map(docs, func(d statDoc) string { return strings.TrimSuffix(d.Kind+"/"+d.Name+"/"+d.Rule, "/") })
-	return p.Print(output.View{Doc: output.NewList("StatList", docs), Names: slices.Compact(names), Text: func(p *output.Printer) {
+	return output.View{Doc: output.NewList("StatList", docs), Names: slices.Compact(names), Text: func(p *output.Printer) {
 		statGrid(docs, p.Format == output.Wide).Print(p, "no traffic and no services")
 		printDenials(p, docs, func(d statDoc) (string, []denialDoc) {
 			return path(d.Cluster, output.Optional(d.Namespace), &d.Name), d.Denials
 		})
-	}})
+	}}
 }
 
 // gatewayGrid is about connections.

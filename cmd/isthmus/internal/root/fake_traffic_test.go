@@ -17,6 +17,16 @@ func took(n uint64) []uint64 {
 }
 
 func (f *fake) Stat(_ context.Context, request *admin.StatRequest) (*admin.StatResponse, error) {
+	if request.GetWhy() && request.GetName() == "reviews" {
+		timeout := &admin.Cause{Reason: "UT", Text: "the route's timeout expired", Status: "504", Flags: "UT"}
+		return &admin.StatResponse{Diagnosis: &admin.Diagnosis{
+			Failures: []*admin.Failure{{Cause: timeout, Cluster: "west", Version: "v2", ClientCluster: "east", Number: 4}},
+			Dependencies: []*admin.Dependency{{
+				Hops: 1, ClientNamespace: "shop", Client: "reviews", Namespace: "shop", Name: "ratings", Cluster: "north",
+				Number: 9, Errors: 3, Cause: timeout, Deepest: true,
+			}},
+		}}, nil
+	}
 	if request.GetKind() == "route" {
 		return &admin.StatResponse{SpanMs: 60_000, Stats: []*admin.Stat{
 			{Namespace: "shop", Name: "reviews", Cluster: "west", Object: "VirtualService shop/reviews", Rule: "canary", Calls: &admin.Calls{Number: 100, Errors: 1, PerSecond: 1.7, Took: took(100)}, ByCallers: true, State: "fresh"},

@@ -1,0 +1,107 @@
+package observe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"isthmus.dev/isthmus/api/admin"
+	"isthmus.dev/isthmus/cmd/isthmus/internal/client"
+	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/output"
+)
+
+// whyDoc is the output of stat --why. The fields that it adds are those of [admin.Diagnosis].
+type whyDoc struct {
+	output.List[statDoc]
+	Failures     []failureDoc    `json:"failures"`
+	Dependencies []dependencyDoc `json:"dependencies"`
+}
+
+type causeDoc struct {
+	Reason string `json:"reason"`
+	Text   string `json:"text"`
+	Status string `json:"status"`
+	Flags  string `json:"flags"`
+}
+
+type failureDoc struct {
+	Cause         causeDoc `json:"cause"`
+	Cluster       string   `json:"cluster"`
+	Version       string   `json:"version"`
+	ClientCluster string   `json:"clientCluster"`
+	Backend       string   `json:"backend"`
+	Count         uint64   `json:"count"`
+}
+
+type dependencyDoc struct {
+	Hops     uint32   `json:"hops"`
+	Client   string   `json:"client"`
+	Service  string   `json:"service"`
+	Cluster  string   `json:"cluster"`
+	Requests uint64   `json:"requests"`
+	Errors   uint64   `json:"errors"`
+	Denied   uint64   `json:"denied"`
+	P99Ms    *float64 `json:"p99Ms"`
+	Cause    causeDoc `json:"cause"` // empty without errors
+	Deepest  bool     `json:"deepest"`
+}
+
+func docOfCause(c *admin.Cause) causeDoc {
+	return causeDoc{c.GetReason(), c.GetText(), c.GetStatus(), c.GetFlags()}
+}
+
+func namespaced(namespace, name string) string { return strings.TrimPrefix(namespace+"/"+name, "/") }
+
+// printWhy prints a service's stats with its diagnosis.
+func printWhy(ctx context.Context, p *output.Printer, cp client.Client, request *admin.StatRequest, stats []statDoc) error {
+	request = proto.CloneOf(request)
+	request.Why = true
+	r, err := cp.Mesh.Stat(ctx, request)
+	if err != nil {
+		return err
+	}
+	if r.GetDiagnosis() == nil {
+		return hint.Wrap(errors.New("the control plane does not support --why"), "upgrade the control plane")
+	}
+	doc := whyDoc{List: output.NewList("StatList", stats)}
+	doc.Failures = output.Map(r.Diagnosis.Failures, func(f *admin.Failure) failureDoc {
+		return failureDoc{docOfCause(f.Cause), f.Cluster, f.Version, f.ClientCluster, namespaced(f.BackendNamespace, f.Backend), f.Number}
+	})
+	doc.Dependencies = output.Map(r.Diagnosis.Dependencies, func(d *admin.Dependency) dependencyDoc {
+		return dependencyDoc{
+			d.Hops, namespaced(d.ClientNamespace, d.Client), namespaced(d.Namespace, d.Name), d.Cluster,
+			d.Number, d.Errors, d.Denied, d.P99Ms, docOfCause(d.Cause), d.Deepest,
+		}
+	})
+	table := statView(stats)
+	return p.Print(output.View{Doc: doc, Names: table.Names, Text: func(p *output.Printer) {
+		table.Text(p)
+		doc.print(p)
+	}})
+}
+
+func (doc whyDoc) print(p *output.Printer) {
+	cells := func(values ...any) []output.Cell {
+		return output.Map(values, func(v any) output.Cell { return output.Cell{Text: fmt.Sprint(v)} })
+	}
+	failures := output.NewGrid("FAILED", "CAUSE", "STATUS", "FLAGS", "CLUSTER", "VERSION", "BACKEND", "CLIENT CLUSTER")
+	for _, f := range doc.Failures {
+		failures.Cells(cells(f.Count, f.Cause.Text, f.Cause.Status, f.Cause.Flags, f.Cluster, f.Version, f.Backend, f.ClientCluster)...)
+	}
+	p.Printf("\n")
+	failures.Print(p, "no failures")
+	calls := output.NewGrid("CLIENT", "CALLS", "CLUSTER", "REQUESTS", "ERRORS", "DENIED", "P99", "CAUSE")
+	for _, d := range doc.Dependencies {
+		cause := d.Cause.Text
+		if d.Deepest {
+			cause = strings.TrimSpace(cause + " (deepest)")
+		}
+		calls.Cells(cells(d.Client, d.Service, d.Cluster, d.Requests, d.Errors, d.Denied, milliseconds(d.P99Ms), cause)...)
+	}
+	p.Printf("\n")
+	calls.Print(p, "no outbound calls")
+}
