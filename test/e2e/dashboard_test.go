@@ -35,6 +35,11 @@ func browse(t *testing.T, args []string, names ...string) {
 		}
 		return ""
 	})
+	d.tour(t, args, names...)
+}
+
+// tour runs scripts of dashboard/web/tour against the demo.
+func (d *demo) tour(t *testing.T, args []string, names ...string) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

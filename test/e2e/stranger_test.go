@@ -77,6 +77,10 @@ func play(role string, args []string) error {
 		return playHTTP(role, args)
 	case "spiffe-server", "spiffe-client":
 		return playSPIFFE(role, args)
+	case "incident-server":
+		return playIncidentServer(args)
+	case "incident-client":
+		return playIncidentClient(args)
 	case "doorman":
 		return playDoorman(args)
 	case "busy":
