@@ -48,6 +48,7 @@ import (
 	"isthmus.dev/isthmus/internal/bell"
 	"isthmus.dev/isthmus/internal/crosscert"
 	"isthmus.dev/isthmus/internal/peering"
+	"isthmus.dev/isthmus/internal/rpc/changesync"
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/mesh"
@@ -88,6 +89,8 @@ type Config struct {
 	Accepted func(of mesh.ClusterName) []rule.Acceptance
 	// PreviewDrain predicts where this cluster's traffic goes while a member is drained. Nil: members get no preview.
 	PreviewDrain func(of mesh.ClusterName) (*drainsync.PreviewDrainResponse, error)
+	// ReportChanges reports what changed about a service here. Nil: members get no report.
+	ReportChanges func(viewer mesh.ClusterName, r *changesync.ChangesRequest) *changesync.ChangeReport
 	// ListClients reports which local workloads call a service. Nil: members get no list.
 	ListClients func(viewer mesh.ClusterName, r *clientsync.ListClientsRequest) *clientsync.ListClientsResponse
 	// Progress is how far this cluster's proxies have followed the roots; Progressed gives a value at the start and after

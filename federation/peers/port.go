@@ -18,6 +18,7 @@ import (
 	"isthmus.dev/isthmus/federation/streams"
 	"isthmus.dev/isthmus/internal/hint/wire"
 	"isthmus.dev/isthmus/internal/rpc/addresssync"
+	"isthmus.dev/isthmus/internal/rpc/changesync"
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/drainsync"
 	"isthmus.dev/isthmus/internal/rpc/relaysync"
@@ -34,6 +35,7 @@ func (c *Core) serve(ctx context.Context, group *errgroup.Group, listener net.Li
 	guard := append(c.members.Guard(changesMembership), protect, count)
 	members := grpc.NewServer(slices.Concat(streams.ServerOptions(c.log), wire.ServerOptions(c.log), guard)...)
 	syncrpc.RegisterSyncServer(members, syncServer{c.publisher, c.telemetry})
+	changesync.RegisterChangesServer(members, &changesServer{core: c, budget: make(chan struct{}, 1)})
 	clientsync.RegisterClientsServer(members, &clientsServer{core: c, budget: make(chan struct{}, 1)})
 	drainsync.RegisterDrainServer(members, &drainServer{core: c, budget: make(chan struct{}, 1)})
 	relaysync.RegisterRelayServer(members, c.relay)

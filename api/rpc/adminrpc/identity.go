@@ -49,6 +49,7 @@ var unprivileged = map[string]bool{
 
 	inspectadmin.Inspection_ServiceAccess_FullMethodName: true, inspectadmin.Inspection_ListWorkloads_FullMethodName: true,
 	inspectadmin.Inspection_ListGatewayObjects_FullMethodName: true, inspectadmin.Inspection_Describe_FullMethodName: true,
+	inspectadmin.Inspection_ServiceChanges_FullMethodName: true,
 
 	Machines_ListMachines_FullMethodName: true, Machines_ListMachineTokens_FullMethodName: true,
 

@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	admin "isthmus.dev/isthmus/api/admin"
+	changesync "isthmus.dev/isthmus/internal/rpc/changesync"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -1109,11 +1110,124 @@ func (x *DescribeResponse) GetGateways() []*ObjectLink {
 	return nil
 }
 
+type ServiceChangesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Clusters      []*ClusterChanges      `protobuf:"bytes,1,rep,name=clusters,proto3" json:"clusters,omitempty"` // this cluster, then the others by name
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceChangesResponse) Reset() {
+	*x = ServiceChangesResponse{}
+	mi := &file_api_rpc_adminrpc_inspect_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceChangesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceChangesResponse) ProtoMessage() {}
+
+func (x *ServiceChangesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_inspect_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceChangesResponse.ProtoReflect.Descriptor instead.
+func (*ServiceChangesResponse) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_inspect_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ServiceChangesResponse) GetClusters() []*ClusterChanges {
+	if x != nil {
+		return x.Clusters
+	}
+	return nil
+}
+
+type ClusterChanges struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Cluster  string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
+	Local    bool                   `protobuf:"varint,2,opt,name=local,proto3" json:"local,omitempty"`
+	Exporter bool                   `protobuf:"varint,3,opt,name=exporter,proto3" json:"exporter,omitempty"`
+	// Absent if the cluster did not respond, or runs 0.4.0 or earlier. Its hashes are replaced by 1, 2, ... in order of appearance.
+	Report        *changesync.ChangeReport `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClusterChanges) Reset() {
+	*x = ClusterChanges{}
+	mi := &file_api_rpc_adminrpc_inspect_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClusterChanges) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClusterChanges) ProtoMessage() {}
+
+func (x *ClusterChanges) ProtoReflect() protoreflect.Message {
+	mi := &file_api_rpc_adminrpc_inspect_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClusterChanges.ProtoReflect.Descriptor instead.
+func (*ClusterChanges) Descriptor() ([]byte, []int) {
+	return file_api_rpc_adminrpc_inspect_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ClusterChanges) GetCluster() string {
+	if x != nil {
+		return x.Cluster
+	}
+	return ""
+}
+
+func (x *ClusterChanges) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+func (x *ClusterChanges) GetExporter() bool {
+	if x != nil {
+		return x.Exporter
+	}
+	return false
+}
+
+func (x *ClusterChanges) GetReport() *changesync.ChangeReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 var File_api_rpc_adminrpc_inspect_proto protoreflect.FileDescriptor
 
 const file_api_rpc_adminrpc_inspect_proto_rawDesc = "" +
 	"\n" +
-	"\x1eapi/rpc/adminrpc/inspect.proto\x12\x10isthmus.admin.v1\x1a\x15api/admin/admin.proto\"\xcc\x01\n" +
+	"\x1eapi/rpc/adminrpc/inspect.proto\x12\x10isthmus.admin.v1\x1a\x15api/admin/admin.proto\x1a\x1dapi/rpc/syncrpc/changes.proto\"\xcc\x01\n" +
 	"\x14ServiceAccessRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -1202,13 +1316,21 @@ const file_api_rpc_adminrpc_inspect_proto_rawDesc = "" +
 	"\bworkload\x18\x04 \x01(\v2!.isthmus.admin.v1.WorkloadSummaryR\bworkload\x12:\n" +
 	"\agateway\x18\x05 \x01(\v2 .isthmus.admin.v1.GatewaySummaryR\agateway\x128\n" +
 	"\bpolicies\x18\x06 \x03(\v2\x1c.isthmus.admin.v1.ObjectLinkR\bpolicies\x128\n" +
-	"\bgateways\x18\a \x03(\v2\x1c.isthmus.admin.v1.ObjectLinkR\bgateways2\x94\x03\n" +
+	"\bgateways\x18\a \x03(\v2\x1c.isthmus.admin.v1.ObjectLinkR\bgateways\"V\n" +
+	"\x16ServiceChangesResponse\x12<\n" +
+	"\bclusters\x18\x01 \x03(\v2 .isthmus.admin.v1.ClusterChangesR\bclusters\"\x98\x01\n" +
+	"\x0eClusterChanges\x12\x18\n" +
+	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
+	"\x05local\x18\x02 \x01(\bR\x05local\x12\x1a\n" +
+	"\bexporter\x18\x03 \x01(\bR\bexporter\x12:\n" +
+	"\x06report\x18\x04 \x01(\v2\".isthmus.catalogue.v1.ChangeReportR\x06report2\xf6\x03\n" +
 	"\n" +
 	"Inspection\x12`\n" +
 	"\rServiceAccess\x12&.isthmus.admin.v1.ServiceAccessRequest\x1a'.isthmus.admin.v1.ServiceAccessResponse\x12`\n" +
 	"\rListWorkloads\x12&.isthmus.admin.v1.ListWorkloadsRequest\x1a'.isthmus.admin.v1.ListWorkloadsResponse\x12o\n" +
 	"\x12ListGatewayObjects\x12+.isthmus.admin.v1.ListGatewayObjectsRequest\x1a,.isthmus.admin.v1.ListGatewayObjectsResponse\x12Q\n" +
-	"\bDescribe\x12!.isthmus.admin.v1.DescribeRequest\x1a\".isthmus.admin.v1.DescribeResponseB<Z:isthmus.dev/isthmus/internal/rpc/inspectadmin;inspectadminb\x06proto3"
+	"\bDescribe\x12!.isthmus.admin.v1.DescribeRequest\x1a\".isthmus.admin.v1.DescribeResponse\x12`\n" +
+	"\x0eServiceChanges\x12$.isthmus.catalogue.v1.ChangesRequest\x1a(.isthmus.admin.v1.ServiceChangesResponseB<Z:isthmus.dev/isthmus/internal/rpc/inspectadmin;inspectadminb\x06proto3"
 
 var (
 	file_api_rpc_adminrpc_inspect_proto_rawDescOnce sync.Once
@@ -1222,7 +1344,7 @@ func file_api_rpc_adminrpc_inspect_proto_rawDescGZIP() []byte {
 	return file_api_rpc_adminrpc_inspect_proto_rawDescData
 }
 
-var file_api_rpc_adminrpc_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_api_rpc_adminrpc_inspect_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_api_rpc_adminrpc_inspect_proto_goTypes = []any{
 	(*ServiceAccessRequest)(nil),       // 0: isthmus.admin.v1.ServiceAccessRequest
 	(*ServiceAccessResponse)(nil),      // 1: isthmus.admin.v1.ServiceAccessResponse
@@ -1239,7 +1361,11 @@ var file_api_rpc_adminrpc_inspect_proto_goTypes = []any{
 	(*GatewayServer)(nil),              // 12: isthmus.admin.v1.GatewayServer
 	(*DescribeRequest)(nil),            // 13: isthmus.admin.v1.DescribeRequest
 	(*DescribeResponse)(nil),           // 14: isthmus.admin.v1.DescribeResponse
-	(*admin.Finding)(nil),              // 15: isthmus.admin.v1.Finding
+	(*ServiceChangesResponse)(nil),     // 15: isthmus.admin.v1.ServiceChangesResponse
+	(*ClusterChanges)(nil),             // 16: isthmus.admin.v1.ClusterChanges
+	(*admin.Finding)(nil),              // 17: isthmus.admin.v1.Finding
+	(*changesync.ChangeReport)(nil),    // 18: isthmus.catalogue.v1.ChangeReport
+	(*changesync.ChangesRequest)(nil),  // 19: isthmus.catalogue.v1.ChangesRequest
 }
 var file_api_rpc_adminrpc_inspect_proto_depIdxs = []int32{
 	2,  // 0: isthmus.admin.v1.ServiceAccessResponse.ports:type_name -> isthmus.admin.v1.PortMode
@@ -1254,24 +1380,28 @@ var file_api_rpc_adminrpc_inspect_proto_depIdxs = []int32{
 	3,  // 9: isthmus.admin.v1.GatewaySummary.routes:type_name -> isthmus.admin.v1.ObjectLink
 	3,  // 10: isthmus.admin.v1.GatewaySummary.proxies:type_name -> isthmus.admin.v1.ObjectLink
 	3,  // 11: isthmus.admin.v1.DescribeResponse.object:type_name -> isthmus.admin.v1.ObjectLink
-	15, // 12: isthmus.admin.v1.DescribeResponse.findings:type_name -> isthmus.admin.v1.Finding
+	17, // 12: isthmus.admin.v1.DescribeResponse.findings:type_name -> isthmus.admin.v1.Finding
 	8,  // 13: isthmus.admin.v1.DescribeResponse.workload:type_name -> isthmus.admin.v1.WorkloadSummary
 	11, // 14: isthmus.admin.v1.DescribeResponse.gateway:type_name -> isthmus.admin.v1.GatewaySummary
 	3,  // 15: isthmus.admin.v1.DescribeResponse.policies:type_name -> isthmus.admin.v1.ObjectLink
 	3,  // 16: isthmus.admin.v1.DescribeResponse.gateways:type_name -> isthmus.admin.v1.ObjectLink
-	0,  // 17: isthmus.admin.v1.Inspection.ServiceAccess:input_type -> isthmus.admin.v1.ServiceAccessRequest
-	6,  // 18: isthmus.admin.v1.Inspection.ListWorkloads:input_type -> isthmus.admin.v1.ListWorkloadsRequest
-	9,  // 19: isthmus.admin.v1.Inspection.ListGatewayObjects:input_type -> isthmus.admin.v1.ListGatewayObjectsRequest
-	13, // 20: isthmus.admin.v1.Inspection.Describe:input_type -> isthmus.admin.v1.DescribeRequest
-	1,  // 21: isthmus.admin.v1.Inspection.ServiceAccess:output_type -> isthmus.admin.v1.ServiceAccessResponse
-	7,  // 22: isthmus.admin.v1.Inspection.ListWorkloads:output_type -> isthmus.admin.v1.ListWorkloadsResponse
-	10, // 23: isthmus.admin.v1.Inspection.ListGatewayObjects:output_type -> isthmus.admin.v1.ListGatewayObjectsResponse
-	14, // 24: isthmus.admin.v1.Inspection.Describe:output_type -> isthmus.admin.v1.DescribeResponse
-	21, // [21:25] is the sub-list for method output_type
-	17, // [17:21] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	16, // 17: isthmus.admin.v1.ServiceChangesResponse.clusters:type_name -> isthmus.admin.v1.ClusterChanges
+	18, // 18: isthmus.admin.v1.ClusterChanges.report:type_name -> isthmus.catalogue.v1.ChangeReport
+	0,  // 19: isthmus.admin.v1.Inspection.ServiceAccess:input_type -> isthmus.admin.v1.ServiceAccessRequest
+	6,  // 20: isthmus.admin.v1.Inspection.ListWorkloads:input_type -> isthmus.admin.v1.ListWorkloadsRequest
+	9,  // 21: isthmus.admin.v1.Inspection.ListGatewayObjects:input_type -> isthmus.admin.v1.ListGatewayObjectsRequest
+	13, // 22: isthmus.admin.v1.Inspection.Describe:input_type -> isthmus.admin.v1.DescribeRequest
+	19, // 23: isthmus.admin.v1.Inspection.ServiceChanges:input_type -> isthmus.catalogue.v1.ChangesRequest
+	1,  // 24: isthmus.admin.v1.Inspection.ServiceAccess:output_type -> isthmus.admin.v1.ServiceAccessResponse
+	7,  // 25: isthmus.admin.v1.Inspection.ListWorkloads:output_type -> isthmus.admin.v1.ListWorkloadsResponse
+	10, // 26: isthmus.admin.v1.Inspection.ListGatewayObjects:output_type -> isthmus.admin.v1.ListGatewayObjectsResponse
+	14, // 27: isthmus.admin.v1.Inspection.Describe:output_type -> isthmus.admin.v1.DescribeResponse
+	15, // 28: isthmus.admin.v1.Inspection.ServiceChanges:output_type -> isthmus.admin.v1.ServiceChangesResponse
+	24, // [24:29] is the sub-list for method output_type
+	19, // [19:24] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_api_rpc_adminrpc_inspect_proto_init() }
@@ -1285,7 +1415,7 @@ func file_api_rpc_adminrpc_inspect_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_rpc_adminrpc_inspect_proto_rawDesc), len(file_api_rpc_adminrpc_inspect_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -11,6 +11,7 @@ import (
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
+	changesync "isthmus.dev/isthmus/internal/rpc/changesync"
 )
 
 // This is a compile-time assertion to ensure that this generated file
@@ -23,6 +24,7 @@ const (
 	Inspection_ListWorkloads_FullMethodName      = "/isthmus.admin.v1.Inspection/ListWorkloads"
 	Inspection_ListGatewayObjects_FullMethodName = "/isthmus.admin.v1.Inspection/ListGatewayObjects"
 	Inspection_Describe_FullMethodName           = "/isthmus.admin.v1.Inspection/Describe"
+	Inspection_ServiceChanges_FullMethodName     = "/isthmus.admin.v1.Inspection/ServiceChanges"
 )
 
 // InspectionClient is the client API for Inspection service.
@@ -37,6 +39,8 @@ type InspectionClient interface {
 	ListGatewayObjects(ctx context.Context, in *ListGatewayObjectsRequest, opts ...grpc.CallOption) (*ListGatewayObjectsResponse, error)
 	// Describe returns one object without its credentials.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
+	// ServiceChanges reports a service's recent changes in this cluster and in others, and where its exporters differ.
+	ServiceChanges(ctx context.Context, in *changesync.ChangesRequest, opts ...grpc.CallOption) (*ServiceChangesResponse, error)
 }
 
 type inspectionClient struct {
@@ -87,6 +91,16 @@ func (c *inspectionClient) Describe(ctx context.Context, in *DescribeRequest, op
 	return out, nil
 }
 
+func (c *inspectionClient) ServiceChanges(ctx context.Context, in *changesync.ChangesRequest, opts ...grpc.CallOption) (*ServiceChangesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ServiceChangesResponse)
+	err := c.cc.Invoke(ctx, Inspection_ServiceChanges_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // InspectionServer is the server API for Inspection service.
 // All implementations must embed UnimplementedInspectionServer
 // for forward compatibility.
@@ -99,6 +113,8 @@ type InspectionServer interface {
 	ListGatewayObjects(context.Context, *ListGatewayObjectsRequest) (*ListGatewayObjectsResponse, error)
 	// Describe returns one object without its credentials.
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
+	// ServiceChanges reports a service's recent changes in this cluster and in others, and where its exporters differ.
+	ServiceChanges(context.Context, *changesync.ChangesRequest) (*ServiceChangesResponse, error)
 	mustEmbedUnimplementedInspectionServer()
 }
 
@@ -120,6 +136,9 @@ func (UnimplementedInspectionServer) ListGatewayObjects(context.Context, *ListGa
 }
 func (UnimplementedInspectionServer) Describe(context.Context, *DescribeRequest) (*DescribeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Describe not implemented")
+}
+func (UnimplementedInspectionServer) ServiceChanges(context.Context, *changesync.ChangesRequest) (*ServiceChangesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ServiceChanges not implemented")
 }
 func (UnimplementedInspectionServer) mustEmbedUnimplementedInspectionServer() {}
 func (UnimplementedInspectionServer) testEmbeddedByValue()                    {}
@@ -214,6 +233,24 @@ func _Inspection_Describe_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Inspection_ServiceChanges_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(changesync.ChangesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InspectionServer).ServiceChanges(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Inspection_ServiceChanges_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InspectionServer).ServiceChanges(ctx, req.(*changesync.ChangesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Inspection_ServiceDesc is the grpc.ServiceDesc for Inspection service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -236,6 +273,10 @@ var Inspection_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Describe",
 			Handler:    _Inspection_Describe_Handler,
+		},
+		{
+			MethodName: "ServiceChanges",
+			Handler:    _Inspection_ServiceChanges_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
