@@ -126,6 +126,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.DurationVar(&config.AgentReturn, "agent-return", 15*time.Second, "after the control plane restarts, how long it uses each workload's last known health while the proxies reconnect")
 	f.StringVar(&config.Prometheus.URL, "prometheus-url", "", "URL of a Prometheus that scrapes this control plane; used for queries older than one hour")
 	f.StringVar(&config.Prometheus.HTTP, "prometheus-http-config", "", "file in Prometheus http_config format (basic_auth, authorization, tls_config) for --prometheus-url")
+	f.StringVar(&config.DashboardURL, "dashboard-url", "", "URL of this cluster's shared dashboard, to which other members' dashboards link")
 	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: above 16 clusters, collect some or all of them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"isthmus.dev/isthmus/controlplane/inject"
+	"isthmus.dev/isthmus/controlplane/internal/changes"
 	"isthmus.dev/isthmus/controlplane/internal/kubernetes"
 	"isthmus.dev/isthmus/controlplane/internal/rootschedule"
 	"isthmus.dev/isthmus/controlplane/internal/standalone"
@@ -62,6 +63,8 @@ type Config struct {
 	RejectOldProxies bool
 	// AllowTap lets people see single calls as they happen, also in other clusters as far as they may.
 	AllowTap bool
+	// DashboardURL is where users reach this cluster's shared dashboard. Other members' dashboards link to it.
+	DashboardURL string
 	// Prometheus is asked about calls that were too long ago to be remembered here.
 	Prometheus older.Config
 	// RecordFederation keeps the history of calls in all clusters also if there are more than 50 others: they tell all the time, each up
@@ -160,6 +163,9 @@ func (c Config) Validate() error {
 	}
 	if err := rootschedule.Validate(c.RootRotationInterval); err != nil {
 		return err
+	}
+	if _, err := changes.ParseDashboardURL(c.DashboardURL); err != nil && c.DashboardURL != "" {
+		return fmt.Errorf("--dashboard-url %w", err)
 	}
 	if err := c.validateReplica(); err != nil {
 		return err

@@ -93,7 +93,7 @@ func (r *process) lead(ctx context.Context) error {
 		State: state, Peers: core, SPIRE: proxies.SPIRE, OwnSPIRE: c.SPIREDir != "", Gateways: cluster.Gateways, DefaultNamespaces: settings.DefaultNamespaces, Progress: proxies.Follower.Progress,
 		Pulse: local.Pulse, WorkloadSocket: c.socket(workloadSocket), MetricsAddress: settings.MetricsAddress, PrometheusURL: c.Prometheus.URL, Log: c.Log,
 	})
-	recorder, events := &adminapi.Recorder{Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
+	recorder, events := &adminapi.Recorder{History: &local.History, Federation: federation, Proxies: proxies.Proxies, ProxiesChanged: proxies.XDS.WatchStandings}, event.NewRing(time.Now())
 	enrollment := newEnrollment(c, settings, proxies.Machines, local, core, events)
 	port, remote := r.newAdminPort(settings, listening)
 	monitor := r.newMonitor(cluster, local, allocator, core, enrollment, remote, metrics.Observers())
@@ -104,7 +104,7 @@ func (r *process) lead(ctx context.Context) error {
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
 		Failures: &telemetry.Failures,
-		Past:     &recorder.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment, monitor),
+		Past:     &local.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment, monitor),
 		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
 		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core), Inspection: newInspection(local, core, settings),
 	})
@@ -208,7 +208,8 @@ func newPeers(c Config, cluster platform.Cluster, stored *peers.State, local *ob
 		Dir: c.Dir, Keeper: settings.Keeper, State: stored, Revision: settings.Revision, Advanced: settings.Advanced, Now: c.Now, Log: levels.Of(c.Log, "federation"),
 		Listen: cluster.ListenFederation, Watch: state.Watch, Send: state.Send, Admit: config.Producer, PreviewDrain: drain.For,
 		RootIssuer: c.rootIssuer(settings), RootCertificateLifetime: c.RootCertificateLifetime,
-		ListClients: inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
+		ReportChanges: newReporter(local, c.DashboardURL).For,
+		ListClients:   inspection.Member{Snapshot: state.Snapshot, Window: telemetry.Metrics.Window}.ListClients,
 		View: func() (catalog.View, bool) {
 			s, gateways := state.Snapshot(), local.Proxies.Tracker.Gateways()
 			return catalog.View{

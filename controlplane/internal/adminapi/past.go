@@ -22,7 +22,7 @@ type Recorder struct {
 	// Proxies lists the proxies; ProxiesChanged signals when one connects, disconnects or rejects its configuration.
 	Proxies        func() []*adminpb.Proxy
 	ProxiesChanged func(context.Context) <-chan struct{}
-	History        past.History
+	History        *past.History
 }
 
 // Run keeps how it is until ctx ends, whenever something has changed: once a second, for people ask about seconds.

@@ -22,6 +22,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/translate/build"
 	"isthmus.dev/isthmus/controlplane/world"
 	"isthmus.dev/isthmus/internal/hint"
+	"isthmus.dev/isthmus/internal/rpc/changesync"
 	"isthmus.dev/isthmus/internal/rpc/clientsync"
 	"isthmus.dev/isthmus/internal/rpc/inspectadmin"
 	"isthmus.dev/isthmus/mesh"
@@ -49,6 +50,8 @@ type Server struct {
 	History func(ctx context.Context, now time.Time, d time.Duration) (w telemetry.Window, ok bool, err error)
 	// Ask omits the members that do not respond.
 	Ask func(context.Context, []mesh.ClusterName, *clientsync.ListClientsRequest) map[mesh.ClusterName]*clientsync.ListClientsResponse
+	// Changes collects a service's changes from all clusters.
+	Changes func(context.Context, *changesync.ChangesRequest) *inspectadmin.ServiceChangesResponse
 
 	last lastReports
 }

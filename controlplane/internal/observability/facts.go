@@ -9,6 +9,7 @@ import (
 	"isthmus.dev/isthmus/controlplane/internal/proxyserver"
 	"isthmus.dev/isthmus/controlplane/internal/rootschedule"
 	"isthmus.dev/isthmus/controlplane/metric"
+	"isthmus.dev/isthmus/controlplane/past"
 	"isthmus.dev/isthmus/controlplane/stat"
 	"isthmus.dev/isthmus/federation/gossip"
 	"isthmus.dev/isthmus/federation/membership"
@@ -28,6 +29,8 @@ type Cluster struct {
 	Schedule   *rootschedule.Schedule
 	// Measured returns the last readings of what expires or fills.
 	Measured func() []limits.Reading
+	// History has the states of the past hour.
+	History past.History
 }
 
 // facts are what the control plane tells of itself.
