@@ -23,6 +23,8 @@ func TestDashboardValues(t *testing.T) {
 		"dashboard: {enabled: true, allowWrites: true, " + oidc + ", groups: [{name: a, view: [shop, web], tap: ['*']}]}": {
 			args: "--grant=view:a=shop,web --grant=tap:a=*]", "ClusterRole/isthmus-dashboard rules": "[virtualservices] verbs:[get update]",
 			"Deployment/isthmus-dashboard spec.template.spec.volumes": "key:client-secret",
+
+			"Deployment/isthmus-controlplane spec.template.spec.containers.0.args": "--dashboard-url=https://mesh.example.com",
 		},
 	} {
 		rendered, err := renderFile(t, values)

@@ -116,6 +116,9 @@ spec:
         {{- if $spire }}
         - --spire-dir=/run/spire
         {{- end }}
+        {{- if and .Values.dashboard.enabled .Values.dashboard.externalURL }}
+        - {{ print "--dashboard-url=" .Values.dashboard.externalURL | quote }}
+        {{- end }}
         - --log-level={{ .Values.controlPlane.logLevel }}
         {{- if or .Values.controlPlane.requireAdminPermission .Values.dashboard.enabled }}
         - --require-admin-permission
