@@ -38,6 +38,8 @@ var pageAccess = map[string]access{
 	"workload":  inNamespace,
 	"object":    inNamespace,
 
+	serviceChangesPage: inNamespace,
+
 	"charts": chartAccess,
 
 	"trust":      unrestricted,

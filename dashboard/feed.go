@@ -37,7 +37,7 @@ const (
 )
 
 // seldom are pages for which the control plane asks all other clusters, and those of values that are noted no more often.
-var seldom = map[string]time.Duration{"routes": 10 * time.Second, "charts": 10 * time.Second}
+var seldom = map[string]time.Duration{"routes": 10 * time.Second, "charts": 10 * time.Second, serviceChangesPage: 10 * time.Second}
 
 // feeds ask the control plane for what somebody looks at: once for all who look at the same, and not at all when nobody does.
 type feeds struct {
@@ -234,7 +234,8 @@ func (f *feeds) rest(now time.Time) time.Duration {
 	var all time.Duration
 	for _, pages := range []map[ask]*feed{f.open, f.asked} {
 		for a, one := range pages {
-			if a.at == 0 { // the past is read once
+			// The past is read once. A service's changes always wait for other clusters, which must not slow the other pages.
+			if a.at == 0 && a.page != serviceChangesPage {
 				all += one.takes
 			}
 		}

@@ -20,6 +20,7 @@ var questions = map[string]string{
 	"service": "service/shop/reviews", "shares": "shares/shop/reviews", "explain": "explain?from=shop/web-1&host=reviews.shop.svc.clusterset.local", "whatif": "whatif?if=cluster:west=gone",
 	"graph": "graph?cluster=west", "charts": "charts?cluster=west", "query": "query?expression=istio_requests_total", "search": "search?q=west", "trace": "trace/00000000000000000000000000000001",
 	"route": "route/shop/reviews", "draft": "draft/shop/reviews?w=a=100", "changes": "changes",
+	serviceChangesPage: serviceChangesPage + "/shop/reviews",
 }
 
 // TestHidden: what another cluster neither exports nor grants is on no page, not by a byte. Two real control planes tell each other of calls.

@@ -119,6 +119,8 @@ var pages = map[string]func(context.Context, clients, ask) (any, error){
 	"trace":    readTrace,
 	"changes":  readChanges,
 
+	serviceChangesPage: readServiceChanges,
+
 	"routes": readRoutes,
 	"route":  readRoute,
 	"draft":  readDraft,
@@ -164,7 +166,7 @@ func find(text string) (ask, error) {
 	if asked[page] {
 		a.query = said.Encode()
 	}
-	service := page == "service" || page == "shares" || page == "access"
+	service := page == "service" || page == "shares" || page == "access" || page == serviceChangesPage
 	switch detail := service || page == "route" || page == "draft" || page == "workload" || page == "object"; {
 	case pages[page] == nil, !detail && page != "trace" && rest != "":
 		return ask{}, status.Error(codes.NotFound, "page not found")

@@ -44,6 +44,7 @@ var methods = map[string]bool{
 	inspectadmin.Inspection_ListWorkloads_FullMethodName:      true,
 	inspectadmin.Inspection_ListGatewayObjects_FullMethodName: true,
 	inspectadmin.Inspection_Describe_FullMethodName:           true,
+	inspectadmin.Inspection_ServiceChanges_FullMethodName:     true,
 }
 
 const v1 = "isthmus.admin.v1."
@@ -97,6 +98,10 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "ForecastEdge":     {plain: "namespace workload host cluster", keep: when(keepCaller[*admin.ForecastEdge])},
 	v1 + "ForecastCluster":  {plain: "name"},
 	v1 + "ForecastRefused":  {plain: "namespace workload host", prose: "reason", keep: when(keepCaller[*admin.ForecastRefused])},
+
+	v1 + "ClusterChanges":                {plain: "cluster"},
+	"isthmus.catalogue.v1.ChangeReport":  {plain: "dashboard_url"},
+	"isthmus.catalogue.v1.ServiceChange": {plain: "kind namespace name version revision", keep: when(keepChange)},
 
 	v1 + "ServiceAccessResponse": {plain: "cluster from until policy_yaml", keep: when(keepAccess)},
 	v1 + "AccessClient":          {plain: "kind principal cluster namespace served_in verdict"},

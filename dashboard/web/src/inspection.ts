@@ -1,4 +1,5 @@
 import type { Finding } from './data'
+import type { ClusterChanges } from './servicechanges'
 
 // The data of the pages about access, workloads and gateways, as api/rpc/adminrpc/inspect.proto defines it.
 
@@ -65,4 +66,5 @@ export interface InspectionPages {
   workload: Described
   gateways: { items: GatewaySummary[] }
   object: Described
+  servicechanges: { clusters: ClusterChanges[] }
 }
