@@ -9,6 +9,7 @@ import { Table, type Shown } from '../table'
 import { language, t } from '../text'
 import { DenialTable } from './denials'
 import { DeepestFailures, DependencyTable, FailureTable } from './failures'
+import { ServiceChanges } from './servicechanges'
 import { callColumns, routingText, worstFirst } from './services'
 import { Shares } from './shares'
 
@@ -49,6 +50,7 @@ export function ServicePage({ data: s }: { data: Detail }) {
       <h2>{t('clusters')}</h2>
       <Table name="clusters" rows={s.places} columns={places} id={(p) => p.cluster} order="cluster" empty={<p class="quiet">{t('nobody')}</p>} />
       <DependencyTable of={s} />
+      {s.namespace && <ServiceChanges namespace={s.namespace} name={s.name} />}
       {s.namespace && <Shares namespace={s.namespace} name={s.name} />}
       <CallCharts query={{ namespace: s.namespace, name: s.name }} />
       <h2>{t('callers')}</h2>
