@@ -32,7 +32,9 @@ type StatRequest struct {
 	WindowMs  int64                  `protobuf:"varint,4,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"` // 0: a minute
 	In        string                 `protobuf:"bytes,80,opt,name=in,proto3" json:"in,omitempty"`                             // the cluster that answered; empty: any
 	// When it was so, see PastRequest; 0: now.
-	AtUnixMs      int64 `protobuf:"varint,50,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"`
+	AtUnixMs int64 `protobuf:"varint,50,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"`
+	// Return the diagnosis of the service with this namespace and name, instead of stats.
+	Why           bool `protobuf:"varint,60,opt,name=why,proto3" json:"why,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -109,11 +111,19 @@ func (x *StatRequest) GetAtUnixMs() int64 {
 	return 0
 }
 
+func (x *StatRequest) GetWhy() bool {
+	if x != nil {
+		return x.Why
+	}
+	return false
+}
+
 type StatResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stats         []*Stat                `protobuf:"bytes,1,rep,name=stats,proto3" json:"stats,omitempty"`
 	SpanMs        int64                  `protobuf:"varint,2,opt,name=span_ms,json=spanMs,proto3" json:"span_ms,omitempty"` // the time in which all this was counted: what was asked for, as nearly as there are counts
 	Warning       string                 `protobuf:"bytes,90,opt,name=warning,proto3" json:"warning,omitempty"`             // why the counts may be too low; empty: no reason is known
+	Diagnosis     *Diagnosis             `protobuf:"bytes,60,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`         // set if the request has why, except by control planes of 0.4.0 and earlier
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +177,13 @@ func (x *StatResponse) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *StatResponse) GetDiagnosis() *Diagnosis {
+	if x != nil {
+		return x.Diagnosis
+	}
+	return nil
 }
 
 type Stat struct {
@@ -980,7 +997,7 @@ var File_api_admin_traffic_proto protoreflect.FileDescriptor
 
 const file_api_admin_traffic_proto_rawDesc = "" +
 	"\n" +
-	"\x17api/admin/traffic.proto\x12\x10isthmus.admin.v1\"\x9e\x01\n" +
+	"\x17api/admin/traffic.proto\x12\x10isthmus.admin.v1\x1a\x19api/admin/diagnosis.proto\"\xb0\x01\n" +
 	"\vStatRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
@@ -988,11 +1005,13 @@ const file_api_admin_traffic_proto_rawDesc = "" +
 	"\twindow_ms\x18\x04 \x01(\x03R\bwindowMs\x12\x0e\n" +
 	"\x02in\x18P \x01(\tR\x02in\x12\x1c\n" +
 	"\n" +
-	"at_unix_ms\x182 \x01(\x03R\batUnixMs\"o\n" +
+	"at_unix_ms\x182 \x01(\x03R\batUnixMs\x12\x10\n" +
+	"\x03why\x18< \x01(\bR\x03why\"\xaa\x01\n" +
 	"\fStatResponse\x12,\n" +
 	"\x05stats\x18\x01 \x03(\v2\x16.isthmus.admin.v1.StatR\x05stats\x12\x17\n" +
 	"\aspan_ms\x18\x02 \x01(\x03R\x06spanMs\x12\x18\n" +
-	"\awarning\x18Z \x01(\tR\awarning\"\x89\x03\n" +
+	"\awarning\x18Z \x01(\tR\awarning\x129\n" +
+	"\tdiagnosis\x18< \x01(\v2\x1b.isthmus.admin.v1.DiagnosisR\tdiagnosis\"\x89\x03\n" +
 	"\x04Stat\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -1100,25 +1119,27 @@ var file_api_admin_traffic_proto_goTypes = []any{
 	(*EdgesResponse)(nil), // 8: isthmus.admin.v1.EdgesResponse
 	(*Edge)(nil),          // 9: isthmus.admin.v1.Edge
 	(*Party)(nil),         // 10: isthmus.admin.v1.Party
+	(*Diagnosis)(nil),     // 11: isthmus.admin.v1.Diagnosis
 }
 var file_api_admin_traffic_proto_depIdxs = []int32{
 	2,  // 0: isthmus.admin.v1.StatResponse.stats:type_name -> isthmus.admin.v1.Stat
-	6,  // 1: isthmus.admin.v1.Stat.calls:type_name -> isthmus.admin.v1.Calls
-	5,  // 2: isthmus.admin.v1.Stat.passed:type_name -> isthmus.admin.v1.Passed
-	3,  // 3: isthmus.admin.v1.Stat.denials:type_name -> isthmus.admin.v1.Denials
-	4,  // 4: isthmus.admin.v1.Denials.causes:type_name -> isthmus.admin.v1.Denial
-	10, // 5: isthmus.admin.v1.Denial.source:type_name -> isthmus.admin.v1.Party
-	9,  // 6: isthmus.admin.v1.EdgesResponse.edges:type_name -> isthmus.admin.v1.Edge
-	10, // 7: isthmus.admin.v1.Edge.source:type_name -> isthmus.admin.v1.Party
-	10, // 8: isthmus.admin.v1.Edge.destination:type_name -> isthmus.admin.v1.Party
-	6,  // 9: isthmus.admin.v1.Edge.callers:type_name -> isthmus.admin.v1.Calls
-	6,  // 10: isthmus.admin.v1.Edge.servers:type_name -> isthmus.admin.v1.Calls
-	3,  // 11: isthmus.admin.v1.Edge.denials:type_name -> isthmus.admin.v1.Denials
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 1: isthmus.admin.v1.StatResponse.diagnosis:type_name -> isthmus.admin.v1.Diagnosis
+	6,  // 2: isthmus.admin.v1.Stat.calls:type_name -> isthmus.admin.v1.Calls
+	5,  // 3: isthmus.admin.v1.Stat.passed:type_name -> isthmus.admin.v1.Passed
+	3,  // 4: isthmus.admin.v1.Stat.denials:type_name -> isthmus.admin.v1.Denials
+	4,  // 5: isthmus.admin.v1.Denials.causes:type_name -> isthmus.admin.v1.Denial
+	10, // 6: isthmus.admin.v1.Denial.source:type_name -> isthmus.admin.v1.Party
+	9,  // 7: isthmus.admin.v1.EdgesResponse.edges:type_name -> isthmus.admin.v1.Edge
+	10, // 8: isthmus.admin.v1.Edge.source:type_name -> isthmus.admin.v1.Party
+	10, // 9: isthmus.admin.v1.Edge.destination:type_name -> isthmus.admin.v1.Party
+	6,  // 10: isthmus.admin.v1.Edge.callers:type_name -> isthmus.admin.v1.Calls
+	6,  // 11: isthmus.admin.v1.Edge.servers:type_name -> isthmus.admin.v1.Calls
+	3,  // 12: isthmus.admin.v1.Edge.denials:type_name -> isthmus.admin.v1.Denials
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_api_admin_traffic_proto_init() }
@@ -1126,6 +1147,7 @@ func file_api_admin_traffic_proto_init() {
 	if File_api_admin_traffic_proto != nil {
 		return
 	}
+	file_api_admin_diagnosis_proto_init()
 	file_api_admin_traffic_proto_msgTypes[5].OneofWrappers = []any{}
 	file_api_admin_traffic_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
