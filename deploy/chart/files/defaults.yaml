@@ -51,6 +51,7 @@ dashboard.allowTap: {"default":false,"type":"boolean"}
 dashboard.allowWrites: {"default":false,"type":"boolean"}
 dashboard.args: {"default":[],"type":"array"}
 dashboard.enabled: {"default":false,"type":"boolean"}
+dashboard.env: {"default":[],"type":"array"}
 dashboard.externalURL: {"default":"","type":"string"}
 dashboard.groups: {"default":[],"type":"array"}
 dashboard.nodeSelector: {"default":{},"ofStrings":true,"type":"object"}

@@ -842,7 +842,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                   type: string
               include:
-                description: "Values: `services`, `callers`, `traces`. `services`: request count, status and latency of each service, exported or not. `callers`: also which clusters call it. `traces`: also the spans of individual requests and, with `callers`, which workloads call it. Default: services."
+                description: "Values: `services`, `callers`, `traces`. `services`: request count, status, causes of failures and latency of each service, exported or not, and the names and times of its route, policy and rollout changes. `callers`: also which clusters call it. `traces`: also the spans of individual requests, the failures that the namespaces' clients see and, with `callers`, which workloads call it. Default: services."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
                 type: array
