@@ -207,8 +207,8 @@ func TestGatewayBehindHAProxy(t *testing.T) {
 	east.diagnoseOnFailure(t)
 	east.apply(t, guardedApp, nginxService, "APP", "login", "HANDLER", loginHandler)
 	west.isthmus(t, "", slices.Concat([]string{"install", "--set", small}, images)...)
-	west.apply(t, guardedApp, nginxService, "APP", "shop", "HANDLER", shopHandler)
 	west.isthmus(t, east.isthmus(t, "", "cluster", "token", "create", "west", "--namespaces", guardedApp), "cluster", "join", "--token", "-")
+	west.apply(t, guardedApp, nginxService, "APP", "shop", "HANDLER", shopHandler)
 	west.isthmus(t, "", "service", "export", "shop", "-n", guardedApp)
 
 	e := &edgeTest{east: east, dir: t.TempDir()}
