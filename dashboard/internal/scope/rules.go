@@ -76,6 +76,9 @@ var rules = map[protoreflect.FullName]rule{
 	v1 + "Party":  {plain: "cluster namespace workload principal", keep: when(maskParty)},
 	v1 + "Denial": {plain: "reason", prose: "policy"},
 
+	v1 + "StatResponse":  {prose: "warning"},
+	v1 + "EdgesResponse": {prose: "warning"},
+
 	v1 + "Failure":    {plain: "cluster version client_cluster backend_namespace backend", keep: when(maskBackend)},
 	v1 + "Cause":      {plain: "reason text status flags"},
 	v1 + "Dependency": {plain: "client_namespace client namespace name cluster", keep: when(keepDependency)},
