@@ -16,6 +16,9 @@ const redacted = "(redacted)"
 // sensitive matches the names of headers, query parameters and annotations that usually carry a credential.
 var sensitive = regexp.MustCompile(`(?i)auth|cookie|token|secret|passw|credential|key|signature|session|jwt`)
 
+// inline matches Envoy's fields for scripts and key sets.
+var inline = regexp.MustCompile(`^inline_?(?i:code|string|bytes)$`)
+
 // Value returns a text about the value of a header or query parameter, unless its name suggests a credential.
 func Value(name, text string) string {
 	if sensitive.MatchString(name) {
@@ -56,13 +59,14 @@ func redact(value any, field string) {
 		}
 	case object:
 		name, _ := v["name"].(string)     // of a header or query parameter in the Gateway API
-		condition, _ := v["key"].(string) // of an AuthorizationPolicy
+		condition, _ := v["key"].(string) // of an AuthorizationPolicy, or the name of a header in an EnvoyFilter
 		header, isHeader := strings.CutPrefix(condition, "request.headers[")
+		isHeader = isHeader || v["value"] != nil
 		secretValues := sensitive.MatchString(name) || isHeader && sensitive.MatchString(header)
 		byName := field == "set" || field == "add" || field == "headers" || field == "withoutHeaders" || field == "queryParams"
 		for key, item := range v {
 			switch text, _ := item.(string); {
-			case key == "jwks", // it can hold a symmetric key
+			case key == "jwks", inline.MatchString(key), // they can hold a symmetric key
 				byName && sensitive.MatchString(key),
 				secretValues && (key == "value" || key == "values" || key == "notValues"):
 				v[key] = redacted

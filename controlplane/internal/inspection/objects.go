@@ -30,7 +30,7 @@ const (
 var describable = append([]string{
 	config.KindAuthorizationPolicy, config.KindPeerAuthentication, config.KindRequestAuthentication, config.KindRateLimit,
 	config.KindService, config.KindWorkloadEntry, config.KindGateway, config.KindAPIGateway,
-	config.KindVirtualService,
+	config.KindVirtualService, config.KindEnvoyFilter,
 }, config.RouteKinds()...)
 
 // ListWorkloads implements inspectadmin.InspectionServer.

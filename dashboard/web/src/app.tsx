@@ -31,7 +31,7 @@ import { theme } from './theme'
 
 const menus = ['traffic', 'routing', 'mesh'] as const
 
-const kinds: Record<string, string> = { httproute: 'HTTPRoute', grpcroute: 'GRPCRoute', tlsroute: 'TLSRoute', virtualservice: 'VirtualService' }
+const kinds: Record<string, string> = { httproute: 'HTTPRoute', grpcroute: 'GRPCRoute', tlsroute: 'TLSRoute', tcproute: 'TCPRoute', virtualservice: 'VirtualService' }
 
 /** titleOf names an object. In the URL of a route, the name can be KIND:NAME. */
 function titleOf(namespace: string, name: string): string {
