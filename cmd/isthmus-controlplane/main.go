@@ -77,11 +77,7 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 			}
 			config.Log = levels.New(os.Stderr, level).Logger("controlplane")
 			limitMemory(cmd.Context(), memlimit.FromCgroup, config.Log)
-			config.Ready = func() {
-				if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
-					config.Log.Warn("cannot report readiness to systemd", "err", err)
-				}
-			}
+			config.Ready = func() { notifySystemd(config.Log) }
 			return app.Run(cmd.Context(), config)
 		},
 	}
@@ -130,6 +126,12 @@ Unless GOMEMLIMIT is set, the Go runtime's soft memory limit is 90% of the cgrou
 	f.BoolVar(&config.RecordFederation, "record-federation", false, "always collect other clusters' metrics, to keep an hour of history (default: above 16 clusters, collect some or all of them only on demand)")
 	f.TextVar(&level, "log-level", slog.LevelInfo, "log level: "+strings.Join([]string{"debug", "info", "warn", "error"}, ", ")+"; change it at run time with 'isthmus log'")
 	return cmd
+}
+
+func notifySystemd(log *slog.Logger) {
+	if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
+		log.Warn("cannot report readiness to systemd", "err", err)
+	}
 }
 
 func readEnvironment(config *app.Config) (err error) {

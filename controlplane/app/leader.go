@@ -103,9 +103,8 @@ func (r *process) lead(ctx context.Context) error {
 		Workloads: proxies, WorkloadSocket: c.socket(workloadSocket), Proxies: proxies.Proxies, Inspect: r.inspect(), Plan: proxies.XDS.Plan, Secrets: secrets,
 		Lacks: proxies.XDS.Lacks, Machines: enrollment, Gateways: adminapi.Gateways{Find: cluster.Gateways, Peers: core}, Listening: listening,
 		Traffic: telemetry.Metrics, Look: federation.Look, Traces: metrics.Traces(), Queries: telemetry.Queries(), Tap: telemetry.MeshTap(core),
-		Failures: &telemetry.Failures,
-		Past:     &local.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment, monitor),
-		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(),
+		Past: &local.History, Events: events, Observers: metrics.Observers(), Checks: r.allChecks(cluster, local, allocator, core, enrollment, monitor),
+		Remote: remote, Backup: settings.Backup, Record: core.Record, Drain: drain, Transfer: core.Transfer(), Failures: &telemetry.Failures,
 		Roots: adminapi.Roots{Peers: core}, Restores: newRestores(local, core), Inspection: newInspection(local, core, settings),
 	})
 	proxies.Activate()

@@ -115,6 +115,9 @@ var guarantees = []guarantee{
 	{"verifies it with a TokenReview", "discovery/kube.TestReviewAdmin"},
 	{"checks the log's hash chain", "federation/audit.TestAnyFlippedByte"},
 	{"Every member receives the log", "federation/peers.TestAudit test/meshtest.TestAuditLogNamesUser"},
+	{"An importer gets short hashes", "controlplane/internal/changes.TestEachHashFollowsItsOwnConfiguration"},
+	{"An ObserverGrant adds the hash", "controlplane/internal/changes.TestReportListsOnlyTheGrantedChangesOfTheService " +
+		"dashboard.TestServiceChangesShowAnotherClustersPolicyOnlyWithAGrant"},
 	{"is a client without identity", "controlplane/translate.TestEdgeProxyHasNoIdentity"},
 	{"No wildcard allows it", "controlplane/translate.TestEdgeProxyHasNoIdentity"},
 	{"keeps two weaker defaults", "controlplane/internal/defaults.TestFirstStartDecidesForGood"},
