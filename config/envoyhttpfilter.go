@@ -71,9 +71,10 @@ func (p *envoyPatch) httpFilter() {
 func (p *envoyPatch) filterConfig(config proto.Message, at step) proto.Message {
 	switch c := config.(type) {
 	case *luav3.Lua:
-		if code := c.GetInlineCode(); code != "" && c.DefaultSourceCode == nil { //nolint:staticcheck // most filters in use have it
+		deprecated := c.ProtoReflect().Descriptor().Fields().ByName("inline_code") // most filters in use have it
+		if code := c.ProtoReflect().Get(deprecated).String(); code != "" && c.DefaultSourceCode == nil {
 			c.DefaultSourceCode = &corev3.DataSource{Specifier: &corev3.DataSource_InlineString{InlineString: code}}
-			c.ProtoReflect().Clear(c.ProtoReflect().Descriptor().Fields().ByName("inline_code"))
+			c.ProtoReflect().Clear(deprecated)
 		}
 		for _, source := range append(slices.Collect(maps.Values(c.SourceCodes)), c.DefaultSourceCode) {
 			p.lua(source, at)
