@@ -91,6 +91,7 @@ var guarantees = []guarantee{
 	{"only an invalid rule would accept are rejected", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"Its valid egress hosts apply", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"Its valid fields apply", "config.TestInvalidStoredObjectOfEveryKind"},
+	{"its proxies deny every request", "config.TestInvalidEnvoyFilterDenies"},
 	{"Requests from Gateways to its targets fail", "controlplane/internal/backendtls.TestStatusAndSettings"},
 	{"Other kinds | Ignored", "config.TestInvalidStoredObjectOfEveryKind"},
 	{"that Envoy rejects fails closed", "controlplane/internal/quarantine.TestRejectedPoliciesFailClosed"},
